@@ -85,8 +85,11 @@ func numbersOf(text string) (numbers []string) {
 }
 
 func TestChoose(t *testing.T) {
-	if all, err := choose(""); err != nil || len(all) != len(scenarios) {
+	if all, err := choose(""); err != nil || len(all) != len(scenarios)-1 {
 		t.Errorf("all: %d, %v", len(all), err)
+	}
+	if long, err := choose("F3"); err != nil || len(long) != 1 || !long[0].onRequest {
+		t.Errorf("the one that a full round leaves out: %d scenarios, %v", len(long), err)
 	}
 	if some, err := choose("n1, C2"); err != nil || len(some) != 2 || some[0].number != "N1" || some[1].number != "C2" {
 		t.Errorf("two: %v, %v", some, err)

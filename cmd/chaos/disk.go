@@ -124,7 +124,20 @@ func slowDisks(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	slow, stop := context.WithTimeout(ctx, 40*time.Second)
+	if err := s.slowSyncs(ctx, 40*time.Second); err != nil {
+		return err
+	}
+	after, err := s.elections(ctx)
+	if err != nil {
+		return err
+	}
+	s.needless(after-before, "the disks were slow")
+	return nil
+}
+
+// slowSyncs makes syncs take up to 200 ms on all disks, and returns when that is over.
+func (s *stage) slowSyncs(ctx context.Context, lasting time.Duration) error {
+	slow, stop := context.WithTimeout(ctx, lasting)
 	defer stop()
 	errs := make(chan error, len(s.volumes))
 	for _, v := range s.volumes {
@@ -135,10 +148,5 @@ func slowDisks(ctx context.Context, s *stage) error {
 			return err
 		}
 	}
-	after, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	s.needless(after-before, "the disks were slow")
 	return nil
 }

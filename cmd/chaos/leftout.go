@@ -26,4 +26,9 @@ func printLeftOut(w io.Writer) {
 	for _, l := range leftOut {
 		fmt.Fprintf(w, "  %-22s %s\n", l.numbers, l.why)
 	}
+	for _, sc := range scenarios {
+		if sc.onRequest {
+			fmt.Fprintf(w, "%s is too long for a full round: make chaos ONLY=%[1]s\n", sc.number)
+		}
+	}
 }

@@ -115,10 +115,10 @@ func judge(o options, results []result, chosen int, took time.Duration) (string,
 		o.seed, len(results), int(took.Seconds()), acknowledged), nil
 }
 
-// choose finds scenarios by their numbers; all of them if none is named.
+// choose finds scenarios by their numbers; a full round if none is named.
 func choose(only string) ([]scenario, error) {
 	if only == "" {
-		return scenarios, nil
+		return slices.DeleteFunc(slices.Clone(scenarios), func(s scenario) bool { return s.onRequest }), nil
 	}
 	var chosen []scenario
 	for number := range strings.SplitSeq(only, ",") {

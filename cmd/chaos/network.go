@@ -18,6 +18,9 @@ const needlessLimit = 1
 // oneWayLimit is how many a link may cause that is dead in one direction.
 const oneWayLimit = 3
 
+// farAway is the worst network on which leaders are to stay what they are.
+var farAway = weather{delay: 100 * time.Millisecond, jitter: 50 * time.Millisecond, loss: 5}
+
 // needless judges elections that nothing made necessary.
 func (s *stage) needless(elections int, during string) { s.elected(elections, needlessLimit, during) }
 
@@ -161,7 +164,7 @@ func farApart(ctx context.Context, s *stage) error {
 		return err
 	}
 	for _, p := range s.proxies {
-		p.set(weather{delay: 100 * time.Millisecond, jitter: 50 * time.Millisecond, loss: 5})
+		p.set(farAway)
 	}
 	rest(ctx, 45*time.Second)
 	after, err := s.elections(ctx)

@@ -112,10 +112,8 @@ func starved(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range s.others() {
-		if err := pinAll(s.cluster.Pid(n), 0); err != nil {
-			return err
-		}
+	if err := s.shareOneCore(); err != nil {
+		return err
 	}
 	busy, stop := context.WithTimeout(ctx, 40*time.Second)
 	defer stop()
@@ -129,6 +127,16 @@ func starved(ctx context.Context, s *stage) error {
 		return err
 	}
 	s.needless(after-before, "one core had to do for everything")
+	return nil
+}
+
+// shareOneCore binds all brokers to core 0.
+func (s *stage) shareOneCore() error {
+	for _, n := range s.others() {
+		if err := pinAll(s.cluster.Pid(n), 0); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -32,6 +32,8 @@ type scenario struct {
 	rate int
 	// limit bounds the whole scenario; 0 means scenarioLimit.
 	limit time.Duration
+	// onRequest: it takes too long for a full round, and is played only when it is named.
+	onRequest bool
 	// args are further arguments of every broker.
 	args []string
 	// play does it. Everything is healed after it, whatever it leaves.
@@ -74,6 +76,10 @@ var scenarios = []scenario{
 	{number: "K8", title: "a hundred SIGKILLs of leaders; a consumer that began at the end", rate: 300, limit: 7 * time.Minute, play: killHundredLeaders},
 	{number: "F1", title: "a follower is away for a minute", play: absentFollower},
 	{number: "F2", title: "an old leader has 20,000 entries that nobody else got", play: overtakenLeader},
+	{
+		number: "F3", title: "ten minutes of delay and loss, slow syncs and one core, all at once",
+		proxied: true, volumes: true, rate: 100, limit: hardshipLasts + scenarioLimit, onRequest: true, play: hardship,
+	},
 }
 
 // list prints what there is.
