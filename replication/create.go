@@ -232,10 +232,20 @@ func (h *Host) registerVotes(a assignment) error {
 func (a assignment) firstTerm() uint64 { return max(1, a.topic.StartTerm) }
 
 // bootstrap writes the group's first entry, the same on every replica, so that
-// each of them can win the first election.
+// each of them can win the first election. It names those that the topic was created with,
+// whatever is wanted by now: with others this replica could begin a second group. The
+// metadata has them all until the group has reached another state; then it has had a
+// leader, and the entry comes from that.
 func bootstrap(l *log.Log, a assignment) error {
+	p := a.topic.Partitions[a.partition]
+	if p.Reached > 0 {
+		return nil
+	}
 	var members raft.Configuration
-	for _, r := range a.topic.Partitions[a.partition].Replicas {
+	for _, r := range p.Members() {
+		if r.Index > 0 {
+			continue
+		}
 		id := transport.ServerID(r.Node, r.Incarnation)
 		members.Servers = append(members.Servers, raft.Server{
 			Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)})

@@ -1,0 +1,60 @@
+package replication
+
+import (
+	"bytes"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestFirstReplicaIsMadeDuringAMove: a broker is down from before a topic is created until its
+// partition is to be there alone. It must not begin a group of its own, for which the others
+// would delete what they have.
+func TestFirstReplicaIsMadeDuringAMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		late := c.nodes[2]
+		late.stop()
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.reassign(topic, 3)
+		c.nodes[0].stop()
+		c.nodes[1].stop()
+		late.start()
+		late.hasReplica(topic, 0)
+		time.Sleep(strayInterval) // virtual: time to elect itself
+		c.nodes[0].start()
+		c.nodes[1].start()
+		c.ready()
+		c.settledOn(topic, 3)
+		if got := values(t, c.leader(topic, 0).Log()); len(got) != 10 {
+			t.Errorf("%d of 10 acknowledged records are left", len(got))
+		}
+	})
+}
+
+// TestFirstReplicaIsMadeAfterAMove: the metadata no longer knows with whom the group began.
+func TestFirstReplicaIsMadeAfterAMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 4)
+		late := c.nodes[2]
+		late.stop()
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.reassign(topic, 1, 3, 4)
+		eventually(t, "the move to end", func() bool {
+			now, _ := c.running().host.Meta().View().Topic(topic.ID)
+			return now.Partitions[0].IsSettled()
+		})
+		late.start()
+		c.ready()
+		c.equal(topic, 0, 10, 1, 3, 4)
+		want, err := partitionOn(t, c.nodes[0], topic).Log().Payload(1)
+		must(t, err)
+		got, err := partitionOn(t, late, topic).Log().Payload(1)
+		must(t, err)
+		if !bytes.Equal(got, want) {
+			t.Errorf("its first entry is %q, that of the group %q", got, want)
+		}
+	})
+}
