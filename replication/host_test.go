@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ type hostNode struct {
 	fs      *crashfs.FS
 	logs    *logBuffer
 	host    *Host
+	address string // where it starts; hostAddress if empty
 }
 
 func hostAddress(id metadata.NodeID) string { return fmt.Sprintf("broker%d:1", id) }
@@ -88,11 +90,12 @@ func (n *hostNode) start() {
 	if len(list) == 1 {
 		list = nil
 	}
-	listener, err := t.network.Listen(hostAddress(n.id))
+	address := cmp.Or(n.address, hostAddress(n.id))
+	listener, err := t.network.Listen(address)
 	must(t, err)
 	n.host, err = Open(t.Context(), Config{
-		FS: n.fs.Mount(), DataDir: "/data", Node: n.id, Listener: listener, Dial: t.network.Dialer(transporttest.Host(hostAddress(n.id))),
-		RPCAddress: hostAddress(n.id), KafkaAddress: fmt.Sprintf("broker%d:9092", n.id), Join: list,
+		FS: n.fs.Mount(), DataDir: "/data", Node: n.id, Listener: listener, Dial: t.network.Dialer(transporttest.Host(address)),
+		RPCAddress: address, KafkaAddress: fmt.Sprintf("broker%d:9092", n.id), Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (MetaStores, error) { return metamodel.Open(fsys, dir) },
 		Timings:    t.timings, Balance: t.balance, Rebalance: t.rebalance,
 		Policy: t.policy, RetentionInterval: t.retentionInterval, RetentionWait: t.retentionWait,

@@ -160,8 +160,9 @@ func (p *Partition) facade(l *log.Log, roleChanged func()) (*transport.Facade, e
 	})
 }
 
-// followPeers keeps a link to every other broker, learns their addresses, and
-// tells those that come back everything they may have missed.
+// followPeers keeps a link to every other broker, and tells those that come back everything
+// they may have missed. Their addresses are the metadata group's business, which may know a
+// later one than the view.
 func (h *Host) followPeers() {
 	defer h.workers.Done()
 	changed := make(chan struct{}, 1)
@@ -204,7 +205,6 @@ func (h *Host) makeLinks(view *metadata.View) {
 		if broker.Node == h.node.ID() {
 			continue
 		}
-		h.mux.SetAddress(broker.Node, broker.RPCAddress)
 		h.mu.Lock()
 		if h.links[broker.Node] == nil {
 			link := newLink(h, broker.Node)
@@ -216,15 +216,12 @@ func (h *Host) makeLinks(view *metadata.View) {
 	}
 }
 
-// endLinks forgets the brokers that the metadata has forgotten. Their addresses, too, here where
-// they are set: nobody would answer there, and whoever is missed is looked for, and asked about,
-// for ever.
+// endLinks forgets the brokers that the metadata has forgotten.
 func (h *Host) endLinks(view *metadata.View) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for node, link := range h.links {
 		if _, registered := view.Broker(node); !registered {
-			h.mux.SetAddress(node, "")
 			close(link.stop)
 			delete(h.links, node)
 		}
