@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -30,6 +31,7 @@ import (
 type leftReplica struct {
 	id       raft.ServerID
 	released bool // its removal is committed
+	found    bool // at the start: it was not seen to leave
 }
 
 // removeLeft removes the replicas of this node that have left their groups. That is
@@ -57,6 +59,12 @@ func (h *Host) removeReleased(view *metadata.View) (failed error) {
 		switch {
 		case !exists, h.assigned(view, group.Topic, group.Partition):
 			// The folder goes with the topic, or makes room for the new replica.
+		case left.found && h.wasRecovered(group):
+			dir := h.dir(assignment{topic: topic, partition: group.Partition})
+			if err := h.quarantine(topic.Name, filepath.Base(dir), "its partition was recovered without it"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				failed = errors.Join(failed, err)
+				continue
+			}
 		case !left.released:
 			continue
 		default:
@@ -70,6 +78,12 @@ func (h *Host) removeReleased(view *metadata.View) (failed error) {
 		h.mu.Unlock()
 	}
 	return failed
+}
+
+// wasRecovered asks the latest view: the reconciler's may be from before a replica was released.
+func (h *Host) wasRecovered(group transport.GroupID) bool {
+	topic, ok := h.meta.View().Topic(group.Topic)
+	return ok && topic.Partitions[group.Partition].Recovery != nil
 }
 
 // removeFolder deletes a replica's vote record, and then its folder: after a crash the
@@ -110,7 +124,7 @@ func (h *Host) mayHaveLeft(view *metadata.View, name string, id segment.TopicID,
 	if err != nil || identity.Cluster != h.node.ClusterID() || identity.TopicID != id || identity.Partition != partition {
 		return false
 	}
-	h.setLeft(a.group(), leftReplica{id: transport.ServerID(h.node.ID(), identity.Incarnation)})
+	h.setLeft(a.group(), leftReplica{id: transport.ServerID(h.node.ID(), identity.Incarnation), found: true})
 	poke(h.lost)
 	return true
 }
@@ -135,6 +149,9 @@ func (h *Host) releaseLeft() (waiting bool) {
 		if err == nil && (len(said.Members) == 0 || slices.Contains(said.Members, all[group].id)) {
 			err = errStillMember
 		}
+		if err == nil { // the leader may be that of a recovery of which this node has not heard
+			err = h.meta.CaughtUp(ctx)
+		}
 		return err
 	}) {
 		if err != nil {
@@ -142,7 +159,7 @@ func (h *Host) releaseLeft() (waiting bool) {
 			continue
 		}
 		h.logger.Info("a replica left its group while this broker was down, and is removed", "topic_id", groups[i].Topic, "partition", groups[i].Partition)
-		h.setLeft(groups[i], leftReplica{id: all[groups[i]].id, released: true})
+		h.setLeft(groups[i], leftReplica{id: all[groups[i]].id, released: true, found: true})
 		poke(h.poke)
 	}
 	return waiting

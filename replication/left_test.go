@@ -88,3 +88,27 @@ func TestMemberThatTheMetadataForgotIsKept(t *testing.T) {
 		c.settledOn(topic, 1, 2) // the leader puts the group right, and then it can go
 	})
 }
+
+// TestLeftReplicaOfARecoveredPartitionIsKept: the partition is recovered while a folder waits for
+// the word of a leader. It may have what the log that goes on lacks.
+func TestLeftReplicaOfARecoveredPartitionIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.holds(topic, 3, 10)
+		n := c.nodes[2]
+		n.stop()
+		c.reassign(topic, 1, 2)
+		c.settledOn(topic, 1, 2)
+		c.nodes[1].stop()
+		c.leaderless(c.nodes[0], topic)
+		n.start()
+		eventually(t, "the folder to be found", func() bool { return len(n.host.leftReplicas()) == 1 })
+		c.recovered(c.nodes[0], topic, NoLeader, 2)
+		eventually(t, "the folder to be dealt with", func() bool { return len(n.host.leftReplicas()) == 0 })
+		if kept := n.setAside(topic); kept != 1 {
+			t.Errorf("%d folders are set aside, want 1", kept)
+		}
+	})
+}
