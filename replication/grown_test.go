@@ -76,3 +76,23 @@ func TestCopyThatCanAskNobody(t *testing.T) {
 		c.equal(topic, 0, 20, 1, 2, 3)
 	})
 }
+
+// TestCopyStopsThoughItCannotJoin: who tells it that it is a copy has no majority to take it in.
+func TestCopyStopsThoughItCannotJoin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, topic, copied := grown(t)
+		all, first := c.nodes, c.nodes[0]
+		all[1].stop()
+		all[2].stop()
+		first.fs, c.nodes = copied, all[:1]
+		first.start()
+		c.nodes = all
+		c.leader(topic, 0)
+		before := first.host.Incarnation()
+		// A sync takes (virtual) time: the new incarnation comes after all else has come to rest.
+		first.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "node.json", Repeat: true, Do: func() { time.Sleep(time.Millisecond) }})
+		all[1].start()
+		eventually(t, "the copy to be noticed", func() bool { return first.host.Incarnation() != before })
+		eventually(t, "the broker to stop", first.host.unsound.Load)
+	})
+}

@@ -95,9 +95,9 @@ func (m *MetaGroup) knownOf(node metadata.NodeID, incarnation metadata.Incarnati
 		switch {
 		case p.Node != node:
 		case known == nil:
-			known = &registered{Incarnation: hexNumber(p.Incarnation), Starts: p.Starts}
+			known = &registered{Incarnation: hexNumber(p.Incarnation), Starts: p.Starts, Session: hexNumber(p.Session)}
 		case known.Incarnation == hexNumber(p.Incarnation) && known.Starts < p.Starts:
-			known.Starts, known.Session = p.Starts, 0
+			known.Starts, known.Session = p.Starts, hexNumber(p.Session)
 		}
 	}
 	return known

@@ -370,6 +370,7 @@ func (m *MetaGroup) becomeOther() error {
 		return fmt.Errorf("set the metadata folder aside: %w", err)
 	}
 	m.process.Store(newSession())
+	defer m.watchers.notify() // replicas that run speak for the old one, and joining may take long
 	return m.node.reincarnate()
 }
 

@@ -473,7 +473,7 @@ func (m *MetaGroup) followBrokers(view *metadata.View, seen map[metadata.NodeID]
 			m.config.Mux.SetAddress(b.Node, b.RPCAddress)
 			m.config.Mux.SetIncarnation(b.Node, b.Incarnation, b.Retired...)
 		}
-		peers = append(peers, peerEntry{b.Node, b.Incarnation, b.RPCAddress, b.Start})
+		peers = append(peers, peerEntry{b.Node, b.Incarnation, b.RPCAddress, b.Start, b.Session})
 	}
 	saved := m.forgetUnregistered(view)
 	if len(peers) == 0 { // nothing known yet; what is saved is better

@@ -33,7 +33,7 @@ func TestNodeKeepsItsIdentity(t *testing.T) {
 	if n.ID() != 3 || first == 0 || n.ClusterID() != "" || n.Starts() != 1 || n.SameBoot() || n.CleanStop() || n.MetadataIndex() != 0 {
 		t.Fatalf("a new folder: %+v", n.read())
 	}
-	peers := []peerEntry{{2, 0xabc, "host2:1", 4}}
+	peers := []peerEntry{{2, 0xabc, "host2:1", 4, 9}}
 	for _, err := range []error{n.becomeMember("C1", peers), n.RaiseMetadataIndex(9, nil), n.RaiseMetadataIndex(4, nil), n.RaiseStarts(), n.RecordBoot()} {
 		if err != nil {
 			t.Fatal(err)
@@ -239,7 +239,7 @@ func TestCrashWhileOpening(t *testing.T) {
 
 func TestNodeFileGolden(t *testing.T) {
 	f := nodeFile{Node: 2, Incarnation: 0x9f3c01d2a4b5c6d7, Cluster: "kOq2Fv9sTbW3mZx1LrYhDg", Member: true, Boot: "f0a1", Clean: true, MetadataIndex: 12, Starts: 3,
-		Peers: []peerEntry{{1, 0x11, "10.0.0.1:33145", 8}, {3, 0x33, "broker-3:33145", 1}}}
+		Peers: []peerEntry{{1, 0x11, "10.0.0.1:33145", 8, 0}, {3, 0x33, "broker-3:33145", 1, 0}}}
 	got := mustEncode(t, f)
 	want, err := os.ReadFile("testdata/node.json")
 	if err != nil {
@@ -290,7 +290,7 @@ func TestUnmadeTopicsAreKept(t *testing.T) {
 }
 
 func FuzzNodeFile(f *testing.F) {
-	seed, err := nodeFile{Node: 1, Incarnation: 2, Cluster: "C", Peers: []peerEntry{{2, 3, "a:1", 1}}}.encode()
+	seed, err := nodeFile{Node: 1, Incarnation: 2, Cluster: "C", Peers: []peerEntry{{2, 3, "a:1", 1, 4}}}.encode()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -24,7 +24,7 @@ import (
 //	  "unmade": [7],                      topics at or below M, by index, that could not be made; absent if none
 //	  "starts": 3,                        start counter
 //	  "clock": 1700000000000,             wall clock when it was last believed, in ms since 1970; absent if never
-//	  "peers": [ {"node": 2, "incarnation": "...", "address": "host:port", "starts": 7} ],
+//	  "peers": [ {"node": 2, "incarnation": "...", "address": "host:port", "starts": 7, "session": "..."} ],
 //	  "checksum": "1c291ca3"              CRC32C of this object in compact form with "checksum": ""
 //	}
 //
@@ -53,6 +53,7 @@ type peerEntry struct {
 	Incarnation metadata.Incarnation
 	Address     string
 	Starts      uint64
+	Session     uint64 // the process that registered that start; 0 if not known
 }
 
 const (
@@ -101,6 +102,7 @@ type peerJSON struct {
 	Incarnation hexNumber `json:"incarnation"`
 	Address     string    `json:"address"`
 	Starts      uint64    `json:"starts"`
+	Session     hexNumber `json:"session,omitempty"` // files without it stay readable
 }
 
 func (j nodeJSON) sum() (string, error) {
@@ -117,7 +119,7 @@ func (f nodeFile) encode() (data []byte, err error) {
 	j := nodeJSON{Node: int32(f.Node), Incarnation: hexNumber(f.Incarnation), Cluster: f.Cluster, Member: f.Member, Boot: f.Boot,
 		Clean: f.Clean, MetadataIndex: f.MetadataIndex, Unmade: f.Unmade, Starts: f.Starts, Clock: f.Clock, Peers: []peerJSON{}}
 	for _, p := range f.Peers {
-		j.Peers = append(j.Peers, peerJSON{int32(p.Node), hexNumber(p.Incarnation), p.Address, p.Starts})
+		j.Peers = append(j.Peers, peerJSON{int32(p.Node), hexNumber(p.Incarnation), p.Address, p.Starts, hexNumber(p.Session)})
 	}
 	if j.Checksum, err = j.sum(); err != nil {
 		return nil, err
@@ -161,7 +163,7 @@ func decodeNodeFile(data []byte) (nodeFile, error) {
 		f.Unmade = nil
 	}
 	for _, p := range j.Peers {
-		f.Peers = append(f.Peers, peerEntry{metadata.NodeID(p.Node), metadata.Incarnation(p.Incarnation), p.Address, p.Starts})
+		f.Peers = append(f.Peers, peerEntry{metadata.NodeID(p.Node), metadata.Incarnation(p.Incarnation), p.Address, p.Starts, uint64(p.Session)})
 	}
 	return f, nil
 }
