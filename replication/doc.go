@@ -30,7 +30,7 @@
 //	confirm.go                         whether what only the leader may say may be said now
 //	node.go metagroup.go metastore.go
 //	founding.go join.go forward.go
-//	quorum.go                          the data folder's identity and the metadata group
+//	startcounter.go quorum.go          the data folder's identity and the metadata group
 //	planted.go                         bugs that the simulator must find, in no ordinary build
 //
 // Package transport carries raft's messages, package metadata is the replicated

@@ -36,9 +36,6 @@ var errOtherDisk = errors.New("this disk is not what the cluster knows it as")
 // aliveTimeout is how long the leader waits for the present owner of a node id.
 const aliveTimeout = time.Second
 
-// hourly is how often a running node raises its start counter.
-const hourly = time.Hour
-
 // registration is this process as the metadata should have it.
 func (m *MetaGroup) registration() *metadata.RegisterBroker {
 	return &metadata.RegisterBroker{Node: m.node.ID(), Incarnation: m.node.Incarnation(), Start: m.node.Starts(), Session: m.process.Load(),
@@ -262,6 +259,9 @@ func (m *MetaGroup) becomeMember(d decision) error {
 // view has it.
 func (m *MetaGroup) register() error {
 	defer m.waitNoMore()
+	if err := m.useStart(); err != nil {
+		return err
+	}
 	moved := make(chan struct{}, 1)
 	defer m.leaders.add(moved)()
 	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
@@ -332,33 +332,6 @@ func (m *MetaGroup) refusedAsReplaced(err error) error {
 	return nil
 }
 
-// raiseStartsHourly raises the start counter, first on the disk and then in the
-// metadata, so that a copy of the disk that is older than an hour is recognised. An
-// hour that is left out, for lack of space, only makes that longer.
-func (m *MetaGroup) raiseStartsHourly() {
-	ticker := time.NewTicker(hourly)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		err := m.node.RaiseStarts()
-		if err != nil && mayPass(err) {
-			m.logger.Warn("the start counter was not raised", "err", err)
-			continue
-		}
-		if err != nil {
-			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
-			return
-		}
-		if result, err := m.registerOnce(); err != nil || result.Err() != nil {
-			m.logger.Debug("hourly registration", "err", errors.Join(err, result.Err()))
-		}
-	}
-}
-
 // becomeOther makes this disk another one: what it has of the metadata group is
 // set aside, then a new incarnation is drawn. A crash in between leaves a member
 // without DATA/metadata, which comes here again.
@@ -384,7 +357,7 @@ func (m *MetaGroup) setAside() error {
 	if err := fsys.MkdirAll(quarantine); err != nil {
 		return err
 	}
-	name := fmt.Sprintf("metadata-%s-%d", m.node.Incarnation(), m.node.Starts())
+	name := fmt.Sprintf("metadata-%s-%016x", m.node.Incarnation(), m.process.Load())
 	if err := fsys.Rename(m.config.Dir, filepath.Join(quarantine, name)); err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ var (
 	// errForgets is a leader that knows less than was committed: the state that is made of
 	// the entries would differ from its own for ever, and nobody would notice.
 	errForgets = errors.New("the leader of the metadata group does not know what this broker has applied: " +
-		"was the cluster's metadata recovered on a broker that knew less than this one?")
+		"was the cluster's metadata recovered on a broker that knew less than this one, or has this one run alone on an old copy of its disk?")
 )
 
 func (s *failStop) write(what string, do func() error) error {

@@ -60,8 +60,8 @@ type Node struct {
 }
 
 // OpenNode locks a data folder and reads whose it is. An empty or absent folder
-// becomes one of node id, with an incarnation drawn now. The start counter is
-// raised and the clean-stop mark removed, durably, before it returns.
+// becomes one of node id, with an incarnation drawn now. The start is
+// counted and the clean-stop mark removed, durably, before it returns.
 func OpenNode(fsys vfs.FS, dir string, id metadata.NodeID) (*Node, error) {
 	return openNode(fsys, dir, id, bootID(fsys))
 }
@@ -160,7 +160,7 @@ func (n *Node) load(id metadata.NodeID) error {
 	n.sameBoot = n.boot != "" && n.boot == n.file.Boot
 	return n.change(func(f *nodeFile) {
 		f.Clean = false
-		f.Starts++
+		f.countStart()
 	})
 }
 
@@ -298,13 +298,6 @@ func (n *Node) SameBoot() bool { return n.sameBoot }
 // gracefully and had everything on disk.
 func (n *Node) CleanStop() bool { return n.cleanStop }
 
-// Starts is the start counter: raised at each process start and each hour, and
-// registered with the metadata group.
-func (n *Node) Starts() uint64 { return n.read().Starts }
-
-// RaiseStarts raises the start counter.
-func (n *Node) RaiseStarts() error { return n.change(func(f *nodeFile) { f.Starts++ }) }
-
 // MetadataIndex is M of DESIGN 4.4: at or below it, every replica that the
 // metadata gave this node was made, so one that is missing is lost. Excepted are
 // the topics that MayMake still allows.
@@ -370,7 +363,7 @@ func (n *Node) becomeMember(cluster string, peers []peerEntry) error {
 // group, and keeps its cluster, which it must join and never found anew.
 func (n *Node) reincarnate() error {
 	return n.change(func(f *nodeFile) {
-		f.Incarnation, f.Member, f.Starts = newIncarnation(), false, 1
+		f.Incarnation, f.Member, f.Starts, f.StartUnused = newIncarnation(), false, 1, false
 		// What was made, and what never was, was given to the disk that this one no longer
 		// is. And the cluster may have forgotten a part of its history since.
 		f.MetadataIndex, f.Unmade = 0, nil

@@ -45,7 +45,7 @@ func TestNodeKeepsItsIdentity(t *testing.T) {
 	fs.Crash(crashfs.CrashOptions{}) // nothing of it may be lost
 	_ = n.Close()
 	n = onBoot(t, fs, "boot-1")
-	want := nodeFile{Node: 3, Incarnation: first, Cluster: "C1", Member: true, Boot: "boot-1", MetadataIndex: 9, Starts: 3, Peers: peers}
+	want := nodeFile{Node: 3, Incarnation: first, Cluster: "C1", Member: true, Boot: "boot-1", MetadataIndex: 9, Starts: 3, StartUnused: true, Peers: peers}
 	if diff := cmp.Diff(want, n.read()); diff != "" {
 		t.Errorf("after a crash (-want +got):\n%s", diff)
 	}

@@ -23,6 +23,7 @@ import (
 //	  "metadata_index": 12,               M of DESIGN 4.4
 //	  "unmade": [7],                      topics at or below M, by index, that could not be made; absent if none
 //	  "starts": 3,                        start counter
+//	  "start_unused": true,               it was never offered to the cluster; absent if it may have been
 //	  "clock": 1700000000000,             wall clock when it was last believed, in ms since 1970; absent if never
 //	  "peers": [ {"node": 2, "incarnation": "...", "address": "host:port", "starts": 7, "session": "..."} ],
 //	  "checksum": "1c291ca3"              CRC32C of this object in compact form with "checksum": ""
@@ -43,6 +44,7 @@ type nodeFile struct {
 	MetadataIndex uint64
 	Unmade        []uint64 // ascending
 	Starts        uint64
+	StartUnused   bool
 	Clock         int64
 	Peers         []peerEntry
 }
@@ -92,6 +94,7 @@ type nodeJSON struct {
 	MetadataIndex uint64     `json:"metadata_index"`
 	Unmade        []uint64   `json:"unmade,omitempty"` // files without it stay readable
 	Starts        uint64     `json:"starts"`
+	StartUnused   bool       `json:"start_unused,omitempty"`
 	Clock         int64      `json:"clock,omitempty"` // files without it stay readable
 	Peers         []peerJSON `json:"peers"`
 	Checksum      string     `json:"checksum"`
@@ -117,7 +120,7 @@ func (j nodeJSON) sum() (string, error) {
 // encode is the content of node.json.
 func (f nodeFile) encode() (data []byte, err error) {
 	j := nodeJSON{Node: int32(f.Node), Incarnation: hexNumber(f.Incarnation), Cluster: f.Cluster, Member: f.Member, Boot: f.Boot,
-		Clean: f.Clean, MetadataIndex: f.MetadataIndex, Unmade: f.Unmade, Starts: f.Starts, Clock: f.Clock, Peers: []peerJSON{}}
+		Clean: f.Clean, MetadataIndex: f.MetadataIndex, Unmade: f.Unmade, Starts: f.Starts, StartUnused: f.StartUnused, Clock: f.Clock, Peers: []peerJSON{}}
 	for _, p := range f.Peers {
 		j.Peers = append(j.Peers, peerJSON{int32(p.Node), hexNumber(p.Incarnation), p.Address, p.Starts, hexNumber(p.Session)})
 	}
@@ -158,7 +161,7 @@ func decodeNodeFile(data []byte) (nodeFile, error) {
 		return nodeFile{}, errors.New("a member of no cluster")
 	}
 	f := nodeFile{Node: metadata.NodeID(j.Node), Incarnation: metadata.Incarnation(j.Incarnation), Cluster: j.Cluster, Member: j.Member,
-		Boot: j.Boot, Clean: j.Clean, MetadataIndex: j.MetadataIndex, Unmade: j.Unmade, Starts: j.Starts, Clock: j.Clock}
+		Boot: j.Boot, Clean: j.Clean, MetadataIndex: j.MetadataIndex, Unmade: j.Unmade, Starts: j.Starts, StartUnused: j.StartUnused, Clock: j.Clock}
 	if len(f.Unmade) == 0 {
 		f.Unmade = nil
 	}
