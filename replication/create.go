@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
@@ -241,11 +242,10 @@ func bootstrap(l *log.Log, a assignment) error {
 	if p.Reached > 0 {
 		return nil
 	}
+	first := slices.DeleteFunc(p.Members(), func(r metadata.Replica) bool { return r.Index > 0 })
+	slices.SortFunc(first, func(a, b metadata.Replica) int { return cmp.Compare(a.Node, b.Node) }) // preferences change
 	var members raft.Configuration
-	for _, r := range p.Members() {
-		if r.Index > 0 {
-			continue
-		}
+	for _, r := range first {
 		id := transport.ServerID(r.Node, r.Incarnation)
 		members.Servers = append(members.Servers, raft.Server{
 			Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)})

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,8 @@ func TestFirstReplicaIsMadeDuringAMove(t *testing.T) {
 		late.stop()
 		topic := c.createOn("orders", 1, 2, 3)
 		c.produceMany(topic, 0, 10)
+		first, err := partitionOn(t, c.nodes[0], topic).Log().Payload(1)
+		must(t, err)
 		c.reassign(topic, 3)
 		c.nodes[0].stop()
 		c.nodes[1].stop()
@@ -29,6 +32,9 @@ func TestFirstReplicaIsMadeDuringAMove(t *testing.T) {
 		c.settledOn(topic, 3)
 		if got := values(t, c.leader(topic, 0).Log()); len(got) != 10 {
 			t.Errorf("%d of 10 acknowledged records are left", len(got))
+		}
+		if got, err := partitionOn(t, late, topic).Log().Payload(1); err != nil || !bytes.Equal(got, first) {
+			t.Errorf("its first entry is %q (%v), that of the group %q", got, err, first)
 		}
 	})
 }
@@ -55,6 +61,19 @@ func TestFirstReplicaIsMadeAfterAMove(t *testing.T) {
 		must(t, err)
 		if !bytes.Equal(got, want) {
 			t.Errorf("its first entry is %q, that of the group %q", got, want)
+		}
+	})
+}
+
+// TestVotersStandInOrderOfPreference: the first entry has them by node, and the lowest would
+// inherit all that a dead broker led.
+func TestVotersStandInOrderOfPreference(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 2, 3, 1)
+		got, _ := c.leader(topic, 0).standing()
+		if want := serverIDs(topic.Partitions[0].Replicas); !slices.Equal(got.voters, want) {
+			t.Errorf("voters %v, want %v", got.voters, want)
 		}
 	})
 }

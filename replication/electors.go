@@ -2,6 +2,9 @@ package replication
 
 import (
 	"context"
+	"slices"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -37,7 +40,21 @@ func (p *Partition) standing() (standing, bool) {
 	if p.isRetired() {
 		up.LastTerm, up.LastIndex = 0, 0
 	}
-	return standing{up, voterIDs(in.raft.GetConfiguration().Configuration().Servers), in.facade.LastLeader()}, true
+	voters := voterIDs(in.raft.GetConfiguration().Configuration().Servers)
+	preferredFirst(voters, serverIDs(p.assigned()))
+	return standing{up, voters, in.facade.LastLeader()}, true
+}
+
+// preferredFirst brings voters into an order of preference, which spreads what a dead broker
+// led over the others. Those that it does not name come last.
+func preferredFirst(voters, preference []raft.ServerID) {
+	rank := func(id raft.ServerID) int {
+		if i := slices.Index(preference, id); i >= 0 {
+			return i
+		}
+		return len(preference)
+	}
+	slices.SortStableFunc(voters, func(a, b raft.ServerID) int { return rank(a) - rank(b) })
 }
 
 // orphaned implements elector.
