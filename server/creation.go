@@ -233,6 +233,9 @@ func (c *creations) offsets(ctx context.Context, n *node) (*metadata.Topic, *fai
 // warn logs, now and then, why __consumer_offsets cannot be created: most clients
 // show nothing of the answer and ask for their coordinator for ever.
 func (c *creations) warn(n *node, failure *failure) {
+	if failure.code == kerr.LeaderNotAvailable.Code {
+		return // another is creating it, or the metadata group has no leader and says so itself
+	}
 	now := n.now()
 	c.mu.Lock()
 	due := c.warned.IsZero() || now.Sub(c.warned) >= offsetsWarning

@@ -61,4 +61,8 @@ func TestGroupsWithoutTopicAreLogged(t *testing.T) {
 		}
 		now = now.Add(offsetsWarning)
 	}
+	log.Reset()
+	if n.creating.warn(n.node, fail(kerr.LeaderNotAvailable, "")); log.Len() > 0 {
+		t.Errorf("another broker was faster, and that is warned of: %s", log.String())
+	}
 }
