@@ -18,7 +18,7 @@
 // The files: scenario.go lists the scenarios, which are in crash.go, disk.go,
 // network.go, pause.go, membership.go, moves.go, follower.go, oldleader.go and
 // hardship.go; leftout.go lists the others. stage.go sets the cluster of a scenario up and
-// judges it, actions.go is what a scenario can do,
-// gaps.go holds what clients see against what is promised.
-// world_linux.go has the namespaces, volume_linux.go the disks, proxy.go the proxies.
+// judges it, actions.go is what a scenario can do, gaps.go holds what clients see against
+// what is promised. world_linux.go has the namespaces, volume_linux.go the disks, proxy.go
+// the proxies.
 package main

@@ -30,6 +30,8 @@ type scenario struct {
 	brittle bool
 	// rate is what each of the producers sends, in records a second; 0 means 1,500.
 	rate int
+	// commitInterval is that of durability.Target.
+	commitInterval time.Duration
 	// limit bounds the whole scenario; 0 means scenarioLimit.
 	limit time.Duration
 	// onRequest: it takes too long for a full round, and is played only when it is named.
@@ -78,7 +80,8 @@ var scenarios = []scenario{
 	{number: "F2", title: "an old leader has 20,000 entries that nobody else got", play: overtakenLeader},
 	{
 		number: "F3", title: "ten minutes of delay and loss, slow syncs and one core, all at once",
-		proxied: true, volumes: true, rate: 100, limit: hardshipLasts + scenarioLimit, onRequest: true, play: hardship,
+		proxied: true, volumes: true, rate: 100, commitInterval: 2 * time.Second,
+		limit: hardshipLasts + scenarioLimit, onRequest: true, play: hardship,
 	},
 }
 

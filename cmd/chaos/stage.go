@@ -199,6 +199,7 @@ func (s *stage) startLoad() (err error) {
 	}
 	target := durability.Target{
 		Seeds: s.cluster.Addrs(), Topic: topic, Partitions: partitions, ValueBytes: valueBytes, MaxMessageBytes: maxMessage, Rate: rate,
+		CommitInterval: s.scenario.commitInterval,
 	}
 	// A client that waits long for a broker that is silent would measure its own
 	// patience, not how soon another leads.

@@ -1,6 +1,7 @@
 package durability
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -11,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commitInterval is how often members commit.
+// commitInterval is how often members commit, unless the target says.
 const commitInterval = 100 * time.Millisecond
 
 // Group is the members of a consumer group: together they must be given every
@@ -31,7 +32,8 @@ func (l *Load) Group(name string, members int) (*Group, error) {
 	for n := range members {
 		client, err := l.client(
 			kgo.ClientID(fmt.Sprintf("%s-%d", name, n)), kgo.ConsumerGroup(name), kgo.ConsumeTopics(l.target.Topic),
-			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.AutoCommitInterval(commitInterval), kgo.AutoCommitCallback(g.done),
+			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+			kgo.AutoCommitInterval(cmp.Or(l.target.CommitInterval, commitInterval)), kgo.AutoCommitCallback(g.done),
 			kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(200*time.Millisecond),
 		)
 		if err != nil {

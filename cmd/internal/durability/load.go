@@ -26,6 +26,9 @@ type Target struct {
 	MaxMessageBytes int
 	// Rate bounds what one Producer sends, in records a second; 0: no bound.
 	Rate int
+	// CommitInterval is how often the members of a group commit; 0 means 100 ms. It must be
+	// longer than a commit takes: franz-go queues them without a bound.
+	CommitInterval time.Duration
 }
 
 // Load is clients at work on a cluster, and what they were told. Everything is
