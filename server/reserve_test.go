@@ -111,3 +111,15 @@ func TestReserveAfterRestart(t *testing.T) {
 		}
 	}
 }
+
+// TestOneAddressNeverBecomesAll: also on a machine without IPv6.
+func TestOneAddressNeverBecomesAll(t *testing.T) {
+	for _, err := range []error{syscall.EAFNOSUPPORT, syscall.EADDRNOTAVAIL} {
+		if ipv4WillDo(&syscall.SockaddrInet6{Addr: [16]byte(net.IPv6loopback)}, err) {
+			t.Errorf("%v: [::1] becomes 0.0.0.0", err)
+		}
+		if !ipv4WillDo(&syscall.SockaddrInet6{}, err) {
+			t.Errorf("%v: [::] does not become 0.0.0.0", err)
+		}
+	}
+}

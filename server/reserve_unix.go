@@ -51,10 +51,16 @@ func bind(addr *net.TCPAddr) (*os.File, error) {
 		}
 	}
 	file, err := bindSocket(syscall.AF_INET6, v6)
-	if errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EADDRNOTAVAIL) && v6.Addr == [16]byte{} {
+	if ipv4WillDo(v6, err) {
 		return bindSocket(syscall.AF_INET, &syscall.SockaddrInet4{Port: addr.Port})
 	}
 	return file, err
+}
+
+// ipv4WillDo reports that every address was asked for on a machine without IPv6. Who asked for
+// one, such as the loopback, must not get all instead.
+func ipv4WillDo(asked *syscall.SockaddrInet6, err error) bool {
+	return (errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EADDRNOTAVAIL)) && asked.Addr == [16]byte{}
 }
 
 // bindSocket binds a socket to an address that it shares with no other. Linux lets two sockets
