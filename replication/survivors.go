@@ -30,8 +30,8 @@ var (
 	ErrMayRun = errors.New("replicas may still run")
 	// ErrNotGone: the operator takes a broker for gone that answers.
 	ErrNotGone = errors.New("the broker answers and stops its replica by itself")
-	// ErrNoSurvivor: no replica is left that could go on.
-	ErrNoSurvivor = errors.New("nothing is left of any replica that could go on: the partition can only be deleted with its topic")
+	// ErrNoSurvivor: no replica is left that could go on, or not the one that was named.
+	ErrNoSurvivor = errors.New("no replica is left that could go on")
 	// ErrRecoveryWaits: the recovery has begun, and goes on by itself. This one comes
 	// after a change.
 	ErrRecoveryWaits = errors.New("the recovery has begun")
@@ -261,11 +261,13 @@ func (s *Survivors) check(from metadata.NodeID, gone []metadata.NodeID) error {
 	if s.Leader != NoLeader {
 		return fmt.Errorf("%w: broker %d", ErrHasLeader, s.Leader)
 	}
-	left := false
+	var left []metadata.NodeID
 	lost := map[metadata.NodeID]bool{} // whether a broker has a replica that it cannot stop
 	for _, r := range s.Replicas {
 		lost[r.Node] = lost[r.Node] || !r.stopsItself()
-		left = left || r.stopsItself() && (from == NoLeader || r.Node == from) && !r.Missing && (!r.Known || r.LastIndex > 0)
+		if r.stopsItself() && !r.Missing && (!r.Known || r.LastIndex > 0) && !slices.Contains(left, r.Node) {
+			left = append(left, r.Node)
+		}
 	}
 	for _, node := range append(slices.Clone(gone), from) {
 		if _, has := lost[node]; !has && node != NoLeader {
@@ -279,8 +281,10 @@ func (s *Survivors) check(from metadata.NodeID, gone []metadata.NodeID) error {
 	}
 	mayRun := slices.DeleteFunc(s.MayRun(), func(n metadata.NodeID) bool { return slices.Contains(gone, n) })
 	switch {
-	case !left && !s.Recovering:
-		return ErrNoSurvivor
+	case len(left) == 0 && !s.Recovering:
+		return fmt.Errorf("%w: the partition can only be deleted with its topic", ErrNoSurvivor)
+	case from != NoLeader && !slices.Contains(left, from) && !s.Recovering:
+		return fmt.Errorf("on broker %d %w, but there is a log on %s", from, ErrNoSurvivor, brokers(left))
 	case len(mayRun) > 0:
 		return fmt.Errorf("%w: on %s", ErrMayRun, brokers(mayRun))
 	}

@@ -201,9 +201,18 @@ func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
 	if len(out.Waiting) > 0 {
 		fmt.Fprintf(w, "a recovery has begun, and waits until the replica on %s is stopped\n", brokerList(out.Waiting))
 	}
+	var left []int32
+	for _, r := range out.Replicas {
+		if !r.Missing && !r.OtherDisk {
+			left = append(left, int32(r.Node))
+		}
+	}
 	switch {
-	case !slices.ContainsFunc(out.Replicas, func(r replication.ReplicaState) bool { return !r.Missing }):
+	case len(left) == 0:
 		fmt.Fprintln(w, "nothing is left of any replica: the partition can only be deleted with its topic")
+		return
+	case out.Take >= 0 && !slices.Contains(left, out.Take):
+		fmt.Fprintf(w, "nothing is left on broker %d: name another with --from, or none for the longest log\n", out.Take)
 		return
 	case out.Take < 0:
 		fmt.Fprintln(w, "the logs are read when the replicas have stopped: the partition would go on with the longest")

@@ -114,3 +114,18 @@ func TestRecoverPartition(t *testing.T) {
 		t.Errorf("exit %d\n%s%s", o.code, o.out, o.err)
 	}
 }
+
+// TestRecoverPromisesNoLostLog: a dry run does not go on with a log that is not there.
+func TestRecoverPromisesNoLostLog(t *testing.T) {
+	whole := replication.ReplicaState{Node: 1, Up: true, Known: true, LastIndex: 9, End: 5}
+	for _, lost := range []replication.ReplicaState{{Node: 2, Up: true, Missing: true}, {Node: 2, Up: true, OtherDisk: true}} {
+		for from, replicas := range map[int32][]replication.ReplicaState{-1: {lost}, 2: {whole, lost}} {
+			var page strings.Builder
+			o := debugRecoverOptions{from: from}
+			o.write(&page, o.output(&server.RecoverReport{Leader: -1, Best: -1, Replicas: replicas}))
+			if strings.Contains(page.String(), "would go on") || strings.Contains(page.String(), "deleted") != (from < 0) {
+				t.Errorf("--from %d of %+v:\n%s", from, replicas, &page)
+			}
+		}
+	}
+}
