@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/replication/metadata"
@@ -107,10 +108,15 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 			return noPartition(o.topic, p, len(all))
 		}
 	}
+	if o.dryRun {
+		if err := o.refusal(ctx, c, all); err != nil {
+			return err
+		}
+	}
 	moves := []partitionMove{}
 	for _, p := range all {
 		begun, moving := under[p.Topic][p.Partition]
-		if (len(o.partitions) == 0 || slices.Contains(o.partitions, p.Partition)) && (moving || !slices.Equal(p.Replicas, o.to)) {
+		if o.chosen(p) && (moving || !slices.Equal(p.Replicas, o.to)) {
 			from := p.Replicas
 			if moving {
 				from = moveBegun(begun).From
@@ -119,6 +125,38 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 		}
 	}
 	return o.app.move(ctx, c, "move "+o.topic, moves, o.dryRun, o.parallel)
+}
+
+func (o *clusterMoveOptions) chosen(p clusterPartitionOutput) bool {
+	return len(o.partitions) == 0 || slices.Contains(o.partitions, p.Partition)
+}
+
+// refusal is what the brokers would say against --to: their request has no dry run.
+func (o *clusterMoveOptions) refusal(ctx context.Context, c *client.Client, all []clusterPartitionOutput) error {
+	described, err := describeCluster(ctx, c)
+	if err != nil {
+		return err
+	}
+	drained, err := drainedBrokers(ctx, c, described.Brokers)
+	if err != nil {
+		return err
+	}
+	for i, id := range o.to {
+		comes := func(p clusterPartitionOutput) bool { return o.chosen(p) && !slices.Contains(p.Replicas, id) }
+		var why string
+		switch {
+		case !slices.ContainsFunc(described.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == id }):
+			why = fmt.Sprintf("there is no broker %d", id)
+		case slices.Contains(o.to[:i], id):
+			why = fmt.Sprintf("broker %d is named twice", id)
+		case drained[id] && slices.ContainsFunc(all, comes):
+			why = fmt.Sprintf("broker %d is drained", id)
+		default:
+			continue
+		}
+		return advise(refused("move "+o.topic, &why, kerr.InvalidReplicaAssignment), "see: millrace cluster brokers")
+	}
+	return nil
 }
 
 // takeBack cancels what is under way.

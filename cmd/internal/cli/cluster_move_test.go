@@ -250,3 +250,33 @@ func TestMoveUsage(t *testing.T) {
 		}
 	}
 }
+
+// TestDryRunOfRefusedMove: what the brokers would refuse is not shown as a plan.
+func TestDryRunOfRefusedMove(t *testing.T) {
+	cluster := millracetest.Start(t, millracetest.Nodes(3))
+	do := func(line string) outcome {
+		t.Helper()
+		return runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}, "", strings.Fields(line+" --timeout 30s")...)
+	}
+	for _, line := range []string{"topic create t -p 1 -r 1", "cluster drain 3", "cluster move t --to 2", "cluster move t --to 1", "cluster move t --to 2,1 --dry-run"} {
+		pollUntil(t, func() bool { return do(line).code == 0 })
+	}
+	for to, want := range map[string]string{"9": "there is no broker 9", "2,2": "broker 2 is named twice", "1,3": "broker 3 is drained"} {
+		if o := do("cluster move t --dry-run --to " + to); o.code != exitError || !strings.Contains(o.err, want) {
+			t.Errorf("--to %s: exit %d\n%s%s", to, o.code, o.out, o.err)
+		}
+	}
+}
+
+// TestPlanOfMoves holds what a dry run shows, for which the one broker of TestGolden is too few.
+func TestPlanOfMoves(t *testing.T) {
+	moves := []partitionMove{{"golden-text", 0, []int32{1}, []int32{2, 1}}, {"golden-text", 1, []int32{1}, []int32{2, 1}}}
+	for _, format := range []string{"text", "json", "yaml"} {
+		var page strings.Builder
+		a := &app{Environment: Environment{Out: &page}, format: format}
+		if err := a.move(t.Context(), nil, "move", moves, true, 1); err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "cluster-move-dry."+format, outcome{out: page.String()})
+	}
+}

@@ -124,7 +124,6 @@ func TestGolden(t *testing.T) {
 		act("cluster-undrain."+format, "", "cluster", "undrain", "1", "--format", format)
 	}
 	for _, format := range []string{"text", "json", "yaml"} {
-		act("cluster-move-dry."+format, "", "cluster", "move", "golden-text", "--to", "2,1", "--dry-run", "--format", format)
 		act("cluster-move-none."+format, "", "cluster", "move", "golden-text", "--to", "1", "--format", format)
 		act("cluster-move-cancel."+format, "", "cluster", "move", "--cancel", "--format", format)
 		act("cluster-balance."+format, "", "cluster", "balance", "--format", format)
