@@ -103,10 +103,8 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range o.partitions {
-		if p < 0 || int(p) >= len(all) {
-			return noPartition(o.topic, p, len(all))
-		}
+	if err := o.checkPartitions(len(all)); err != nil {
+		return err
 	}
 	if o.dryRun {
 		if err := o.refusal(ctx, c, all); err != nil {
@@ -125,6 +123,16 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 		}
 	}
 	return o.app.move(ctx, c, "move "+o.topic, moves, o.dryRun, o.parallel)
+}
+
+// checkPartitions holds -p against a topic of so many.
+func (o *clusterMoveOptions) checkPartitions(count int) error {
+	for _, p := range o.partitions {
+		if p < 0 || int(p) >= count {
+			return noPartition(o.topic, p, count)
+		}
+	}
+	return nil
 }
 
 func (o *clusterMoveOptions) chosen(p clusterPartitionOutput) bool {
@@ -162,7 +170,11 @@ func (o *clusterMoveOptions) refusal(ctx context.Context, c *client.Client, all 
 // takeBack cancels what is under way.
 func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) error {
 	if o.topic != "" {
-		if _, err := allPartitions(ctx, c, []string{o.topic}); err != nil { // it may not exist
+		all, err := allPartitions(ctx, c, []string{o.topic})
+		if err != nil {
+			return err
+		}
+		if err := o.checkPartitions(len(all)); err != nil {
 			return err
 		}
 	}
