@@ -148,12 +148,15 @@ func TestGolden(t *testing.T) {
 	act("debug-recover-unknown.text", "", "debug", "recover-partition", "golden-text", "7", "--accept-data-loss")
 	act("debug-recover-usage.text", "", "debug", "recover-partition", "golden-text", "all")
 	for _, format := range []string{"text", "json", "yaml"} {
-		act("topic-trim-dry."+format, "", "topic", "trim", "golden-text", "--offset", "1", "--dry-run", "--format", format)
+		act("topic-trim-dry."+format, "", "topic", "trim", "golden-text", "-p", "1", "--offset", "1", "--dry-run", "--format", format)
 	}
 	act("topic-trim-unconfirmed.text", "", "topic", "trim", "golden-text", "--offset", "end")
 	act("topic-trim-nothing.json", "", "topic", "trim", "golden-text", "--before", "2001-01-01", "-y", "--format", "json")
 	act("topic-trim-no-partition.text", "", "topic", "trim", "golden-text", "--offset", "1", "-p", "7")
 	act("topic-trim-outside.text", "", "topic", "trim", "golden-text", "--offset", "100", "-y")
+	act("topic-trim.text", "", "topic", "trim", "golden-text", "--offset", "end", "-y")
+	act("topic-trim-below.text", "", "topic", "trim", "golden-text", "-p", "1", "--offset", "1", "-y")
+	act("cluster-move-cancel-no-partition.text", "", "cluster", "move", "golden-text", "-p", "7", "--cancel")
 	look("topic-describe-trimmed", "topic", "describe", "golden-text")
 	act("topic-trim-own.text", "", "topic", "trim", "__consumer_offsets", "--offset", "end", "-y")
 	act("topic-delete-unconfirmed.text", "", "topic", "delete", "golden-text")

@@ -124,8 +124,8 @@ func (o *topicTrimOptions) position() (client.Position, error) {
 	return client.Time(at), nil
 }
 
-// plan works out the new log starts. An offset that a log does not have is taken as its
-// nearest end, and that is said.
+// plan works out the new log starts. An offset below a log deletes nothing, and that is said.
+// One beyond it is refused, as the broker would: a digit too many must not empty a topic.
 func (o *topicTrimOptions) plan(ctx context.Context, c *client.Client, to client.Position) ([]topicTrimResult, error) {
 	topic, err := c.Admin().Describe(ctx, o.topic)
 	if err != nil {
@@ -160,6 +160,12 @@ func (o *topicTrimOptions) plan(ctx context.Context, c *client.Client, to client
 		found, err := lookUp(ctx, c, o.topic, o.partitions, offset)
 		if err != nil {
 			return nil, err
+		}
+		for _, p := range plan {
+			if end := found.ends[p.Partition]; offset > end {
+				err := fmt.Errorf("offset %d is beyond the end of topic %q partition %d, which is %d", offset, o.topic, p.Partition, end)
+				return nil, advise(err, "nothing was deleted; choose partitions with -p, or all records with --offset end")
+			}
 		}
 		if note := found.outside(o.topic); note != "" {
 			fmt.Fprintf(o.app.Err, "note: %s\n", note)
