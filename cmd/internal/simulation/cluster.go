@@ -45,6 +45,9 @@ type cluster struct {
 	// replicated: the topic is of millrace.durability=replicated.
 	replicated bool
 	deaths     atomic.Int64 // at crash points
+	// disordered: while there are faults, requests overtake each other and arrive twice.
+	disordered bool
+	disorder   disorder
 }
 
 // node is a machine: its disk, and the process that runs on it, if any.
@@ -226,6 +229,9 @@ func (n *node) dialer(p *process) func(context.Context, string) (net.Conn, error
 		if err == nil && p.dead.Load() {
 			_ = conn.Close()
 			err = errors.New("this machine is off")
+		}
+		if err == nil && n.cluster.disordered {
+			conn = n.cluster.disorder.wrap(conn)
 		}
 		return conn, err
 	}

@@ -20,6 +20,7 @@
 //	losses.go        disks, folders and votes that are lost
 //	recreate.go      a topic that is deleted, and another one of its name
 //	disks.go         slow, hung and full disks
+//	disorder.go      requests out of order, and twice
 //	model.go         a partition's history, and when it is linearizable
 //	groups.go        consumer groups, which commit positions and fetch them
 //	trims.go         trims of a partition's beginning, and what they promise
@@ -56,9 +57,8 @@
 // The mux speaks TCP, and gets what TCP gives: a stream arrives in order and whole,
 // or it ends. So a lost packet is one that comes late (links change their delay all
 // the time), and loss that lasts is silence, after which what was under way still
-// arrives. Frames come in another order only between connections: those of the
-// classes, and those of both directions. Nothing arrives twice by itself; what
-// raft or a client sends again after a reset does.
+// arrives. Every fourth run gets worse than that: beside all other faults, requests of
+// any kind overtake each other within a connection, and arrive again seconds later.
 //
 // # The oracle
 //

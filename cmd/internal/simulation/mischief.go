@@ -58,6 +58,8 @@ var steps = []step{
 
 // run makes so many faults.
 func (m *mischief) run(times int) error {
+	m.disorder.on.Store(true)
+	defer m.disorder.on.Store(false)
 	defer m.disarm()
 	defer m.load.burst.Store(false) // who waits for the cluster to recover need not flood it
 	total := 0

@@ -54,6 +54,7 @@ func simulate(seed uint64) *Result {
 	}
 	s.cluster = newCluster(seed, s.trace, s.faults)
 	s.cluster.replicated = seed%5 == 4
+	s.cluster.disordered = seed%4 == 3
 	s.ledger = durability.NewLedger(uint32(seed), s.faults)
 	partitions := 1 + s.rng.IntN(2)
 	s.load = newLoad(s.cluster, uint32(seed), s.ledger, partitions)
@@ -61,6 +62,8 @@ func simulate(seed uint64) *Result {
 	s.stop()
 	err = errors.Join(err, s.faults.Err())
 	s.steps[crashPointMet] = int(s.cluster.deaths.Load())
+	s.steps[requestHeld] = int(s.cluster.disorder.held.Load())
+	s.steps[requestRepeated] = int(s.cluster.disorder.repeated.Load())
 	return &Result{
 		Counts: s.ledger.Counts(), Trace: s.trace.String(), Err: err,
 		Steps: s.steps, histories: s.load.histories, positions: s.load.positions, logs: s.logs,

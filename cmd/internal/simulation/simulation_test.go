@@ -207,12 +207,13 @@ func (s *tally) enough(t *testing.T) {
 	if s.trims < s.runs {
 		t.Errorf("%d trims in %d runs", s.trims, s.runs)
 	}
-	if s.steps[crashPointMet] == 0 {
-		t.Errorf("in %d runs never: %s", s.runs, crashPointMet)
-	}
+	names := []string{crashPointMet, requestHeld, requestRepeated}
 	for _, step := range steps {
-		if s.steps[step.name] == 0 {
-			t.Errorf("in %d runs never: %s", s.runs, step.name)
+		names = append(names, step.name)
+	}
+	for _, name := range names {
+		if s.steps[name] == 0 {
+			t.Errorf("in %d runs never: %s", s.runs, name)
 		}
 	}
 }
