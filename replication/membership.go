@@ -26,10 +26,11 @@ import (
 //	4. when the configuration is what is wanted the metadata hears of it (ReplicasLeft),
 //	                                            and the nodes of those that left delete them
 //
-// A leader may not have heard of the latest change, and take a step that was wanted once, when
-// the metadata has the partition for done already. So each leader also looks, now and then,
-// whether its groups are what they should be where nothing is being changed, and puts them
-// right by the same steps. Before that it makes sure that it is not the one who is behind.
+// A leader may not have heard of the latest change, when the metadata has the partition for done
+// already, and a replica that was wanted once is about to be deleted. So it gives no vote and
+// removes nobody before it has made sure that it is not behind. It may still take in one that
+// is not wanted: each leader also looks, now and then, whether its groups are what they should
+// be where nothing is being changed, and puts them right by the same steps.
 //
 // A step after which the voters that are connected and hold everything were no majority
 // is not taken (DESIGN 4.4). A lost replica (lost.go) is neither: it leaves first, since
@@ -154,7 +155,7 @@ func (h *Host) driveMembers(a assignment) {
 	}
 	strayed := wanted.IsSettled() || step.what == stepRemove && !slices.Contains(group.target, step.id) && !slices.Contains(group.leaving, step.id)
 	var err error
-	if strayed {
+	if strayed || step.what == stepPromote || step.what == stepRemove {
 		err = h.stillWanted(a)
 	}
 	if err == nil {
@@ -172,14 +173,14 @@ func (h *Host) driveMembers(a assignment) {
 // errWantedOnce: the metadata has changed since it was looked at.
 var errWantedOnce = errors.New("the metadata says something else by now")
 
-// stillWanted makes sure that the metadata's leader knows of no later change of a topic.
+// stillWanted makes sure that the metadata's leader knows of no later change of a partition.
 func (h *Host) stillWanted(a assignment) error {
 	ctx, cancel := context.WithTimeout(h.context, memberReport)
 	defer cancel()
 	if err := h.meta.CaughtUp(ctx); err != nil {
 		return err
 	}
-	if now, ok := h.meta.View().Topic(a.topic.ID); !ok || now != a.topic {
+	if now, ok := h.meta.View().Topic(a.topic.ID); !ok || now.Partitions[a.partition].Changed != a.topic.Partitions[a.partition].Changed {
 		return errWantedOnce
 	}
 	return nil
