@@ -175,7 +175,7 @@ func (h *Host) endRecovery(a assignment) {
 }
 
 // awaitHeir is an error while a new replica of a recovered partition must not be made yet,
-// because the heir has not led. The reconciler hears of its first election. It is an error
+// because the heir's group has no leader. The reconciler hears of one. It is an error
 // of the making, so that the node remembers that this replica is not made, when others are
 // that the metadata has later.
 func (h *Host) awaitHeir(a assignment) error {
@@ -184,7 +184,8 @@ func (h *Host) awaitHeir(a assignment) error {
 		return nil
 	}
 	h.heirless.Store(true) // before the look, so that no news falls between
-	if uint64(h.LastTerm(a.topic.ID, a.partition)) > r.Term {
+	// A term alone says nothing: a leadership that ended before it was ready has one, too.
+	if leader, led := h.Leader(a.topic.ID, a.partition); led && uint64(leader.Term) > r.Term {
 		return nil
 	}
 	return fmt.Errorf("%w; it is known, and does not lead yet", ErrBeingRecovered)

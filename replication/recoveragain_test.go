@@ -1,0 +1,40 @@
+package replication
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// TestHeirThatWasNeverReady: it is elected, and cannot write its first entry. The others keep
+// their logs in place, from which the partition is recovered again.
+func TestHeirThatWasNeverReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.equal(topic, 0, 10, 1, 2, 3)
+		heir, other := c.nodes[0], c.nodes[1]
+		c.nodes[2].stop()
+		disk, host, before := heir.fs, heir.host, other.host.LastTerm(topic.ID, 0)
+		disk.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "votes.log", Repeat: true, Do: func() {
+			if now, _ := host.Meta().View().Topic(topic.ID); now.Partitions[0].Recovery != nil && host.node.MetadataIndex() > topic.Index {
+				disk.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Repeat: true, Err: vfs.ErrNoSpace, Do: func() { time.Sleep(time.Millisecond) }})
+			}
+		}})
+		change := recoverCommand(host, topic, 3)
+		change.From = 1
+		c.change(change)
+		eventually(t, "word of the heir's election", func() bool { return other.host.LastTerm(topic.ID, 0) > before+1000 })
+		time.Sleep(time.Second) // virtual
+		if other.setAside(topic) > 0 {
+			t.Fatal("a log was given up for an heir that never served")
+		}
+		heir.stop()
+		c.recovered(other, topic, NoLeader, 1, 3)
+		c.equal(topic, 0, 10, 2)
+	})
+}
