@@ -38,3 +38,25 @@ func TestHeirThatWasNeverReady(t *testing.T) {
 		c.equal(topic, 0, 10, 2)
 	})
 }
+
+// TestSecondRecoveryHasLaterTerms: no broker that is left remembers the terms of the first heir.
+// Clients do, and its log must never be taken for the longer one.
+func TestSecondRecoveryHasLaterTerms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		topic := c.createOn("orders", 1, 2)
+		c.produceMany(topic, 0, 10)
+		c.nodes[1].stop()
+		first := c.recovered(c.nodes[0], topic, NoLeader, 2)
+		c.nodes[0].stop()
+		c.nodes[1].start()
+		c.nodes[1].failedWith(topic, 0, ErrBeingRecovered)
+		if second := c.recovered(c.nodes[1], topic, NoLeader, 1); second.Term <= first.Term {
+			t.Errorf("the second heir leads in term %d, the first led in %d", second.Term, first.Term)
+		}
+		eventually(t, "all to know who leads", func() bool {
+			info, led := c.nodes[4].host.Leader(topic.ID, 0)
+			return led && info.Node == 2
+		})
+	})
+}

@@ -241,6 +241,9 @@ func (h *Host) Recover(ctx context.Context, topic segment.TopicID, partition int
 		return LeaderInfo{}, err
 	}
 	change := &metadata.RecoverPartition{Topic: topic, Partition: partition, Seen: s.partition.Changed, View: s.index, From: from, Term: uint64(h.LastTerm(topic, partition))}
+	if before := s.partition.Recovery; before != nil { // nobody who is left may have heard of its heir
+		change.Term = max(change.Term, before.Term)
+	}
 	for i, r := range s.partition.Members() {
 		if !s.Replicas[i].stopsItself() && slices.Contains(gone, r.Node) {
 			change.Gone = append(change.Gone, r.Incarnation)
