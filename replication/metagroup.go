@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -462,10 +463,15 @@ func (m *MetaGroup) followView() {
 const saveRetry = time.Second
 
 func (m *MetaGroup) followBrokers(view *metadata.View, seen map[metadata.NodeID]uint64) error {
-	peers := make([]peerEntry, 0, view.BrokerCount())
+	saved := m.forgetUnregistered(view)
+	peers := m.savedLater(view, saved)
 	for b := range view.Brokers() {
 		if b.Node == m.node.ID() {
 			m.checkOwn(b)
+			continue
+		}
+		if slices.ContainsFunc(peers, func(p peerEntry) bool { return p.Node == b.Node }) {
+			m.config.Mux.SetIncarnation(b.Node, b.Incarnation, b.Retired...)
 			continue
 		}
 		if seen[b.Node] != b.Index {
@@ -475,11 +481,23 @@ func (m *MetaGroup) followBrokers(view *metadata.View, seen map[metadata.NodeID]
 		}
 		peers = append(peers, peerEntry{b.Node, b.Incarnation, b.RPCAddress, b.Start, b.Session})
 	}
-	saved := m.forgetUnregistered(view)
 	if len(peers) == 0 { // nothing known yet; what is saved is better
 		peers = saved
 	}
+	slices.SortFunc(peers, func(a, b peerEntry) int { return cmp.Compare(a.Node, b.Node) })
 	return m.node.setPeers(peers)
+}
+
+// savedLater are the saved brokers of which a view knows less. Until it has the registration of
+// this process it may be an old snapshot, or a part of the log.
+func (m *MetaGroup) savedLater(view *metadata.View, saved []peerEntry) []peerEntry {
+	if view.HasSession(m.node.ID(), m.process.Load()) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(saved), func(p peerEntry) bool {
+		b, ok := view.Broker(p.Node)
+		return ok && (b.Incarnation == p.Incarnation && b.Start >= p.Starts || slices.Contains(b.Retired, p.Incarnation) || view.Retired(p.Incarnation))
+	})
 }
 
 // forgetUnregistered has the mux dial no broker any more that was unregistered, perhaps while
