@@ -310,7 +310,7 @@ func (h *Host) forgetFailed(view *metadata.View) (failed error) {
 		if has {
 			now, has = topic.Partitions[group.Partition].On(h.node.ID())
 		}
-		if !has { // what is left of its folder goes with the topic, or is set aside at the next start
+		if !has { // what is left of its folder goes with the topic, or the next start finds it (left.go)
 			if err := h.votes.Forget(group); err != nil {
 				failed = errors.Join(failed, err)
 				continue
