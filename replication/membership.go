@@ -157,6 +157,8 @@ func (h *Host) driveMembers(a assignment) {
 	var err error
 	if strayed || step.what == stepPromote || step.what == stepRemove {
 		err = h.stillWanted(a)
+	} else if step.what == stepReport {
+		err = h.stillLeads(p, term)
 	}
 	if err == nil {
 		err = h.takeStep(a, p, in, step, index)
@@ -184,6 +186,14 @@ func (h *Host) stillWanted(a assignment) error {
 		return errWantedOnce
 	}
 	return nil
+}
+
+// stillLeads makes sure that no later leader has changed the members that were read before. One
+// that is elected from here on knows what is wanted before it changes any (stillWanted).
+func (h *Host) stillLeads(p *Partition, term segment.Term) error {
+	ctx, cancel := context.WithTimeout(h.context, confirmTimeout)
+	defer cancel()
+	return p.Confirm(ctx, term)
 }
 
 // committedMembers are the members of the group, the entry that says so, and a commit index

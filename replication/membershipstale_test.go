@@ -49,3 +49,30 @@ func TestLeaderThatMissedACancellation(t *testing.T) {
 		c.equal(topic, 0, 20, first.id, behind.id)
 	})
 }
+
+// TestDeposedLeaderReportsNothing: a leader is cut off from its group, which moves on under
+// another. When the move is taken back, the members that it knows are those that are wanted. If it
+// said so, the only voter would be deleted.
+func TestDeposedLeaderReportsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 5, longTimings)
+		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		id, _ := c.nodes[0].host.Meta().Leader()
+		old, next, third, target := c.nodes[id%5], c.nodes[(id+1)%5], c.nodes[(id+2)%5], c.nodes[(id+3)%5]
+		topic := c.createOn("orders", old.id, next.id, third.id)
+		c.produceMany(topic, 0, 10)
+		c.ledHere(topic, old.id)
+		c.equal(topic, 0, 10, old.id, next.id, third.id)
+		old.between(c.network.Cut, target)
+		old.between(c.network.Drop, next, third)
+		must(t, partitionOn(t, next, topic).current().facade.Campaign(t.Context()))
+		c.reassign(topic, target.id)
+		only := partitionOn(t, target, topic)
+		eventually(t, "the new replica to be alone", func() bool { return len(only.committedIDs()) == 1 })
+		c.reassign(topic, old.id, next.id, third.id)
+		time.Sleep(strayInterval)
+		c.network.RestoreAll()
+		c.settledOn(topic, old.id, next.id, third.id)
+		c.equal(topic, 0, 10, old.id, next.id, third.id)
+	})
+}
