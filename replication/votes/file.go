@@ -73,7 +73,7 @@ func Open(fsys vfs.FS, path string) (*File, error) {
 	}
 	err = file.rewrite(content.groups)
 	if errors.Is(err, vfs.ErrNoSpace) && !errors.Is(err, ErrFailed) && data != nil && content.tail == endsClean {
-		err = file.reuse(int64(len(data)), content)
+		err = file.reuse(data, content)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the file of votes: %w", errors.Join(err, file.close()))
@@ -334,16 +334,22 @@ func encodeFile(groups map[transport.GroupID]groupState) (data []byte, sequence 
 	return append(appendHeader(nil, int64(blockSize+len(rounds))), rounds...), sequence
 }
 
-// reuse goes on with the old file, for lack of space for a new one. The sync
-// makes durable what a process left behind that died after writing it.
-func (f *diskFile) reuse(size int64, content content) error {
+// reuse goes on with the old file, for lack of space for a new one. What a process left
+// behind that died after writing it is written again: if its sync failed, another one
+// alone would not make it durable.
+func (f *diskFile) reuse(data []byte, content content) error {
 	file, err := f.fs.Open(f.path)
 	if err != nil {
 		return err
 	}
 	f.file, f.end, f.sequence = file, content.end, content.next
-	f.capacity, f.rewriteAt = size, content.end+retryRewrite
+	f.capacity, f.rewriteAt = int64(len(data)), content.end+retryRewrite
 	f.identify()
+	end := min(content.end, f.capacity)
+	last := max(0, end-maxRoundSize) // each round before the last was synced
+	if _, err := file.WriteAt(data[last:end], last); err != nil {
+		return finalError("write votes again", err)
+	}
 	if err := file.Sync(); err != nil {
 		return finalError("sync votes", err)
 	}

@@ -474,10 +474,13 @@ func TestOpenMakesDurableWhatItReads(t *testing.T) {
 
 // TestReopenedOnAFullDisk is the same where no new file can be made.
 func TestReopenedOnAFullDisk(t *testing.T) {
-	disk := testDisk(t, 1)
-	leaveUnsynced(t, disk, false)
-	disk.SetFree(0)
-	readAndLosePower(t, disk)
+	for _, fails := range []bool{false, true} {
+		disk := testDisk(t, 1)
+		leaveUnsynced(t, disk, fails)
+		must(t, disk.Remove(votesPath+spareSuffix)) // or its space would do
+		disk.SetFree(0)
+		readAndLosePower(t, disk)
+	}
 }
 
 // leaveUnsynced leaves a file whose last round, term 4 of group 1, was written
