@@ -26,6 +26,8 @@ import (
 type upPeers struct {
 	mu    sync.Mutex
 	peers []upPeer
+	// stood is when this replica campaigned on their word; zero once one has taken it back.
+	stood time.Time
 }
 
 // upPeer is one of them.
@@ -97,6 +99,9 @@ func (u *upPeers) heard(s transport.GroupUp) bool {
 	if known && before == s && (s.Probation == 0 || now.Sub(p.answered) < answerPause) {
 		return false
 	}
+	if known {
+		u.stood = time.Time{}
+	}
 	p.answered = now
 	return true
 }
@@ -106,8 +111,21 @@ func (u *upPeers) gone(id raft.ServerID) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if p := u.findLocked(id); p != nil {
-		p.connected = false
+		p.connected, u.stood = false, time.Time{}
 	}
+}
+
+// mayStand notes a campaign, unless the replica is still the candidate of one that can be won:
+// the majority that it was begun for is there as it was. Where a thousand groups start at once
+// votes take seconds, and a second campaign would throw them away, or depose who got them.
+func (u *upPeers) mayStand(candidate bool) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if candidate && time.Since(u.stood) < maxVoting {
+		return false
+	}
+	u.stood = time.Now()
+	return true
 }
 
 // shouldCampaign decides for the replica own of a group with these members, in
@@ -195,6 +213,8 @@ const (
 	// secondChoice is how long replicas on connected nodes are waited for before
 	// those that spoke decide without them.
 	secondChoice = 300 * time.Millisecond
+	// firstChoice is how long a group that was never led waits for its preferred replica.
+	firstChoice = 2 * time.Second
 )
 
 // standForElection campaigns now if it is this replica's turn, and looks once
@@ -209,10 +229,20 @@ func (p *Partition) standForElection() {
 	p.restarts.Go(func() {
 		select {
 		case <-p.stop:
-		case <-time.After(secondChoice):
+		case <-time.After(p.timeToSpeak()):
 			p.campaignIfFirst(func(raft.ServerID) bool { return false })
 		}
 	})
+}
+
+// timeToSpeak is how long connected peers have. Brokers that make a thousand replicas are
+// a second apart; whoever stood in for the preferred one would meet its campaign, and one of the
+// two could depose the other without being elected.
+func (p *Partition) timeToSpeak() time.Duration {
+	if members := p.members(); p.Log().LastIndex() == 1 && len(members) > 0 && members[0] != p.local {
+		return firstChoice
+	}
+	return secondChoice
 }
 
 // connected reports whether a replica's node is there, so that the replica will
@@ -238,7 +268,9 @@ func (p *Partition) campaignIfFirst(expected func(raft.ServerID) bool) {
 	if !running || in == nil || !p.peers.shouldCampaign(own, p.members(), expected) {
 		return
 	}
-	p.startCampaign(in, func() {})
+	if p.peers.mayStand(in.raft.State() == raft.Candidate) {
+		p.startCampaign(in, func() {})
+	}
 }
 
 // startCampaign asks raft for an election, unless it has been asked and has not
