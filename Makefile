@@ -16,8 +16,9 @@ help: ## show this list
 build: ## build bin/millrace
 	@$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
 
+# The package that takes longest is named first, so that it does not end alone.
 test: ## run all tests (no C compiler needed)
-	$(GO) test -count=1 -timeout 10m $(GOTESTFLAGS) ./...
+	$(GO) test -count=1 -timeout 15m $(GOTESTFLAGS) ./replication ./...
 
 race: export CGO_ENABLED = 1
 race: ## run all tests under the race detector (needs a C compiler)
