@@ -31,14 +31,15 @@ import (
 type leftReplica struct {
 	id       raft.ServerID
 	released bool // its removal is committed
-	found    bool // at the start: it was not seen to leave
+	found    bool // it was not seen to leave
 }
 
 // removeLeft removes the replicas of this node that have left their groups. That is
 // said by the metadata only after the group's configuration without them was committed.
 func (h *Host) removeLeft(view *metadata.View, topics []*metadata.Topic) error {
 	for p, topic := range h.runningOf(topics) {
-		if slices.Contains(serverIDs(topic.Partitions[p.group.Partition].Members()), p.local) {
+		now := topic.Partitions[p.group.Partition]
+		if slices.Contains(serverIDs(now.Members()), p.local) {
 			continue
 		}
 		h.logger.Info("a replica has left its group and is removed", "topic", p.topic, "partition", p.group.Partition)
@@ -46,9 +47,16 @@ func (h *Host) removeLeft(view *metadata.View, topics []*metadata.Topic) error {
 		if err := p.Close(); err != nil {
 			h.logger.Warn("closing a replica that left", "topic", p.topic, "err", err)
 		}
-		h.setLeft(p.group, leftReplica{id: p.local, released: true})
+		released := p.releasedBy(now)
+		h.setLeft(p.group, leftReplica{id: p.local, released: released, found: !released})
 	}
 	return h.removeReleased(view)
+}
+
+// releasedBy reports whether metadata that does not name this replica proves that its group went
+// on without it. A recovery that is under way hides the one before, which may have dropped it.
+func (p *Partition) releasedBy(now metadata.Partition) bool {
+	return !now.IsRecovering()
 }
 
 // removeReleased deletes the folders of replicas that are known to have left. One that could not

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,5 +60,46 @@ func TestSecondRecoveryHasLaterTerms(t *testing.T) {
 			info, led := c.nodes[4].host.Leader(topic.ID, 0)
 			return led && info.Node == 2
 		})
+	})
+}
+
+// holdReconciler keeps a node busy with the folder of another topic. Its replicas run on whatever
+// the metadata says, and afterwards it sees the last view alone, as one that was cut off may.
+func (n *hostNode) holdReconciler() (release func()) {
+	n.cluster.Helper()
+	back := make(chan struct{})
+	fault := n.fs.Inject(crashfs.Fault{Op: crashfs.OpChange, PathContains: "/topics/busy", Stall: back})
+	release = sync.OnceFunc(func() { close(back) })
+	n.cluster.Cleanup(release)
+	n.cluster.createOn(fmt.Sprint("busy", n.id), n.id)
+	eventually(n.cluster.T, "the reconciler to wait", func() bool { return fault.Fired() > 0 })
+	return release
+}
+
+// TestLeavingReplicaMissesARecovery: it has no successor, and its broker finds that out during a
+// second recovery. No group has released it, and it has records that the heir lacks.
+func TestLeavingReplicaMissesARecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.equal(topic, 0, 10, 1, 2, 3)
+		heir, leaving := c.nodes[0], c.nodes[2]
+		heir.stop()
+		c.produceMany(topic, 10, 20)
+		release := leaving.holdReconciler()
+		c.nodes[1].stop()
+		c.reassign(topic, 1, 2)
+		c.change(recoverCommand(leaving.host, topic, 2, 3))
+		heir.start()
+		c.equal(topic, 0, 10, 1)
+		c.change(recoverCommand(heir.host, topic)) // it waits for the second broker
+		release()
+		leaving.reconciled()
+		if kept := leaving.setAside(topic); kept != 1 {
+			_, err := leaving.fs.Stat(leaving.folder(topic, 0))
+			t.Errorf("%d folders are set aside, want 1; in its place: %v", kept, err)
+		}
 	})
 }
