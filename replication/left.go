@@ -49,14 +49,21 @@ func (h *Host) removeLeft(view *metadata.View, topics []*metadata.Topic) error {
 		}
 		released := p.releasedBy(now)
 		h.setLeft(p.group, leftReplica{id: p.local, released: released, found: !released})
+		if !released {
+			poke(h.lost)
+		}
 	}
 	return h.removeReleased(view)
 }
 
 // releasedBy reports whether metadata that does not name this replica proves that its group went
 // on without it. A recovery that is under way hides the one before, which may have dropped it.
+// And metadata that was recovered may never have heard of it: by that, the group has reached
+// nothing since the replica came.
 func (p *Partition) releasedBy(now metadata.Partition) bool {
-	return !now.IsRecovering()
+	return !now.IsRecovering() && slices.ContainsFunc(p.assigned(), func(r metadata.Replica) bool {
+		return transport.ServerID(r.Node, r.Incarnation) == p.local && r.Index < now.Reached
+	})
 }
 
 // removeReleased deletes the folders of replicas that are known to have left. One that could not

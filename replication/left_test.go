@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -109,6 +110,43 @@ func TestLeftReplicaOfARecoveredPartitionIsKept(t *testing.T) {
 		eventually(t, "the folder to be dealt with", func() bool { return len(n.host.leftReplicas()) == 0 })
 		if kept := n.setAside(topic); kept != 1 {
 			t.Errorf("%d folders are set aside, want 1", kept)
+		}
+	})
+}
+
+// TestReplicaOfAForgottenMoveIsKept: the metadata is recovered on a broker that has not heard of a
+// move. The one with the only replica was cut off, runs on, and is sent a snapshot without it.
+func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		topic := c.createOn("orders", 2)
+		c.produceMany(topic, 0, 10)
+		survivor, only := c.nodes[0], c.nodes[4]
+		survivor.stop()
+		c.reassign(topic, only.id)
+		c.settledOn(topic, only.id)
+		only.between(c.network.Cut, c.nodes[:4]...)
+		for _, n := range c.nodes[1:4] {
+			n.stop()
+		}
+		must(t, survivor.recoverMetadata(2, 3, 4))
+		survivor.start()
+		meta := survivor.host.Meta()
+		for range 20 { // beyond the end of the other log
+			_, _, err := meta.Change(t.Context(), &metadata.AllocateProducerIDs{Node: survivor.id, Count: 1})
+			must(t, err)
+		}
+		group := meta.current().raft
+		config := group.ReloadableConfig()
+		config.TrailingLogs = 1
+		must(t, group.ReloadConfig(config))
+		must(t, group.Snapshot().Error())
+		c.network.RestoreAll()
+		eventually(t, "the move to be forgotten", func() bool { return !only.host.assigned(only.host.Meta().View(), topic.ID, 0) })
+		time.Sleep(2 * replaceInterval)
+		if _, err := only.fs.Stat(only.folder(topic, 0)); err != nil {
+			t.Errorf("the only copy is gone: %v", err)
 		}
 	})
 }
