@@ -165,6 +165,9 @@ func (h *Host) makeFolder(fsys vfs.FS, a *assignment) error {
 	if survivor, term, ok := a.topic.Partitions[a.partition].HeirOf(a.replica); ok {
 		return h.adoptReplica(*a, survivor, term)
 	}
+	if written, err := h.wasWritten(*a); written || err != nil {
+		return err // it is opened as any other, and found to have lost its votes
+	}
 	if err := h.awaitHeir(*a); err != nil {
 		return err
 	}
@@ -203,6 +206,23 @@ func (h *Host) hasRun(a assignment) bool {
 		made = a.firstTerm()
 	}
 	return !planted.NoIncarnation && h.votes.Term(a.group(), a.replica.Incarnation) > made
+}
+
+// wasWritten is hasRun where the votes are lost too: the log of this very replica is there, with
+// more than the one entry that it may be made with.
+func (h *Host) wasWritten(a assignment) (bool, error) {
+	if planted.NoIncarnation {
+		return false, nil
+	}
+	l, err := h.openStopped(a, a.replica.Incarnation)
+	if mayPass(err) || errors.As(err, new(*log.FatalError)) {
+		return false, h.fatalStorage(err)
+	}
+	if err != nil {
+		return false, nil // there is none, another's, or a half-made one
+	}
+	written := l.LastIndex() > 1
+	return written, h.fatalStorage(l.Close())
 }
 
 // makeVotes writes a new replica into the file of votes; one without a log of its own has

@@ -458,3 +458,32 @@ func TestOlderNodeFileAfterAMove(t *testing.T) {
 	c.produceMany(topic, 20, 25)
 	c.equal(topic, 0, 25, 3)
 }
+
+// TestOlderNodeFileWithoutVotes: the file of votes is lost as well, so that only the log tells
+// that its replica has run. It is a lost one, from which the partition can be recovered.
+func TestOlderNodeFileWithoutVotes(t *testing.T) {
+	for name, first := range map[string]metadata.NodeID{"created here": 3, "moved here": 1} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				n := c.nodes[2]
+				saved, err := vfs.ReadFile(n.fs, "/data/node.json", 1<<20)
+				must(t, err)
+				topic := c.createOn("orders", first)
+				c.produceMany(topic, 0, 20)
+				c.reassign(topic, n.id)
+				c.settledOn(topic, n.id)
+				n.stop()
+				must(t, vfs.WriteFile(n.fs, "/data/node.json", saved))
+				must(t, n.fs.Remove("/data/votes.log"))
+				n.start()
+				eventually(t, "the replica to be looked at", func() bool { return n.host.has(assignment{topic: topic}.group()) })
+				if p, runs := n.host.Partition(topic.ID, 0); runs {
+					t.Fatalf("it runs, with %d records of 20", p.Log().NextOffset())
+				}
+				c.recovered(n, topic, NoLeader)
+				c.equal(topic, 0, 20, n.id)
+			})
+		})
+	}
+}
