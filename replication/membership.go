@@ -144,6 +144,9 @@ func (h *Host) driveMembers(a assignment) {
 	// everything that anybody was told to be safe.
 	matches := in.facade.Matches(term)
 	wanted := a.topic.Partitions[a.partition]
+	if wanted.Recovery != nil && p.replacedBy(wanted) {
+		return // those that are wanted are another group; the reconciler stops this replica
+	}
 	group := memberState{
 		own: p.local, servers: servers, target: serverIDs(wanted.Replicas), leaving: serverIDs(wanted.Leaving),
 		successors: successorIDs(wanted),

@@ -103,3 +103,34 @@ func TestLeavingReplicaMissesARecovery(t *testing.T) {
 		}
 	})
 }
+
+// TestReplacedLeaderTakesNobodyIn: a leader that was taken for gone hears of a move of the
+// recovered partition before its broker has stopped it. A replica that learned from it would have
+// another history than the heir.
+func TestReplacedLeaderTakesNobodyIn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.equal(topic, 0, 10, 1, 2, 3)
+		heir, second, third, target := c.nodes[0], c.nodes[1], c.nodes[2], c.nodes[3]
+		heir.stop()
+		c.produceMany(topic, 10, 20)
+		releaseSecond, releaseThird := second.holdReconciler(), third.holdReconciler()
+		c.change(recoverCommand(second.host, topic, 2, 3))
+		heir.start()
+		c.equal(topic, 0, 10, 1)
+		heir.stop()
+		c.reassign(topic, 1, 4)
+		time.Sleep(time.Second)
+		if end := partitionOn(t, target, topic).Log().NextOffset(); end > 0 {
+			t.Errorf("the new replica has %d records of the old group", end)
+		}
+		releaseSecond()
+		releaseThird()
+		heir.start()
+		c.settledOn(topic, 1, 4)
+		c.equal(topic, 0, 10, 1, 4)
+	})
+}
