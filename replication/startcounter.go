@@ -66,8 +66,8 @@ func (m *MetaGroup) raiseStartsHourly() {
 			return
 		case <-ticker.C:
 		}
-		if m.node.read().StartUnused {
-			continue
+		if !m.View().HasSession(m.node.ID(), m.process.Load()) {
+			continue // the cluster has not accepted this start
 		}
 		err := m.node.RaiseStarts()
 		if err != nil && mayPass(err) {
