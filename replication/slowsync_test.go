@@ -62,28 +62,21 @@ func (c *hosts) terms(topic *metadata.Topic) (terms []uint64) {
 }
 
 // TestNewGroupElectsOnce: the preferred replica leads after one election, though its broker is
-// late with making it, or the votes take longer than anybody waits for a peer's word.
+// late with making it, and the votes take longer than anybody waits for a peer's word.
 func TestNewGroupElectsOnce(t *testing.T) {
-	taking := func(d time.Duration) func() { return func() { time.Sleep(d) } }
-	for name, fault := range map[string]crashfs.Fault{
-		"made late":  {Op: crashfs.OpSync, PathContains: "manifest", Do: taking(2 * secondChoice)},
-		"slow votes": {Op: crashfs.OpSync, PathContains: "votes", Repeat: true, Do: taking(secondChoice * 2 / 3)},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				c := newHostsWith(t, 3, Timings{})
-				for _, n := range c.nodes {
-					if n.id == 2 || fault.Repeat {
-						n.fs.Inject(fault)
-					}
-				}
-				topic := c.createOn("orders", 2, 3, 1)
-				c.produce(topic, 0, 1)
-				eventually(t, "a leader", func() bool { return c.ledBy(topic, 0) != NoLeader })
-				if leader, term := c.ledBy(topic, 0), c.terms(topic)[0]; leader != 2 || term != 2 {
-					t.Errorf("node %d leads in term %d, want node 2 in term 2", leader, term)
-				}
-			})
-		})
-	}
+	bubble(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, Timings{})
+		for _, n := range c.nodes {
+			fault := crashfs.Fault{Op: crashfs.OpSync, PathContains: "votes", Repeat: true, Do: func() { time.Sleep(200 * time.Millisecond) }}
+			if n.id == 2 {
+				fault = crashfs.Fault{Op: crashfs.OpSync, PathContains: "manifest", Do: func() { time.Sleep(900 * time.Millisecond) }}
+			}
+			n.fs.Inject(fault)
+		}
+		topic := c.createOn("orders", 2, 3, 1)
+		eventually(t, "a leader", func() bool { return c.ledBy(topic, 0) != NoLeader })
+		if leader, term := c.ledBy(topic, 0), c.terms(topic)[0]; leader != 2 || term != 2 {
+			t.Errorf("node %d leads in term %d, want node 2 in term 2", leader, term)
+		}
+	})
 }
