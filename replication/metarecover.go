@@ -31,7 +31,8 @@ import (
 // index. That log holds every committed change that any of them has, by Raft's own argument
 // (a log that ends in a later term comes from a leader that had them all). One that has
 // applied more since it started, or made a replica by what it knows, stops rather than forget
-// it (failStop.DeleteRange).
+// it (failStop.DeleteRange). Where it is sent a snapshot instead of entries it cannot tell; the
+// replicas that this does not name are kept (Partition.releasedBy).
 //
 // raft.RecoverCluster would not do: it leaves a snapshot and no log, and a broker whose own
 // log has another entry at that index would be sent the snapshot again and again.
