@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"io/fs"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -175,8 +176,11 @@ func (l *Log) usable() error {
 }
 
 // fail turns an error of a change into what the caller gets: one for lack of space
-// stays; any other poisons the log.
+// stays, and a folder that somebody removed counts as that (see lack); any other poisons the log.
 func (l *Log) fail(op string, err error) error {
+	if errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrNoSpace) {
+		err = lack(err)
+	}
 	if errors.Is(err, ErrNoSpace) && !errors.Is(err, segment.ErrSync) {
 		return err
 	}

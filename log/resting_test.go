@@ -207,3 +207,18 @@ func TestNoDescriptorForTheIndex(t *testing.T) {
 	mustAppend(t, l, batchOfRecords(1, 1, 4000, 6, 0))
 	must(t, l.Close())
 }
+
+// TestFolderRemovedDuringARoll: that is the loss of one replica, not a disk that fails, for which
+// the broker would stop with all the others.
+func TestFolderRemovedDuringARoll(t *testing.T) {
+	disk := crashfs.New(1)
+	l, _, _ := countedLog(t, disk)
+	must(t, disk.RemoveAll(l.Dir()))
+	var err error
+	for i := 0; i < 3 && err == nil; i++ { // what fits into the open file is still taken
+		_, err = appendTo(l, batchOfRecords(1, 1, 4000, 9, 0))
+	}
+	if !errors.Is(err, ErrNoSpace) || l.fatal.Load() != nil {
+		t.Errorf("append: %v; fatal: %v", err, l.fatal.Load())
+	}
+}
