@@ -8,7 +8,7 @@
 //	replicas.go aside.go               the node: makes, opens and removes replicas as the metadata says
 //	partition.go instance.go role.go   one replica, and one run of raft for it
 //	proposal.go queue.go guard.go
-//	refusals.go                        a batch on its way into the log, and the checks where its order is known
+//	refusals.go future.go              a batch on its way into the log, and the checks where its order is known
 //	logstore.go snapshotstore.go
 //	fsm.go frames.go stablestore.go    the log, the checkpoint, the state machine and the votes as raft sees them
 //	trim.go retention.go               moving the log start, and what has expired

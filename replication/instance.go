@@ -102,6 +102,8 @@ type instance struct {
 	left    chan struct{} // closed when it is closing and inside is 0
 	quiet   chan struct{} // closed when it is closing, and inside and pending are 0
 
+	abandoned chan struct{} // closed when raft is not going to answer any more
+
 	resigned   atomic.Uint64 // the last term that it gave up because the disk hung
 	disk       diskCalls
 	unanswered unanswered            // what raft was handed
@@ -119,6 +121,7 @@ func (p *Partition) newInstance() (in *instance, err error) {
 		partition: p,
 		left:      make(chan struct{}),
 		quiet:     make(chan struct{}),
+		abandoned: make(chan struct{}),
 	}
 	in.unanswered.answer = in.answer
 	l := p.Log() // for the life of the instance
@@ -224,6 +227,7 @@ func (in *instance) apply(proposal *Proposal) {
 
 // answer waits for raft's future and resolves the proposal.
 func (in *instance) answer(p pending) {
+	endWith(p.future, in.abandoned)
 	if p.proposal.barrier {
 		in.barrierPassed(p.future)
 	} else {
@@ -313,14 +317,12 @@ func (in *instance) shutdown() {
 	in.unanswered.release()
 	<-in.left
 	in.workers.Wait()
-	if !in.answeredAll() {
-		in.abandon()
-	}
+	in.answerAll()
 }
 
 // awaitQuiet lets raft answer what it was handed: shut down with entries in its
-// channels it leaves their futures without an answer (measured), and whoever waits
-// for one of these waits for ever. While raft is in a call to the disk it can
+// channels it leaves their futures without an answer (measured), and their clients
+// never learn what became of them. While raft is in a call to the disk it can
 // answer nothing, and could not be stopped either.
 func (in *instance) awaitQuiet() {
 	for {
@@ -356,28 +358,17 @@ func (d *diskCalls) begin() (end func()) {
 
 func (d *diskCalls) underWay() bool { return d.count.Load() > 0 }
 
-// answeredAll waits for raft's answers to what it was handed, for closeGrace.
-func (in *instance) answeredAll() bool {
+// answerAll waits for the answers that a stopped raft gave to what it was handed, for closeGrace.
+// What it has left in its channels is unknown then, see endWith.
+func (in *instance) answerAll() {
 	done := in.unanswered.done()
 	if done == nil {
-		return true
+		return
 	}
 	select {
 	case <-done:
-		return true
 	case <-time.After(closeGrace):
-		return false
-	}
-}
-
-// abandon answers what raft never will: after a term could not be stored its main
-// goroutine is gone, and with it whoever would answer what was in its channel. The
-// one goroutine that waits for such a future stays behind until the process ends,
-// which a disk that stores no terms makes it do.
-func (in *instance) abandon() {
-	in.partition.logger.Warn("raft left proposals without an answer: one goroutine stays behind until the process ends",
-		"topic", in.partition.topic, "partition", in.partition.group.Partition, "unanswered", in.pending.Load())
-	for _, p := range in.unanswered.abandon() {
-		in.partition.settle(p, Result{}, ErrUnknownOutcome)
+		close(in.abandoned)
+		<-done
 	}
 }

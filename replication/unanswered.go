@@ -43,21 +43,15 @@ func (u *unanswered) handing(p *Proposal) {
 func (u *unanswered) all() []*Proposal {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	all := u.allLocked()
-	if u.given != nil {
-		all = append(all, u.given)
-	}
-	return all
-}
-
-// allLocked are those that raft has.
-func (u *unanswered) allLocked() []*Proposal {
 	var all []*Proposal
 	if u.first != nil {
 		all = append(all, u.first)
 	}
 	for _, p := range u.queued {
 		all = append(all, p.proposal)
+	}
+	if u.given != nil {
+		all = append(all, u.given)
 	}
 	return all
 }
@@ -134,14 +128,4 @@ func (u *unanswered) done() <-chan struct{} {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.idle
-}
-
-// abandon takes everything out, the one that is being answered too, whose
-// goroutine stays until raft answers it after all.
-func (u *unanswered) abandon() []*Proposal {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	left := u.allLocked()
-	u.queued = nil
-	return left
 }

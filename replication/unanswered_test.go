@@ -46,7 +46,7 @@ func TestUnansweredKeepsOrderAndBounds(t *testing.T) {
 
 // Raft was shut down and answers nothing: whoever waits for room goes on, and all
 // that is left comes out, each once.
-func TestUnansweredIsAbandoned(t *testing.T) {
+func TestUnansweredIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var answered []*Proposal
@@ -64,7 +64,7 @@ func TestUnansweredIsAbandoned(t *testing.T) {
 		<-added
 		done := u.done()
 		left := map[*Proposal]bool{}
-		for _, p := range u.abandon() {
+		for _, p := range u.all() {
 			left[p] = true
 		}
 		if len(left) != count {
@@ -72,8 +72,8 @@ func TestUnansweredIsAbandoned(t *testing.T) {
 		}
 		close(release)
 		<-done
-		if len(answered) != 1 || u.done() != nil {
-			t.Errorf("%d were answered after that; only the one under way could be", len(answered))
+		if len(answered) != count || u.done() != nil {
+			t.Errorf("%d of %d were answered after that", len(answered), count)
 		}
 	})
 }
