@@ -58,3 +58,17 @@ func TestMetaFullDiskKeepsNode(t *testing.T) {
 		}
 	})
 }
+
+// TestVotersAreReadFromAFullDisk: nothing is written for that.
+func TestVotersAreReadFromAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newMetaNet(t).add(1).start()
+		defer n.stop()
+		n.serves()
+		synctest.Wait()
+		defer n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, Err: vfs.ErrNoSpace, Repeat: true}).Remove()
+		if voters, err := n.group.storedVoters(n.group.current().stores); err != nil || len(voters) != 1 {
+			t.Errorf("voters %v: %v", voters, err)
+		}
+	})
+}

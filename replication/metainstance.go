@@ -254,7 +254,8 @@ func storedConfiguration(config *raft.Config, machine raft.FSM, stores MetaStore
 			err = fmt.Errorf("raft could not read its log: %v", cause)
 		}
 	}()
-	return raft.GetConfiguration(config, machine, stores, stores, stores.Snapshots(), trans)
+	// Raft stores the term again even for this. Who only reads must not fail on a full disk.
+	return raft.GetConfiguration(config, machine, stores, raft.NewInmemStore(), stores.Snapshots(), trans)
 }
 
 func voterIDs(servers []raft.Server) []raft.ServerID {
