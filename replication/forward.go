@@ -263,6 +263,7 @@ func (m *MetaGroup) apply(ctx context.Context, in *metaInstance, command []byte)
 	var future raft.ApplyFuture
 	err := in.awaitCall(ctx, func() error {
 		future = in.raft.Apply(command, attemptTimeout)
+		endWith(future, in.abandoned)
 		return future.Error()
 	})
 	switch {

@@ -22,7 +22,7 @@ type shutdownField struct {
 // lastShutdownField spares each proposal the search by name.
 var lastShutdownField atomic.Pointer[shutdownField]
 
-// endWith makes a future of an entry answer raft.ErrRaftShutdown once a channel is closed. It is
+// endWith makes a future answer raft.ErrRaftShutdown once a channel is closed. It is
 // called by who is going to wait: nothing but Error reads the field.
 func endWith(future raft.Future, ended chan struct{}) {
 	v := reflect.Indirect(reflect.ValueOf(future))

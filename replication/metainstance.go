@@ -28,6 +28,7 @@ type metaInstance struct {
 	stores      MetaStores
 	readyTerm   atomic.Uint64 // the term in which this instance leads and has applied all that came before
 	stopped     chan struct{}
+	abandoned   chan struct{}  // closed when raft is not going to answer any more
 	poke        chan struct{}  // capacity 1: a peer said something new
 	work        sync.WaitGroup // joined by stop
 	campaigning atomic.Bool    // a goroutine of work asks raft for an election, see stand
@@ -39,9 +40,8 @@ type metaInstance struct {
 	letGo   chan struct{}  // closed and replaced when a term is given up
 }
 
-// futureGrace bounds how long stop waits for raft to answer its futures. Raft
-// forgets a future if it stops between committing an entry and handing it to the
-// state machine.
+// futureGrace bounds how long stop waits for raft to answer its futures. Those
+// that it forgets at its stop are ended by endWith.
 const futureGrace = time.Second
 
 // cachedEntries is how many of the last entries stay in memory. Raft reads the last one for each
@@ -191,7 +191,8 @@ func (m *MetaGroup) startInstance(stores MetaStores) error {
 	if err != nil {
 		return errors.Join(err, stores.Close())
 	}
-	in := &metaInstance{id: id, facade: facade, stopped: make(chan struct{}), poke: make(chan struct{}, 1), letGo: make(chan struct{})}
+	in := &metaInstance{id: id, facade: facade, stopped: make(chan struct{}), abandoned: make(chan struct{}),
+		poke: make(chan struct{}, 1), letGo: make(chan struct{})}
 	machine := &metaMachine{group: m, state: metadata.NewState(), moved: facade.CommitMoved}
 	stores = &failStop{MetaStores: stores, failed: func(err error) {
 		facade.Silence()
@@ -295,6 +296,7 @@ func (in *metaInstance) stop() error {
 	future := in.raft.Shutdown()
 	err := in.facade.Close()
 	err = errors.Join(err, future.Error())
+	close(in.abandoned)
 	in.work.Wait()
 	wait(answered, futureGrace)
 	return errors.Join(err, in.stores.Close())
@@ -312,6 +314,7 @@ func wait(ch <-chan struct{}, atMost time.Duration) {
 
 // await waits for one of raft's futures, until ctx ends or the instance stops.
 func (in *metaInstance) await(ctx context.Context, future raft.Future) error {
+	endWith(future, in.abandoned)
 	return in.awaitCall(ctx, future.Error)
 }
 
