@@ -2,10 +2,13 @@
 // the fault catalogue): the program behind make catchup.
 //
 // Three brokers run on this machine under a steady load of small records, and the time from
-// when a record was due to its acknowledgement is measured three times: with all replicas in
-// step, while one is brought up to date, and in step again. The replica is one whose broker
-// was away while gigabytes were written, or with -new one that a partition gets for the first
-// time. All share one machine and one disk, which is harder than life.
+// when a record was due to its acknowledgement is measured four times: with all replicas in
+// step, when the backlog has just been written and nothing is copied yet, while one is brought
+// up to date, and in step again.
+//
+// The replica is one whose broker was away while gigabytes were written, or with -new one that
+// a partition gets for the first time. All share one machine and one disk, which is harder than
+// life: every sync of the majority waits for the copy. -apart gives that broker another disk.
 //
 // It prints a table and the ratio of the 99th percentiles, and judges nothing: what a machine
 // can do is not for a test to say. Nothing is left behind.
@@ -52,6 +55,7 @@ type options struct {
 	seconds int
 	fresh   bool
 	servers string
+	apart   string
 }
 
 func main() {
@@ -62,6 +66,7 @@ func main() {
 	flag.IntVar(&o.seconds, "seconds", 30, "how long each measurement in step takes")
 	flag.BoolVar(&o.fresh, "new", false, "a new replica, instead of one that was away")
 	flag.StringVar(&o.servers, "c", "", "configurations of the brokers, `key=value,...`")
+	flag.StringVar(&o.apart, "apart", "", "a `folder` on another disk for the broker that is behind")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -94,6 +99,16 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
+	if o.apart != "" {
+		var other string
+		if other, err = os.MkdirTemp(o.apart, "millrace-catchup-"); err != nil {
+			return fmt.Errorf("-apart: %w", err)
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(other)) }()
+		if err := link(cluster.DataDir(behind), other); err != nil {
+			return fmt.Errorf("-apart: %w", err)
+		}
+	}
 	defer func() {
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopLimit)
 		defer cancel()
@@ -109,6 +124,15 @@ func run(ctx context.Context, o options) (err error) {
 	defer c.Close()
 	m := measurement{options: o, cluster: cluster, client: c}
 	return m.play(ctx)
+}
+
+// link makes name stand for a folder.
+func link(name, folder string) error {
+	folder, err := filepath.Abs(folder)
+	if err != nil {
+		return err
+	}
+	return os.Symlink(folder, name)
 }
 
 // measurement is one run on brokers that are up.
@@ -127,7 +151,8 @@ func (m *measurement) play(ctx context.Context) error {
 	if err := m.createBacklog(ctx); err != nil {
 		return err
 	}
-	before, err := m.load(ctx, func(begun time.Time) bool { return time.Since(begun) > time.Duration(m.seconds)*time.Second })
+	aWhile := func(begun time.Time) bool { return time.Since(begun) > time.Duration(m.seconds)*time.Second }
+	before, err := m.load(ctx, aWhile)
 	if err != nil {
 		return err
 	}
@@ -137,6 +162,11 @@ func (m *measurement) play(ctx context.Context) error {
 		}
 	}
 	if err := m.fill(ctx); err != nil {
+		return err
+	}
+	// A disk works on gigabytes for a while after it has taken them, which is not the copy's doing.
+	filled, err := m.load(ctx, aWhile)
+	if err != nil {
 		return err
 	}
 	if err := m.beginToCatchUp(ctx); err != nil {
@@ -151,7 +181,7 @@ func (m *measurement) play(ctx context.Context) error {
 		return err
 	}
 	longest := m.longest
-	after, err := m.load(ctx, func(begun time.Time) bool { return time.Since(begun) > time.Duration(m.seconds)*time.Second })
+	after, err := m.load(ctx, aWhile)
 	if err != nil {
 		return err
 	}
@@ -159,7 +189,7 @@ func (m *measurement) play(ctx context.Context) error {
 	for _, row := range []struct {
 		name string
 		took []time.Duration
-	}{{"in step", before}, {"one is catching up", during}, {"in step again", after}} {
+	}{{"in step", before}, {"backlog just written", filled}, {"one is catching up", during}, {"in step again", after}} {
 		fmt.Printf("%-22s %8d %9s %9s %9s %9s\n", row.name, len(row.took), quantile(row.took, 0.5), quantile(row.took, 0.99), quantile(row.took, 0.999), quantile(row.took, 1))
 	}
 	fmt.Printf("longest in each 5 s of catching up: %s\n", strings.Join(longest, " "))
