@@ -258,7 +258,7 @@ func TestDryRunOfRefusedMove(t *testing.T) {
 		t.Helper()
 		return runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}, "", strings.Fields(line+" --timeout 30s")...)
 	}
-	for _, line := range []string{"topic create t -p 1 -r 1", "cluster drain 3", "cluster move t --to 2", "cluster move t --to 1", "cluster move t --to 2,1 --dry-run"} {
+	for _, line := range []string{"topic create t -p 1 -r 1", "cluster move t --to 2", "cluster move t --to 1", "cluster drain 3", "cluster move t --to 2,1 --dry-run"} {
 		pollUntil(t, func() bool { return do(line).code == 0 })
 	}
 	for to, want := range map[string]string{"9": "there is no broker 9", "2,2": "broker 2 is named twice", "1,3": "broker 3 is drained"} {
