@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -89,8 +90,13 @@ func TestCopyStopsThoughItCannotJoin(t *testing.T) {
 		c.nodes = all
 		c.leader(topic, 0)
 		before := first.host.Incarnation()
-		// A sync takes (virtual) time: the new incarnation comes after all else has come to rest.
-		first.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "node.json", Repeat: true, Do: func() { time.Sleep(time.Millisecond) }})
+		// A sync lets all else come to rest before the new incarnation. It must not sleep: another
+		// writer of node.json would wait for a mutex, and the virtual clock for that one.
+		first.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "node.json", Repeat: true, Do: func() {
+			for range 1000 {
+				runtime.Gosched()
+			}
+		}})
 		all[1].start()
 		eventually(t, "the copy to be noticed", func() bool { return first.host.Incarnation() != before })
 		eventually(t, "the broker to stop", first.host.unsound.Load)
