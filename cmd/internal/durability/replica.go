@@ -223,6 +223,7 @@ func frameEvents(run uint32, frame []byte, visit func(offset int64, e Event)) er
 // frameSum stands for a frame's bytes and place.
 type frameSum struct {
 	base int64
+	next int64
 	size int64
 	sum  uint64
 }
@@ -245,13 +246,7 @@ type Content struct {
 // Differs says where two replicas begin to differ, empty if they do not. Both must
 // have been checked by one ledger.
 func (c *Content) Differs(other *Content) string {
-	mine, theirs := c.frames, other.frames
-	switch { // what one has trimmed and the other has not is not compared
-	case c.Begin < other.Begin:
-		mine = mine[max(len(mine)-len(theirs), 0):]
-	case c.Begin > other.Begin:
-		theirs = theirs[max(len(theirs)-len(mine), 0):]
-	}
+	mine, theirs := c.untrimmedIn(other), other.untrimmedIn(c)
 	for i := range min(len(mine), len(theirs)) {
 		if mine[i] != theirs[i] {
 			return fmt.Sprintf("%s and %s differ from frame %d on: offset %d (%d bytes), offset %d (%d bytes)", c.replica, other.replica,
@@ -264,8 +259,21 @@ func (c *Content) Differs(other *Content) string {
 	return ""
 }
 
+// untrimmedIn is the frames without those that the other has trimmed. Offsets alone do not
+// say which these are: internal frames take none, and each replica rolls its segments by
+// itself, so two that begin at one offset may begin at different frames before its record.
+func (c *Content) untrimmedIn(other *Content) []frameSum {
+	frames := c.frames
+	for other.Begin > 0 && len(frames) > len(other.frames) && frames[0].next <= other.Begin {
+		frames = frames[1:]
+	}
+	return frames
+}
+
 // add notes a frame.
 func (c *Content) add(seed maphash.Seed, h segment.Header, frame []byte) {
-	c.frames = append(c.frames, frameSum{base: int64(h.BaseOffset), size: int64(len(frame)), sum: maphash.Bytes(seed, frame)})
+	c.frames = append(c.frames, frameSum{
+		base: int64(h.BaseOffset), next: int64(h.NextOffset()), size: int64(len(frame)), sum: maphash.Bytes(seed, frame),
+	})
 	c.Bytes += int64(len(frame))
 }

@@ -114,18 +114,17 @@ func TestFreshSeeds(t *testing.T) {
 	t.Logf("seeds %d to %d", first, first+uint64(seeds)-1)
 	total := newTally()
 	for i := range seeds {
-		total.add(mustHold(t, first+uint64(i)))
-		if t.Failed() {
-			break
+		seed := first + uint64(i)
+		r := mustHold(t, seed)
+		if r.Err != nil {
+			t.Fatalf("seed %d failed: %v", seed, r.Err) // once more: the logs above are long
 		}
+		total.add(r)
 		if n := i + 1; n%100 == 0 {
 			t.Logf("%d seeds: %s", n, total)
 		}
 	}
 	t.Log(total)
-	if t.Failed() {
-		return // it ended early, and that is said
-	}
 	if err := total.idle(); err != nil {
 		t.Error(err)
 	}
