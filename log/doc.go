@@ -29,7 +29,8 @@
 //	trim.go        the log start moves: trims applied, and their space freed
 //	retention.go   what has expired; when segments were appended to
 //	entries.go     Entry, EntryInfo, the list of entries in memory
-//	lookup.go      Info and Payload, ReadEntries for replication
+//	lookup.go      Info and Payload, ReadEntries for replication; located.go remembers
+//	               where large entries were found
 //	apply.go       Apply, the high watermark, Subscribe
 //	producers.go   idempotent producers: judging and remembering
 //	read.go        Read for consumers; offsets.go finds offsets by time and term

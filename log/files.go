@@ -19,7 +19,8 @@ const defaultFiles = 16
 // closed first, and all that are not used when Rest is called. All methods may be
 // called concurrently.
 type FileCache struct {
-	limit int
+	limit   int
+	located locatedCache
 
 	mu    sync.Mutex
 	open  int        // handles that count: not those being written

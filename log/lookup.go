@@ -107,6 +107,10 @@ func (l *Log) find(i segment.Index) (EntryInfo, location, error) {
 	n := sort.Search(len(l.parts), func(n int) bool { return l.parts[n].index > i }) - 1
 	at := location{part: l.parts[n], end: l.lengthLocked(l.parts[n])}
 	l.mu.RUnlock()
+	if known, ok := l.files.located.get(l, at.part, i); ok {
+		at.position = known.position
+		return known.info, at, nil
+	}
 	return l.findOnDisk(i, at)
 }
 
@@ -148,7 +152,11 @@ func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, err
 	l.walking.Unlock()
 	at.position = c.Position
 	info, err := describe(h.reader, c, header, at.end)
-	return info, at, l.corruption(err)
+	if err != nil {
+		return EntryInfo{}, at, l.corruption(err)
+	}
+	l.files.located.put(l, located{info: info, part: at.part, position: at.position})
+	return info, at, nil
 }
 
 // describe is the description of a frame on the disk.
@@ -237,17 +245,25 @@ func (l *Log) readKnown(infos []EntryInfo, at location) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := l.expect(frames, at, infos...); err != nil {
+		return nil, err
+	}
+	return frames, nil
+}
+
+// expect checks that bytes which were read from a place begin with the frames of these entries.
+func (l *Log) expect(frames []byte, at location, infos ...EntryInfo) error {
 	rest, position := frames, at.position
 	for _, info := range infos {
 		h, err := segment.DecodeHeader(rest)
 		if err != nil || h.Term() != info.Term || h.BaseOffset != info.Base || h.FrameSize() != info.Size {
-			return nil, l.corruption(&segment.DamageError{File: segment.LogName(at.part.base), Position: position,
+			return l.corruption(&segment.DamageError{File: segment.LogName(at.part.base), Position: position,
 				Detail: fmt.Sprintf("entry %d of term %d, offset %d is not there", info.Index, info.Term, info.Base)})
 		}
 		rest = rest[info.Size:]
 		position += int64(info.Size)
 	}
-	return frames, nil
+	return nil
 }
 
 // readStored reads entries that are no longer in memory: it finds the first, reads
@@ -261,8 +277,11 @@ func (l *Log) readStored(first segment.Index, count, maxBytes int) ([]byte, []En
 		return nil, nil, ErrNotFound
 	}
 	size := int(min(int64(max(info.Size, maxBytes)), at.end-at.position))
-	frames, err := l.readRange(at, size, vfs.ReadOnce)
+	frames, err := l.readRange(at, l.files.located.wholeFrames(l, at.part, info, size), vfs.ReadOnce)
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := l.expect(frames, at, info); err != nil { // it may have been looked up long ago
 		return nil, nil, err
 	}
 	infos, used := []EntryInfo{info}, info.Size
