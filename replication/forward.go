@@ -95,8 +95,7 @@ func (t *callTable) end(sequence uint64) {
 // outcome open, and so does ErrControllerResigned, which is said at once.
 func (m *MetaGroup) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, uint64, error) {
 	var none metadata.Result
-	registered := func(v *metadata.View) bool { return v.HasSession(m.node.ID(), m.process.Load()) }
-	if err := m.waitView(ctx, registered); err != nil {
+	if err := m.waitView(ctx, m.registeredIn); err != nil {
 		return none, 0, fmt.Errorf("%w: this node is not registered: %w", ErrMetadataUnavailable, err)
 	}
 	sequence, done, err := m.calls.begin(ctx)

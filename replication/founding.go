@@ -360,8 +360,7 @@ func (m *MetaGroup) found(founders int) error {
 // never come (--found-without), also where the others have joined already. Any
 // broker may be told.
 func (m *MetaGroup) doWithout() {
-	registered := func(v *metadata.View) bool { return v.HasSession(m.node.ID(), m.process.Load()) }
-	if m.waitView(m.ctx, registered) != nil {
+	if m.waitView(m.ctx, m.registeredIn) != nil {
 		return
 	}
 	if _, founding := m.View().Founding(); !founding {

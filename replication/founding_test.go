@@ -630,7 +630,7 @@ func (n *metaNode) crashing(nth int) bool {
 	group := n.group
 	go func() {
 		defer close(served)
-		_ = group.waitView(ctx, func(v *metadata.View) bool { return v.HasSession(n.id, group.process.Load()) })
+		_ = group.waitView(ctx, group.registeredIn)
 	}()
 	select {
 	case <-cut:

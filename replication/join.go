@@ -312,7 +312,12 @@ func (m *MetaGroup) registerOnce() (metadata.Result, error) {
 func (m *MetaGroup) awaitOwn() error {
 	ctx, cancel := context.WithTimeout(m.ctx, attemptTimeout)
 	defer cancel()
-	return m.waitView(ctx, func(v *metadata.View) bool { return v.HasSession(m.node.ID(), m.process.Load()) })
+	return m.waitView(ctx, m.registeredIn)
+}
+
+// registeredIn reports whether a view has the registration of this process.
+func (m *MetaGroup) registeredIn(view *metadata.View) bool {
+	return view.HasSession(m.node.ID(), m.process.Load())
 }
 
 // refusedAsReplaced is errOtherDisk if a peer's handshake refuses this incarnation

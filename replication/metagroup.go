@@ -491,7 +491,7 @@ func (m *MetaGroup) followBrokers(view *metadata.View, seen map[metadata.NodeID]
 // savedLater are the saved brokers of which a view knows less. Until it has the registration of
 // this process it may be an old snapshot, or a part of the log.
 func (m *MetaGroup) savedLater(view *metadata.View, saved []peerEntry) []peerEntry {
-	if view.HasSession(m.node.ID(), m.process.Load()) {
+	if m.registeredIn(view) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(saved), func(p peerEntry) bool {

@@ -211,7 +211,7 @@ func (n *metaNode) serves() {
 	n.net.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testWait)
 	defer cancel()
-	err := n.group.waitView(ctx, func(v *metadata.View) bool { return v.HasSession(n.id, n.group.process.Load()) })
+	err := n.group.waitView(ctx, n.group.registeredIn)
 	if err == nil {
 		err = n.group.CaughtUp(ctx)
 	}

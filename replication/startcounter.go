@@ -66,7 +66,7 @@ func (m *MetaGroup) raiseStartsHourly() {
 			return
 		case <-ticker.C:
 		}
-		if !m.View().HasSession(m.node.ID(), m.process.Load()) {
+		if !m.registeredIn(m.View()) {
 			continue // the cluster has not accepted this start
 		}
 		err := m.node.RaiseStarts()
