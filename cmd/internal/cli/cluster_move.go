@@ -114,7 +114,7 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 	moves := []partitionMove{}
 	for _, p := range all {
 		begun, moving := under[p.Topic][p.Partition]
-		if o.chosen(p) && (moving || !slices.Equal(p.Replicas, o.to)) {
+		if o.chosen(p.Partition) && (moving || !slices.Equal(p.Replicas, o.to)) {
 			from := p.Replicas
 			if moving {
 				from = moveBegun(begun).From
@@ -135,8 +135,9 @@ func (o *clusterMoveOptions) checkPartitions(count int) error {
 	return nil
 }
 
-func (o *clusterMoveOptions) chosen(p clusterPartitionOutput) bool {
-	return len(o.partitions) == 0 || slices.Contains(o.partitions, p.Partition)
+// chosen reports whether -p means a partition; without the flag it means all.
+func (o *clusterMoveOptions) chosen(partition int32) bool {
+	return len(o.partitions) == 0 || slices.Contains(o.partitions, partition)
 }
 
 // refusal is what the brokers would say against --to: their request has no dry run.
@@ -150,7 +151,7 @@ func (o *clusterMoveOptions) refusal(ctx context.Context, c *client.Client, all 
 		return err
 	}
 	for i, id := range o.to {
-		comes := func(p clusterPartitionOutput) bool { return o.chosen(p) && !slices.Contains(p.Replicas, id) }
+		comes := func(p clusterPartitionOutput) bool { return o.chosen(p.Partition) && !slices.Contains(p.Replicas, id) }
 		var why string
 		switch {
 		case !slices.ContainsFunc(described.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == id }):
@@ -184,7 +185,7 @@ func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) err
 	}
 	moves := []partitionMove{}
 	for _, m := range under.Sorted() {
-		if o.topic != "" && m.Topic != o.topic || len(o.partitions) > 0 && !slices.Contains(o.partitions, m.Partition) {
+		if o.topic != "" && m.Topic != o.topic || !o.chosen(m.Partition) {
 			continue
 		}
 		move := partitionMove{Topic: m.Topic, Partition: m.Partition, From: m.Replicas}
