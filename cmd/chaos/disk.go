@@ -120,19 +120,9 @@ func hungFollower(ctx context.Context, s *stage) error {
 
 // slowDisks makes syncs take up to 200 ms everywhere: no reason for an election.
 func slowDisks(ctx context.Context, s *stage) error {
-	before, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.slowSyncs(ctx, 40*time.Second); err != nil {
-		return err
-	}
-	after, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	s.needless(after-before, "the disks were slow")
-	return nil
+	return s.keepsLeaders(ctx, "the disks were slow", func() error {
+		return s.slowSyncs(ctx, 40*time.Second)
+	})
 }
 
 // slowSyncs makes syncs take up to 200 ms on all disks, and returns when that is over.

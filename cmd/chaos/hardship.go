@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 )
 
@@ -14,23 +13,13 @@ const hardshipLasts = 10 * time.Minute
 // hardship is N6, D17 and the one core of T5 together, and for as long as the promise is
 // made for: an election that comes once in minutes passes those, which last for seconds.
 func hardship(ctx context.Context, s *stage) error {
-	before, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.shareOneCore(); err != nil {
-		return err
-	}
-	for _, p := range s.proxies {
-		p.set(farAway)
-	}
-	if err := s.slowSyncs(ctx, hardshipLasts); err != nil {
-		return err
-	}
-	after, err := s.elections(ctx)
-	if err = errors.Join(err, ctx.Err()); err != nil {
-		return err
-	}
-	s.needless(after-before, "network, disks and processor were slow")
-	return nil
+	return s.keepsLeaders(ctx, "network, disks and processor were slow", func() error {
+		if err := s.shareOneCore(); err != nil {
+			return err
+		}
+		for _, p := range s.proxies {
+			p.set(farAway)
+		}
+		return s.slowSyncs(ctx, hardshipLasts)
+	})
 }

@@ -136,22 +136,15 @@ func removedBroker(ctx context.Context, s *stage) error {
 	}
 	s.electPreferred(ctx, topic, partitions) // so that nobody moves leaderships meanwhile
 	rest(ctx, time.Second)
-	before, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	since = time.Now()
-	if err := s.plug(n, true); err != nil {
-		return err
-	}
-	s.resumed(ctx, since, "the replaced broker came back")
-	rest(ctx, 8*time.Second)
-	after, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	s.needless(after-before, "a replaced broker came back")
-	return nil
+	return s.keepsLeaders(ctx, "a replaced broker came back", func() error {
+		since = time.Now()
+		if err := s.plug(n, true); err != nil {
+			return err
+		}
+		s.resumed(ctx, since, "the replaced broker came back")
+		rest(ctx, 8*time.Second)
+		return nil
+	})
 }
 
 // quarrelledMoves lets two clients want different replicas at the same time, while the

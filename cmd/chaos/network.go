@@ -24,6 +24,23 @@ var farAway = weather{delay: 100 * time.Millisecond, jitter: 50 * time.Milliseco
 // needless judges elections that nothing made necessary.
 func (s *stage) needless(elections int, during string) { s.elected(elections, needlessLimit, during) }
 
+// keepsLeaders plays a fault that is no reason for an election, and judges those that it caused.
+func (s *stage) keepsLeaders(ctx context.Context, during string, play func() error) error {
+	before, err := s.elections(ctx)
+	if err != nil {
+		return err
+	}
+	if err := play(); err != nil {
+		return err
+	}
+	after, err := s.elections(ctx)
+	if err = errors.Join(err, ctx.Err()); err != nil { // a fault that was cut short proves nothing
+		return err
+	}
+	s.needless(after-before, during)
+	return nil
+}
+
 // elected holds the number of elections against what a fault may cause.
 func (s *stage) elected(elections, limit int, during string) {
 	s.tell("elections in all partitions while "+during, "%d", elections)
@@ -159,20 +176,13 @@ func farApart(ctx context.Context, s *stage) error {
 		p.set(weather{delay: 50 * time.Millisecond, jitter: 25 * time.Millisecond})
 	}
 	rest(ctx, 5*time.Second) // what the change itself does is not counted
-	before, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	for _, p := range s.proxies {
-		p.set(farAway)
-	}
-	rest(ctx, 45*time.Second)
-	after, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	s.needless(after-before, "the brokers were far apart")
-	return nil
+	return s.keepsLeaders(ctx, "the brokers were far apart", func() error {
+		for _, p := range s.proxies {
+			p.set(farAway)
+		}
+		rest(ctx, 45*time.Second)
+		return nil
+	})
 }
 
 func flippedBytes(ctx context.Context, s *stage) error {

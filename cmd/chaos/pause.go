@@ -108,26 +108,19 @@ func pauseAll(ctx context.Context, s *stage) error {
 // starved puts all brokers on one core, with as many busy threads beside them as
 // there are brokers.
 func starved(ctx context.Context, s *stage) error {
-	before, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.shareOneCore(); err != nil {
-		return err
-	}
-	busy, stop := context.WithTimeout(ctx, 40*time.Second)
-	defer stop()
-	var neighbours sync.WaitGroup
-	for range s.cluster.Nodes() {
-		neighbours.Go(func() { burn(busy, 0) })
-	}
-	neighbours.Wait()
-	after, err := s.elections(ctx)
-	if err != nil {
-		return err
-	}
-	s.needless(after-before, "one core had to do for everything")
-	return nil
+	return s.keepsLeaders(ctx, "one core had to do for everything", func() error {
+		if err := s.shareOneCore(); err != nil {
+			return err
+		}
+		busy, stop := context.WithTimeout(ctx, 40*time.Second)
+		defer stop()
+		var neighbours sync.WaitGroup
+		for range s.cluster.Nodes() {
+			neighbours.Go(func() { burn(busy, 0) })
+		}
+		neighbours.Wait()
+		return nil
+	})
 }
 
 // shareOneCore binds all brokers to core 0.
