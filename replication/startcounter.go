@@ -17,8 +17,8 @@ import (
 // hourly is how often a running node raises its start counter.
 const hourly = time.Hour
 
-// Starts is the start counter: raised at each process start and each hour, and
-// registered with the metadata group.
+// Starts is the start counter: raised at a start, unless the one before left its number unused,
+// and each hour once the metadata group has registered this start.
 func (n *Node) Starts() uint64 { return n.read().Starts }
 
 // RaiseStarts raises the start counter.
