@@ -132,16 +132,8 @@ func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 		}
 		must(t, survivor.recoverMetadata(2, 3, 4))
 		survivor.start()
-		meta := survivor.host.Meta()
-		for range 20 { // beyond the end of the other log
-			_, _, err := meta.Change(t.Context(), &metadata.AllocateProducerIDs{Node: survivor.id, Count: 1})
-			must(t, err)
-		}
-		group := meta.current().raft
-		config := group.ReloadableConfig()
-		config.TrailingLogs = 1
-		must(t, group.ReloadConfig(config))
-		must(t, group.Snapshot().Error())
+		survivor.lengthenMetadata(20) // beyond the end of the other log
+		survivor.snapshotMetadata()
 		c.network.RestoreAll()
 		eventually(t, "the move to be forgotten", func() bool { return !only.host.assigned(only.host.Meta().View(), topic.ID, 0) })
 		time.Sleep(2 * replaceInterval)
@@ -149,4 +141,60 @@ func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 			t.Errorf("the only copy is gone: %v", err)
 		}
 	})
+}
+
+// TestForgottenReplicaOutlivesARecovery: as above, and the partition is recovered too, from an old
+// log. Recovered metadata uses indexes again: by them the forgotten replica came after that
+// recovery, and has left since.
+func TestForgottenReplicaOutlivesARecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.equal(topic, 0, 10, 1, 2, 3)
+		survivor, only := c.nodes[0], c.nodes[4]
+		survivor.stop()
+		only.lengthenMetadata(30)
+		c.reassign(topic, only.id)
+		c.settledOn(topic, only.id)
+		c.produceMany(topic, 10, 20)
+		only.between(c.network.Cut, c.nodes[:4]...)
+		for _, n := range c.nodes[1:4] {
+			n.stop()
+		}
+		must(t, survivor.recoverMetadata(2, 3, 4))
+		survivor.start()
+		survivor.hasReplica(topic, 0)
+		c.recovered(survivor, topic, NoLeader, 2, 3)
+		survivor.lengthenMetadata(50) // beyond the end of the other log
+		c.reassign(topic, survivor.id)
+		eventually(t, "the heir to be alone", func() bool { return survivor.settledOn(topic, []metadata.NodeID{survivor.id}) })
+		survivor.snapshotMetadata()
+		c.network.RestoreAll()
+		eventually(t, "the replica to be stopped", func() bool { return len(only.host.partitionsOf(topic.ID)) == 0 })
+		time.Sleep(2 * replaceInterval)
+		if _, err := only.fs.Stat(only.folder(topic, 0)); err != nil && only.setAside(topic) == 0 {
+			t.Errorf("the only copy of ten records is gone: %v", err)
+		}
+	})
+}
+
+// lengthenMetadata adds entries to the log of the metadata group.
+func (n *hostNode) lengthenMetadata(entries int) {
+	n.cluster.Helper()
+	for range entries {
+		_, _, err := n.host.Meta().Change(n.cluster.Context(), &metadata.AllocateProducerIDs{Node: n.id, Count: 1})
+		must(n.cluster, err)
+	}
+}
+
+// snapshotMetadata leaves a snapshot for those that are behind this node, and no entries.
+func (n *hostNode) snapshotMetadata() {
+	n.cluster.Helper()
+	group := n.host.Meta().current().raft
+	config := group.ReloadableConfig()
+	config.TrailingLogs = 1
+	must(n.cluster, group.ReloadConfig(config))
+	must(n.cluster, group.Snapshot().Error())
 }

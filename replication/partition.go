@@ -34,6 +34,7 @@ type partitionConfig struct {
 	topic      string
 	local      raft.ServerID      // this replica
 	replicas   []metadata.Replica // in preference order
+	recovery   uint64             // lastRecovery of the partition when this replica was opened
 	opened     *log.Log           // owned by the partition from here on, see Partition.Log
 	options    log.Options        // with which it was opened
 	stable     raft.StableStore   // term and vote of this group

@@ -193,13 +193,17 @@ func (h *Host) awaitHeir(a assignment) error {
 
 // replacedBy reports whether the last recovery has put another replica in the place of
 // this one. One that was given to its node later has left in the ordinary way.
+// Which index is higher does not tell: metadata that was recovered uses them again.
 func (p *Partition) replacedBy(now metadata.Partition) bool {
-	is := func(r metadata.Replica) bool { return transport.ServerID(r.Node, r.Incarnation) == p.local }
-	if slices.ContainsFunc(now.Members(), is) {
-		return false
+	return lastRecovery(now) != p.recovery && !slices.Contains(serverIDs(now.Members()), p.local)
+}
+
+// lastRecovery is the index at which a partition's recovery ended; 0 without one, or during one.
+func lastRecovery(p metadata.Partition) uint64 {
+	if p.Recovery == nil {
+		return 0
 	}
-	i := slices.IndexFunc(p.assigned(), is)
-	return i < 0 || p.assigned()[i].Index < now.Recovery.Ended
+	return p.Recovery.Ended
 }
 
 // adoptReplica makes the folder of the survivor that of its heir, which is then started

@@ -131,6 +131,7 @@ func (h *Host) partitionConfig(a assignment, l *log.Log) partitionConfig {
 		topic:      a.topic.Name,
 		local:      transport.ServerID(a.replica.Node, a.replica.Incarnation),
 		replicas:   a.topic.Partitions[a.partition].Members(),
+		recovery:   lastRecovery(a.topic.Partitions[a.partition]),
 		opened:     l,
 		options:    h.logOptions(a),
 		stable:     h.votes.Group(a.group()),
