@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"runtime"
 	"slices"
@@ -215,7 +216,8 @@ func (h *Host) wasWritten(a assignment) (bool, error) {
 		return false, nil
 	}
 	l, err := h.openStopped(a, a.replica.Incarnation)
-	if mayPass(err) || errors.As(err, new(*log.FatalError)) {
+	unread := errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist)
+	if unread || mayPass(err) || errors.As(err, new(*log.FatalError)) {
 		return false, h.fatalStorage(err)
 	}
 	if err != nil {

@@ -1,0 +1,55 @@
+package replication
+
+import (
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// forgets stops a node after something has happened, and leaves it the node.json from before and
+// no votes: only its logs tell which replicas have run.
+func (n *hostNode) forgets(happen func()) {
+	n.cluster.Helper()
+	saved, err := vfs.ReadFile(n.fs, "/data/node.json", 1<<20)
+	must(n.cluster, err)
+	happen()
+	n.stop()
+	must(n.cluster, vfs.WriteFile(n.fs, "/data/node.json", saved))
+	must(n.cluster, n.fs.Remove("/data/votes.log"))
+}
+
+// forgottenLog is a stopped node that has forgotten the only replica of 20 records.
+func forgottenLog(t *testing.T) (n *hostNode, topic *metadata.Topic) {
+	c := newHosts(t, 3)
+	n = c.nodes[2]
+	n.forgets(func() {
+		topic = c.createOn("orders", n.id)
+		c.produceMany(topic, 0, 20)
+	})
+	return n, topic
+}
+
+// startsWithout starts a node, and requires that it does not run its replica.
+func (n *hostNode) startsWithout(topic *metadata.Topic) {
+	n.cluster.Helper()
+	n.start()
+	eventually(n.cluster.T, "the replica to be looked at", func() bool { return n.host.has(assignment{topic: topic}.group()) })
+	if p, runs := n.host.Partition(topic.ID, 0); runs {
+		n.cluster.Fatalf("the replica runs without its votes, with %d records", p.Log().NextOffset())
+	}
+}
+
+// TestForgottenLogIsReadAgain: a read that fails does not say that a log is half made.
+func TestForgottenLogIsReadAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, topic := forgottenLog(t)
+		n.fs.Inject(crashfs.Fault{Op: crashfs.OpRead, PathContains: "/topics/orders", Err: syscall.EIO})
+		n.startsWithout(topic)
+		n.cluster.recovered(n, topic, NoLeader)
+		n.cluster.equal(topic, 0, 20, n.id)
+	})
+}
