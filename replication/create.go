@@ -163,11 +163,11 @@ func (h *Host) makeFolder(fsys vfs.FS, a *assignment) error {
 	if h.hasRun(*a) {
 		return nil // it is opened as any other
 	}
-	if survivor, term, ok := a.topic.Partitions[a.partition].HeirOf(a.replica); ok {
-		return h.adoptReplica(*a, survivor, term)
-	}
 	if written, err := h.wasWritten(*a); written || err != nil {
 		return err // it is opened as any other, and found to have lost its votes
+	}
+	if survivor, term, ok := a.topic.Partitions[a.partition].HeirOf(a.replica); ok {
+		return h.adoptReplica(*a, survivor, term)
 	}
 	if err := h.awaitHeir(*a); err != nil {
 		return err
@@ -210,7 +210,7 @@ func (h *Host) hasRun(a assignment) bool {
 }
 
 // wasWritten is hasRun where the votes are lost too: the log of this very replica is there, with
-// more than the one entry that it may be made with.
+// more than it may be made with: one entry, or for an heir those up to the term of its recovery.
 func (h *Host) wasWritten(a assignment) (bool, error) {
 	if planted.NoIncarnation {
 		return false, nil
@@ -224,6 +224,9 @@ func (h *Host) wasWritten(a assignment) (bool, error) {
 		return false, nil // there is none, another's, or a half-made one
 	}
 	written := l.LastIndex() > 1
+	if _, term, heir := a.topic.Partitions[a.partition].HeirOf(a.replica); heir {
+		written = l.LastTerm() > term
+	}
 	return written, h.fatalStorage(l.Close())
 }
 

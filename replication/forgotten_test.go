@@ -53,3 +53,19 @@ func TestForgottenLogIsReadAgain(t *testing.T) {
 		n.cluster.equal(topic, 0, 20, n.id)
 	})
 }
+
+// TestForgottenHeirIsLost: adopted once more, it would be back in the term of its recovery, and
+// could vote a second time in each one since.
+func TestForgottenHeirIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, topic := forgottenLog(t)
+		n.startsWithout(topic)
+		n.forgets(func() {
+			n.cluster.recovered(n, topic, NoLeader)
+			n.cluster.produceMany(topic, 20, 25)
+		})
+		n.startsWithout(topic)
+		n.cluster.recovered(n, topic, NoLeader)
+		n.cluster.equal(topic, 0, 25, n.id)
+	})
+}
