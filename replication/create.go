@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -183,7 +184,7 @@ func (h *Host) makeFolder(fsys vfs.FS, a *assignment) error {
 	// The group begins with it. What is in its place was left half made by a crash, before
 	// this node had recorded that it exists: anything of it may be missing, and nobody
 	// relied on it.
-	if err := h.config.FS.RemoveAll(h.dir(*a)); err != nil {
+	if err := h.removeHalfMade(*a); err != nil {
 		return err
 	}
 	options := h.logOptions(*a)
@@ -228,6 +229,30 @@ func (h *Host) wasWritten(a assignment) (bool, error) {
 		written = l.LastTerm() > term
 	}
 	return written, h.fatalStorage(l.Close())
+}
+
+// removeHalfMade removes what is in the place of a replica that is to be made. A damaged log
+// cannot be opened any more than a half-made one: what has more than a first entry is kept aside.
+func (h *Host) removeHalfMade(a assignment) error {
+	dir := h.dir(a)
+	names, err := h.config.FS.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, name := range names {
+		base, ok := segment.ParseName(name)
+		if !ok || name != segment.LogName(base) {
+			continue
+		}
+		single, err := segment.AtMostOneFrame(h.config.FS, dir, base)
+		if err != nil {
+			return err
+		}
+		if base > 0 || !single {
+			return h.quarantine(a.topic.Name, filepath.Base(dir), "a log that cannot be opened, in whose place there is a new one")
+		}
+	}
+	return h.config.FS.RemoveAll(dir)
 }
 
 // makeVotes writes a new replica into the file of votes; one without a log of its own has

@@ -1,11 +1,13 @@
 package replication
 
 import (
+	"path/filepath"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -68,4 +70,46 @@ func TestForgottenHeirIsLost(t *testing.T) {
 		n.cluster.recovered(n, topic, NoLeader)
 		n.cluster.equal(topic, 0, 25, n.id)
 	})
+}
+
+// TestForgottenLogWithDamageIsKept: it looks like one that is half made, and has all its records.
+func TestForgottenLogWithDamageIsKept(t *testing.T) {
+	for _, file := range []string{"manifest", "checkpoint", segment.HeaderName(0)} {
+		t.Run(file, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n, topic := forgottenLog(t)
+				must(t, vfs.WriteFile(n.fs, filepath.Join(n.folder(topic, 0), file), []byte("damage")))
+				n.start()
+				n.cluster.ready()
+				if kept := n.setAside(topic); kept != 1 {
+					t.Errorf("%d folders are set aside, want 1", kept)
+				}
+			})
+		})
+	}
+}
+
+// TestHalfMadeLogIsNotKept: whichever file a crash has lost, the first entry alone is worth nothing.
+func TestHalfMadeLogIsNotKept(t *testing.T) {
+	for _, file := range []string{"manifest", "checkpoint", segment.HeaderName(0), segment.LogName(0), segment.IndexName(0)} {
+		t.Run(file, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				n := c.nodes[2]
+				c.nodes[1].stop() // so that nobody leads
+				var topic *metadata.Topic
+				n.forgets(func() {
+					topic = c.createOn("orders", 2, n.id)
+					n.hasReplica(topic, 0)
+				})
+				must(t, n.fs.Remove(filepath.Join(n.folder(topic, 0), file)))
+				c.nodes[1].start()
+				n.start()
+				n.hasReplica(topic, 0)
+				if kept := n.setAside(topic); kept != 0 {
+					t.Errorf("%d folders are set aside", kept)
+				}
+			})
+		})
+	}
 }

@@ -344,7 +344,7 @@ func (h *Host) clearPlace(a assignment) error {
 	if keep {
 		return h.quarantine(a.topic.Name, filepath.Base(dir), "a lost replica's folder, in whose place there is a new one")
 	}
-	return h.config.FS.RemoveAll(dir)
+	return h.removeHalfMade(a)
 }
 
 // holdsData reports whether a folder without a manifest has a segment with something in it, or

@@ -231,7 +231,8 @@ func TestWhatIsInTheWay(t *testing.T) {
 		"a folder":                     {map[string][]byte{}, own, 0},
 		"no manifest, an empty log":    {map[string][]byte{"/00000000000000000000.log": make([]byte, 4096)}, own, 0},
 		"no manifest, and records":     {map[string][]byte{"/00000000000000000000.log": data}, own, 1},
-		"this very replica":            {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": data}, own, 0},
+		"this very replica":            {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": nil}, own, 0},
+		"this very replica, damaged":   {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": data}, own, 1},
 		"another replica":              {map[string][]byte{"/manifest": manifest}, other, 1},
 		"a manifest that nobody reads": {map[string][]byte{"/manifest": data}, own, 1},
 	} {

@@ -402,6 +402,24 @@ func removeIfThere(fsys vfs.FS, name string) error {
 // Empty reports whether a segment's file of frames is missing or holds nothing but
 // zeros, as one that was created and never written to does.
 func Empty(fsys vfs.FS, dir string, base Offset) (bool, error) {
+	return endsBy(fsys, dir, base, func(vfs.File) int64 { return 0 })
+}
+
+// AtMostOneFrame is Empty but for the first frame. It needs none of the segment's other files.
+func AtMostOneFrame(fsys vfs.FS, dir string, base Offset) (bool, error) {
+	return endsBy(fsys, dir, base, func(file vfs.File) int64 {
+		raw := make([]byte, HeaderSize)
+		n, _ := file.ReadAt(raw, 0) // too little is no header
+		first, err := DecodeHeader(raw[:n])
+		if err != nil {
+			return 0
+		}
+		return int64(first.FrameSize())
+	})
+}
+
+// endsBy reports whether a segment's file of frames is missing or all zeros from a position on.
+func endsBy(fsys vfs.FS, dir string, base Offset, position func(vfs.File) int64) (bool, error) {
 	file, err := fsys.OpenReadOnly(filepath.Join(dir, LogName(base)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
@@ -415,5 +433,5 @@ func Empty(fsys vfs.FS, dir string, base Offset) (bool, error) {
 		return false, fmt.Errorf("open segment: %w", err)
 	}
 	filled, err := lastNonZero(file, 0, size)
-	return filled == 0, err
+	return filled <= position(file), err
 }
