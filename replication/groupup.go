@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -118,13 +119,17 @@ func (u *upPeers) gone(id raft.ServerID) {
 // mayStand notes a campaign, unless the replica is still the candidate of one that can be won:
 // the majority that it was begun for is there as it was. Where a thousand groups start at once
 // votes take seconds, and a second campaign would throw them away, or depose who got them.
-func (u *upPeers) mayStand(candidate bool) bool {
+// Not so where a peer is beyond the replica's term: it may have given its vote of the next.
+func (u *upPeers) mayStand(term segment.Term, candidate bool) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if candidate && time.Since(u.stood) < maxVoting {
 		return false
 	}
 	u.stood = time.Now()
+	if slices.ContainsFunc(u.peers, func(p upPeer) bool { return p.connected && p.status.Term > term }) {
+		u.stood = time.Time{}
+	}
 	return true
 }
 
@@ -268,7 +273,7 @@ func (p *Partition) campaignIfFirst(expected func(raft.ServerID) bool) {
 	if !running || in == nil || !p.peers.shouldCampaign(own, p.members(), expected) {
 		return
 	}
-	if p.peers.mayStand(in.raft.State() == raft.Candidate) {
+	if p.peers.mayStand(own.Term, in.raft.State() == raft.Candidate) {
 		p.startCampaign(in, func() {})
 	}
 }

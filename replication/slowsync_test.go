@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -77,6 +78,31 @@ func TestNewGroupElectsOnce(t *testing.T) {
 		eventually(t, "a leader", func() bool { return c.ledBy(topic, 0) != NoLeader })
 		if leader, term := c.ledBy(topic, 0), c.terms(topic)[0]; leader != 2 || term != 2 {
 			t.Errorf("node %d leads in term %d, want node 2 in term 2", leader, term)
+		}
+	})
+}
+
+// TestCampaignInASpentTermIsRepeated: the only other voter had begun an election when all went
+// down. Its vote of the next term is given, so that there is nothing to wait for in that one.
+func TestCampaignInASpentTermIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, Timings{})
+		topic := c.createOn("orders", 1, 2)
+		c.produceMany(topic, 0, 5)
+		c.equal(topic, 0, 5, 1, 2)
+		first, second := c.nodes[0], c.nodes[1]
+		first.stop()
+		must(t, partitionOn(t, second, topic).current().facade.Campaign(t.Context()))
+		synctest.Wait()
+		second.stop()
+		second.start()
+		second.hasReplica(topic, 0)
+		first.start()
+		first.hasReplica(topic, 0)
+		begun := time.Now()
+		c.leader(topic, 0)
+		if took := time.Since(begun); took > 2*secondChoice {
+			t.Errorf("a leader after %v", took)
 		}
 	})
 }
