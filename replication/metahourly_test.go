@@ -67,7 +67,8 @@ func TestVotersAreReadFromAFullDisk(t *testing.T) {
 		n.serves()
 		synctest.Wait()
 		defer n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, Err: vfs.ErrNoSpace, Repeat: true}).Remove()
-		if voters, err := n.group.storedVoters(n.group.current().stores); err != nil || len(voters) != 1 {
+		bare := n.group.current().stores.(*failStop).MetaStores // as at a start: failStop skips the write
+		if voters, err := n.group.storedVoters(bare); err != nil || len(voters) != 1 {
 			t.Errorf("voters %v: %v", voters, err)
 		}
 	})
