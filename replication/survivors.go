@@ -264,13 +264,9 @@ func (s *Survivors) check(from metadata.NodeID, gone []metadata.NodeID) error {
 	if s.Leader != NoLeader {
 		return fmt.Errorf("%w: broker %d", ErrHasLeader, s.Leader)
 	}
-	var left []metadata.NodeID
 	lost := map[metadata.NodeID]bool{} // whether a broker has a replica that it cannot stop
 	for _, r := range s.Replicas {
 		lost[r.Node] = lost[r.Node] || !r.stopsItself()
-		if r.stopsItself() && !r.Missing && (!r.Known || r.LastIndex > 0) && !slices.Contains(left, r.Node) {
-			left = append(left, r.Node)
-		}
 	}
 	for _, node := range append(slices.Clone(gone), from) {
 		if _, has := lost[node]; !has && node != NoLeader {
@@ -282,14 +278,34 @@ func (s *Survivors) check(from metadata.NodeID, gone []metadata.NodeID) error {
 			return fmt.Errorf("%w: broker %d", ErrNotGone, node)
 		}
 	}
-	mayRun := slices.DeleteFunc(s.MayRun(), func(n metadata.NodeID) bool { return slices.Contains(gone, n) })
-	switch {
-	case len(left) == 0 && !s.Recovering:
-		return fmt.Errorf("%w: the partition can only be deleted with its topic", ErrNoSurvivor)
-	case from != NoLeader && !slices.Contains(left, from) && !s.Recovering:
-		return fmt.Errorf("on broker %d %w, but there is a log on %s", from, ErrNoSurvivor, brokers(left))
-	case len(mayRun) > 0:
+	if err := CanGoOn(s.Replicas, from); err != nil && !s.Recovering {
+		return err
+	}
+	if mayRun := slices.DeleteFunc(s.MayRun(), func(n metadata.NodeID) bool { return slices.Contains(gone, n) }); len(mayRun) > 0 {
 		return fmt.Errorf("%w: on %s", ErrMayRun, brokers(mayRun))
+	}
+	return nil
+}
+
+// CanGoOn says whether a recovery could begin with the log on broker from, or with any if that
+// is NoLeader. The error is ErrNoSurvivor, and says what to do instead.
+func CanGoOn(replicas []ReplicaState, from metadata.NodeID) error {
+	var left, silent []metadata.NodeID
+	for _, r := range replicas {
+		if !r.Up && !slices.Contains(silent, r.Node) {
+			silent = append(silent, r.Node)
+		}
+		if r.stopsItself() && !r.Missing && (!r.Known || r.LastIndex > 0) && !slices.Contains(left, r.Node) {
+			left = append(left, r.Node)
+		}
+	}
+	switch {
+	case len(left) == 0 && len(silent) > 0:
+		return fmt.Errorf("%w among the brokers that answer: start %s, where the log may still be", ErrNoSurvivor, brokers(silent))
+	case len(left) == 0:
+		return fmt.Errorf("%w: the partition can only be deleted with its topic", ErrNoSurvivor)
+	case from != NoLeader && !slices.Contains(left, from):
+		return fmt.Errorf("on broker %d %w, but there is a log on %s", from, ErrNoSurvivor, brokers(left))
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server"
 )
 
@@ -44,6 +45,8 @@ type debugRecoverOutput struct {
 	MayRun   []int32                    `json:"may_run"`
 	Waiting  []int32                    `json:"waiting"` // brokers that a recovery that has begun waits for
 	Replicas []replication.ReplicaState `json:"replicas"`
+
+	hopeless error // why the brokers would refuse, whatever is accepted
 }
 
 func newDebugRecoverCmd(a *app) *cobra.Command {
@@ -141,6 +144,9 @@ func (o *debugRecoverOptions) output(r *server.RecoverReport) debugRecoverOutput
 		}
 	}
 	out.EndsAt = endOf(out, out.Take)
+	if !r.Recovering {
+		out.hopeless = replication.CanGoOn(r.Replicas, metadata.NodeID(o.from))
+	}
 	return out
 }
 
@@ -168,6 +174,8 @@ func (o *debugRecoverOptions) check(out debugRecoverOutput) error {
 	case out.Leader >= 0:
 		return advise(fmt.Errorf("%s/%d has a leader, broker %d: there is nothing to recover", o.topic, o.partition, out.Leader),
 			"see: millrace cluster health").named(kerr.ElectionNotNeeded.Message)
+	case out.hopeless != nil:
+		return advise(out.hopeless, "see which brokers are up: millrace cluster brokers").named(kerr.EligibleLeadersNotAvailable.Message)
 	case len(out.MayRun) > 0:
 		return usagef("nobody here knows whether a process still runs the replica on %s: cut off from here, it could go on as the old partition, beside the new one", brokerList(out.MayRun)).
 			withHint("make sure that none does, and say so: --gone " + join(append(slices.Clone(o.gone), out.MayRun...)))
@@ -201,18 +209,9 @@ func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
 	if len(out.Waiting) > 0 {
 		fmt.Fprintf(w, "a recovery has begun, and waits until the replica on %s is stopped\n", brokerList(out.Waiting))
 	}
-	var left []int32
-	for _, r := range out.Replicas {
-		if !r.Missing && !r.OtherDisk {
-			left = append(left, int32(r.Node))
-		}
-	}
 	switch {
-	case len(left) == 0:
-		fmt.Fprintln(w, "nothing is left of any replica: the partition can only be deleted with its topic")
-		return
-	case out.Take >= 0 && !slices.Contains(left, out.Take):
-		fmt.Fprintf(w, "nothing is left on broker %d: name another with --from, or none for the longest log\n", out.Take)
+	case out.hopeless != nil:
+		fmt.Fprintln(w, out.hopeless)
 		return
 	case out.Take < 0:
 		fmt.Fprintln(w, "the logs are read when the replicas have stopped: the partition would go on with the longest")

@@ -38,6 +38,8 @@ func TestRecoverReports(t *testing.T) {
 			server.RecoverReport{Leader: -1, Best: 1, Replicas: []replication.ReplicaState{runs(1, 900), runs(2, 880), silent(3)}, MayRun: []int32{3}}},
 		"nothing": {debugRecoverOptions{from: -1, accept: true},
 			server.RecoverReport{Leader: -1, Best: -1, Replicas: []replication.ReplicaState{{Node: 1, Up: true, Missing: true, Failure: replication.ErrLostReplica.Error()}}}},
+		"stopped": {debugRecoverOptions{from: -1, accept: true},
+			server.RecoverReport{Leader: -1, Best: -1, Replicas: []replication.ReplicaState{silent(2)}, MayRun: []int32{2}}},
 		"waits": {debugRecoverOptions{from: -1, accept: true},
 			server.RecoverReport{Leader: -1, Best: -1, Recovering: true, Waiting: []int32{3}, MayRun: []int32{3},
 				Replicas: []replication.ReplicaState{{Node: 1, Up: true, Failure: replication.ErrBeingRecovered.Error()}, silent(3)}}},
