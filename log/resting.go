@@ -117,8 +117,8 @@ func (f *restingFile) wake() error {
 }
 
 // lack makes a lack of descriptors one of space: nothing was changed, and it passes. So
-// does a file that somebody removed: its replica is replaced, and until then it takes
-// nothing, and the broker goes on.
+// does a file that somebody removed: its replica takes nothing, and the broker goes on.
+// It is replaced if its manifest is gone too.
 func lack(err error) error {
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(ErrNoSpace, err)
