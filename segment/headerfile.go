@@ -113,7 +113,8 @@ type Seal struct {
 	FirstAppend int64
 	// LastAppend is the wall clock at the last append of a record, in milliseconds.
 	LastAppend int64
-	// IndexEntries is how many entries the .idx has.
+	// IndexEntries is how many entries the writer's .idx has. One that is made from the
+	// frames may have fewer: a cut leaves the entry that the first frame it drops made due.
 	IndexEntries uint32
 	// Chain is the checksum over all frames, see Cursor.
 	Chain uint32

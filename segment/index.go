@@ -164,26 +164,25 @@ func newIndexFile(file vfs.File, name string, start Cursor, written int) *IndexF
 	return &IndexFile{file: file, name: name, start: start, sum: sum, written: written}
 }
 
-// OpenIndex opens the index of a sealed segment, which must have the given number
-// of entries. Entries are checked when they are looked at.
-func OpenIndex(fsys vfs.FS, name string, start Cursor, entries uint32) (*IndexFile, error) {
+// OpenIndex opens the index of a sealed segment. Entries are checked when they are looked at.
+func OpenIndex(fsys vfs.FS, name string, start Cursor) (*IndexFile, error) {
 	file, err := fsys.OpenReadOnly(name)
 	if err != nil {
 		return nil, fmt.Errorf("%w: open: %w", ErrBadIndex, err)
 	}
 	size, err := file.Size()
 	var preamble [indexPreamble]byte
-	if err == nil && size == indexPreamble+int64(entries)*indexEntrySize {
+	if err == nil && size >= indexPreamble && size <= maxIndexSize && (size-indexPreamble)%indexEntrySize == 0 {
 		_, err = file.ReadAt(preamble[:], 0)
 		if err == nil && string(preamble[:]) == string(encodeIndexPreamble(start)) {
-			return newIndexFile(file, name, start, int(entries)), nil
+			return newIndexFile(file, name, start, int((size-indexPreamble)/indexEntrySize)), nil
 		}
 	}
 	file.Close()
 	if err != nil {
 		return nil, fmt.Errorf("open index: %w", err)
 	}
-	return nil, fmt.Errorf("%w: %s has %d bytes or another preamble, must have %d entries", ErrBadIndex, name, size, entries)
+	return nil, fmt.Errorf("%w: %s has %d bytes or another preamble", ErrBadIndex, name, size)
 }
 
 // maxIndexSize bounds what is read of an index: positions have 32 bits, and

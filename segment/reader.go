@@ -33,16 +33,47 @@ func OpenReader(fsys vfs.FS, dir string, header *FileHeader) (*Reader, error) {
 	}
 	r := &Reader{file: file, header: header}
 	name := filepath.Join(dir, IndexName(header.BaseOffset))
-	r.index, err = OpenIndex(fsys, name, header.Start(), header.Seal.IndexEntries)
+	err = r.openIndex(fsys, name)
 	if errors.Is(err, ErrBadIndex) {
 		if err = rebuildIndex(fsys, name, file, header); err == nil {
-			r.index, err = OpenIndex(fsys, name, header.Start(), header.Seal.IndexEntries)
+			err = r.openIndex(fsys, name)
 		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return r, nil
+}
+
+// openIndex opens the index of a sealed segment; ErrBadIndex if it is not whole.
+func (r *Reader) openIndex(fsys vfs.FS, name string) (err error) {
+	if r.index, err = OpenIndex(fsys, name, r.header.Start()); err != nil {
+		return err
+	}
+	if uint32(r.index.Len()) == r.header.Seal.IndexEntries {
+		return nil
+	}
+	if err := r.indexReachesSeal(); err != nil {
+		return errors.Join(err, r.index.Close())
+	}
+	return nil
+}
+
+// indexReachesSeal judges an index that is not the writer's (see Seal.IndexEntries): its last
+// entry must be near the end, and the chain must lead from there to that of the seal.
+func (r *Reader) indexReachesSeal() error {
+	seal := r.header.Seal
+	last, err := r.index.Find(func(IndexEntry) bool { return true })
+	if err != nil {
+		return err
+	}
+	if rest := seal.Length - last.Position; rest >= 0 && rest < indexInterval {
+		end, _, err := r.LocateFrom(r.header.At(last), seal.Length, func(Cursor, Header) bool { return false })
+		if errors.Is(err, io.EOF) && end.Chain == seal.Chain {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: its last entry, at byte %d, does not lead to the seal", ErrBadIndex, last.Position)
 }
 
 // rebuildIndex makes the index of a sealed segment anew from its frames. Their

@@ -58,11 +58,11 @@ func (g *Received) Complete(header *FileHeader) error {
 		Position: s.Length, Index: s.LastIndex + 1, Offset: s.NextOffset, Term: s.LastTerm,
 		MaxTimestamp: s.MaxTimestamp, Chain: s.Chain, Indexed: g.End.Indexed,
 	}
-	if g.End == want && uint32(len(g.entries)) == s.IndexEntries {
+	if g.End == want {
 		return nil
 	}
 	return &DamageError{File: LogName(header.BaseOffset), Position: g.End.Position,
-		Detail: fmt.Sprintf("%s; good frames end at %+v with %d index entries, the seal is %+v", g.Bad, g.End, len(g.entries), *s)}
+		Detail: fmt.Sprintf("%s; good frames end at %+v, the seal is %+v", g.Bad, g.End, *s)}
 }
 
 // Install makes the index and the header of a segment whose frames are complete and
