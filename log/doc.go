@@ -21,6 +21,7 @@
 //	create.go      Create
 //	open.go        Open: the order of a start; recovery.go rebuilds the state,
 //	               claim.go makes the folder durable as it was read
+//	audit.go       Audit: what Open would find, and all CRCs, without a change
 //	log.go         Log, its locks, Close
 //	append.go      Begin, Stage, Commit: the end of the log
 //	flush.go       Flusher: appends that are synced later

@@ -367,6 +367,9 @@ func (m *machine) adopt(t *rapid.T, o Options) {
 	if o.CleanStop {
 		kept = len(m.visible)
 	}
+	if err := undamaged(o); err != nil {
+		t.Fatal(err)
+	}
 	l, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

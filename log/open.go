@@ -102,42 +102,53 @@ func (l *Log) recover(m *manifest, c *checkpoint, claim func() error) error {
 	return l.recoverLast(at, claim)
 }
 
-// openPart reads a segment's header. All but the last must be sealed and as long
-// as the seal says.
+// openPart reads a segment's header. A sealed one must be as long as the seal says.
 func (l *Log) openPart(s segmentRef, last bool) (*part, error) {
-	fsys, dir := l.options.FS, l.options.Dir
-	damage := func(name, detail string) error {
-		return &segment.DamageError{File: name, Position: -1, Detail: detail}
+	p, err := l.readPart(s, last)
+	if err != nil {
+		return nil, err
 	}
-	h, err := segment.ReadHeader(fsys, dir, s.base)
+	info, err := l.options.FS.Stat(filepath.Join(l.options.Dir, segment.LogName(s.base)))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, damagedFile(segment.LogName(s.base), "it is missing")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open segment: %w", err)
+	}
+	if seal := p.header.Seal; seal != nil && info.Size() != seal.Length {
+		return nil, damagedFile(segment.LogName(s.base), fmt.Sprintf("it has %d bytes, its seal says %d", info.Size(), seal.Length))
+	}
+	p.modified = info.ModTime().UnixMilli()
+	return p, nil
+}
+
+// readPart is a segment as its header file says. All but the last must be sealed.
+func (l *Log) readPart(s segmentRef, last bool) (*part, error) {
+	name := segment.HeaderName(s.base)
+	h, err := segment.ReadHeader(l.options.FS, l.options.Dir, s.base)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, segment.ErrFormat) || errors.Is(err, vfs.ErrTooLarge) {
-		return nil, damage(segment.HeaderName(s.base), err.Error())
+		return nil, damagedFile(name, err.Error())
 	}
 	if err != nil {
 		return nil, err
 	}
 	if h.TopicID != l.identity.TopicID || h.Partition != l.identity.Partition || h.BaseIndex != s.index {
-		return nil, damage(segment.HeaderName(s.base), "it is of another partition, or of another base index")
-	}
-	info, err := fsys.Stat(filepath.Join(dir, segment.LogName(s.base)))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, damage(segment.LogName(s.base), "it is missing")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("open segment: %w", err)
+		return nil, damagedFile(name, "it is of another partition, or of another base index")
 	}
 	if !last && h.Seal == nil {
-		return nil, damage(segment.HeaderName(s.base), "it is not sealed, and others follow it")
+		return nil, damagedFile(name, "it is not sealed, and others follow it")
 	}
-	if h.Seal != nil && info.Size() != h.Seal.Length {
-		return nil, damage(segment.LogName(s.base), fmt.Sprintf("it has %d bytes, its seal says %d", info.Size(), h.Seal.Length))
-	}
-	p := &part{base: s.base, index: s.index, header: h, modified: info.ModTime().UnixMilli()}
+	p := &part{base: s.base, index: s.index, header: h}
 	p.sealed.Store(!last)
 	if !last {
 		p.header = slim(h)
 	}
 	return p, nil
+}
+
+// damagedFile is damage to a file as a whole.
+func damagedFile(name, detail string) error {
+	return &segment.DamageError{File: name, Position: -1, Detail: detail}
 }
 
 // slim is a header without what only the segment's own end needs: sealed segments
@@ -151,13 +162,21 @@ func slim(h *segment.FileHeader) *segment.FileHeader {
 // addPart adds a segment that must go on where the one before ends.
 func (l *Log) addPart(p *part) error {
 	if n := len(l.parts); n > 0 {
-		seal := l.parts[n-1].header.Seal
-		if p.base != seal.NextOffset || p.index != seal.LastIndex+1 || p.header.PrevTerm != seal.LastTerm {
-			return &segment.DamageError{File: segment.HeaderName(p.base), Position: -1,
-				Detail: fmt.Sprintf("it begins at offset %d, index %d, after term %d; the segment before ends at offset %d, index %d, term %d",
-					p.base, p.index, p.header.PrevTerm, seal.NextOffset, seal.LastIndex, seal.LastTerm)}
+		if err := p.follows(l.parts[n-1]); err != nil {
+			return err
 		}
 	}
 	l.parts = append(l.parts, p)
 	return nil
+}
+
+// follows is an error unless a segment begins where a sealed one ends.
+func (p *part) follows(before *part) error {
+	seal := before.header.Seal
+	if p.base == seal.NextOffset && p.index == seal.LastIndex+1 && p.header.PrevTerm == seal.LastTerm {
+		return nil
+	}
+	return damagedFile(segment.HeaderName(p.base),
+		fmt.Sprintf("it begins at offset %d, index %d, after term %d; the segment before ends at offset %d, index %d, term %d",
+			p.base, p.index, p.header.PrevTerm, seal.NextOffset, seal.LastIndex, seal.LastTerm))
 }

@@ -39,13 +39,21 @@ func (l *Log) startState(c *checkpoint) (startPlace, error) {
 	if c.ConfigurationIndex > 0 {
 		l.configurations = []configuration{{index: c.ConfigurationIndex, content: c.Configuration}}
 	}
+	at, err := l.placeOf(c)
+	if err == nil {
+		l.appliedAt = placeAt(l.parts[at.n], *at.place)
+	}
+	return at, err
+}
+
+// placeOf finds the place of a checkpoint among the segments.
+func (l *Log) placeOf(c *checkpoint) (startPlace, error) {
 	for n, p := range l.parts {
 		seal := p.header.Seal
 		if p.base != c.base || c.Index+1 < p.index || seal != nil && c.Index > seal.LastIndex {
 			continue
 		}
 		place := segment.Place{Index: c.Index + 1, Offset: c.HighWatermark, Position: c.position, Term: c.Term}
-		l.appliedAt = placeAt(p, place)
 		return startPlace{n: n, place: &place}, nil
 	}
 	return startPlace{}, &segment.DamageError{File: checkpointName, Position: -1,

@@ -31,6 +31,7 @@
 //	node.go metagroup.go metastore.go
 //	founding.go join.go forward.go
 //	startcounter.go quorum.go          the data folder's identity and the metadata group
+//	audit.go                           a data folder checked from outside
 //	planted.go                         bugs that the simulator must find, in no ordinary build
 //
 // Package transport carries raft's messages, package metadata is the replicated

@@ -17,6 +17,8 @@
 //	reader.go         Reader: frames by index, offset and time
 //	verify.go         Checks: which pieces were checked lately
 //	received.go       CheckReceived: a segment copied from another replica
+//	audit.go          AuditSegment: every byte read and judged, nothing changed
+//	survey.go         Survey: the frames of a file for people, also behind damage
 //
 // # Crash safety of the files
 //

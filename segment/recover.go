@@ -252,6 +252,11 @@ type recovery struct {
 	doubt   Cursor // the end of what is proven, once it was passed
 	scanner *Scanner
 	due     []IndexEntry // entries that the index lacks
+
+	// For AuditSegment:
+	thorough bool   // check the CRCs of what is proven synced, too
+	checked  int64  // frames that were passed
+	bad      string // why run found no further frame; empty if it ended otherwise
 }
 
 func newRecovery(file vfs.File, header *FileHeader, size int64, entries []IndexEntry, o RecoverOptions) *recovery {
@@ -281,6 +286,7 @@ func (r *recovery) damage(format string, args ...any) error {
 
 // run passes all good frames and judges what follows them.
 func (r *recovery) run() (Report, error) {
+	r.bad = ""
 	if err := r.meetPlaces(); err != nil {
 		return Report{}, err
 	}
@@ -289,7 +295,7 @@ func (r *recovery) run() (Report, error) {
 		if err != nil {
 			return Report{}, err
 		}
-		if bad != "" {
+		if r.bad = bad; bad != "" {
 			return r.conclude(bad)
 		}
 	}
@@ -305,7 +311,7 @@ func (r *recovery) step() (bad string, err error) {
 		err = r.cursor.Fits(h)
 	}
 	visited := Visited{Header: h, Index: r.cursor.Index, Position: r.cursor.Position}
-	if err == nil && (r.cursor.Position >= r.proven || h.Kind() != KindRecords) {
+	if err == nil && (r.thorough || r.cursor.Position >= r.proven || h.Kind() != KindRecords) {
 		raw, err = r.scanner.Frame(h)
 		if err == nil && !ChecksumOK(raw) {
 			err = errChecksum
@@ -327,6 +333,7 @@ func (r *recovery) step() (bad string, err error) {
 		r.due = r.due[1:]
 	}
 	r.scanner.Pass(h)
+	r.checked++
 	return "", r.meetPlaces()
 }
 

@@ -1,0 +1,177 @@
+package log
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/millrace/millrace/segment"
+)
+
+// maxLooks bounds how often a folder is read that keeps changing.
+const maxLooks = 5
+
+// Audit reads every byte of a replica's folder and judges it as Open would, with FS, Dir, SameBoot
+// and CleanStop of the options; but it checks all CRCs, goes on behind damage, and changes
+// nothing. The error is that of the context, or fs.ErrNotExist where there is no such folder.
+//
+// It takes no lock, and a broker may use the folder meanwhile. Files that are read before and
+// after a roll, a cut or a trim contradict each other, though all is well. Damage stays, so only
+// what two looks in a row have found is reported.
+func Audit(ctx context.Context, o Options) (segment.Audit, error) {
+	a := auditor{options: o, sound: map[sealedAs]segment.Audit{}}
+	var before []segment.Finding
+	for looks := 1; ; looks++ {
+		found := a.look(ctx)
+		if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) || ctx.Err() != nil {
+			return segment.Audit{}, errors.Join(ctx.Err(), err)
+		}
+		now := found.Findings
+		if found.Findings = confirmed(before, now); len(found.Findings) == len(now) || looks == maxLooks {
+			return found, nil
+		}
+		before = now
+	}
+}
+
+// confirmed are the findings that were there before.
+func confirmed(before, now []segment.Finding) []segment.Finding {
+	key := func(f segment.Finding) segment.Finding {
+		if f.Position >= 0 {
+			f.Detail = "" // how far it reaches depends on what was appended
+		}
+		return f
+	}
+	known := map[segment.Finding]bool{}
+	for _, f := range before {
+		known[key(f)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(now), func(f segment.Finding) bool { return !known[key(f)] })
+}
+
+// auditor looks at one folder.
+type auditor struct {
+	options Options
+	sound   map[sealedAs]segment.Audit // sealed segments without a finding are read once
+	found   segment.Audit              // in this look
+}
+
+// sealedAs names the frames of a sealed segment.
+type sealedAs struct {
+	base  segment.Offset
+	chain uint32
+}
+
+// look reads the folder once.
+func (a *auditor) look(ctx context.Context) segment.Audit {
+	a.found = segment.Audit{Files: 1}
+	m, err := readManifest(a.options.FS, a.options.Dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && a.halfMade():
+		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "a replica that is being made: it has no manifest and no records")
+	case err != nil:
+		a.failed(manifestName, err)
+	case m.switching:
+		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "not checked: segments that were copied from another replica are being moved in")
+	default:
+		a.listed(ctx, m)
+	}
+	return a.found
+}
+
+// halfMade reports whether a folder has no more than Create writes before the manifest.
+func (a *auditor) halfMade() bool {
+	names, err := a.options.FS.List(a.options.Dir)
+	return err == nil && !slices.ContainsFunc(names, func(name string) bool {
+		base, ours := segment.ParseName(name)
+		if !ours {
+			return false
+		}
+		single, err := segment.AtMostOneFrame(a.options.FS, a.options.Dir, base)
+		return err != nil || !single || base > 0
+	})
+}
+
+// listed reads what a manifest names.
+func (a *auditor) listed(ctx context.Context, m *manifest) {
+	l := newLog(a.options, m)
+	a.found.Files++
+	c, err := readCheckpoint(a.options.FS, a.options.Dir, m.identity.Incarnation)
+	if err != nil {
+		a.failed(checkpointName, err)
+	}
+	if _, err := l.findLeftovers(m); err != nil {
+		a.failed(manifestName, err)
+	}
+	// All headers first: frames take long to read, and the manifest would be old by then.
+	whole := a.headers(l, m)
+	var checkpoint startPlace
+	if c != nil {
+		if checkpoint, err = l.placeOf(c); err != nil && whole {
+			a.failed(checkpointName, err)
+		}
+	}
+	for n := 0; n < len(l.parts) && ctx.Err() == nil; n++ {
+		at := startPlace{n: n}
+		if n == checkpoint.n {
+			at = checkpoint
+		}
+		o := at.options(l, nil)
+		o.Visit = nil
+		a.frames(l.parts[n].header, o)
+	}
+}
+
+// headers gives a log the segments whose headers can be read, and reports whether that is all.
+func (a *auditor) headers(l *Log, m *manifest) (whole bool) {
+	var before *part
+	for n, s := range m.segments {
+		a.found.Files++
+		p, err := l.readPart(s, n == len(m.segments)-1)
+		if err == nil {
+			l.parts = append(l.parts, p)
+			if before != nil {
+				err = p.follows(before)
+			}
+		}
+		if before = p; err != nil {
+			a.failed(segment.HeaderName(s.base), err)
+		}
+	}
+	return len(l.parts) == len(m.segments)
+}
+
+// frames reads a segment, unless it is known to be sound.
+func (a *auditor) frames(h *segment.FileHeader, o segment.RecoverOptions) {
+	if h.Seal == nil {
+		a.found.Add(segment.AuditSegment(a.options.FS, a.options.Dir, h, o))
+		return
+	}
+	key := sealedAs{h.BaseOffset, h.Seal.Chain}
+	found, known := a.sound[key]
+	if !known {
+		found = segment.AuditSegment(a.options.FS, a.options.Dir, h, o)
+	}
+	if len(found.Findings) == 0 {
+		a.sound[key] = found
+	}
+	a.found.Add(found)
+}
+
+// failed notes why a file of the folder is of no use. To Open, one that is missing or cannot be
+// opened is as corrupt as any; people want to know which it is.
+func (a *auditor) failed(name string, err error) {
+	path := filepath.Join(a.options.Dir, name)
+	file, unopened := a.options.FS.OpenReadOnly(path)
+	if unopened != nil {
+		a.found.Failed(path, unopened)
+		return
+	}
+	_ = file.Close() // nothing was written
+	if corrupt := new(CorruptionError); errors.As(err, &corrupt) {
+		err = errors.New(corrupt.Detail)
+	}
+	a.found.Failed(path, err)
+}

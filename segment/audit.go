@@ -1,0 +1,239 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// FindingKind says what an audit found. Scripts see the texts: never change one.
+type FindingKind string
+
+const (
+	// FindingCorrupt is damage to what was synced.
+	FindingCorrupt FindingKind = "corrupt"
+	// FindingMissing is a file that must be there.
+	FindingMissing FindingKind = "missing"
+	// FindingUnreadable is a file that the system refuses to read.
+	FindingUnreadable FindingKind = "unreadable"
+	// FindingIndex is a bad index, which says nothing about the frames.
+	FindingIndex FindingKind = "index"
+	// FindingUncertain is a bad end of which nobody can tell whether it was acknowledged.
+	FindingUncertain FindingKind = "uncertain"
+	// FindingUnfinished is what any crash may leave, and the next start puts right.
+	FindingUnfinished FindingKind = "unfinished"
+)
+
+// Finding is something that an audit found in a file.
+type Finding struct {
+	// File is its path.
+	File string
+	// Position is where, in bytes; -1 for the file as a whole.
+	Position int64
+	// Kind is what it is.
+	Kind FindingKind
+	// Detail is what is wrong, for people.
+	Detail string
+}
+
+// Audit is what was learned by reading every byte of some files.
+type Audit struct {
+	// Files is how many files were looked at.
+	Files int
+	// Frames is how many frames had the right checksum.
+	Frames int64
+	// Findings are in the order in which they were met.
+	Findings []Finding
+}
+
+// Add adds the audit of other files.
+func (a *Audit) Add(other Audit) {
+	a.Files += other.Files
+	a.Frames += other.Frames
+	a.Findings = append(a.Findings, other.Findings...)
+}
+
+// Note adds a finding.
+func (a *Audit) Note(file string, position int64, kind FindingKind, detail string) {
+	a.Findings = append(a.Findings, Finding{File: file, Position: position, Kind: kind, Detail: detail})
+}
+
+// Failed adds the error with which reading a file ended. A *DamageError names its own, in the
+// same folder.
+func (a *Audit) Failed(file string, err error) {
+	var damage *DamageError
+	var refused *fs.PathError
+	switch {
+	case errors.As(err, &damage):
+		a.Note(filepath.Join(filepath.Dir(file), damage.File), damage.Position, FindingCorrupt, damage.Detail)
+	case errors.Is(err, fs.ErrNotExist):
+		a.Note(file, -1, FindingMissing, "there is no such file")
+	case errors.As(err, &refused):
+		a.Note(file, -1, FindingUnreadable, refused.Err.Error())
+	default:
+		a.Note(file, -1, FindingCorrupt, err.Error())
+	}
+}
+
+// AuditSegment reads the frames and the index of a segment, and changes nothing. It judges as
+// Recover does with the same From, SameBoot and CleanStop, but checks every CRC, and goes on behind
+// damage at the next index entry. Another process may append meanwhile.
+//
+// No checksum covers the term of a frame behind the last index entry of an unsealed segment:
+// there, only one that falls is found.
+func AuditSegment(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions) Audit {
+	a := Audit{Files: 2}
+	name, index := filepath.Join(dir, LogName(header.BaseOffset)), filepath.Join(dir, IndexName(header.BaseOffset))
+	// Before the frames: what an entry proves is in their file by then.
+	entries, at, bad := auditIndex(fsys, index, header)
+	file, err := fsys.OpenReadOnly(name)
+	if err != nil {
+		a.Failed(name, err)
+		return a
+	}
+	defer file.Close()
+	frames := auditFrames(file, name, header, entries, o)
+	if len(frames.Findings) > 0 && len(entries) > 0 && header.Seal != nil {
+		if alone := auditFrames(file, name, header, nil, o); len(alone.Findings) == 0 {
+			frames, at, bad = alone, -1, "it is of other frames than those that were sealed"
+		}
+	}
+	a.Add(frames)
+	if bad != "" && (header.Seal != nil || o.CleanStop) { // else it was never synced
+		a.Note(index, at, FindingIndex, bad)
+	}
+	return a
+}
+
+// auditIndex returns the entries up to the first that is not valid, and what is bad where.
+func auditIndex(fsys vfs.FS, name string, header *FileHeader) (entries []IndexEntry, at int64, bad string) {
+	data, err := vfs.ReadFile(fsys, name, maxIndexSize)
+	if err != nil {
+		return nil, -1, err.Error()
+	}
+	if entries, err = decodeIndex(data, header.Start()); err != nil {
+		return nil, 0, "it does not begin as the index of this segment"
+	}
+	at, last := indexPreamble+int64(len(entries))*indexEntrySize, int64(0)
+	if len(entries) > 0 {
+		last = entries[len(entries)-1].Position
+	}
+	switch {
+	case at < int64(len(data)):
+		bad = fmt.Sprintf("entry %d is not valid", len(entries))
+	case header.Seal != nil && header.Seal.Length-last >= indexInterval:
+		bad = fmt.Sprintf("it covers %d of %d bytes", last, header.Seal.Length)
+	}
+	return entries, at, bad
+}
+
+// auditFrames runs a recovery that changes nothing, and starts it again behind each damage.
+func auditFrames(file vfs.File, name string, header *FileHeader, entries []IndexEntry, o RecoverOptions) (a Audit) {
+	size, err := file.Size()
+	if err != nil {
+		a.Failed(name, err)
+		return a
+	}
+	if seal := header.Seal; seal != nil && size > seal.Length {
+		a.Note(name, seal.Length, FindingCorrupt, fmt.Sprintf("%d bytes follow the last frame of a sealed segment", size-seal.Length))
+		size = seal.Length
+	}
+	r := newRecovery(file, header, size, entries, o)
+	r.thorough = true
+	r.resume(header.Start(), entries)
+	var doubts []doubt
+	report, err := r.run()
+	for damage := new(DamageError); errors.As(err, &damage) && !r.overtaken(damage); report, err = r.run() {
+		d := r.doubtOf(damage, entries[:len(entries)-len(r.entries)])
+		if n := len(doubts); n > 0 && doubts[n-1].to == d.from {
+			doubts[n-1].to = d.to
+		} else {
+			doubts = append(doubts, d)
+		}
+		if len(r.entries) == 0 {
+			break
+		}
+		r.resume(header.At(r.entries[0]), r.entries[1:])
+	}
+	a.Frames = r.checked
+	for _, d := range doubts {
+		a.Note(name, d.position, FindingCorrupt, d.String())
+	}
+	switch {
+	case err != nil && !errors.As(err, new(*DamageError)):
+		a.Note(name, r.cursor.Position, FindingUnreadable, err.Error())
+	case report.Cut == 0 || r.written():
+	case report.Class == ClassTorn:
+		a.Note(name, report.Position, FindingUnfinished, "the last write was not finished, and so never acknowledged")
+	default:
+		a.Note(name, report.Position, FindingUncertain,
+			fmt.Sprintf("%s; the last %d bytes, from offset %d on, may have been acknowledged", report.Detail, report.Cut, r.cursor.Offset))
+	}
+	return a
+}
+
+// resume goes on at a place, before these index entries.
+func (r *recovery) resume(at Cursor, entries []IndexEntry) {
+	r.cursor, r.entries, r.scanner.pos = at, entries, at.Position
+}
+
+// overtaken reports whether a damage is only an append that came between two reads.
+func (r *recovery) overtaken(damage *DamageError) bool {
+	return r.bad != "" && damage.Position >= r.proven && r.cursor.Index >= r.o.From.Index && r.written()
+}
+
+// written reports whether there is a good frame now where the frames had ended.
+func (r *recovery) written() bool {
+	size, err := r.file.Size()
+	if err != nil || r.header.Seal != nil {
+		return false
+	}
+	again := newRecovery(r.file, r.header, size, nil, RecoverOptions{})
+	again.resume(r.cursor, nil)
+	bad, err := again.step()
+	return bad == "" && err == nil
+}
+
+// doubt is the records between two places at which the chain is known, with damage among them.
+type doubt struct {
+	position int64
+	why      string
+	from, to Offset // to is -1 where nothing says where the segment ends
+}
+
+// doubtOf bounds the damage at the cursor by the last index entry that was passed, and the next.
+func (r *recovery) doubtOf(damage *DamageError, passed []IndexEntry) doubt {
+	before := r.header.Start()
+	if len(passed) > 0 {
+		before = r.header.At(passed[len(passed)-1])
+	}
+	after := IndexEntry{Position: maxPosition, Offset: -1}
+	if len(r.entries) > 0 {
+		after = r.entries[0]
+	} else if seal := r.header.Seal; seal != nil {
+		after = IndexEntry{Position: seal.Length, Offset: seal.NextOffset}
+	}
+	d := doubt{position: damage.Position, why: damage.Detail, from: before.Offset, to: after.Offset}
+	if damage.Position >= after.Position { // each frame is good by itself
+		d.position, d.why = before.Position, "the frames from here on do not fit the chained checksum"
+	} else if r.bad != "" {
+		d.why = r.bad
+	}
+	return d
+}
+
+// String says what is wrong, and with which records.
+func (d doubt) String() string {
+	switch {
+	case d.to < 0:
+		return fmt.Sprintf("%s; offsets from %d on are in doubt", d.why, d.from)
+	case d.to <= d.from:
+		return d.why
+	case d.to == d.from+1:
+		return fmt.Sprintf("%s; offset %d is in doubt", d.why, d.from)
+	}
+	return fmt.Sprintf("%s; offsets %d to %d are in doubt", d.why, d.from, d.to-1)
+}

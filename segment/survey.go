@@ -1,0 +1,95 @@
+package segment
+
+import (
+	"iter"
+
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// Piece is a part of a file of frames: a frame, or bytes that are none.
+type Piece struct {
+	// Position is where it begins, in bytes.
+	Position int64
+	// Size is its length in bytes.
+	Size int64
+	// Header is that of Frame.
+	Header Header
+	// Frame is nil for bytes that are no frame. It is valid until the next piece.
+	Frame []byte
+	// Bad says what is wrong; empty for a frame with the right checksum.
+	Bad string
+}
+
+// Survey goes through a file of frames for people to look at: it needs no other file, and behind
+// damage it searches for the next frame. That is a guess, since a record may hold a batch, so
+// nothing may be decided by it. The pieces follow one another from byte 0 to the zeros at the end.
+// An error is one of the disk, and the last thing yielded.
+func Survey(file vfs.File) iter.Seq2[Piece, error] {
+	return func(yield func(Piece, error) bool) {
+		size, err := file.Size()
+		filled := int64(0)
+		if err == nil {
+			filled, err = lastNonZero(file, 0, size)
+		}
+		for s := NewScanner(file, 0, size, ChunkFar); err == nil && s.pos < filled; {
+			var p Piece
+			if p, err = s.survey(filled); err == nil && !yield(p, nil) {
+				return
+			}
+			s.pos = p.Position + p.Size
+		}
+		if err != nil {
+			yield(Piece{}, err)
+		}
+	}
+}
+
+// survey is the next piece; from filled on there are only zeros.
+func (s *Scanner) survey(filled int64) (Piece, error) {
+	p, err := s.pieceAt(s.pos)
+	if err != nil || p.Bad == "" {
+		return p, err
+	}
+	if p.Frame != nil { // its length may be what is wrong: believe it if the next frame agrees
+		next, err := s.pieceAt(p.Position + p.Size)
+		if err != nil {
+			return p, err
+		}
+		if next.Frame != nil && next.Header.BaseOffset == p.Header.NextOffset() {
+			return s.pieceAt(p.Position)
+		}
+	}
+	end, err := s.search(p.Position+1, filled)
+	if err == nil && p.Frame != nil && (p.Position+p.Size == end || end == filled && p.Position+p.Size > end) {
+		return s.pieceAt(p.Position)
+	}
+	return Piece{Position: p.Position, Size: end - p.Position, Bad: p.Bad}, err
+}
+
+// pieceAt reads the frame at a position, or says why there is none.
+func (s *Scanner) pieceAt(position int64) (p Piece, err error) {
+	s.pos, p.Position = position, position
+	if p.Header, _, err = s.Header(); err == nil {
+		p.Frame, err = s.Frame(p.Header)
+	}
+	if p.Size = int64(len(p.Frame)); err == nil && !ChecksumOK(p.Frame) {
+		err = errChecksum
+	}
+	if err != nil {
+		p.Bad, err = badFrame(err)
+	}
+	return p, err
+}
+
+// search is the first position in [from, to) of a frame with the right checksum, else to.
+func (s *Scanner) search(from, to int64) (int64, error) {
+	for s.pos = from; s.pos < to; s.pos++ {
+		if raw, err := s.peek(HeaderSize); err == nil && raw[atMagic] != magicV2 {
+			continue // without making an error for each byte
+		}
+		if p, err := s.pieceAt(s.pos); err != nil || p.Bad == "" {
+			return s.pos, err
+		}
+	}
+	return to, nil
+}
