@@ -5,10 +5,10 @@ import "github.com/spf13/cobra"
 func newDebugCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "debug",
-		Short: "Ways out when something is lost",
+		Short: "Look into data folders, and ways out when something is lost",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}
-	c.AddCommand(newDebugRecoverCmd(a), newDebugMetadataCmd(a))
+	c.AddCommand(newDebugDumpCmd(a), newDebugVerifyCmd(a), newDebugRecoverCmd(a), newDebugMetadataCmd(a))
 	return c
 }

@@ -24,8 +24,13 @@ const base64Encoding = "base64"
 // null. When key or value is not UTF-8, both are base64 and encoding says so; a
 // header has its own encoding for its value, and key_encoding for its key.
 type recordJSON struct {
-	Topic     string       `json:"topic"`
-	Partition int32        `json:"partition"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	contentJSON
+}
+
+// contentJSON is what a segment holds of a record.
+type contentJSON struct {
 	Offset    int64        `json:"offset"`
 	Timestamp *time.Time   `json:"timestamp"` // milliseconds in UTC; null where a record has none
 	Key       *string      `json:"key"`
@@ -43,7 +48,17 @@ type headerJSON struct {
 
 // appendRecord adds the record as one line of JSON.
 func appendRecord(line *bytes.Buffer, r *client.Record) error {
-	out := recordJSON{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Headers: make([]headerJSON, len(r.Headers))}
+	out := recordJSON{Topic: r.Topic, Partition: r.Partition, contentJSON: contentOf(r)}
+	encoder := json.NewEncoder(line)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(out); err != nil {
+		return fmt.Errorf("encode record: %w", err)
+	}
+	return nil
+}
+
+func contentOf(r *client.Record) contentJSON {
+	out := contentJSON{Offset: r.Offset, Headers: make([]headerJSON, len(r.Headers))}
 	if r.Timestamp.UnixMilli() >= 0 {
 		utc := r.Timestamp.UTC().Truncate(time.Millisecond)
 		out.Timestamp = &utc
@@ -64,12 +79,7 @@ func appendRecord(line *bytes.Buffer, r *client.Record) error {
 		header.Value = toText(h.Value, header.Encoding)
 		out.Headers[i] = header
 	}
-	encoder := json.NewEncoder(line)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(out); err != nil {
-		return fmt.Errorf("encode record: %w", err)
-	}
-	return nil
+	return out
 }
 
 // record turns what was read back into a record. Topic, partition and offset
@@ -120,7 +130,7 @@ func parseRecord(line []byte) (*client.Record, error) {
 		return nil, err
 	}
 	value := absent
-	j := &recordJSON{Value: &value}
+	j := &recordJSON{contentJSON: contentJSON{Value: &value}}
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&j); err != nil {
@@ -185,7 +195,8 @@ func describeJSON(err error) error {
 	case errors.As(err, &kind) && kind.Field == "":
 		return fmt.Errorf("a record is an object, this is %s", article(kind.Value))
 	case errors.As(err, &kind):
-		return fmt.Errorf("%q is %s, want %s", kind.Field, article(kind.Value), article(wanted[kind.Type.Kind()]))
+		field := strings.TrimPrefix(kind.Field, "contentJSON.") // the decoder names embedded types too
+		return fmt.Errorf("%q is %s, want %s", field, article(kind.Value), article(wanted[kind.Type.Kind()]))
 	}
 	return err
 }

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+type debugVerifyOptions struct {
+	app *app
+	dir string
+}
+
+// debugVerifyOutput is the JSON of debug verify.
+type debugVerifyOutput struct {
+	OK       bool            `json:"ok"`
+	Files    int             `json:"files"`
+	Frames   int64           `json:"frames"`
+	Problems []findingOutput `json:"problems"`
+	Notes    []findingOutput `json:"notes"` // what any crash may leave
+}
+
+type findingOutput struct {
+	File   string              `json:"file"`
+	Offset int64               `json:"offset"` // in the file, in bytes; -1: the file as a whole
+	Kind   segment.FindingKind `json:"kind"`
+	Detail string              `json:"detail"`
+}
+
+func newDebugVerifyCmd(a *app) *cobra.Command {
+	o := debugVerifyOptions{app: a}
+	return &cobra.Command{
+		Use:   "verify DIR",
+		Short: "Check the files of a data folder, or of one replica, for damage",
+		Long: `Check the files of a data folder, or of one replica, for damage.
+
+Reads every byte of the logs, their indexes, headers, manifests and checkpoints, of votes.log and
+node.json, as fast as the disk gives them. Nothing is changed or locked: the broker may run.
+metadata/ and quarantine/ are not read, and a replica whose whole folder is gone is not missed.
+
+The exit code is 1 if there is a problem:
+  corrupt      damage to what was synced
+  missing      a file that must be there
+  unreadable   a file that the system refuses to read
+  uncertain    a bad end that may have been acknowledged; a start cuts it, and keeps a copy
+  index        a bad index; remove it while the broker is stopped, and it is made anew
+What is only "unfinished" is no problem: any crash may leave it, and the next start puts it right.`,
+		Example: `  millrace debug verify /var/lib/millrace
+  millrace debug verify /var/lib/millrace/topics/orders/0-* --format json`,
+		Args: exactly(1, "a folder"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.dir = args[0]
+			return o.run(cmd.Context())
+		},
+	}
+}
+
+func (o *debugVerifyOptions) run(ctx context.Context) error {
+	found, err := replication.AuditFolder(ctx, vfs.OS(), o.dir, newProgress(o.app, "verify", "left to read").left)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(err, fs.ErrPermission):
+		return advise(err, "the user needs to read "+o.dir).named(codePermission)
+	case err != nil:
+		return advise(err, "name the --data-dir of a broker, or a folder DATA/topics/TOPIC/PARTITION-ID").named(codeFolder)
+	}
+	out := debugVerifyOutput{Files: found.Files, Frames: found.Frames, Problems: []findingOutput{}, Notes: []findingOutput{}}
+	for _, f := range found.Findings {
+		list := &out.Problems
+		if f.Kind == segment.FindingUnfinished {
+			list = &out.Notes
+		}
+		*list = append(*list, findingOutput{File: f.File, Offset: f.Position, Kind: f.Kind, Detail: f.Detail})
+	}
+	out.OK = len(out.Problems) == 0
+	if err := o.app.print(out, out.write); err != nil || out.OK {
+		return err
+	}
+	return &silent{exitError}
+}
+
+func (out debugVerifyOutput) write(w io.Writer) {
+	for _, f := range slices.Concat(out.Notes, out.Problems) {
+		fmt.Fprintf(w, "%s: %s", f.Kind, f.File)
+		if f.Offset >= 0 {
+			fmt.Fprintf(w, " at byte %d", f.Offset)
+		}
+		fmt.Fprintf(w, "\n    %s\n", f.Detail)
+	}
+	verdict := "ok"
+	if !out.OK {
+		verdict = count(len(out.Problems), "problem")
+	}
+	fmt.Fprintf(w, "%s: checked %s and %s\n", verdict, count(out.Files, "file"), count(int(out.Frames), "frame"))
+}

@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"archive/zip"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/millrace/millrace/server"
+)
+
+// An archive in testdata/folders has a data folder as a build of its day has left it, twice:
+// "stopped" after a graceful stop, "killed" as it was while the broker ran; and in "served" what
+// that build answered. Archives are never changed or removed. Who changes a format adds one:
+//
+//	go test ./cmd/internal/cli -run TestFoldersOfEarlierBuilds -add-folder NAME
+var addFolder = flag.String("add-folder", "", "add testdata/folders/NAME.zip, as this build writes it")
+
+const folders = root + "/testdata/folders"
+
+func check(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// unpacked is a copy of what is in an archive.
+func unpacked(t *testing.T, archive string) string {
+	t.Helper()
+	files, err := zip.OpenReader(archive)
+	check(t, err)
+	dir := t.TempDir()
+	check(t, os.CopyFS(dir, files), files.Close())
+	return dir
+}
+
+// commands runs a command line that must succeed, and is its output.
+type commands func(stdin string, args ...string) string
+
+// withBroker runs a broker on a data folder while use runs.
+func withBroker(t *testing.T, dir string, use func(commands)) {
+	t.Helper()
+	broker, err := server.Open(t.Context(), server.Config{
+		DataDir: dir, NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
+		Settings: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1"},
+	})
+	check(t, err)
+	defer func() { check(t, broker.Close()) }()
+	select {
+	case <-broker.Ready():
+	case <-time.After(time.Minute):
+		t.Fatal("the broker is not ready")
+	}
+	use(func(stdin string, args ...string) string {
+		t.Helper()
+		return must(t, stdin, append(args, "-b", broker.KafkaAddr(), "--timeout", "1m")...)
+	})
+}
+
+// contentServed is all that a folder holds, in layouts that no later build changes.
+func contentServed(do commands, group string) string {
+	const layout = `%t %o %d %k %V %v{hex} %h{%k=%v}\n`
+	return do("", "consume", "codecs", "-e", "-f", layout) + do("", "consume", "trimmed", "-e", "-f", layout) +
+		do("", "consume", "unsynced", "-e", "-f", layout) + do("", "consume", "codecs", "-e", "-g", group, "-f", `left %o\n`)
+}
+
+func writeFolder(t *testing.T, archive string) {
+	dir := t.TempDir()
+	withBroker(t, filepath.Join(dir, "stopped"), func(do commands) {
+		create := func(args ...string) { do("", append([]string{"topic", "create", "-c", "retention.ms=-1"}, args...)...) }
+		create("codecs")
+		for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
+			do(strings.Repeat(strings.Repeat(codec, 12)+"\n", 2), "produce", "codecs", "-z", codec, "-k", codec, "-H", "h:v")
+		}
+		do("\xff\x00\n\x1b[2J\n", "produce", "codecs")
+		create("unsynced", "-c", "millrace.durability=replicated")
+		do("one\ntwo\n", "produce", "unsynced")
+		create("deleted")
+		do("", "topic", "delete", "deleted", "-y")
+		create("trimmed", "-c", "segment.bytes=1048576", "-c", "millrace.compression=none")
+		for i := range 8 {
+			do(strings.Repeat(fmt.Sprint(i), 300_000), "produce", "trimmed", "-z", "none")
+		}
+		do("", "topic", "trim", "trimmed", "--offset", "4", "-y")
+		for _, group := range []string{"then", "later"} {
+			do("", "consume", "codecs", "-n", "3", "-g", group)
+		}
+		check(t, os.WriteFile(filepath.Join(dir, "served"), []byte(contentServed(do, "then")), 0o644),
+			os.CopyFS(filepath.Join(dir, "killed"), os.DirFS(filepath.Join(dir, "stopped"))))
+	})
+	file, err := os.OpenFile(archive, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	check(t, err)
+	packed := zip.NewWriter(file)
+	check(t, packed.AddFS(os.DirFS(dir)), packed.Close(), file.Close())
+}
+
+func TestFoldersOfEarlierBuilds(t *testing.T) {
+	if *addFolder != "" {
+		writeFolder(t, filepath.Join(folders, *addFolder+".zip"))
+	}
+	archives, _ := filepath.Glob(filepath.Join(folders, "*.zip"))
+	if len(archives) == 0 {
+		t.Fatal("no archive in", folders)
+	}
+	for _, archive := range archives {
+		dir := unpacked(t, archive)
+		want, err := os.ReadFile(filepath.Join(dir, "served"))
+		check(t, err)
+		for _, end := range []string{"stopped", "killed"} {
+			t.Run(filepath.Base(archive)+"/"+end, func(t *testing.T) {
+				data := filepath.Join(dir, end)
+				must(t, "", "debug", "verify", data)
+				withBroker(t, data, func(do commands) {
+					if diff := cmp.Diff(string(want), contentServed(do, "later")); diff != "" {
+						t.Errorf("(-then +now):\n%.2000s", diff)
+					}
+					do("more\n", "produce", "trimmed")
+					do("", "debug", "verify", data)
+				})
+				must(t, "", "debug", "verify", data)
+			})
+		}
+	}
+}

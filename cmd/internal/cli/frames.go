@@ -1,0 +1,226 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/segment"
+)
+
+// maxInflated bounds the bytes of one batch whose records are shown.
+const maxInflated = 1 << 30
+
+// frameOutput is one of "frames" in the JSON of debug dump-log.
+type frameOutput struct {
+	Position int64  `json:"position"`
+	Bytes    int64  `json:"bytes"`
+	Kind     string `json:"kind"` // "damage" for bytes that are no frame
+	CRCOK    bool   `json:"crc_ok"`
+	*frameFields
+	Detail  string        `json:"detail,omitempty"`
+	Records []contentJSON `json:"records,omitempty"`
+}
+
+// frameFields are what the header of a frame says; -1 stands for none, as there.
+type frameFields struct {
+	Index         segment.Index  `json:"index,omitempty"`
+	Term          segment.Term   `json:"term"`
+	BaseOffset    segment.Offset `json:"base_offset"`
+	NextOffset    segment.Offset `json:"next_offset"`
+	Count         int32          `json:"count"`
+	Codec         string         `json:"codec"`
+	MaxTimestamp  int64          `json:"max_timestamp"` // milliseconds since 1970
+	ProducerID    int64          `json:"producer_id"`
+	ProducerEpoch int16          `json:"producer_epoch"`
+	BaseSequence  int32          `json:"base_sequence"`
+}
+
+// describeFrame looks into a piece of a segment file as far as its checksum allows.
+func describeFrame(p segment.Piece, index segment.Index, withRecords bool) frameOutput {
+	out := frameOutput{Position: p.Position, Bytes: p.Size, Kind: "damage", CRCOK: p.Bad == "", Detail: p.Bad}
+	if p.Frame == nil {
+		return out
+	}
+	h := p.Header
+	out.Kind, out.frameFields = h.Kind().String(), &frameFields{
+		Index: index, Term: h.Term(), BaseOffset: h.BaseOffset, NextOffset: h.NextOffset(), Count: h.NumRecords,
+		Codec: h.Attributes.Codec().String(), MaxTimestamp: h.MaxTimestamp,
+		ProducerID: h.ProducerID, ProducerEpoch: h.ProducerEpoch, BaseSequence: h.BaseSequence,
+	}
+	var err error
+	if out.CRCOK && h.Kind() != segment.KindRecords {
+		err = out.addContent(p.Frame)
+	} else if out.CRCOK && withRecords {
+		err = out.addRecords(p.Frame)
+	}
+	if err != nil {
+		out.Detail = err.Error()
+	}
+	return out
+}
+
+// addContent says what an internal frame is, and holds.
+func (f *frameOutput) addContent(frame []byte) error {
+	kind, content, err := segment.DecodeInternal(frame)
+	if err != nil {
+		return err
+	}
+	switch f.Kind = kind.String(); kind {
+	case segment.KindConfiguration:
+		f.Detail = describeMembers(content)
+	case segment.KindTrim:
+		trim, err := segment.DecodeTrim(content)
+		f.Detail = fmt.Sprintf("the log starts at offset %d; entries up to %d may go", trim.Start, trim.Through)
+		return err
+	case segment.KindVoid:
+		void, err := segment.DecodeVoid(content)
+		if f.Detail = void.Code.String(); void.Offset >= 0 {
+			f.Detail += fmt.Sprintf(" of offset %d", void.Offset)
+		}
+		return err
+	}
+	return nil
+}
+
+// describeMembers lists a raft configuration, whose decoder has no error but a panic.
+func describeMembers(content []byte) (text string) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			text = fmt.Sprint(cause)
+		}
+	}()
+	var members []string
+	for _, s := range raft.DecodeConfiguration(content).Servers {
+		members = append(members, strings.ToLower(s.Suffrage.String())+" "+string(s.ID))
+	}
+	return strings.Join(members, ", ")
+}
+
+func (f *frameOutput) addRecords(frame []byte) error {
+	records, err := segment.Records(frame, maxInflated)
+	for _, r := range records {
+		record := client.Record{Offset: int64(r.Offset), Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
+		for _, h := range r.Headers {
+			record.Headers = append(record.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
+		}
+		f.Records = append(f.Records, contentOf(&record))
+	}
+	return err
+}
+
+// frameWriter writes one table or document a frame at a time: a segment has millions.
+type frameWriter struct {
+	format string
+	w      *bufio.Writer // keeps its first error
+	frames int
+}
+
+// frameRow lays the table out; it cannot wait to see how wide the columns are.
+const frameRow = "%10v  %8v  %9v  %4v  %11v  %7v  %-3v  %-13v  %v"
+
+// frameLayouts are, by format, what stands around the frames.
+var frameLayouts = map[string]struct{ begin, between, end, empty string }{
+	"text": {begin: fmt.Sprintf(frameRow+"\n", "POSITION", "BYTES", "INDEX", "TERM", "OFFSET", "RECORDS", "CRC", "KIND", "DETAIL"), empty: "no frames\n"},
+	"json": {begin: "{\"frames\": [\n", between: ",\n", end: "\n]}\n", empty: "{\"frames\": []}\n"},
+	"yaml": {begin: "frames:\n", empty: "frames: []\n"},
+}
+
+func (o *frameWriter) write(f frameOutput) error {
+	text, err := o.encode(f)
+	if err != nil {
+		return fmt.Errorf("encode the frame at byte %d: %w", f.Position, err)
+	}
+	before := frameLayouts[o.format].between
+	if o.frames++; o.frames == 1 {
+		before = frameLayouts[o.format].begin
+	}
+	if _, err := fmt.Fprintf(o.w, "%s%s", before, text); err != nil {
+		return outputFailed(err)
+	}
+	return nil
+}
+
+func (o *frameWriter) encode(f frameOutput) ([]byte, error) {
+	switch o.format {
+	case "text":
+		return f.text(), nil
+	case "json":
+		return json.Marshal(f)
+	}
+	list, err := json.Marshal([]frameOutput{f})
+	if err != nil {
+		return nil, err
+	}
+	return toYAML(list)
+}
+
+// end completes the output.
+func (o *frameWriter) end() error {
+	if o.frames == 0 {
+		fmt.Fprint(o.w, frameLayouts[o.format].empty)
+	} else {
+		fmt.Fprint(o.w, frameLayouts[o.format].end)
+	}
+	if err := o.w.Flush(); err != nil {
+		return outputFailed(err)
+	}
+	return nil
+}
+
+// text is a frame's row, and a line for each record.
+func (f frameOutput) text() []byte {
+	if f.frameFields == nil {
+		return fmt.Appendf(nil, frameRow+"\n", f.Position, f.Bytes, "-", "-", "-", "-", "BAD", f.Kind, f.Detail)
+	}
+	index, crc := "-", "BAD"
+	if f.Index > 0 {
+		index = fmt.Sprint(f.Index)
+	}
+	if f.CRCOK {
+		crc = "ok"
+	}
+	text := fmt.Appendf(nil, frameRow+"\n", f.Position, f.Bytes, index, f.Term, f.BaseOffset, f.Count, crc, f.Kind, cmp.Or(f.Detail, f.batch()))
+	for _, r := range f.Records {
+		text = fmt.Appendf(text, "    offset=%d key=%s value=%s", r.Offset, quoted(r.Key, r.Encoding), quoted(r.Value, r.Encoding))
+		for _, h := range r.Headers {
+			text = fmt.Appendf(text, " header=%s:%s", quoted(&h.Key, h.KeyEncoding), quoted(h.Value, h.Encoding))
+		}
+		text = append(text, '\n')
+	}
+	return text
+}
+
+// batch is the last column for a batch of records.
+func (f *frameFields) batch() string {
+	if f.NextOffset == f.BaseOffset {
+		return "-"
+	}
+	text := "codec=" + f.Codec
+	if f.MaxTimestamp >= 0 {
+		text += " time=" + time.UnixMilli(f.MaxTimestamp).UTC().Format("2006-01-02T15:04:05.000Z")
+	}
+	if f.ProducerID >= 0 {
+		text += fmt.Sprintf(" producer=%d epoch=%d sequence=%d", f.ProducerID, f.ProducerEpoch, f.BaseSequence)
+	}
+	return text
+}
+
+// quoted shows a key or value so that no byte of it can steer a terminal.
+func quoted(text *string, encoding string) string {
+	switch {
+	case text == nil:
+		return "null"
+	case encoding != "":
+		return encoding + ":" + *text
+	}
+	return strconv.Quote(*text)
+}
