@@ -43,6 +43,9 @@ type part struct {
 	// sealed is set once the segment is closed, and unset if a cut opens it again.
 	sealed atomic.Bool
 
+	// newestBefore is at least the largest timestamp of all segments before. Unlike theirs it
+	// never falls from one to the next, so it can be searched by halving. It does not change.
+	newestBefore int64
 	// modified is when the file of frames was changed last as Open found it, in
 	// milliseconds since 1970.
 	modified int64

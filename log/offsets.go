@@ -3,7 +3,9 @@ package log
 import (
 	"errors"
 	"io"
+	"iter"
 	"math"
+	"sort"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -20,12 +22,24 @@ type segmentView struct {
 	start  segment.Offset // the log start; the segment may begin before it
 }
 
-// views are the segments with records between the log start and an offset.
-func (l *Log) views(limit segment.Offset) []segmentView {
+// views are the segments with records between the log start and an offset that may hold a
+// timestamp of ts or later. No lock is held while one is looked into.
+func (l *Log) views(ts int64, limit segment.Offset) iter.Seq[segmentView] {
+	return func(yield func(segmentView) bool) {
+		for v, ok := l.viewAfter(-1, ts, limit); ok && yield(v); {
+			v, ok = l.viewAfter(v.part.base, ts, limit)
+		}
+	}
+}
+
+// viewAfter is the first of views whose base offset is above base.
+func (l *Log) viewAfter(base segment.Offset, ts int64, limit segment.Offset) (segmentView, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	var views []segmentView
-	for _, p := range l.parts {
+	first := sort.Search(len(l.parts), func(n int) bool {
+		return l.parts[n].base > base && (n+1 == len(l.parts) || l.parts[n+1].newestBefore >= ts)
+	})
+	for _, p := range l.parts[first:] {
 		if p.base >= limit {
 			break
 		}
@@ -37,10 +51,15 @@ func (l *Log) views(limit segment.Offset) []segmentView {
 			v.max = seal.MaxTimestamp
 			v.whole = seal.Length == v.length && seal.NextOffset <= limit && p.base >= l.start
 		}
-		views = append(views, v)
+		if v.max >= ts {
+			return v, true
+		}
 	}
-	return views
+	return segmentView{}, false
 }
+
+// newestThrough is newestBefore of the segment that follows a sealed one.
+func (p *part) newestThrough() int64 { return max(p.newestBefore, p.header.Seal.MaxTimestamp) }
 
 // OffsetForTime is the first record below limit whose timestamp (milliseconds) is
 // not before ts: its offset and timestamp, and whether there is one. limit is the
@@ -57,10 +76,7 @@ func (l *Log) OffsetForTime(ts int64, limit segment.Offset) (segment.Offset, int
 
 func (l *Log) offsetForTime(ts int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
 	limit = min(limit, l.HighWatermark())
-	for _, v := range l.views(limit) {
-		if v.max < ts {
-			continue
-		}
+	for v := range l.views(ts, limit) {
 		offset, timestamp, found, err := l.searchTime(v, ts, limit)
 		if found || err != nil {
 			return offset, timestamp, found, l.corruption(err)
@@ -141,7 +157,7 @@ func (l *Log) MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, e
 func (l *Log) maxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error) {
 	limit = min(limit, l.HighWatermark())
 	newest, found := int64(0), false
-	for _, v := range l.views(limit) {
+	for v := range l.views(math.MinInt64, limit) {
 		timestamp, ok := v.max, v.max >= 0
 		if !v.whole {
 			var err error

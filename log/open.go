@@ -165,6 +165,7 @@ func (l *Log) addPart(p *part) error {
 		if err := p.follows(l.parts[n-1]); err != nil {
 			return err
 		}
+		p.newestBefore = l.parts[n-1].newestThrough()
 	}
 	l.parts = append(l.parts, p)
 	return nil

@@ -34,7 +34,7 @@ func (l *Log) roll(a *Append, n int) error {
 		return l.fail("begin segment", err)
 	}
 	l.steps.Add(1)
-	p := &part{base: header.BaseOffset, index: header.BaseIndex, header: header}
+	p := &part{base: header.BaseOffset, index: header.BaseIndex, header: header, newestBefore: old.newestThrough()}
 	chain := append(l.tail.chain[:len(l.tail.chain):len(l.tail.chain)], p)
 	if err := l.list(chain, nil); err != nil {
 		return errors.Join(err, next.Close())
