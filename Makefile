@@ -8,7 +8,7 @@ STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race demo cluster cluster-down cluster-clean idle soak chaos catchup simulate planted proof strace-proof interop fuzz lint
+.PHONY: help build test race demo cluster cluster-down cluster-clean idle soak chaos catchup simulate planted ratios proof strace-proof interop fuzz lint
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -65,6 +65,9 @@ planted: ## put each planted bug into the product and let the simulator find it
 	@set -e; for bug in commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded; do \
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -timeout 60m -v -tags plantedbug -run TestPlantedBugIsFound ./cmd/internal/simulation -seed 1; \
 	done
+
+ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs
+	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server
 
 proof: ## produce a gigabyte and prove that the segment files are the log
 	$(GO) test -count=1 -run TestSegmentsAreTheLog -v ./cmd/internal/durability -proof-megabytes 1024

@@ -262,6 +262,10 @@ const (
 // reserve makes room for a round of total bytes, zeroed. It grows by half of what the segment has, between 4 KiB and
 // 4 MiB, so that an idle partition costs kilobytes and a busy one seldom grows
 // (each growth is a journal commit in the next sync).
+//
+// Beside a file that simply grows, synced writes of 1 KiB are a quarter faster on ext4, and those of
+// 64 KiB as fast (BenchmarkRatioPreallocated of package log). What decides is that a full disk is
+// met here, where nothing is written yet, and not in a sync, which cannot be tried again.
 func (w *Writer) reserve(total int64) error {
 	if !w.Fits(total) {
 		return fmt.Errorf("round of %d bytes at byte %d of a segment", total, w.end.Position)
