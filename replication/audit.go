@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
@@ -48,16 +49,9 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	if len(replicas) > 0 || slices.Contains(names, "votes.log") {
 		found.Add(votes.Audit(fsys, filepath.Join(dir, "votes.log")))
 	}
-	for n, replica := range replicas {
-		progress(len(replicas) - n)
-		options.Dir = replica
-		one, _ := log.Audit(ctx, options) // or it was deleted meanwhile
-		if ctx.Err() != nil {
-			return segment.Audit{}, ctx.Err()
-		}
-		found.Add(one)
-	}
-	return found, nil
+	all, err := auditReplicas(ctx, options, dir, replicas, progress)
+	found.Add(all)
+	return found, err
 }
 
 // auditReplica reads one replica, with what its data folder says if it is still in one.
@@ -67,8 +61,53 @@ func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, 
 		return segment.Audit{}, err
 	}
 	options, _ := lastStop(fsys, data)
-	options.Dir = dir
-	return log.Audit(ctx, options)
+	return auditReplicas(ctx, options, data, []string{dir}, func(int) {})
+}
+
+// auditReplicas reads folders of replicas, and judges them by the votes of their data folder: a
+// replica gets its record there after it was made, and loses it before its first file is removed.
+func auditReplicas(ctx context.Context, o log.Options, data string, dirs []string, progress func(left int)) (found segment.Audit, err error) {
+	path := filepath.Join(data, "votes.log")
+	var audits []replicaAudit
+	for n, dir := range dirs {
+		progress(len(dirs) - n)
+		o.Dir = dir
+		one, gone := log.Audit(ctx, o)
+		if ctx.Err() != nil {
+			return segment.Audit{}, ctx.Err()
+		}
+		if gone == nil {
+			audits = append(audits, replicaAudit{Audit: one, dir: dir})
+		}
+	}
+	after := votes.Registered(o.FS, path)
+	last, _ := lastStop(o.FS, data) // a broker may have started meanwhile
+	for _, r := range audits {
+		if partition, id, ok := parseFolder(filepath.Base(r.dir)); ok && after != nil {
+			group := transport.GroupID{Topic: id, Partition: partition}
+			r.judge(after[group], o.CleanStop && last.CleanStop)
+		}
+		found.Add(r.Audit)
+	}
+	return found, nil
+}
+
+// replicaAudit is what was found in the folder of a replica.
+type replicaAudit struct {
+	segment.Audit
+	dir string
+}
+
+// judge corrects the findings by the incarnation that the votes had for the group after the folder
+// was read, 0 for none. stopped says that no broker was at work, or was killed at it.
+func (r *replicaAudit) judge(after uint64, stopped bool) {
+	lacks := func(f segment.Finding) bool {
+		return f.Kind == segment.FindingMissing || f.Kind == segment.FindingIndex
+	}
+	if after == 0 && !stopped && slices.ContainsFunc(r.Findings, lacks) {
+		r.Findings = slices.DeleteFunc(r.Findings, lacks)
+		r.Note(r.dir, -1, segment.FindingUnfinished, "a replica that is being removed: votes.log has no record of it, and files are gone")
+	}
 }
 
 // lastStop says how the logs of a data folder were left. With an error it is: by a power cut.

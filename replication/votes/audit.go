@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -43,4 +44,23 @@ func auditOnce(fsys vfs.FS, path string) segment.Audit {
 		found.Note(path, read.end, segment.FindingUncertain, "the last write is bad, and its votes may have been given")
 	}
 	return found
+}
+
+// Registered are the incarnations of the replicas in a file of votes, to which a process may write
+// meanwhile; nil if it is missing or damaged.
+func Registered(fsys vfs.FS, path string) map[transport.GroupID]uint64 {
+	for range maxLooks {
+		data, err := vfs.ReadFile(fsys, path, maxFileSize)
+		if err != nil {
+			continue
+		}
+		if read, err := scan(data); err == nil && read.tail != endsUncertain {
+			replicas := map[transport.GroupID]uint64{}
+			for group, state := range read.groups {
+				replicas[group] = state.incarnation
+			}
+			return replicas
+		}
+	}
+	return nil
 }

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// verdict are the kinds of the problems and notes that verify finds in a folder.
+func verdict(t *testing.T, dir string) string {
+	t.Helper()
+	var out debugVerifyOutput
+	check(t, json.Unmarshal([]byte(run(t, "", "debug", "verify", dir, "--format", "json").out), &out))
+	var kinds []string
+	for _, f := range append(out.Problems, out.Notes...) {
+		kinds = append(kinds, string(f.Kind))
+	}
+	return strings.Join(kinds, " ")
+}
+
+// forgetVotes takes a replica out of votes.log.
+func forgetVotes(t *testing.T, data, replica string) {
+	t.Helper()
+	identity, err := log.ReadIdentity(vfs.OS(), replica)
+	check(t, err)
+	file, err := votes.Open(vfs.OS(), filepath.Join(data, "votes.log"))
+	check(t, err)
+	check(t, file.Forget(transport.GroupID{Topic: identity.TopicID, Partition: identity.Partition}), file.Close())
+}
+
+// TestVerifyWhileAReplicaIsRemoved: its votes go first, then its files, one by one.
+func TestVerifyWhileAReplicaIsRemoved(t *testing.T) {
+	_, find := firstFolder(t)
+	data, replica := find("../killed"), find("../killed/topics/trimmed/*")
+	forgetVotes(t, data, replica)
+	files, _ := filepath.Glob(replica + "/*")
+	for _, file := range files {
+		check(t, os.Remove(file))
+		if got := verdict(t, data); got != "unfinished" {
+			t.Errorf("without %s: %q", filepath.Base(file), got)
+		}
+	}
+}
