@@ -68,6 +68,7 @@ func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, 
 // replica gets its record there after it was made, and loses it before its first file is removed.
 func auditReplicas(ctx context.Context, o log.Options, data string, dirs []string, progress func(left int)) (found segment.Audit, err error) {
 	path := filepath.Join(data, "votes.log")
+	before := votes.Registered(o.FS, path)
 	var audits []replicaAudit
 	for n, dir := range dirs {
 		progress(len(dirs) - n)
@@ -77,7 +78,8 @@ func auditReplicas(ctx context.Context, o log.Options, data string, dirs []strin
 			return segment.Audit{}, ctx.Err()
 		}
 		if gone == nil {
-			audits = append(audits, replicaAudit{Audit: one, dir: dir})
+			identity, unnamed := log.ReadIdentity(o.FS, dir)
+			audits = append(audits, replicaAudit{Audit: one, dir: dir, identity: identity, unnamed: unnamed})
 		}
 	}
 	after := votes.Registered(o.FS, path)
@@ -85,7 +87,7 @@ func auditReplicas(ctx context.Context, o log.Options, data string, dirs []strin
 	for _, r := range audits {
 		if partition, id, ok := parseFolder(filepath.Base(r.dir)); ok && after != nil {
 			group := transport.GroupID{Topic: id, Partition: partition}
-			r.judge(after[group], o.CleanStop && last.CleanStop)
+			r.judge(group, before[group], after[group], o.CleanStop && last.CleanStop)
 		}
 		found.Add(r.Audit)
 	}
@@ -95,18 +97,34 @@ func auditReplicas(ctx context.Context, o log.Options, data string, dirs []strin
 // replicaAudit is what was found in the folder of a replica.
 type replicaAudit struct {
 	segment.Audit
-	dir string
+	dir      string
+	identity log.Identity
+	unnamed  error // why there is no identity
 }
 
-// judge corrects the findings by the incarnation that the votes had for the group after the folder
-// was read, 0 for none. stopped says that no broker was at work, or was killed at it.
-func (r *replicaAudit) judge(after uint64, stopped bool) {
+// judge corrects the findings by the incarnations that the votes had for the group before and after
+// the folder was read, 0 for none. stopped says that no broker was at work, or was killed at it.
+func (r *replicaAudit) judge(group transport.GroupID, before, after uint64, stopped bool) {
 	lacks := func(f segment.Finding) bool {
 		return f.Kind == segment.FindingMissing || f.Kind == segment.FindingIndex
 	}
-	if after == 0 && !stopped && slices.ContainsFunc(r.Findings, lacks) {
+	switch incomplete := slices.ContainsFunc(r.Findings, lacks); {
+	case incomplete && !stopped && (after == 0 || before != 0 && before != after):
 		r.Findings = slices.DeleteFunc(r.Findings, lacks)
 		r.Note(r.dir, -1, segment.FindingUnfinished, "a replica that is being removed: votes.log has no record of it, and files are gone")
+	case before != after: // it came or went meanwhile
+	case errors.Is(r.unnamed, fs.ErrNotExist) && after != 0 && !incomplete:
+		r.Findings = nil // it looked half made
+		r.Note(r.dir, -1, segment.FindingMissing, "it has no manifest and no records, but votes.log says that the replica was made")
+	case r.unnamed != nil:
+	case r.identity.TopicID != group.Topic || r.identity.Partition != group.Partition:
+		r.Note(r.dir, -1, segment.FindingCorrupt,
+			fmt.Sprintf("its files are of %s/%d-%s", r.identity.Topic, r.identity.Partition, r.identity.TopicID))
+	case r.identity.Incarnation == after:
+	case stopped && r.Frames > 1:
+		r.Note(r.dir, -1, segment.FindingCorrupt, "votes.log has no record of this replica: a broker does not run it")
+	default:
+		r.Note(r.dir, -1, segment.FindingUnfinished, "votes.log has no record of this replica: it is being made or removed, or else it is lost")
 	}
 }
 

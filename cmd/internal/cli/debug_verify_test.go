@@ -48,3 +48,29 @@ func TestVerifyWhileAReplicaIsRemoved(t *testing.T) {
 		}
 	}
 }
+
+// TestVerifyFindsLostReplicas: each file is sound by itself, and no broker would run the replica.
+func TestVerifyFindsLostReplicas(t *testing.T) {
+	emptied := func(_, replica, _ string) { check(t, os.RemoveAll(replica), os.Mkdir(replica, 0o755)) }
+	voteless := func(data, replica, _ string) { forgetVotes(t, data, replica) }
+	swapped := func(_, replica, other string) { check(t, os.RemoveAll(replica), os.CopyFS(replica, os.DirFS(other))) }
+	for i, c := range []struct {
+		end    string
+		damage func(data, replica, other string)
+		want   string
+	}{
+		{"stopped", emptied, "missing"},
+		{"killed", emptied, "missing"},
+		{"stopped", swapped, "corrupt"},
+		{"killed", swapped, "corrupt"},
+		{"stopped", voteless, "corrupt"},
+		{"killed", voteless, "unfinished"}, // as at the begin of a removal
+	} {
+		_, find := firstFolder(t)
+		in := "../" + c.end
+		c.damage(find(in), find(in+"/topics/trimmed/*"), find(in+"/topics/codecs/*"))
+		if got := verdict(t, find(in)); got != c.want {
+			t.Errorf("case %d: got %q, want %q", i, got, c.want)
+		}
+	}
+}
