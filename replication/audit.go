@@ -27,7 +27,8 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	if err != nil {
 		return segment.Audit{}, err
 	}
-	if slices.ContainsFunc(names, func(name string) bool { _, ok := segment.ParseName(name); return ok }) {
+	segments := slices.ContainsFunc(names, func(name string) bool { _, ok := segment.ParseName(name); return ok })
+	if segments && !slices.Contains(names, "topics") {
 		return auditReplica(ctx, fsys, dir)
 	}
 	formatted, err := checkFormat(fsys, dir)

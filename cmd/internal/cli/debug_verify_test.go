@@ -74,3 +74,12 @@ func TestVerifyFindsLostReplicas(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifyOfADataFolderWithAStraySegmentFile(t *testing.T) {
+	dir, find := firstFolder(t)
+	header := find("topics/codecs/*/*.hdr")
+	check(t, os.Rename(header, filepath.Join(dir, filepath.Base(header))))
+	if got := verdict(t, dir); got != "missing" {
+		t.Errorf("got %q", got)
+	}
+}
