@@ -82,14 +82,34 @@ func (s *Scanner) pieceAt(position int64) (p Piece, err error) {
 }
 
 // search is the first position in [from, to) of a frame with the right checksum, else to.
+// Records may look like the headers of long frames at every byte: once much was read in vain, a
+// frame is read only if what follows agrees with it.
 func (s *Scanner) search(from, to int64) (int64, error) {
+	inVain := int64(0)
 	for s.pos = from; s.pos < to; s.pos++ {
-		if raw, err := s.peek(HeaderSize); err == nil && raw[atMagic] != magicV2 {
+		if raw, err := s.peek(HeaderSize); err == nil && (raw[atMagic] != magicV2 || inVain > MaxFrameSize && !s.followed(raw, to)) {
 			continue // without making an error for each byte
 		}
-		if p, err := s.pieceAt(s.pos); err != nil || p.Bad == "" {
+		p, err := s.pieceAt(s.pos)
+		if err != nil || p.Bad == "" {
 			return s.pos, err
 		}
+		inVain += p.Size
 	}
 	return to, nil
+}
+
+// followed reports whether the frame with this header is followed by its next offset, or ends
+// about where the file is filled.
+func (s *Scanner) followed(raw []byte, filled int64) bool {
+	h, err := DecodeHeader(raw)
+	if err != nil {
+		return false
+	}
+	end := s.pos + int64(h.FrameSize())
+	if end >= filled {
+		return end-filled < HeaderSize
+	}
+	next, _, err := NewScanner(s.file, end, s.end, HeaderSize).Header()
+	return err == nil && next.BaseOffset == h.NextOffset()
 }

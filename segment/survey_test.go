@@ -21,7 +21,7 @@ func surveyed(t *testing.T, data []byte) (letters string) {
 		t.Fatal(err)
 	}
 	end := int64(0)
-	for p, err := range Survey(file) {
+	for p, err := range Survey(&meteredFile{file, 4 * MaxFrameSize}) {
 		if err != nil || p.Position != end || p.Size <= 0 || p.Frame != nil && !bytes.Equal(p.Frame, data[end:end+p.Size]) {
 			t.Fatalf("behind byte %d: %+v, %v", end, p, err)
 		}
@@ -47,7 +47,9 @@ func TestSurvey(t *testing.T) {
 		return b
 	}
 	a, b, c := frame(0, noise(100)), frame(1, noise(100)), frame(2, noise(100))
-	rotten := func(frame []byte, at int) []byte { return slices.Concat(frame[:at], []byte{frame[at] ^ 0x40}, frame[at+1:]) }
+	rotten := func(frame []byte, at int) []byte {
+		return slices.Concat(frame[:at], []byte{frame[at] ^ 0x40}, frame[at+1:])
+	}
 	for name, row := range map[string]struct {
 		parts [][]byte
 		want  string
@@ -72,4 +74,34 @@ func TestSurvey(t *testing.T) {
 func FuzzSurvey(f *testing.F) {
 	seed(f)
 	f.Fuzz(func(t *testing.T, data []byte) { surveyed(t, slices.Concat(data, data)) })
+}
+
+// meteredFile fails when more than so many bytes were read.
+type meteredFile struct {
+	vfs.File
+	left int
+}
+
+func (f *meteredFile) ReadAt(p []byte, at int64) (int, error) {
+	if f.left -= len(p); f.left < 0 {
+		return 0, errors.New("too much was read")
+	}
+	return f.File.ReadAt(p, at)
+}
+
+// TestSurveyOfRecordsThatLookLikeHeaders: every sixteenth byte of a value seems to begin a frame
+// of half a mebibyte.
+func TestSurveyOfRecordsThatLookLikeHeaders(t *testing.T) {
+	numbers := bytes.Repeat([]byte{2, 0, 0, 0, 0, 0, 1, 9, 0, 8, 0, 0, 0, 0, 0, 0}, 4000)
+	rotten := Build([]Record{{Value: numbers}}, BuildOptions{})
+	rotten[atMagic]++
+	for count, want := range map[Offset]string{1: "?F", 2: "?FF"} {
+		data := slices.Clone(rotten)
+		for i := range count {
+			data = append(data, Build([]Record{{Value: noise(600_000)}}, BuildOptions{BaseOffset: 1 + i})...)
+		}
+		if got := surveyed(t, data); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
 }
