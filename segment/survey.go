@@ -1,6 +1,8 @@
 package segment
 
 import (
+	"errors"
+	"io"
 	"iter"
 
 	"github.com/millrace/millrace/segment/vfs"
@@ -26,10 +28,9 @@ type Piece struct {
 // An error is one of the disk, and the last thing yielded.
 func Survey(file vfs.File) iter.Seq2[Piece, error] {
 	return func(yield func(Piece, error) bool) {
-		size, err := file.Size()
-		filled := int64(0)
-		if err == nil {
-			filled, err = lastNonZero(file, 0, size)
+		size, filled, err := measure(file)
+		if errors.Is(err, io.EOF) { // a seal has given space back meanwhile
+			size, filled, err = measure(file)
 		}
 		for s := NewScanner(file, 0, size, ChunkFar); err == nil && s.pos < filled; {
 			var p Piece
@@ -42,6 +43,14 @@ func Survey(file vfs.File) iter.Seq2[Piece, error] {
 			yield(Piece{}, err)
 		}
 	}
+}
+
+// measure is the size of a file, and where the zeros at its end begin.
+func measure(file vfs.File) (size, filled int64, err error) {
+	if size, err = file.Size(); err == nil {
+		filled, err = lastNonZero(file, 0, size)
+	}
+	return size, filled, err
 }
 
 // survey is the next piece; from filled on there are only zeros.

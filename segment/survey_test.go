@@ -105,3 +105,24 @@ func TestSurveyOfRecordsThatLookLikeHeaders(t *testing.T) {
 		}
 	}
 }
+
+// TestSurveyBesideASeal: preallocated space is given back after the size was asked for.
+func TestSurveyBesideASeal(t *testing.T) {
+	disk := crashfs.New(1)
+	frame := Build([]Record{{Value: noise(100)}}, BuildOptions{})
+	written := vfs.WriteFile(disk, "/frames", slices.Concat(frame, make([]byte, 999)))
+	file, err := disk.Open("/frames")
+	if err := errors.Join(written, err); err != nil {
+		t.Fatal(err)
+	}
+	disk.Inject(crashfs.Fault{Op: crashfs.OpRead, Nth: 1, Do: func() { written = file.Truncate(int64(len(frame))) }})
+	var got []byte
+	for p, err := range Survey(file) {
+		if got = append(got, p.Frame...); err != nil || p.Bad != "" {
+			t.Fatalf("%q, %v", p.Bad, err)
+		}
+	}
+	if written != nil || !bytes.Equal(got, frame) {
+		t.Errorf("%d of %d bytes, %v", len(got), len(frame), written)
+	}
+}
