@@ -135,6 +135,7 @@ func TestAuditSaysWhatAndWhere(t *testing.T) {
 		"frames swapped":      {segment.LogName(20), from(other), []string{"corrupt 20.log 0 20 to 39"}},
 		"frames unreadable":   {segment.LogName(20), unreadable, []string{"unreadable 20.log 0"}},
 		"index missing":       {segment.IndexName(20), remove, []string{"index 20.idx -1"}},
+		"index unreadable":    {segment.IndexName(20), unreadable, []string{"unreadable 20.idx -1"}},
 		"index older":         {segment.IndexName(20), from(older), []string{"index 20.idx 96"}},
 		"index swapped":       {segment.IndexName(20), from(other), []string{"index 20.idx -1"}},
 		"header missing":      {segment.HeaderName(20), remove, []string{"missing 20.hdr -1"}},

@@ -88,7 +88,7 @@ func AuditSegment(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions)
 	a := Audit{Files: 2}
 	name, index := filepath.Join(dir, LogName(header.BaseOffset)), filepath.Join(dir, IndexName(header.BaseOffset))
 	// Before the frames: what an entry proves is in their file by then.
-	entries, at, bad := auditIndex(fsys, index, header)
+	entries, at, bad := a.readIndex(fsys, index, header)
 	file, err := fsys.OpenReadOnly(name)
 	if err != nil {
 		a.Failed(name, err)
@@ -108,9 +108,13 @@ func AuditSegment(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions)
 	return a
 }
 
-// auditIndex returns the entries up to the first that is not valid, and what is bad where.
-func auditIndex(fsys vfs.FS, name string, header *FileHeader) (entries []IndexEntry, at int64, bad string) {
+// readIndex returns the entries up to the first that is not valid, and what is bad where.
+func (a *Audit) readIndex(fsys vfs.FS, name string, header *FileHeader) (entries []IndexEntry, at int64, bad string) {
 	data, err := vfs.ReadFile(fsys, name, maxIndexSize)
+	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrTooLarge) {
+		a.Failed(name, err) // it may be a good one, and no crash does this
+		return nil, -1, ""
+	}
 	if err != nil {
 		return nil, -1, err.Error()
 	}
