@@ -52,7 +52,8 @@ The exit code is 1 if there is a problem:
   missing      a file that must be there
   unreadable   a file that the system refuses to read
   uncertain    a bad end that may have been acknowledged; a start cuts it, and keeps a copy
-  index        a bad index; remove it while the broker is stopped, and it is made anew
+  index        a bad or absent index; remove it while the broker is stopped. It is made anew when
+               its segment is next read, and is reported until then
 What is only "unfinished" is no problem: any crash may leave it, and the next start puts it right.`,
 		Example: `  millrace debug verify /var/lib/millrace
   millrace debug verify /var/lib/millrace/topics/orders/0-* --format json`,
