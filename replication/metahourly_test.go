@@ -73,3 +73,22 @@ func TestVotersAreReadFromAFullDisk(t *testing.T) {
 		}
 	})
 }
+
+// TestStartThatIsNotRegisteredDoesNotRise: an old copy of a disk may get past the first question,
+// by a peer that knows too little, and then wait for hours. It must stay below the true disk.
+func TestStartThatIsNotRegisteredDoesNotRise(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		for _, n := range c.nodes {
+			n.stop()
+		}
+		c.nodes[0].start()
+		alone := c.nodes[0].host.node
+		must(t, alone.useStart())
+		before := alone.Starts()
+		<-time.After(hourly + time.Second) // virtual
+		if now := alone.Starts(); now != before {
+			t.Errorf("the counter rose from %d to %d", before, now)
+		}
+	})
+}
