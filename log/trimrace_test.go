@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -42,6 +43,10 @@ func TestReadersDuringTrims(t *testing.T) {
 	}
 	term := segment.Term(1)
 	for i := range 250 {
+		// On one processor all of this may be over before a reader has had a turn.
+		for turns := 0; i == 125 && l.FirstIndex() == 1 && turns < 1000; turns++ {
+			runtime.Gosched()
+		}
 		switch {
 		case i%7 == 3 && l.LastIndex() > l.Applied():
 			term++
