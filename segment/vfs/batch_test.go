@@ -49,6 +49,28 @@ func TestSettledBatchIsDurable(t *testing.T) {
 	}
 }
 
+// TestBatchNeedsNoLaterSync: Settle alone empties the cache of the device, which the next
+// sync of any file would do too; and names that are set after it are synced when asked for.
+func TestBatchNeedsNoLaterSync(t *testing.T) {
+	disk := crashfs.New(1)
+	scheduled, err := vfs.Schedule(disk.Mount(), "")
+	noError(t, err)
+	batch, err := scheduled.Batch()
+	noError(t, err)
+	isDurable := func(name string) {
+		left := disk.Clone(1)
+		left.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+		if data, err := vfs.ReadFile(left, name, 10); err != nil || string(data) != "made" {
+			t.Errorf("%s holds %q: %v", name, data, err)
+		}
+	}
+	noError(t, vfs.WriteFile(batch, "before", []byte("made")))
+	noError(t, batch.Settle())
+	isDurable("before")
+	noError(t, vfs.WriteFile(batch, "after", []byte("made")))
+	isDurable("after")
+}
+
 func noError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

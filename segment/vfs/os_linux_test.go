@@ -83,3 +83,17 @@ func TestWithoutDescriptors(t *testing.T) {
 		t.Errorf("SyncDir: %v, without a descriptor: %v", syncErr, early)
 	}
 }
+
+// TestSyncsReachTheKernel syncs what Linux cannot: only the system call gives that error.
+// No test on the crashing file system would miss it.
+func TestSyncsReachTheKernel(t *testing.T) {
+	file, err := vfs.OS().Open("/dev/full")
+	noError(t, err)
+	defer file.Close()
+	if err := file.Sync(); !errors.Is(err, unix.EINVAL) {
+		t.Errorf("Sync of a device: %v", err)
+	}
+	if err := vfs.OS().SyncDir("/dev/full"); !errors.Is(err, unix.EINVAL) {
+		t.Errorf("SyncDir of a device: %v", err)
+	}
+}
