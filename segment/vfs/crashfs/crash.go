@@ -31,6 +31,7 @@ type CrashOptions struct {
 // of this boot fails with ErrCrashed from then on, stalled calls included, and
 // the disk is left as the options say. Locks are gone, faults stay armed.
 func (d *FS) Crash(o CrashOptions) {
+	mutated.noteCrash()
 	d.mu.Lock()
 	b := d.boot
 	d.mu.Unlock()

@@ -47,6 +47,11 @@
 // until they are set or removed again. (A journal that cannot be written ends the
 // file system, on Linux, and so loses less.)
 //
+// # A sync that is left out
+//
+// The environment can make the syncs of one call site do nothing, on all disks of the
+// process, to see whether a test notices: see EnvOmit.
+//
 // Locks: FS.mu guards names, faults and the space count; each inode has a lock for
 // its data. FS.mu is never taken under an inode's lock.
 package crashfs

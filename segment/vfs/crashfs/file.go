@@ -181,6 +181,9 @@ func (f *file) Preallocate(off, length int64) error {
 // Sync makes data and length durable; see vfs.File.
 func (f *file) Sync() error {
 	return f.run(OpSync, 0, 0, func(bool) error {
+		if mutated.omits() {
+			return nil
+		}
 		f.node.mu.Lock()
 		f.node.sync()
 		f.node.mu.Unlock()

@@ -373,7 +373,7 @@ func (m *Mount) SyncDir(dir string) error {
 	done := false
 	err := m.run(OpSyncDir, dir, func() error {
 		d, err := m.disk.directory(dir)
-		if err == nil {
+		if err == nil && !mutated.omits() {
 			d.sync()
 		}
 		done = true

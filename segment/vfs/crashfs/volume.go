@@ -35,6 +35,9 @@ type cached struct {
 func (v volume) Sync() error {
 	d, done := v.mount.disk, false
 	err := v.mount.run(OpSync, v.dir, func() error {
+		if mutated.omits() {
+			return nil
+		}
 		d.root.walk(d.writeOut)
 		names := d.root.writeOut()
 		d.cacheMu.Lock()
