@@ -8,10 +8,10 @@ STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race demo cluster cluster-down cluster-clean idle soak chaos catchup simulate planted ratios proof strace-proof interop fuzz lint
+.PHONY: help build test race demo cluster cluster-down cluster-clean idle soak chaos catchup simulate planted storage-torture ratios proof strace-proof interop fuzz lint
 
 help: ## show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build bin/millrace
 	@$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -68,6 +68,9 @@ planted: ## put each planted bug into the product and let the simulator find it
 
 ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs
 	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server
+
+storage-torture: ## crash the storage engine at every point, and leave out each of its syncs in turn
+	@GO=$(GO) $(GO) run ./cmd/torture $(if $(ONLY),-only '$(ONLY)')
 
 proof: ## produce a gigabyte and prove that the segment files are the log
 	$(GO) test -count=1 -run TestSegmentsAreTheLog -v ./cmd/internal/durability -proof-megabytes 1024

@@ -1,0 +1,51 @@
+// Torture is the program behind make storage-torture. It is run in the root of the
+// repository, and does two things with the tests of the storage engine:
+//
+//	cases.go     runs those that enumerate crash points at their full depth, and counts
+//	             their cases by class
+//	mutation.go  leaves out the syncs of one call site a run, and looks for a test that
+//	             fails; sites.go says what a site is, excused.go which need no such test
+//	tests.go     builds and runs the tests
+//
+// It fails where a test does, where a class has too few cases, where no test reaches a
+// sync of the source, and where none notices that one is missing.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+)
+
+// module begins the names of files in the stacks of programs built with -trimpath.
+const module = "github.com/millrace/millrace/"
+
+// packages are the folders of the storage engine.
+var packages = []string{"segment/vfs", "segment", "log"}
+
+func main() {
+	only := flag.String("only", "", "count no cases, and leave out only the sites whose names contain this")
+	flag.Parse()
+	if err := run(*only); err != nil {
+		fmt.Fprintf(os.Stderr, "\nFAIL\n%v\n", err)
+		os.Exit(1)
+	}
+	fmt.Println("\nPASS")
+}
+
+func run(only string) error {
+	dir, err := os.MkdirTemp("", "millrace-torture")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	tests, err := survey(dir)
+	if err != nil {
+		return err
+	}
+	if only == "" {
+		err = countCases(tests)
+	}
+	return errors.Join(err, mutate(tests, only))
+}

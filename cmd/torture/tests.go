@@ -1,0 +1,84 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// test is a test function, and what it did when no sync was left out.
+type test struct {
+	dir, binary, name string
+
+	stacks  [][]string // of its syncs
+	crashes bool       // it cuts the power
+	counts  bool       // it tells of cases
+	cost    time.Duration
+}
+
+func (t *test) String() string { return path.Base(t.dir) + "." + t.name }
+
+// run runs the test in a process of its own, with more variables in the environment.
+func (t *test) run(env ...string) (output string, err error) {
+	c := exec.Command(t.binary, "-test.v", "-test.failfast", "-test.timeout=15m", "-test.run=^"+t.name+"$")
+	c.Dir, c.Env = t.dir, append(os.Environ(), env...)
+	out, err := c.CombinedOutput()
+	return string(out), err
+}
+
+// survey builds the tests into a folder and runs each once. It returns them with the
+// cheapest first, which decides who is named for a site, and no verdict.
+func survey(into string) ([]*test, error) {
+	var tests []*test
+	for _, dir := range packages {
+		binary := filepath.Join(into, path.Base(dir)+".test")
+		build := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "test", "-c", "-trimpath", "-o", binary, "./"+dir)
+		if out, err := build.CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("build the tests of %s: %w\n%s", dir, err, out)
+		}
+		names, err := exec.Command(binary, "-test.list=^Test").Output()
+		if err != nil {
+			return nil, fmt.Errorf("list the tests of %s: %w", dir, err)
+		}
+		for name := range strings.FieldsSeq(string(names)) {
+			if strings.HasPrefix(name, "TestModel") { // they draw their steps anew each time
+				continue
+			}
+			t := &test{dir: dir, binary: binary, name: name}
+			if err := t.observe(); err != nil {
+				return nil, err
+			}
+			tests = append(tests, t)
+		}
+	}
+	slices.SortStableFunc(tests, func(a, b *test) int { return cmp.Compare(a.cost, b.cost) })
+	return tests, nil
+}
+
+// observe finds out what the test does.
+func (t *test) observe() error {
+	begun := time.Now()
+	out, err := t.run(crashfs.EnvReport + "=1")
+	t.cost = time.Since(begun)
+	var said strings.Builder
+	for line := range strings.Lines(out) {
+		if stack, ok := strings.CutPrefix(line, crashfs.ReportSync); ok {
+			t.stacks = append(t.stacks, strings.Fields(stack))
+		} else {
+			said.WriteString(line)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%v fails with all syncs in place: %w\n%s", t, err, &said)
+	}
+	t.crashes, t.counts = strings.Contains(out, crashfs.ReportCrash), casesLine.MatchString(out)
+	return nil
+}
