@@ -339,7 +339,7 @@ func (h *Host) notifyLeaders() {
 
 // WaitReady returns when the metadata is caught up, all founders of the cluster
 // have joined it, and every local replica is recovered (or is known to be out of
-// its group) and has a known leader.
+// its group) and has a known leader. A new node also gives its connections a moment.
 func (h *Host) WaitReady(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
 	defer h.WatchLeaders(changed)()
@@ -361,7 +361,7 @@ func (h *Host) WaitReady(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	return nil
+	return h.meetPeers(ctx, tick.C)
 }
 
 // complain logs which partitions keep the node from being ready, until it is stopped.

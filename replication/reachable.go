@@ -1,6 +1,9 @@
 package replication
 
 import (
+	"context"
+	"time"
+
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -22,4 +25,29 @@ func (h *Host) Reachable(node metadata.NodeID) bool {
 // and taken back as soon as it is heard. This broker misses itself never.
 func (h *Host) Missed(node metadata.NodeID) bool {
 	return node != h.node.ID() && h.mux.Verdict(node) != transport.Present
+}
+
+// meetPatience is how long a new node waits for connections to brokers that may be down.
+const meetPatience = time.Second
+
+// meetPeers waits, in a node's first start, until it is connected to all brokers, and looks at each
+// tick. Founders dial each other before both have joined, and are not Reachable while those connections
+// are made anew: a topic created in that moment would be placed without them, for good.
+func (h *Host) meetPeers(ctx context.Context, tick <-chan time.Time) error {
+	if h.node.Starts() > 1 {
+		return nil
+	}
+	patience := time.After(meetPatience)
+	for b := range h.meta.View().Brokers() {
+		for b.Node != h.node.ID() && !h.mux.Lasting(b.Node) {
+			select {
+			case <-tick:
+			case <-patience:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
 }

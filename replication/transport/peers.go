@@ -198,6 +198,19 @@ func (m *Mux) Up(node metadata.NodeID) bool {
 	return p != nil && p.links[Control].conn != nil
 }
 
+// Lasting is Up with a connection that was made when both ends knew their cluster. Any other is
+// closed and made anew within a moment of their knowing it.
+func (m *Mux) Lasting(node metadata.NodeID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.peers[node]
+	if p == nil {
+		return false
+	}
+	c := p.links[Control].conn
+	return c != nil && c.own.Cluster != "" && c.peer.Cluster != ""
+}
+
 // Status describes a node; false if it has no address.
 func (m *Mux) Status(node metadata.NodeID) (Status, bool) {
 	m.mu.Lock()

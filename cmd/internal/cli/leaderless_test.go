@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
 )
@@ -61,7 +63,9 @@ func TestOthersWithoutALeader(t *testing.T) {
 	cluster := millracetest.Start(t, millracetest.Nodes(3), millracetest.Setting("group.initial.rebalance.delay.ms", "0"))
 	do := func(args ...string) outcome {
 		t.Helper()
-		return runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}, "x\n", append(args, "--timeout", "5s")...)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // consume -n waits for ever
+		defer cancel()
+		return runIn(t, ctx, []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}, "x\n", append(args, "--timeout", "5s")...)
 	}
 	steps := [][]string{{"topic", "create", "t", "-p", "3", "-r", "1"}, {"consume", "t", "-g", "g", "-e"}}
 	for _, p := range []string{"0", "1", "2"} {
