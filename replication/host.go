@@ -108,6 +108,7 @@ type Host struct {
 	files      *log.FileCache
 
 	detector *detector
+	torn     atomic.Int64 // see TornTails
 
 	leaders  *leaderTable
 	watchers watchers
@@ -274,6 +275,9 @@ func (h *Host) fatal(err error) {
 		h.config.Fatal(err)
 	})
 }
+
+// TornTails counts the logs whose unfinished last write was cut when they were opened.
+func (h *Host) TornTails() int64 { return h.torn.Load() }
 
 // Meta is the metadata group.
 func (h *Host) Meta() *MetaGroup { return h.meta }

@@ -290,6 +290,9 @@ func (h *Host) openReplica(a assignment) (*Partition, error) {
 	if err != nil {
 		return nil, err
 	}
+	if l.Recovery().CutBytes > 0 {
+		h.torn.Add(1)
+	}
 	return startPartition(h.partitionConfig(a, l))
 }
 

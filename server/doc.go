@@ -38,7 +38,7 @@
 //   - cluster.go, host.go    what the handlers need of the layer below
 //   - groups.go              the coordinators of package groups, wired up
 //   - errors.go              errors and the Kafka codes they become
-//   - http.go                health, version, profiles
+//   - http.go, metrics.go    health, metrics, version, profiles
 //
 // # Rules
 //

@@ -30,6 +30,7 @@ const (
 //	/readyz    200 once the broker can serve and until it stops, while its disk answers;
 //	           ?verbose lists the checks
 //	/healthz   the cluster as seen from here
+//	/metrics   for Prometheus, see metrics.go
 //	/version   the program's version
 //	/debug/pprof/  profiles, for clients on this machine only
 type httpServer struct {
@@ -44,6 +45,7 @@ func newHTTPServer(b *Broker, l net.Listener) *httpServer {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") })
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /healthz", s.healthz)
+	mux.Handle("GET /metrics", b.metrics())
 	mux.HandleFunc("GET /version", s.version)
 	mux.HandleFunc("/debug/pprof/", onLoopback(pprof.Index))
 	mux.HandleFunc("/debug/pprof/cmdline", onLoopback(pprof.Cmdline))

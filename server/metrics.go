@@ -1,0 +1,28 @@
+package server
+
+import (
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+// metrics answers /metrics. Each broker has a registry of its own, since many may run in one
+// process. The layers below keep plain numbers, which are read when somebody asks.
+func (b *Broker) metrics() http.Handler {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(
+		counter("storage_torn_tails_total", "Logs whose unfinished last write was cut when they were opened.", b.host.TornTails),
+	)
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+}
+
+// counter is a number that only rises while the broker runs.
+func counter(name, help string, read func() int64) prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{Namespace: "millrace", Name: name, Help: help}, func() float64 { return float64(read()) })
+}
+
+// gauge is a number that rises and falls.
+func gauge(name, help string, read func() int64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "millrace", Name: name, Help: help}, func() float64 { return float64(read()) })
+}
