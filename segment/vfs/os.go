@@ -196,6 +196,15 @@ const TempSuffix = ".tmp"
 // has returned: temporary file, Sync, Rename, SyncDir. The directory of name
 // must exist. One goroutine at a time a name.
 func WriteFile(fsys FS, name string, data []byte) error {
+	if err := PlaceFile(fsys, name, data); err != nil {
+		return err
+	}
+	return syncName(fsys, name)
+}
+
+// PlaceFile is WriteFile without the SyncDir, for files that share one: until the caller
+// has synced the directory, a crash leaves the old content or the new.
+func PlaceFile(fsys FS, name string, data []byte) error {
 	return replaceFile(fsys, name, func(file File) error {
 		_, err := file.WriteAt(data, 0)
 		return err
@@ -207,7 +216,7 @@ const copyPiece = 1 << 20
 
 // CopyFile is WriteFile of everything that can be read from a reader.
 func CopyFile(fsys FS, name string, from io.Reader) error {
-	return replaceFile(fsys, name, func(file File) error {
+	err := replaceFile(fsys, name, func(file File) error {
 		buf := make([]byte, copyPiece)
 		for at := int64(0); ; {
 			n, err := io.ReadFull(from, buf)
@@ -225,9 +234,13 @@ func CopyFile(fsys FS, name string, from io.Reader) error {
 			}
 		}
 	})
+	if err != nil {
+		return err
+	}
+	return syncName(fsys, name)
 }
 
-// replaceFile is WriteFile of what fill writes.
+// replaceFile is PlaceFile of what fill writes.
 func replaceFile(fsys FS, name string, fill func(File) error) error {
 	temp := name + TempSuffix
 	err := writeNew(fsys, temp, fill)
@@ -242,6 +255,11 @@ func replaceFile(fsys FS, name string, fill func(File) error) error {
 	if err := fsys.Rename(temp, name); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
+	return nil
+}
+
+// syncName makes the name of a file that was replaced durable.
+func syncName(fsys FS, name string) error {
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
 		if errors.Is(err, ErrNoSpace) {
 			// The new content is there, and maybe on the disk: who takes this for a

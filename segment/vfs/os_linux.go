@@ -91,3 +91,6 @@ func withDescriptor(file *os.File, op string, call func(fd int) error) error {
 	}
 	return nil
 }
+
+// blockSize is the unit in which statfs counts.
+func blockSize(s *unix.Statfs_t) int64 { return int64(s.Frsize) }

@@ -50,3 +50,15 @@ func syncDir(dir string) error {
 	}
 	return errors.Join(file.Sync(), file.Close())
 }
+
+// measure is statfs. What the file system keeps for root is not free.
+func measure(dir string) (Space, error) {
+	var s unix.Statfs_t
+	if err := unix.Statfs(dir, &s); err != nil {
+		return Space{}, err
+	}
+	if s.Blocks == 0 { // ramfs, a tmpfs without a size, some of FUSE
+		return Space{}, errors.ErrUnsupported
+	}
+	return Space{Total: int64(s.Blocks) * blockSize(&s), Free: int64(s.Bavail) * blockSize(&s)}, nil
+}

@@ -29,3 +29,14 @@ func syncDir(dir string) error {
 	_, err := os.Stat(dir)
 	return err
 }
+
+// measure is the size of a volume, within the user's quota.
+func measure(dir string) (Space, error) {
+	name, err := windows.UTF16PtrFromString(dir)
+	if err != nil {
+		return Space{}, err
+	}
+	var free, total uint64
+	err = windows.GetDiskFreeSpaceEx(name, &free, &total, nil)
+	return Space{Total: int64(total), Free: int64(free)}, err
+}

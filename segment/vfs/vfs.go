@@ -81,6 +81,8 @@ type FS interface {
 	Stat(name string) (fs.FileInfo, error)
 	// SyncDir makes the names in a directory durable.
 	SyncDir(dir string) error
+	// Space measures the volume that holds a directory. It takes microseconds.
+	Space(dir string) (Space, error)
 	// Lock takes an exclusive lock on a file, made if absent, without waiting;
 	// held by somebody else it fails with ErrLocked. Closing releases it; the
 	// file stays.

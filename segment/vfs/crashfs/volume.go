@@ -100,3 +100,18 @@ func (d *FS) emptyCache() {
 		}
 	}
 }
+
+// unlimited is the size in bytes of a disk without a limit.
+const unlimited = 1 << 50
+
+// Space is what SetFree has left; see vfs.FS. It meets no faults, and is not counted.
+func (d *FS) Space(string) (vfs.Space, error) {
+	total := d.limit.Load()
+	if total < 0 {
+		total = unlimited
+	}
+	return vfs.Space{Total: total, Free: max(0, total-d.used.Load())}, nil
+}
+
+// Space is that of the disk.
+func (m *Mount) Space(dir string) (vfs.Space, error) { return m.disk.Space(dir) }
