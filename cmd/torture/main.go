@@ -16,36 +16,47 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 )
 
 // module begins the names of files in the stacks of programs built with -trimpath.
 const module = "github.com/millrace/millrace/"
 
-// packages are the folders of the storage engine.
-var packages = []string{"segment/vfs", "segment", "log"}
+// engine are the folders of the storage engine, of which all tests are run.
+var engine = []string{"segment/vfs", "segment", "log"}
+
+// packages are the folders whose syncs are left out.
+var packages = engine
 
 func main() {
-	only := flag.String("only", "", "count no cases, and leave out only the sites whose names contain this")
+	only := flag.String("only", "", "count no cases, and leave out only the sites whose names match this")
+	within := flag.String("in", "", "with -only: use only the tests of folders that begin with this")
+	named := flag.String("run", "", "with -only: use only the tests whose names match this")
 	flag.Parse()
-	if err := run(*only); err != nil {
+	if err := run(*only, *within, *named); err != nil {
 		fmt.Fprintf(os.Stderr, "\nFAIL\n%v\n", err)
 		os.Exit(1)
 	}
 	fmt.Println("\nPASS")
 }
 
-func run(only string) error {
+func run(only, within, named string) error {
+	sites, badSites := regexp.Compile(only)
+	names, badNames := regexp.Compile(named)
+	if err := errors.Join(badSites, badNames); err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp("", "millrace-torture")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	tests, err := survey(dir)
+	tests, err := survey(dir, within, names)
 	if err != nil {
 		return err
 	}
 	if only == "" {
 		err = countCases(tests)
 	}
-	return errors.Join(err, mutate(tests, only))
+	return errors.Join(err, mutate(tests, sites))
 }

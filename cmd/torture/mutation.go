@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -84,8 +85,8 @@ func (s *site) judge(name, failing string) (verdict string, ok bool) {
 	return failing, true
 }
 
-// mutate leaves out each site whose name contains a text, and prints who notices.
-func mutate(tests []*test, only string) error {
+// mutate leaves out each site whose name matches, and prints who notices.
+func mutate(tests []*test, only *regexp.Regexp) error {
 	src, err := readSource(os.DirFS("."))
 	if err != nil {
 		return fmt.Errorf("read the source: %w", err)
@@ -94,7 +95,7 @@ func mutate(tests []*test, only string) error {
 	var failures []error
 	fmt.Printf("%3s %-31s %-54s %s\n", "", "PLACE", "SYNC LEFT OUT", "FAILING TEST")
 	for i, name := range slices.Sorted(maps.Keys(sites)) {
-		if !strings.Contains(name, only) {
+		if !only.MatchString(name) {
 			continue
 		}
 		s := sites[name]
@@ -110,7 +111,7 @@ func mutate(tests []*test, only string) error {
 			noticed++
 		}
 	}
-	if only != "" {
+	if only.String() != "" {
 		return errors.Join(failures...)
 	}
 	fmt.Printf("\n%d sites: %d noticed (at least %d), %d system calls below the crashing file system, %d excused:\n",

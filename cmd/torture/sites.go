@@ -18,7 +18,7 @@ var syncNames = []string{"Sync", "SyncDir", "Fsync", "Fdatasync", "Syncfs"}
 // lead to it through helpers, from the first function that is none: so the manifest of a
 // roll and that of a trim are two sites for the file, and two for its name.
 var helpers = []string{
-	"vfs.writeNew", "vfs.replaceFile", "vfs.WriteFile", "vfs.CopyFile", "vfs.Rewrite",
+	"vfs.writeNew", "vfs.replaceFile", "vfs.syncName", "vfs.PlaceFile", "vfs.WriteFile", "vfs.CopyFile", "vfs.Rewrite",
 	"segment.writeHeader", "segment.Writer.limitRounds",
 	"segment.syncs.inTurn", "segment.syncs.now", "segment.syncs.rest",
 	"segment.IndexFile.Sync", "segment.IndexFile.shorten", "segment.Reader.Sync", "segment.Reader.SyncFrames",

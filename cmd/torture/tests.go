@@ -3,10 +3,13 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -34,22 +37,52 @@ func (t *test) run(env ...string) (output string, err error) {
 	return string(out), err
 }
 
+var (
+	testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`)
+	countsCases  = regexp.MustCompile(`\bcases\(t, |\.Attr\("cases"`)
+)
+
+// choose finds the names of the tests, by folder: all of the engine, and elsewhere, where
+// all would take too long, those in files that count cases.
+func choose(root fs.FS) (map[string][]string, error) {
+	chosen := map[string][]string{}
+	return chosen, fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, "_test.go") || name[0] == '.' {
+			return err
+		}
+		text, err := fs.ReadFile(root, name)
+		dir := path.Dir(name)
+		if err != nil || !slices.Contains(engine, dir) && !countsCases.Match(text) {
+			return err
+		}
+		for _, match := range testFunction.FindAllStringSubmatch(string(text), -1) {
+			if !strings.HasPrefix(match[1], "TestModel") { // they draw their steps anew each time
+				chosen[dir] = append(chosen[dir], match[1])
+			}
+		}
+		return nil
+	})
+}
+
 // survey builds the tests into a folder and runs each once. It returns them with the
 // cheapest first, which decides who is named for a site, and no verdict.
-func survey(into string) ([]*test, error) {
+func survey(into, within string, named *regexp.Regexp) ([]*test, error) {
+	chosen, err := choose(os.DirFS("."))
+	if err != nil {
+		return nil, fmt.Errorf("look for tests: %w", err)
+	}
 	var tests []*test
-	for _, dir := range packages {
+	for _, dir := range slices.Sorted(maps.Keys(chosen)) {
+		if !strings.HasPrefix(dir, within) {
+			continue
+		}
 		binary := filepath.Join(into, path.Base(dir)+".test")
 		build := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "test", "-c", "-trimpath", "-o", binary, "./"+dir)
 		if out, err := build.CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("build the tests of %s: %w\n%s", dir, err, out)
 		}
-		names, err := exec.Command(binary, "-test.list=^Test").Output()
-		if err != nil {
-			return nil, fmt.Errorf("list the tests of %s: %w", dir, err)
-		}
-		for name := range strings.FieldsSeq(string(names)) {
-			if strings.HasPrefix(name, "TestModel") { // they draw their steps anew each time
+		for _, name := range chosen[dir] {
+			if !named.MatchString(name) {
 				continue
 			}
 			t := &test{dir: dir, binary: binary, name: name}
