@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -96,6 +97,9 @@ func readCheckpoint(fsys vfs.FS, dir string, incarnation uint64) (*checkpoint, e
 	}
 	if err == nil && c.incarnation != incarnation {
 		err = fmt.Errorf("it is of replica incarnation %016x, not %016x", c.incarnation, incarnation)
+	}
+	if errors.Is(err, segment.ErrNewerFormat) {
+		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, checkpointName), err)
 	}
 	if err != nil {
 		return nil, &CorruptionError{Dir: dir, File: checkpointName, Position: -1, Class: segment.ClassCorrupt, Detail: err.Error()}

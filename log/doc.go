@@ -22,6 +22,7 @@
 //	open.go        Open: the order of a start; recovery.go rebuilds the state,
 //	               claim.go makes the folder durable as it was read
 //	audit.go       Audit: what Open would find, and all CRCs, without a change
+//	newer.go       CheckFormats: whether a later version wrote the folder
 //	log.go         Log, its locks, Close
 //	append.go      Begin, Stage, Commit: the end of the log
 //	flush.go       Flusher: appends that are synced later

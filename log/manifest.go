@@ -125,6 +125,9 @@ func readManifest(fsys vfs.FS, dir string) (*manifest, error) {
 		return nil, fmt.Errorf("read manifest: %w", err)
 	}
 	m, err := unwrapSwitch(data)
+	if errors.Is(err, segment.ErrNewerFormat) {
+		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, manifestName), err)
+	}
 	if err != nil {
 		return nil, &CorruptionError{Dir: dir, File: manifestName, Position: -1, Class: segment.ClassCorrupt, Detail: err.Error()}
 	}

@@ -31,8 +31,8 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	if segments && !slices.Contains(names, "topics") {
 		return auditReplica(ctx, fsys, dir)
 	}
-	formatted, err := checkFormat(fsys, dir)
-	if err == nil && !formatted && !slices.Contains(names, "node.json") {
+	format, err := checkFormat(fsys, dir)
+	if err == nil && format == 0 && !slices.Contains(names, "node.json") {
 		err = fmt.Errorf("%s is neither the data folder of a broker nor the folder of a replica", dir)
 	}
 	if err != nil {
@@ -43,10 +43,7 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	if err != nil {
 		found.Failed(filepath.Join(dir, "node.json"), err)
 	}
-	var replicas []string
-	for _, topic := range foldersIn(fsys, filepath.Join(dir, "topics"), &found) {
-		replicas = append(replicas, foldersIn(fsys, topic, &found)...)
-	}
+	replicas := replicaFolders(fsys, dir, &found)
 	if len(replicas) > 0 || slices.Contains(names, "votes.log") {
 		found.Add(votes.Audit(fsys, filepath.Join(dir, "votes.log")))
 	}
@@ -137,6 +134,14 @@ func lastStop(fsys vfs.FS, dir string) (log.Options, error) {
 		node, err = decodeNodeFile(data)
 	}
 	return log.Options{FS: fsys, CleanStop: node.Clean, SameBoot: node.Boot != "" && node.Boot == bootID(fsys)}, err
+}
+
+// replicaFolders are the paths of all replicas in a data folder. What cannot be listed is noted.
+func replicaFolders(fsys vfs.FS, dir string, found *segment.Audit) (paths []string) {
+	for _, topic := range foldersIn(fsys, filepath.Join(dir, "topics"), found) {
+		paths = append(paths, foldersIn(fsys, topic, found)...)
+	}
+	return paths
 }
 
 // foldersIn are the paths of the folders in one, which need not exist.

@@ -218,7 +218,7 @@ func (h *Host) wasWritten(a assignment) (bool, error) {
 	}
 	l, err := h.openStopped(a, a.replica.Incarnation)
 	unread := errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist)
-	if unread || mayPass(err) || errors.As(err, new(*log.FatalError)) {
+	if unread || mayPass(err) || errors.Is(err, segment.ErrNewerFormat) || errors.As(err, new(*log.FatalError)) {
 		return false, h.fatalStorage(err)
 	}
 	if err != nil {

@@ -230,6 +230,9 @@ func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
 	if err != nil {
 		return err
 	}
+	if err := s.own.raiseFormat(); err != nil {
+		return err
+	}
 	// The term is first: raft may find no entry above it.
 	if err := s.stores.SetUint64(votes.KeyCurrentTerm, term); err != nil {
 		return fmt.Errorf("store the term of the metadata group: %w", err)

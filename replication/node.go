@@ -8,27 +8,24 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 // The identity of a data folder (DESIGN 2):
 //
-//	DATA/FORMAT     "millrace 1": a newer one is refused before anything is touched
+//	DATA/FORMAT     a newer one is refused before anything is touched, see folderformat.go
 //	DATA/LOCK       locked while a process uses the folder
 //	DATA/node.json  who the folder belongs to, see nodefile.go
 //
 // What a crash between two steps of OpenNode leaves is the folder as before, or
 // one that the next OpenNode completes: FORMAT is written before node.json, and
 // node.json before anything that belongs to the node.
-
-// folderFormat is the one line of DATA/FORMAT that this program writes and reads.
-const folderFormat = "millrace 1"
 
 // Errors of opening a data folder. Test with errors.Is; the text says what to do.
 var (
@@ -101,8 +98,8 @@ func lockFolder(fsys vfs.FS, dir string) (io.Closer, error) {
 // lookAtNode locks the folder of a node that does not run, whichever it is, and changes
 // nothing in it: the next start finds it as the last process has left it.
 func lookAtNode(fsys vfs.FS, dir string) (*Node, error) {
-	formatted, err := checkFormat(fsys, dir)
-	if err == nil && !formatted {
+	format, err := checkFormat(fsys, dir)
+	if err == nil && format == 0 {
 		err = fmt.Errorf("%w: %s is no data folder of a broker", ErrFolderFormat, dir)
 	}
 	if err != nil {
@@ -126,7 +123,10 @@ func (n *Node) readFile() error {
 	if err != nil {
 		return fmt.Errorf("read node.json: %w", err)
 	}
-	if n.file, err = decodeNodeFile(data); err != nil {
+	if n.file, err = decodeNodeFile(data); errors.Is(err, segment.ErrNewerFormat) {
+		return fmt.Errorf("%s: %w", n.path("node.json"), err)
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %s: %w: restore the file from a backup of this node, or start with an empty data folder", ErrNodeFile, n.path("node.json"), err)
 	}
 	return nil
@@ -134,10 +134,6 @@ func (n *Node) readFile() error {
 
 // load reads or makes FORMAT and node.json under the lock.
 func (n *Node) load(id metadata.NodeID) error {
-	formatted, err := checkFormat(n.fs, n.dir)
-	if err != nil {
-		return err
-	}
 	switch err := n.readFile(); {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := n.refuseOrphans(); err != nil {
@@ -151,10 +147,8 @@ func (n *Node) load(id metadata.NodeID) error {
 		return fmt.Errorf("%w: %s belongs to node %d, not to node %d: start with --node-id %d, or choose another --data-dir",
 			ErrFolderOfOther, n.dir, n.file.Node, id, n.file.Node)
 	}
-	if !formatted {
-		if err := vfs.WriteFile(n.fs, n.path("FORMAT"), []byte(folderFormat+"\n")); err != nil {
-			return fmt.Errorf("write FORMAT: %w", err)
-		}
+	if err := n.raiseFormat(); err != nil {
+		return err
 	}
 	n.cleanStop = n.file.Clean
 	n.sameBoot = n.boot != "" && n.boot == n.file.Boot
@@ -188,23 +182,6 @@ func (n *Node) refuseOrphans() error {
 		}
 	}
 	return nil
-}
-
-// checkFormat reads FORMAT; false if there is none.
-func checkFormat(fsys vfs.FS, dir string) (bool, error) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, "FORMAT"), 1<<10)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("read FORMAT of data folder %s: %w", dir, err)
-	}
-	format := strings.TrimSuffix(string(data), "\n")
-	if format != folderFormat {
-		return false, fmt.Errorf("%w: %s says %q, this program knows %q: use the version of millrace that wrote it, or a newer one",
-			ErrFolderFormat, filepath.Join(dir, "FORMAT"), format, folderFormat)
-	}
-	return true, nil
 }
 
 // makeFolder makes the folder and the names of its new parents durable.

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -120,6 +122,7 @@ func TestOpenNodeRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	const newer = `{"format":999,"node":"three","checksum":"%s"}`
 	flipped := slices.Clone(good)
 	flipped[slices.Index(flipped, '3')] = '4'
 	rows := []struct {
@@ -128,7 +131,8 @@ func TestOpenNodeRefuses(t *testing.T) {
 		want  error
 		text  string
 	}{
-		{"a newer format", map[string]string{"FORMAT": "millrace 2\n", "node.json": string(good)}, ErrFolderFormat, `says "millrace 2"`},
+		{"a newer format", map[string]string{"FORMAT": "millrace 999\n", "node.json": string(good)}, ErrFolderFormat, `says "millrace 999": written by a newer`},
+		{"a newer node.json", map[string]string{"FORMAT": "millrace 1\n", "node.json": fmt.Sprintf(newer, nodeSum(fmt.Appendf(nil, newer, "")))}, segment.ErrNewerFormat, "node.json"},
 		{"another program's", map[string]string{"FORMAT": "cafebabe"}, ErrFolderFormat, "FORMAT"},
 		{"an endless format", map[string]string{"FORMAT": strings.Repeat("x", 2000)}, vfs.ErrTooLarge, "FORMAT"},
 		{"another node's", map[string]string{"FORMAT": "millrace 1\n", "node.json": string(mustEncode(t, nodeFile{Node: 8, Incarnation: 1}))}, ErrFolderOfOther, "belongs to node 8, not to node 3: start with --node-id 8"},
@@ -241,16 +245,20 @@ func TestNodeFileGolden(t *testing.T) {
 	f := nodeFile{Node: 2, Incarnation: 0x9f3c01d2a4b5c6d7, Cluster: "kOq2Fv9sTbW3mZx1LrYhDg", Member: true, Boot: "f0a1", Clean: true, MetadataIndex: 12, Starts: 3,
 		Peers: []peerEntry{{1, 0x11, "10.0.0.1:33145", 8, 0}, {3, 0x33, "broker-3:33145", 1, 0}}}
 	got := mustEncode(t, f)
-	want, err := os.ReadFile("testdata/node.json")
+	want, err := os.ReadFile("testdata/node2.json")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), string(got)); diff != "" {
 		t.Errorf("the format changed (-golden +now):\n%s", diff)
 	}
-	read, err := decodeNodeFile(want)
-	if diff := cmp.Diff(f, read); err != nil || diff != "" {
-		t.Errorf("%v (-want +got):\n%s", err, diff)
+	first, err := os.ReadFile("testdata/node.json")
+	must(t, err)
+	for _, data := range [][]byte{first, want} {
+		read, err := decodeNodeFile(data)
+		if diff := cmp.Diff(f, read); err != nil || diff != "" {
+			t.Errorf("%v (-want +got):\n%s", err, diff)
+		}
 	}
 }
 

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,11 +11,13 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
 )
 
 // DATA/node.json is one JSON object, replaced as a whole (vfs.WriteFile):
 //
 //	{
+//	  "format": 12,                       segment.FormatNode2; absent in FormatNode1
 //	  "node": 1,                          node id
 //	  "incarnation": "9f3c01d2a4b5c6d7",  of the disk, 16 hexadecimal digits
 //	  "cluster": "kOq2Fv9sTbW3...",       empty: in no cluster yet
@@ -28,6 +32,9 @@ import (
 //	  "peers": [ {"node": 2, "incarnation": "...", "address": "host:port", "starts": 7, "session": "..."} ],
 //	  "checksum": "1c291ca3"              CRC32C of this object in compact form with "checksum": ""
 //	}
+//
+// Every later format keeps "format" and "checksum" as they are, so that this program can tell it
+// from damage.
 //
 // peers are the other brokers as this node last knew them. They are a hint where
 // to find the group before the metadata is there, and what an old copy of a disk
@@ -85,19 +92,20 @@ func (h *hexNumber) UnmarshalText(text []byte) error {
 
 // nodeJSON and peerJSON are the files' fields in their order on disk.
 type nodeJSON struct {
-	Node          int32      `json:"node"`
-	Incarnation   hexNumber  `json:"incarnation"`
-	Cluster       string     `json:"cluster"`
-	Member        bool       `json:"member"`
-	Boot          string     `json:"boot"`
-	Clean         bool       `json:"clean"`
-	MetadataIndex uint64     `json:"metadata_index"`
-	Unmade        []uint64   `json:"unmade,omitempty"` // files without it stay readable
-	Starts        uint64     `json:"starts"`
-	StartUnused   bool       `json:"start_unused,omitempty"`
-	Clock         int64      `json:"clock,omitempty"` // files without it stay readable
-	Peers         []peerJSON `json:"peers"`
-	Checksum      string     `json:"checksum"`
+	Format        segment.Format `json:"format,omitempty"`
+	Node          int32          `json:"node"`
+	Incarnation   hexNumber      `json:"incarnation"`
+	Cluster       string         `json:"cluster"`
+	Member        bool           `json:"member"`
+	Boot          string         `json:"boot"`
+	Clean         bool           `json:"clean"`
+	MetadataIndex uint64         `json:"metadata_index"`
+	Unmade        []uint64       `json:"unmade,omitempty"` // files without it stay readable
+	Starts        uint64         `json:"starts"`
+	StartUnused   bool           `json:"start_unused,omitempty"`
+	Clock         int64          `json:"clock,omitempty"` // files without it stay readable
+	Peers         []peerJSON     `json:"peers"`
+	Checksum      string         `json:"checksum"`
 }
 
 type peerJSON struct {
@@ -114,12 +122,33 @@ func (j nodeJSON) sum() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%08x", crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))), nil
+	return nodeSum(data), nil
+}
+
+func nodeSum(compact []byte) string {
+	return fmt.Sprintf("%08x", crc32.Checksum(compact, crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// checkNodeFile checks the checksum, over the text and so whatever the fields are, and then the format.
+func checkNodeFile(data []byte) error {
+	var said struct {
+		Format   segment.Format
+		Checksum string
+	}
+	var compact bytes.Buffer
+	if err := cmp.Or(json.Unmarshal(data, &said), json.Compact(&compact, data)); err != nil {
+		return err
+	}
+	const field = `"checksum":"`
+	if sum := nodeSum(bytes.Replace(compact.Bytes(), []byte(field+said.Checksum), []byte(field), 1)); sum != said.Checksum {
+		return fmt.Errorf("checksum %q, the content has %s", said.Checksum, sum)
+	}
+	return said.Format.Check()
 }
 
 // encode is the content of node.json.
 func (f nodeFile) encode() (data []byte, err error) {
-	j := nodeJSON{Node: int32(f.Node), Incarnation: hexNumber(f.Incarnation), Cluster: f.Cluster, Member: f.Member, Boot: f.Boot,
+	j := nodeJSON{Format: segment.FormatNode2, Node: int32(f.Node), Incarnation: hexNumber(f.Incarnation), Cluster: f.Cluster, Member: f.Member, Boot: f.Boot,
 		Clean: f.Clean, MetadataIndex: f.MetadataIndex, Unmade: f.Unmade, Starts: f.Starts, StartUnused: f.StartUnused, Clock: f.Clock, Peers: []peerJSON{}}
 	for _, p := range f.Peers {
 		j.Peers = append(j.Peers, peerJSON{int32(p.Node), hexNumber(p.Incarnation), p.Address, p.Starts, hexNumber(p.Session)})
@@ -140,15 +169,8 @@ func (f nodeFile) encode() (data []byte, err error) {
 // digit of the incarnation would be another broker.
 func decodeNodeFile(data []byte) (nodeFile, error) {
 	var j nodeJSON
-	if err := json.Unmarshal(data, &j); err != nil {
+	if err := cmp.Or(checkNodeFile(data), json.Unmarshal(data, &j)); err != nil {
 		return nodeFile{}, err
-	}
-	sum, err := j.sum()
-	if err != nil {
-		return nodeFile{}, err
-	}
-	if sum != j.Checksum {
-		return nodeFile{}, fmt.Errorf("checksum %q, the content has %s", j.Checksum, sum)
 	}
 	switch {
 	case j.Node < 0 || j.Incarnation == 0:

@@ -244,6 +244,11 @@ func (h *Host) open(opened []assignment) error {
 	defer h.reportFailed(opened)
 	return several(parallel(opened, func(a assignment) error {
 		p, err := h.openReplica(a)
+		if errors.Is(err, segment.ErrNewerFormat) { // brought in from elsewhere, or FORMAT would have told
+			err = fmt.Errorf("open replica %s: %w", h.dir(a), err)
+			h.fatal(err)
+			return err
+		}
 		if mayPass(err) {
 			return fmt.Errorf("open replica %s/%d: %w", a.topic.Name, a.partition, err)
 		}

@@ -19,6 +19,8 @@ const (
 	FindingMissing FindingKind = "missing"
 	// FindingUnreadable is a file that the system refuses to read.
 	FindingUnreadable FindingKind = "unreadable"
+	// FindingNewer is a file of a later version, which this one cannot judge.
+	FindingNewer FindingKind = "newer"
 	// FindingIndex is a bad index, which says nothing about the frames.
 	FindingIndex FindingKind = "index"
 	// FindingUncertain is a bad end of which nobody can tell whether it was acknowledged.
@@ -71,6 +73,8 @@ func (a *Audit) Failed(file string, err error) {
 		a.Note(filepath.Join(filepath.Dir(file), damage.File), damage.Position, FindingCorrupt, damage.Detail)
 	case errors.Is(err, fs.ErrNotExist):
 		a.Note(file, -1, FindingMissing, "there is no such file")
+	case errors.Is(err, ErrNewerFormat):
+		a.Note(file, -1, FindingNewer, ErrNewerFormat.Error())
 	case errors.As(err, &refused):
 		a.Note(file, -1, FindingUnreadable, refused.Err.Error())
 	default:

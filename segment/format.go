@@ -50,6 +50,7 @@
 package segment
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -78,7 +79,47 @@ const (
 	// FormatSwitch1 is a replica's manifest while the files of a seed are moved in, see
 	// package log.
 	FormatSwitch1 Format = 6
+
+	// The next five are older than their places in this list, and do not say these numbers.
+
+	// FormatVotes1 is a votes.log that says version 1, see package votes.
+	FormatVotes1 Format = 7
+	// FormatNode1 is a node.json that says no format, see package replication.
+	FormatNode1 Format = 8
+	// FormatMetadata1 is the folder metadata as raft-boltdb and raft write it by themselves.
+	FormatMetadata1 Format = 9
+	// FormatCommands1 are the commands 1 to 16, 20 and 21 of the metadata log, each of which says
+	// a version of its own, see package metadata.
+	FormatCommands1 Format = 10
+	// FormatSnapshot8 is a state of the metadata that says a version from 1 to 8.
+	FormatSnapshot8 Format = 11
+
+	// FormatNode2 is a node.json that says its format.
+	FormatNode2 Format = 12
+	// FormatWitness1 says how far another file was written, see package witness.
+	FormatWitness1 Format = 13
+	// FormatVotes2 is a votes.log that counts its writes for a witness.
+	FormatVotes2 Format = 14
+	// FormatMetadata2 is the folder metadata with checksums on all it holds, see package metadb.
+	FormatMetadata2 Format = 15
+
+	// NewestFormat is the last of the list, and what this program writes into a data folder's
+	// FORMAT. New ones go above it.
+	NewestFormat Format = iota
 )
+
+// ErrNewerFormat is a sound file that a later version of Millrace wrote. It is no damage: nothing
+// may be repaired, fetched again or set aside for it.
+var ErrNewerFormat = errors.New("written by a newer version of millrace")
+
+// Check is ErrNewerFormat for a number behind the end of the list. It is asked after the checksum
+// that covers the number, or a flipped bit would pass for a new version.
+func (f Format) Check() error {
+	if f > NewestFormat {
+		return fmt.Errorf("%w: format %d, and this one knows up to %d", ErrNewerFormat, f, NewestFormat)
+	}
+	return nil
+}
 
 // The envelope of the small files: header file, manifest, checkpoint. Big endian,
 // as all formats here.
@@ -115,7 +156,7 @@ func Wrap(format Format, body []byte) []byte {
 }
 
 // Unwrap checks an envelope of the expected format and returns the body, which is
-// a part of data. The error is ErrFormat.
+// a part of data. The error is ErrFormat or ErrNewerFormat.
 func Unwrap(format Format, data []byte) ([]byte, error) {
 	if len(data) < envelopeSize {
 		return nil, fmt.Errorf("%w: %d bytes, at least %d", ErrFormat, len(data), envelopeSize)
@@ -128,7 +169,7 @@ func Unwrap(format Format, data []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: checksum %08x, must be %08x", ErrFormat, got, sum)
 	}
 	if got := Format(binary.BigEndian.Uint32(data[4:])); got != format {
-		return nil, fmt.Errorf("%w: format %d, must be %d", ErrFormat, got, format)
+		return nil, cmp.Or(got.Check(), fmt.Errorf("%w: format %d, must be %d", ErrFormat, got, format))
 	}
 	if n := binary.BigEndian.Uint32(data[8:]); int64(n) != int64(len(data)-envelopeSize) {
 		return nil, fmt.Errorf("%w: length %d in a file of %d bytes", ErrFormat, n, len(data))

@@ -72,13 +72,13 @@ func ReadSnapshot(r io.Reader) (*View, error) {
 	if len(b) < snapshotHeader+checksumSize || len(b) > MaxSnapshot || string(b[:8]) != snapshotMagic {
 		return nil, fmt.Errorf("read metadata snapshot: %w: %d bytes that begin with no snapshot header", ErrCorrupt, len(b))
 	}
-	version := binary.BigEndian.Uint32(b[8:])
-	if version < 1 || version > snapshotVersion {
-		return nil, fmt.Errorf("read metadata snapshot: %w: snapshot version %d", ErrUnknownCommand, version)
-	}
 	sum := len(b) - checksumSize
 	if crc32.Checksum(b[:sum], castagnoli) != binary.BigEndian.Uint32(b[sum:]) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: checksum", ErrCorrupt)
+	}
+	version := binary.BigEndian.Uint32(b[8:])
+	if version < 1 || version > snapshotVersion {
+		return nil, fmt.Errorf("read metadata snapshot: %w: snapshot version %d", ErrUnknownCommand, version)
 	}
 	if n := binary.BigEndian.Uint64(b[12:]); n != uint64(sum-snapshotHeader) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: body of %d bytes in %d", ErrCorrupt, n, sum-snapshotHeader)

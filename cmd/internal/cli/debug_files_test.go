@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,6 +31,7 @@ func goldenIn(t *testing.T, dir, name string, args ...string) {
 	t.Helper()
 	o := run(t, "", append(args, "--format", filepath.Ext(name)[1:])...)
 	o.out, o.err = strings.ReplaceAll(o.out, dir, "DATA"), strings.ReplaceAll(o.err, dir, "DATA")
+	o.err = strings.ReplaceAll(o.err, fmt.Sprint("knows up to ", segment.NewestFormat), "knows up to NEWEST")
 	golden(t, name, o)
 }
 

@@ -72,6 +72,8 @@ func (o *debugVerifyOptions) run(ctx context.Context) error {
 		return ctx.Err()
 	case errors.Is(err, fs.ErrPermission):
 		return advise(err, "the user needs to read "+o.dir).named(codePermission)
+	case errors.Is(err, segment.ErrNewerFormat):
+		return adviseNewer(err)
 	case err != nil:
 		return advise(err, "name the --data-dir of a broker, or a folder DATA/topics/TOPIC/PARTITION-ID").named(codeFolder)
 	}

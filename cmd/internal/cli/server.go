@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server"
 )
 
@@ -85,7 +86,8 @@ func (o *serverOptions) run(ctx context.Context) error {
 			fmt.Fprintln(o.app.Err, broker.Info().ReadyLine())
 			ready = nil
 		case err := <-failed:
-			if errors.Is(err, syscall.EADDRINUSE) { // another broker waited with the same one
+			// Not the disk: another broker waited with the same port, or a replica is of a later version.
+			if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, segment.ErrNewerFormat) {
 				return o.explain(err)
 			}
 			// The disk cannot be trusted: waiting for it could take for ever.
@@ -106,6 +108,8 @@ func (o *serverOptions) explain(err error) error {
 		return usagef("%s", err).withHint("see: millrace server --help")
 	case errors.Is(err, replication.ErrFolderInUse):
 		return advise(err, "stop the other process, or choose another --data-dir").named(codeFolderInUse)
+	case errors.Is(err, segment.ErrNewerFormat):
+		return adviseNewer(err)
 	case errors.Is(err, replication.ErrFolderFormat), errors.Is(err, replication.ErrFolderOfOther), errors.Is(err, replication.ErrNodeFile):
 		return advise(err, "choose another --data-dir, or start the node that "+o.config.DataDir+" belongs to").named(codeFolder)
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -118,6 +122,11 @@ func (o *serverOptions) explain(err error) error {
 		return advise(err, "--data-dir needs a folder that is there or can be made, on a disk that takes it").named(codeFolder)
 	}
 	return err
+}
+
+// adviseNewer says what to do about files of a later version.
+func adviseNewer(err error) error {
+	return advise(err, "use the version of millrace that wrote it, or a newer one").named(codeFolder)
 }
 
 // portFlag is the flag that the message names, for the hint.
