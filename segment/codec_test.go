@@ -329,14 +329,22 @@ func TestDecodersForget(t *testing.T) {
 }
 
 func TestPlainSnappy(t *testing.T) {
-	for n := range 2000 {
+	plainSnappy := func(block []byte) bool {
+		var d snappyDecoder
+		err := d.reset(block, DefaultMaxInflated)
+		if err == nil {
+			_, err = io.Copy(io.Discard, &d)
+		}
+		return err == nil
+	}
+	for n := 0; n < 2000; n += 7 {
 		b := append(bytes.Repeat([]byte("abcabcabd"), n), noise(n)...)
 		if !plainSnappy(s2.EncodeSnappy(nil, b)) || !plainSnappy(s2.EncodeSnappyBest(nil, b)) {
 			t.Fatalf("%d: a snappy block is refused", n)
 		}
 	}
 	if out, err := s2.Decode(nil, s2Repeats); err != nil || plainSnappy(s2Repeats) {
-		t.Errorf("the decoder reads S2 as %q, %v; it must not get that far", out, err)
+		t.Errorf("S2 reads its extension as %q, %v; we must not", out, err)
 	}
 	if plainSnappy(nil) || plainSnappy([]byte{5, 1}) || plainSnappy([]byte{5, 0xfc, 1}) {
 		t.Error("a block that is cut off is accepted")

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// windowSize is what a walker sees of a stream at a time.
-	windowSize = 32 << 10
+	// windowSize is what a walker sees of a stream at a time: what it kept of the last piece,
+	// and a block of 64 KiB, which LZ4 and snappy then decode in place, without a copy.
+	windowSize = 64<<10 + maxVarlong
 	// zstdWindow is the window up to which zstd decoders are pooled: what RFC
 	// 8878 wants every decoder to support, and all that levels up to 19 use.
 	zstdWindow = 8 << 20

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/klauspost/compress/s2"
+	"github.com/golang/snappy"
 )
 
 // snappyDecoder reads CodecSnappy: a raw snappy block (what franz-go and C
@@ -13,6 +13,9 @@ import (
 //
 //	0x82 "SNAPPY" 0x00 (8) | version 1 (4) | compatible from 1 (4) |
 //	blocks: size (4), raw snappy block
+//
+// Blocks are decoded by the reference library. That of package s2, which writes them, would
+// accept its own extensions too, which other readers refuse.
 type snappyDecoder struct {
 	src    []byte
 	framed bool
@@ -24,14 +27,10 @@ type snappyDecoder struct {
 
 // snappyHeader begins what Java's snappy library frames.
 const (
-	snappyMagic       = "\x82SNAPPY\x00"
-	snappyHeader      = snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01"
-	snappyBlock       = 32 << 10 // bytes a block, as Java writes them
-	snappyMaxRatio    = 32       // above the 64 bytes that three can copy
-	snappyTagLiteral  = 0
-	snappyTagCopy1    = 1
-	snappyTagCopy2    = 2
-	snappyLongLiteral = 60 // from here on the length follows in 1 to 4 bytes
+	snappyMagic    = "\x82SNAPPY\x00"
+	snappyHeader   = snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01"
+	snappyBlock    = 32 << 10 // bytes a block, as Java writes them
+	snappyMaxRatio = 32       // above the 64 bytes that three can copy
 )
 
 var errSnappy = errors.New("malformed snappy block")
@@ -52,10 +51,19 @@ func (d *snappyDecoder) reset(src []byte, limit int64) error {
 	return nil
 }
 
-// Read copies from the present block, and decompresses the next one if need be.
+// Read decompresses the next block into p where it fits, else into a buffer to copy from.
 func (d *snappyDecoder) Read(p []byte) (int, error) {
 	for d.pos == len(d.block) {
-		if err := d.nextBlock(); err != nil {
+		block, n, err := d.nextBlock()
+		if err != nil {
+			return 0, err
+		}
+		if n > 0 && n <= len(p) {
+			plain, err := snappy.Decode(p, block)
+			return len(plain), err
+		}
+		d.pos = 0
+		if d.block, err = snappy.Decode(d.block[:cap(d.block)], block); err != nil {
 			return 0, err
 		}
 	}
@@ -64,76 +72,32 @@ func (d *snappyDecoder) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// nextBlock decompresses the next block; its length is not believed before the
+// nextBlock takes the next block, which inflates to n bytes; that is not believed before the
 // bytes that are there could yield it.
-func (d *snappyDecoder) nextBlock() error {
+func (d *snappyDecoder) nextBlock() (block []byte, n int, err error) {
 	if len(d.src) == 0 && (d.framed || d.begun) {
-		return io.EOF
+		return nil, 0, io.EOF
 	}
 	d.begun = true
 	block, rest := d.src, []byte(nil)
 	if d.framed {
 		if len(d.src) < 4 {
-			return errSnappy
+			return nil, 0, errSnappy
 		}
 		size := binary.BigEndian.Uint32(d.src)
 		if uint64(size) > uint64(len(d.src)-4) {
-			return errSnappy
+			return nil, 0, errSnappy
 		}
 		block, rest = d.src[4:4+size], d.src[4+size:]
 	}
 	d.src = rest
-	n, err := s2.DecodedLen(block)
+	n, err = snappy.DecodedLen(block)
 	if err != nil || n > snappyMaxRatio*len(block) {
-		return errSnappy
+		return nil, 0, errSnappy
 	}
 	if int64(n) > d.left {
-		return ErrInflatedTooLarge
-	}
-	if !plainSnappy(block) {
-		return errSnappy
+		return nil, 0, ErrInflatedTooLarge
 	}
 	d.left -= int64(n)
-	d.pos = 0
-	d.block, err = s2.Decode(d.block[:cap(d.block)], block)
-	return err
-}
-
-// plainSnappy reports a block without the copies of offset 0 by which S2, which
-// our decoder reads as well, repeats an offset: other readers refuse them. The
-// decoder checks everything else.
-func plainSnappy(block []byte) bool {
-	_, n := binary.Uvarint(block)
-	if n <= 0 {
-		return false
-	}
-	for pos := n; pos < len(block); {
-		tag := block[pos]
-		switch tag & 3 {
-		case snappyTagLiteral:
-			length := int(tag >> 2)
-			pos++
-			if extra := length - snappyLongLiteral + 1; extra > 0 {
-				if pos+extra > len(block) {
-					return false
-				}
-				length = 0
-				for i := range extra {
-					length |= int(block[pos+i]) << (8 * i)
-				}
-				pos += extra
-			}
-			pos += length + 1
-		case snappyTagCopy1:
-			if pos+2 > len(block) || tag>>5 == 0 && block[pos+1] == 0 {
-				return false
-			}
-			pos += 2
-		case snappyTagCopy2:
-			pos += 3
-		default:
-			pos += 5
-		}
-	}
-	return true
+	return block, n, nil
 }
