@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -147,14 +148,8 @@ func (r *recovery) offsetMissing(n int64) bool {
 	return !allZero(b[:min(n, 8)])
 }
 
-func allZero(b []byte) bool {
-	for _, v := range b {
-		if v != 0 {
-			return false
-		}
-	}
-	return true
-}
+// allZero is as fast as memory is: a start asks it of all preallocated space.
+func allZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // lastNonZero is the position behind the last byte of [from, size) that is not
 // zero; from without one.
@@ -166,10 +161,8 @@ func lastNonZero(file vfs.File, from, size int64) (int64, error) {
 		if _, err := file.ReadAt(part, start); err != nil {
 			return 0, fmt.Errorf("read end of segment: %w", err)
 		}
-		for i := len(part) - 1; i >= 0; i-- {
-			if part[i] != 0 {
-				return start + int64(i) + 1, nil
-			}
+		if !allZero(part) {
+			return start + int64(len(bytes.TrimRight(part, "\x00"))), nil
 		}
 		end = start
 	}

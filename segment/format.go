@@ -9,7 +9,7 @@
 //	format.go         the list of formats, the envelope of small files, fields
 //	headerfile.go     FileHeader; producerstate.go its producers
 //	cursor.go         Cursor: what is known between two frames, the chain
-//	index.go          IndexFile
+//	index.go          IndexFile; search.go finds its entries
 //	writer.go         Writer: rounds, preallocation, cuts, seals; syncs.go its syncs
 //	recover.go        Recover: what a crash left; classify.go torn or corrupt;
 //	                  rewrite.go what a failed sync may have left in memory alone

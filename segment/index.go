@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"math"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -83,6 +83,8 @@ type IndexFile struct {
 	mu      sync.RWMutex
 	written int          // entries in the file
 	pending []IndexEntry // valid, not yet in the file
+
+	found atomic.Int64 // the entry at which the last search ended
 }
 
 // encodeIndexPreamble is the first 32 bytes of an index that begins at start.
@@ -130,10 +132,14 @@ func decodeIndex(data []byte, start Cursor) ([]IndexEntry, error) {
 	if len(data) < indexPreamble || string(data[:indexPreamble]) != string(preamble) {
 		return nil, fmt.Errorf("%w: wrong preamble", ErrBadIndex)
 	}
-	sum := binary.BigEndian.Uint32(preamble[28:])
+	return decodeIndexEntries(data[indexPreamble:], start, binary.BigEndian.Uint32(preamble[28:])), nil
+}
+
+// decodeIndexEntries is decodeIndex for a run of entries.
+func decodeIndexEntries(data []byte, start Cursor, sum uint32) []IndexEntry {
 	last := IndexEntry{Index: start.Index, Offset: start.Offset, MaxTimestamp: math.MinInt64}
 	var entries []IndexEntry
-	for rest := data[indexPreamble:]; len(rest) >= indexEntrySize; rest = rest[indexEntrySize:] {
+	for rest := data; len(rest) >= indexEntrySize; rest = rest[indexEntrySize:] {
 		e, ok := decodeIndexEntry(rest, start, sum)
 		if !ok || e.Index <= last.Index || e.Position <= last.Position || e.Offset < last.Offset || e.MaxTimestamp < last.MaxTimestamp {
 			break
@@ -141,7 +147,7 @@ func decodeIndex(data []byte, start Cursor) ([]IndexEntry, error) {
 		entries = append(entries, e)
 		last = e
 	}
-	return entries, nil
+	return entries
 }
 
 // CreateIndex makes an empty index for a segment that begins at start. Nothing is
@@ -190,15 +196,11 @@ func OpenIndex(fsys vfs.FS, name string, start Cursor) (*IndexFile, error) {
 const maxIndexSize = indexPreamble + indexEntrySize*(math.MaxUint32/indexInterval+1)*2
 
 // recoverIndex opens the index of a segment that was not sealed, for writing. It
-// returns the valid entries and cuts off what follows them, durably: a stale
-// entry behind them would prove data that is not there. A missing or bad file is
-// made anew, empty.
-func recoverIndex(fsys vfs.FS, name string, start Cursor) (*IndexFile, []IndexEntry, error) {
-	data, err := vfs.ReadFile(fsys, name, maxIndexSize)
-	var entries []IndexEntry
-	if err == nil {
-		entries, err = decodeIndex(data, start)
-	}
+// returns the valid entries, at least from the last one at or before a position on, and cuts off
+// what follows them, durably: a stale entry behind them would prove data that is not there. A
+// missing or bad file is made anew, empty.
+func recoverIndex(fsys vfs.FS, name string, start Cursor, from int64) (*IndexFile, []IndexEntry, error) {
+	end, err := readIndexEnd(fsys, name, start, from)
 	if err != nil {
 		index, err := recreateIndex(fsys, name, start)
 		return index, nil, err
@@ -207,14 +209,57 @@ func recoverIndex(fsys vfs.FS, name string, start Cursor) (*IndexFile, []IndexEn
 	if err != nil {
 		return nil, nil, fmt.Errorf("open index: %w", err)
 	}
-	x := newIndexFile(file, name, start, len(entries))
-	if len(data) > indexPreamble+len(entries)*indexEntrySize {
-		if err := x.shorten(len(entries)); err != nil {
+	valid := end.skipped + len(end.entries)
+	x := newIndexFile(file, name, start, valid)
+	if end.size > indexPreamble+int64(valid)*indexEntrySize {
+		if err := x.shorten(valid); err != nil {
 			file.Close()
 			return nil, nil, err
 		}
 	}
-	return x, entries, nil
+	return x, end.entries, nil
+}
+
+// indexEnd is the last part of an index file.
+type indexEnd struct {
+	size    int64        // of the file, in bytes
+	skipped int          // entries before the part
+	entries []IndexEntry // up to the first that is not valid
+}
+
+// readIndexEnd reads back from the end of an index until it meets a valid entry at or before a
+// position, that of a checkpoint. The entries before were synced for the checkpoint, and to read
+// them would make a start take as long as the segment is large; they are checked when they are
+// looked at, like those of a sealed segment.
+func readIndexEnd(fsys vfs.FS, name string, start Cursor, from int64) (end indexEnd, err error) {
+	file, err := fsys.OpenReadOnly(name)
+	if err != nil {
+		return end, err
+	}
+	defer file.Close()
+	if end.size, err = file.Size(); err != nil {
+		return end, err
+	}
+	preamble := make([]byte, indexPreamble)
+	if _, err := file.ReadAt(preamble, 0); err != nil {
+		return end, err
+	}
+	if end.size > maxIndexSize || string(preamble) != string(encodeIndexPreamble(start)) {
+		return end, ErrBadIndex
+	}
+	all := int((end.size - indexPreamble) / indexEntrySize)
+	for n := indexPageEntries; all > 0; n *= 4 {
+		end.skipped = max(0, all-n)
+		data := make([]byte, (all-end.skipped)*indexEntrySize)
+		if _, err := file.ReadAt(data, indexPreamble+int64(end.skipped)*indexEntrySize); err != nil {
+			return end, err
+		}
+		end.entries = decodeIndexEntries(data, start, binary.BigEndian.Uint32(preamble[28:]))
+		if end.skipped == 0 || len(end.entries) > 0 && end.entries[0].Position <= from {
+			break
+		}
+	}
+	return end, nil
 }
 
 // recreateIndex replaces an index by an empty one.
@@ -284,7 +329,7 @@ func (x *IndexFile) Sync() error {
 // Truncate drops, durably, every entry for a place after position. It must return
 // before anything is written behind position: an old entry would prove it.
 func (x *IndexFile) Truncate(position int64) error {
-	after, err := x.count(func(e IndexEntry) bool { return e.Position <= position })
+	after, err := x.countUpTo(position)
 	if err != nil {
 		return err
 	}
@@ -323,62 +368,6 @@ func (x *IndexFile) Len() int {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.written + len(x.pending)
-}
-
-// Find returns the last entry for which before is true; before must be true for
-// the entries up to some place and false from there on. Without one it returns
-// the start of the segment. The error is ErrBadIndex or one of the file system.
-func (x *IndexFile) Find(before func(IndexEntry) bool) (IndexEntry, error) {
-	n, err := x.count(before)
-	if err != nil || n == 0 {
-		return IndexEntry{Index: x.start.Index, Offset: x.start.Offset, MaxTimestamp: -1, Chain: x.start.Chain}, err
-	}
-	return x.at(n - 1)
-}
-
-// count is how many entries there are from the start for which before is true.
-func (x *IndexFile) count(before func(IndexEntry) bool) (int, error) {
-	low, high := 0, x.Len()
-	for low < high {
-		middle := int(uint(low+high) / 2)
-		e, err := x.at(middle)
-		if err != nil {
-			return 0, err
-		}
-		if before(e) {
-			low = middle + 1
-		} else {
-			high = middle
-		}
-	}
-	return low, nil
-}
-
-// at reads entry i.
-func (x *IndexFile) at(i int) (IndexEntry, error) {
-	x.mu.RLock()
-	written := x.written
-	if i >= written && i-written < len(x.pending) {
-		e := x.pending[i-written]
-		x.mu.RUnlock()
-		return e, nil
-	}
-	x.mu.RUnlock()
-	if i >= written { // cut meanwhile
-		return IndexEntry{}, fmt.Errorf("%w: entry %d of %d", ErrBadIndex, i, written)
-	}
-	var b [indexEntrySize]byte
-	if _, err := x.file.ReadAt(b[:], indexPreamble+int64(i)*indexEntrySize); err != nil {
-		if errors.Is(err, io.EOF) {
-			return IndexEntry{}, fmt.Errorf("%w: %s ends before entry %d", ErrBadIndex, x.name, i)
-		}
-		return IndexEntry{}, fmt.Errorf("read index: %w", err)
-	}
-	e, ok := decodeIndexEntry(b[:], x.start, x.sum)
-	if !ok {
-		return IndexEntry{}, fmt.Errorf("%w: %s entry %d", ErrBadIndex, x.name, i)
-	}
-	return e, nil
 }
 
 // Close closes the file. What was not flushed is lost, which costs a rebuild.

@@ -138,7 +138,7 @@ type Report struct {
 // the same result: what it cuts, it cuts last, after a copy was made durable
 // where one is kept.
 func Recover(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions) (*Writer, Report, error) {
-	w, entries, err := openWriter(fsys, dir, header)
+	w, entries, err := openWriter(fsys, dir, header, o.From.Position)
 	if err != nil {
 		return nil, Report{}, err
 	}

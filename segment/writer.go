@@ -417,7 +417,7 @@ func Reopen(fsys vfs.FS, dir string, header *FileHeader, position int64, term Te
 	if err := writeHeader(fsys, dir, &open); err != nil {
 		return nil, err
 	}
-	w, _, err := openWriter(fsys, dir, &open)
+	w, _, err := openWriter(fsys, dir, &open, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -435,15 +435,15 @@ func Reopen(fsys vfs.FS, dir string, header *FileHeader, position int64, term Te
 }
 
 // openWriter opens the files of a segment for writing, without a position, and
-// returns the index entries that are valid.
-func openWriter(fsys vfs.FS, dir string, header *FileHeader) (*Writer, []IndexEntry, error) {
+// returns the index entries that are valid, but for some that lie before from.
+func openWriter(fsys vfs.FS, dir string, header *FileHeader, from int64) (*Writer, []IndexEntry, error) {
 	file, err := fsys.Open(filepath.Join(dir, LogName(header.BaseOffset)))
 	if err != nil {
 		return nil, nil, fmt.Errorf("open segment: %w", err)
 	}
 	w := &Writer{fsys: fsys, dir: dir, file: file, header: header, end: header.Start()}
 	var entries []IndexEntry
-	w.index, entries, err = recoverIndex(fsys, filepath.Join(dir, IndexName(header.BaseOffset)), w.end)
+	w.index, entries, err = recoverIndex(fsys, filepath.Join(dir, IndexName(header.BaseOffset)), w.end, from)
 	if err == nil {
 		w.allocated, err = file.Size()
 	}

@@ -173,7 +173,7 @@ func TestIndexDensity(t *testing.T) {
 		frame := int64(size) + 80
 		last := int64(0)
 		for i := range s.w.index.Len() {
-			e, err := s.w.index.at(i)
+			e, err := s.w.index.search().entry(i, i, i+1)
 			if err != nil {
 				t.Fatal(err)
 			}
