@@ -242,7 +242,7 @@ func (a *Append) round(from int) (to int, err error) {
 	position, size := w.End().Position, int64(0)
 	for to = from; to < len(a.frames); to++ {
 		n := int64(len(a.frames[to]))
-		if to > from && (size+n > l.options.RoundBytes || position+size+n > l.options.SegmentBytes || l.begins(&a.entries[to])) {
+		if to > from && (size+n > l.options.RoundBytes || position+size+n > l.rolling.Load().Bytes || l.begins(&a.entries[to])) {
 			break
 		}
 		a.entries[to].part = l.tail.chain[len(l.tail.chain)-1]
@@ -267,7 +267,7 @@ func (a *Append) round(from int) (to int, err error) {
 func (l *Log) roomFor(size int) bool {
 	w := l.tail.writer
 	end := w.End()
-	return end.Position+int64(size) <= l.options.SegmentBytes || end.Offset == w.Header().BaseOffset
+	return end.Position+int64(size) <= l.rolling.Load().Bytes || end.Offset == w.Header().BaseOffset
 }
 
 // publish makes what was written part of the log.

@@ -44,7 +44,7 @@ func (l *Log) Apply(i segment.Index) (EntryInfo, error) {
 	info := l.entryLocked(i).info(i)
 	l.forgetEntriesLocked()
 	moved := l.highWatermark != before
-	due := l.rolled || l.sinceCheckpoint >= l.options.CheckpointBytes
+	due := l.checkpointDueLocked()
 	l.mu.Unlock()
 	if moved {
 		l.notify()
@@ -71,7 +71,7 @@ func (l *Log) applyLocked(i segment.Index) error {
 		if e.trim != nil {
 			l.trimLocked(*e.trim)
 		}
-		l.sinceCheckpoint += int64(e.size) + entryCost
+		l.uncoveredLocked(int64(e.size)+entryCost, e.kind == segment.KindRecords)
 		l.appliedAt = place{
 			part: e.part, position: e.position + int64(e.size), index: l.applied + 1, offset: e.next, term: e.term,
 		}

@@ -126,11 +126,18 @@ func (l *Log) AppliedState() Checkpoint {
 // WriteCheckpoint makes the applied state durable, so that the next start begins
 // there. Apply calls it by itself after a roll and each CheckpointBytes. For lack
 // of space it fails with ErrNoSpace, and the old checkpoint counts.
-func (l *Log) WriteCheckpoint() error {
+func (l *Log) WriteCheckpoint() (err error) {
 	if err := l.usable(); err != nil {
 		return err
 	}
 	s := l.takeSnapshot()
+	defer func() {
+		if err != nil { // the Checkpointer tries again, also if nothing more is applied
+			l.mu.Lock()
+			l.uncoveredLocked(0, true)
+			l.mu.Unlock()
+		}
+	}()
 	// What it names must be on the disk. That may take long, so nobody waits for it.
 	if err := l.syncPart(s.at, (*segment.Reader).SyncFrames); err != nil {
 		return err
@@ -154,7 +161,7 @@ type snapshot struct {
 func (l *Log) takeSnapshot() snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sinceCheckpoint, l.rolled = 0, false
+	l.coveredLocked()
 	return snapshot{checkpoint: l.appliedStateLocked(), at: l.appliedAt.part, start: l.start, through: l.through}
 }
 

@@ -26,7 +26,7 @@
 //	log.go         Log, its locks, Close
 //	append.go      Begin, Stage, Commit: the end of the log
 //	flush.go       Flusher: appends that are synced later
-//	roll.go        closing a segment and beginning the next
+//	roll.go        closing a segment and beginning the next; rolling.go says when
 //	truncate.go    CutFrom, and the cut on the disk
 //	trim.go        the log start moves: trims applied, and their space freed
 //	retention.go   what has expired; when segments were appended to
@@ -37,6 +37,7 @@
 //	producers.go   idempotent producers: judging and remembering
 //	read.go        Read for consumers; offsets.go finds offsets by time and term
 //	checkpoint.go  the applied state on disk; manifest.go the list of segments
+//	checkpointer.go  Checkpointer: what bounds the start of a node
 //	cache.go       TailCache; files.go FileCache and the open segments, resting.go
 //	               those that are written, whose files are closed while they are idle
 //	seed.go        Seed: sealed segments as files; seedsource.go reads them where
@@ -49,8 +50,8 @@
 // at a time: raft's main goroutine, in StoreLogs and DeleteRange. Apply belongs to
 // one goroutine at a time as well: raft's state machine. Everything else may be
 // called from anywhere at any time. There are no goroutines of its own: whoever hears
-// that a trim was applied calls Reclaim, and a node runs one Flusher for all its logs. A Staging is beside the Log, which must be
-// closed for Switch only.
+// that a trim was applied calls Reclaim, and a node runs one Flusher and one Checkpointer for
+// all its logs. A Staging is beside the Log, which must be closed for Switch only.
 //
 // Locks, in the order in which they nest: Log.reclaiming, Log.append (the end of the
 // files), Log.checkpointing, part.opening, Log.listing (the manifest), Log.mu (what

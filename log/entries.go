@@ -2,6 +2,7 @@ package log
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -140,12 +141,15 @@ func (l *Log) forgetConfigurationsLocked() {
 // time, so that it costs little an entry.
 func (l *Log) forgetEntriesLocked() {
 	spare := int(l.applied+1-l.firstEntry) - recentEntries
-	if spare < recentEntries {
+	if spare < max(recentEntries, len(l.entries)/2) {
 		return
 	}
 	n := copy(l.entries, l.entries[spare:])
 	clear(l.entries[n:])
 	l.entries = l.entries[:n]
+	if cap(l.entries) > 16*n { // a start after a crash had all entries behind the checkpoint in it
+		l.entries = slices.Clone(l.entries)
+	}
 	l.firstEntry += segment.Index(spare)
 }
 

@@ -31,6 +31,7 @@ type Log struct {
 	fatal    atomic.Pointer[FatalError]
 	steps    atomic.Uint64 // see Steps
 	deferral deferral
+	rolling  atomic.Pointer[Rolling]
 
 	// append is held while the end of the files changes.
 	append sync.Mutex
@@ -59,6 +60,8 @@ type Log struct {
 	start  segment.Offset // first offset that consumers see
 	// through is the last entry that trims allow to remove.
 	through segment.Index
+	// unlinking says that files of trimmed segments may still be there.
+	unlinking bool
 	// parts are the segments in order; the last one counts up to end.
 	parts []*part
 	// end is behind the last entry.
@@ -81,6 +84,8 @@ type Log struct {
 	written times
 	// sinceCheckpoint is how many bytes were applied since the last checkpoint.
 	sinceCheckpoint int64
+	// checkpointAwaited says that the Checkpointer knows of them.
+	checkpointAwaited bool
 	// rolled says that a segment was closed since.
 	rolled      bool
 	subscribers map[*subscription]struct{}
@@ -227,6 +232,7 @@ func (l *Log) Close() error {
 	err := l.settle()
 	l.mu.Lock()
 	l.closed = true
+	l.coveredLocked()
 	parts := l.parts
 	l.mu.Unlock()
 	l.notify()

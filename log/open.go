@@ -61,6 +61,7 @@ func Open(o Options) (*Log, error) {
 // newLog is the log that a manifest names, without its segments.
 func newLog(o Options, m *manifest) *Log {
 	l := &Log{options: o, identity: m.identity, files: o.Files, start: m.start, through: m.through, subscribers: map[*subscription]struct{}{}}
+	l.SetRolling(Rolling{Bytes: o.SegmentBytes, Age: o.SegmentAge})
 	l.deferral.interval.Store(int64(o.FlushInterval))
 	return l
 }

@@ -60,6 +60,8 @@ type Options struct {
 	// CheckpointBytes is how much is applied before a checkpoint is written;
 	// 64 MiB. It bounds what is read at start.
 	CheckpointBytes int64
+	// Checkpointer is shared by the node's logs, and bounds that for all together; may be nil.
+	Checkpointer *Checkpointer
 	// RoundBytes is the most that is written before a sync, except a single
 	// larger frame; 8 MiB.
 	RoundBytes int64

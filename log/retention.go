@@ -62,15 +62,6 @@ func firstTimestamp(w *segment.Writer) (int64, error) {
 	return h.MaxTimestamp, err
 }
 
-// aged reports whether the segment being written has reached Options.SegmentAge. One
-// without a record cannot be closed.
-func (l *Log) aged(now int64) bool {
-	w := l.tail.writer
-	first, _ := w.Appended()
-	return l.options.SegmentAge > 0 && first > 0 && w.End().Offset > w.Header().BaseOffset &&
-		now-first >= l.options.SegmentAge.Milliseconds()
-}
-
 // Retention says which records a log keeps.
 type Retention struct {
 	// Age is how old a segment becomes; negative: for ever.
@@ -101,11 +92,11 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 			spare += l.lengthLocked(p)
 		}
 	}
-	earlier := int64(0) // the last append before
+	appends := appendTimes{now: now.UnixMilli()}
 	for n, p := range l.parts {
 		b := l.boundsLocked(p)
-		b.times.last = l.lastAppendLocked(n, earlier, now.UnixMilli())
-		earlier = max(earlier, b.times.last)
+		b.times.last = l.lastAppendLocked(n, &appends)
+		appends.earlier = max(appends.earlier, b.times.last)
 		if b.next <= start {
 			continue
 		}
@@ -125,20 +116,29 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 // clockSlack is how far a clock may step back, in milliseconds, and still be believed.
 const clockSlack = int64(time.Hour / time.Millisecond)
 
+// appendTimes is what a pass over the segments, from the first on, knows of their append times.
+type appendTimes struct {
+	now     int64
+	earlier int64 // the last append before
+	// doubted: no segment before this one has a first append that is of use any more. Without
+	// it thousands of wrong times would each look at all others, while appends wait.
+	doubted int
+}
+
 // lastAppendLocked is when a segment was appended to last, at the latest. A time in the
 // future, or before that of an earlier segment, is that of a clock that was wrong; then
 // it is the first append to a later segment that can be believed, or now.
-func (l *Log) lastAppendLocked(n int, earlier, now int64) int64 {
-	believed := func(at int64) bool { return at >= earlier-clockSlack && at <= now }
+func (l *Log) lastAppendLocked(n int, t *appendTimes) int64 {
+	believed := func(at int64) bool { return at >= t.earlier-clockSlack && at <= t.now }
 	if last := l.boundsLocked(l.parts[n]).times.last; believed(last) {
 		return last
 	}
-	for _, later := range l.parts[n+1:] {
-		if first := l.boundsLocked(later).times.first; first > 0 && believed(first) {
+	for t.doubted = max(t.doubted, n+1); t.doubted < len(l.parts); t.doubted++ {
+		if first := l.boundsLocked(l.parts[t.doubted]).times.first; first > 0 && believed(first) {
 			return first
 		}
 	}
-	return now
+	return t.now
 }
 
 // bounds are the end of a segment, and its times.

@@ -70,6 +70,14 @@ func (l *Log) Reclaim() error {
 	return l.removeTrimmed()
 }
 
+// Reclaimed reports whether the files of all segments are gone that the trims applied so far
+// allow to remove. It does not wait for the disk.
+func (l *Log) Reclaimed() bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return !l.unlinking && l.trimmableLocked(l.applied) == 0
+}
+
 // dropTrimmed takes the segments that may go out of the manifest, then out of the
 // log. Their files stay until removeTrimmed or the next start.
 func (l *Log) dropTrimmed() error {
@@ -89,7 +97,7 @@ func (l *Log) dropTrimmed() error {
 		return err
 	}
 	l.mu.Lock()
-	l.parts = l.parts[n:]
+	l.parts, l.unlinking = l.parts[n:], true
 	if first := l.parts[0].index; l.firstEntry < first {
 		l.entries = append([]entry(nil), l.entries[first-l.firstEntry:]...)
 		l.firstEntry = first
@@ -130,6 +138,9 @@ func (l *Log) removeTrimmed() error {
 	if l.stopping.Load() {
 		return nil
 	}
+	l.mu.Lock()
+	l.unlinking = false
+	l.mu.Unlock()
 	l.listing.Lock()
 	defer l.listing.Unlock()
 	next := l.listed

@@ -5,7 +5,7 @@
 // # What is where
 //
 //	host.go reconcile.go create.go
-//	replicas.go aside.go               the node: makes, opens and removes replicas as the metadata says
+//	replicas.go aside.go configure.go  the node: makes, opens and removes replicas as the metadata says
 //	partition.go instance.go role.go   one replica, and one run of raft for it
 //	proposal.go queue.go guard.go
 //	refusals.go future.go              a batch on its way into the log, and the checks where its order is known

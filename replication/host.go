@@ -116,6 +116,8 @@ type Host struct {
 	copying  *copying
 	flusher  *log.Flusher
 
+	checkpointer *log.Checkpointer
+
 	mu         sync.RWMutex
 	partitions map[transport.GroupID]*Partition
 	failed     map[transport.GroupID]failure // out of its group
@@ -185,6 +187,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	go h.watchInSync()
 	go h.settle()
 	h.workers.Go(func() { h.flusher.Run(h.stop, h.flushFailed) })
+	h.workers.Go(func() { h.checkpointer.Run(h.stop, h.flushFailed) })
 	h.workers.Go(h.balanceLoop)
 	h.workers.Go(h.rebalanceLoop)
 	h.workers.Go(h.drainLoop)
@@ -230,7 +233,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 		return err
 	}
 	h.cache = log.NewTailCache(orDefault(c.CacheBytes, defaultCacheBytes))
-	h.flusher = log.NewFlusher()
+	h.flusher, h.checkpointer = log.NewFlusher(), log.NewCheckpointer()
 	h.files = log.NewFileCache(orDefault(c.OpenFiles, defaultOpenFiles))
 	h.mux = transport.New(transport.Config{
 		Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.node.Identity,

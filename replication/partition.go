@@ -87,8 +87,8 @@ type Partition struct {
 	heldBack   bool                     // retention waited for a member at its last check; the retainer's alone
 	looked     segment.Index            // the log's end when its folder was last looked for; lostLoop's alone
 
-	flushInterval atomic.Int64    // time.Duration, see setFlushInterval
-	configured    *metadata.Topic // as last looked at; the reconciler's alone
+	settings   atomic.Pointer[logSettings] // see configureLogs
+	configured *metadata.Topic             // as last looked at; the reconciler's alone
 
 	probation probation
 	relieving atomic.Bool // a goroutine of restarts hands leadership over for a replica on probation
@@ -108,7 +108,6 @@ func startPartition(config partitionConfig) (*Partition, error) {
 		stop:            make(chan struct{}),
 	}
 	p.log.Store(config.opened)
-	p.flushInterval.Store(int64(config.options.FlushInterval))
 	p.leftover.Store(true) // of the process before
 	p.queue = newQueue(func() { p.draining.Go(p.drain) })
 	p.leadership.Store(&Leadership{})

@@ -130,7 +130,7 @@ func (h *Host) reconcile(view *metadata.View) error {
 // follow is reconcile for these topics of the view, ascending by their index.
 func (h *Host) follow(view *metadata.View, topics []*metadata.Topic) error {
 	defer h.reportAside()
-	defer h.setFlushIntervals(topics)       // last: also of what is opened here
+	defer h.configureLogs(topics)           // last: also of what is opened here
 	recovered := h.followRecoveries(topics) // before anything is opened, and before anything that left is removed
 	h.stopLost(view, topics)
 	left := h.forgetFailed(view)
@@ -213,7 +213,7 @@ func (h *Host) missing(topics []*metadata.Topic) (created, opened []assignment) 
 func (h *Host) logOptions(a assignment) log.Options {
 	policy := h.policy(a.topic)
 	return log.Options{
-		FlushInterval: policy.FlushInterval, Flusher: h.flusher,
+		FlushInterval: policy.FlushInterval, Flusher: h.flusher, Checkpointer: h.checkpointer,
 		FS:  h.logs,
 		Dir: h.dir(a),
 		Identity: log.Identity{Cluster: h.node.ClusterID(), Topic: a.topic.Name, TopicID: a.topic.ID,

@@ -20,6 +20,8 @@ type Policy struct {
 	SegmentBytes int64
 	// SegmentAge is the age at which a segment is closed; segment.ms. 0: at no age.
 	SegmentAge time.Duration
+	// SegmentJitter is the most that is taken off that age at random; segment.jitter.ms.
+	SegmentJitter time.Duration
 	// FlushInterval is how long after an acknowledgement a record is synced, at the latest:
 	// millrace.durability=replicated, and flush.ms. 0: it is synced before.
 	FlushInterval time.Duration

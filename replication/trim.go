@@ -17,7 +17,8 @@ import (
 // The records below it cannot be read any more from then on. Their bytes go, segment
 // by segment, as far as every member of the group has acknowledged them to this leader
 // in its term, so that no follower that is there ever asks for an entry that is gone;
-// what has to stay for one that is away goes with a later trim (see retainer).
+// what has to stay for one that is away goes with a later trim (see retainer). The files
+// that may go are gone on this node when it returns; followers remove theirs as they apply it.
 //
 // The errors are those of a proposal; ctx ending is ErrUnknownOutcome.
 func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Offset, error) {
@@ -26,9 +27,17 @@ func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Off
 		return 0, ErrNotLeader
 	}
 	if p.Log().StartOffset() >= start {
-		return p.Log().StartOffset(), nil
+		return p.Log().StartOffset(), p.awaitReclaimed(ctx)
 	}
-	through, _ := p.acknowledged(role.Term)
+	// A follower that is a moment behind is not to keep the files until retention looks again.
+	var through segment.Index
+	applied := p.Log().Applied()
+	moment, cancel := context.WithTimeout(ctx, trimPatience)
+	defer cancel()
+	_ = pollUntil(moment, func() bool { // without it, less is freed
+		through, _ = p.acknowledged(role.Term)
+		return through >= applied
+	})
 	proposal := p.proposeTrim(ctx, role.Term, segment.Trim{Start: start, Through: through})
 	select {
 	case <-proposal.Done():
@@ -36,7 +45,41 @@ func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Off
 		return 0, fmt.Errorf("%w: %w", ErrUnknownOutcome, ctx.Err())
 	}
 	_, err := proposal.Result()
+	if err == nil {
+		err = p.awaitReclaimed(ctx)
+	}
 	return p.Log().StartOffset(), err
+}
+
+const (
+	// trimPatience is how long Trim waits for all members to hold what it is to remove.
+	trimPatience = 100 * time.Millisecond
+	// trimPoll is the pause between two looks of Trim at what it waits for.
+	trimPoll = 5 * time.Millisecond
+)
+
+// awaitReclaimed waits until the node's retainer has removed what was trimmed.
+func (p *Partition) awaitReclaimed(ctx context.Context) error {
+	if p.tidy == nil || p.Log().Reclaimed() {
+		return nil
+	}
+	p.tidy(p) // an earlier try may have failed
+	if err := pollUntil(ctx, func() bool { return p.Log().Reclaimed() }); err != nil {
+		return fmt.Errorf("%w: the log start has moved, and the files are not removed yet: %w", ErrUnknownOutcome, err)
+	}
+	return nil
+}
+
+// pollUntil returns nil as soon as done is true, or the error of ctx.
+func pollUntil(ctx context.Context, done func() bool) error {
+	for !done() {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(trimPoll):
+		}
+	}
+	return nil
 }
 
 // proposeTrim puts a trim into the queue, to be appended in this term or not at all: in

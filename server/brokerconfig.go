@@ -54,7 +54,7 @@ var brokerKeys = []configKey{
 	{name: "log.retention.minutes", kind: kmsg.ConfigTypeInt, value: "", low: -1, doc: "Default of the topic key retention.ms, in minutes."},
 	{name: "log.retention.ms", kind: kmsg.ConfigTypeLong, value: "", low: -1, doc: "Default of the topic key retention.ms."},
 	{name: "log.roll.hours", kind: kmsg.ConfigTypeInt, value: "168", low: 1, doc: "Default of the topic key segment.ms, in hours."},
-	{name: "log.roll.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", doc: "Has no effect."},
+	{name: "log.roll.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", doc: "Default of the topic key segment.jitter.ms."},
 	{name: "log.roll.ms", kind: kmsg.ConfigTypeLong, value: "", low: 1, doc: "Default of the topic key segment.ms."},
 	{name: "log.segment.bytes", kind: kmsg.ConfigTypeInt, value: "1073741824", low: 1 << 20, doc: "Default of the topic key segment.bytes."},
 	{name: "max.connections", kind: kmsg.ConfigTypeInt, value: maxInt, doc: "The most client connections at a time."},

@@ -53,7 +53,7 @@ var topicKeys = []configKey{
 	{name: "retention.ms", kind: kmsg.ConfigTypeLong, value: "604800000", low: -1, broker: []synonym{{key: "log.retention.ms"}, {key: "log.retention.minutes", times: 60_000}, {key: "log.retention.hours", times: 3_600_000}}, doc: "The age in milliseconds above which segments are removed; -1: no limit."},
 	{name: "segment.bytes", kind: kmsg.ConfigTypeInt, value: "1073741824", low: 1 << 20, broker: []synonym{{key: "log.segment.bytes"}}, doc: "The size at which a new segment file is begun."},
 	{name: "segment.index.bytes", kind: kmsg.ConfigTypeInt, value: "10485760", low: 4, doc: "Has no effect: indexes grow with their segment."},
-	{name: "segment.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", broker: []synonym{{key: "log.roll.jitter.ms"}}, doc: "Has no effect."},
+	{name: "segment.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", broker: []synonym{{key: "log.roll.jitter.ms"}}, doc: "The most milliseconds that are taken off segment.ms at random, so that partitions do not all roll at once."},
 	{name: "segment.ms", kind: kmsg.ConfigTypeLong, value: "604800000", low: 1, broker: []synonym{{key: "log.roll.ms"}, {key: "log.roll.hours", times: 3_600_000}}, doc: "The age in milliseconds at which a new segment file is begun."},
 	{name: "unclean.leader.election.enable", kind: kmsg.ConfigTypeBoolean, value: "false", oneOf: nil, doc: "Has no effect: a replica that misses acknowledged records is never elected."},
 }
@@ -96,6 +96,9 @@ func policyOf(topic *metadata.Topic, broker *brokerSettings) replication.Policy 
 		SegmentBytes: number("segment.bytes"),
 		SegmentAge:   milliseconds(number("segment.ms")),
 		Retention:    log.Retention{Age: -1, Bytes: number("retention.bytes")},
+	}
+	if n := number("segment.jitter.ms"); n > 0 {
+		policy.SegmentJitter = milliseconds(n)
 	}
 	if topicValue("millrace.durability", topic.Configs, broker) == "replicated" && !topic.Internal {
 		policy.FlushInterval = flushInterval(number("flush.ms"))
