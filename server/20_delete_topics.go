@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,8 +14,9 @@ import (
 
 // DeleteTopics (key 20). Version 5 adds messages, 6 deletion by topic id.
 //
-// The answer comes when the deletion is decided; each broker removes its
-// replicas when it learns of it, also if it was down.
+// The answer comes when the deletion is decided and the brokers that are up have removed their
+// files. One that is down does so when it is back, and one that takes longer than
+// removalPatience is not waited for: the topic is deleted all the same.
 func handleDeleteTopics(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DeleteTopicsRequest)
 	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxChangeWait)
@@ -33,7 +36,34 @@ func handleDeleteTopics(ctx context.Context, n *node, r *request) (kmsg.Response
 	for _, ref := range refs {
 		resp.Topics = append(resp.Topics, deleteTopic(ctx, n, ref))
 	}
+	n.awaitRemoval(ctx, resp.Topics)
 	return resp, nil
+}
+
+// removalPatience bounds the wait for the files of deleted topics to go.
+const removalPatience = 5 * time.Second
+
+// awaitRemoval waits until no broker that is up has files of the topics that were deleted.
+func (n *node) awaitRemoval(ctx context.Context, topics []kmsg.DeleteTopicsResponseTopic) {
+	ctx, cancel := context.WithTimeout(ctx, removalPatience)
+	defer cancel()
+	changed := make(chan struct{}, 1)
+	defer n.cluster.WatchMetadata(changed)()
+	up := func(node metadata.NodeID) bool { return n.cluster.Alive(node) && !n.cluster.Missed(node) }
+	for len(topics) > 0 {
+		record, open := n.cluster.View().Deletion(topics[0].TopicID)
+		if !open || !slices.ContainsFunc(record.Waiting, up) {
+			topics = topics[1:]
+			continue
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		case <-n.stopping.Done():
+			return
+		}
+	}
 }
 
 func deleteTopic(ctx context.Context, n *node, ref topicRef) kmsg.DeleteTopicsResponseTopic {

@@ -131,6 +131,9 @@ func (c *fakeCluster) Change(ctx context.Context, cmd metadata.Command) (metadat
 	if create, ok := cmd.(*metadata.CreateTopic); ok && r.Err() == nil {
 		c.leadLocked(create)
 	}
+	if deleted, ok := cmd.(*metadata.DeleteTopic); ok {
+		c.confirmLocked(deleted.ID)
+	}
 	for ch := range c.watchers {
 		select {
 		case ch <- struct{}{}:
@@ -138,6 +141,15 @@ func (c *fakeCluster) Change(ctx context.Context, cmd metadata.Command) (metadat
 		}
 	}
 	return r, r.Err()
+}
+
+// confirmLocked has all brokers say that they have removed a topic's files.
+func (c *fakeCluster) confirmLocked(id segment.TopicID) {
+	for broker := range c.state.View().Brokers() {
+		encoded, _ := metadata.EncodeCommand(metadata.Origin{Node: 1}, &metadata.ConfirmDelete{Node: broker.Node, IDs: []segment.TopicID{id}})
+		c.index++
+		_, _ = c.state.Apply(c.index, encoded)
+	}
 }
 
 func (c *fakeCluster) leadLocked(t *metadata.CreateTopic) {
