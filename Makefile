@@ -8,7 +8,7 @@ STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race demo cluster cluster-down cluster-clean idle soak chaos catchup simulate planted storage-torture ratios proof strace-proof interop fuzz lint
+.PHONY: help build test race demo cluster cluster-down cluster-clean idle starts soak chaos catchup simulate planted storage-torture ratios proof strace-proof interop fuzz lint
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -42,6 +42,9 @@ PARTITIONS ?= 1000
 idle: build ## what PARTITIONS (1000) cost that nobody uses, on three brokers (Linux)
 	@$(GO) run ./cmd/idle -millrace bin/millrace -partitions $(PARTITIONS)
 
+starts: build ## how long a start takes with 2, 5 and 10 GB, in few partitions and in 1,000 (15 GB of disk)
+	@$(GO) run ./cmd/starts -millrace bin/millrace
+
 soak: build ## kill, stop and restart brokers under load, for 10 minutes or more
 	$(GO) run ./cmd/soak -millrace bin/millrace
 
@@ -68,6 +71,7 @@ planted: ## put each planted bug into the product and let the simulator find it
 
 ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs
 	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server
+	$(GO) test -run '^$$' -bench RetentionStall -benchtime 1x ./log
 
 storage-torture: ## crash the storage engine at every point, and leave out each of its syncs in turn
 	@GO=$(GO) $(GO) run ./cmd/torture $(if $(ONLY),-only '$(ONLY)')
