@@ -114,10 +114,10 @@ func checkRecords(frame []byte, h Header, limits Limits) (newest int64, err erro
 func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 	oldest, youngest := timestampRange(limits)
 	newest = -1
+	var raw rawRecord // not from next: to copy it costs as much as to read it
 	for i := range int(h.NumRecords) {
-		raw, err := w.next(i)
-		if err != nil {
-			return 0, err
+		if err := w.record(&raw); err != nil {
+			return 0, w.wrap(i, err)
 		}
 		timestamp := h.BaseTimestamp + raw.timestampDelta
 		switch {

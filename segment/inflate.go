@@ -57,7 +57,7 @@ func openStream(codec Codec, src []byte, limit int64) (*stream, error) {
 	if codec == CodecNone || !codec.Known() {
 		return nil, batchErrorf(UnsupportedCodec, "%s", codec)
 	}
-	s := &stream{codec: codec}
+	var s *stream
 	if codec == CodecZstd && zstdNeedsWide(src) {
 		wideWindows <- struct{}{}
 		s = newStream(codec, zstdWideWindow)

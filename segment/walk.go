@@ -45,7 +45,8 @@ const (
 
 // next reads record i. The error is a *BatchError, or what the reader said.
 func (w *walker) next(i int) (rawRecord, error) {
-	raw, err := w.record()
+	var raw rawRecord
+	err := w.record(&raw)
 	if err == nil {
 		return raw, nil
 	}
@@ -61,42 +62,42 @@ func (w *walker) wrap(i int, err error) error {
 	return recordErrorf(Corrupt, i, "%v", err)
 }
 
-// record reads one record.
-func (w *walker) record() (raw rawRecord, err error) {
+// record reads one record into raw, which has no headers yet.
+func (w *walker) record(raw *rawRecord) (err error) {
 	length := w.varint(maxVarint)
 	end := w.offset() + length
 	if w.bad {
-		return raw, errVarint
+		return errVarint
 	}
 	if length < minRecordSize-1 || length > math.MaxInt32 || w.reader == nil && length > int64(len(w.buf)-w.pos) {
-		return raw, fmt.Errorf("length %d", length)
+		return fmt.Errorf("length %d", length)
 	}
 	w.skip(1)
 	raw.timestampDelta = w.varint(maxVarlong)
 	offsetDelta := w.varint(maxVarint)
 	if offsetDelta < math.MinInt32 || offsetDelta > math.MaxInt32 {
-		return raw, fmt.Errorf("offset delta %d", offsetDelta)
+		return fmt.Errorf("offset delta %d", offsetDelta)
 	}
 	raw.offsetDelta = int32(offsetDelta)
 	if raw.key, raw.nullKey, err = w.bytes(end); err != nil {
-		return raw, fmt.Errorf("key: %w", err)
+		return fmt.Errorf("key: %w", err)
 	}
 	if raw.value, _, err = w.bytes(end); err != nil {
-		return raw, fmt.Errorf("value: %w", err)
+		return fmt.Errorf("value: %w", err)
 	}
-	if err := w.headers(&raw, end); err != nil {
-		return raw, err
+	if err := w.headers(raw, end); err != nil {
+		return err
 	}
 	if w.bad {
-		return raw, errVarint
+		return errVarint
 	}
 	if w.offset() != end {
-		return raw, fmt.Errorf("%d bytes, its fields have %d", length, length+w.offset()-end)
+		return fmt.Errorf("%d bytes, its fields have %d", length, length+w.offset()-end)
 	}
 	if w.pos > len(w.buf) {
-		return raw, errShort
+		return errShort
 	}
-	return raw, nil
+	return nil
 }
 
 // headers reads the headers of a record that ends at end.
@@ -159,6 +160,11 @@ func (w *walker) varint(size int) int64 {
 		u := w.buf[w.pos]
 		w.pos++
 		return int64(u>>1) ^ -int64(u&1)
+	}
+	if w.pos+1 < len(w.buf) && w.buf[w.pos+1] < 0x80 { // lengths up to 8 KiB
+		u := int64(w.buf[w.pos]&0x7f) | int64(w.buf[w.pos+1])<<7
+		w.pos += 2
+		return u>>1 ^ -(u & 1)
 	}
 	v, n := binary.Varint(w.buf[min(w.pos, len(w.buf)):])
 	if n <= 0 || n > size {
