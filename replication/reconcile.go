@@ -237,12 +237,16 @@ func segmentBytes(topic *metadata.Topic) int64 {
 	return n
 }
 
+// openTogether is how many replicas are opened side by side. After a crash each waits for several
+// syncs, and so many can share them (package vfs, Schedule).
+const openTogether = 64
+
 // open starts the replicas that should exist; one that cannot start stays out of
 // its group, and says so, while all others go on. One that only lacks space or
 // descriptors is tried again.
 func (h *Host) open(opened []assignment) error {
 	defer h.reportFailed(opened)
-	return several(parallel(opened, func(a assignment) error {
+	return several(parallelUpTo(openTogether, opened, func(a assignment) error {
 		p, err := h.openReplica(a)
 		if errors.Is(err, segment.ErrNewerFormat) { // brought in from elsewhere, or FORMAT would have told
 			err = fmt.Errorf("open replica %s: %w", h.dir(a), err)

@@ -154,7 +154,7 @@ func allZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 // lastNonZero is the position behind the last byte of [from, size) that is not
 // zero; from without one.
 func lastNonZero(file vfs.File, from, size int64) (int64, error) {
-	buf := make([]byte, min(ChunkFar, max(size-from, 0)))
+	buf := make([]byte, min(skipFrom, max(size-from, 0)))
 	for end := size; end > from; {
 		start := max(from, end-int64(len(buf)))
 		part := buf[:end-start]

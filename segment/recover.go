@@ -143,6 +143,7 @@ func Recover(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions) (*Wr
 		return nil, Report{}, err
 	}
 	r := newRecovery(w.file, header, w.allocated, entries, o)
+	r.skipUnwritten(fsys, dir)
 	report, err := r.run()
 	if err == nil && o.Before != nil {
 		err = o.Before(report)
@@ -245,6 +246,7 @@ type recovery struct {
 	header  *FileHeader
 	o       RecoverOptions
 	size    int64
+	zeros   int64        // from here on nothing was ever written
 	proven  int64        // everything before it was synced
 	entries []IndexEntry // still to be met
 	last    int64        // position of the last entry of the index
@@ -261,7 +263,7 @@ type recovery struct {
 
 func newRecovery(file vfs.File, header *FileHeader, size int64, entries []IndexEntry, o RecoverOptions) *recovery {
 	r := &recovery{
-		file: file, name: LogName(header.BaseOffset), header: header, o: o, size: size,
+		file: file, name: LogName(header.BaseOffset), header: header, o: o, size: size, zeros: size,
 		proven: o.From.Position, cursor: header.Start(),
 	}
 	if n := len(entries); n > 0 {
@@ -276,8 +278,32 @@ func newRecovery(file vfs.File, header *FileHeader, size int64, entries []IndexE
 		entries = entries[1:]
 	}
 	r.entries = entries
-	r.scanner = NewScanner(file, r.cursor.Position, size, ChunkFar)
+	r.scanner = NewScanner(file, r.cursor.Position, size, ChunkNear)
 	return r
+}
+
+// skipUnwritten keeps the recovery from reading preallocated space: a thousand logs may have
+// gigabytes of it. It is an economy, and done without where the file cannot be opened once more.
+func (r *recovery) skipUnwritten(fsys vfs.FS, dir string) {
+	if r.size-r.proven < skipFrom {
+		return
+	}
+	if file, err := fsys.OpenReadOnly(filepath.Join(dir, r.name)); err == nil {
+		defer file.Close()
+		r.zeros = vfs.WrittenEnd(file, r.proven, r.size)
+	}
+}
+
+// skipFrom is from how many bytes on one more system call costs less than to read them.
+const skipFrom = 16 << 10
+
+// readAhead is how much to read at once behind a frame: of large ones whose CRCs are not needed,
+// the header alone. Else it doubles with each frame, so that a short way costs little memory.
+func (r *recovery) readAhead(passed Header) int {
+	if passed.FrameSize() >= skipFrom && !r.thorough {
+		return HeaderSize
+	}
+	return int(max(HeaderSize, min(2*int64(r.scanner.chunk), ChunkFar, r.zeros-r.cursor.Position)))
 }
 
 func (r *recovery) damage(format string, args ...any) error {
@@ -333,6 +359,7 @@ func (r *recovery) step() (bad string, err error) {
 		r.due = r.due[1:]
 	}
 	r.scanner.Pass(h)
+	r.scanner.chunk = r.readAhead(h)
 	r.checked++
 	return "", r.meetPlaces()
 }
@@ -384,7 +411,7 @@ func (r *recovery) conclude(bad string) (Report, error) {
 				seal.Length, seal.LastIndex, seal.NextOffset, seal.Chain, r.cursor.Index-1, r.cursor.Offset, r.cursor.Chain)
 		}
 	}
-	filled, err := lastNonZero(r.file, at, r.size)
+	filled, err := lastNonZero(r.file, at, r.zeros)
 	if err != nil || filled == at {
 		return Report{Class: ClassClean}, err
 	}
