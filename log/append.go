@@ -284,10 +284,7 @@ func (a *Append) publish() {
 	l.entries = append(l.entries, a.entries...)
 	l.configurations = append(l.configurations, a.configurations...)
 	if chain := l.tail.chain; l.parts[len(l.parts)-1] != chain[len(chain)-1] {
-		for chain[0].index < l.parts[0].index { // trimmed meanwhile
-			chain = chain[1:]
-		}
-		l.parts = slices.Clone(chain)
+		l.parts = current(chain, l.parts)
 		l.rolled = true
 	}
 	l.written = timesOf(l.tail.writer)

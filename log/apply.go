@@ -7,17 +7,6 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// applies reports a kind that this version knows how to apply. Horizons are not among
-// them: a version that proposes them is newer.
-func applies(kind segment.Kind) bool {
-	switch kind {
-	case segment.KindRecords, segment.KindNoop, segment.KindConfiguration, segment.KindBarrier, segment.KindVoid,
-		segment.KindTrim:
-		return true
-	}
-	return false
-}
-
 // entryCost is what an entry counts besides its bytes toward the next checkpoint:
 // many tiny ones cost a start more than their bytes.
 const entryCost = 200
@@ -62,7 +51,7 @@ func (l *Log) Apply(i segment.Index) (EntryInfo, error) {
 func (l *Log) applyLocked(i segment.Index) error {
 	for l.applied < i {
 		e := l.entryLocked(l.applied + 1)
-		if !applies(e.kind) {
+		if !e.kind.Known() {
 			return fmt.Errorf("apply entry %d: %w: %v", l.applied+1, ErrUnknownKind, e.kind)
 		}
 		l.applied++
@@ -72,6 +61,9 @@ func (l *Log) applyLocked(i segment.Index) error {
 			l.trimLocked(*e.trim)
 		}
 		l.uncoveredLocked(int64(e.size)+entryCost, e.kind == segment.KindRecords)
+		if e.horizon != nil {
+			l.horizon = max(l.horizon, min(e.horizon.Through, l.applied-1))
+		}
 		l.appliedAt = place{
 			part: e.part, position: e.position + int64(e.size), index: l.applied + 1, offset: e.next, term: e.term,
 		}

@@ -75,6 +75,8 @@ func (a *auditor) look(ctx context.Context) segment.Audit {
 		a.failed(manifestName, err)
 	case m.switching:
 		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "not checked: segments that were copied from another replica are being moved in")
+	case m.swapping != nil:
+		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "not checked: a compacted segment is being moved in")
 	default:
 		a.listed(ctx, m)
 	}

@@ -39,6 +39,7 @@ type Checkpoint struct {
 //	its index       8
 //	terms           4+n x 24    see segment.EncodeTerms; terms up to index
 //	producers       4+n x ...   see segment.ProducerState; as of index
+//	horizon         8      FormatCheckpoint2 only, not 0: see segment.Horizon
 type checkpoint struct {
 	Checkpoint
 	incarnation uint64
@@ -46,6 +47,7 @@ type checkpoint struct {
 	position    int64
 	terms       []segment.TermStart
 	producers   []segment.ProducerState
+	horizon     segment.Index
 }
 
 const checkpointName = "checkpoint"
@@ -62,12 +64,20 @@ func (c *checkpoint) encode() []byte {
 	e.Uint64(uint64(c.ConfigurationIndex))
 	segment.EncodeTerms(&e, c.terms)
 	segment.EncodeProducers(&e, c.producers)
+	if c.horizon > 0 {
+		e.Uint64(uint64(c.horizon))
+		return segment.Wrap(segment.FormatCheckpoint2, e.Body())
+	}
 	return segment.Wrap(segment.FormatCheckpoint1, e.Body())
 }
 
 // decodeCheckpoint reads what encode wrote. The error is segment.ErrFormat.
 func decodeCheckpoint(data []byte) (*checkpoint, error) {
 	body, err := segment.Unwrap(segment.FormatCheckpoint1, data)
+	withHorizon := err != nil
+	if withHorizon {
+		body, err = segment.Unwrap(segment.FormatCheckpoint2, data)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
@@ -78,6 +88,11 @@ func decodeCheckpoint(data []byte) (*checkpoint, error) {
 	c.Configuration, c.ConfigurationIndex = d.Bytes(), segment.Index(d.Uint64())
 	c.terms = segment.DecodeTerms(d)
 	c.producers = segment.DecodeProducers(d)
+	if withHorizon {
+		if c.horizon = segment.Index(d.Uint64()); c.horizon == 0 || c.horizon >= c.Index {
+			d.Fail("horizon %d as of entry %d", c.horizon, c.Index)
+		}
+	}
 	if c.position < 0 || c.ConfigurationIndex > c.Index || c.base > c.HighWatermark {
 		d.Fail("position %d, configuration of entry %d as of %d, segment %d", c.position, c.ConfigurationIndex, c.Index, c.base)
 	}
@@ -206,6 +221,6 @@ func (l *Log) appliedStateLocked() *checkpoint {
 			c.terms = append(c.terms, t)
 		}
 	}
-	c.producers = l.producers.snapshot()
+	c.producers, c.horizon = l.producers.snapshot(), l.horizon
 	return c
 }

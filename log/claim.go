@@ -38,7 +38,7 @@ func (l *Log) findLeftovers(m *manifest) (leftovers, error) {
 	for _, name := range names {
 		base, ours := segment.ParseName(name)
 		switch {
-		case strings.HasSuffix(name, vfs.TempSuffix):
+		case strings.HasSuffix(name, vfs.TempSuffix), strings.HasSuffix(name, segment.SwapSuffix):
 			left.temporary = append(left.temporary, name)
 		case strings.HasSuffix(name, segment.TornSuffix):
 			l.recovery.Uncertain = true

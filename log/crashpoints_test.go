@@ -149,6 +149,8 @@ type operation struct {
 	creates bool
 	// also is what else must be true of the log that a start finds; may be nil.
 	also func(l *Log, done bool) error
+	// judge takes the place of all that for a log that is no list of entries; may be nil.
+	judge func(l *Log, done bool) error
 }
 
 // options are those of the start on a wreck.
@@ -169,6 +171,9 @@ func (op *operation) check(t *testing.T, w wreck) error {
 	}
 	if err != nil {
 		return err
+	}
+	if op.judge != nil {
+		return op.judge(l, w.done)
 	}
 	found, err := contents(l)
 	if err != nil {

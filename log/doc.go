@@ -12,6 +12,7 @@
 //	*.torn                      what an uncertain recovery cut
 //	end.lost                    the machine went down with appends that were not synced, or
 //	                            their sync failed
+//	*.swap                      a compacted segment that has not taken its place yet
 //	*.tmp                       left by a crash, removed at the next start
 //	seed/                       a copy of another replica's segments on its way in
 //
@@ -30,6 +31,9 @@
 //	truncate.go    CutFrom, and the cut on the disk
 //	trim.go        the log start moves: trims applied, and their space freed
 //	retention.go   what has expired; when segments were appended to
+//	horizon.go     Compaction: what may be compacted, and when it is due
+//	compact.go     Compact and its passes; keymap.go has the last offset of each key,
+//	               sieve.go decides what stays, swap.go makes that part of the log
 //	entries.go     Entry, EntryInfo, the list of entries in memory
 //	lookup.go      Info and Payload, ReadEntries for replication; located.go remembers
 //	               where large entries were found
@@ -124,6 +128,20 @@
 // The next segment's header has what was known before it: previous index and term, the
 // configuration, the terms and the producers. A trim of all records begins a new
 // segment, on every replica, since the one being written cannot be removed.
+//
+// Compaction. It takes sealed segments at the front, up to the clean horizon, which an entry
+// moves and the checkpoint keeps. The durable checkpoint lies in a later segment. Neighbours
+// become one segment, with the name of the first:
+//  1. its three files are written as *.swap and synced, and then their names;
+//  2. the manifest that is marked with this swap, and names the other segments as dropped;
+//  3. the files are renamed over those of the first, durably. Only now reads find the new
+//     segment; a reader that has the old files open keeps them;
+//  4. the manifest loses its mark, and the others are unlinked as after a trim.
+//
+// 2 decides. Before it Open removes *.swap; behind it Open does 2 and 3 again, as for a switch.
+// A crash between two swaps leaves a log that is compacted in front and not behind, which says
+// the same of every key: a record goes only for a later one that is committed, and a tombstone
+// only in a later pass than the one that has durably removed all before it.
 //
 // Checkpoint. It names only what is applied, and that is synced before it: frames first,
 // then the index, then the checkpoint, by rename.

@@ -51,6 +51,7 @@ type entry struct {
 	part     *part
 	void     *segment.Void
 	trim     *segment.Trim
+	horizon  *segment.Horizon
 	batch    batch
 	size     int32
 	kind     segment.Kind
@@ -85,6 +86,12 @@ func newEntry(h segment.Header, kind segment.Kind, content []byte) (entry, error
 			return entry{}, err
 		}
 		e.trim = &trim
+	case segment.KindHorizon:
+		horizon, err := segment.DecodeHorizon(content)
+		if err != nil {
+			return entry{}, err
+		}
+		e.horizon = &horizon
 	}
 	return e, nil
 }

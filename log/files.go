@@ -42,6 +42,8 @@ type part struct {
 	checks segment.Checks
 	// sealed is set once the segment is closed, and unset if a cut opens it again.
 	sealed atomic.Bool
+	// compacted says that header.Compacted is set. It does not change.
+	compacted bool
 
 	// newestBefore is at least the largest timestamp of all segments before. Unlike theirs it
 	// never falls from one to the next, so it can be searched by halving. It does not change.
@@ -87,6 +89,9 @@ func (c *FileCache) acquire(l *Log, p *part) (*handle, error) {
 	header, closed := p.header, l.closed
 	l.mu.RUnlock()
 	if c.isGone(p) {
+		if err := l.fatal.Load(); err != nil { // a swap may have ended half way: nothing takes its place
+			return nil, err
+		}
 		return nil, errTrimmed
 	}
 	if closed || header.Seal == nil {

@@ -30,8 +30,10 @@ type Log struct {
 	recovery Recovery
 	fatal    atomic.Pointer[FatalError]
 	steps    atomic.Uint64 // see Steps
+	swaps    atomic.Uint64 // of compacted segments; counted under mu
 	deferral deferral
 	rolling  atomic.Pointer[Rolling]
+	given    atomic.Pointer[time.Time] // see LastSeedRead
 
 	// append is held while the end of the files changes.
 	append sync.Mutex
@@ -40,9 +42,11 @@ type Log struct {
 	// checkpointing is held while a checkpoint is written.
 	checkpointing sync.Mutex
 
-	// reclaiming is held while Reclaim works; stopping asks it to end early.
+	// reclaiming is held while Reclaim or Compact works; stopping asks it to end early.
 	reclaiming sync.Mutex
 	stopping   atomic.Bool
+	// marked says that the manifest on the disk may name a swap that is over; under reclaiming.
+	marked bool
 	// listing is held while the manifest is written, and guards listed.
 	listing sync.Mutex
 	listed  listed
@@ -62,6 +66,8 @@ type Log struct {
 	through segment.Index
 	// unlinking says that files of trimmed segments may still be there.
 	unlinking bool
+	// horizon is the last entry that may be compacted, compacted the last that was.
+	horizon, compacted segment.Index
 	// parts are the segments in order; the last one counts up to end.
 	parts []*part
 	// end is behind the last entry.
@@ -100,6 +106,8 @@ type listed struct {
 	// files may still be there.
 	cut     []segment.Offset
 	trimmed []*part
+	// swapping is the compacted segment whose files are being moved in.
+	swapping *segment.Offset
 }
 
 // place is between two entries.

@@ -15,7 +15,7 @@ import (
 // that are, are answered from memory; older ones from the index and the frame's
 // header. The base of the log answers too, as a no-op of its term: raft asks for
 // the entry before the first. ErrNotFound, bare, is below the base or behind the
-// end.
+// end, or in a compacted segment, of which only the last entry answers, as the base does.
 func (l *Log) Info(i segment.Index) (EntryInfo, error) {
 	info, _, err := l.find(i)
 	return info, err
@@ -107,6 +107,9 @@ func (l *Log) find(i segment.Index) (EntryInfo, location, error) {
 	n := sort.Search(len(l.parts), func(n int) bool { return l.parts[n].index > i }) - 1
 	at := location{part: l.parts[n], end: l.lengthLocked(l.parts[n])}
 	l.mu.RUnlock()
+	if at.part.compacted {
+		return findCompacted(at.part, i)
+	}
 	if known, ok := l.files.located.get(l, at.part, i); ok {
 		at.position = known.position
 		return known.info, at, nil
@@ -122,8 +125,8 @@ const nearby = 64
 // cannot be cut meanwhile.
 func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, error) {
 	h, err := l.files.acquire(l, at.part)
-	if errors.Is(err, errTrimmed) {
-		return EntryInfo{}, at, ErrNotFound
+	if errors.Is(err, errTrimmed) { // it may be the last of what is gone, which still answers
+		return l.find(i)
 	}
 	if err != nil {
 		return EntryInfo{}, at, err

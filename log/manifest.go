@@ -35,6 +35,8 @@ type manifest struct {
 	// switching: segments and checkpoint are on their way from the staging folder, see
 	// finishSwitch.
 	switching bool
+	// swapping is the compacted segment whose files are on their way, see finishSwap.
+	swapping *segment.Offset
 }
 
 // segmentRef names a segment.

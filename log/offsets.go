@@ -66,11 +66,12 @@ func (p *part) newestThrough() int64 { return max(p.newestBefore, p.header.Seal.
 // high watermark, or the last stable offset.
 func (l *Log) OffsetForTime(ts int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
 	for {
+		swaps := l.swaps.Load()
 		offset, timestamp, found, err := l.offsetForTime(ts, limit)
-		if !errors.Is(err, errTrimmed) {
+		if !errors.Is(err, errTrimmed) && l.swaps.Load() == swaps {
 			return offset, timestamp, found, err
 		}
-		// The segment went while it was looked into: what is left has the answer.
+		// A segment went while it was looked into, or became part of one that was passed.
 	}
 }
 
@@ -147,8 +148,9 @@ func recordAt(frame []byte, header segment.Header, ts int64, start segment.Offse
 // and whether there is one.
 func (l *Log) MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error) {
 	for {
+		swaps := l.swaps.Load()
 		offset, timestamp, found, err := l.maxTimestamp(limit)
-		if !errors.Is(err, errTrimmed) {
+		if !errors.Is(err, errTrimmed) && l.swaps.Load() == swaps {
 			return offset, timestamp, found, err
 		}
 	}

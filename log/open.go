@@ -40,6 +40,9 @@ func Open(o Options) (*Log, error) {
 		}
 	}
 	l := newLog(o, m)
+	if err := l.finishSwap(m); err != nil {
+		return nil, fmt.Errorf("open log: finish the swap of a compacted segment: %w", err)
+	}
 	left, err := l.findLeftovers(m)
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", l.corruption(err))
@@ -139,7 +142,7 @@ func (l *Log) readPart(s segmentRef, last bool) (*part, error) {
 	if !last && h.Seal == nil {
 		return nil, damagedFile(name, "it is not sealed, and others follow it")
 	}
-	p := &part{base: s.base, index: s.index, header: h}
+	p := &part{base: s.base, index: s.index, header: h, compacted: h.Compacted != nil}
 	p.sealed.Store(!last)
 	if !last {
 		p.header = slim(h)
@@ -167,6 +170,9 @@ func (l *Log) addPart(p *part) error {
 			return err
 		}
 		p.newestBefore = l.parts[n-1].newestThrough()
+	}
+	if p.compacted {
+		l.compacted = p.header.Seal.LastIndex
 	}
 	l.parts = append(l.parts, p)
 	return nil

@@ -25,7 +25,7 @@ type Slice struct {
 	// Bytes are the batches, not to be changed; nil where File is given.
 	Bytes []byte
 	// First is the base offset of the first batch, which may be below what was
-	// asked for; what was asked for in an empty slice.
+	// asked for, or above it in a compacted log; what was asked for in an empty slice.
 	First segment.Offset
 	// Next is the offset to go on with.
 	Next segment.Offset
@@ -53,6 +53,8 @@ type extent struct {
 	size     int64
 	first    segment.Offset
 	next     segment.Offset
+	// skip is where to look instead, in an empty one.
+	skip segment.Offset
 	// inMemory are the entries of the range where the list in memory has them.
 	inMemory []EntryInfo
 }
@@ -64,7 +66,25 @@ type extent struct {
 // the end. At or above limit the slice is empty; below the log's start or above
 // its end is ErrOffsetOutOfRange. The CRCs of what is returned were checked now or
 // within the last hour; bad ones are a *CorruptionError.
+//
+// Where from was compacted away it begins with the next batch that has records, if there is
+// one: some clients take an answer without any for a batch that is too large.
 func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (Slice, error) {
+	for {
+		s, err := l.readSegment(from, limit, maxBytes, minOne)
+		switch {
+		case errors.Is(err, errTrimmed): // either the start has moved, or a swap has put another there
+		case err == nil && s.Length == 0 && s.Next > from:
+			from = s.Next
+		default:
+			return s, err
+		}
+	}
+}
+
+// readSegment is Read within the segment that holds from. If that has no records from there
+// on, the slice is empty and names the next.
+func (l *Log) readSegment(from, limit segment.Offset, maxBytes int64, minOne bool) (Slice, error) {
 	l.mu.RLock()
 	limit = min(limit, l.highWatermark)
 	start, end, closed := l.start, l.end.offset, l.closed
@@ -85,7 +105,7 @@ func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (Sli
 		}
 	}
 	if x.size == 0 {
-		return Slice{First: from, Next: from}, nil
+		return Slice{First: from, Next: max(from, x.skip)}, nil
 	}
 	s, err := l.slice(x)
 	return s, l.corruption(err)
@@ -121,7 +141,7 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	n := sort.Search(len(l.parts), func(n int) bool { return l.parts[n].base > from }) - 1
 	if n < 0 {
 		l.mu.RUnlock()
-		return extent{}, errTrimmed
+		return extent{}, fmt.Errorf("%w: %d was trimmed", ErrOffsetOutOfRange, from)
 	}
 	x := extent{part: l.parts[n], length: l.appliedLocked(l.parts[n])}
 	l.mu.RUnlock()
@@ -133,7 +153,13 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 
 	at, header, err := h.reader.Locate(x.length,
 		func(e segment.IndexEntry) bool { return e.Offset <= from },
-		func(_ segment.Cursor, header segment.Header) bool { return header.NextOffset() > from })
+		func(_ segment.Cursor, header segment.Header) bool {
+			emptied := x.part.compacted && header.NumRecords == 0 && header.NextOffset() < limit
+			return header.NextOffset() > from && !emptied
+		})
+	if x.part.compacted && errors.Is(err, io.EOF) {
+		return extent{skip: at.Offset}, nil
+	}
 	if err != nil {
 		if errors.Is(err, io.EOF) {
 			err = &segment.DamageError{File: segment.LogName(x.part.base), Position: at.Position, Detail: fmt.Sprintf("it ends before offset %d", from)}

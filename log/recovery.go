@@ -34,7 +34,7 @@ func (l *Log) startState(c *checkpoint) (startPlace, error) {
 	l.durable = c.Checkpoint
 	l.applied, l.committed, l.highWatermark = c.Index, c.Index, c.HighWatermark
 	l.firstEntry = c.Index + 1
-	l.terms = c.terms
+	l.terms, l.horizon = c.terms, c.horizon
 	l.producers = newProducerTable(l.options.MaxProducers, c.producers)
 	if c.ConfigurationIndex > 0 {
 		l.configurations = []configuration{{index: c.ConfigurationIndex, content: c.Configuration}}
@@ -50,7 +50,7 @@ func (l *Log) startState(c *checkpoint) (startPlace, error) {
 func (l *Log) placeOf(c *checkpoint) (startPlace, error) {
 	for n, p := range l.parts {
 		seal := p.header.Seal
-		if p.base != c.base || c.Index+1 < p.index || seal != nil && c.Index > seal.LastIndex {
+		if p.base != c.base || p.compacted || c.Index+1 < p.index || seal != nil && c.Index > seal.LastIndex {
 			continue
 		}
 		place := segment.Place{Index: c.Index + 1, Offset: c.HighWatermark, Position: c.position, Term: c.Term}

@@ -2,7 +2,6 @@ package log
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -50,10 +49,7 @@ func (l *Log) list(chain []*part, cut []segment.Offset) error {
 	l.listing.Lock()
 	defer l.listing.Unlock()
 	next := l.listed
-	for len(chain) > 0 && chain[0].index < next.segments[0].index {
-		chain = chain[1:]
-	}
-	next.segments, next.cut = chain, cut
+	next.segments, next.cut = current(chain, next.segments), cut
 	return l.listLocked(next)
 }
 
@@ -63,7 +59,7 @@ func (l *Log) listLocked(next listed) error {
 	l.mu.RLock()
 	next.start, next.through = l.start, l.through
 	l.mu.RUnlock()
-	m := &manifest{identity: l.identity, start: next.start, through: next.through}
+	m := &manifest{identity: l.identity, start: next.start, through: next.through, swapping: next.swapping}
 	for _, p := range next.segments {
 		m.segments = append(m.segments, segmentRef{base: p.base, index: p.index})
 	}
@@ -79,13 +75,11 @@ func (l *Log) listLocked(next listed) error {
 	return nil
 }
 
-// kept is a chain without the segments that were trimmed.
+// kept is a chain without the segments that were trimmed or swapped.
 func (l *Log) kept(chain []*part) []*part {
-	first := l.FirstIndex()
-	for chain[0].index < first {
-		chain = chain[1:]
-	}
-	return slices.Clone(chain)
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return current(chain, l.parts)
 }
 
 // nextHeader is the header of a segment that begins with entry n of an append: the

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
@@ -120,7 +121,7 @@ func (l *Log) has(p *part) bool {
 func (s *SeedSource) readHeader(p *part) ([]byte, *segment.FileHeader, error) {
 	o := s.log.options
 	data, err := vfs.ReadFile(o.FS, filepath.Join(o.Dir, segment.HeaderName(p.base)), segment.MaxMetadataSize)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || s.log.files.isGone(p) { // after a swap the name is another's
 		return nil, nil, fmt.Errorf("%w: segment %d is gone", ErrSeedChanged, p.base)
 	}
 	if err != nil {
@@ -131,6 +132,15 @@ func (s *SeedSource) readHeader(p *part) ([]byte, *segment.FileHeader, error) {
 		return nil, nil, s.log.corruption(&segment.DamageError{File: segment.HeaderName(p.base), Position: -1, Detail: err.Error()})
 	}
 	return data, h, nil
+}
+
+// LastSeedRead is when a file of a seed was last read from this log, zero if never. Compact
+// would make its taker begin again.
+func (l *Log) LastSeedRead() time.Time {
+	if at := l.given.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
 }
 
 // Seed is the description.
@@ -147,6 +157,8 @@ func (s *SeedSource) ReadAt(file int, p []byte, at int64) (int, error) {
 	if file < 0 || file >= len(s.seed.Files) || at < 0 {
 		return 0, fmt.Errorf("%w: byte %d of file %d of a seed", ErrNotFound, at, file)
 	}
+	now := time.Now()
+	s.log.given.Store(&now)
 	f := s.seed.Files[file]
 	if at >= f.Size {
 		return 0, io.EOF

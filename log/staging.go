@@ -24,7 +24,8 @@ const (
 // the order of Seed.Files; a segment counts once all its frames were read again and
 // found good, and they, its index and its header, in this order, are durable. What a
 // crash leaves is gone on with by the next OpenStaging, also with another seed of the
-// same partition: committed entries do not change.
+// same partition: committed entries do not change, and a segment that was compacted since, or
+// otherwise, has another chain and is copied again, with all behind it.
 //
 // Switch makes the collected segments the replica's log. A Staging belongs to one
 // goroutine at a time. An error that is neither ErrNoSpace nor ErrSeedDamaged, nor
@@ -277,7 +278,7 @@ func (s *Staging) takeTail(h *segment.FileHeader) error {
 	if err != nil {
 		return fmt.Errorf("%w: header of segment %d: %w", ErrSeedDamaged, h.BaseOffset, err)
 	}
-	h.Seal, h.RoundLimit = nil, segment.MinRoundLimit
+	h.Seal, h.Compacted, h.RoundLimit = nil, nil, segment.MinRoundLimit
 	s.tail = h
 	s.file++
 	return nil
@@ -301,7 +302,8 @@ func (s *Staging) openFrames(h *segment.FileHeader) error {
 	}
 	size, err := file.Size()
 	var got segment.Received
-	if err == nil && size > 0 {
+	// Where offsets have gaps, the frames of another compaction would pass for the beginning.
+	if err == nil && size > 0 && h.Compacted == nil {
 		got, err = segment.CheckReceived(file, min(size, h.Seal.Length), h)
 	}
 	if err == nil && size > 0 {

@@ -149,7 +149,7 @@ func moveStaged(fsys vfs.FS, from, to string) error {
 // wrapSwitch is the file of a manifest.
 func wrapSwitch(m *manifest) []byte {
 	if !m.switching {
-		return m.encode()
+		return wrapSwap(m)
 	}
 	return segment.Wrap(segment.FormatSwitch1, m.encode())
 }
@@ -158,7 +158,7 @@ func wrapSwitch(m *manifest) []byte {
 func unwrapSwitch(data []byte) (*manifest, error) {
 	inner, err := segment.Unwrap(segment.FormatSwitch1, data)
 	if err != nil {
-		return decodeManifest(data)
+		return unwrapSwap(data)
 	}
 	m, err := decodeManifest(inner)
 	if err == nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// errTrimmed is a segment that a trim removed between the moment when it was looked
-// up and the moment when its files were to be opened.
+// errTrimmed is a segment that a trim or a swap removed between the moment when it was
+// looked up and the moment when its files were to be opened.
 var errTrimmed = fmt.Errorf("%w: trimmed meanwhile", ErrOffsetOutOfRange)
 
 // trimLocked applies a trim: the log start moves at once, to the end of what is
@@ -144,13 +144,14 @@ func (l *Log) removeTrimmed() error {
 	l.listing.Lock()
 	defer l.listing.Unlock()
 	next := l.listed
-	next.trimmed = nil // only Reclaim and Close add to them, which exclude each other
+	next.trimmed = nil // only Reclaim, Compact and Close add to them, which exclude each other
 	return l.listLocked(next)
 }
 
 // begins reports whether an entry begins a new segment: a trim of all the records
-// before it, so that their segment can be removed too. Every replica decides this
-// from the entries alone.
+// before it, so that their segment can be removed too, or a horizon that says so. Every
+// replica decides this from the entries alone.
 func (l *Log) begins(e *entry) bool {
-	return e.trim != nil && e.trim.Start >= e.base && e.base > l.tail.writer.Header().BaseOffset
+	asks := e.trim != nil && e.trim.Start >= e.base || e.horizon != nil && e.horizon.Roll
+	return asks && e.base > l.tail.writer.Header().BaseOffset
 }

@@ -16,7 +16,7 @@ import (
 // client be told that it was.
 func TestNothingIsAppliedBehindAnUnknownEntry(t *testing.T) {
 	store := storeOf(t, crashfs.New(1))
-	unknown := segment.EncodeInternal(segment.KindHorizon, 1, make([]byte, 8))
+	unknown := segment.EncodeInternal(segment.Kind(99), 1, make([]byte, 8))
 	segment.Stamp(unknown, 1, 1)
 	must(t, store.StoreLogs([]*raft.Log{command(2, 1, 0, 10), {Index: 3, Term: 1, Type: raft.LogCommand, Data: unknown}, command(4, 1, 1, 11)}))
 	var stops []error

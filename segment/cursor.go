@@ -34,6 +34,9 @@ type Cursor struct {
 	Chain uint32
 	// Indexed is the position of the last index entry, 0 without one.
 	Indexed int64
+	// Sparse says that the segment is compacted: the next frame may begin above Offset, and
+	// Index only counts frames.
+	Sparse bool
 }
 
 // Start is the cursor before the segment's first frame.
@@ -44,22 +47,31 @@ func (h *FileHeader) Start() Cursor {
 	seed = binary.BigEndian.AppendUint64(seed, uint64(h.BaseIndex))
 	seed = binary.BigEndian.AppendUint64(seed, uint64(h.BaseOffset))
 	seed = binary.BigEndian.AppendUint64(seed, uint64(h.PrevTerm))
+	if c := h.Compacted; c != nil { // the same batches may be left of different entries
+		seed = binary.BigEndian.AppendUint64(seed, uint64(h.Seal.LastIndex))
+		seed = binary.BigEndian.AppendUint32(seed, c.Generation)
+	}
 	return Cursor{
 		Index: h.BaseIndex, Offset: h.BaseOffset, Term: h.PrevTerm, MaxTimestamp: -1,
-		Chain: crc32.Checksum(seed, castagnoli),
+		Chain: crc32.Checksum(seed, castagnoli), Sparse: h.Compacted != nil,
 	}
 }
 
 // Fits says why a frame with this header cannot come next, nil if it can: base
-// offsets are dense and terms never fall.
+// offsets are dense, unless compacted, and terms never fall.
 func (c *Cursor) Fits(h Header) error {
-	if h.BaseOffset != c.Offset {
+	if !c.leadsTo(h) {
 		return batchErrorf(Corrupt, "base offset %d, must be %d", h.BaseOffset, c.Offset)
 	}
 	if h.Term() < c.Term || h.Term() > MaxTerm {
 		return batchErrorf(Corrupt, "term %d after %d", h.Term(), c.Term)
 	}
 	return nil
+}
+
+// leadsTo reports whether a frame's base offset may be the next.
+func (c *Cursor) leadsTo(h Header) bool {
+	return h.BaseOffset == c.Offset || c.Sparse && h.BaseOffset > c.Offset
 }
 
 // Step moves the cursor over a frame that fits, whose first HeaderSize bytes are
@@ -95,6 +107,6 @@ func (c *Cursor) entry() IndexEntry {
 func (h *FileHeader) At(e IndexEntry) Cursor {
 	return Cursor{
 		Position: e.Position, Index: e.Index, Offset: e.Offset, Term: h.PrevTerm, MaxTimestamp: e.MaxTimestamp,
-		Chain: e.Chain, Indexed: e.Position,
+		Chain: e.Chain, Indexed: e.Position, Sparse: h.Compacted != nil,
 	}
 }

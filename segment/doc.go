@@ -19,6 +19,7 @@
 //	check.go     Check and its Limits
 //	walk.go      the grammar of records, from memory or as a stream
 //	records.go   Record, Records, Build
+//	filter.go    Filter: a batch without some of its records
 //	codec.go     Codec, Compress, Inflate
 //	inflate.go   decompression as a bounded stream; lz4.go and snappy.go
 //	compress.go  the encoders

@@ -39,7 +39,7 @@ func goldenSealedHeader() *FileHeader {
 
 // TestGoldenHeaderFiles holds header files to the bytes in testdata/files.
 func TestGoldenHeaderFiles(t *testing.T) {
-	for name, header := range map[string]*FileHeader{"header": goldenHeader(), "header-sealed": goldenSealedHeader()} {
+	for name, header := range map[string]*FileHeader{"header": goldenHeader(), "header-sealed": goldenSealedHeader(), "header-compacted": goldenCompactedHeader()} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join("testdata", "files", name+".hex")
 			if *updateGolden {

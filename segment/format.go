@@ -17,6 +17,7 @@
 //	reader.go         Reader: frames by index, offset and time
 //	verify.go         Checks: which pieces were checked lately
 //	received.go       CheckReceived: a segment copied from another replica
+//	compacted.go      Compacted: a segment with gaps; builder.go writes one
 //	audit.go          AuditSegment: every byte read and judged, nothing changed
 //	survey.go         Survey: the frames of a file for people, also behind damage
 //
@@ -102,6 +103,13 @@ const (
 	FormatVotes2 Format = 14
 	// FormatMetadata2 is the folder metadata with checksums on all it holds, see package metadb.
 	FormatMetadata2 Format = 15
+	// FormatHeader2 is the header file of a compacted segment, see Compacted.
+	FormatHeader2 Format = 16
+	// FormatCheckpoint2 is a checkpoint with a clean horizon.
+	FormatCheckpoint2 Format = 17
+	// FormatSwap1 is a replica's manifest while the files of a compacted segment are moved
+	// in, see package log.
+	FormatSwap1 Format = 18
 
 	// NewestFormat is the last of the list, and what this program writes into a data folder's
 	// FORMAT. New ones go above it.

@@ -10,8 +10,9 @@ import (
 func FuzzFileHeader(f *testing.F) {
 	f.Add(goldenHeader().Encode())
 	f.Add(goldenSealedHeader().Encode())
+	f.Add(goldenCompactedHeader().Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, b := range [][]byte{data, Wrap(FormatHeader1, data)} {
+		for _, b := range [][]byte{data, Wrap(FormatHeader1, data), Wrap(FormatHeader2, data)} {
 			h, err := DecodeFileHeader(b)
 			if err == nil && !bytes.Equal(h.Encode(), b) {
 				t.Errorf("%x is read as %+v, which is written as %x", b, h, h.Encode())

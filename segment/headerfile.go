@@ -63,6 +63,8 @@ type FileHeader struct {
 	Producers []ProducerState
 	// Seal is nil until the segment is closed.
 	Seal *Seal
+	// Compacted is nil in a segment that is as it was appended.
+	Compacted *Compacted
 }
 
 // MinRoundLimit is the round limit, in bytes, of a log's first segment. Later ones
@@ -162,12 +164,20 @@ func (h *FileHeader) Encode() []byte {
 		e.Uint8(1)
 		h.Seal.encode(&e)
 	}
+	if h.Compacted != nil {
+		h.Compacted.encode(&e)
+		return Wrap(FormatHeader2, e.Body())
+	}
 	return Wrap(FormatHeader1, e.Body())
 }
 
 // DecodeFileHeader reads what Encode wrote. The error is ErrFormat.
 func DecodeFileHeader(data []byte) (*FileHeader, error) {
 	body, err := Unwrap(FormatHeader1, data)
+	compacted := err != nil
+	if compacted {
+		body, err = Unwrap(FormatHeader2, data)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("segment header: %w", err)
 	}
@@ -189,6 +199,9 @@ func DecodeFileHeader(data []byte) (*FileHeader, error) {
 		h.Seal = decodeSeal(d)
 	default:
 		d.Fail("sealed is %d", sealed)
+	}
+	if compacted {
+		h.Compacted = decodeCompacted(d, h)
 	}
 	if h.Partition < 0 || h.BaseIndex == 0 || h.RoundLimit <= 0 {
 		d.Fail("partition %d, base index %d, round limit %d", h.Partition, h.BaseIndex, h.RoundLimit)

@@ -20,7 +20,7 @@ import (
 //	configuration   raft's encoding of the configuration
 //	no-op, barrier  empty
 //	trim            log start (8), index (8); see Trim
-//	horizon         reserved; nothing writes it yet
+//	horizon         index (8), roll (1); see Horizon
 //	void            code (1), offset (8)
 //
 // On disk and between brokers: never change.
@@ -29,6 +29,7 @@ const (
 	internalPrefix  = 2 // version, kind
 	voidSize        = 9
 	trimSize        = 16
+	horizonSize     = 9
 )
 
 // Kind says what a frame is. On disk: never change.
@@ -201,4 +202,31 @@ func DecodeTrim(payload []byte) (Trim, error) {
 		return Trim{}, batchErrorf(Corrupt, "trim to offset %d", t.Start)
 	}
 	return t, nil
+}
+
+// Horizon is the content of a frame that moves the clean horizon.
+type Horizon struct {
+	// Through is the last entry that may be compacted, with the whole segment that holds it:
+	// every member of the group has acknowledged the entries up to there, or is to be seeded.
+	Through Index
+	// Roll has every replica begin a new segment with this frame.
+	Roll bool
+}
+
+// EncodeHorizon makes a horizon whose next record has offset next.
+func EncodeHorizon(next Offset, h Horizon) []byte {
+	var payload [horizonSize]byte
+	binary.BigEndian.PutUint64(payload[:], uint64(h.Through))
+	if h.Roll {
+		payload[8] = 1
+	}
+	return EncodeInternal(KindHorizon, next, payload[:])
+}
+
+// DecodeHorizon reads the content of a horizon frame. The error is a *BatchError.
+func DecodeHorizon(payload []byte) (Horizon, error) {
+	if len(payload) != horizonSize || payload[8] > 1 {
+		return Horizon{}, batchErrorf(Corrupt, "horizon of %d bytes, must be %d and end in 0 or 1", len(payload), horizonSize)
+	}
+	return Horizon{Through: Index(binary.BigEndian.Uint64(payload)), Roll: payload[8] == 1}, nil
 }

@@ -132,7 +132,13 @@ func (r *Reader) Locate(end int64, before func(IndexEntry) bool, stop func(Curso
 	if err == nil && entry.Position > 0 {
 		c = r.header.At(entry)
 	}
-	return r.LocateFrom(c, end, stop)
+	c, h, err := r.LocateFrom(c, end, stop)
+	if c.Sparse {
+		if err := r.confirm(c); err != nil {
+			return Cursor{}, Header{}, err
+		}
+	}
+	return c, h, err
 }
 
 // LocateFrom is Locate from a known place.
@@ -140,7 +146,7 @@ func (r *Reader) LocateFrom(c Cursor, end int64, stop func(Cursor, Header) bool)
 	scanner := NewScanner(r.file, c.Position, end, ChunkNear)
 	for {
 		h, raw, err := scanner.Header()
-		if err == nil && h.BaseOffset != c.Offset {
+		if err == nil && !c.leadsTo(h) {
 			err = batchErrorf(Corrupt, "base offset %d, must be %d", h.BaseOffset, c.Offset)
 		}
 		if errors.Is(err, io.EOF) {

@@ -55,8 +55,11 @@ func CheckReceived(file io.ReaderAt, size int64, header *FileHeader) (Received, 
 func (g *Received) Complete(header *FileHeader) error {
 	s := header.Seal
 	want := Cursor{
-		Position: s.Length, Index: s.LastIndex + 1, Offset: s.NextOffset, Term: s.LastTerm,
+		Position: s.Length, Index: header.EndIndex(), Offset: s.NextOffset, Term: s.LastTerm,
 		MaxTimestamp: s.MaxTimestamp, Chain: s.Chain, Indexed: g.End.Indexed,
+	}
+	if header.Compacted != nil { // the last entry may have been an internal frame
+		want.Sparse, want.Term = true, min(g.End.Term, s.LastTerm)
 	}
 	if g.End == want {
 		return nil
@@ -70,16 +73,21 @@ func (g *Received) Complete(header *FileHeader) error {
 // other two are durable: a header that can be read proves its segment, also to a
 // process that comes after one that ended in the middle of this.
 func (g *Received) Install(fsys vfs.FS, dir string, header *FileHeader) error {
-	start := header.Start()
-	data := encodeIndexPreamble(start)
-	sum := newIndexFile(nil, "", start, 0).sum
-	for _, e := range g.entries {
-		data = appendIndexEntry(data, start, sum, e)
-	}
+	data := wholeIndex(header.Start(), g.entries)
 	if err := vfs.WriteFile(fsys, filepath.Join(dir, IndexName(header.BaseOffset)), data); err != nil {
 		return fmt.Errorf("write index: %w", err)
 	}
 	return writeHeader(fsys, dir, header) // its first step is behind the SyncDir of the index's
+}
+
+// wholeIndex is the content of an index file.
+func wholeIndex(start Cursor, entries []IndexEntry) []byte {
+	data := encodeIndexPreamble(start)
+	sum := newIndexFile(nil, "", start, 0).sum
+	for _, e := range entries {
+		data = appendIndexEntry(data, start, sum, e)
+	}
+	return data
 }
 
 // ReinstallHeader replaces the header file of a segment that an earlier process

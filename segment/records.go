@@ -74,23 +74,32 @@ func Records(frame []byte, inflatedLimit int64) ([]Record, error) {
 	records := make([]Record, 0, h.NumRecords)
 	w := walker{buf: payload, keep: true}
 	for i := range int(h.NumRecords) {
-		raw, err := w.next(i)
+		r, err := w.nextOf(h, i)
 		if err != nil {
 			return nil, err
-		}
-		if raw.offsetDelta < 0 || raw.offsetDelta > h.LastOffsetDelta {
-			return nil, recordErrorf(Corrupt, i, "offset delta %d, the last is %d", raw.offsetDelta, h.LastOffsetDelta)
-		}
-		r := Record{
-			Offset: h.BaseOffset + Offset(raw.offsetDelta), Timestamp: h.BaseTimestamp + raw.timestampDelta,
-			Key: raw.key, Value: raw.value, Headers: raw.headers,
-		}
-		if h.Attributes.LogAppendTime() {
-			r.Timestamp = h.MaxTimestamp
 		}
 		records = append(records, r)
 	}
 	return records, w.end()
+}
+
+// nextOf reads record i of the batch with this header.
+func (w *walker) nextOf(h Header, i int) (Record, error) {
+	raw, err := w.next(i)
+	if err != nil {
+		return Record{}, err
+	}
+	if raw.offsetDelta < 0 || raw.offsetDelta > h.LastOffsetDelta {
+		return Record{}, recordErrorf(Corrupt, i, "offset delta %d, the last is %d", raw.offsetDelta, h.LastOffsetDelta)
+	}
+	r := Record{
+		Offset: h.BaseOffset + Offset(raw.offsetDelta), Timestamp: h.BaseTimestamp + raw.timestampDelta,
+		Key: raw.key, Value: raw.value, Headers: raw.headers,
+	}
+	if h.Attributes.LogAppendTime() {
+		r.Timestamp = h.MaxTimestamp
+	}
+	return r, nil
 }
 
 // Producer are the fields of an idempotent or transactional producer.

@@ -406,7 +406,7 @@ func (r *recovery) conclude(bad string) (Report, error) {
 		return Report{}, r.damage("%s, but everything up to byte %d and entry %d was synced", bad, r.proven, r.o.From.Index-1)
 	}
 	if seal := r.header.Seal; seal != nil {
-		if at != seal.Length || r.cursor.Index != seal.LastIndex+1 || r.cursor.Offset != seal.NextOffset || r.cursor.Chain != seal.Chain {
+		if at != seal.Length || r.cursor.Index != r.header.EndIndex() || r.cursor.Offset != seal.NextOffset || r.cursor.Chain != seal.Chain {
 			return Report{}, r.damage("the sealed segment must end at byte %d, index %d, offset %d, chain %08x; it has index %d, offset %d, chain %08x",
 				seal.Length, seal.LastIndex, seal.NextOffset, seal.Chain, r.cursor.Index-1, r.cursor.Offset, r.cursor.Chain)
 		}

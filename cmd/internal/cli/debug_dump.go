@@ -110,5 +110,9 @@ func (o *debugDumpOptions) firstIndex() segment.Index {
 		fmt.Fprintf(o.app.Err, "Raft indexes are not shown: %v\n", err)
 		return 0
 	}
+	if header.Compacted != nil {
+		fmt.Fprintf(o.app.Err, "Raft indexes are not shown: this is what compaction has left of entries %d to %d\n", header.BaseIndex, header.Seal.LastIndex)
+		return 0
+	}
 	return header.BaseIndex
 }

@@ -81,6 +81,10 @@ func (f *frameOutput) addContent(frame []byte) error {
 		trim, err := segment.DecodeTrim(content)
 		f.Detail = fmt.Sprintf("the log starts at offset %d; entries up to %d may go", trim.Start, trim.Through)
 		return err
+	case segment.KindHorizon:
+		horizon, err := segment.DecodeHorizon(content)
+		f.Detail = fmt.Sprintf("entries up to %d may be compacted", horizon.Through)
+		return err
 	case segment.KindVoid:
 		void, err := segment.DecodeVoid(content)
 		if f.Detail = void.Code.String(); void.Offset >= 0 {

@@ -1,0 +1,52 @@
+package segment
+
+import "math"
+
+// Filter returns a batch with only the records for which keep is true, and how many these
+// are. keep sees each record once, in order, and must not hold on to its bytes. If it keeps
+// all, the result is frame itself, which is never changed.
+//
+// Base and last offset, term, producer and codec stay, and so does every byte of a record.
+// A batch of which nothing is left is a header alone, without codec and timestamps. frame
+// must have passed Check once, which has bounded what it inflates to. The error is a
+// *BatchError.
+func Filter(frame []byte, keep func(Record) bool) (out []byte, kept int, err error) {
+	h, err := wholeHeader(frame)
+	if err != nil {
+		return nil, 0, err
+	}
+	plain, codec := frame, h.Attributes.Codec()
+	if codec != CodecNone {
+		if plain, err = inflate(frame, codec, maxInflatedFrame); err != nil {
+			return nil, 0, asBatchError(err)
+		}
+	}
+	w, newest := walker{buf: plain, pos: HeaderSize, keep: true}, int64(-1)
+	for i := range int(h.NumRecords) {
+		from := w.pos
+		r, err := w.nextOf(h, i)
+		switch {
+		case err != nil:
+			return nil, 0, err
+		case keep(r):
+			kept, newest = kept+1, max(newest, r.Timestamp)
+			if out != nil {
+				out = append(out, plain[from:w.pos]...)
+			}
+		case out == nil: // the first to go
+			out = append(out, plain[:from]...)
+		}
+	}
+	if err := w.end(); err != nil || out == nil {
+		return frame, kept, err
+	}
+	h.NumRecords, h.MaxTimestamp = int32(kept), newest
+	if kept == 0 {
+		h.Attributes, h.BaseTimestamp = h.Attributes&^attrCodecMask, -1
+	} else if codec != CodecNone {
+		out, err = compress(h, out[HeaderSize:], codec, math.MaxInt32)
+		return out, kept, asBatchError(err)
+	}
+	h.put(out)
+	return out, kept, nil
+}
