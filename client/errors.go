@@ -168,7 +168,7 @@ var kinds = map[int16]kind{
 	kerr.NotEnoughReplicas.Code:                  {nil, hintReplicas, ""},
 	kerr.NotEnoughReplicasAfterAppend.Code:       {nil, hintReplicas, ""},
 	kerr.LeaderNotAvailable.Code:                 {nil, hintQuorum, ""},
-	kerr.KafkaStorageError.Code:                  {nil, "a broker's disk is full or damaged; see its log", ""},
+	kerr.KafkaStorageError.Code:                  {nil, "a broker's disk is full or damaged; see its log, and: millrace cluster health", ""},
 	kerr.CoordinatorNotAvailable.Code:            {nil, hintQuorum, ""},
 	kerr.TransactionalIDAuthorizationFailed.Code: {ErrDenied, "there are no transactions in this version of Millrace", ""},
 }

@@ -173,6 +173,9 @@ func (h *Host) makeFolder(fsys vfs.FS, a *assignment) error {
 	if err := h.awaitHeir(*a); err != nil {
 		return err
 	}
+	if d := h.space.look(); d.Low && d.Free < spaceFloor {
+		return h.space.refusal()
+	}
 	if a.replica.Index > 0 { // it comes to a group that is there, and learns everything from that
 		if err := h.clearPlace(*a); err != nil {
 			return err

@@ -14,6 +14,8 @@
 //	trim.go retention.go               moving the log start, and what has expired
 //	probation.go                       a replica that may have lost the end of its log
 //	flush.go                           logs that are synced after the acknowledgement
+//	space.go lowspace.go shed.go
+//	spare.go diskerrors.go             a volume that fills up, and which errors of a disk end the process
 //	seed.go                            a replica below its leader's log gets it as files
 //	leaders.go gossip.go groupup.go    who leads what, told from node to node
 //	detector.go electors.go            a node that has died, and elections for all that it led

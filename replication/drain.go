@@ -16,6 +16,8 @@ import (
 // replicas and its votes: a drained broker can still win an election, where it has the
 // longest log, and gives the leadership away as soon as another replica is in sync. So
 // no partition waits for a leader because of the mark.
+//
+// A broker that is low on space does the same, toward those that are not.
 
 // drainInterval is how often a drained broker looks for leaderships to give away. A
 // replica that comes into sync, or an election that it won, is found by the next look.
@@ -30,7 +32,7 @@ func (h *Host) drainLoop() {
 		// While drained it looks at its pace, and not at every change of the metadata:
 		// each attempt may hold the writes of a partition for a moment.
 		wake, again := changed, (<-chan time.Time)(nil)
-		if view := h.meta.View(); view.Drained(h.node.ID()) {
+		if view := h.meta.View(); view.Drained(h.node.ID()) || h.space.low(h.node.ID()) {
 			h.drain(view)
 			wake, again = nil, time.After(drainInterval)
 		}
@@ -38,6 +40,7 @@ func (h *Host) drainLoop() {
 		case <-h.stop:
 			return
 		case <-wake:
+		case <-h.vacate:
 		case <-again:
 		}
 	}
@@ -84,6 +87,9 @@ func (h *Host) relief(view *metadata.View, group transport.GroupID, replicas []m
 		if r.Node != h.node.ID() && h.Up(r.Node) && !view.Drained(r.Node) && !unfit[r.Node] && slices.Contains(info.InSync, r.Node) {
 			fit = append(fit, r.Node)
 		}
+	}
+	if roomy := slices.DeleteFunc(slices.Clone(fit), h.space.low); len(roomy) > 0 || !view.Drained(h.node.ID()) {
+		fit = roomy
 	}
 	if len(fit) == 0 {
 		return 0, false

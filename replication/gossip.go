@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -26,10 +27,11 @@ const (
 // link sends one peer what changed here: leadership and replicas that started.
 // Messages to a peer are in order, so that the last one is the newest.
 type link struct {
-	host *Host
-	peer metadata.NodeID
-	wake chan struct{}
-	stop chan struct{}
+	host  *Host
+	peer  metadata.NodeID
+	wake  chan struct{}
+	stop  chan struct{}
+	level atomic.Bool // of space is to be told
 
 	mu      sync.Mutex
 	reports map[transport.GroupID]bool
@@ -76,6 +78,9 @@ func (l *link) run() {
 		case <-l.host.stop:
 			return
 		case <-l.wake:
+		}
+		if l.level.Swap(false) {
+			l.sendLevel()
 		}
 		if ups := l.take(&l.ups); len(ups) > 0 {
 			l.sendUps(ups)

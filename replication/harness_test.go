@@ -209,7 +209,7 @@ func (n *trioNode) start() {
 		group: n.trio.group, topic: "events", local: transport.ServerID(n.id, n.replica.Incarnation),
 		replicas: n.trio.topic.Partitions[0].Replicas, opened: l, options: n.logOptions(disk), stable: stored.Group(n.trio.group),
 		timings: n.trio.timings.withDefaults(), logger: logger, network: mux, patience: orDefault(n.trio.patience, time.Hour), copying: copying,
-		register: router.Register,
+		register: router.Register, space: newNodeSpace(&Config{FS: disk, Node: n.id}),
 		fatal: func(err error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

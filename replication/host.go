@@ -64,6 +64,9 @@ type Config struct {
 	// or far behind, and what it takes in as files for its own. It is asked again whenever
 	// the metadata changes, and must not wait; 64 MiB each without.
 	CopyRates func(*metadata.View) (give, take int64)
+	// DiskReserve is how many bytes of the volume records leave free, 1 MiB at least, or
+	// DefaultReserve; see space.go. Without, they are taken until a write fails.
+	DiskReserve int64
 	// CacheBytes bounds the node's tail cache; 64 MiB without.
 	CacheBytes int64
 	// OpenFiles bounds the segments kept open, with two files each: so many that are
@@ -113,6 +116,7 @@ type Host struct {
 	leaders  *leaderTable
 	watchers watchers
 	retainer *retainer
+	space    *nodeSpace
 	copying  *copying
 	flusher  *log.Flusher
 
@@ -139,6 +143,7 @@ type Host struct {
 	poke       chan struct{} // asks the reconciler to look again
 	look       chan struct{} // asks lostLoop for a look at all folders
 	lost       chan struct{} // tells lostLoop that a replica is out of its group
+	vacate     chan struct{} // tells drainLoop that the volume is low
 	moving     chan struct{} // capacity 1: a leadership is on its way to another node
 	context    context.Context
 	cancel     context.CancelFunc
@@ -169,6 +174,8 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		poke:       make(chan struct{}, 1),
 		look:       make(chan struct{}, 1),
 		lost:       make(chan struct{}, 1),
+		vacate:     make(chan struct{}, 1),
+		space:      newNodeSpace(&config),
 		moving:     make(chan struct{}, 1),
 		stop:       make(chan struct{}),
 	}
@@ -176,7 +183,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	h.context, h.cancel = context.WithCancel(context.Background())
 	if err := h.openParts(ctx); err != nil {
 		h.cancel()
-		return nil, errors.Join(err, h.closeParts(), h.closeNode())
+		return nil, errors.Join(h.explainFull(err), h.closeParts(), h.closeNode())
 	}
 	h.retainer.clock = newClockWatch(machineClock(), h.node.Clock())
 	h.workers.Go(h.detector.run)
@@ -191,6 +198,10 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	h.workers.Go(h.balanceLoop)
 	h.workers.Go(h.rebalanceLoop)
 	h.workers.Go(h.drainLoop)
+	if config.DiskReserve != 0 {
+		h.workers.Go(h.spaceLoop)
+		h.workers.Go(h.shedLoop)
+	}
 	h.workers.Go(h.membershipLoop)
 	h.workers.Go(h.lostLoop)
 	h.workers.Go(h.restFiles)
@@ -216,7 +227,7 @@ func (h *Host) restFiles() {
 
 func (h *Host) openParts(ctx context.Context) (err error) {
 	c := &h.config
-	if h.node, err = OpenNode(c.FS, c.DataDir, c.Node); err != nil {
+	if err := h.openNode(); err != nil {
 		return err
 	}
 	if err := c.FS.MkdirAll(h.topicsDir()); err != nil {
@@ -232,6 +243,8 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	if h.votes, err = votes.Open(c.FS, filepath.Join(c.DataDir, "votes.log")); err != nil {
 		return err
 	}
+	h.logs.FS = reservedFS{h.logs.FS, &h.space.spaceMeter}
+	h.keepSpare()
 	h.cache = log.NewTailCache(orDefault(c.CacheBytes, defaultCacheBytes))
 	h.flusher, h.checkpointer = log.NewFlusher(), log.NewCheckpointer()
 	h.files = log.NewFileCache(orDefault(c.OpenFiles, defaultOpenFiles))
@@ -246,6 +259,8 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	h.mux.Handle(transport.MethodGossip, h.handleGossip)
 	h.mux.Handle(transport.MethodMoveLeader, h.handleMoveLeader)
 	h.mux.Handle(transport.MethodLogSize, h.handleLogSize)
+	h.mux.Handle(transport.MethodSpaceLevel, h.space.handleLevel)
+	h.mux.Handle(transport.MethodLogStart, h.handleLogStart)
 	h.copying = newCopying(defaultCopyRate)
 	giveSeeds(h.mux.Handle, h.copying.out, func(group transport.GroupID) *Partition {
 		p, _ := h.Partition(group.Topic, group.Partition)
@@ -255,7 +270,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 		FS: c.FS, Dir: filepath.Join(c.DataDir, "metadata"), Node: h.node, Mux: h.mux, Router: h.router,
 		Stores: c.MetaStores, Join: c.Join, FoundWithout: c.FoundWithout, RPCAddress: c.RPCAddress,
 		KafkaAddress: c.KafkaAddress, Rack: c.Rack, Version: c.Version, Timings: c.Timings,
-		Logger: h.logger, Fatal: h.fatal,
+		Logger: h.logger, Fatal: h.fatal, MakeRoom: func() { h.space.spare.giveUp(sparePiece) },
 	})
 	if err == nil {
 		h.mux.Handle(transport.MethodReplicaState, h.handleReplicaState)
@@ -476,6 +491,7 @@ func (h *Host) close(clean bool) (err error) {
 		h.cancel()
 		close(h.stop)
 		h.workers.Wait()
+		h.space.makeRoom(0)
 		partitions := h.allPartitions()
 		errs := parallel(partitions, func(p *Partition) error { return p.Close() })
 		err = errors.Join(errors.Join(errs...), h.closeParts())

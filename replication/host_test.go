@@ -33,6 +33,7 @@ type hosts struct {
 	retentionWait     time.Duration
 	lookInterval      time.Duration
 	balance           Balance
+	reserve           int64
 	rebalance         Rebalance
 }
 
@@ -81,6 +82,11 @@ func newHostsOf(t *testing.T, count int, timings Timings, balance Balance) *host
 }
 
 func (n *hostNode) start() {
+	n.cluster.Helper()
+	must(n.cluster, n.tryStart())
+}
+
+func (n *hostNode) tryStart() error {
 	t := n.cluster
 	t.Helper()
 	var list []string
@@ -97,13 +103,13 @@ func (n *hostNode) start() {
 		FS: n.fs.Mount(), DataDir: "/data", Node: n.id, Listener: listener, Dial: t.network.Dialer(transporttest.Host(address)),
 		RPCAddress: address, KafkaAddress: fmt.Sprintf("broker%d:9092", n.id), Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (MetaStores, error) { return metamodel.Open(fsys, dir) },
-		Timings:    t.timings, Balance: t.balance, Rebalance: t.rebalance,
+		Timings:    t.timings, Balance: t.balance, Rebalance: t.rebalance, DiskReserve: t.reserve,
 		Policy: t.policy, RetentionInterval: t.retentionInterval, RetentionWait: t.retentionWait,
 		LookInterval: t.lookInterval,
 		Logger:       slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Fatal:        func(err error) { t.Logf("node %d: fatal: %v", n.id, err) },
 	})
-	must(t, err)
+	return err
 }
 
 // stop ends the node without saying goodbye.

@@ -130,7 +130,7 @@ func (p *Partition) newInstance() (in *instance, err error) {
 		return nil, err
 	}
 	p.probation.applyTo(in.facade)
-	in.store = &logStore{log: l, proposals: p.proposals, disk: &in.disk, failed: in.poisoned,
+	in.store = &logStore{log: l, proposals: p.proposals, disk: &in.disk, space: p.space, failed: in.poisoned,
 		watch:    newStoreWatch(p.disk, l.Steps, in.diskHangs),
 		appended: func(done *Proposal) { p.queue.release(len(done.frame)) }}
 	snapshots := &snapshotStore{log: l, checkpoint: l.AppliedState()}
@@ -273,9 +273,15 @@ func (in *instance) moved() {
 }
 
 // termFailed ends the broker: a term that cannot be stored is a disk that cannot
-// be trusted.
+// be trusted. Where it only had no space nothing was stored, and the replica starts again.
 func (in *instance) termFailed(err error) {
 	in.facade.Silence()
+	if isFull(err) && !diskFailed(err) {
+		in.partition.space.spare.giveUp(sparePiece)
+		in.failure.Store(&err)
+		in.partition.replaceInstance(err)
+		return
+	}
 	in.partition.fatal(err)
 	in.partition.replaceInstance(nil)
 }

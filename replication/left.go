@@ -44,7 +44,9 @@ func (h *Host) removeLeft(view *metadata.View, topics []*metadata.Topic) error {
 		}
 		h.logger.Info("a replica has left its group and is removed", "topic", p.topic, "partition", p.group.Partition)
 		h.dropPartition(p.group)
-		if err := p.Close(); err != nil {
+		if err := p.Close(); diskFailed(err) {
+			return err
+		} else if err != nil {
 			h.logger.Warn("closing a replica that left", "topic", p.topic, "err", err)
 		}
 		released := p.releasedBy(now)

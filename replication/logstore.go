@@ -25,6 +25,7 @@ type logStore struct {
 	proposals *proposalTable
 	disk      *diskCalls  // counts the calls that may wait for the disk; may be nil
 	watch     *storeWatch // notices a StoreLogs that hangs; may be nil
+	space     *nodeSpace  // may be nil
 	// appended is told about each fresh entry once it is durable or refused.
 	appended func(*Proposal)
 	// failed is told once about the error that poisoned the instance; it must
@@ -91,8 +92,12 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 		s.regrouping.Store(true)
 		defer s.regrouping.Store(false)
 	}
+	if s.space != nil {
+		s.space.beforeStore(entries)
+	}
 	fresh, err := s.append(entries)
 	for _, p := range fresh {
+		p.keepPromise()
 		s.appended(p)
 	}
 	if err != nil {

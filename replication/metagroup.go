@@ -77,6 +77,8 @@ type MetaConfig struct {
 	// Fatal is called when the node must stop: its disk cannot be trusted, or the
 	// log holds a command of a newer version. Never with a lock held.
 	Fatal func(error)
+	// MakeRoom is called when a write had no space, before it is tried again; may be nil.
+	MakeRoom func()
 }
 
 // MetaGroup is this node's part of the metadata group. All methods may be called

@@ -196,7 +196,11 @@ func (m *MetaGroup) startInstance(stores MetaStores) error {
 	machine := &metaMachine{group: m, state: metadata.NewState(), moved: facade.CommitMoved}
 	stores = &failStop{MetaStores: stores, failed: func(err error) {
 		facade.Silence()
-		m.config.Fatal(fmt.Errorf("metadata group: %w", err))
+		if !unwritten(err) { // else it was stopped while it waited for space
+			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
+		}
+	}, awaitSpace: func(tries int, err error) bool {
+		return m.awaitSpace(in, tries, err)
 	}, applied: func() uint64 { return max(machine.last.Load(), m.node.MetadataIndex()) }, watch: newStoreWatch(m.disk, func() uint64 { return 0 }, func() { m.diskHangs(in) })}
 	in.stores = stores
 	logs, err := raft.NewLogCache(cachedEntries, stores)
@@ -391,7 +395,7 @@ func (f *metaMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if f.failed.Load() {
 		return nil, errMachineStopped
 	}
-	return metaSnapshot{f.state.View()}, nil
+	return metaSnapshot{f.state.View(), f.group.config.Fatal}, nil
 }
 
 // Restore implements raft.FSM.
@@ -407,10 +411,18 @@ func (f *metaMachine) Restore(from io.ReadCloser) error {
 }
 
 // metaSnapshot is one view, which never changes.
-type metaSnapshot struct{ view *metadata.View }
+type metaSnapshot struct {
+	view  *metadata.View
+	fatal func(error)
+}
 
 // Persist implements raft.FSMSnapshot.
-func (s metaSnapshot) Persist(sink raft.SnapshotSink) error {
+func (s metaSnapshot) Persist(sink raft.SnapshotSink) (err error) {
+	defer func() {
+		if diskFailed(err) { // raft would try again, which is right where space was lacking
+			s.fatal(fmt.Errorf("metadata group: write a snapshot: %w", err))
+		}
+	}()
 	if err := s.view.WriteSnapshot(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}

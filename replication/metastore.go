@@ -77,13 +77,16 @@ func (s *boltStores) Snapshots() raft.SnapshotStore { return s.snapshots }
 // failStop are stores whose first failed write is the last: what it left on disk
 // is unknown, so nothing that this node votes or acknowledges in the group may
 // count any more. failed is told once, and has silenced the group's transport when
-// it returns.
+// it returns. A write that only lacks space waits for it, like one to a disk that hangs:
+// raft says nothing meanwhile, and a leader gives way (metastuck.go).
 type failStop struct {
 	MetaStores
-	failed   func(error)
-	watch    *storeWatch   // notices a call that stores entries and hangs; may be nil
-	applied  func() uint64 // the last entry of this log that was applied since the start, 0 for none
-	poisoned atomic.Bool
+	failed  func(error)
+	watch   *storeWatch   // notices a call that stores entries and hangs; may be nil
+	applied func() uint64 // the last entry of this log that was applied since the start, 0 for none
+	// awaitSpace is called before each further try of a write that had no space; false gives up.
+	awaitSpace func(tries int, err error) bool
+	poisoned   atomic.Bool
 }
 
 var (
@@ -99,6 +102,9 @@ func (s *failStop) write(what string, do func() error) error {
 		return errPoisonedMeta
 	}
 	err := do()
+	for tries := 1; unwritten(err) && s.awaitSpace != nil && s.awaitSpace(tries, err); tries++ {
+		err = do()
+	}
 	if err == nil {
 		return nil
 	}

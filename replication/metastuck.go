@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"time"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/segment"
@@ -76,4 +78,22 @@ func (m *MetaGroup) elect(in *metaInstance, term segment.Term, others []raft.Ser
 	electOneOf(in.facade, in.stopped, term, others, func(id raft.ServerID, err error) {
 		m.logger.Debug("no election of the metadata leader started", "at", string(id), "err", err)
 	})
+}
+
+// awaitSpace pauses after a write that had no space, and reports whether the instance still runs.
+func (m *MetaGroup) awaitSpace(in *metaInstance, tries int, err error) bool {
+	const pause, quiet = 100 * time.Millisecond, 10
+	if m.config.MakeRoom != nil {
+		m.config.MakeRoom()
+	}
+	if tries == quiet {
+		m.logger.Warn("the cluster's metadata cannot change on this broker until its volume has space", "err", err)
+	}
+	select {
+	case <-time.After(pause):
+		return true
+	case <-in.stopped:
+	case <-m.ctx.Done():
+	}
+	return false
 }

@@ -40,6 +40,8 @@ type partitionConfig struct {
 	stable     raft.StableStore   // term and vote of this group
 	timings    Timings            // of raft
 	disk       *diskState         // of the folder that all partitions are in; may be nil
+	space      *nodeSpace         // of its volume, and of the peers'
+	internal   bool               // its records may use the reserve
 	logger     *slog.Logger
 	network    transport.Network             // to the other nodes
 	heartbeats *transport.Heartbeats         // of all groups; may be nil
@@ -89,6 +91,8 @@ type Partition struct {
 
 	settings   atomic.Pointer[logSettings] // see configureLogs
 	configured *metadata.Topic             // as last looked at; the reconciler's alone
+
+	starved atomic.Bool // it has refused entries for lack of space, and its leader waits
 
 	probation probation
 	relieving atomic.Bool // a goroutine of restarts hands leadership over for a replica on probation
@@ -176,7 +180,7 @@ func (p *Partition) Failed() error {
 // must have passed segment.Check, or have been built by this process. Propose
 // waits for room in the queue until ctx ends, in the order of the calls; batches
 // enter the log in that order too. It never fails: the proposal says what came
-// of the batch.
+// of the batch. vfs.ErrNoSpace is a definite refusal that passes (space.go).
 func (p *Partition) Propose(ctx context.Context, frame []byte, guard Guard) *Proposal {
 	header, err := segment.DecodeHeader(frame)
 	if err != nil {
@@ -190,7 +194,12 @@ func (p *Partition) Propose(ctx context.Context, frame []byte, guard Guard) *Pro
 		// In StoreLogs it would look like another history, which stops the replica.
 		return failedProposal(fmt.Errorf("a frame of %d bytes is no batch of records of %d bytes", len(frame), header.FrameSize()))
 	}
-	return p.enqueue(ctx, newProposal(frame, header, guard))
+	proposal := newProposal(frame, header, guard)
+	if err := p.admit(proposal); err != nil {
+		p.proposals.refuse(header)
+		return failedProposal(err)
+	}
+	return p.enqueue(ctx, proposal)
 }
 
 func (p *Partition) enqueue(ctx context.Context, proposal *Proposal) *Proposal {

@@ -68,6 +68,9 @@ type Proposal struct {
 	handle  uint64
 	barrier bool
 
+	meter    *spaceMeter  // that has promised it space
+	promised atomic.Int64 // in bytes, until it is appended or refused
+
 	settled atomic.Bool
 	done    chan struct{}
 	result  Result
@@ -107,6 +110,7 @@ func (p *Proposal) resolve(result Result, err error) {
 	if !p.settled.CompareAndSwap(false, true) {
 		return
 	}
+	p.keepPromise()
 	p.result, p.err = result, err
 	close(p.done)
 }

@@ -78,6 +78,10 @@ func (h *Host) reconcileLoop() {
 			pause = reconcileRetry
 			continue
 		}
+		if diskFailed(err) {
+			h.fatal(err)
+			return
+		}
 		h.logger.Error("replicas do not match the metadata yet", "retry_in", pause, "err", err)
 		retry.Reset(pause)
 		pause = min(2*pause, reconcileRetryMost)
@@ -105,6 +109,9 @@ const maxTold = 5
 // several joins the failures of many replicas: a few of them and how many they are.
 func several(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	if i := slices.IndexFunc(errs, diskFailed); i > 0 { // it must be among those that are named
+		errs[0], errs[i] = errs[i], errs[0]
+	}
 	if more := len(errs) - maxTold; more > 0 {
 		errs = append(errs[:maxTold:maxTold], fmt.Errorf("and %d more replicas", more))
 	}
@@ -253,7 +260,7 @@ func (h *Host) open(opened []assignment) error {
 			h.fatal(err)
 			return err
 		}
-		if mayPass(err) {
+		if mayPass(err) || diskFailed(err) {
 			return fmt.Errorf("open replica %s/%d: %w", a.topic.Name, a.partition, err)
 		}
 		if err != nil {
@@ -313,7 +320,9 @@ func (h *Host) removeDeleted(view *metadata.View) (failed error) {
 		}
 		for _, p := range h.partitionsOf(record.ID) {
 			h.dropPartition(p.group)
-			if err := p.Close(); err != nil {
+			if err := p.Close(); diskFailed(err) {
+				return err
+			} else if err != nil {
 				h.logger.Warn("closing a deleted replica", "topic", record.Name, "err", err)
 			}
 		}

@@ -136,6 +136,8 @@ func (h *Host) partitionConfig(a assignment, l *log.Log) partitionConfig {
 		options:    h.logOptions(a),
 		stable:     h.votes.Group(a.group()),
 		timings:    h.config.Timings.withDefaults(),
+		space:      h.space,
+		internal:   a.topic.Internal,
 		disk:       h.disk,
 		logger:     h.logger,
 		fatal:      h.fatalFor(h.dir(a)),
@@ -157,6 +159,7 @@ func (p *Partition) facade(l *log.Log, roleChanged func()) (*transport.Facade, e
 		Group: p.group, LocalID: p.local, Network: p.network, Source: frames{l}, LastKnownCommitted: l.Applied,
 		Base: func() segment.Index { return l.FirstIndex() - 1 }, OnCommitted: l.NoteCommitted, Catchup: p.copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.seed,
 		Heartbeats: p.heartbeats, OnInSync: func() { p.announce(p) }, OnLoss: p.proposeNothing, OnRole: roleChanged, Logger: p.logger,
+		Admit:   p.takes,
 		Belongs: func(id raft.ServerID) bool { return slices.Contains(serverIDs(p.assigned()), id) },
 	})
 }

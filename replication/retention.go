@@ -89,7 +89,7 @@ func (r *retainer) run() {
 }
 
 // reclaim frees the space of what was trimmed. Without space for a new manifest it
-// tries again at the next check.
+// tries again at the next check, or when shedLoop says so.
 func (r *retainer) reclaim() {
 	r.mu.Lock()
 	pending := r.pending
@@ -97,13 +97,14 @@ func (r *retainer) reclaim() {
 	r.mu.Unlock()
 	for p := range pending {
 		p.tidyStaging()
+		p.space.makeRoom(0)
 		var fatal *log.FatalError
 		switch err := p.Log().Reclaim(); {
 		case err == nil || errors.Is(err, log.ErrClosed):
 		case errors.As(err, &fatal):
 			r.host.fatal(err)
 		default:
-			r.host.logger.Warn("could not free trimmed segments", "topic", p.topic, "partition", p.group.Partition, "err", err)
+			r.host.logger.Debug("could not free trimmed segments", "topic", p.topic, "partition", p.group.Partition, "err", err)
 			r.mu.Lock()
 			r.pending[p] = struct{}{}
 			r.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/seeding"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
 )
 
 // Seeding brings a replica back into step that is below its leader's log: the entries
@@ -94,6 +95,9 @@ func (p *Partition) seed(ctx context.Context, r transport.SeedRequest) error {
 	defer p.leaveSeed(job)
 	select {
 	case <-job.done:
+		if errors.Is(job.err, log.ErrNoSpace) {
+			return errors.Join(job.err, p.shedAll(ctx, r))
+		}
 		return job.err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -194,15 +198,23 @@ func (p *Partition) seedOnce(ctx context.Context, job *seedJob) error {
 			if seed.Index != r.Index || seed.Term != r.IndexTerm {
 				return nil, fmt.Errorf("%w: it ends with entry %d of term %d, not with %d of %d", log.ErrSeedDamaged, seed.Index, seed.Term, r.Index, r.IndexTerm)
 			}
+			p.space.makeRoom(0)
 			opened, err := log.OpenStaging(p.options, seed)
 			if err != nil {
 				return nil, err
+			}
+			room := func(n int64) error { return vfs.Room(p.options.FS, p.options.Dir, n) }
+			if len(seed.Files) == 1 { // it has no records, and frees all that are here
+				room = func(int64) error { return nil }
+			}
+			if err := room(seed.Bytes() - opened.Kept()); err != nil {
+				return nil, errors.Join(err, opened.Close())
 			}
 			staging = opened
 			p.copied.Store(opened.Kept())
 			p.logger.Info("replica is being seeded: it gets the sealed segments of its leader as files", "topic", p.topic,
 				"partition", p.group.Partition, "from", r.Node, "up_to", r.Index, "bytes", seed.Bytes(), "kept", opened.Kept())
-			return countedSink{opened, &p.copied}, nil
+			return countedSink{opened, &p.copied, room}, nil
 		}}
 	defer p.copied.Store(0)
 	if _, err := fetch.Run(ctx); err != nil {
@@ -220,13 +232,17 @@ func (p *Partition) seedOnce(ctx context.Context, job *seedJob) error {
 // of the log; 0 while none is under way.
 func (p *Partition) Copied() int64 { return p.copied.Load() }
 
-// countedSink counts what is written.
+// countedSink counts what is written, and keeps it out of the reserve.
 type countedSink struct {
 	*log.Staging
 	copied *atomic.Int64
+	room   func(int64) error
 }
 
 func (s countedSink) Write(data []byte) error {
+	if err := s.room(int64(len(data))); err != nil {
+		return err
+	}
 	err := s.Staging.Write(data)
 	if err == nil {
 		s.copied.Add(int64(len(data)))
@@ -335,6 +351,9 @@ func (p *Partition) tidyStaging() {
 	default:
 	}
 	if err := log.RemoveStaging(p.options.FS, p.options.Dir); err != nil {
+		if diskFailed(err) {
+			p.fatal(err)
+		}
 		p.logger.Warn("could not remove what was copied for nothing", "topic", p.topic, "partition", p.group.Partition, "err", err)
 		return
 	}

@@ -32,7 +32,11 @@ func (s stableStore) Set(key, value []byte) error {
 		return errPoisoned
 	}
 	defer s.disk.begin()()
-	return s.StableStore.Set(key, value)
+	err := s.StableStore.Set(key, value)
+	if diskFailed(err) { // raft only refuses the vote
+		s.failed(err)
+	}
+	return err
 }
 
 // SetUint64 implements raft.StableStore: the current term, and the term of a vote.

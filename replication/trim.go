@@ -102,7 +102,8 @@ func (p *Partition) proposeTrim(ctx context.Context, term segment.Term, t segmen
 //
 // A member that has acknowledged nothing for longer than patience is not waited for: one
 // broker that is gone must not fill the disks of all others. It is seeded when it is
-// back, with what is committed (seed.go), and counts for nothing that is not there.
+// back, with what is committed (seed.go), and counts for nothing that is not there. Nor is
+// one whose volume is full: it is the trim that it waits for (shed.go).
 func (p *Partition) acknowledged(term segment.Term) (through segment.Index, slowest raft.ServerID) {
 	in, since := p.current(), p.ledSince.Load()
 	if in == nil || since == nil {
@@ -120,7 +121,7 @@ func (p *Partition) acknowledged(term segment.Term) (through segment.Index, slow
 		if heard.Before(*since) {
 			heard = *since
 		}
-		if member.ID == p.local || now.Sub(heard) > p.patience {
+		if member.ID == p.local || now.Sub(heard) > p.patience || p.space.full(member.ID) {
 			continue
 		}
 		if match.Index < through || slowest == "" {

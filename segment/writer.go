@@ -257,6 +257,9 @@ func (w *Writer) write(frames [][]byte, total, now int64) error {
 const (
 	allocationUnit = 4 << 10
 	allocationStep = 4 << 20
+	// allocationShare is which part of the free space a segment takes ahead at most: a thousand
+	// of them must not fill a volume with zeros.
+	allocationShare = 256
 )
 
 // reserve makes room for a round of total bytes, zeroed. It grows by half of what the segment has, between 4 KiB and
@@ -274,8 +277,11 @@ func (w *Writer) reserve(total int64) error {
 	if need <= w.allocated {
 		return nil
 	}
-	goal := need + min(max(need/2, allocationUnit), allocationStep)
-	goal = (goal + allocationUnit - 1) / allocationUnit * allocationUnit
+	ahead := min(max(need/2, allocationUnit), allocationStep)
+	if space, err := w.fsys.Space(w.dir); err == nil {
+		ahead = min(ahead, space.Free/allocationShare)
+	}
+	goal := (need + ahead + allocationUnit - 1) / allocationUnit * allocationUnit
 	err := w.file.Preallocate(w.allocated, goal-w.allocated)
 	if errors.Is(err, vfs.ErrNoSpace) {
 		// A trim is what makes room on a full disk: it must not need more than it is long.

@@ -8,6 +8,10 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
+// LowSpaceTag is a tagged field of Millrace's own on a directory of DescribeLogDirs. It is there
+// while the broker refuses records for lack of space, and holds a line for people.
+const LowSpaceTag = RecoverTag + 16
+
 // DescribeLogDirs (key 35). Version 2 is flexible, 3 adds an error code of the
 // whole, 4 the size of the volume. A broker has one directory, its data folder,
 // and answers for the replicas on itself; what is copied for one counts.
@@ -16,7 +20,11 @@ func handleDescribeLogDirs(_ context.Context, n *node, r *request) (kmsg.Respons
 	view := n.cluster.View()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = n.dataDir
-	dir.TotalBytes, dir.UsableBytes = -1, -1 // not known
+	space := n.cluster.DiskSpace()
+	dir.TotalBytes, dir.UsableBytes = space.Total, space.Free
+	if space.Low {
+		dir.UnknownTags.Set(LowSpaceTag, []byte(space.String()))
+	}
 	if body.Topics == nil {
 		for t := range view.Topics() {
 			dir.Topics = appendLogs(dir.Topics, n, t, nil)

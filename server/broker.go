@@ -152,7 +152,8 @@ func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Co
 		OpenFiles: openSegments(fileLimit()), Balance: settings.balance, Rebalance: settings.rebalance, Logger: c.Logger,
 		Policy:            func(t *metadata.Topic) replication.Policy { return policyOf(t, settings) },
 		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait,
-		CopyRates: func(v *metadata.View) (give, take int64) { return settings.copyRates(metadata.NodeID(c.NodeID), v) },
+		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.copyRates(metadata.NodeID(c.NodeID), v) },
+		DiskReserve: settings.number("millrace.disk.reserve"),
 		Fatal: func(err error) {
 			select {
 			case b.fatal <- err:

@@ -32,6 +32,8 @@ type cluster interface {
 	Partition(topic segment.TopicID, partition int32) (partition, bool)
 	// ReplicaFailed is why the replica on this node is out of its group, or nil.
 	ReplicaFailed(topic segment.TopicID, partition int32) error
+	// DiskSpace measures the data volume of this broker.
+	DiskSpace() replication.DiskSpace
 	// Change makes a change of the metadata, from any broker, and returns once it
 	// is visible in View. A refusal is a *metadata.Refusal.
 	Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error)

@@ -89,7 +89,7 @@ func proposalFailure(err error) *failure {
 	case errors.Is(err, replication.ErrNotLeader), errors.Is(err, replication.ErrClosed):
 		return fail(kerr.NotLeaderForPartition, "")
 	case errors.Is(err, vfs.ErrNoSpace):
-		return fail(kerr.KafkaStorageError, "the data volume is full")
+		return fail(kerr.KafkaStorageError, err.Error())
 	default: // unknown, the context's end included
 		return fail(kerr.RequestTimedOut, "the outcome is unknown: the record may have been written")
 	}

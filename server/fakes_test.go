@@ -97,6 +97,8 @@ func (c *fakeCluster) Partition(topic segment.TopicID, number int32) (partition,
 	return p, ok
 }
 
+func (c *fakeCluster) DiskSpace() replication.DiskSpace { return replication.DiskSpace{} }
+
 func (c *fakeCluster) ReplicaFailed(topic segment.TopicID, number int32) error {
 	p, ok := c.Partition(topic, number)
 	if !ok {

@@ -48,6 +48,9 @@ func (h hostCluster) ReplicaFailed(topic segment.TopicID, number int32) error {
 	return h.host.ReplicaFailed(topic, number)
 }
 
+// DiskSpace implements cluster.
+func (h hostCluster) DiskSpace() replication.DiskSpace { return h.host.DiskSpace() }
+
 // Change implements cluster.
 func (h hostCluster) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
 	result, _, err := h.host.Meta().Change(ctx, cmd)

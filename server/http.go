@@ -148,6 +148,8 @@ type health struct {
 	UnderReplicated int `json:"under_replicated"`
 	// BrokersDown are the registered brokers that this one cannot reach.
 	BrokersDown []int32 `json:"brokers_down"`
+	// DisksFull are the brokers that refuse records for lack of space.
+	DisksFull []int32 `json:"disks_full,omitempty"`
 }
 
 // healthz shows the cluster as seen from this broker; it is 200 also when the
@@ -157,6 +159,9 @@ func (s *httpServer) healthz(w http.ResponseWriter, _ *http.Request) {
 	view := n.cluster.View()
 	h := health{Controller: controllerID(n), Brokers: view.BrokerCount(), Topics: view.TopicCount(), BrokersDown: []int32{}}
 	for b := range view.Brokers() {
+		if s.broker.host.LowOnSpace(b.Node) {
+			h.DisksFull = append(h.DisksFull, int32(b.Node))
+		}
 		if !n.alive(b.Node) {
 			h.BrokersDown = append(h.BrokersDown, int32(b.Node))
 		}
@@ -172,7 +177,7 @@ func (s *httpServer) healthz(w http.ResponseWriter, _ *http.Request) {
 			}
 		}
 	}
-	h.Healthy = h.Controller >= 0 && h.Leaderless == 0 && h.UnderReplicated == 0 && len(h.BrokersDown) == 0
+	h.Healthy = h.Controller >= 0 && h.Leaderless == 0 && h.UnderReplicated == 0 && len(h.BrokersDown)+len(h.DisksFull) == 0
 	writeJSON(w, http.StatusOK, h)
 }
 

@@ -284,6 +284,8 @@ func absent(err error, known uint64) (absence, bool) {
 		return absence{}, false
 	}
 	switch remote.Code {
+	case CodeNoSpace:
+		return absence{unknown: true, full: true, announced: known}, true
 	case CodeGroupUnknown, CodeOtherReplica, CodeUnknownMethod: // the last: a node that is just starting
 		return absence{unknown: true, announced: known}, true
 	default:

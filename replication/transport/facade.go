@@ -101,6 +101,10 @@ type FacadeConfig struct {
 	// raft accepted proves everything up to index to be committed, and that this log
 	// holds it. May be nil.
 	OnCommitted func(index segment.Index)
+	// Admit is asked whether there is space for a leader's entries, all of which may be committed
+	// already, before raft sees them; stored is called when it has. After a refusal the leader
+	// waits for a "group up". May be nil.
+	Admit func(entries []*raft.Log, committed bool) (stored func(), ok bool)
 	// OnInSync is told, in a goroutine that sends to the follower, that one is in sync that
 	// was not a moment ago. That it is no longer nobody is told: time alone does that. May
 	// be nil.

@@ -33,6 +33,8 @@ const (
 	// CodeBadEntries: the entries of an AppendEntries are damaged or contradict
 	// themselves. Nothing of it was stored.
 	CodeBadEntries = FirstFacadeCode + 6
+	// CodeNoSpace: the replica has no room for the entries. It will say "group up" when it may have.
+	CodeNoSpace = FirstFacadeCode + 7
 )
 
 // maxArriving bounds the requests of one group that wait for raft: each replica
@@ -141,6 +143,14 @@ func (f *Facade) receiveAppend(ctx context.Context, sender raft.ServerID, r *wir
 	if err := check(args.Entries); err != nil {
 		f.config.Logger.Warn("entries refused", "group", f.config.Group.String(), "from", string(sender), "err", err)
 		return nil, &RemoteError{Code: CodeBadEntries, Message: err.Error()}
+	}
+	if f.config.Admit != nil && len(args.Entries) > 0 {
+		last, _ := lastEntry(args)
+		stored, ok := f.config.Admit(args.Entries, last <= args.LeaderCommitIndex)
+		if !ok {
+			return nil, &RemoteError{Code: CodeNoSpace, Message: "the volume is full"}
+		}
+		defer stored()
 	}
 	clampCommit(args)
 	answer, err := f.deliver(ctx, raft.RPC{Command: args})

@@ -11,6 +11,9 @@ import (
 type absence struct {
 	// unknown: the peer answered that it has no such replica. Else it is down.
 	unknown bool
+	// full: it has the replica, without space. That is waited for in the same way, but still
+	// follows: its leader goes on serving reads.
+	full bool
 	// announced is how often the replica had said "group up" before the call was
 	// sent. The announcement and the answer travel on different connections: one
 	// that arrived in between is the reason to try again at once, and waiting for

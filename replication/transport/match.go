@@ -150,7 +150,7 @@ func (f *Facade) levelLocked(pr *progress, now time.Time) {
 func (f *Facade) missed(p *replica, why absence) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	p.progress.match.Away, p.unknown = true, why.unknown
+	p.progress.match.Away, p.unknown = true, why.unknown && !why.full
 	f.checkMajorityLocked()
 }
 

@@ -92,6 +92,10 @@ const (
 	MethodLeaderless Method = 28
 	// MethodHeartbeats is raft's heartbeats of many groups.
 	MethodHeartbeats Method = 29
+	// MethodSpaceLevel says how short of disk space a node is.
+	MethodSpaceLevel Method = 40
+	// MethodLogStart asks the leader of partitions where their logs begin.
+	MethodLogStart Method = 41
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -101,6 +105,7 @@ var methodNames = [...]string{
 	MethodRaftTimeoutNow: "RaftTimeoutNow", MethodRaftSnapshot: "RaftSnapshot", MethodGroupUp: "GroupUp",
 	MethodGossip: "Gossip", MethodGossipPull: "GossipPull", MethodForward: "Forward",
 	MethodMoveLeader: "MoveLeader", MethodQuorum: "Quorum", MethodSuspect: "Suspect",
+	MethodSpaceLevel: "SpaceLevel", MethodLogStart: "LogStart",
 	MethodSeedDescribe: "SeedDescribe", MethodSeedRead: "SeedRead",
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats",

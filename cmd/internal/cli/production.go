@@ -65,7 +65,7 @@ func (p *production) all(ctx context.Context, next func() (*client.Record, error
 	if err := p.client.Flush(waiting); err != nil {
 		p.abandon()
 	}
-	return p.outcome(ctx, errors.Join(inputErr, cause(waiting)))
+	return blameDisk(ctx, p.client, p.outcome(ctx, errors.Join(inputErr, cause(waiting))))
 }
 
 // send gives records to the client. The input is read by a goroutine that may be left

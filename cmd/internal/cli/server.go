@@ -116,6 +116,8 @@ func (o *serverOptions) explain(err error) error {
 		return advise(err, "see which program has the port of "+portFlag(err)+" with: lsof -nP -iTCP -sTCP:LISTEN").named(codeAddress)
 	case strings.HasPrefix(err.Error(), "listen on "): // before the errors of files: a port may be denied, too
 		return advise(err, portFlag(err)+" needs an address of this machine, or 0.0.0.0 for all, and a port that the user may open").named(codeListen)
+	case errors.Is(err, syscall.ENOSPC):
+		return advise(err, "remove nothing from the data folder by hand; see what is free with: df -h "+o.config.DataDir).named(codeStorage)
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
 		return advise(err, "the user needs to read and write "+o.config.DataDir).named(codePermission)
 	case errors.As(err, new(*fs.PathError)):

@@ -1,0 +1,261 @@
+package replication
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+const testReserve = 2 << 20
+
+// hostsOn are nodes on these disks, not started, with a reserve and the product's clocks.
+func hostsOn(t *testing.T, segmentBytes int64, disks ...*crashfs.FS) *hosts {
+	c := &hosts{T: t, network: transporttest.New(), reserve: testReserve, balance: Balance{Interval: time.Second},
+		policy: func(*metadata.Topic) Policy { return Policy{SegmentBytes: segmentBytes} }}
+	for i, disk := range disks {
+		n := &hostNode{cluster: c, id: metadata.NodeID(i + 1), fs: disk, logs: &logBuffer{}}
+		c.nodes = append(c.nodes, n)
+		t.Cleanup(func() {
+			if n.stop(); t.Failed() {
+				t.Logf("log of node %d:\n%s", n.id, n.logs.b.String())
+			}
+		})
+	}
+	return c
+}
+
+// withReserve runs a test in virtual time, on nodes that have a topic. None of them may end.
+func withReserve(t *testing.T, count int, segmentBytes int64, test func(*hosts, *metadata.Topic)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := hostsOn(t, segmentBytes, []*crashfs.FS{crashfs.New(1), crashfs.New(2), crashfs.New(3)}[:count]...)
+		for _, n := range c.nodes {
+			n.start()
+		}
+		c.ready()
+		topic := c.create("events", 1)
+		c.ledOn(topic, c.nodes[0])
+		test(c, topic)
+		for _, n := range c.nodes {
+			if n.logs.has("storage failed") {
+				t.Errorf("node %d has ended", n.id)
+			}
+		}
+	})
+}
+
+func (c *hosts) ledOn(topic *metadata.Topic, n *hostNode) {
+	c.Helper()
+	eventually(c.T, "the leader to be in its place", func() bool { return c.leader(topic, 0).space.node == n.id })
+}
+
+func paddedBatch(value uint64, size int) []byte {
+	return segment.Build([]segment.Record{{Value: append(binary.BigEndian.AppendUint64(nil, value), make([]byte, size)...)}}, segment.BuildOptions{})
+}
+
+// pour proposes up to so many batches of 64 KiB, and returns how many were acknowledged.
+func (c *hosts) pour(p *Partition, most int) (n int, err error) {
+	for ; n < most; n++ {
+		if _, err := await(c.Context(), p.Propose(c.Context(), paddedBatch(1, 64<<10), Guard{})); err != nil {
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+func (c *hosts) mustPour(topic *metadata.Topic, count int) {
+	c.Helper()
+	_, err := c.pour(c.leader(topic, 0), count)
+	must(c, err)
+}
+
+// trimBut trims all but the last records.
+func (c *hosts) trimBut(topic *metadata.Topic, keep segment.Offset) {
+	c.Helper()
+	p := c.leader(topic, 0)
+	_, err := p.Trim(c.Context(), p.Log().HighWatermark()-keep)
+	must(c, err)
+}
+
+func (n *hostNode) keepsFree(least int64) {
+	n.cluster.Helper()
+	if d := n.host.DiskSpace(); d.Free < least {
+		n.cluster.Errorf("node %d: %v", n.id, d)
+	}
+}
+
+func TestDefaultReserve(t *testing.T) {
+	for total, want := range map[int64]int64{1 << 40: 5 << 30, 20 << 30: 1 << 30, 10 << 20: 1 << 20} {
+		disk := crashfs.New(1)
+		disk.SetFree(total)
+		if got := newNodeSpace(&Config{FS: disk, DiskReserve: DefaultReserve}).look(); got.Reserve != want || got.Low {
+			t.Errorf("%+v, want a reserve of %d", got, want)
+		}
+	}
+}
+
+// TestReserveIsNotTouched: many writers at once, in no time at all, so that no timer helps.
+func TestReserveIsNotTouched(t *testing.T) {
+	withReserve(t, 1, 1<<30, func(c *hosts, _ *metadata.Topic) {
+		n, wide := c.nodes[0], c.create("wide", 8)
+		c.ready()
+		n.fs.SetFree(testReserve + 8<<20)
+		n.host.DiskSpace()
+		var writers sync.WaitGroup
+		acknowledged := make([]int, 32)
+		for i := range acknowledged {
+			p := c.leader(wide, int32(i/4))
+			writers.Go(func() {
+				var err error
+				if acknowledged[i], err = c.pour(p, 1000); !errors.Is(err, vfs.ErrNoSpace) {
+					c.Errorf("refused with %v", err)
+				}
+			})
+		}
+		writers.Wait()
+		n.keepsFree(testReserve)
+		for i := range int32(8) {
+			a, l := acknowledged[4*i:], c.leader(wide, i).Log()
+			if want := a[0] + a[1] + a[2] + a[3]; int(l.NextOffset()) != want || len(values(c.T, l)) != want {
+				c.Errorf("%d records, %d acknowledged", l.NextOffset(), want)
+			}
+		}
+		<-time.After(3 * spaceInterval) // virtual
+		c.produce(c.create("__positions", 1), 0, 1)
+		c.remove(wide)
+		c.produce(c.create("next", 1), 0, 1)
+		synctest.Wait()
+		if down, up := n.logs.count("down to its reserve"), n.logs.count("has room again"); down != 1 || up != 1 {
+			c.Errorf("the log says %d times that it begins, %d times that it is over", down, up)
+		}
+	})
+}
+
+// TestLowLeaderHandsOver: D3.
+func TestLowLeaderHandsOver(t *testing.T) {
+	withReserve(t, 3, 1<<30, func(c *hosts, topic *metadata.Topic) {
+		c.nodes[0].fs.SetFree(testReserve)
+		c.nodes[0].host.DiskSpace()
+		c.produce(topic, 0, 1)
+		p := c.leader(topic, 0)
+		role := p.Leadership()
+		<-time.After(2 * spaceBelieved) // virtual
+		if p.space.node == 1 || p.Leadership() != role {
+			c.Errorf("node %d has led, %+v, then %+v", p.space.node, role, p.Leadership())
+		}
+		c.nodes[0].fs.SetFree(-1)
+		c.ledOn(topic, c.nodes[0])
+	})
+}
+
+// TestLowFollower: D4. It neither stops the writes nor fills up, and there are several ways out.
+func TestLowFollower(t *testing.T) {
+	for name, tt := range map[string]struct {
+		segmentBytes int64
+		behind       int
+		keep         segment.Offset // by a trim; -1: the volume grows
+	}{
+		"space returns":                     {1 << 30, 20, -1},
+		"a trim within its log":             {256 << 10, 10, 20},
+		"a trim of everything":              {1 << 30, 20, 0},
+		"a seed has no room beside its log": {2 << 20, 70, 45},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReserve(t, 3, tt.segmentBytes, func(c *hosts, topic *metadata.Topic) {
+				n := c.nodes[2]
+				n.fs.SetFree(testReserve + 4<<20 + 512<<10)
+				n.host.DiskSpace()
+				c.mustPour(topic, 88+tt.behind)
+				<-time.After(3 * spaceInterval) // virtual
+				n.keepsFree(testReserve/2 - leastMargin)
+				if info, _ := n.host.Leader(topic.ID, 0); slices.Contains(info.InSync, n.id) {
+					c.Errorf("in sync: %v", info.InSync)
+				}
+				if tt.keep < 0 {
+					n.fs.SetFree(-1)
+				} else {
+					c.trimBut(topic, tt.keep)
+				}
+				last := c.produce(topic, 0, 7)
+				p, _ := n.host.Partition(topic.ID, 0)
+				eventually(c.T, "the follower to catch up", func() bool { return p.Log().HighWatermark() > last })
+				if got, want := len(values(c.T, p.Log())), len(values(c.T, c.leader(topic, 0).Log())); got != want {
+					c.Errorf("it has %d records of %d", got, want)
+				}
+			})
+		})
+	}
+}
+
+// TestLowMajority: the leader has room, and a record on its way when the followers have none.
+func TestLowMajority(t *testing.T) {
+	withReserve(t, 3, 1<<30, func(c *hosts, topic *metadata.Topic) {
+		c.mustPour(topic, 60)
+		synctest.Wait()
+		p := c.leader(topic, 0)
+		gate := make(chan struct{})
+		c.nodes[0].fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Stall: gate})
+		underWay := p.Propose(c.Context(), paddedBatch(1, 64<<10), Guard{})
+		for _, n := range c.nodes[1:] {
+			n.fs.SetFree(0)
+			n.host.DiskSpace()
+		}
+		close(gate)
+		_, err := await(c.Context(), underWay)
+		must(c, err)
+		<-time.After(spaceInterval) // virtual
+		if _, err := c.pour(p, 1); !errors.Is(err, vfs.ErrNoSpace) {
+			c.Fatalf("refused with %v", err)
+		}
+		c.trimBut(topic, 0)
+		c.produce(topic, 0, 1)
+	})
+}
+
+// TestVolumeThatOthersFill: to the last byte, and again whatever becomes free.
+func TestVolumeThatOthersFill(t *testing.T) {
+	for name, free := range map[string]func(*hosts, *metadata.Topic){
+		"trim":   func(c *hosts, topic *metadata.Topic) { c.trimBut(topic, 0) },
+		"delete": (*hosts).remove,
+		"start": func(c *hosts, topic *metadata.Topic) {
+			c.nodes[0].stop()
+			c.nodes[0].fs.SetFree(0)
+			c.nodes[0].start()
+			c.ready()
+			c.trimBut(topic, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReserve(t, 1, 1<<30, func(c *hosts, topic *metadata.Topic) {
+				other := c.create("other", 1)
+				c.produce(other, 0, 1)
+				c.mustPour(topic, 80)
+				for range 3 {
+					<-time.After(spaceInterval) // virtual
+					c.nodes[0].fs.SetFree(0)
+				}
+				free(c, topic)
+				c.produce(other, 0, 2)
+				eventually(c.T, "new spare space", func() bool { return c.nodes[0].host.space.spare.size.Load() >= spareLeast })
+			})
+		})
+	}
+}
+
+func FuzzDecodeStarts(f *testing.F) {
+	f.Add(encodeStarts([]logStart{{Replica: 1, Start: 2, Base: 3, BaseTerm: 4}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if starts, err := decodeStarts(b); err == nil && !slices.Equal(encodeStarts(starts), b) {
+			t.Errorf("%x is %+v", b, starts)
+		}
+	})
+}
