@@ -62,7 +62,12 @@ func (m *MetaGroup) watchLeadership(in *metaInstance) {
 // earlier terms this leader knows less than was acknowledged.
 func (m *MetaGroup) lead(in *metaInstance) {
 	term := in.raft.CurrentTerm()
-	if err := m.becomeReady(in); err != nil || in.raft.CurrentTerm() != term {
+	err := m.becomeReady(in)
+	// A disk that hung, or had no space, may have outlasted the try, and nobody else will lead.
+	for err != nil && in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term && !in.hasResigned() && m.pause(leaderInterval) == nil {
+		err = m.becomeReady(in)
+	}
+	if err != nil || in.raft.CurrentTerm() != term {
 		m.logger.Debug("metadata leader", "term", term, "err", err)
 		return
 	}
