@@ -105,7 +105,7 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 		if !bySize && !b.times.expired(r.Age, now) {
 			return start, false
 		}
-		if b.last > min(through, l.applied) {
+		if b.last > through || b.next > l.highWatermark {
 			return start, true
 		}
 		start, spare = b.next, spare-size

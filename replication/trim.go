@@ -95,7 +95,7 @@ func (p *Partition) proposeTrim(ctx context.Context, term segment.Term, t segmen
 }
 
 // acknowledged is the last entry of which this leader knows, in its term, that every
-// member of the group holds it, learners included, and that is applied here; and the
+// member of the group holds it, learners included, and that is committed; and the
 // member that has acknowledged least, none where this replica is alone. What a member
 // acknowledged to an earlier leader says nothing about this one's log, so it is 0 as
 // long as one has acknowledged nothing in this term.
@@ -113,7 +113,8 @@ func (p *Partition) acknowledged(term segment.Term) (through segment.Index, slow
 	if members.Error() != nil {
 		return 0, ""
 	}
-	through = p.Log().Applied()
+	// The log hears of the entries of an election only with the next one, which may be this trim.
+	through = max(p.Log().Applied(), segment.Index(in.raft.CommitIndex()))
 	matches, now := in.facade.Matches(term), time.Now()
 	for _, member := range members.Configuration().Servers {
 		match := matches[member.ID]
