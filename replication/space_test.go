@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment"
@@ -226,6 +227,14 @@ func TestVolumeThatOthersFill(t *testing.T) {
 	for name, free := range map[string]func(*hosts, *metadata.Topic){
 		"trim":   func(c *hosts, topic *metadata.Topic) { c.trimBut(topic, 0) },
 		"delete": (*hosts).remove,
+		"retention after an election": func(c *hosts, topic *metadata.Topic) {
+			c.nodes[0].stop()
+			c.retentionInterval = time.Second
+			c.policy = func(*metadata.Topic) Policy {
+				return Policy{SegmentBytes: 1 << 30, Delete: true, Retention: log.Retention{Age: time.Second, Bytes: -1}}
+			}
+			c.nodes[0].start()
+		},
 		"start": func(c *hosts, topic *metadata.Topic) {
 			c.nodes[0].stop()
 			c.nodes[0].fs.SetFree(0)

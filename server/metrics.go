@@ -13,6 +13,9 @@ func (b *Broker) metrics() http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(
 		counter("storage_torn_tails_total", "Logs whose unfinished last write was cut when they were opened.", b.host.TornTails),
+		gauge("storage_disk_free_bytes", "What is free on the data volume, the reserve included.", func() int64 { return b.host.DiskSpace().Free }),
+		gauge("storage_disk_total_bytes", "The size of the data volume.", func() int64 { return b.host.DiskSpace().Total }),
+		gauge("storage_disk_reserve_bytes", "What records leave free on the data volume.", func() int64 { return b.host.DiskSpace().Reserve }),
 	)
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }

@@ -7,12 +7,34 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // minima are the classes, and how many cases each must have: some four fifths of what it
 // has, so that a test that ends early, or is not run any more, does not pass for one
 // that found nothing.
 var minima = map[string]int{
+	"EIO: checkpoint":    7,
+	"EIO: data":          48,
+	"EIO: folder":        17,
+	"EIO: header":        9,
+	"EIO: index":         14,
+	"EIO: manifest":      9,
+	"EIO: metadata":      16,
+	"EIO: node.json":     5,
+	"EIO: votes":         12,
+	"ENOSPC: checkpoint": 7,
+	"ENOSPC: data":       30,
+	"ENOSPC: header":     9,
+	"ENOSPC: index":      11,
+	"ENOSPC: manifest":   9,
+	"ENOSPC: metadata":   8,
+	"ENOSPC: node.json":  5,
+	"ENOSPC: votes":      9,
+	"real: I/O error":    2,
+	"real: full ext4":    6,
+	"real: full tmpfs":   6,
+
 	"crash: adopt":               60,
 	"crash: append":              130,
 	"crash: checkpoint, close":   210,
@@ -61,7 +83,12 @@ func countCases(tests []*test) error {
 		total += counts[class]
 	}
 	fmt.Printf("%-32s %8d\n\n", "all", total)
-	return judgeCases(counts, minima)
+	least := maps.Clone(minima)
+	if !canMount() {
+		fmt.Print("NOT RUN: the cases on real file systems, which take root and Linux\n\n")
+		maps.DeleteFunc(least, func(class string, _ int) bool { return strings.HasPrefix(class, "real: ") })
+	}
+	return judgeCases(counts, least)
 }
 
 // judgeCases finds the classes with too few cases, and those without a minimum.

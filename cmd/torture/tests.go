@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -42,6 +43,11 @@ var (
 	countsCases  = regexp.MustCompile(`\bcases\(t, |\.Attr\("cases"`)
 )
 
+// mounting is the folder of the tests on real file systems.
+const mounting = "cmd/internal/volumes"
+
+func canMount() bool { return runtime.GOOS == "linux" && os.Geteuid() == 0 }
+
 // choose finds the names of the tests, by folder: all of the engine, and elsewhere, where
 // all would take too long, those in files that count cases.
 func choose(root fs.FS) (map[string][]string, error) {
@@ -73,11 +79,11 @@ func survey(into, within string, named *regexp.Regexp) ([]*test, error) {
 	}
 	var tests []*test
 	for _, dir := range slices.Sorted(maps.Keys(chosen)) {
-		if !strings.HasPrefix(dir, within) {
+		if !strings.HasPrefix(dir, within) || dir == mounting && !canMount() {
 			continue
 		}
 		binary := filepath.Join(into, path.Base(dir)+".test")
-		build := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "test", "-c", "-trimpath", "-o", binary, "./"+dir)
+		build := exec.Command(cmp.Or(os.Getenv("GO"), "go"), "test", "-c", "-trimpath", "-tags=mounts", "-o", binary, "./"+dir)
 		if out, err := build.CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("build the tests of %s: %w\n%s", dir, err, out)
 		}
@@ -98,6 +104,10 @@ func survey(into, within string, named *regexp.Regexp) ([]*test, error) {
 
 // observe finds out what the test does.
 func (t *test) observe() error {
+	if t.dir == mounting { // it has no crashing file system
+		t.counts = true
+		return nil
+	}
 	begun := time.Now()
 	out, err := t.run(crashfs.EnvReport + "=1")
 	t.cost = time.Since(begun)
