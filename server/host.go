@@ -51,6 +51,9 @@ func (h hostCluster) ReplicaFailed(topic segment.TopicID, number int32) error {
 // DiskSpace implements cluster.
 func (h hostCluster) DiskSpace() replication.DiskSpace { return h.host.DiskSpace() }
 
+// LowOnSpace implements cluster.
+func (h hostCluster) LowOnSpace(node metadata.NodeID) bool { return h.host.LowOnSpace(node) }
+
 // Change implements cluster.
 func (h hostCluster) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
 	result, _, err := h.host.Meta().Change(ctx, cmd)

@@ -159,7 +159,7 @@ func (s *httpServer) healthz(w http.ResponseWriter, _ *http.Request) {
 	view := n.cluster.View()
 	h := health{Controller: controllerID(n), Brokers: view.BrokerCount(), Topics: view.TopicCount(), BrokersDown: []int32{}}
 	for b := range view.Brokers() {
-		if s.broker.host.LowOnSpace(b.Node) {
+		if n.cluster.LowOnSpace(b.Node) {
 			h.DisksFull = append(h.DisksFull, int32(b.Node))
 		}
 		if !n.alive(b.Node) {

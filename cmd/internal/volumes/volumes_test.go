@@ -102,9 +102,6 @@ func (b *broker) says(command string, code int, text string) string {
 	if c.ProcessState.ExitCode() != code || !strings.Contains(string(out), text) {
 		b.Fatalf("%s: %v, want %d and %q:\n%s", command, c.ProcessState, code, text, out)
 	}
-	if code != 0 {
-		b.Logf("%s:\n%s", command, out)
-	}
 	return string(out)
 }
 
