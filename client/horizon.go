@@ -67,6 +67,18 @@ func (h *horizon) beyond(r *Record) bool {
 	return r.Offset >= h.ends[topicPartition{r.Topic, r.Partition}]
 }
 
+// skipped takes a record beyond the end. If the last one before the end never came, because it
+// was compacted away, it returns one that stands for it.
+func (h *horizon) skipped(r *Record) (last *Record, gone bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	tp := topicPartition{r.Topic, r.Partition}
+	if position, ok := h.left[tp]; !ok || position < 0 {
+		return nil, false
+	}
+	return &Record{Topic: r.Topic, Partition: r.Partition, LeaderEpoch: r.LeaderEpoch, Offset: h.ends[tp] - 1}, true
+}
+
 // advance notes that the record has been dealt with.
 func (h *horizon) advance(r *Record) {
 	h.mu.Lock()

@@ -247,6 +247,10 @@ func (s *Subscription) hand(ctx context.Context, yield func(*Record, error) bool
 	s.mu.Unlock()
 
 	if s.horizon != nil && s.horizon.beyond(record) {
+		if last, gone := s.horizon.skipped(record); gone {
+			s.Finish(last)
+			s.horizon.advance(last)
+		}
 		return true, true
 	}
 	if !record.Attrs.IsControl() && !yield(record, nil) {
