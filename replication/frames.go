@@ -17,7 +17,7 @@ var _ transport.Source = frames{}
 // ReadEntries implements transport.Source.
 func (f frames) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []transport.EntryHeader, error) {
 	bytes, infos, err := f.log.ReadEntries(first, count, maxBytes)
-	if errors.Is(err, log.ErrNotFound) && first < f.log.FirstIndex() {
+	if errors.Is(err, log.ErrNotFound) && first <= f.log.ReplayBase() {
 		return nil, nil, transport.ErrTrimmed
 	}
 	if err != nil {

@@ -369,7 +369,7 @@ func appliedAll(l *log.Log) bool {
 			return false
 		}
 		switch info.Kind {
-		case segment.KindRecords, segment.KindVoid, segment.KindTrim:
+		case segment.KindRecords, segment.KindVoid, segment.KindTrim, segment.KindHorizon:
 			return false
 		}
 	}

@@ -60,6 +60,8 @@ type Config struct {
 	// RetentionWait is how long trims keep files for a member that acknowledges nothing;
 	// then it is seeded when it is back. An hour without.
 	RetentionWait time.Duration
+	// Cleaner says how logs are compacted.
+	Cleaner Cleaner
 	// CopyRates bounds, in bytes a second, what this node gives to replicas that are new
 	// or far behind, and what it takes in as files for its own. It is asked again whenever
 	// the metadata changes, and must not wait; 64 MiB each without.
@@ -186,6 +188,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		return nil, errors.Join(h.explainFull(err), h.closeParts(), h.closeNode())
 	}
 	h.retainer.clock = newClockWatch(machineClock(), h.node.Clock())
+	h.workers.Go(newCleaner(h).run)
 	h.workers.Go(h.detector.run)
 	h.workers.Add(5)
 	go h.retainer.run()

@@ -87,6 +87,7 @@ type Partition struct {
 	failure    atomic.Pointer[error]
 	trimming   atomic.Pointer[Proposal] // the last trim that retention proposed
 	heldBack   bool                     // retention waited for a member at its last check; the retainer's alone
+	cleaning   cleaning                 // the cleaner's alone
 	looked     segment.Index            // the log's end when its folder was last looked for; lostLoop's alone
 
 	settings   atomic.Pointer[logSettings] // see configureLogs

@@ -157,7 +157,7 @@ func (h *Host) partitionConfig(a assignment, l *log.Log) partitionConfig {
 func (p *Partition) facade(l *log.Log, roleChanged func()) (*transport.Facade, error) {
 	return transport.NewFacade(transport.FacadeConfig{
 		Group: p.group, LocalID: p.local, Network: p.network, Source: frames{l}, LastKnownCommitted: l.Applied,
-		Base: func() segment.Index { return l.FirstIndex() - 1 }, OnCommitted: l.NoteCommitted, Catchup: p.copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.seed,
+		Base: l.ReplayBase, TermOf: l.TermOf, OnCommitted: l.NoteCommitted, Catchup: p.copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.seed,
 		Heartbeats: p.heartbeats, OnInSync: func() { p.announce(p) }, OnLoss: p.proposeNothing, OnRole: roleChanged, Logger: p.logger,
 		Admit:   p.takes,
 		Belongs: func(id raft.ServerID) bool { return slices.Contains(serverIDs(p.assigned()), id) },

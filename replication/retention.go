@@ -29,6 +29,8 @@ type Policy struct {
 	Delete bool
 	// Retention says which records are kept; retention.ms and retention.bytes.
 	Retention log.Retention
+	// Compaction is nil unless the topic is compacted; cleanup.policy.
+	Compaction *log.Compaction
 }
 
 const (

@@ -86,7 +86,11 @@ func pollUntil(ctx context.Context, done func() bool) error {
 // a later one, what was acknowledged before may be news to nobody and still not be what
 // this leader's log holds.
 func (p *Partition) proposeTrim(ctx context.Context, term segment.Term, t segment.Trim) *Proposal {
-	frame := segment.EncodeTrim(0, t)
+	return p.proposeInternal(ctx, term, segment.EncodeTrim(0, t))
+}
+
+// proposeInternal is proposeTrim of any internal frame.
+func (p *Partition) proposeInternal(ctx context.Context, term segment.Term, frame []byte) *Proposal {
 	header, err := segment.DecodeHeader(frame)
 	if err != nil {
 		return failedProposal(err)
@@ -105,6 +109,13 @@ func (p *Partition) proposeTrim(ctx context.Context, term segment.Term, t segmen
 // back, with what is committed (seed.go), and counts for nothing that is not there. Nor is
 // one whose volume is full: it is the trim that it waits for (shed.go).
 func (p *Partition) acknowledged(term segment.Term) (through segment.Index, slowest raft.ServerID) {
+	return p.heldByAll(term, func(member raft.ServerID, silent time.Duration) bool {
+		return silent > p.patience || p.space.full(member)
+	})
+}
+
+// heldByAll is acknowledged with any rule for who is not waited for.
+func (p *Partition) heldByAll(term segment.Term, excused func(member raft.ServerID, silent time.Duration) bool) (through segment.Index, slowest raft.ServerID) {
 	in, since := p.current(), p.ledSince.Load()
 	if in == nil || since == nil {
 		return 0, ""
@@ -122,7 +133,7 @@ func (p *Partition) acknowledged(term segment.Term) (through segment.Index, slow
 		if heard.Before(*since) {
 			heard = *since
 		}
-		if member.ID == p.local || now.Sub(heard) > p.patience || p.space.full(member.ID) {
+		if member.ID == p.local || excused(member.ID, now.Sub(heard)) {
 			continue
 		}
 		if match.Index < through || slowest == "" {

@@ -151,7 +151,7 @@ func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Co
 		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
 		OpenFiles: openSegments(fileLimit()), Balance: settings.balance, Rebalance: settings.rebalance, Logger: c.Logger,
 		Policy:            func(t *metadata.Topic) replication.Policy { return policyOf(t, settings) },
-		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait,
+		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait, Cleaner: settings.cleaner(),
 		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.copyRates(metadata.NodeID(c.NodeID), v) },
 		DiskReserve: settings.number("millrace.disk.reserve"),
 		Fatal: func(err error) {

@@ -133,7 +133,9 @@ func TestPolicyOf(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(tt.want, policyOf(&metadata.Topic{Configs: tt.topic, Internal: tt.internal}, settings)); diff != "" {
+		got := policyOf(&metadata.Topic{Configs: tt.topic, Internal: tt.internal}, settings)
+		got.Compaction = nil // see TestCompactionPolicy
+		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}

@@ -229,11 +229,13 @@ func (s offsetsStore) Load(ctx context.Context, number int32, term segment.Term,
 		return err
 	}
 	records := p.Log()
-	for next, limit := records.StartOffset(), records.HighWatermark(); next < limit; {
+	// To the end as it is by then: a write of unknown outcome may yet be committed, and
+	// compaction remove the record before it.
+	for next := records.StartOffset(); next < records.HighWatermark(); {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("load partition %d: %w", number, err)
 		}
-		if next, err = loadSlice(records, next, limit, each); err != nil {
+		if next, err = loadSlice(records, next, records.HighWatermark(), each); err != nil {
 			return fmt.Errorf("load partition %d: %w", number, err)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 var topicKeys = []configKey{
 	{name: "cleanup.policy", kind: kmsg.ConfigTypeList, value: "delete", oneOf: []string{"delete", "compact"},
 		broker: []synonym{{key: "log.cleanup.policy"}},
-		doc:    "What happens to old records: delete removes whole segments by time or size, compact keeps the last record of each key. Records of a compacted topic must have keys."},
+		doc:    "What happens to old records: delete removes whole segments by time or size, compact keeps the last record of each key; both, or empty for neither. Records of a compacted topic must have keys."},
 	{name: "compression.gzip.level", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: 9, doc: "Level for compression.type=gzip; kept for compatibility, the broker chooses the level."},
 	{name: "compression.lz4.level", kind: kmsg.ConfigTypeInt, value: "9", low: 1, high: 17, doc: "Level for compression.type=lz4; kept for compatibility, the broker chooses the level."},
 	{name: "compression.type", kind: kmsg.ConfigTypeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"},
@@ -32,7 +32,7 @@ var topicKeys = []configKey{
 	{name: "follower.replication.throttled.replicas", kind: kmsg.ConfigTypeList, value: "", doc: "Replicas whose catching up is throttled on the follower's side."},
 	{name: "index.interval.bytes", kind: kmsg.ConfigTypeInt, value: "4096", doc: "Has no effect: an index entry covers at most 4 KiB of data."},
 	{name: "leader.replication.throttled.replicas", kind: kmsg.ConfigTypeList, value: "", doc: "Replicas whose catching up is throttled on the leader's side."},
-	{name: "max.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, doc: "The longest time a record stays uncompacted, in milliseconds."},
+	{name: "max.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.cleaner.max.compaction.lag.ms"}}, doc: "The age in milliseconds at which a record makes compaction due, also in the segment being written; at least min.compaction.lag.ms."},
 	{name: "max.message.bytes", kind: kmsg.ConfigTypeInt, value: "1048588", low: segment.HeaderSize, high: maxBatchBytes, broker: []synonym{{key: "message.max.bytes"}},
 		doc: "The largest record batch accepted, in bytes, as sent and as stored."},
 	{name: "message.timestamp.after.max.ms", kind: kmsg.ConfigTypeLong, value: "3600000", broker: []synonym{{key: "log.message.timestamp.after.max.ms"}}, doc: "How far a record's timestamp may lie in the future, in milliseconds."},
@@ -111,6 +111,7 @@ func policyOf(topic *metadata.Topic, broker *brokerSettings) replication.Policy 
 	for _, name := range splitList(topicValue("cleanup.policy", topic.Configs, broker)) {
 		policy.Delete = policy.Delete || name == "delete" && !topic.Internal
 	}
+	policy.Compaction = compactionOf(topic, broker, policy)
 	return policy
 }
 

@@ -97,6 +97,8 @@ type FacadeConfig struct {
 	// were removed because every member of the group holds them: a follower that
 	// cannot say so itself is not asked for less. May be nil.
 	Base func() segment.Index
+	// TermOf is the term of an entry, also below Base; false if it is not known. May be nil.
+	TermOf func(segment.Index) (segment.Term, bool)
 	// OnCommitted is told, before the answer goes out, that a leader's request which
 	// raft accepted proves everything up to index to be committed, and that this log
 	// holds it. May be nil.

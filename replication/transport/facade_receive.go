@@ -153,6 +153,7 @@ func (f *Facade) receiveAppend(ctx context.Context, sender raft.ServerID, r *wir
 		defer stored()
 	}
 	clampCommit(args)
+	f.skipBelowBase(args)
 	answer, err := f.deliver(ctx, raft.RPC{Command: args})
 	if err != nil {
 		return nil, err

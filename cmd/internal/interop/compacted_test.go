@@ -1,0 +1,40 @@
+//go:build interop
+
+package interop
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// TestKcatReadsCompactedTopic: gaps within batches and between them, and emptied batches.
+func TestKcatReadsCompactedTopic(t *testing.T) {
+	c := start(t)
+	c.topic("table")
+	long := strings.Repeat("x", 500)
+	for _, lines := range []string{"a:" + long + "\nb:1\na:2\n", "a:3\n", "c:4\n", "a:5\nc:\n", "d:" + long + "\nd:8\n"} {
+		c.run(lines, "-P", "-t", "table", "-K", ":", "-Z", "-z", "zstd", "-X", "enable.idempotence=true")
+	}
+	var configs []kadm.AlterConfig
+	for name, value := range map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "delete.retention.ms": "0"} {
+		configs = append(configs, kadm.AlterConfig{Name: name, Value: &value})
+	}
+	if _, err := c.admin.AlterTopicConfigs(t.Context(), configs, "table"); err != nil {
+		t.Fatal(err)
+	}
+	read := func(args ...string) string {
+		return c.run("", append([]string{"-C", "-t", "table", "-e", "-f", `%o %k=%s\n`}, args...)...)
+	}
+	const want = "1 b=1\n5 a=5\n8 d=8\n"
+	for limit := time.Now().Add(2 * patience); read() != want; {
+		if time.Now().After(limit) {
+			t.Fatalf("kcat reads %q", read())
+		}
+	}
+	c.same("a batch a fetch", want, read("-X", "fetch.message.max.bytes=1"))
+	c.same("inflated", want, read("-X", "client.software.name=without-codecs"))
+	c.same("from within a gap", "5 a=5\n8 d=8\n", read("-o", "2"))
+}

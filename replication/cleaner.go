@@ -1,0 +1,165 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/time/rate"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// Each replica compacts its own log, at its own time, so replicas differ in bytes and in which
+// old records they still have. Why none of them ever has a key that its log says is deleted:
+//
+//   - A log drops a tombstone only after it has durably dropped all earlier records of the key.
+//   - Entries are sent as they were appended or not at all: a compacted segment has none. So a
+//     replica that follows gets every tombstone, from whichever leader.
+//   - One that needs an entry which is compacted is seeded. That replaces all that it has by the
+//     segments of one replica as they were at one moment; what an earlier copy has left is kept
+//     only where it is the same bytes.
+//
+// None of that rests on a clock, or on the clean horizon. The horizon spares those who are there
+// from being seeded: the leader moves it to what every member holds, and leaves out only those
+// that are silent for longer than delete.retention.ms.
+
+// Cleaner says how a node compacts; zero values stand for the defaults.
+type Cleaner struct {
+	// Interval is the pause between two looks at all compacted partitions; 15 seconds.
+	Interval time.Duration
+	// Horizons is the least time between two horizons that a replica proposes; a minute.
+	Horizons time.Duration
+	// Rate bounds what is read and written together, in bytes a second; 128 MiB.
+	Rate int64
+	// MapBytes bounds the memory for keys, see log.Cleaning; 128 MiB.
+	MapBytes int64
+}
+
+const (
+	defaultCleanerInterval = 15 * time.Second
+	defaultCleanerRate     = 128 << 20
+	defaultCleanerMap      = 128 << 20
+	defaultHorizons        = time.Minute
+	// cleanerRest is for how many intervals a log is left alone after a failure.
+	cleanerRest = 20
+)
+
+// errGivesSeed ends the compaction of a log that is being copied.
+var errGivesSeed = errors.New("another replica is seeded from this log")
+
+// cleaner compacts the logs of a node, one after the other, on one goroutine.
+type cleaner struct {
+	host   *Host
+	clock  clockWatch
+	budget *rate.Limiter
+}
+
+// cleaning is what the cleaner keeps of a partition: the times, on its monotonic clock, before
+// which it proposes no horizon, and does not compact.
+type cleaning struct{ propose, compact time.Duration }
+
+func newCleaner(h *Host) *cleaner {
+	return &cleaner{host: h, clock: newClockWatch(machineClock(), h.node.Clock()),
+		budget: rate.NewLimiter(rate.Limit(orDefault(h.config.Cleaner.Rate, defaultCleanerRate)), segment.ChunkFar)}
+}
+
+func (c *cleaner) run() {
+	for {
+		select {
+		case <-c.host.stop:
+			return
+		case <-time.After(orDefault(c.host.config.Cleaner.Interval, defaultCleanerInterval)):
+			c.each(c.propose) // all first: other nodes wait for it
+			c.each(c.compact)
+		}
+	}
+}
+
+// each does something for the replicas of compacted topics. After a jump of the wall clock it
+// rests as retention does: consumers were promised time to see tombstones.
+func (c *cleaner) each(do func(*Partition, log.Compaction, time.Time)) {
+	for topic := range c.host.meta.View().Topics() {
+		policy := c.host.policy(topic).Compaction
+		for i := 0; policy != nil && i < len(topic.Partitions); i++ {
+			now, steady := c.clock.look()
+			if !steady || c.host.context.Err() != nil {
+				return
+			}
+			if p, here := c.host.Partition(topic.ID, int32(i)); here && p.Failed() == nil && !c.givesSeed(p.Log()) {
+				do(p, *policy, now)
+			}
+		}
+	}
+}
+
+func (c *cleaner) horizons() time.Duration {
+	return orDefault(c.host.config.Cleaner.Horizons, defaultHorizons)
+}
+
+// givesSeed reports whether a log was copied from lately. It stays as it is then, and so does its
+// horizon: else a copy that takes longer than the time between two compactions would never end.
+func (c *cleaner) givesSeed(l *log.Log) bool { return time.Since(l.LastSeedRead()) < c.horizons()/2 }
+
+// propose moves the clean horizon where this node leads and that achieves something. It waits
+// for nothing: what does not come about is proposed again.
+func (c *cleaner) propose(p *Partition, policy log.Compaction, now time.Time) {
+	role, l := p.Leadership(), p.Log()
+	if !role.Ready || c.clock.elapsed() < p.cleaning.propose {
+		return
+	}
+	through, _ := p.heldByAll(role.Term, func(_ raft.ServerID, silent time.Duration) bool {
+		return silent > max(policy.DeleteRetention, transport.InSyncLag) // not between two heartbeats, however soon tombstones go
+	})
+	horizon, due := l.NextHorizon(policy, now, through)
+	if !due || vfs.Room(p.options.FS, p.options.Dir, segment.ChunkFar) != nil {
+		return
+	}
+	p.cleaning.propose = c.clock.elapsed() + c.horizons()
+	full, cancel := context.WithCancel(context.Background())
+	cancel() // a queue without room is not waited for
+	p.proposeInternal(full, role.Term, segment.EncodeHorizon(0, horizon))
+}
+
+// compact does what is due in one log. Damage that it meets, the log reports itself.
+func (c *cleaner) compact(p *Partition, policy log.Compaction, now time.Time) {
+	h, l, begun := c.host, p.Log(), c.clock.elapsed()
+	if begun < p.cleaning.compact {
+		return
+	}
+	worked := 0
+	err := l.Compact(policy, log.Cleaning{Now: now, MapBytes: orDefault(h.config.Cleaner.MapBytes, defaultCleanerMap),
+		Pace: func(bytes int) error {
+			worked += bytes
+			return c.pace(l, bytes)
+		}})
+	switch {
+	case errors.As(err, new(*log.FatalError)):
+		h.fatal(err)
+	case errors.Is(err, log.ErrClosed), errors.Is(err, errGivesSeed), h.context.Err() != nil:
+	case err != nil:
+		rest := cleanerRest * orDefault(h.config.Cleaner.Interval, defaultCleanerInterval)
+		p.cleaning.compact = c.clock.elapsed() + rest
+		h.logger.Warn("could not compact a log", "topic", p.topic, "partition", p.group.Partition, "again_in", rest, "err", err)
+	case worked > 0:
+		h.logger.Debug("compacted a log", "topic", p.topic, "partition", p.group.Partition, "bytes", l.Size(),
+			"read_and_written", worked, "took", c.clock.elapsed()-begun)
+	}
+}
+
+// pace waits until the budget has paid for some bytes, and says why not to go on.
+func (c *cleaner) pace(l *log.Log, bytes int) error {
+	for ; bytes > 0; bytes -= c.budget.Burst() {
+		if err := c.budget.WaitN(c.host.context, min(bytes, c.budget.Burst())); err != nil {
+			return err
+		}
+	}
+	if c.givesSeed(l) {
+		return errGivesSeed
+	}
+	return nil
+}

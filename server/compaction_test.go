@@ -1,0 +1,88 @@
+package server
+
+import (
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+func TestCompactionPolicy(t *testing.T) {
+	type keys = map[string]string
+	for name, tt := range map[string]struct {
+		topic, broker     keys
+		internal, deletes bool
+		want              *log.Compaction
+	}{
+		"delete": {deletes: true},
+		"empty":  {topic: keys{"cleanup.policy": ""}},
+		"both": {topic: keys{"cleanup.policy": "compact, delete", "retention.ms": "4000"}, deletes: true,
+			want: &log.Compaction{DirtyRatio: 0.5, DeleteRetention: 24 * time.Hour, MergeBytes: 1 << 30, MergeSpan: time.Second}},
+		"broker": {broker: keys{"log.cleanup.policy": "compact", "log.cleaner.min.cleanable.ratio": "0.1", "log.cleaner.delete.retention.ms": maxLong,
+			"log.cleaner.min.compaction.lag.ms": "1000", "log.cleaner.max.compaction.lag.ms": "60000"},
+			want: &log.Compaction{DirtyRatio: 0.1, MinLag: time.Second, MaxLag: time.Minute, DeleteRetention: forEver * time.Millisecond, MergeBytes: 1 << 30}},
+		"internal": {topic: keys{"delete.retention.ms": "0"}, internal: true,
+			want: &log.Compaction{DirtyRatio: 0.5, DeleteRetention: time.Hour, MergeBytes: 1 << 30, RollBytes: internalRollBytes}},
+	} {
+		settings, err := newBrokerSettings(tt.broker)
+		succeeded(t, err)
+		got := policyOf(&metadata.Topic{Configs: tt.topic, Internal: tt.internal}, settings)
+		if diff := cmp.Diff(tt.want, got.Compaction); diff != "" || got.Delete != tt.deletes {
+			t.Errorf("%s: deletes %v %s", name, got.Delete, diff)
+		}
+	}
+}
+
+// bytesOf is the size of a topic's files, as far as they stand still.
+func bytesOf(config Config, topic string) (total int64) {
+	_ = filepath.Walk(filepath.Join(config.DataDir, "topics", topic), func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() {
+			total += info.Size()
+		}
+		return nil
+	})
+	return total
+}
+
+// TestCompactedPositions: what a broker gathered without compacting shrinks to kilobytes, with
+// the default configuration of the topic, and the next coordinator loads it.
+func TestCompactedPositions(t *testing.T) {
+	const commits = 100
+	config := testConfig(t)
+	var b *Broker
+	restart := func(backoff string) *kgo.Client {
+		if b != nil {
+			b.Kill()
+		}
+		config.Settings = map[string]string{"offsets.topic.num.partitions": "1", "log.cleaner.backoff.ms": backoff}
+		b = openBroker(t, config)
+		return newClient(t, []string{b.KafkaAddr()})
+	}
+	c := restart("3600000")
+	createTopic1(t, c, "t", 1, 1)
+	for n := range int64(commits) {
+		var offsets kadm.Offsets
+		offsets.Add(kadm.Offset{Topic: "t", At: n, LeaderEpoch: -1, Metadata: strings.Repeat("m", 2000)})
+		succeeded(t, kadm.NewClient(c).CommitAllOffsets(t.Context(), fmt.Sprint("g", min(n, 1)), offsets))
+	}
+	before := bytesOf(config, offsetsTopic)
+	restart("10")
+	eventually(t, "the positions take kilobytes", func() bool { return bytesOf(config, offsetsTopic) < 16<<10 })
+	t.Logf("%d bytes have become %d", before, bytesOf(config, offsetsTopic))
+	c = restart("10")
+	for group, want := range map[string]int64{"g0": 0, "g1": commits - 1} {
+		fetched, err := kadm.NewClient(c).FetchOffsets(t.Context(), group)
+		if got, ok := fetched.Lookup("t", 0); err != nil || !ok || got.At != want {
+			t.Errorf("%s is at %d, %v", group, got.At, err)
+		}
+	}
+}
