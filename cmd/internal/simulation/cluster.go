@@ -127,6 +127,9 @@ func policy(t *metadata.Topic) replication.Policy {
 	if size, err := strconv.ParseInt(t.Configs["segment.bytes"], 10, 64); err == nil {
 		p.SegmentBytes = size
 	}
+	if t.Name == tableTopic || t.Configs["cleanup.policy"] == "compact" {
+		p.Compaction = &eagerly
+	}
 	if t.Configs["millrace.durability"] == "replicated" {
 		p.FlushInterval = flushInterval
 	}
@@ -204,6 +207,7 @@ func (n *node) config(p *process, fsys vfs.FS, listener net.Listener) replicatio
 		RPCAddress: n.address(), KafkaAddress: n.host() + ":9092", Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(fsys, dir) },
 		Timings:    timings,
+		Cleaner:    cleaner,
 		Policy:     policy,
 		Logger:     p.logger,
 		Fatal: func(err error) {

@@ -15,7 +15,7 @@ func (n *node) slowSyncs(d time.Duration) (remove func()) {
 	var faults []*crashfs.Injected
 	for digit := range 10 { // the names of segments end so
 		faults = append(faults, n.disk.Inject(crashfs.Fault{
-			Op: crashfs.OpSync, PathContains: fmt.Sprintf("%d.log", digit), Repeat: true, Do: func() { time.Sleep(d) },
+			Op: crashfs.OpSync, PathEnds: fmt.Sprintf("%d.log", digit), Repeat: true, Do: func() { time.Sleep(d) },
 		}))
 	}
 	return func() {

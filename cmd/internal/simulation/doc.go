@@ -19,6 +19,7 @@
 //	members.go       replicas that leave their groups, and new ones that come
 //	losses.go        disks, folders and votes that are lost
 //	recreate.go      a topic that is deleted, and another one of its name
+//	table.go         a compacted topic, in two runs of seven, whose positions are compacted too
 //	disks.go         slow, hung and full disks
 //	disorder.go      requests out of order, and twice
 //	model.go         a partition's history, and when it is linearizable

@@ -107,6 +107,7 @@ type simulation struct {
 	ledger  *durability.Ledger
 	cluster *cluster
 	load    *load
+	table   *table         // nil in a run without compaction
 	steps   map[string]int // what was done to it, by name
 	holders [][]*node      // by partition: who has a replica in the end
 	logs    string
@@ -126,7 +127,14 @@ func (s *simulation) run(partitions int) error {
 	if s.cluster.topic, err = s.cluster.create(topic, partitions, s.configs(), s.rng.Uint64); err != nil {
 		return err
 	}
-	if _, err := s.cluster.create(positionsTopic, 1, nil, s.rng.Uint64); err != nil {
+	positions := map[string]string{}
+	if s.seed%7 >= 5 {
+		positions["cleanup.policy"] = "compact"
+		if err := s.startTable(); err != nil {
+			return err
+		}
+	}
+	if _, err := s.cluster.create(positionsTopic, 1, positions, s.rng.Uint64); err != nil {
 		return err
 	}
 	s.load.start(s.seed)
@@ -208,7 +216,7 @@ func (s *simulation) verify(m *mischief) error {
 		s.faults.Add(durability.LV, "after the last power cut: %v", err)
 		return err
 	}
-	if err := errors.Join(s.lastReadings(ends), s.lastPassing(m.passing)); err != nil {
+	if err := errors.Join(s.lastReadings(ends), s.lastPassing(m.passing), s.table.last()); err != nil {
 		return err
 	}
 	s.stopNodes()

@@ -79,6 +79,8 @@ type Fault struct {
 	// PathContains is a part of the path as it was passed to Open or the FS; ""
 	// matches all.
 	PathContains string
+	// PathEnds is how that path must end, besides.
+	PathEnds string
 	// Nth is which of the matching calls from now on, counted from 1; 0 is the
 	// first.
 	Nth int
@@ -146,7 +148,7 @@ func (d *FS) match(op Op, path string, after bool) *armed {
 	defer d.mu.Unlock()
 	var hit *armed
 	for _, a := range d.faults {
-		if (a.After != nil) != after || !strings.Contains(path, a.PathContains) {
+		if (a.After != nil) != after || !strings.Contains(path, a.PathContains) || !strings.HasSuffix(path, a.PathEnds) {
 			continue
 		}
 		if a.Op != op && a.Op != OpAny && (a.Op != OpChange || !op.changes()) {
