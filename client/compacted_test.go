@@ -17,7 +17,8 @@ import (
 func TestCompactedTopic(t *testing.T) {
 	cluster := millracetest.Start(t, millracetest.Setting("log.cleaner.backoff.ms", "10"), millracetest.Setting("group.initial.rebalance.delay.ms", "0"),
 		millracetest.Setting("offsets.topic.num.partitions", "1"), millracetest.Setting("log.cleaner.max.compaction.lag.ms", "1"),
-		millracetest.Setting("log.cleaner.delete.retention.ms", "0"))
+		millracetest.Setting("log.cleaner.delete.retention.ms", "0"), millracetest.Setting("log.cleanup.policy", "compact"),
+		millracetest.Setting("millrace.cleaner.horizon.interval.ms", "10"))
 	c := cluster.Client()
 	topic := newTopic(t, c, 1)
 	for _, batch := range []string{"a=0 b=1 a=2", "a=3", "c=4", "a=5 c", "d=7 d=8 a"} { // each of another producer
@@ -38,18 +39,13 @@ func TestCompactedTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer admin.Close()
-	if _, err := admin.AlterTopicConfigs(limited(t), []kadm.AlterConfig{{Name: "cleanup.policy", Value: kadm.StringPtr("compact")}}, topic); err != nil {
-		t.Fatal(err)
-	}
 	read := func(c *client.Client, options ...client.SubscribeOption) []string {
-		sub := subscribe(t, c, append(options, client.Topics(topic))...)
-		defer sub.Close()
-		return values(t, sub)
+		return values(t, subscribe(t, c, append(options, client.Topics(topic))...))
 	}
 	want := []string{"1", "8", ""}
 	for ctx := limited(t); !slices.Equal(read(c, client.Until(client.End())), want); {
 		if ctx.Err() != nil {
-			t.Fatal("the topic is not compacted")
+			t.Fatalf("the topic has %q", read(c, client.Until(client.End())))
 		}
 	}
 	for _, option := range []kgo.Opt{kgo.FetchMaxPartitionBytes(1), kgo.SoftwareNameAndVersion("without-codecs", "1")} {

@@ -66,6 +66,7 @@ var brokerKeys = []configKey{
 	{name: "max.incremental.fetch.session.cache.slots", kind: kmsg.ConfigTypeInt, value: "1000", doc: "The most incremental fetch sessions kept."},
 	{name: "message.max.bytes", kind: kmsg.ConfigTypeInt, value: "1048588", low: 61, high: maxBatchBytes, doc: "Default of the topic key max.message.bytes."},
 	{name: "millrace.batch.inflated.max.bytes", kind: kmsg.ConfigTypeLong, value: "104857600", low: 1 << 10, high: 1 << 31, doc: "Default of the topic key of this name."},
+	{name: "millrace.cleaner.horizon.interval.ms", kind: kmsg.ConfigTypeLong, value: "60000", low: 1, doc: "The least time between two entries by which a leader lets compaction go ahead, in milliseconds; for half of it a log that was copied from is left alone. Lower it in tests."},
 	{name: "millrace.compression", kind: kmsg.ConfigTypeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, doc: "Default of the topic key of this name."},
 	{name: "millrace.disk.reserve", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, doc: "How many bytes of the data volume are kept free, 1 MiB at least: producers are refused before, while reads, deletions and consumer groups go on. -1: 5 GiB or 5% of the volume, whichever is smaller; 0: none."},
 	{name: "millrace.drained", kind: kmsg.ConfigTypeBoolean, value: "false", shared: true, doc: "Whether this broker is drained: it gets no new replica, and no leadership that another broker can have. Kept in the cluster's metadata; altered with cluster drain and undrain, or IncrementalAlterConfigs."},

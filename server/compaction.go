@@ -52,6 +52,7 @@ func compactionOf(topic *metadata.Topic, broker *brokerSettings, policy replicat
 func (s *brokerSettings) cleaner() replication.Cleaner {
 	return replication.Cleaner{
 		Interval: milliseconds(s.number("log.cleaner.backoff.ms")),
+		Horizons: milliseconds(s.number("millrace.cleaner.horizon.interval.ms")),
 		Rate:     s.number("log.cleaner.io.max.bytes.per.second"),
 		MapBytes: s.number("log.cleaner.dedupe.buffer.size"),
 	}

@@ -86,7 +86,7 @@ func start(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	nodes, err := localcluster.New(localcluster.Config{Binary: testbinary.Build(t), Dir: t.TempDir(), Ports: ports,
-		Args: []string{"-c", "group.initial.rebalance.delay.ms=0", "-c", "log.cleaner.backoff.ms=200"}})
+		Args: []string{"-c", "group.initial.rebalance.delay.ms=0", "-c", "log.cleaner.backoff.ms=200", "-c", "millrace.cleaner.horizon.interval.ms=200"}})
 	if err != nil {
 		t.Fatal(err)
 	}
