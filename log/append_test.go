@@ -117,7 +117,7 @@ func TestRollOrder(t *testing.T) {
 	trace := disk.Trace()
 	mustAppend(t, l, batchOfRecords(1, 1, 1900, 2, 0))
 	want := []string{
-		"sync 0.idx", "truncate 0.log", "sync 0.log", "rename 0.hdr", "sync folder",
+		"sync 0.idx", "truncate 0.log", "sync 0.log", "rename 0.hdr",
 		"create 7.log", "create 7.idx", "write 7.idx", "rename 7.hdr", "sync folder",
 		"rename manifest", "sync folder", "write 7.log", "sync 7.log",
 	}

@@ -79,7 +79,9 @@ func (l *Log) mayRemove(base segment.Offset, dropped bool) error {
 func (l *Log) claim(m *manifest, c *checkpoint, left leftovers) error {
 	fsys, dir := l.options.FS, l.options.Dir
 	if !l.options.CleanStop {
-		if err := writeManifest(fsys, dir, m); err != nil {
+		// One sync of the folder is for both: what either needs of the other was durable
+		// before it was first written.
+		if err := placeManifest(fsys, dir, m); err != nil {
 			return err
 		}
 		if err := vfs.WriteFile(fsys, filepath.Join(dir, checkpointName), c.encode()); err != nil {

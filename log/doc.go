@@ -29,7 +29,7 @@
 //	flush.go       Flusher: appends that are synced later
 //	roll.go        closing a segment and beginning the next; rolling.go says when
 //	truncate.go    CutFrom, and the cut on the disk
-//	trim.go        the log start moves: trims applied, and their space freed
+//	trim.go        the log start moves: trims applied, and their space freed; trimahead.go
 //	retention.go   what has expired; when segments were appended to
 //	horizon.go     Compaction: what may be compacted, and when it is due
 //	compact.go     Compact and its passes; keymap.go has the last offset of each key,
@@ -92,13 +92,13 @@
 //
 // Roll. Between two frames, and only if the segment holds a record:
 //  1. the index and the length of the old segment are made durable, then its
-//     header with the seal;
+//     header is replaced by one with the seal;
 //  2. the files of the new one are created, its header file made durable, then
-//     their names;
+//     their names, and that of the sealed header;
 //  3. the manifest that lists it replaces the old one;
 //  4. frames are written to it.
 //
-// After a crash in 1 or 2 the last listed segment is sealed, and is opened for
+// After a crash in 1 or 2 the last listed segment may be sealed, and is opened for
 // writing again; the files of the new one are not listed and hold nothing, and are
 // removed. An unlisted segment that holds data cannot come from a crash: that is
 // corruption, and nothing is removed.
@@ -142,6 +142,12 @@
 // A crash between two swaps leaves a log that is compacted in front and not behind, which says
 // the same of every key: a record goes only for a later one that is committed, and a tombstone
 // only in a later pass than the one that has durably removed all before it.
+//
+// A replica without space for the entries before a trim applies it ahead of them
+// (TrimAhead), up to its durable checkpoint. On the disk that is a checkpoint and a trim.
+//
+// Topic delete. The folder goes as a whole, in any order; see package replication for why
+// what a crash leaves of it is never a replica again.
 //
 // Checkpoint. It names only what is applied, and that is synced before it: frames first,
 // then the index, then the checkpoint, by rename.

@@ -149,7 +149,7 @@ func TestNoFailedSyncIsBelieved(t *testing.T) {
 				if fault.Fired() == 0 {
 					must(t, err)
 					must(t, l.Close())
-					if nth < 8 {
+					if nth < 7 {
 						t.Errorf("only %d of op %v", nth-1, op)
 					}
 					break

@@ -159,6 +159,14 @@ func writeManifest(fsys vfs.FS, dir string, m *manifest) error {
 	return nil
 }
 
+// placeManifest replaces the manifest; the caller syncs the folder.
+func placeManifest(fsys vfs.FS, dir string, m *manifest) error {
+	if err := vfs.PlaceFile(fsys, filepath.Join(dir, manifestName), wrapSwitch(m)); err != nil {
+		return fmt.Errorf("write manifest: %w", err)
+	}
+	return nil
+}
+
 // exists reports whether there is a file.
 func exists(fsys vfs.FS, name string) (bool, error) {
 	_, err := fsys.Stat(name)

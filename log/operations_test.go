@@ -271,7 +271,37 @@ func TestCrashInRetention(t *testing.T) {
 		"reclaim": func(t *testing.T, disk *crashfs.FS) *operation {
 			l, op := trimming(t, smallOptions(disk.Mount()))
 			op.run = func() error { return errors.Join(applyAll(l), l.Reclaim()) }
+			trimmed := op.also
+			op.also = func(l *Log, done bool) error {
+				// Each name that is left costs the start three files, and there may be thousands.
+				if m, err := readManifest(l.options.FS, testDir); err != nil || done && len(m.dropped) > 0 {
+					return fmt.Errorf("the manifest has not forgotten what was removed: %v", err)
+				}
+				return trimmed(l, done)
+			}
 			return op
+		},
+		"ahead of the log": func(t *testing.T, disk *crashfs.FS) *operation {
+			l, op := filled(t, deferring(disk), 10)
+			op.run = func() error {
+				return errors.Join(applyAll(l), l.TrimAhead(segment.Trim{Start: 99, Through: 99}), l.Reclaim())
+			}
+			op.also = func(l *Log, done bool) error {
+				if l.StartOffset() > l.HighWatermark() || done && l.FirstIndex() != 9 {
+					return fmt.Errorf("first index %d, offsets %d to %d", l.FirstIndex(), l.StartOffset(), l.HighWatermark())
+				}
+				return nil
+			}
+			return op
+		},
+		"after a manifest whose sync failed": func(t *testing.T, disk *crashfs.FS) *operation {
+			l, op := trimming(t, smallOptions(disk.Mount()))
+			must(t, errors.Join(applyAll(l), l.WriteCheckpoint()))
+			disk.Inject(crashfs.Fault{Op: crashfs.OpSyncDir})
+			if l.Reclaim() == nil {
+				t.Fatal("no sync has failed")
+			}
+			return op.opens(op.options(wreck{disk: disk, killed: true}), nil)
 		},
 		"left to the next start": func(t *testing.T, disk *crashfs.FS) *operation {
 			o := smallOptions(disk.Mount())
@@ -306,6 +336,18 @@ func TestCrashInSwitch(t *testing.T) {
 			return op
 		},
 	})
+}
+
+// TestSwitchThatHasReturnedIsOver: its mark must not come back, or a later start would put
+// whatever is in the folder seed by then in the place of the log.
+func TestSwitchThatHasReturnedIsOver(t *testing.T) {
+	disk := crashfs.New(1)
+	l, _ := filled(t, smallOptions(disk.Mount()), 2)
+	must(t, errors.Join(l.Close(), Adopt(smallOptions(disk.Mount()), 0xbeef)))
+	disk.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+	if m, err := readManifest(disk, testDir); err != nil || m.switching {
+		t.Errorf("the manifest is %+v: %v", m, err)
+	}
 }
 
 func TestCrashInAdopt(t *testing.T) {

@@ -1,7 +1,9 @@
 package log
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -121,20 +123,33 @@ func (l *Log) writeTo(p *part, w *segment.Writer) error {
 // lostName is an empty file that says that the end of the log is lost, until SettleEnd.
 const lostName = "end.lost"
 
-// markLost notes, durably, that appends are missing which were not synced when the
+// markLost notes that appends are missing which were not synced when the
 // machine went down; before anything is changed, since a later Open does not see it any
 // more. A sealed segment was synced, and nothing was written behind it. What an earlier
-// process has noted is noted again: it may not be on the disk.
+// process has noted is noted again: it may not be on the disk. The name becomes durable before
+// header or frames change: with claim, or after a clean stop with the copy of what is cut.
 func (l *Log) markLost(p *part, r segment.Report) error {
 	down := p.header.Unsynced() && p.header.Seal == nil && !l.options.SameBoot && !l.options.CleanStop
 	if !down && r.Class != segment.ClassLost && !l.recovery.Lost {
 		return nil
 	}
 	l.recovery.Lost = true
-	if err := vfs.WriteFile(l.options.FS, filepath.Join(l.options.Dir, lostName), nil); err != nil {
+	if err := placeEmpty(l.options.FS, filepath.Join(l.options.Dir, lostName)); err != nil {
 		return fmt.Errorf("note that the end is lost: %w", err)
 	}
 	return nil
+}
+
+// placeEmpty gives a name, anew if it is there, to an empty file, which has nothing to sync.
+func placeEmpty(fsys vfs.FS, name string) error {
+	file, err := fsys.Create(name + vfs.TempSuffix)
+	if err == nil {
+		err = file.Close()
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return fsys.Rename(name+vfs.TempSuffix, name)
 }
 
 // visit adds a frame behind the checkpoint to the state.

@@ -108,7 +108,7 @@ func finishSwitch(fsys vfs.FS, dir string, m *manifest) error {
 	}
 	done := *m
 	done.switching = false
-	if err := writeManifest(fsys, dir, &done); err != nil {
+	if err := placeManifest(fsys, dir, &done); err != nil { // until the sync below, Open does the switch again
 		return err
 	}
 	*m = done

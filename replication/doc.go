@@ -125,6 +125,20 @@
 // is seeded. After a change of leadership nothing is removed until every member has
 // acknowledged something to the new one, or the hour is over.
 //
+// # What a crash leaves of a topic delete
+//
+//  1. The metadata commits a delete record, which names the brokers that it waits for.
+//  2. Each of them, once it has caught up in this start, closes its replicas, and for one
+//     after the other has its votes forgotten, durably, and removes its folder.
+//  3. It syncs the topic's folder, and removes that if it is empty.
+//  4. It confirms; the record goes with the last confirmation.
+//
+// Before 1 nothing has changed. After a crash in 2 or 3 any files of a folder may be left, but
+// not its votes, so that it is no replica; the record still waits, and the next start does it
+// all again, by the names of the folders. Only what is durable is confirmed, so no folder comes
+// back that nobody knows, but for the topic's empty one. A new topic of that name has another
+// id, and other folders.
+//
 // # Seeding
 //
 // A leader whose follower needs an entry that was trimmed says "get everything up to

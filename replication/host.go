@@ -233,10 +233,9 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	if err := h.openNode(); err != nil {
 		return err
 	}
+	// Its name is durable before a replica is made: node.json, beside it, is replaced before
+	// any start is registered.
 	if err := c.FS.MkdirAll(h.topicsDir()); err != nil {
-		return fmt.Errorf("make the topics folder: %w", err)
-	}
-	if err := c.FS.SyncDir(c.DataDir); err != nil {
 		return fmt.Errorf("make the topics folder: %w", err)
 	}
 	h.disk = &diskState{folder: h.topicsDir(), logger: h.logger}

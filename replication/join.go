@@ -358,18 +358,8 @@ func (m *MetaGroup) setAside() error {
 	if _, err := fsys.Stat(m.config.Dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	quarantine := filepath.Join(m.dataDir(), "quarantine")
-	if err := fsys.MkdirAll(quarantine); err != nil {
-		return err
-	}
 	name := fmt.Sprintf("metadata-%s-%016x", m.node.Incarnation(), m.process.Load())
-	if err := fsys.Rename(m.config.Dir, filepath.Join(quarantine, name)); err != nil {
-		return err
-	}
-	if err := fsys.SyncDir(quarantine); err != nil {
-		return err
-	}
-	return fsys.SyncDir(m.dataDir())
+	return moveAside(fsys, m.config.Dir, filepath.Join(m.dataDir(), "quarantine", name))
 }
 
 // The first byte of a request to be taken in: whether a member has passed it on.

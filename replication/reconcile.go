@@ -435,9 +435,6 @@ func (h *Host) assigned(view *metadata.View, id segment.TopicID, partition int32
 // quarantine sets a folder aside, which is never deleted.
 func (h *Host) quarantine(topic, folder, why string) error {
 	dir := filepath.Join(h.config.DataDir, "quarantine")
-	if err := h.config.FS.MkdirAll(dir); err != nil {
-		return err
-	}
 	from := filepath.Join(h.topicsDir(), topic, folder)
 	to := filepath.Join(dir, topic+"-"+folder)
 	for n := 1; ; n++ {
@@ -450,11 +447,11 @@ func (h *Host) quarantine(topic, folder, why string) error {
 		}
 		to = filepath.Join(dir, fmt.Sprintf("%s-%s.%d", topic, folder, n))
 	}
-	if err := h.config.FS.Rename(from, to); err != nil {
+	if err := moveAside(h.config.FS, from, to); err != nil {
 		return err
 	}
 	h.mu.Lock()
 	h.aside[why] = append(h.aside[why], filepath.Base(to))
 	h.mu.Unlock()
-	return errors.Join(h.config.FS.SyncDir(dir), h.config.FS.SyncDir(filepath.Dir(from)), h.config.FS.SyncDir(h.config.DataDir))
+	return nil
 }

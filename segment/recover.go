@@ -174,13 +174,13 @@ func (r *Reader) Follow(o RecoverOptions) error {
 
 // adopt brings the files of the segment in line with what a recovery found.
 func (w *Writer) adopt(r *recovery, report Report) error {
+	if err := w.adoptHeader(r.o.CleanStop); err != nil {
+		return err
+	}
 	if report.Class == ClassUncertain || report.Class == ClassLost {
 		if err := w.keepTorn(report); err != nil {
 			return err
 		}
-	}
-	if err := w.adoptHeader(r.o.CleanStop); err != nil {
-		return err
 	}
 	if !r.o.CleanStop {
 		// An index that was cut, and whose sync did not come to pass, would get its

@@ -381,7 +381,8 @@ func (w *Writer) Settle() error {
 }
 
 // Seal closes the segment for writing: index and length are made durable, then
-// the header with its seal. The files stay open. A segment without a record is
+// the header gets its seal, which a crash can take off until the folder is synced, as
+// Create of the next segment does. The files stay open. A segment without a record is
 // never sealed.
 func (w *Writer) Seal() error {
 	if w.end.Offset == w.header.BaseOffset {
@@ -396,8 +397,8 @@ func (w *Writer) Seal() error {
 		MaxTimestamp: w.end.MaxTimestamp, FirstAppend: w.firstAppend, LastAppend: w.lastAppend,
 		IndexEntries: uint32(w.index.Len()), Chain: w.end.Chain,
 	}
-	if err := writeHeader(w.fsys, w.dir, &sealed); err != nil {
-		return err
+	if err := vfs.PlaceFile(w.fsys, filepath.Join(w.dir, HeaderName(sealed.BaseOffset)), sealed.Encode()); err != nil {
+		return fmt.Errorf("write segment header: %w", err)
 	}
 	w.header = &sealed
 	return nil

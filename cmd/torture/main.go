@@ -4,7 +4,7 @@
 //	cases.go     runs those that enumerate crash points at their full depth, and counts
 //	             their cases by class
 //	mutation.go  leaves out the syncs of one call site a run, and looks for a test that
-//	             fails; sites.go says what a site is, excused.go which need no such test
+//	             fails; sites.go says what a site is
 //	tests.go     builds and runs the tests
 //
 // It fails where a test does, where a class has too few cases, where no test reaches a
@@ -23,10 +23,10 @@ import (
 const module = "github.com/millrace/millrace/"
 
 // engine are the folders of the storage engine, of which all tests are run.
-var engine = []string{"segment/vfs", "segment", "log"}
+var engine = []string{"segment/vfs", "segment", "log", "replication/votes"}
 
 // packages are the folders whose syncs are left out.
-var packages = engine
+var packages = append([]string{"replication"}, engine...)
 
 func main() {
 	only := flag.String("only", "", "count no cases, and leave out only the sites whose names match this")

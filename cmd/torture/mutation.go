@@ -13,7 +13,7 @@ import (
 )
 
 // leastNoticed is to the sites what minima are to the cases.
-const leastNoticed = 70
+const leastNoticed = 90
 
 // site is what one run leaves out.
 type site struct {
@@ -75,12 +75,8 @@ func (s *site) judge(name, failing string) (verdict string, ok bool) {
 		return "(system call)", true
 	case !hit:
 		return "NEVER HIT", false
-	case failing == "" && excused[name] != "":
-		return "(excused)", true
 	case failing == "":
 		return "NOT NOTICED", false
-	case excused[name] != "":
-		return "EXCUSED, BUT NEEDED BY " + failing, false
 	}
 	return failing, true
 }
@@ -114,15 +110,11 @@ func mutate(tests []*test, only *regexp.Regexp) error {
 	if only.String() != "" {
 		return errors.Join(failures...)
 	}
-	fmt.Printf("\n%d sites: %d noticed (at least %d), %d system calls below the crashing file system, %d excused:\n",
-		len(sites), noticed, leastNoticed, len(systemCalls), len(excused))
-	names := slices.Sorted(maps.Keys(excused))
-	for _, name := range names {
-		fmt.Printf("    %-48s %s\n", name, excused[name])
-	}
-	for _, name := range append(names, systemCalls...) {
+	fmt.Printf("\n%d sites: %d noticed (at least %d), %d system calls below the crashing file system\n",
+		len(sites), noticed, leastNoticed, len(systemCalls))
+	for _, name := range systemCalls {
 		if sites[name] == nil {
-			failures = append(failures, fmt.Errorf("%s is listed in excused.go, and is no site", name))
+			failures = append(failures, fmt.Errorf("%s is listed as a system call, and is no site", name))
 		}
 	}
 	if noticed < leastNoticed {

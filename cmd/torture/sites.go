@@ -14,6 +14,10 @@ import (
 // syncNames are the methods and system calls that sync.
 var syncNames = []string{"Sync", "SyncDir", "Fsync", "Fdatasync", "Syncfs"}
 
+// systemCalls are the syncs of the real file system, in whose place the crashing one
+// stands. See vfs.TestSyncsReachTheKernel and make strace-proof.
+var systemCalls = []string{"vfs.syncData Fdatasync", "vfs.syncData Sync", "vfs.syncDir Sync", "vfs.osVolume.Sync Syncfs"}
+
 // helpers sync on behalf of their callers. A site is a sync together with the calls that
 // lead to it through helpers, from the first function that is none: so the manifest of a
 // roll and that of a trim are two sites for the file, and two for its name.
@@ -22,7 +26,7 @@ var helpers = []string{
 	"segment.writeHeader", "segment.Writer.limitRounds",
 	"segment.syncs.inTurn", "segment.syncs.now", "segment.syncs.rest",
 	"segment.IndexFile.Sync", "segment.IndexFile.shorten", "segment.Reader.Sync", "segment.Reader.SyncFrames",
-	"log.writeManifest", "log.Log.listLocked", "log.Log.list", "log.Log.syncPart",
+	"log.writeManifest", "log.placeManifest", "log.Log.listLocked", "log.Log.list", "log.Log.syncPart",
 }
 
 // line is a line within a function of the product.

@@ -50,7 +50,6 @@ func (c *cache) add() { c.list() }
 
 func TestVerdicts(t *testing.T) {
 	hit, missed := &site{pieces: map[string]bool{"a.go:1": true}}, &site{}
-	needless := slices.Sorted(maps.Keys(excused))[0]
 	for _, tt := range []struct {
 		site          *site
 		name, failing string
@@ -59,9 +58,6 @@ func TestVerdicts(t *testing.T) {
 		{hit, "any", "TestAny", true},
 		{hit, "any", "", false},
 		{missed, "any", "", false},
-		{hit, needless, "", true},
-		{hit, needless, "TestAny", false},
-		{missed, needless, "", false},
 		{missed, systemCalls[0], "", true},
 	} {
 		if verdict, ok := tt.site.judge(tt.name, tt.failing); ok != tt.ok {
