@@ -5,50 +5,22 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"github.com/millrace/millrace/segment"
 )
-
-// maxLooks bounds how often a folder is read that keeps changing.
-const maxLooks = 5
 
 // Audit reads every byte of a replica's folder and judges it as Open would, with FS, Dir, SameBoot
 // and CleanStop of the options; but it checks all CRCs, goes on behind damage, and changes
 // nothing. The error is that of the context, or fs.ErrNotExist where there is no such folder.
 //
-// It takes no lock, and a broker may use the folder meanwhile. Files that are read before and
-// after a roll, a cut or a trim contradict each other, though all is well. Damage stays, so only
-// what two looks in a row have found is reported.
+// It takes no lock, and a broker may use the folder meanwhile, see segment.Confirm.
 func Audit(ctx context.Context, o Options) (segment.Audit, error) {
 	a := auditor{options: o, sound: map[sealedAs]segment.Audit{}}
-	var before []segment.Finding
-	for looks := 1; ; looks++ {
-		found := a.look(ctx)
-		if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) || ctx.Err() != nil {
-			return segment.Audit{}, errors.Join(ctx.Err(), err)
-		}
-		now := found.Findings
-		if found.Findings = confirmed(before, now); len(found.Findings) == len(now) || looks == maxLooks {
-			return found, nil
-		}
-		before = now
+	found := segment.Confirm(func() segment.Audit { return a.look(ctx) })
+	if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) || ctx.Err() != nil {
+		return segment.Audit{}, errors.Join(ctx.Err(), err)
 	}
-}
-
-// confirmed are the findings that were there before.
-func confirmed(before, now []segment.Finding) []segment.Finding {
-	key := func(f segment.Finding) segment.Finding {
-		if f.Position >= 0 {
-			f.Detail = "" // how far it reaches depends on what was appended
-		}
-		return f
-	}
-	known := map[segment.Finding]bool{}
-	for _, f := range before {
-		known[key(f)] = true
-	}
-	return slices.DeleteFunc(slices.Clone(now), func(f segment.Finding) bool { return !known[key(f)] })
+	return found, nil
 }
 
 // auditor looks at one folder.
@@ -83,17 +55,10 @@ func (a *auditor) look(ctx context.Context) segment.Audit {
 	return a.found
 }
 
-// halfMade reports whether a folder has no more than Create writes before the manifest.
+// halfMade is HalfMade, as far as that can be told.
 func (a *auditor) halfMade() bool {
-	names, err := a.options.FS.List(a.options.Dir)
-	return err == nil && !slices.ContainsFunc(names, func(name string) bool {
-		base, ours := segment.ParseName(name)
-		if !ours {
-			return false
-		}
-		single, err := segment.AtMostOneFrame(a.options.FS, a.options.Dir, base)
-		return err != nil || !single || base > 0
-	})
+	half, _ := HalfMade(a.options.FS, a.options.Dir)
+	return half
 }
 
 // listed reads what a manifest names.

@@ -143,3 +143,20 @@ func fillFolder(o Options) (*Log, error) {
 	}
 	return l, nil
 }
+
+// HalfMade reports whether a folder holds no more than a crash leaves of a replica that is being
+// made: at most the first entry of a group, and so no record. It needs none of the small files, and
+// the folder may be missing. With an error it is false.
+func HalfMade(fsys vfs.FS, dir string) (bool, error) {
+	names, err := fsys.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	for _, name := range names {
+		if base, ours := segment.ParseName(name); ours && base > 0 {
+			return false, nil
+		}
+	}
+	single, err := segment.AtMostOneFrame(fsys, dir, 0)
+	return single && err == nil, err
+}

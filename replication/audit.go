@@ -9,16 +9,18 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/metadb"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// AuditFolder reads every byte of a data folder's node.json, votes and replicas, or of the folder
-// of one replica, wherever that lies. It changes nothing and takes no lock: a broker may run (see
-// log.Audit). The cluster's metadata is not read, so a replica whose whole folder is gone is not
-// missed; nor is what lies in quarantine. progress is told how many replicas are left.
+// AuditFolder reads every byte of a data folder's node.json, votes, metadata and replicas, or of the
+// folder of one replica, wherever that lies. It changes nothing and takes no lock: a broker may run
+// (see segment.Confirm). What lies in quarantine is not read. progress is told how many replicas
+// are left.
 //
 // What is wrong is among the findings. The error says that the folder cannot be listed, is neither
 // of the two, or of another version (ErrFolderFormat); or it is that of the context.
@@ -38,18 +40,43 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	if err != nil {
 		return segment.Audit{}, err
 	}
-	found := segment.Audit{Files: 1}
-	options, err := lastStop(fsys, dir)
-	if err != nil {
-		found.Failed(filepath.Join(dir, "node.json"), err)
-	}
+	found := segment.Confirm(func() segment.Audit { return auditOwn(fsys, dir) })
 	replicas := replicaFolders(fsys, dir, &found)
-	if len(replicas) > 0 || slices.Contains(names, "votes.log") {
-		found.Add(votes.Audit(fsys, filepath.Join(dir, "votes.log")))
+	if len(replicas) > 0 || slices.Contains(names, votesName) {
+		found.Add(segment.Confirm(func() segment.Audit { return auditVotes(fsys, dir) }))
 	}
-	all, err := auditReplicas(ctx, options, dir, replicas, progress)
+	all, err := auditReplicas(ctx, lastStop(fsys, dir), dir, replicas, progress)
 	found.Add(all)
 	return found, err
+}
+
+// auditOwn reads node.json and the metadata.
+func auditOwn(fsys vfs.FS, dir string) segment.Audit {
+	found := segment.Audit{Files: 1}
+	node, err := readNodeFile(fsys, dir)
+	db, stored := metadb.Audit(fsys, filepath.Join(dir, metadataName))
+	if err != nil || node.Member { // else it is yet to be made
+		found.Add(stored)
+	}
+	if err == nil && db != nil {
+		err = node.owns(db)
+	}
+	if err != nil {
+		found.Failed(filepath.Join(dir, nodeName), err)
+	}
+	return found
+}
+
+// auditVotes reads votes.log, and looks for the folder of each replica that it and the metadata know.
+func auditVotes(fsys vfs.FS, dir string) segment.Audit {
+	found, registered := votes.Audit(fsys, filepath.Join(dir, votesName))
+	store, view, _ := storedMetadata(fsys, dir) // auditOwn tells what is wrong with it
+	for _, a := range replicasOf(view, metadata.NodeID(store.Node)) {
+		if _, err := fsys.Stat(a.folder(dir)); errors.Is(err, fs.ErrNotExist) && registered[a.group()] == a.replica.Incarnation {
+			found.Note(a.folder(dir), -1, segment.FindingMissing, "the whole folder is gone, or has another name; votes.log says that the replica was made")
+		}
+	}
+	return found
 }
 
 // auditReplica reads one replica, with what its data folder says if it is still in one.
@@ -58,15 +85,14 @@ func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, 
 	if _, err := checkFormat(fsys, data); errors.Is(err, ErrFolderFormat) {
 		return segment.Audit{}, err
 	}
-	options, _ := lastStop(fsys, data)
-	return auditReplicas(ctx, options, data, []string{dir}, func(int) {})
+	return auditReplicas(ctx, lastStop(fsys, data), data, []string{dir}, func(int) {})
 }
 
 // auditReplicas reads folders of replicas, and judges them by the votes of their data folder: a
 // replica gets its record there after it was made, and loses it before its first file is removed.
 func auditReplicas(ctx context.Context, o log.Options, data string, dirs []string, progress func(left int)) (found segment.Audit, err error) {
 	path := filepath.Join(data, "votes.log")
-	before := votes.Registered(o.FS, path)
+	_, before := votes.Audit(o.FS, path)
 	var audits []replicaAudit
 	for n, dir := range dirs {
 		progress(len(dirs) - n)
@@ -80,8 +106,8 @@ func auditReplicas(ctx context.Context, o log.Options, data string, dirs []strin
 			audits = append(audits, replicaAudit{Audit: one, dir: dir, identity: identity, unnamed: unnamed})
 		}
 	}
-	after := votes.Registered(o.FS, path)
-	last, _ := lastStop(o.FS, data) // a broker may have started meanwhile
+	_, after := votes.Audit(o.FS, path)
+	last := lastStop(o.FS, data) // a broker may have started meanwhile
 	for _, r := range audits {
 		if partition, id, ok := parseFolder(filepath.Base(r.dir)); ok && after != nil {
 			group := transport.GroupID{Topic: id, Partition: partition}
@@ -126,14 +152,10 @@ func (r *replicaAudit) judge(group transport.GroupID, before, after uint64, stop
 	}
 }
 
-// lastStop says how the logs of a data folder were left. With an error it is: by a power cut.
-func lastStop(fsys vfs.FS, dir string) (log.Options, error) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, "node.json"), maxNodeFile)
-	var node nodeFile
-	if err == nil {
-		node, err = decodeNodeFile(data)
-	}
-	return log.Options{FS: fsys, CleanStop: node.Clean, SameBoot: node.Boot != "" && node.Boot == bootID(fsys)}, err
+// lastStop says how the logs of a data folder were left: by a power cut, if node.json does not tell.
+func lastStop(fsys vfs.FS, dir string) log.Options {
+	node, _ := readNodeFile(fsys, dir)
+	return log.Options{FS: fsys, CleanStop: node.Clean, SameBoot: node.Boot != "" && node.Boot == bootID(fsys)}
 }
 
 // replicaFolders are the paths of all replicas in a data folder. What cannot be listed is noted.

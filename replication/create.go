@@ -238,22 +238,12 @@ func (h *Host) wasWritten(a assignment) (bool, error) {
 // cannot be opened any more than a half-made one: what has more than a first entry is kept aside.
 func (h *Host) removeHalfMade(a assignment) error {
 	dir := h.dir(a)
-	names, err := h.config.FS.List(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	half, err := log.HalfMade(h.config.FS, dir)
+	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		base, ok := segment.ParseName(name)
-		if !ok || name != segment.LogName(base) {
-			continue
-		}
-		single, err := segment.AtMostOneFrame(h.config.FS, dir, base)
-		if err != nil {
-			return err
-		}
-		if base > 0 || !single {
-			return h.quarantine(a.topic.Name, filepath.Base(dir), "a log that cannot be opened, in whose place there is a new one")
-		}
+	if !half {
+		return h.quarantine(a.topic.Name, filepath.Base(dir), "a log that cannot be opened, in whose place there is a new one")
 	}
 	return h.config.FS.RemoveAll(dir)
 }

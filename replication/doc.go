@@ -34,6 +34,8 @@
 //	node.go metagroup.go metastore.go
 //	founding.go join.go forward.go
 //	startcounter.go quorum.go          the data folder's identity and the metadata group
+//	folderformat.go ownfiles.go        what a start refuses: newer formats, damage to the node's own files
+//	offline.go reset.go repair.go      what an operator does about damage, while the broker is stopped
 //	audit.go                           a data folder checked from outside
 //	planted.go                         bugs that the simulator must find, in no ordinary build
 //

@@ -86,7 +86,8 @@ func (n *hostNode) start() {
 	must(n.cluster, n.tryStart())
 }
 
-func (n *hostNode) tryStart() error {
+// tryStart starts the node with a changed configuration.
+func (n *hostNode) tryStart(changes ...func(*Config)) error {
 	t := n.cluster
 	t.Helper()
 	var list []string
@@ -99,7 +100,7 @@ func (n *hostNode) tryStart() error {
 	address := cmp.Or(n.address, hostAddress(n.id))
 	listener, err := t.network.Listen(address)
 	must(t, err)
-	n.host, err = Open(t.Context(), Config{
+	config := Config{
 		FS: n.fs.Mount(), DataDir: "/data", Node: n.id, Listener: listener, Dial: t.network.Dialer(transporttest.Host(address)),
 		RPCAddress: address, KafkaAddress: fmt.Sprintf("broker%d:9092", n.id), Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (MetaStores, error) { return metamodel.Open(fsys, dir) },
@@ -108,7 +109,11 @@ func (n *hostNode) tryStart() error {
 		LookInterval: t.lookInterval,
 		Logger:       slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Fatal:        func(err error) { t.Logf("node %d: fatal: %v", n.id, err) },
-	})
+	}
+	for _, change := range changes {
+		change(&config)
+	}
+	n.host, err = Open(t.Context(), config)
 	return err
 }
 

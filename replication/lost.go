@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -17,8 +16,6 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/votes"
-	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs"
 )
 
 // A replica that lost its folder, its votes or its disk has forgotten what it voted for or
@@ -335,45 +332,8 @@ func (h *Host) clearPlace(a assignment) error {
 	if mayPass(err) {
 		return err
 	}
-	keep := err != nil || identity.Incarnation != a.replica.Incarnation
-	if errors.Is(err, fs.ErrNotExist) {
-		if keep, err = holdsData(h.config.FS, dir); err != nil {
-			return err
-		}
-	}
-	if keep {
+	if !errors.Is(err, fs.ErrNotExist) && (err != nil || identity.Incarnation != a.replica.Incarnation) {
 		return h.quarantine(a.topic.Name, filepath.Base(dir), "a lost replica's folder, in whose place there is a new one")
 	}
 	return h.removeHalfMade(a)
-}
-
-// holdsData reports whether a folder without a manifest has a segment with something in it, or
-// one that cannot be read.
-// One that was never finished has none: nothing is written before the manifest is there.
-func holdsData(fsys vfs.FS, dir string) (bool, error) {
-	names, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	for _, name := range names {
-		if filepath.Ext(name) != ".log" {
-			continue
-		}
-		file, err := fsys.Open(filepath.Join(dir, name))
-		if err != nil {
-			return false, err
-		}
-		header := make([]byte, segment.HeaderSize)
-		n, unread := file.ReadAt(header, 0)
-		if err := file.Close(); err != nil {
-			return false, err
-		}
-		if len(bytes.TrimLeft(header[:n], "\x00")) > 0 || unread != nil && !errors.Is(unread, io.EOF) {
-			return true, nil
-		}
-	}
-	return false, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/metadb"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment/vfs"
@@ -81,7 +82,7 @@ type storeIdentity struct {
 }
 
 // identityKey is where it is kept in the stable store.
-var identityKey = []byte("millrace/identity")
+var identityKey = []byte(metadb.IdentityKey)
 
 func (m *MetaGroup) identity(cluster string) storeIdentity {
 	return storeIdentity{Cluster: cluster, Node: int32(m.node.ID()), Incarnation: hexNumber(m.node.Incarnation())}

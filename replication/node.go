@@ -63,7 +63,8 @@ func OpenNode(fsys vfs.FS, dir string, id metadata.NodeID) (*Node, error) {
 	return openNode(fsys, dir, id, bootID(fsys))
 }
 
-func openNode(fsys vfs.FS, dir string, id metadata.NodeID, boot string) (n *Node, err error) {
+// openNode is OpenNode, unless a check refuses the folder: they run before anything is written.
+func openNode(fsys vfs.FS, dir string, id metadata.NodeID, boot string, checks ...func(*Node) error) (n *Node, err error) {
 	if id < 0 {
 		return nil, fmt.Errorf("open data folder: node id %d is negative", id)
 	}
@@ -78,7 +79,7 @@ func openNode(fsys vfs.FS, dir string, id metadata.NodeID, boot string) (n *Node
 		return nil, err
 	}
 	n = &Node{fs: fsys, dir: dir, lock: lock, boot: boot}
-	if err := n.load(id); err != nil {
+	if err := n.load(id, checks); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return n, nil
@@ -118,22 +119,18 @@ func lookAtNode(fsys vfs.FS, dir string) (*Node, error) {
 }
 
 // readFile reads node.json.
-func (n *Node) readFile() error {
-	data, err := vfs.ReadFile(n.fs, n.path("node.json"), maxNodeFile)
-	if err != nil {
-		return fmt.Errorf("read node.json: %w", err)
+func (n *Node) readFile() (err error) {
+	switch n.file, err = readNodeFile(n.fs, n.dir); {
+	case err == nil:
+		return nil
+	case errors.As(err, new(*fs.PathError)), errors.Is(err, segment.ErrNewerFormat):
+		return fmt.Errorf("read %s: %w", n.path(nodeName), err)
 	}
-	if n.file, err = decodeNodeFile(data); errors.Is(err, segment.ErrNewerFormat) {
-		return fmt.Errorf("%s: %w", n.path("node.json"), err)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %s: %w: restore the file from a backup of this node, or start with an empty data folder", ErrNodeFile, n.path("node.json"), err)
-	}
-	return nil
+	return refuseOwn(n.dir, fmt.Errorf("%w: %s: %w", ErrNodeFile, n.path(nodeName), err))
 }
 
 // load reads or makes FORMAT and node.json under the lock.
-func (n *Node) load(id metadata.NodeID) error {
+func (n *Node) load(id metadata.NodeID, checks []func(*Node) error) error {
 	switch err := n.readFile(); {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := n.refuseOrphans(); err != nil {
@@ -142,6 +139,11 @@ func (n *Node) load(id metadata.NodeID) error {
 		n.file = nodeFile{Node: id, Incarnation: newIncarnation()}
 	case err != nil:
 		return err
+	}
+	for _, check := range checks {
+		if err := check(n); err != nil {
+			return err
+		}
 	}
 	if n.file.Node != id {
 		return fmt.Errorf("%w: %s belongs to node %d, not to node %d: start with --node-id %d, or choose another --data-dir",
@@ -178,7 +180,7 @@ func (n *Node) refuseOrphans() error {
 	}
 	for _, name := range []string{"metadata", "topics", "votes.log"} {
 		if slices.Contains(names, name) {
-			return fmt.Errorf("%w: %s has %s but no node.json: restore the file from a backup of this node, or start with an empty data folder", ErrNodeFile, n.dir, name)
+			return refuseOwn(n.dir, fmt.Errorf("%w: %s has %s but no node.json", ErrNodeFile, n.dir, name))
 		}
 	}
 	return nil

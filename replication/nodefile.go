@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
 )
 
 // DATA/node.json is one JSON object, replaced as a whole (vfs.WriteFile):
@@ -163,6 +165,15 @@ func (f nodeFile) encode() (data []byte, err error) {
 		return nil, fmt.Errorf("%d bytes, at most %d", len(data), maxNodeFile)
 	}
 	return append(data, '\n'), nil
+}
+
+// readNodeFile reads the node.json of a data folder.
+func readNodeFile(fsys vfs.FS, dir string) (nodeFile, error) {
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, nodeName), maxNodeFile)
+	if err != nil {
+		return nodeFile{}, err
+	}
+	return decodeNodeFile(data)
 }
 
 // decodeNodeFile reads what encode wrote, and refuses everything else: a flipped

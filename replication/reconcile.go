@@ -49,10 +49,12 @@ func (a assignment) group() transport.GroupID {
 	return transport.GroupID{Topic: a.topic.ID, Partition: a.partition}
 }
 
-// dir is the replica's folder: topics/TOPIC/PARTITION-TOPICID.
-func (h *Host) dir(a assignment) string {
-	return filepath.Join(h.topicsDir(), a.topic.Name, fmt.Sprintf("%d-%s", a.partition, a.topic.ID))
+// folder is the replica's in a data folder: topics/TOPIC/PARTITION-TOPICID.
+func (a assignment) folder(data string) string {
+	return filepath.Join(data, "topics", a.topic.Name, fmt.Sprintf("%d-%s", a.partition, a.topic.ID))
 }
+
+func (h *Host) dir(a assignment) string { return a.folder(h.config.DataDir) }
 
 func (h *Host) topicsDir() string { return filepath.Join(h.config.DataDir, "topics") }
 

@@ -410,8 +410,8 @@ func TestVotesOfADeletedReplicaAreForgotten(t *testing.T) {
 	}
 }
 
-// TestOlderNodeFile: somebody restores node.json from a backup, as the error about a bad one
-// advises. By that file the replicas of later topics were never made; they are there, and have
+// TestOlderNodeFile: somebody restores node.json from a backup.
+// By that file the replicas of later topics were never made; they are there, and have
 // acknowledged records.
 func TestOlderNodeFile(t *testing.T) {
 	c := newHosts(t, 3)

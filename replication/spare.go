@@ -95,9 +95,9 @@ func (h *Host) keepSpare() {
 // openNode opens the data folder, with all the spare space if there is no other.
 func (h *Host) openNode() (err error) {
 	c, spare := &h.config, &h.space.spare
-	h.node, err = OpenNode(c.FS, c.DataDir, c.Node)
+	h.node, err = openSoundNode(c)
 	if errors.Is(err, vfs.ErrNoSpace) && c.FS.Remove(spare.path) == nil { // it writes only to a folder that is its own
-		h.node, err = OpenNode(c.FS, c.DataDir, c.Node)
+		h.node, err = openSoundNode(c)
 	}
 	if err != nil {
 		return err

@@ -50,6 +50,9 @@ type ReplicaState struct {
 	// OtherDisk: the broker answers, and has another disk than the one that held the
 	// replica.
 	OtherDisk bool `json:"other_disk"`
+	// OldLog: that other disk is a data folder that was reset, or an old copy, and still has a log
+	// of the partition. It goes on only if the operator names it.
+	OldLog bool `json:"old_log,omitempty"`
 	// Failure is why it is out of its group, empty if it runs.
 	Failure string `json:"failure,omitempty"`
 	// Leads: it is the ready leader.
@@ -158,27 +161,35 @@ func (h *Host) Survivors(ctx context.Context, topic segment.TopicID, partition i
 // askReplica is the state of one replica.
 func (h *Host) askReplica(ctx context.Context, view *metadata.View, group transport.GroupID, r metadata.Replica) ReplicaState {
 	broker, registered := view.Broker(r.Node)
-	switch {
-	case registered && broker.Incarnation != r.NodeIncarnation:
-		return ReplicaState{Node: r.Node, Up: h.Up(r.Node), OtherDisk: true, Failure: "the broker has another disk now"}
-	case r.Node == h.node.ID():
-		return h.replicaState(group)
-	case !registered:
+	if !registered {
 		return ReplicaState{Node: r.Node, Failure: "no such broker is registered"}
+	}
+	said := h.askBroker(ctx, broker, group)
+	if broker.Incarnation != r.NodeIncarnation {
+		return ReplicaState{Node: r.Node, Up: h.Up(r.Node), OtherDisk: true, OldLog: said.Up && !said.Known && !said.Missing,
+			Failure: "the broker has another disk now"}
+	}
+	return said
+}
+
+// askBroker is the state of whatever replica of a group a broker has now.
+func (h *Host) askBroker(ctx context.Context, broker *metadata.Broker, group transport.GroupID) ReplicaState {
+	if broker.Node == h.node.ID() {
+		return h.replicaState(group)
 	}
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	// On a new connection: the one that is kept may not be there yet when the broker has
 	// just started, and then its operator would be asked to call it gone.
-	peer, reply, err := h.mux.CallAddress(ctx, broker.RPCAddress, transport.MethodReplicaState, encodeMove(group, r.Node))
+	peer, reply, err := h.mux.CallAddress(ctx, broker.RPCAddress, transport.MethodReplicaState, encodeMove(group, broker.Node))
 	var said ReplicaState
 	switch {
-	case err != nil || peer.Node != r.Node || peer.Incarnation != r.NodeIncarnation:
-		return ReplicaState{Node: r.Node, Failure: "the broker does not answer"}
+	case err != nil || peer.Node != broker.Node || peer.Incarnation != broker.Incarnation:
+		return ReplicaState{Node: broker.Node, Failure: "the broker does not answer"}
 	case json.Unmarshal(reply, &said) != nil:
-		return ReplicaState{Node: r.Node, Failure: "the broker's answer cannot be read"}
+		return ReplicaState{Node: broker.Node, Failure: "the broker's answer cannot be read"}
 	}
-	said.Node = r.Node
+	said.Node = broker.Node
 	return said
 }
 
@@ -256,7 +267,21 @@ func (h *Host) Recover(ctx context.Context, topic segment.TopicID, partition int
 		return LeaderInfo{}, err
 	}
 	h.logger.Warn("an operator recovers a partition without a majority of its replicas", "topic", s.topic.Name, "partition", partition, "from", from, "gone", gone)
+	if slices.ContainsFunc(s.Replicas, func(r ReplicaState) bool { return r.OldLog && r.Node == from }) {
+		h.awaitOldLog(ctx, topic, partition)
+	}
 	return h.awaitRecovered(ctx, topic, partition)
+}
+
+// awaitOldLog gives a broker the time to tell of a log that is no replica's: the recovery does
+// not name it among those that it waits for.
+func (h *Host) awaitOldLog(ctx context.Context, topic segment.TopicID, partition int32) {
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
+	defer cancel()
+	_ = h.meta.waitView(ctx, func(view *metadata.View) bool { // awaitRecovered says how it stands
+		t, exists := view.Topic(topic)
+		return !exists || !t.Partitions[partition].IsRecovering()
+	})
 }
 
 // check refuses what would be no recovery, or could make a second history.
@@ -290,8 +315,11 @@ func (s *Survivors) check(from metadata.NodeID, gone []metadata.NodeID) error {
 // CanGoOn says whether a recovery could begin with the log on broker from, or with any if that
 // is NoLeader. The error is ErrNoSurvivor, and says what to do instead.
 func CanGoOn(replicas []ReplicaState, from metadata.NodeID) error {
-	var left, silent []metadata.NodeID
+	var left, silent, old []metadata.NodeID
 	for _, r := range replicas {
+		if r.OldLog {
+			old = append(old, r.Node)
+		}
 		if !r.Up && !slices.Contains(silent, r.Node) {
 			silent = append(silent, r.Node)
 		}
@@ -300,8 +328,11 @@ func CanGoOn(replicas []ReplicaState, from metadata.NodeID) error {
 		}
 	}
 	switch {
+	case slices.Contains(old, from):
 	case len(left) == 0 && len(silent) > 0:
 		return fmt.Errorf("%w among the brokers that answer: start %s, where the log may still be", ErrNoSurvivor, brokers(silent))
+	case len(left) == 0 && len(old) > 0:
+		return fmt.Errorf("%w, but broker %d still has a log from before it became a new incarnation: take it with --from %[2]d", ErrNoSurvivor, old[0])
 	case len(left) == 0:
 		return fmt.Errorf("%w: the partition can only be deleted with its topic", ErrNoSurvivor)
 	case from != NoLeader && !slices.Contains(left, from):

@@ -10,6 +10,10 @@ import (
 
 func TestAudit(t *testing.T) {
 	const path = "/votes.log"
+	findings := func(disk vfs.FS) []segment.Finding {
+		found, _ := Audit(disk, path)
+		return found.Findings
+	}
 	_, rounds := threeRounds()
 	for name, c := range map[string]struct {
 		round int
@@ -24,12 +28,12 @@ func TestAudit(t *testing.T) {
 		data, _ := threeRounds()
 		c.spoil(data[c.round:])
 		must(t, vfs.WriteFile(disk, path, data))
-		if f := Audit(disk, path).Findings; len(f) != 1 || f[0].Kind != c.want || f[0].Position != int64(c.round) {
+		if f := findings(disk); len(f) != 1 || f[0].Kind != c.want || f[0].Position != int64(c.round) {
 			t.Errorf("%s: %+v", name, f)
 		}
 		data, _ = threeRounds()
-		disk.Inject(crashfs.Fault{Op: crashfs.OpOpen, Nth: 2, Do: func() { must(t, vfs.WriteFile(disk, path, data)) }})
-		if f := Audit(disk, path).Findings; len(f) > 0 {
+		disk.Inject(crashfs.Fault{Op: crashfs.OpOpen, PathContains: path, Nth: 2, Do: func() { must(t, vfs.WriteFile(disk, path, data)) }})
+		if f := findings(disk); len(f) > 0 {
 			t.Errorf("%s, while it was written: %+v", name, f)
 		}
 	}

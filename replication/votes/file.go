@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/witness"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -41,31 +43,23 @@ const (
 )
 
 // Open opens the file, which it makes if absent, recovers it after a crash,
-// and replaces it by a fresh one. A file with a bad place that no crash explains
-// is a *CorruptionError and is left as it is. The directory must exist, and
-// only one File at a time may have the file open.
+// and replaces it by a fresh one. A file with a bad place that no crash explains,
+// or that is behind its witness, is a *CorruptionError and is left as it is.
+// The directory must exist, and only one File at a time may have the file open.
 func Open(fsys vfs.FS, path string) (*File, error) {
-	data, err := vfs.ReadFile(fsys, path, maxFileSize)
-	content := content{groups: map[transport.GroupID]groupState{}}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
-		return nil, fmt.Errorf("open the file of votes: %w", err)
-	default:
-		if content, err = scan(data); err != nil {
-			var corruption *CorruptionError
-			if errors.As(err, &corruption) {
-				corruption.Path = path
-			}
-			return nil, err
-		}
+	data, content, err := read(fsys, path)
+	if err != nil {
+		return nil, err
 	}
 	if content.tail == endsUncertain {
 		if err := doubtAll(fsys, path, data[content.end:], content.groups); err != nil {
 			return nil, fmt.Errorf("keep the uncertain end of the file of votes: %w", err)
 		}
 	}
-	file := &diskFile{fs: fsys, path: path}
+	file := &diskFile{fs: fsys, path: path, mark: content.mark}
+	for file.mark.Owner == 0 {
+		file.mark.Owner = rand.Uint64()
+	}
 	// A crash may have left half a new file in the spare one, and its space may be
 	// all there is.
 	if err := fsys.Remove(path + spareSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -171,12 +165,13 @@ type diskFile struct {
 	path string
 
 	file      vfs.File
-	end       int64       // where the next round goes
-	sequence  uint64      // of the next round
-	capacity  int64       // preallocated bytes
-	rewriteAt int64       // an end at which the file should be replaced
-	spoilt    bool        // a write had no space and may have left half a round at end
-	info      fs.FileInfo // of the open file, see restore; may be nil
+	end       int64        // where the next round goes
+	sequence  uint64       // of the next round
+	mark      witness.Mark // of the last round
+	capacity  int64        // preallocated bytes
+	rewriteAt int64        // an end at which the file should be replaced
+	spoilt    bool         // a write had no space and may have left half a round at end
+	info      fs.FileInfo  // of the open file, see restore; may be nil
 
 	spare         vfs.File // only zeros, as this process made it; nil for none
 	spareCapacity int64    // its preallocated bytes
@@ -212,7 +207,8 @@ func (f *diskFile) store(records []record, groups map[transport.GroupID]groupSta
 	}
 	f.end += int64(len(round))
 	f.sequence++
-	return nil
+	f.mark.Writes++
+	return witness.Write(f.fs, witnessOf(f.path), f.mark)
 }
 
 // finalError is ErrFailed, so that a failed sync or rename never counts as a
@@ -227,7 +223,7 @@ func finalError(what string, err error) error {
 // rewrite replaces the file by one that holds only what counts. An error that is
 // vfs.ErrNoSpace means that the old file is still in use as it was.
 func (f *diskFile) rewrite(groups map[transport.GroupID]groupState) error {
-	data, sequence := encodeFile(groups)
+	data, sequence := encodeFile(groups, f.mark)
 	size := int64(len(data))
 	name, file, capacity, err := f.replacement(data)
 	if err != nil {
@@ -314,7 +310,7 @@ func (f *diskFile) makeSpare() {
 
 // encodeFile is a whole file, all of it settled, and the sequence of the
 // round after it.
-func encodeFile(groups map[transport.GroupID]groupState) (data []byte, sequence uint64) {
+func encodeFile(groups map[transport.GroupID]groupState, mark witness.Mark) (data []byte, sequence uint64) {
 	var rounds, encoded []byte
 	sequence = 1
 	flush := func() {
@@ -331,7 +327,7 @@ func encodeFile(groups map[transport.GroupID]groupState) (data []byte, sequence 
 	if len(encoded) > 0 {
 		flush()
 	}
-	return append(appendHeader(nil, int64(blockSize+len(rounds))), rounds...), sequence
+	return append(appendHeader(nil, int64(blockSize+len(rounds)), mark), rounds...), sequence
 }
 
 // reuse goes on with the old file, for lack of space for a new one. What a process left
@@ -342,7 +338,7 @@ func (f *diskFile) reuse(data []byte, content content) error {
 	if err != nil {
 		return err
 	}
-	f.file, f.end, f.sequence = file, content.end, content.next
+	f.file, f.end, f.sequence, f.mark = file, content.end, content.next, content.mark
 	f.capacity, f.rewriteAt = int64(len(data)), content.end+retryRewrite
 	f.identify()
 	end := min(content.end, f.capacity)

@@ -1,32 +1,45 @@
 package votes
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/witness"
+	"github.com/millrace/millrace/segment"
 )
 
 // The file of votes, DATA/votes.log. It is one block that describes the file,
 // then rounds, each in blocks of its own, then zeros up to the preallocated end.
 // A round is one write with one sync and holds the records of all groups that
-// waited for it. Integers are big-endian. Format number 1:
+// waited for it. Integers are big-endian. Format segment.FormatVotes2:
 //
-//	 block 0                                    a round, at a multiple of 4096
-//	 0       8         12     16        24      0       4        8          16        20        24
-//	+-------+---------+------+---------+-----+  +-------+--------+----------+---------+---------+---------+
-//	| magic | version | zero | settled | CRC |  | magic | length | sequence | records | head    | records |
-//	+-------+---------+------+---------+-----+  |       |        |          | CRC     | CRC     | ...     |
-//	                                            +-------+--------+----------+---------+---------+---------+
+//	 block 0
+//	 0       8        12     16        24    28      36       44
+//	+-------+--------+------+---------+-----+-------+--------+-----+
+//	| magic | format | zero | settled | CRC | owner | writes | CRC |
+//	+-------+--------+------+---------+-----+-------+--------+-----+
 //
-//	magic    8   "MRVOTES\n"                    magic     4    "MRVR"
-//	version  u32 1                              length    u32  bytes of the records
-//	settled  u64 end of the rounds that were    sequence  u64  1, 2, 3 ... in this file
-//	             synced before the file got     CRC       u32  CRC32C of the records
-//	             its name                       CRC       u32  CRC32C of bytes 0 to 19
-//	CRC      u32 CRC32C of bytes 0 to 23
+//	magic    "MRVOTES\n"
+//	format   segment.FormatVotes1 says 1, and has nothing from byte 28 on
+//	settled  end of the rounds that were synced before the file got its name
+//	owner    drawn once, and handed on to the file that replaces this one
+//	writes   rounds that were added to the files before; each behind settled is one more
+//	CRC      CRC32C of bytes 0 to 23, and of 28 to 43
+//
+//	 a round, at a multiple of 4096
+//	 0       4        8          16            20         24
+//	+-------+--------+----------+-------------+----------+-------------+
+//	| magic | length | sequence | records CRC | head CRC | records ... |
+//	+-------+--------+----------+-------------+----------+-------------+
+//
+//	magic     "MRVR"
+//	length    bytes of the records
+//	sequence  1, 2, 3 ... in this file
+//	CRC       CRC32C of the records, and of bytes 0 to 19
 //
 //	 record
 //	 0      1          2           6       22      30
@@ -43,13 +56,13 @@ import (
 // A round never shares a block with the one before: writing it cannot damage
 // what was synced, even where sectors are not written atomically.
 const (
-	fileMagic     = "MRVOTES\n"
-	roundMagic    = "MRVR"
-	formatVersion = 1
+	fileMagic    = "MRVOTES\n"
+	roundMagic   = "MRVR"
+	firstVersion = 1
 
 	blockSize       = 4096
 	sectorSize      = 512 // what a disk writes or does not write as a whole
-	fileHeaderSize  = 28
+	fileHeaderSize  = 48
 	roundHeaderSize = 24
 	recordFixedSize = 30
 	maxTextSize     = 255
@@ -148,32 +161,41 @@ func roundHead(b []byte) (sequence uint64, length int, ok bool) {
 }
 
 // appendHeader appends block 0.
-func appendHeader(dst []byte, settled int64) []byte {
+func appendHeader(dst []byte, settled int64, mark witness.Mark) []byte {
 	start := len(dst)
 	dst = append(dst, fileMagic...)
-	dst = binary.BigEndian.AppendUint32(dst, formatVersion)
+	dst = binary.BigEndian.AppendUint32(dst, uint32(segment.FormatVotes2))
 	dst = binary.BigEndian.AppendUint32(dst, 0)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(settled))
 	dst = binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
+	dst = binary.BigEndian.AppendUint64(dst, mark.Owner)
+	dst = binary.BigEndian.AppendUint64(dst, mark.Writes)
+	dst = binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start+28:], castagnoli))
 	return append(dst, make([]byte, blockSize-fileHeaderSize)...)
 }
 
-// decodeHeader reads block 0 and returns settled.
-func decodeHeader(b []byte) (int64, error) {
+// decodeHeader reads block 0. The error is a *CorruptionError or segment.ErrNewerFormat.
+func decodeHeader(b []byte) (settled int64, mark witness.Mark, err error) {
+	sound := func(from, to int) bool {
+		return crc32.Checksum(b[from:to], castagnoli) == binary.BigEndian.Uint32(b[to:])
+	}
 	switch {
 	case len(b) < blockSize:
-		return 0, fmt.Errorf("the file has %d bytes, less than its header", len(b))
+		return 0, mark, corruption(0, fmt.Sprintf("the file has %d bytes, less than its header", len(b)))
 	case string(b[:8]) != fileMagic:
-		return 0, errors.New("the file does not begin like a file of votes")
-	case crc32.Checksum(b[:24], castagnoli) != binary.BigEndian.Uint32(b[24:]):
-		return 0, errors.New("the checksum of the file's header is wrong")
+		return 0, mark, corruption(0, "the file does not begin like a file of votes")
+	case !sound(0, 24):
+		return 0, mark, corruption(0, "the checksum of the file's header is wrong")
 	}
-	if version := binary.BigEndian.Uint32(b[8:]); version != formatVersion {
-		return 0, fmt.Errorf("%w: version %d, this program knows %d", ErrVersion, version, formatVersion)
+	switch format := segment.Format(binary.BigEndian.Uint32(b[8:])); {
+	case format == segment.FormatVotes2 && sound(28, 44):
+		mark = witness.Mark{Owner: binary.BigEndian.Uint64(b[28:]), Writes: binary.BigEndian.Uint64(b[36:])}
+	case format != firstVersion:
+		return 0, mark, cmp.Or(format.Check(), corruption(0, "the second part of the file's header is bad"))
 	}
-	settled := binary.BigEndian.Uint64(b[16:])
-	if settled < blockSize || settled%blockSize != 0 || settled > uint64(len(b)) {
-		return 0, fmt.Errorf("the header says that %d of %d bytes were synced", settled, len(b))
+	settled = int64(binary.BigEndian.Uint64(b[16:]))
+	if settled < blockSize || settled%blockSize != 0 || settled > int64(len(b)) {
+		return 0, mark, corruption(0, fmt.Sprintf("the header says that %d of %d bytes were synced", settled, len(b)))
 	}
-	return int64(settled), nil
+	return settled, mark, nil
 }

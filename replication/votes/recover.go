@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/witness"
 )
 
 // ending says how a file of votes ends.
@@ -38,6 +39,8 @@ type content struct {
 	end int64
 	// next is the sequence of the next round.
 	next uint64
+	// mark counts the good rounds. In segment.FormatVotes1 it has no owner.
+	mark witness.Mark
 }
 
 // scan reads a whole file of votes. A bad place that a crash cannot explain
@@ -51,10 +54,11 @@ type content struct {
 // synced sectors into zeros), and uncertain without such a hole.
 func scan(data []byte) (content, error) {
 	content := content{groups: map[transport.GroupID]groupState{}, end: blockSize, next: 1}
-	settled, err := decodeHeader(data)
+	settled, mark, err := decodeHeader(data)
 	if err != nil {
-		return content, &CorruptionError{Position: 0, Err: err}
+		return content, err
 	}
+	content.mark = mark
 	for content.end < int64(len(data)) {
 		rest := data[content.end:]
 		records, size, ok := intactRound(rest, content.next)
@@ -71,6 +75,9 @@ func scan(data []byte) (content, error) {
 		}
 		for _, r := range decoded {
 			applyRecord(content.groups, r)
+		}
+		if content.end >= settled {
+			content.mark.Writes++
 		}
 		content.end += int64(size)
 		content.next++

@@ -17,13 +17,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/witness"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // rewriteVotes writes the golden file anew. A change of it is a new format number.
-var rewriteVotes = flag.Bool("rewrite-votes", false, "write testdata/votes_v1.golden anew")
+var rewriteVotes = flag.Bool("rewrite-votes", false, "write testdata/votes_v2.golden anew")
 
 // goldenVotes is a file with a settled round and one behind it, of every kind.
 func goldenVotes() []byte {
@@ -32,7 +33,7 @@ func goldenVotes() []byte {
 	data, sequence := encodeFile(map[transport.GroupID]groupState{
 		a: {incarnation: 0x1111222233334444, term: 7, voteTerm: 6, voteCandidate: "node/00000000000000aa", doubt: true},
 		b: {incarnation: 0x5555666677778888},
-	})
+	}, witness.Mark{Owner: 0x0a0b0c0d, Writes: 9})
 	var records []byte
 	for _, r := range []record{
 		{kind: kindTerm, group: b, value: 0x0102030405060708},
@@ -57,7 +58,7 @@ func dumpBlocks(data []byte) string {
 }
 
 func TestGolden(t *testing.T) {
-	const name = "testdata/votes_v1.golden"
+	const name = "testdata/votes_v2.golden"
 	data := goldenVotes()
 	if *rewriteVotes {
 		must(t, os.WriteFile(name, []byte(dumpBlocks(data)), 0o644))
@@ -66,6 +67,10 @@ func TestGolden(t *testing.T) {
 	must(t, err)
 	if diff := cmp.Diff(string(want), dumpBlocks(data)); diff != "" {
 		t.Errorf("the format changed (-golden +now):\n%s", diff)
+	}
+	clear(data[copy(data, withVersion(data, firstVersion)):blockSize])
+	if first, err := os.ReadFile("testdata/votes_v1.golden"); err != nil || string(first) != dumpBlocks(data) {
+		t.Errorf("the first format differs in more than its header (%v)", err)
 	}
 	content, err := scan(data)
 	must(t, err)
@@ -110,9 +115,9 @@ var spoilt = []spoil{
 	{"header alone", func(f []byte, r [3]int) []byte { return f[:100] }, 0, 0, ErrCorrupt},
 	{"empty", func(f []byte, r [3]int) []byte { return nil }, 0, 0, ErrCorrupt},
 	{"newer format", func(f []byte, r [3]int) []byte {
-		copy(f, withVersion(f[:fileHeaderSize], formatVersion+1))
+		copy(f, withVersion(f[:fileHeaderSize], byte(segment.NewestFormat+1)))
 		return f
-	}, 0, 0, ErrVersion},
+	}, 0, 0, segment.ErrNewerFormat},
 }
 
 // withVersion is a file header with another format number and the right checksum.
@@ -125,7 +130,7 @@ func withVersion(header []byte, version byte) []byte {
 // threeRounds is the file that the cases of spoilt begin with.
 func threeRounds() (file []byte, rounds [3]int) {
 	group := testGroup(1)
-	file, sequence := encodeFile(map[transport.GroupID]groupState{group: {incarnation: 7}})
+	file, sequence := encodeFile(map[transport.GroupID]groupState{group: {incarnation: 7}}, witness.Mark{})
 	for i := range rounds {
 		rounds[i] = len(file)
 		records := record{kind: kindTerm, group: group, value: uint64(i) + 1}.append(nil)
@@ -346,7 +351,7 @@ func FuzzScan(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, _ := encodeFile(content.groups)
+		again, _ := encodeFile(content.groups, content.mark)
 		copied, err := scan(again)
 		if err != nil || copied.tail != endsClean {
 			t.Fatalf("written anew it is not valid: %v", err)

@@ -7,6 +7,7 @@
 //	file.go     the file on the disk, written in rounds and replaced before it is full
 //	format.go   its layout
 //	recover.go  what a crash, or a bad disk, has left of it
+//	read.go     whether it is the file that was written last; audit.go the same for people
 //	restore.go  a file that somebody took away under a running process
 package votes
 
@@ -27,8 +28,6 @@ var (
 	// ErrCorrupt is a file of votes with a bad place that no crash explains;
 	// the error in the chain is a *CorruptionError. Nothing was changed.
 	ErrCorrupt = errors.New("file of votes is corrupt")
-	// ErrVersion is a file of votes of a newer format.
-	ErrVersion = errors.New("file of votes has a newer format")
 	// ErrFailed is a file of votes whose write or sync has failed: what is
 	// durable is not known, nothing is stored any more, and the process must end.
 	ErrFailed = errors.New("file of votes failed")
@@ -61,7 +60,7 @@ func (e *CorruptionError) Error() string {
 // Unwrap makes errors.Is(err, ErrCorrupt) true.
 func (e *CorruptionError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
-// corruption is a *CorruptionError; Open fills in the path.
+// corruption is a *CorruptionError; read fills in the path.
 func corruption(position int64, detail string) error {
 	return &CorruptionError{Position: position, Err: errors.New(detail)}
 }

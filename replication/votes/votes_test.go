@@ -453,7 +453,7 @@ func TestDiskThatOthersFill(t *testing.T) {
 	must(t, reopened.Close())
 	names, err := disk.List("data")
 	must(t, err)
-	if want := []string{"votes.log", "votes.log.spare"}; !slices.Equal(names, want) {
+	if want := []string{WitnessName, "votes.log", "votes.log.spare"}; !slices.Equal(names, want) {
 		t.Errorf("files %v, want %v", names, want)
 	}
 }

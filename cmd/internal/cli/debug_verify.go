@@ -43,14 +43,15 @@ func newDebugVerifyCmd(a *app) *cobra.Command {
 		Short: "Check the files of a data folder, or of one replica, for damage",
 		Long: `Check the files of a data folder, or of one replica, for damage.
 
-Reads every byte of the logs, their indexes, headers, manifests and checkpoints, of votes.log and
-node.json, as fast as the disk gives them. Nothing is changed or locked: the broker may run.
-metadata/ and quarantine/ are not read, and a replica whose whole folder is gone is not missed.
+Reads every byte of the logs, their indexes, headers, manifests and checkpoints, of votes.log,
+node.json and metadata/, as fast as the disk gives them. Nothing is changed or locked: the broker
+may run. quarantine/ is not read.
 
 The exit code is 1 if there is a problem:
   corrupt      damage to what was synced
-  missing      a file that must be there
+  missing      a file, or the folder of a replica, that must be there
   unreadable   a file that the system refuses to read
+  newer        a file of a later version of millrace
   uncertain    a bad end that may have been acknowledged; a start cuts it, and keeps a copy
   index        a bad or absent index; remove it while the broker is stopped. It is made anew when
                its segment is next read, and is reported until then

@@ -86,8 +86,8 @@ func (o *serverOptions) run(ctx context.Context) error {
 			fmt.Fprintln(o.app.Err, broker.Info().ReadyLine())
 			ready = nil
 		case err := <-failed:
-			// Not the disk: another broker waited with the same port, or a replica is of a later version.
-			if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, segment.ErrNewerFormat) {
+			// Not the disk: another broker waited with the same port, or the folder is not for this one.
+			if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, segment.ErrNewerFormat) || errors.Is(err, replication.ErrOwnFile) {
 				return o.explain(err)
 			}
 			// The disk cannot be trusted: waiting for it could take for ever.
@@ -110,7 +110,9 @@ func (o *serverOptions) explain(err error) error {
 		return advise(err, "stop the other process, or choose another --data-dir").named(codeFolderInUse)
 	case errors.Is(err, segment.ErrNewerFormat):
 		return adviseNewer(err)
-	case errors.Is(err, replication.ErrFolderFormat), errors.Is(err, replication.ErrFolderOfOther), errors.Is(err, replication.ErrNodeFile):
+	case errors.Is(err, replication.ErrOwnFile):
+		return advise(err, "a single node has no cluster to learn from; for that, try: millrace debug repair "+o.config.DataDir).named(codeFolder)
+	case errors.Is(err, replication.ErrFolderFormat), errors.Is(err, replication.ErrFolderOfOther):
 		return advise(err, "choose another --data-dir, or start the node that "+o.config.DataDir+" belongs to").named(codeFolder)
 	case errors.Is(err, syscall.EADDRINUSE):
 		return advise(err, "see which program has the port of "+portFlag(err)+" with: lsof -nP -iTCP -sTCP:LISTEN").named(codeAddress)

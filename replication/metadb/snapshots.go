@@ -1,0 +1,178 @@
+package metadb
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"hash/crc64"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// A snapshot is a folder snapshots/TERM-INDEX-TIME, as raft writes it. Its meta.json has the CRC64
+// of its state.bin, and no checksum of its own, though it says who the voters are. So state.bin
+// begins with a label, an envelope of segment.FormatMetadata2 with the body
+//
+//	owner   8    of the folder
+//	CRC32C  4    of index (8) | term (8) | configuration's index (8) | configuration, as raft encodes it
+//
+// In segment.FormatMetadata1 it begins with the state, and so with firstMagic.
+const (
+	firstMagic = "MRMETA"
+	// retainSnapshots is how many stay on disk: the one before the newest may still be sent.
+	retainSnapshots = 2
+)
+
+// snapshots is a raft.SnapshotStore.
+type snapshots struct{ db *DB }
+
+// Snapshots are the folder's snapshots.
+func (db *DB) Snapshots() raft.SnapshotStore { return snapshots{db} }
+
+func (s snapshots) dir() string { return filepath.Join(s.db.dir, "snapshots") }
+
+func (s snapshots) label(m *raft.SnapshotMeta) []byte {
+	var described, e segment.Encoder
+	described.Uint64(m.Index)
+	described.Uint64(m.Term)
+	described.Uint64(m.ConfigurationIndex)
+	described.Raw(raft.EncodeConfiguration(m.Configuration))
+	e.Uint64(s.db.owner())
+	e.Uint32(crc32.Checksum(described.Body(), castagnoli))
+	return segment.Wrap(segment.FormatMetadata2, e.Body())
+}
+
+// indexOf is the index in the name of a finished snapshot, 0 for any other name.
+func indexOf(id string) uint64 {
+	var term, index, at uint64
+	if _, err := fmt.Sscanf(id+"\n", "%d-%d-%d\n", &term, &index, &at); err != nil {
+		return 0
+	}
+	return index
+}
+
+// ids names the snapshots, the newest first.
+func (s snapshots) ids() ([]string, error) {
+	ids, err := s.db.fs.List(s.dir())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	ids = slices.DeleteFunc(ids, func(id string) bool { return indexOf(id) == 0 })
+	slices.SortFunc(ids, func(a, b string) int { return cmp.Or(cmp.Compare(indexOf(b), indexOf(a)), cmp.Compare(b, a)) })
+	return ids, nil
+}
+
+// newest checks the newest snapshot, which must reach an index, and returns its own; 0 without one.
+// The one before it is no substitute: below a snapshot that a leader sent, the log may have entries
+// that were never committed, and lacks some that were acknowledged.
+func (s snapshots) newest(least uint64) (index uint64, err error) {
+	ids, err := s.ids()
+	if len(ids) > 0 {
+		index = indexOf(ids[0])
+		_, _, err = s.Open(ids[0])
+	}
+	if err == nil && index < least {
+		err = &DamageError{s.dir(), fmt.Errorf("the snapshot of entry %d is missing", least)}
+	}
+	return index, err
+}
+
+// List implements raft.SnapshotStore. It leaves out those that are damaged.
+func (s snapshots) List() ([]*raft.SnapshotMeta, error) {
+	ids, err := s.ids()
+	var list []*raft.SnapshotMeta
+	for _, id := range ids {
+		if m, _, err := s.Open(id); err == nil {
+			list = append(list, m)
+		} else if !errors.As(err, new(*DamageError)) {
+			return nil, err
+		}
+	}
+	return list, err
+}
+
+// Open implements raft.SnapshotStore. The state is checked, and in memory: it need not be closed.
+func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	var m struct {
+		raft.SnapshotMeta
+		CRC []byte
+	}
+	metaPath, statePath := filepath.Join(s.dir(), id, "meta.json"), filepath.Join(s.dir(), id, "state.bin")
+	text, err := vfs.ReadFile(s.db.fs, metaPath, segment.MaxMetadataSize)
+	if err == nil {
+		err = json.Unmarshal(text, &m)
+	}
+	if err == nil && (m.Version != 1 || m.ID != id || !strings.HasPrefix(id, fmt.Sprintf("%d-%d-", m.Term, m.Index))) {
+		err = errors.New("it describes another snapshot")
+	}
+	if err != nil {
+		return nil, nil, judge(metaPath, err)
+	}
+	state, err := vfs.ReadFile(s.db.fs, statePath, maxFileSize)
+	if err == nil && !bytes.Equal(m.CRC, binary.BigEndian.AppendUint64(nil, crc64.Checksum(state, crc64.MakeTable(crc64.ECMA)))) {
+		err = errors.New("it has not the checksum that meta.json says")
+	}
+	if err != nil {
+		return nil, nil, judge(statePath, err)
+	}
+	state, labelled := bytes.CutPrefix(state, s.label(&m.SnapshotMeta))
+	if !labelled && !bytes.HasPrefix(state, []byte(firstMagic)) {
+		return nil, nil, &DamageError{metaPath, errors.New("it was changed, or the snapshot is that of another node")}
+	}
+	m.Size = int64(len(state))
+	return &m.SnapshotMeta, io.NopCloser(bytes.NewReader(state)), nil
+}
+
+// Create implements raft.SnapshotStore.
+func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	if s.db.files == nil {
+		return nil, errNotOpen
+	}
+	file, err := s.db.files.Create(version, index, term, members, membersIndex, trans)
+	if err != nil {
+		return nil, err
+	}
+	label := s.label(&raft.SnapshotMeta{Index: index, Term: term, Configuration: members, ConfigurationIndex: membersIndex})
+	if _, err := file.Write(label); err != nil {
+		return nil, errors.Join(err, file.Cancel())
+	}
+	return &sink{SnapshotSink: file, db: s.db}, nil
+}
+
+// sink tells the witness of a snapshot once that is durable.
+type sink struct {
+	raft.SnapshotSink
+	db    *DB
+	ended bool // from then on raft's Close succeeds, whatever became of the snapshot
+}
+
+// Cancel implements raft.SnapshotSink.
+func (s *sink) Cancel() error {
+	s.ended = true
+	return s.SnapshotSink.Cancel()
+}
+
+// Close implements raft.SnapshotSink.
+func (s *sink) Close() error {
+	ended := s.ended
+	s.ended = true
+	if err := s.SnapshotSink.Close(); err != nil || ended {
+		return err
+	}
+	s.db.writing.Lock()
+	defer s.db.writing.Unlock()
+	s.db.mark.Snapshot = max(s.db.mark.Snapshot, indexOf(s.ID()))
+	return s.db.tellWitness()
+}
