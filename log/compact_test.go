@@ -113,6 +113,9 @@ func TestCompactionKeepsLastBatchOfProducer(t *testing.T) {
 	if got := b.Begin().Judge(h); got != (Verdict{Duplicate, 3}) {
 		t.Errorf("sent again it is %+v", got)
 	}
+	if s, err := b.Read(1, 3, 1, true); err != nil || s.Next != 3 || s.Length > 0 {
+		t.Errorf("a read up to a limit in the gap leads to %d: %v", s.Next, err)
+	}
 	if s, err := b.Read(1, 7, 1, true); err != nil || s.First != 5 {
 		t.Errorf("a read in the gap begins at %d: %v", s.First, err)
 	}

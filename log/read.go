@@ -160,6 +160,9 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	if x.part.compacted && errors.Is(err, io.EOF) {
 		return extent{skip: at.Offset}, nil
 	}
+	if err == nil && header.BaseOffset >= limit { // the gap reaches that far
+		return extent{skip: limit}, nil
+	}
 	if err != nil {
 		if errors.Is(err, io.EOF) {
 			err = &segment.DamageError{File: segment.LogName(x.part.base), Position: at.Position, Detail: fmt.Sprintf("it ends before offset %d", from)}
