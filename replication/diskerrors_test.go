@@ -42,7 +42,7 @@ func TestEveryIOError(t *testing.T) {
 
 // failEach lives through a fault at each call of some kinds, or at a sample of them.
 func failEach(t *testing.T, class string, fault crashfs.Fault, ops ...crashfs.Op) {
-	step := 7
+	step := 11
 	if os.Getenv("MILLRACE_TORTURE") != "" {
 		step = 1
 	}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -63,10 +64,17 @@ func paddedBatch(value uint64, size int) []byte {
 	return segment.Build([]segment.Record{{Value: append(binary.BigEndian.AppendUint64(nil, value), make([]byte, size)...)}}, segment.BuildOptions{})
 }
 
+// patience ends a wait that would go on for ever in virtual time.
+func (c *hosts) patience() context.Context {
+	ctx, cancel := context.WithTimeout(c.Context(), testWait)
+	c.Cleanup(cancel)
+	return ctx
+}
+
 // pour proposes up to so many batches of 64 KiB, and returns how many were acknowledged.
 func (c *hosts) pour(p *Partition, most int) (n int, err error) {
 	for ; n < most; n++ {
-		if _, err := await(c.Context(), p.Propose(c.Context(), paddedBatch(1, 64<<10), Guard{})); err != nil {
+		if _, err := await(c.patience(), p.Propose(c.Context(), paddedBatch(1, 64<<10), Guard{})); err != nil {
 			return n, err
 		}
 	}
@@ -83,7 +91,7 @@ func (c *hosts) mustPour(topic *metadata.Topic, count int) {
 func (c *hosts) trimBut(topic *metadata.Topic, keep segment.Offset) {
 	c.Helper()
 	p := c.leader(topic, 0)
-	_, err := p.Trim(c.Context(), p.Log().HighWatermark()-keep)
+	_, err := p.Trim(c.patience(), p.Log().HighWatermark()-keep)
 	must(c, err)
 }
 
@@ -201,6 +209,10 @@ func TestLowFollower(t *testing.T) {
 func TestLowMajority(t *testing.T) {
 	withReserve(t, 3, 1<<30, func(c *hosts, topic *metadata.Topic) {
 		c.mustPour(topic, 60)
+		for _, n := range c.nodes {
+			n.fs.SetFree(spareNear)
+			n.host.keepSpare()
+		}
 		synctest.Wait()
 		p := c.leader(topic, 0)
 		gate := make(chan struct{})
@@ -211,7 +223,7 @@ func TestLowMajority(t *testing.T) {
 			n.host.DiskSpace()
 		}
 		close(gate)
-		_, err := await(c.Context(), underWay)
+		_, err := await(c.patience(), underWay)
 		must(c, err)
 		<-time.After(spaceInterval) // virtual
 		if _, err := c.pour(p, 1); !errors.Is(err, vfs.ErrNoSpace) {

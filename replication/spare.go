@@ -21,7 +21,10 @@ import (
 const (
 	spareName = "spare.space"
 	// spareLeast is its size in bytes on a node that holds nothing.
-	spareLeast = 1 << 20
+	spareLeast = 256 << 10
+	// spareMore is added once the volume has come within spareNear of its reserve, for the
+	// positions of groups and for records that are under way.
+	spareMore, spareNear = 768 << 10, 1 << 30
 	// sparePiece is how many bytes are given up at a time: enough for a trim.
 	sparePiece = 128 << 10
 )
@@ -75,10 +78,13 @@ func (s *spareSpace) giveUp(n int64) {
 
 // spareWanted is what a start on a full volume needs: a block a replica for the entry of its
 // election, and the holes of the metadata's database, half of it at most (see rewriteFiles).
-func (h *Host) spareWanted() int64 {
+func (h *Host) spareWanted(d DiskSpace) int64 {
 	h.mu.RLock()
 	size := spareLeast + diskBlock*int64(len(h.partitions))
 	h.mu.RUnlock()
+	if d.Free-d.Reserve < spareNear {
+		size += spareMore
+	}
 	if info, err := h.config.FS.Stat(filepath.Join(h.config.DataDir, "metadata", "raft.db")); err == nil {
 		size += info.Size() / 2
 	}
@@ -88,7 +94,7 @@ func (h *Host) spareWanted() int64 {
 // keepSpare makes the spare space as large as it should be.
 func (h *Host) keepSpare() {
 	if d := h.space.look(); d.Reserve > 0 {
-		h.space.spare.grow(h.spareWanted(), d.Free)
+		h.space.spare.grow(h.spareWanted(d), d.Free)
 	}
 }
 
