@@ -239,7 +239,7 @@ func (a *Append) round(from int) (to int, err error) {
 		}
 	}
 	w := l.tail.writer
-	position, size := w.End().Position, int64(0)
+	position, size, chain := w.End().Position, int64(0), w.End().Chain
 	for to = from; to < len(a.frames); to++ {
 		n := int64(len(a.frames[to]))
 		if to > from && (size+n > l.options.RoundBytes || position+size+n > l.rolling.Load().Bytes || l.begins(&a.entries[to])) {
@@ -247,6 +247,7 @@ func (a *Append) round(from int) (to int, err error) {
 		}
 		a.entries[to].part = l.tail.chain[len(l.tail.chain)-1]
 		a.entries[to].position = position + size
+		a.entries[to].chain, chain = chain, segment.Chained(chain, a.frames[to])
 		size += n
 	}
 	if l.defers() && !a.lasting && !l.late() {
@@ -289,7 +290,7 @@ func (a *Append) publish() {
 	}
 	l.written = timesOf(l.tail.writer)
 	l.end = place{
-		part: l.parts[len(l.parts)-1], position: end.Position, index: end.Index, offset: end.Offset, term: end.Term,
+		part: l.parts[len(l.parts)-1], position: end.Position, index: end.Index, offset: end.Offset, term: end.Term, chain: end.Chain,
 	}
 	l.mu.Unlock()
 	for i, frame := range a.frames {

@@ -106,6 +106,9 @@ func decodeCheckpoint(data []byte) (*checkpoint, error) {
 // missing one is damage as well.
 func readCheckpoint(fsys vfs.FS, dir string, incarnation uint64) (*checkpoint, error) {
 	data, err := vfs.ReadFile(fsys, filepath.Join(dir, checkpointName), segment.MaxMetadataSize)
+	if err != nil && !segment.Unreadable(err) && !errors.Is(err, vfs.ErrTooLarge) { // for lack of descriptors, say
+		return nil, fmt.Errorf("read checkpoint: %w", err)
+	}
 	var c *checkpoint
 	if err == nil {
 		c, err = decodeCheckpoint(data)
@@ -153,6 +156,7 @@ func (l *Log) WriteCheckpoint() (err error) {
 			l.mu.Unlock()
 		}
 	}()
+	l.markEnd()
 	// What it names must be on the disk. That may take long, so nobody waits for it.
 	if err := l.syncPart(s.at, (*segment.Reader).SyncFrames); err != nil {
 		return err
@@ -182,7 +186,7 @@ func (l *Log) takeSnapshot() snapshot {
 
 // writeCheckpoint makes a snapshot durable whose frames are, under l.checkpointing.
 func (l *Log) writeCheckpoint(s snapshot) error {
-	if s.Index <= l.Checkpoint().Index {
+	if at := l.Checkpoint().Index; s.Index < at || s.Index == at && !l.checkpointDamaged {
 		return nil // nothing was applied since, or another one was faster
 	}
 	// A start from this checkpoint does not see the trims before it again.
@@ -197,6 +201,7 @@ func (l *Log) writeCheckpoint(s snapshot) error {
 	if err := vfs.WriteFile(l.options.FS, filepath.Join(l.options.Dir, checkpointName), s.encode()); err != nil {
 		return l.fail("write checkpoint", err)
 	}
+	l.checkpointDamaged = false
 	l.mu.Lock()
 	l.durable = s.Checkpoint
 	l.forgetConfigurationsLocked()

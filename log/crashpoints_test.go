@@ -147,6 +147,8 @@ type operation struct {
 	booted bool
 	// creates says that there is no replica before.
 	creates bool
+	// first looks at a wreck before the start, and may change it; may be nil.
+	first func(wreck) error
 	// also is what else must be true of the log that a start finds; may be nil.
 	also func(l *Log, done bool) error
 	// judge takes the place of all that for a log that is no list of entries; may be nil.
@@ -163,6 +165,11 @@ func (op *operation) options(w wreck) Options {
 // check starts on a wreck. What it finds must be allowed, and a log that can go on: it is
 // there after an append and another power cut.
 func (op *operation) check(t *testing.T, w wreck) error {
+	if op.first != nil {
+		if err := op.first(w); err != nil {
+			return err
+		}
+	}
 	o := op.options(w)
 	l, err := Open(o)
 	if op.creates && !w.done && errors.Is(err, fs.ErrNotExist) {

@@ -44,6 +44,9 @@
 //	checkpointer.go  Checkpointer: what bounds the start of a node
 //	cache.go       TailCache; files.go FileCache and the open segments, resting.go
 //	               those that are written, whose files are closed while they are idle
+//	damage.go      which files are suspected, and reads around damage; scrub.go looks for it
+//	heal.go        Heal: segments; healsmall.go the other files, unopened.go a log that
+//	               Open refuses; quarantine.go keeps what was damaged
 //	seed.go        Seed: sealed segments as files; seedsource.go reads them where
 //	               they are given, staging.go collects them where they are taken,
 //	               switch.go makes them the log; adopt.go gives a log to another replica
@@ -194,6 +197,20 @@
 // 2 decides: before it the old log is whole, and behind it, Open goes on with 3 before
 // it looks at anything else. It begins with 2 once more, and renames once more what is
 // at its place: a rename whose sync failed is lost in a power cut.
+//
+// Heal. A damaged segment gets new files in which every frame is where it was, so that nothing
+// else changes:
+//  1. the damaged ranges are fetched into a temporary file, the rest is copied, and it is synced;
+//  2. the damaged files are copied into the quarantine, durably;
+//  3. while appends wait, what they have added meanwhile is copied and synced, and so is an index;
+//  4. the frames get their name, durably, and then the index.
+//
+// A crash before 4 leaves the damage, which is found again, and temporary files. Behind it the old
+// index is as true of the new frames as of the old. The sync of their name may have failed: Open
+// sees that by the index that still waits, and replaces the frames by a copy before any are added.
+// Where the damage reaches the last index entry of a log that could not be opened, end.lost is made
+// before 4, which takes the evidence away. A manifest, a checkpoint or a header is kept as in 2,
+// and replaced as it always is.
 //
 // No space is met without damage: space is reserved before a round is written, and
 // what was written of a failed commit is cut back and synced. Any other write

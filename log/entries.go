@@ -54,6 +54,7 @@ type entry struct {
 	horizon  *segment.Horizon
 	batch    batch
 	size     int32
+	chain    uint32 // of its segment before it
 	kind     segment.Kind
 }
 

@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
@@ -98,6 +100,9 @@ func (c *FileCache) acquire(l *Log, p *part) (*handle, error) {
 		return nil, ErrClosed // a segment being written has a handle until it is closed or cut
 	}
 	reader, err := segment.OpenReader(l.options.FS, l.options.Dir, header)
+	if refused, ok := errors.AsType[*fs.PathError](err); ok && segment.Unreadable(err) && filepath.Base(refused.Path) == segment.LogName(p.base) {
+		err = damagedFile(segment.LogName(p.base), refused.Err.Error())
+	}
 	if err != nil {
 		return nil, l.corruption(fmt.Errorf("open segment %d: %w", p.base, err))
 	}

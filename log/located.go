@@ -1,6 +1,7 @@
 package log
 
 import (
+	"maps"
 	"sync"
 
 	"github.com/millrace/millrace/segment"
@@ -10,7 +11,7 @@ import (
 // as fit into a mebibyte. Where entries are large that is one or two, and the next request asks
 // for all the others again. So large entries that were looked up on the disk are remembered.
 // They are applied and never change, and a segment that replaces theirs is another part: nothing
-// has to be taken back.
+// has to be taken back, but for what was read from a damaged file.
 
 const (
 	// locatedSlots is how many entries a node remembers, in less than a megabyte: enough for a
@@ -57,6 +58,13 @@ func (c *locatedCache) put(l *Log, e located) {
 		c.slots = map[uint64]located{}
 	}
 	c.slots[locatedSlot(l, e.info.Index)] = e
+}
+
+// forget drops the entries of a segment.
+func (c *locatedCache) forget(p *part) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.slots, func(_ uint64, e located) bool { return e.part == p })
 }
 
 // wholeFrames is how many bytes to read for the entries from first on: limit, less the begin of

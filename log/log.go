@@ -32,6 +32,8 @@ type Log struct {
 	steps    atomic.Uint64 // see Steps
 	swaps    atomic.Uint64 // of compacted segments; counted under mu
 	deferral deferral
+	damages  damages
+	heals    atomic.Uint64 // how often files of a segment were replaced by Heal
 	rolling  atomic.Pointer[Rolling]
 	given    atomic.Pointer[time.Time] // see LastSeedRead
 
@@ -41,6 +43,8 @@ type Log struct {
 
 	// checkpointing is held while a checkpoint is written.
 	checkpointing sync.Mutex
+	// checkpointDamaged has the next one written though nothing was applied; guarded by checkpointing.
+	checkpointDamaged bool
 
 	// reclaiming is held while Reclaim or Compact works; stopping asks it to end early.
 	reclaiming sync.Mutex
@@ -117,6 +121,7 @@ type place struct {
 	index    segment.Index
 	offset   segment.Offset
 	term     segment.Term // of the entry before
+	chain    uint32       // of its segment up to here; known of Log.end only
 }
 
 // tail is the end of the files. It is guarded by Log.append.
@@ -191,6 +196,9 @@ func (l *Log) usable() error {
 // fail turns an error of a change into what the caller gets: one for lack of space
 // stays, and a folder that somebody removed counts as that (see lack); any other poisons the log.
 func (l *Log) fail(op string, err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		l.suspectFor(err)
+	}
 	if errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrNoSpace) {
 		err = lack(err)
 	}
@@ -206,8 +214,14 @@ func (l *Log) fail(op string, err error) error {
 	return l.fatal.Load()
 }
 
-// corruption turns damage to a segment into the error of this package.
-func (l *Log) corruption(err error) error { return corruptionIn(l.options.Dir, err) }
+// corruption turns damage to a segment into the error of this package, and leaves it to Heal.
+func (l *Log) corruption(err error) error {
+	if err == nil {
+		return nil
+	}
+	l.suspectFor(err)
+	return corruptionIn(l.options.Dir, err)
+}
 
 func corruptionIn(dir string, err error) error {
 	var damage *segment.DamageError
@@ -260,6 +274,9 @@ func (l *Log) settle() error {
 		return err
 	}
 	if l.tail.writer != nil {
+		if !l.tail.cut {
+			l.tail.writer.Mark()
+		}
 		if err := l.tail.writer.Settle(); err != nil {
 			return l.fail("close segment", err)
 		}

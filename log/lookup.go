@@ -129,7 +129,7 @@ func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, err
 		return l.find(i)
 	}
 	if err != nil {
-		return EntryInfo{}, at, err
+		return EntryInfo{}, at, l.corruption(err)
 	}
 	defer l.files.release(h)
 
@@ -146,6 +146,9 @@ func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, err
 	}
 	if errors.Is(err, io.EOF) {
 		err = &segment.DamageError{File: segment.LogName(at.part.base), Position: c.Position, Detail: fmt.Sprintf("it ends before entry %d", i)}
+	}
+	if term, known := l.TermOf(i); err == nil && known && header.Term() != term { // raft would take it for another history
+		err = &segment.DamageError{File: segment.LogName(at.part.base), Position: c.Position, Detail: fmt.Sprintf("entry %d is not of term %d", i, term)}
 	}
 	if err != nil {
 		return EntryInfo{}, at, l.corruption(err)
@@ -185,8 +188,8 @@ func describe(r *segment.Reader, c segment.Cursor, header segment.Header, end in
 // ReadEntries reads whole frames, back to back, for replication: at most count and
 // maxBytes, but the first in any case, and none of another segment than the
 // first. After the read it is checked that they are still what the log holds: if
-// entries were cut meanwhile, it fails with ErrChanged. Their CRCs are the
-// receiver's to check. The bytes are not to be changed.
+// entries were cut meanwhile, it fails with ErrChanged. Frames that are not sound are a
+// *CorruptionError. The bytes are not to be changed.
 func (l *Log) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []EntryInfo, error) {
 	l.mu.RLock()
 	cuts := l.cuts
@@ -251,7 +254,23 @@ func (l *Log) readKnown(infos []EntryInfo, at location) ([]byte, error) {
 	if err := l.expect(frames, at, infos...); err != nil {
 		return nil, err
 	}
-	return frames, nil
+	return frames, l.check(frames, at, infos)
+}
+
+// check is an error unless the frames of these entries are sound. The receiver would find a wrong
+// CRC, but not heal it here; and it would make a misplaced frame part of its own chain.
+func (l *Log) check(frames []byte, at location, infos []EntryInfo) error {
+	l.mu.RLock()
+	end := l.anchorLocked(at.part, max(infos[len(infos)-1].Index+1, l.firstEntry))
+	l.mu.RUnlock()
+	h, err := l.files.acquire(l, at.part)
+	if err != nil {
+		return l.corruption(err)
+	}
+	defer l.files.release(h)
+	defer l.suspectIndex(at.part, h)
+	_, err = h.reader.Check(at.position, frames, end)
+	return l.corruption(err)
 }
 
 // expect checks that bytes which were read from a place begin with the frames of these entries.
@@ -300,7 +319,7 @@ func (l *Log) readStored(first segment.Index, count, maxBytes int) ([]byte, []En
 		}
 		infos, used, next = append(infos, e.info(i)), used+n, e.next
 	}
-	return frames[:used:used], infos, nil
+	return frames[:used:used], infos, l.check(frames[:used], at, infos)
 }
 
 // entryAt describes the frame at the start of b, and is its size; 0 if it is not
@@ -351,12 +370,12 @@ func (l *Log) cached(infos []EntryInfo, size int) []byte {
 func (l *Log) readRange(at location, size int, read func(vfs.File, []byte, int64) (int, error)) ([]byte, error) {
 	h, err := l.files.acquire(l, at.part)
 	if err != nil {
-		return nil, err
+		return nil, l.corruption(err)
 	}
 	defer l.files.release(h)
 	frames := make([]byte, size)
 	if _, err := read(h.reader.File(), frames, at.position); err != nil {
-		return nil, fmt.Errorf("read entries: %w", err)
+		return nil, l.corruption(unread(at.part, at.position, err))
 	}
 	return frames, nil
 }

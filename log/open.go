@@ -47,6 +47,11 @@ func Open(o Options) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", l.corruption(err))
 	}
+	for _, name := range left.temporary {
+		if err := segment.FinishMend(o.FS, o.Dir, name); err != nil {
+			return nil, fmt.Errorf("open log: finish the healing of a segment: %w", err)
+		}
+	}
 	c, err := readCheckpoint(o.FS, o.Dir, m.identity.Incarnation)
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
@@ -106,23 +111,28 @@ func (l *Log) recover(m *manifest, c *checkpoint, claim func() error) error {
 	return l.recoverLast(at, claim)
 }
 
-// openPart reads a segment's header. A sealed one must be as long as the seal says.
+// openPart reads a segment's header. A file of frames that is missing, or not as long as the seal
+// says, is left to Heal, unless it is the last.
 func (l *Log) openPart(s segmentRef, last bool) (*part, error) {
 	p, err := l.readPart(s, last)
 	if err != nil {
 		return nil, err
 	}
 	info, err := l.options.FS.Stat(filepath.Join(l.options.Dir, segment.LogName(s.base)))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, damagedFile(segment.LogName(s.base), "it is missing")
-	}
-	if err != nil {
+	switch seal := p.header.Seal; {
+	case errors.Is(err, fs.ErrNotExist):
+		err = damagedFile(segment.LogName(s.base), "it is missing")
+	case err != nil:
 		return nil, fmt.Errorf("open segment: %w", err)
+	case seal != nil && info.Size() != seal.Length:
+		err = damagedFile(segment.LogName(s.base), fmt.Sprintf("it has %d bytes, its seal says %d", info.Size(), seal.Length))
+	default:
+		p.modified = info.ModTime().UnixMilli()
 	}
-	if seal := p.header.Seal; seal != nil && info.Size() != seal.Length {
-		return nil, damagedFile(segment.LogName(s.base), fmt.Sprintf("it has %d bytes, its seal says %d", info.Size(), seal.Length))
+	if last {
+		return p, err
 	}
-	p.modified = info.ModTime().UnixMilli()
+	l.suspectFor(err)
 	return p, nil
 }
 

@@ -92,6 +92,9 @@ type Options struct {
 	FlushInterval time.Duration
 	// Flusher is shared by the node's logs; without one FlushInterval is 0.
 	Flusher *Flusher
+	// Damaged is told when a file may be damaged: Heal is to be called then. It is called from
+	// anywhere, under any lock, and must not wait. May be nil.
+	Damaged func(Identity)
 	// Logger is told what recovery did and what went wrong; discards without.
 	Logger *slog.Logger
 	// Clock is the time in milliseconds since 1970, for append times and for

@@ -64,8 +64,8 @@ type extent struct {
 // of at most maxBytes; with minOne the first may be larger. The range ends before
 // an internal frame and at the end of a segment, so that short answers do not mean
 // the end. At or above limit the slice is empty; below the log's start or above
-// its end is ErrOffsetOutOfRange. The CRCs of what is returned were checked now or
-// within the last hour; bad ones are a *CorruptionError.
+// its end is ErrOffsetOutOfRange. What is returned was found sound, by CRCs and chain, now or
+// within the last hour. It ends before damage; at damage the error is a *CorruptionError.
 //
 // Where from was compacted away it begins with the next batch that has records, if there is
 // one: some clients take an answer without any for a batch that is too large.
@@ -101,14 +101,17 @@ func (l *Log) readSegment(from, limit segment.Offset, maxBytes int64, minOne boo
 	if !ok {
 		var err error
 		if x, err = l.storedExtent(from, limit, maxBytes, minOne); err != nil {
-			return Slice{}, l.corruption(err)
+			return l.readAround(err, from, limit, maxBytes, minOne)
 		}
 	}
 	if x.size == 0 {
 		return Slice{First: from, Next: max(from, x.skip)}, nil
 	}
 	s, err := l.slice(x)
-	return s, l.corruption(err)
+	if err != nil {
+		return l.readAround(err, from, limit, maxBytes, minOne)
+	}
+	return s, nil
 }
 
 // recentExtent answers from the entries in memory; false if they do not reach back
@@ -171,7 +174,11 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	}
 	x.position, x.first, x.next = at.Position, header.BaseOffset, header.BaseOffset
 	size := int64(header.FrameSize())
-	if header.NextOffset() > limit || size > maxBytes && !minOne {
+	if header.NextOffset() > limit { // if that is damage, a consumer would wait for ever
+		_, _, err := h.reader.ReadFrame(at.Position, x.length)
+		return x, err
+	}
+	if size > maxBytes && !minOne {
 		return x, nil
 	}
 	goal := at.Position + max(maxBytes, size)
@@ -195,15 +202,21 @@ func (l *Log) slice(x extent) (Slice, error) {
 			return Slice{Bytes: frames, Length: x.size, First: x.first, Next: x.next}, nil
 		}
 	}
+	heals := l.heals.Load()
 	h, err := l.files.acquire(l, x.part)
 	if err != nil {
 		return Slice{}, err
 	}
+	defer l.suspectIndex(x.part, h)
 	if small {
 		defer l.files.release(h)
-		return copySlice(h.reader, x)
+		return copySlice(h.reader, x, l.appliedAnchor(x.part))
 	}
-	internal, found, err := h.reader.Verify(&x.part.checks, x.position, x.position+x.size, time.Now())
+	internal, found, err := h.reader.Verify(&x.part.checks, x.position, x.position+x.size, l.appliedAnchor(x.part), time.Now())
+	if l.heals.Load() != heals { // this may be the old file, and the checks those of the new one
+		l.files.release(h)
+		return l.slice(x)
+	}
 	if err != nil {
 		l.files.release(h)
 		return Slice{}, err
@@ -218,8 +231,12 @@ func (l *Log) slice(x extent) (Slice, error) {
 }
 
 // copySlice reads a small range and checks it in memory.
-func copySlice(r *segment.Reader, x extent) (Slice, error) {
-	frames, internal, err := r.ReadChecked(x.position, x.position+x.size)
+func copySlice(r *segment.Reader, x extent, end segment.IndexEntry) (Slice, error) {
+	frames := make([]byte, x.size)
+	if _, err := r.File().ReadAt(frames, x.position); err != nil {
+		return Slice{}, unread(x.part, x.position, err)
+	}
+	internal, err := r.Check(x.position, frames, end)
 	if err != nil {
 		return Slice{}, err
 	}
@@ -227,4 +244,12 @@ func copySlice(r *segment.Reader, x extent) (Slice, error) {
 		frames, x.next = frames[:internal.Position-x.position], internal.Offset
 	}
 	return Slice{Bytes: frames, Length: int64(len(frames)), First: x.first, Next: x.next}, nil
+}
+
+// unread is the error of a read of frames that a segment must have.
+func unread(p *part, position int64, err error) error {
+	if errors.Is(err, io.EOF) {
+		return &segment.DamageError{File: segment.LogName(p.base), Position: position, Detail: "the file ends too early"}
+	}
+	return fmt.Errorf("read segment %d at byte %d: %w", p.base, position, err)
 }

@@ -90,14 +90,12 @@ func TestReadFindsRot(t *testing.T) {
 	must(t, disk.FlipBit(path, int64(len(all[0].frame)+200)*8))
 	l = open(t, smallOptions(disk.Mount()))
 	defer l.Close()
-	for _, from := range []segment.Offset{0, 1} {
-		s, err := l.Read(from, 2, 1<<20, true)
-		var corruption *CorruptionError
-		if !errors.As(err, &corruption) || corruption.Position != int64(len(all[0].frame)) {
-			t.Errorf("from %d: %+v, %v", from, s, err)
-		}
+	s, err := l.Read(1, 2, 1<<20, true)
+	var corruption *CorruptionError
+	if !errors.As(err, &corruption) || corruption.Position != int64(len(all[0].frame)) {
+		t.Errorf("at the rot: %+v, %v", s, err)
 	}
-	s, err := l.Read(0, 1, 1<<20, true)
+	s, err = l.Read(0, 2, 1<<20, true)
 	must(t, err)
 	if b, err := sliceBytes(s); err != nil || string(b) != string(all[0].frame) {
 		t.Errorf("before the rot: %v", err)

@@ -102,6 +102,9 @@ func (l *Log) recoverLast(at startPlace, claim func() error) error {
 			"partition", l.identity.Partition, "file", segment.LogName(p.base), "position", report.Position,
 			"bytes", report.Cut, "class", report.Class.String(), "why", report.Detail)
 	}
+	if size, err := w.File().Size(); err == nil && size < w.End().Position {
+		l.suspect(segment.LogName(p.base))
+	}
 	return l.writeTo(p, w)
 }
 
@@ -114,7 +117,7 @@ func (l *Log) writeTo(p *part, w *segment.Writer) error {
 	}
 	p.header = w.Header()
 	end := w.End()
-	l.end = place{part: p, position: end.Position, index: end.Index, offset: end.Offset, term: end.Term}
+	l.end = place{part: p, position: end.Position, index: end.Index, offset: end.Offset, term: end.Term, chain: end.Chain}
 	l.listed = listed{start: l.start, through: l.through, segments: l.parts[:len(l.parts):len(l.parts)]}
 	l.producers.reset(l.entries)
 	return l.recoverTimes()
@@ -158,7 +161,7 @@ func (l *Log) visit(p *part, v segment.Visited) error {
 	if err != nil {
 		return &segment.DamageError{File: segment.LogName(p.base), Position: v.Position, Detail: err.Error()}
 	}
-	e.part, e.position = p, v.Position
+	e.part, e.position, e.chain = p, v.Position, v.Chain
 	l.entries = append(l.entries, e)
 	l.terms = startTerm(l.terms, &e, v.Index)
 	if v.Kind == segment.KindConfiguration {

@@ -33,7 +33,9 @@ func (l *Log) recoverTimes() error {
 			last = l.options.Clock()
 		}
 		record, err := firstTimestamp(w)
-		if err != nil {
+		if errors.As(l.corruption(err), new(*CorruptionError)) { // no reason not to start
+			record = -1
+		} else if err != nil {
 			return err
 		}
 		if n := len(l.parts); n > 1 {

@@ -87,6 +87,7 @@ func (s *SeedSource) describe(next *part) error {
 			return err
 		}
 		if h.Seal == nil {
+			s.log.suspect(segment.HeaderName(p.base))
 			return fmt.Errorf("%w: segment %d is not sealed", ErrSeedChanged, p.base)
 		}
 		s.seed.Files = append(s.seed.Files,
@@ -121,6 +122,7 @@ func (l *Log) has(p *part) bool {
 func (s *SeedSource) readHeader(p *part) ([]byte, *segment.FileHeader, error) {
 	o := s.log.options
 	data, err := vfs.ReadFile(o.FS, filepath.Join(o.Dir, segment.HeaderName(p.base)), segment.MaxMetadataSize)
+	s.log.suspectFor(err)
 	if errors.Is(err, fs.ErrNotExist) || s.log.files.isGone(p) { // after a swap the name is another's
 		return nil, nil, fmt.Errorf("%w: segment %d is gone", ErrSeedChanged, p.base)
 	}
@@ -201,5 +203,5 @@ func (s *SeedSource) read(file int, p []byte, at int64) (int, error) {
 	if n == len(p) {
 		return n, nil
 	}
-	return n, fmt.Errorf("read segment %d at byte %d: %w", f.Base, at, err)
+	return n, s.log.corruption(unread(part, at, err))
 }

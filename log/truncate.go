@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/millrace/millrace/segment"
@@ -53,6 +54,7 @@ func (l *Log) cutLocked(first segment.Index) {
 			part: before.part, position: before.position + int64(before.size), index: first, offset: before.next, term: before.term,
 		}
 	}
+	end.chain = l.anchorLocked(end.part, first).Chain
 	l.end = end
 	keep := l.entries[:first-l.firstEntry]
 	clear(l.entries[len(keep):])
@@ -88,8 +90,20 @@ func (l *Log) makeCut() error {
 	} else if err := l.cutWriter(to); err != nil {
 		return err
 	}
+	if t.writer.End().Chain != to.chain { // later index entries would vouch for the damage
+		return l.corruption(damagedFile(segment.LogName(to.part.base), "the frames before a cut do not fit the chained checksum"))
+	}
 	t.cut = false
 	return nil
+}
+
+// failCut is fail for a cut, which has to read what it keeps. Damage there is the end of this
+// replica, not of the process.
+func (l *Log) failCut(op string, err error) error {
+	if errors.As(err, new(*segment.DamageError)) {
+		return l.corruption(err)
+	}
+	return l.fail(op, err)
 }
 
 // cutWriter cuts within the segment being written.
@@ -99,7 +113,7 @@ func (l *Log) cutWriter(to place) error {
 	if cursor.Position != to.position {
 		var err error
 		if cursor, err = w.CursorAt(to.position, to.term); err != nil {
-			return l.fail("cut segment", err)
+			return l.failCut("cut segment", err)
 		}
 	}
 	if err := w.Cut(cursor); err != nil {
@@ -145,15 +159,18 @@ func (l *Log) reopen(to place) error {
 	to.part.opening.Lock()
 	defer to.part.opening.Unlock()
 	header, err := segment.ReadHeader(l.options.FS, l.options.Dir, to.part.base)
+	if errors.Is(err, segment.ErrFormat) {
+		err = damagedFile(segment.HeaderName(to.part.base), err.Error())
+	}
 	if err != nil {
-		return l.fail("open segment again", lack(err))
+		return l.failCut("open segment again", lack(err))
 	}
 	if header.Seal == nil { // taken off by a try that had no space or descriptor for the rest
 		header.Seal = to.part.header.Seal
 	}
 	w, err := segment.Reopen(l.files.writing(l.options.FS), l.options.Dir, header, to.position, to.term)
 	if err != nil {
-		return l.fail("open segment again", lack(err))
+		return l.failCut("open segment again", lack(err))
 	}
 	if l.tail.handle != nil {
 		l.files.abandon(l.tail.handle)

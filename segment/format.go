@@ -16,6 +16,8 @@
 //	scanner.go        Scanner: frames of a file, one after the other
 //	reader.go         Reader: frames by index, offset and time
 //	verify.go         Checks: which pieces were checked lately
+//	anchor.go         what makes a frame sound; Check, and Salvage around damage
+//	examine.go        Exam: which ranges are damaged; mend.go makes new files without them
 //	received.go       CheckReceived: a segment copied from another replica
 //	compacted.go      Compacted: a segment with gaps; builder.go writes one
 //	audit.go          AuditSegment: every byte read and judged, nothing changed
@@ -110,6 +112,10 @@ const (
 	// FormatSwap1 is a replica's manifest while the files of a compacted segment are moved
 	// in, see package log.
 	FormatSwap1 Format = 18
+	// FormatScrub1 says how far a node's scrubber has come, see package replication.
+	FormatScrub1 Format = 19
+	// FormatEnds1 says how far a node's logs went, see package replication.
+	FormatEnds1 Format = 20
 
 	// NewestFormat is the last of the list, and what this program writes into a data folder's
 	// FORMAT. New ones go above it.

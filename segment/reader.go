@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -16,6 +17,8 @@ type Reader struct {
 	index  *IndexFile
 	header *FileHeader
 	syncs  *syncs // of the writer; nil in a sealed segment
+
+	badIndex atomic.Bool // see MetBadIndex
 }
 
 // Reader is a reader of the segment being written. It shares the writer's files;
@@ -187,31 +190,6 @@ func (r *Reader) ReadFrame(position, end int64) ([]byte, Header, error) {
 		return nil, Header{}, r.damage(position, err)
 	}
 	return frame, h, nil
-}
-
-// ReadChecked reads the frames of a small range and checks their CRCs. internal is
-// the first internal frame among them; its position is -1 without one.
-func (r *Reader) ReadChecked(from, to int64) (frames []byte, internal Internal, err error) {
-	internal.Position = -1
-	scanner := NewScanner(r.file, from, to, int(to-from))
-	for scanner.Position() < to {
-		h, _, err := scanner.Header()
-		var frame []byte
-		if err == nil {
-			frame, err = scanner.Frame(h)
-		}
-		if err == nil && !ChecksumOK(frame) {
-			err = errChecksum
-		}
-		if err != nil {
-			return nil, internal, r.damage(scanner.Position(), err)
-		}
-		if internal.Position < 0 && h.Kind() != KindRecords {
-			internal = Internal{Position: scanner.Position(), Offset: h.BaseOffset}
-		}
-		scanner.Pass(h)
-	}
-	return scanner.buf, internal, nil // read as one chunk
 }
 
 // errChecksum is a frame whose CRC is wrong.

@@ -96,6 +96,8 @@ type Visited struct {
 	Index Index
 	// Position is where it begins, in bytes.
 	Position int64
+	// Chain is the chained checksum before it.
+	Chain uint32
 	// Content is that of an internal frame, valid during the call.
 	Content []byte
 }
@@ -273,7 +275,13 @@ func newRecovery(file vfs.File, header *FileHeader, size int64, entries []IndexE
 	if header.Seal != nil {
 		r.proven = header.Seal.Length
 	}
-	for len(entries) > 0 && entries[0].Index <= o.From.Index && entries[0].Position <= o.From.Position {
+	// What follows the last entry, frames or none, is believed only of a file that fits that
+	// entry: not of an older copy, or another log's.
+	meet := 1
+	if header.Seal != nil || o.CleanStop && size <= r.last {
+		meet = 0
+	}
+	for len(entries) > meet && entries[0].Index <= o.From.Index && entries[0].Position <= o.From.Position {
 		r.cursor = header.At(entries[0])
 		entries = entries[1:]
 	}
@@ -336,7 +344,7 @@ func (r *recovery) step() (bad string, err error) {
 	if err == nil {
 		err = r.cursor.Fits(h)
 	}
-	visited := Visited{Header: h, Index: r.cursor.Index, Position: r.cursor.Position}
+	visited := Visited{Header: h, Index: r.cursor.Index, Position: r.cursor.Position, Chain: r.cursor.Chain}
 	if err == nil && (r.thorough || r.cursor.Position >= r.proven || h.Kind() != KindRecords) {
 		raw, err = r.scanner.Frame(h)
 		if err == nil && !ChecksumOK(raw) {
@@ -387,7 +395,7 @@ func (r *recovery) meetPlaces() error {
 			return r.damage("index entry %+v does not fit the frames, which have index %d, offset %d, chain %08x here",
 				e, r.cursor.Index, r.cursor.Offset, r.cursor.Chain)
 		}
-		r.entries = r.entries[1:]
+		r.entries, r.cursor.Indexed = r.entries[1:], e.Position
 	}
 	if from := r.o.From; r.cursor.Index == from.Index {
 		if from.Position != r.cursor.Position || from.Offset != r.cursor.Offset || from.Term < r.cursor.Term {

@@ -27,8 +27,7 @@ type Checks struct {
 // piece is what is known of one.
 type piece struct {
 	at       time.Time  // when the check began; zero: never
-	first    int64      // where its first frame begins
-	upTo     int64      // frames that begin before this were checked
+	upTo     Cursor     // frames that begin before this were checked
 	internal []Internal // those before upTo
 }
 
@@ -40,13 +39,13 @@ type Internal struct {
 	Offset Offset
 }
 
-// Verify checks the CRC of every frame that begins in [from, to), unless that was
+// Verify checks that every frame that begins in [from, to) is sound, unless that was
 // done within the last hour. from and to must be ends of frames (or 0), and the
-// frames up to to must be final. It returns the first internal frame in the range,
-// if there is one. A wrong frame is a DamageError.
-func (r *Reader) Verify(checks *Checks, from, to int64, now time.Time) (first Internal, found bool, err error) {
+// frames up to the anchor final, which is not before to, must never be cut. It returns the first
+// internal frame in the range, if there is one. A wrong frame in or near it is a DamageError.
+func (r *Reader) Verify(checks *Checks, from, to int64, final IndexEntry, now time.Time) (first Internal, found bool, err error) {
 	for n := from / pieceSize; n*pieceSize < to; n++ {
-		p, err := r.checked(checks, int(n), to, now)
+		p, err := r.checked(checks, int(n), to, final, now)
 		if err != nil {
 			return Internal{}, false, err
 		}
@@ -59,7 +58,7 @@ func (r *Reader) Verify(checks *Checks, from, to int64, now time.Time) (first In
 }
 
 // checked is piece n, with everything in it checked that begins before to.
-func (r *Reader) checked(checks *Checks, n int, to int64, now time.Time) (piece, error) {
+func (r *Reader) checked(checks *Checks, n int, to int64, final IndexEntry, now time.Time) (piece, error) {
 	begin, end := int64(n)*pieceSize, min(int64(n+1)*pieceSize, to)
 	checks.mu.Lock()
 	var p piece
@@ -68,7 +67,7 @@ func (r *Reader) checked(checks *Checks, n int, to int64, now time.Time) (piece,
 	}
 	checks.mu.Unlock()
 	fresh := !p.at.IsZero() && now.Sub(p.at) < checkLasts && now.Sub(p.at) >= 0
-	if fresh && p.upTo >= end {
+	if fresh && p.upTo.Position >= end {
 		return p, nil
 	}
 	if !fresh {
@@ -76,13 +75,23 @@ func (r *Reader) checked(checks *Checks, n int, to int64, now time.Time) (piece,
 		if err != nil {
 			return piece{}, err
 		}
-		p = piece{at: now, first: first, upTo: first}
+		p = piece{at: now, upTo: first}
 	}
 	if err := r.check(&p, end, to); err != nil {
 		return piece{}, err
 	}
+	if err := r.vouch(p.upTo, final); err != nil {
+		return piece{}, err
+	}
 	checks.put(n, p)
 	return p, nil
+}
+
+// Forget has everything checked again.
+func (c *Checks) Forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pieces = nil
 }
 
 // put stores a piece, unless another goroutine has checked more of it.
@@ -92,32 +101,33 @@ func (c *Checks) put(n int, p piece) {
 	for len(c.pieces) <= n {
 		c.pieces = append(c.pieces, piece{})
 	}
-	if old := c.pieces[n]; old.at.Equal(p.at) && old.upTo > p.upTo {
+	if old := c.pieces[n]; old.at.Equal(p.at) && old.upTo.Position > p.upTo.Position {
 		return
 	}
 	c.pieces[n] = p
 }
 
 // firstFrame is where the first frame at or behind begin is.
-func (r *Reader) firstFrame(begin, end int64) (int64, error) {
+func (r *Reader) firstFrame(begin, end int64) (Cursor, error) {
 	if begin == 0 {
-		return 0, nil
+		return r.header.Start(), nil
 	}
 	c, _, err := r.Locate(end,
 		func(e IndexEntry) bool { return e.Position <= begin },
 		func(c Cursor, _ Header) bool { return c.Position >= begin })
 	if err != nil && !errors.Is(err, io.EOF) {
-		return 0, err
+		return Cursor{}, err
 	}
-	return c.Position, nil
+	return c, nil
 }
 
 // check goes on with the frames of a piece that begin before end.
 func (r *Reader) check(p *piece, end, fileEnd int64) error {
-	scanner := NewScanner(r.file, p.upTo, fileEnd, ChunkFar)
+	scanner := NewScanner(r.file, p.upTo.Position, fileEnd, ChunkFar)
 	// The slice may be shared with an older copy of the piece: never append in place.
 	p.internal = p.internal[:len(p.internal):len(p.internal)]
-	for p.upTo < end {
+	var due [2]IndexEntry
+	for p.upTo.Position < end {
 		h, _, err := scanner.Header()
 		var frame []byte
 		if err == nil {
@@ -127,13 +137,13 @@ func (r *Reader) check(p *piece, end, fileEnd int64) error {
 			err = errChecksum
 		}
 		if err != nil {
-			return r.damage(p.upTo, err)
+			return r.damage(p.upTo.Position, err)
 		}
 		if h.Kind() != KindRecords {
-			p.internal = append(p.internal, Internal{Position: p.upTo, Offset: h.BaseOffset})
+			p.internal = append(p.internal, Internal{Position: p.upTo.Position, Offset: h.BaseOffset})
 		}
 		scanner.Pass(h)
-		p.upTo = scanner.Position()
+		p.upTo.Step(frame, h, due[:0])
 	}
 	return nil
 }

@@ -424,16 +424,26 @@ func Reopen(fsys vfs.FS, dir string, header *FileHeader, position int64, term Te
 	if err := writeHeader(fsys, dir, &open); err != nil {
 		return nil, err
 	}
-	w, _, err := openWriter(fsys, dir, &open, 0)
+	w, entries, err := openWriter(fsys, dir, &open, 0)
 	if err != nil {
 		return nil, err
 	}
 	if header.Seal != nil {
 		w.firstAppend, w.lastAppend = header.Seal.FirstAppend, header.Seal.LastAppend
 	}
-	to, err := w.CursorAt(position, term)
-	if err == nil {
-		err = w.Cut(to)
+	// From the last entry that is left: if the index was lost, the others are made on the way.
+	p := passage{scanner: NewScanner(w.file, 0, position, ChunkFar), at: open.Start()}
+	for _, e := range entries {
+		if e.Position <= position {
+			p.at = open.At(e)
+		}
+	}
+	if err = p.until(position); err != nil {
+		err = w.Reader().damage(p.at.Position, err)
+	} else {
+		p.at.Term = term
+		err = w.Cut(p.at)
+		w.index.Add(p.due)
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Close())

@@ -320,7 +320,7 @@ func TestVerify(t *testing.T) {
 					want = min(want, at)
 				}
 			}
-			got, found, err := r.Verify(&checks, from, to, now)
+			got, found, err := r.Verify(&checks, from, to, s.header.SealedEnd(), now)
 			if err != nil || found != (want != math.MaxInt64) || found && got.Position != want {
 				t.Fatalf("from %d to %d: %+v, %v, %v; must be %d", from, to, got, found, err, want)
 			}
@@ -329,10 +329,10 @@ func TestVerify(t *testing.T) {
 	if err := s.disk.FlipBit(s.path(LogName(0)), (boundaries[100]+1000)*8); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := r.Verify(&checks, boundaries[100], boundaries[101], now.Add(59*time.Minute)); err != nil {
+	if _, _, err := r.Verify(&checks, boundaries[100], boundaries[101], s.header.SealedEnd(), now.Add(59*time.Minute)); err != nil {
 		t.Errorf("checked again within the hour: %v", err)
 	}
-	_, _, err = r.Verify(&checks, boundaries[100], boundaries[101], now.Add(time.Hour))
+	_, _, err = r.Verify(&checks, boundaries[100], boundaries[101], s.header.SealedEnd(), now.Add(time.Hour))
 	var damage *DamageError
 	if !errors.As(err, &damage) || damage.Position != boundaries[100] {
 		t.Errorf("after an hour: %v", err)

@@ -1,0 +1,357 @@
+package log
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// ErrNoCopy is damage for which nothing was found to put in its place. It stays as it is.
+var ErrNoCopy = errors.New("log: no sound copy was found")
+
+// Help is what Heal needs. All of it is called from Heal's goroutine, under no lock.
+type Help struct {
+	// Sources are the other replicas.
+	Sources []segment.Source
+	// Quarantine is the folder in which damaged files are kept; it is made if absent.
+	Quarantine string
+	// Found is told of each damage once.
+	Found func(Damage)
+}
+
+const (
+	// examPause is how many times as long as an exam took the next one of the same segment
+	// waits: consumers that ask again and again for what is lost must not keep the disk busy.
+	examPause = 100
+	// lockedCopy is about how many bytes of the segment being written are copied while appends
+	// wait, and catchUps how often it is tried to get that near.
+	lockedCopy = 4 << 20
+	catchUps   = 8
+)
+
+// ailment is a file that is not known to be sound.
+type ailment struct {
+	name string
+
+	// Guarded by Log.damages.
+	suspected bool // since it was looked at
+	runs      int
+	last      segment.Index
+
+	// Heal's alone.
+	view     examView
+	found    segment.Diagnosis
+	nextExam time.Time
+	told     bool // of a small file
+}
+
+// Heal looks at the files that were suspected, and replaces those that are damaged, as far as it
+// can; the package comment has the steps. The log is used meanwhile. While Health is not zero it
+// is to be called again, by one goroutine at a time. The error is a *FatalError, or says why
+// something is left: ErrNoCopy, ErrNoSpace, ErrChanged.
+func (l *Log) Heal(ctx context.Context, help Help) (failed error) {
+	if there, err := HasManifest(l.options.FS, l.options.Dir); !there { // somebody is removing the replica
+		return cmp.Or(err, ErrClosed)
+	}
+	for _, a := range l.ailments() {
+		err := cmp.Or(ctx.Err(), l.usable())
+		if err != nil {
+			return err
+		}
+		if base, ours := segment.ParseName(a.name); ours && a.name == segment.LogName(base) {
+			err = l.healSegment(ctx, a, base, help)
+		} else {
+			err = l.healSmall(ctx, a, help)
+		}
+		l.damages.Lock()
+		if err == nil && !a.suspected {
+			delete(l.damages.files, a.name)
+		}
+		l.damages.Unlock()
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("heal %s: %w", a.name, err))
+		}
+	}
+	return failed
+}
+
+// takeSuspicion reports whether a file was suspected since the last call.
+func (l *Log) takeSuspicion(a *ailment) (suspected bool) {
+	l.damages.Lock()
+	defer l.damages.Unlock()
+	suspected, a.suspected = a.suspected, false
+	return suspected
+}
+
+// healSegment heals frames and index of one segment.
+func (l *Log) healSegment(ctx context.Context, a *ailment, base segment.Offset, help Help) error {
+	if l.outdated(&a.view) || !time.Now().Before(a.nextExam) && l.takeSuspicion(a) {
+		if err := l.examine(ctx, a, base, help); err != nil {
+			return err
+		}
+	}
+	v, d := &a.view, &a.found
+	if d.Sound() {
+		v.part = nil
+		return nil
+	}
+	if err := vfs.Room(v.FS, v.Dir, 2*v.End.Position); err != nil { // the new file, and the copy of the old
+		return err
+	}
+	m := segment.NewMend(&v.Exam, d)
+	defer m.Close()
+	own := func(w segment.Want) []byte { // a file that has lost its name may still be open
+		frames, _ := l.salvage(w, false)
+		return frames
+	}
+	left, err := m.Fetch(d.Ranges, append([]segment.Source{own}, help.Sources...))
+	if err != nil {
+		return l.failHealing(err)
+	}
+	written := v.Header.Seal == nil
+	// Without its files the segment being written takes no append, so they are made in any case.
+	frames := len(left) < len(d.Ranges) || len(left) == 0 && d.File != nil ||
+		written && (errors.Is(d.File, fs.ErrNotExist) || d.File == nil && d.Index != nil)
+	if frames || !written && d.Index != nil {
+		if err := l.replace(ctx, a, m, frames, help); err != nil {
+			return err
+		}
+		l.takeSuspicion(a) // of the old files
+		if v.part, d.Index = nil, nil; frames {
+			d.File = nil
+		}
+	}
+	return l.leave(a, left)
+}
+
+// examine finds out what is wrong with a segment.
+func (l *Log) examine(ctx context.Context, a *ailment, base segment.Offset, help Help) error {
+	l.takeSuspicion(a)
+	a.view.part = nil
+	v, begun := l.viewAt(base), time.Now()
+	if v.part.base != base { // trimmed, cut or compacted away
+		a.found = segment.Diagnosis{}
+		return nil
+	}
+	v.Pace = func(segment.Offset, int64) error { return ctx.Err() }
+	d, err := v.Run()
+	if err != nil {
+		return err
+	}
+	if d.Sound() {
+		a.found = d
+		return nil
+	}
+	l.append.Lock() // a cut that is being made changes the files before it says so
+	outdated := l.outdated(&v) || d.Index != nil && l.viewAt(base).Indexed < v.Indexed
+	l.append.Unlock()
+	if outdated {
+		return ErrChanged
+	}
+	if len(d.Ranges) > 0 {
+		v.part.checks.Forget()
+	}
+	a.view, a.nextExam = v, time.Now().Add(examPause*time.Since(begun))
+	l.diagnosed(a, d, help)
+	return nil
+}
+
+// diagnosed takes what an exam found, and tells what is new of it.
+func (l *Log) diagnosed(a *ailment, d segment.Diagnosis, help Help) {
+	known := map[int64]segment.Range{}
+	for _, r := range a.found.Ranges {
+		known[r.From.Position] = r
+	}
+	news := l.damageTo(a.name, "")
+	if d.File != nil && a.found.File == nil {
+		news.Detail = d.File.Error()
+	}
+	for i, r := range d.Ranges {
+		if before, told := known[r.From.Position]; told {
+			if before.From == r.From && before.To == r.To {
+				d.Ranges[i] = before // it remembers how far it was fetched
+			}
+			continue
+		}
+		if news.Bytes == 0 {
+			news.Offset = r.From.Offset
+			news.Detail = cmp.Or(news.Detail, fmt.Sprintf("at byte %d: %s", r.From.Position, r.Detail))
+		}
+		news.Next, news.Bytes = r.To.Offset, news.Bytes+r.Bytes()
+	}
+	if news.Detail != "" {
+		help.Found(news)
+	}
+	if d.Index != nil && a.found.Index == nil {
+		help.Found(l.damageTo(segment.IndexName(a.view.Header.BaseOffset), d.Index.Error()))
+	}
+	a.found = d
+	_ = l.leave(a, d.Ranges) // nobody was asked yet
+}
+
+// damageTo is damage that affects no record.
+func (l *Log) damageTo(name, detail string) Damage {
+	return Damage{File: filepath.Join(l.options.Dir, name), Offset: -1, Next: -1, Detail: detail}
+}
+
+// leave notes which ranges are still damaged; ErrNoCopy if any are.
+func (l *Log) leave(a *ailment, left []segment.Range) error {
+	a.found.Ranges = left
+	l.damages.Lock()
+	defer l.damages.Unlock()
+	a.runs, a.last = 0, 0
+	for i, r := range left {
+		if i == 0 || left[i-1].To.Position != r.From.Position {
+			a.runs++
+		}
+		a.last = max(a.last, r.To.Index-1)
+	}
+	if len(left) > 0 {
+		return fmt.Errorf("%w of offset %d", ErrNoCopy, left[0].From.Offset)
+	}
+	return nil
+}
+
+// failHealing is fail for what is written beside the log. Only a disk that fails ends the
+// process: a quarantine that belongs to another user does not.
+func (l *Log) failHealing(err error) error {
+	if !errors.Is(err, segment.ErrSync) && (errors.Is(err, errEnded) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
+		return err
+	}
+	return l.fail("heal", lack(err))
+}
+
+// prepare fills the new file of frames up to a position, unless that is negative, and keeps the
+// files that are damaged.
+func (l *Log) prepare(ctx context.Context, a *ailment, m *segment.Mend, to int64, help Help) error {
+	if a.found.Index != nil {
+		if err := l.keep(ctx, segment.IndexName(a.view.Header.BaseOffset), help.Quarantine); err != nil {
+			return err
+		}
+	}
+	if to < 0 {
+		return nil
+	}
+	old, err := segment.OpenRemains(l.options.FS, filepath.Join(l.options.Dir, a.name))
+	if err != nil {
+		return err
+	}
+	defer old.Close()
+	if err := m.Copy(untilEnded{ctx, l, old}, to); err != nil || len(a.found.Ranges) == 0 && a.found.File == nil {
+		return err
+	}
+	return l.keep(ctx, a.name, help.Quarantine)
+}
+
+// replace completes the files of a mend, and puts them in the place of the segment's.
+func (l *Log) replace(ctx context.Context, a *ailment, m *segment.Mend, frames bool, help Help) error {
+	l.reclaiming.Lock()
+	defer l.reclaiming.Unlock()
+	v, to := &a.view, int64(-1)
+	if frames {
+		to = v.End.Position
+	}
+	if err := l.usable(); err != nil || l.outdated(v) {
+		return cmp.Or(err, ErrChanged)
+	}
+	err := l.prepare(ctx, a, m, to, help)
+	if err == nil && v.Header.Seal == nil {
+		err = l.catchUp(ctx, v, m)
+	}
+	if err != nil {
+		return l.failHealing(err)
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	// A writer of a later segment says that a commit has failed, and its cut is still to be made.
+	w := l.tail.writer
+	if err := l.usable(); err != nil || l.outdated(v) || v.Header.Seal == nil && (w == nil || w.Header().BaseOffset != v.part.base) {
+		return cmp.Or(err, ErrChanged)
+	}
+	if v.Header.Seal == nil {
+		err = errors.Join(m.Copy(w.Reader().Remains(), w.End().Position), m.Follow(w, v.End.Position))
+	}
+	if err == nil {
+		err = m.Index()
+	}
+	if err != nil {
+		return l.failHealing(err)
+	}
+	return l.placeMended(v, m, frames)
+}
+
+// catchUp copies most of what was appended since a view, while appends go on.
+func (l *Log) catchUp(ctx context.Context, v *examView, m *segment.Mend) error {
+	h := l.files.enter(v.part)
+	if h == nil {
+		return nil
+	}
+	defer l.files.release(h)
+	copied := v.End.Position
+	for range catchUps {
+		end := l.viewAt(v.part.base).End.Position
+		if end-copied < lockedCopy {
+			break
+		}
+		if err := m.Copy(untilEnded{ctx, l, h.reader.Remains()}, end); err != nil {
+			return err
+		}
+		copied = end
+	}
+	return nil
+}
+
+// placeMended renames the new files, under Log.append, and has everybody go on with them. Who
+// has the old ones open keeps them.
+func (l *Log) placeMended(v *examView, m *segment.Mend, frames bool) (err error) {
+	l.checkpointing.Lock()
+	defer l.checkpointing.Unlock()
+	v.part.opening.Lock()
+	defer v.part.opening.Unlock()
+	var w *segment.Writer
+	if v.Header.Seal == nil {
+		w, err = m.Succeed(l.tail.writer)
+	} else {
+		err = m.Place(frames)
+	}
+	if err != nil { // whatever it is: an append might go to a file without a name
+		return l.fail("place healed segment", errors.New(err.Error()))
+	}
+	l.files.drop(v.part)
+	l.heals.Add(1)
+	l.files.located.forget(v.part)
+	l.walking.Lock()
+	l.walking.part = nil
+	l.walking.Unlock()
+	if w != nil {
+		l.files.abandon(l.tail.handle)
+		l.tail.writer, l.tail.handle = w, l.files.adopt(v.part, w.Reader())
+	}
+	return nil
+}
+
+// errEnded is a copy that was given up.
+var errEnded = fmt.Errorf("%w, or its node stops", ErrClosed)
+
+// untilEnded keeps the copy of a large file from holding up a stop.
+type untilEnded struct {
+	ctx  context.Context
+	log  *Log
+	file io.ReaderAt
+}
+
+// ReadAt implements io.ReaderAt.
+func (u untilEnded) ReadAt(p []byte, at int64) (int, error) {
+	if u.ctx.Err() != nil || u.log.stopping.Load() {
+		return 0, errEnded
+	}
+	return u.file.ReadAt(p, at)
+}

@@ -1,0 +1,181 @@
+package log
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// The manifest, the checkpoint and the header files are read at the start and hardly ever
+// again. An open log knows what they must say, so it also tells one that is valid, and older or
+// another's.
+
+// checkSmall says what is wrong with one of them; empty if nothing is.
+func (l *Log) checkSmall(name string) (wrong string, err error) {
+	says := l.saysHeader
+	switch name { // under the lock of whoever writes it
+	case manifestName:
+		l.listing.Lock()
+		defer l.listing.Unlock()
+		says = l.saysManifest
+	case checkpointName:
+		l.checkpointing.Lock()
+		defer l.checkpointing.Unlock()
+		says = l.saysCheckpoint
+	default:
+		l.append.Lock()
+		defer l.append.Unlock()
+	}
+	if err := l.usable(); err != nil {
+		return "", err
+	}
+	data, err := vfs.ReadFile(l.options.FS, filepath.Join(l.options.Dir, name), segment.MaxMetadataSize)
+	if err != nil && !segment.Unreadable(err) && !errors.Is(err, vfs.ErrTooLarge) {
+		return "", err
+	}
+	right, bad := says(name, data)
+	if right {
+		return "", nil
+	}
+	return cmp.Or(err, bad, errNotLast).Error(), nil
+}
+
+var errNotLast = errors.New("it is valid, but not what was written last")
+
+func (l *Log) saysManifest(_ string, data []byte) (bool, error) {
+	m, err := unwrapSwitch(data)
+	return err == nil && !m.switching && m.identity == l.identity && m.start == l.listed.start && m.through == l.listed.through &&
+		slices.EqualFunc(m.segments, l.listed.segments, func(s segmentRef, p *part) bool { return s.base == p.base && s.index == p.index }), err
+}
+
+func (l *Log) saysCheckpoint(_ string, data []byte) (bool, error) {
+	c, err := decodeCheckpoint(data)
+	return err == nil && c.incarnation == l.identity.Incarnation && c.Index == l.Checkpoint().Index, err
+}
+
+func (l *Log) saysHeader(name string, data []byte) (bool, error) {
+	want, _ := l.headerOf(name)
+	if want == nil {
+		return true, nil
+	}
+	h, err := segment.DecodeFileHeader(data)
+	return err == nil && bytes.Equal(slim(h).Encode(), slim(want).Encode()), err
+}
+
+// headerOf is what is in memory of a header file, under Log.append: whole, or slim. It is nil
+// where the segment is gone, or a cut that has failed may have taken its seal off.
+func (l *Log) headerOf(name string) (h *segment.FileHeader, whole bool) {
+	base, _ := segment.ParseName(name)
+	if w := l.tail.writer; w != nil && w.Header().BaseOffset == base {
+		return w.Header(), true
+	}
+	v := l.viewAt(base)
+	if v.part.base != base || l.files.isGone(v.part) || l.tail.writer == nil {
+		return nil, false
+	}
+	return v.Header, false
+}
+
+// healSmall writes one of them anew, if it is damaged.
+func (l *Log) healSmall(ctx context.Context, a *ailment, help Help) error {
+	l.takeSuspicion(a)
+	wrong, err := l.checkSmall(a.name)
+	if wrong == "" {
+		return err
+	}
+	if !a.told {
+		a.told = true
+		help.Found(l.damageTo(a.name, wrong))
+	}
+	l.reclaiming.Lock()
+	defer l.reclaiming.Unlock()
+	if err := l.usable(); err != nil {
+		return err
+	}
+	if err := l.keep(ctx, a.name, help.Quarantine); err != nil {
+		return l.failHealing(err)
+	}
+	switch a.name {
+	case manifestName:
+		l.listing.Lock()
+		defer l.listing.Unlock()
+		return l.listLocked(l.listed)
+	case checkpointName:
+		l.checkpointing.Lock()
+		l.checkpointDamaged = true
+		l.checkpointing.Unlock()
+		return l.WriteCheckpoint()
+	}
+	return l.rewriteHeader(a.name)
+}
+
+// rewriteHeader writes a header file from memory, and from the segment before it.
+func (l *Log) rewriteHeader(name string) error {
+	base, _ := segment.ParseName(name)
+	v := l.viewAt(base)
+	var derived *segment.FileHeader
+	if v.part.base == base && v.Header.Seal != nil {
+		var err error
+		if derived, err = l.deriveHeader(*v.Header); err != nil {
+			return err
+		}
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	h, whole := l.headerOf(name)
+	if !whole {
+		if h == nil || derived == nil || l.outdated(&v) {
+			return ErrChanged
+		}
+		h = derived
+	}
+	if err := vfs.WriteFile(l.options.FS, filepath.Join(l.options.Dir, name), h.Encode()); err != nil {
+		return l.failHealing(err)
+	}
+	return nil
+}
+
+// deriveHeader gives a slim header back the state as of its start: that of the segment before
+// it, and what the entries there made of that.
+func (l *Log) deriveHeader(h segment.FileHeader) (*segment.FileHeader, error) {
+	if h.BaseIndex == 1 {
+		return &h, nil
+	}
+	before := l.viewAt(h.BaseOffset - 1).part
+	if before.base >= h.BaseOffset || before.compacted {
+		return nil, fmt.Errorf("%w: the entries before the segment are gone", ErrNoCopy)
+	}
+	start, err := segment.ReadHeader(l.options.FS, l.options.Dir, before.base)
+	name := segment.HeaderName(before.base)
+	if wrong, _ := l.checkSmall(name); wrong != "" {
+		l.suspect(name)
+		err = fmt.Errorf("%w: the header before it is damaged too", ErrNoCopy)
+	}
+	if err != nil {
+		return nil, err
+	}
+	open, err := l.files.acquire(l, before)
+	if err != nil {
+		return nil, err
+	}
+	defer l.files.release(open)
+	producers := newProducerTable(l.options.MaxProducers, start.Producers)
+	h.Terms, h.Configuration, h.ConfigurationIndex = start.Terms, start.Configuration, start.ConfigurationIndex
+	err = open.reader.Headers(l.viewAt(before.base).End, func(v segment.Visited) {
+		e := entry{term: v.Header.Term(), base: v.Header.BaseOffset, batch: batchOf(v.Header)}
+		h.Terms = startTerm(h.Terms, &e, v.Index)
+		producers.apply(e.batch)
+		if v.Kind == segment.KindConfiguration {
+			h.Configuration, h.ConfigurationIndex = slices.Clone(v.Content), v.Index
+		}
+	})
+	h.Producers = producers.snapshot()
+	return &h, l.corruption(err)
+}
