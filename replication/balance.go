@@ -51,7 +51,7 @@ func (h *Host) balanceLoop() {
 func (h *Host) balance() {
 	unfit := map[metadata.NodeID]bool{}
 	for _, move := range h.astray(h.meta.View()) {
-		if unfit[move.to] {
+		if unfit[move.to] || h.damagedOn(move.to, move.group) { // it would hand it back
 			continue
 		}
 		ctx, cancel := context.WithTimeout(h.context, moveTimeout)

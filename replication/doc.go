@@ -29,6 +29,8 @@
 //	recover.go survivors.go            one that has lost its majority goes on with one replica,
 //	metarecover.go                     and so does the metadata group
 //	lost.go                            a replica that lost its folder or votes is replaced
+//	heal.go give.go vouch.go           one with damaged files is healed from the others
+//	scrub.go ends.go                   damage that nobody reads, and older copies of folders, are found
 //	rebalance.go rebalancer.go         replicas that move without anybody's command
 //	confirm.go                         whether what only the leader may say may be said now
 //	node.go metagroup.go metastore.go

@@ -77,6 +77,8 @@ type Config struct {
 	// LookInterval is how often a look is taken whether somebody removed the folder of a
 	// running replica; 5 seconds without.
 	LookInterval time.Duration
+	// Scrub says how often all replicas are read; never without.
+	Scrub Scrub
 	// Balance says when leadership goes back to preferred replicas; never without.
 	Balance Balance
 	// Rebalance says which replicas move by themselves; none without.
@@ -113,6 +115,9 @@ type Host struct {
 	files      *log.FileCache
 
 	detector *detector
+	healer   *healer
+	voucher  *voucher
+	ends     []notedEnd   // as the process before has left them
 	torn     atomic.Int64 // see TornTails
 
 	leaders  *leaderTable
@@ -182,6 +187,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		stop:       make(chan struct{}),
 	}
 	h.retainer = newRetainer(h)
+	h.healer, h.voucher = newHealer(h), newVoucher(h)
 	h.context, h.cancel = context.WithCancel(context.Background())
 	if err := h.openParts(ctx); err != nil {
 		h.cancel()
@@ -189,6 +195,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	}
 	h.retainer.clock = newClockWatch(machineClock(), h.node.Clock())
 	h.workers.Go(newCleaner(h).run)
+	h.ends, _ = loadState(h, endsName, decodeEnds)
 	h.workers.Go(h.detector.run)
 	h.workers.Add(5)
 	go h.retainer.run()
@@ -207,6 +214,11 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	}
 	h.workers.Go(h.membershipLoop)
 	h.workers.Go(h.lostLoop)
+	h.workers.Go(h.healer.run)
+	h.workers.Go(h.healer.relieve)
+	h.workers.Go(h.voucher.run)
+	h.workers.Go(h.scrubLoop)
+	h.workers.Go(h.endsLoop)
 	h.workers.Go(h.restFiles)
 	return h, nil
 }
@@ -276,6 +288,8 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	})
 	if err == nil {
 		h.mux.Handle(transport.MethodReplicaState, h.handleReplicaState)
+		h.mux.Handle(transport.MethodFrames, h.handleFrames)
+		h.mux.Handle(transport.MethodVouch, h.voucher.handle)
 	}
 	return err
 }
@@ -496,6 +510,9 @@ func (h *Host) close(clean bool) (err error) {
 		h.space.makeRoom(0)
 		partitions := h.allPartitions()
 		errs := parallel(partitions, func(p *Partition) error { return p.Close() })
+		if clean && len(partitions) > 0 {
+			h.saveState(endsName, h.endsNow(true))
+		}
 		err = errors.Join(errors.Join(errs...), h.closeParts())
 		// The last durable thing: what was written behind the mark, or failed there,
 		// would count as stopped cleanly. Nor is it clean where storage failed and the

@@ -34,6 +34,7 @@ type hosts struct {
 	lookInterval      time.Duration
 	balance           Balance
 	reserve           int64
+	scrub             Scrub
 	rebalance         Rebalance
 }
 
@@ -104,7 +105,7 @@ func (n *hostNode) tryStart(changes ...func(*Config)) error {
 		FS: n.fs.Mount(), DataDir: "/data", Node: n.id, Listener: listener, Dial: t.network.Dialer(transporttest.Host(address)),
 		RPCAddress: address, KafkaAddress: fmt.Sprintf("broker%d:9092", n.id), Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (MetaStores, error) { return metamodel.Open(fsys, dir) },
-		Timings:    t.timings, Balance: t.balance, Rebalance: t.rebalance, DiskReserve: t.reserve,
+		Timings:    t.timings, Balance: t.balance, Rebalance: t.rebalance, Scrub: t.scrub, DiskReserve: t.reserve,
 		Policy: t.policy, RetentionInterval: t.retentionInterval, RetentionWait: t.retentionWait,
 		LookInterval: t.lookInterval,
 		Logger:       slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug})),

@@ -59,6 +59,14 @@ func (s *logStore) GetLog(index uint64, entry *raft.Log) error {
 	if errors.Is(err, log.ErrNotFound) {
 		return raft.ErrLogNotFound
 	}
+	if corrupt(err) != nil {
+		// It is applied, or it would be in memory. So raft wants its term, to compare logs, or
+		// wants it sent, and then the transport reads it and checks its type.
+		if term, known := s.log.TermOf(segment.Index(index)); known {
+			*entry = raft.Log{Index: index, Term: uint64(term), Type: raft.LogCommand}
+			return nil
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("read entry %d: %w", index, err)
 	}

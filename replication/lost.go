@@ -101,7 +101,9 @@ func (h *Host) due(turn int) func(*Partition) bool {
 	return func(p *Partition) bool {
 		last := p.Log().LastIndex()
 		written := last != p.looked
-		p.looked = last
+		if p.looked = last; written {
+			p.Log().Glance()
+		}
 		return written || hasTurn(p.group, turn, turns)
 	}
 }
@@ -133,7 +135,7 @@ func (h *Host) lookForLost(due func(*Partition) bool) {
 		return
 	}
 	h.mu.Lock()
-	h.gone = gone
+	h.gone = append(slices.DeleteFunc(h.gone, func(p *Partition) bool { return slices.Contains(gone, p) }), gone...)
 	h.mu.Unlock()
 	poke(h.poke)
 }
@@ -177,7 +179,7 @@ func (h *Host) stopLost(view *metadata.View, topics []*metadata.Topic) {
 			stopped = append(stopped, p)
 		}
 	}
-	lost := fmt.Errorf("%w: its manifest was removed, or another replica takes its place", ErrLostReplica)
+	lost := fmt.Errorf("%w: its manifest was removed, it cannot be healed, or another replica takes its place", ErrLostReplica)
 	for i, p := range stopped {
 		if i == maxTold { // a whole disk that somebody removes holds thousands
 			h.logger.Error("more replicas are lost and stopped", "replicas", len(stopped)-maxTold)
@@ -217,7 +219,11 @@ func (h *Host) replaceLost() (waiting bool) {
 	}
 	var lost []metadata.LostReplica
 	for i, err := range parallelUpTo(askedTogether, candidates, func(l metadata.LostReplica) error {
-		_, err := h.askLeader(asking, transport.GroupID{Topic: l.Topic, Partition: l.Partition})
+		group := transport.GroupID{Topic: l.Topic, Partition: l.Partition}
+		if !h.dispensable(asking, group) {
+			return errNotVouched
+		}
+		_, err := h.askLeader(asking, group)
 		return err
 	}) {
 		if err == nil {
@@ -283,6 +289,9 @@ func (h *Host) reportFailed(opened []assignment) {
 			continue
 		}
 		err, next := f.err, "it stays out until an operator looks at it"
+		if corrupt(err) != nil && len(a.topic.Partitions[a.partition].Replicas) > 1 {
+			next = "it is healed from the others, or replaced when they have a leader"
+		}
 		if errors.Is(err, ErrLostReplica) {
 			next = "another takes its place when the others have a leader"
 			if len(a.topic.Partitions[a.partition].Replicas) == 1 {

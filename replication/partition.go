@@ -290,6 +290,9 @@ func (p *Partition) fail(err error) {
 		p.logger.Error("replica stopped: it is out of its group until an operator looks at it",
 			"topic", p.topic, "partition", p.group.Partition, "err", err)
 	}
+	if corrupt(err) != nil && p.options.Damaged != nil {
+		p.options.Damaged(p.options.Identity)
+	}
 	p.replaceInstance(nil)
 }
 

@@ -24,7 +24,8 @@ import (
 //   - soft: the end was cut where a torn write, which nobody was promised, and a rotten
 //     disk cannot be told apart (DESIGN 3, class b). Most likely nothing is missing.
 //   - hard: the machine went down while appends were not synced
-//     (millrace.durability=replicated). The end is surely lost.
+//     (millrace.durability=replicated), or the log is shorter than it is known to have been
+//     (ends.go, log.Unopened). The end is surely lost.
 //
 // Such a replica takes entries, and acknowledges those that it really holds, but gives
 // no vote and asks for none, until one of these has happened:
@@ -180,7 +181,7 @@ func (p *Partition) beginProbation() error {
 	p.probation.since.Store(max(1, term, uint64(p.Log().LastTerm())))
 	why := "the end of its log was cut, and may have been acknowledged"
 	if recovery.Lost {
-		why = "the machine went down before the end of its log was synced"
+		why = "the machine went down before the end of its log was synced, or the disk has lost it"
 	}
 	p.logger.Warn("replica gives no votes until a leader has brought it up to date: "+why,
 		"topic", p.topic, "partition", p.group.Partition, "dir", p.Log().Dir(), "bytes", recovery.CutBytes, "term", term)

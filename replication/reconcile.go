@@ -232,6 +232,7 @@ func (h *Host) logOptions(a assignment) log.Options {
 		SameBoot:     h.node.SameBoot(),
 		CleanStop:    h.node.CleanStop(),
 		Cache:        h.cache,
+		Damaged:      h.healer.admit,
 		Files:        h.files,
 		Logger:       h.logger,
 	}
@@ -307,6 +308,9 @@ func (h *Host) openReplica(a assignment) (*Partition, error) {
 	l, err := log.Open(h.logOptions(a))
 	if err != nil {
 		return nil, err
+	}
+	if err := h.judgeEnd(a, l); err != nil {
+		return nil, errors.Join(err, l.Close())
 	}
 	if l.Recovery().CutBytes > 0 {
 		h.torn.Add(1)

@@ -28,6 +28,9 @@ func (h *Host) setFailed(group transport.GroupID, incarnation uint64, err error)
 	delete(h.partitions, group)
 	h.failed[group] = failure{incarnation, err}
 	poke(h.lost) // it may have to be replaced
+	if corrupt(err) != nil {
+		h.healer.admit(log.Identity{TopicID: group.Topic, Partition: group.Partition})
+	}
 }
 
 // setUnmade notes why a replica could not be made; it is tried again. Nil: it was.
@@ -45,7 +48,10 @@ func (h *Host) setPartition(p *Partition) {
 	h.mu.Lock()
 	h.partitions[p.group] = p
 	h.mu.Unlock()
-	h.retainer.tidy(p) // a crash may have left something to free
+	h.retainer.tidy(p)                      // a crash may have left something to free
+	if l := p.Log(); l.Health().Files > 0 { // the healer did not find it while it was being opened
+		h.healer.admit(l.Identity())
+	}
 	h.tellPeers(p)
 }
 

@@ -218,6 +218,9 @@ func (p *Partition) seedOnce(ctx context.Context, job *seedJob) error {
 		}}
 	defer p.copied.Store(0)
 	if _, err := fetch.Run(ctx); err != nil {
+		if errors.Is(err, log.ErrSeedDamaged) { // the giver does not check what it gives; now it will
+			_ = askToVouch(ctx, p.network, r.Node, p.group, vouchRead)
+		}
 		return err
 	}
 	switched, err := p.takeSeed(job, staging)

@@ -149,7 +149,7 @@ func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Co
 		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
 		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
 		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
-		OpenFiles: openSegments(fileLimit()), Balance: settings.balance, Rebalance: settings.rebalance, Logger: c.Logger,
+		OpenFiles: openSegments(fileLimit()), Balance: settings.balance, Rebalance: settings.rebalance, Scrub: settings.scrub, Logger: c.Logger,
 		Policy:            func(t *metadata.Topic) replication.Policy { return policyOf(t, settings) },
 		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait, Cleaner: settings.cleaner(),
 		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.copyRates(metadata.NodeID(c.NodeID), v) },

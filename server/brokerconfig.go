@@ -78,6 +78,8 @@ var brokerKeys = []configKey{
 	{name: "millrace.request.memory.bytes", kind: kmsg.ConfigTypeLong, value: "268435456", low: 1 << 20, doc: "The memory that requests under way may hold together, in bytes; connections wait when it is used up. Never less than one request of socket.request.max.bytes, and one such request may exceed it."},
 	{name: "millrace.requests.in.flight", kind: kmsg.ConfigTypeInt, value: "64", low: 1, high: 10_000, doc: "Requests of one connection that may wait for their answers before the broker stops reading from it."},
 	{name: "millrace.retention.wait.ms", kind: kmsg.ConfigTypeLong, value: "3600000", low: 1000, doc: "How long retention and DeleteRecords keep files for a replica that is away, in milliseconds. One that comes back later gets a copy of the segments instead of the entries that it missed."},
+	{name: "millrace.scrub.interval.ms", kind: kmsg.ConfigTypeLong, value: "604800000", low: 0, doc: "How often the broker reads all files of its replicas to find and heal damage, in milliseconds; 0: never."},
+	{name: "millrace.scrub.rate", kind: kmsg.ConfigTypeLong, value: "8388608", low: 1024, doc: "How fast it reads them at most, in bytes a second. The default is enough for 4 TB a week."},
 	{name: "millrace.seeding.rate", kind: kmsg.ConfigTypeLong, value: "67108864", low: minCopyRate, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: all that this broker gives, and all that it takes, each. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
 	{name: "min.insync.replicas", kind: kmsg.ConfigTypeInt, value: "1", low: 1, doc: "Default of the topic key of this name; never less than the majority of a topic's replicas, whatever is set here."},
 	{name: "node.id", kind: kmsg.ConfigTypeInt, fixed: true, doc: "The id of this broker; set by --node-id."},
@@ -110,6 +112,7 @@ type brokerSettings struct {
 	offsetReplicas   int16
 	balance          replication.Balance
 	rebalance        replication.Rebalance
+	scrub            replication.Scrub
 	retentionWait    time.Duration
 	seedRate         int64 // bytes a second
 }
@@ -147,6 +150,7 @@ func newBrokerSettings(set map[string]string) (*brokerSettings, error) {
 	}
 	s.retentionCheck = milliseconds(s.number("log.retention.check.interval.ms"))
 	s.retentionWait = milliseconds(s.number("millrace.retention.wait.ms"))
+	s.scrub = replication.Scrub{Interval: milliseconds(s.number("millrace.scrub.interval.ms")), Rate: s.number("millrace.scrub.rate")}
 	s.seedRate = s.number("millrace.seeding.rate")
 	s.maxConnections = min(int(s.number("max.connections")), openConnections(fileLimit()))
 	s.maxPerAddress = int(s.number("max.connections.per.ip"))

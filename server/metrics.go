@@ -12,6 +12,18 @@ import (
 func (b *Broker) metrics() http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(
+		counter("storage_corruptions_total", "Times that a file of a replica was found damaged.",
+			func() int64 { return b.host.Healing().Found }),
+		counter("storage_damaged_bytes_total", "Bytes of batches that were found damaged.",
+			func() int64 { return b.host.Healing().DamagedBytes }),
+		counter("storage_heal_fetched_bytes_total", "Bytes fetched from other replicas in the place of damaged ones.",
+			func() int64 { return b.host.Healing().FetchedBytes }),
+		gauge("storage_unhealed_ranges", "Ranges of batches that are damaged now; a replica with other damage counts as one.",
+			func() int64 { return b.host.Healing().UnhealedRanges }),
+		counter("storage_replaced_replicas_total", "Replicas that could not be healed in place, and are copied anew.",
+			func() int64 { return b.host.Healing().Replaced }),
+		counter("storage_scrubbed_bytes_total", "Bytes that were read only to check them.",
+			func() int64 { return b.host.Healing().ScrubbedBytes }),
 		counter("storage_torn_tails_total", "Logs whose unfinished last write was cut when they were opened.", b.host.TornTails),
 		gauge("storage_disk_free_bytes", "What is free on the data volume, the reserve included.", func() int64 { return b.host.DiskSpace().Free }),
 		gauge("storage_disk_total_bytes", "The size of the data volume.", func() int64 { return b.host.DiskSpace().Total }),

@@ -53,6 +53,7 @@ var scenarios = []scenario{
 	{number: "C10", title: "rolling restart, six rounds", play: rollingRestart},
 	{number: "D3", title: "the leader's disk is full, then has space again", volumes: true, play: fullLeader},
 	{number: "D4", title: "a follower's disk is full, then has space again", volumes: true, play: fullFollower},
+	{number: "D10", title: "bits flip in another third of the logs of each broker", args: []string{"-c", "millrace.scrub.interval.ms=1000"}, play: helicalRot},
 	{number: "D15", title: "the leader's disk hangs", volumes: true, play: hungLeader},
 	{number: "D16", title: "a follower's disk hangs for half a minute", volumes: true, play: hungFollower},
 	{number: "D17", title: "every sync takes up to 200 ms, on all disks", volumes: true, rate: 200, play: slowDisks},

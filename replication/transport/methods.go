@@ -92,6 +92,10 @@ const (
 	MethodLeaderless Method = 28
 	// MethodHeartbeats is raft's heartbeats of many groups.
 	MethodHeartbeats Method = 29
+	// MethodFrames asks a replica for frames that are damaged at the caller.
+	MethodFrames Method = 32
+	// MethodVouch asks a replica whether its log is sound.
+	MethodVouch Method = 33
 	// MethodSpaceLevel says how short of disk space a node is.
 	MethodSpaceLevel Method = 40
 	// MethodLogStart asks the leader of partitions where their logs begin.
@@ -108,6 +112,7 @@ var methodNames = [...]string{
 	MethodSpaceLevel: "SpaceLevel", MethodLogStart: "LogStart",
 	MethodSeedDescribe: "SeedDescribe", MethodSeedRead: "SeedRead",
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
+	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats",
 }
 
