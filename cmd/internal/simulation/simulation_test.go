@@ -37,7 +37,7 @@ const (
 )
 
 // fixedSeeds are always run.
-var fixedSeeds = []uint64{1, 7, 11, 4, 20}
+var fixedSeeds = []uint64{1, 7, 11, 4, 13}
 
 // run simulates one seed in a bubble of its own.
 func run(t *testing.T, seed uint64) *Result {
