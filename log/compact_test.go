@@ -298,3 +298,21 @@ func BenchmarkCompact(b *testing.B) {
 		must(b, l.Compact(Compaction{}, Cleaning{MapBytes: 1 << 20}))
 	}
 }
+
+// TestCompactedOffsetIsChecked: a flipped bit moves a batch within its gap, in the middle of a
+// long read. No CRC covers that.
+func TestCompactedOffsetIsChecked(t *testing.T) {
+	b := newTable(t, crashfs.New(1))
+	b.policy.MergeBytes = 1 << 20
+	for n := range 20 {
+		b.seal(fmt.Sprintf("k%02d=%s", n, strings.Repeat("x", 3000)), "gap=1")
+	}
+	must(t, b.compact())
+	h, _ := segment.DecodeHeader(readFile(t, b.disk, segment.LogName(0)))
+	must(t, b.disk.Corrupt(testDir+"/"+segment.LogName(0), int64(4*h.FrameSize()+7), []byte{9}))
+	for _, maxBytes := range []int64{smallRead, 1 << 20} {
+		if _, err := consume(b.Log, 0, maxBytes); !errors.As(err, new(*CorruptionError)) {
+			t.Errorf("reads of %d bytes: %v", maxBytes, err)
+		}
+	}
+}
