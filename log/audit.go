@@ -45,10 +45,12 @@ func (a *auditor) look(ctx context.Context) segment.Audit {
 		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "a replica that is being made: it has no manifest and no records")
 	case err != nil:
 		a.failed(manifestName, err)
-	case m.switching:
-		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "not checked: segments that were copied from another replica are being moved in")
-	case m.swapping != nil:
-		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "not checked: a compacted segment is being moved in")
+	case m.switching || m.swapping != nil:
+		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "files that were copied, compacted or repaired are being moved in; they were read where they are")
+		fsys := a.options.FS
+		a.options.FS = arriving{fsys, m}
+		a.listed(ctx, m)
+		a.options.FS = fsys
 	default:
 		a.listed(ctx, m)
 	}
@@ -61,6 +63,8 @@ func (a *auditor) halfMade() bool {
 	return half
 }
 
+const onProbation = ": where there are other replicas, this one does not vote until it has caught up"
+
 // listed reads what a manifest names.
 func (a *auditor) listed(ctx context.Context, m *manifest) {
 	l := newLog(a.options, m)
@@ -71,6 +75,12 @@ func (a *auditor) listed(ctx context.Context, m *manifest) {
 	}
 	if _, err := l.findLeftovers(m); err != nil {
 		a.failed(manifestName, err)
+	}
+	if l.recovery.Uncertain {
+		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "a start has cut a bad end, and kept it in a "+segment.TornSuffix+" file"+onProbation)
+	}
+	if l.recovery.Lost {
+		a.found.Note(filepath.Join(a.options.Dir, lostName), -1, segment.FindingUnfinished, "the end of the log may be missing"+onProbation)
 	}
 	// All headers first: frames take long to read, and the manifest would be old by then.
 	whole := a.headers(l, m)

@@ -23,6 +23,9 @@
 //	open.go        Open: the order of a start; recovery.go rebuilds the state,
 //	               claim.go makes the folder durable as it was read
 //	audit.go       Audit: what Open would find, and all CRCs, without a change
+//	repair.go      Repair: a closed log mended from itself; repairplan.go decides how, derive.go
+//	               has the state between segments, arriving.go a folder in mid-switch
+//	usage.go       Usage: segments, and a sample of the compression
 //	newer.go       CheckFormats: whether a later version wrote the folder
 //	log.go         Log, its locks, Close
 //	append.go      Begin, Stage, Commit: the end of the log
@@ -211,6 +214,10 @@
 // Where the damage reaches the last index entry of a log that could not be opened, end.lost is made
 // before 4, which takes the evidence away. A manifest, a checkpoint or a header is kept as in 2,
 // and replaced as it always is.
+//
+// Repair. The files that will be replaced are copied away, and end.lost is made where nobody can
+// vouch for the end. Then the new files are made in the folder seed, durably, and it is a switch: a
+// crash leaves the log as it was, or one that Open makes the repaired one.
 //
 // No space is met without damage: space is reserved before a round is written, and
 // what was written of a failed commit is cut back and synced. Any other write

@@ -166,16 +166,8 @@ func (l *Log) deriveHeader(h segment.FileHeader) (*segment.FileHeader, error) {
 		return nil, err
 	}
 	defer l.files.release(open)
-	producers := newProducerTable(l.options.MaxProducers, start.Producers)
-	h.Terms, h.Configuration, h.ConfigurationIndex = start.Terms, start.Configuration, start.ConfigurationIndex
-	err = open.reader.Headers(l.viewAt(before.base).End, func(v segment.Visited) {
-		e := entry{term: v.Header.Term(), base: v.Header.BaseOffset, batch: batchOf(v.Header)}
-		h.Terms = startTerm(h.Terms, &e, v.Index)
-		producers.apply(e.batch)
-		if v.Kind == segment.KindConfiguration {
-			h.Configuration, h.ConfigurationIndex = slices.Clone(v.Content), v.Index
-		}
-	})
-	h.Producers = producers.snapshot()
+	state := newStateWalk(start, l.options.MaxProducers)
+	err = open.reader.Headers(l.viewAt(before.base).End, state.visit)
+	state.fill(&h)
 	return &h, l.corruption(err)
 }

@@ -59,13 +59,7 @@ func (s *Staging) fillTail() error {
 	if err := w.Close(); err != nil {
 		return err
 	}
-	c := &checkpoint{
-		Checkpoint: Checkpoint{
-			Index: t.PrevIndex(), Term: t.PrevTerm, Configuration: t.Configuration, ConfigurationIndex: t.ConfigurationIndex,
-			HighWatermark: t.BaseOffset,
-		},
-		incarnation: s.identity.Incarnation, base: t.BaseOffset, terms: t.Terms, producers: t.Producers,
-	}
+	c := checkpointBefore(t, s.identity.Incarnation)
 	return vfs.WriteFile(s.fsys, filepath.Join(s.folder, checkpointName), c.encode())
 }
 

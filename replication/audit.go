@@ -42,7 +42,9 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	}
 	found := segment.Confirm(func() segment.Audit { return auditOwn(fsys, dir) })
 	replicas := replicaFolders(fsys, dir, &found)
-	if len(replicas) > 0 || slices.Contains(names, votesName) {
+	node, err := readNodeFile(fsys, dir)
+	reset := err == nil && !node.Member // and not started since
+	if len(replicas) > 0 && !reset || slices.Contains(names, votesName) {
 		found.Add(segment.Confirm(func() segment.Audit { return auditVotes(fsys, dir) }))
 	}
 	all, err := auditReplicas(ctx, lastStop(fsys, dir), dir, replicas, progress)

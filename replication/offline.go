@@ -1,11 +1,11 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"path/filepath"
 	"slices"
 
@@ -65,20 +65,21 @@ func (s *stoppedFolder) unusedQuarantine(what string) string {
 	}
 }
 
-// keepCopy copies a file into a folder, which it makes, durably. One that is missing is no error.
+// keepCopy copies a file into a folder, which it makes, durably. One that is missing is no error,
+// and blocks that the disk cannot read become zeros.
 func keepCopy(fsys vfs.FS, path, dir string) error {
 	if err := makeFolder(fsys, dir); err != nil {
 		return err
 	}
-	file, err := fsys.OpenReadOnly(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	file, err := segment.OpenRemains(fsys, path)
+	if errors.Is(file.Lost, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil {
+	if err = cmp.Or(err, file.Lost); err != nil {
 		return err
 	}
 	defer file.Close()
-	return vfs.CopyFile(fsys, filepath.Join(dir, filepath.Base(path)), io.NewSectionReader(file, 0, math.MaxInt64))
+	return vfs.CopyFile(fsys, filepath.Join(dir, filepath.Base(path)), io.NewSectionReader(file, 0, file.Size))
 }
 
 // replicasOf are those that the metadata gives a node; none without a view.
@@ -98,3 +99,6 @@ func replicasOf(view *metadata.View, node metadata.NodeID) (all []assignment) {
 
 // only reports whether the partition has no other replica, nor one on its way in or out.
 func (a assignment) only() bool { return len(a.topic.Partitions[a.partition].Members()) == 1 }
+
+// name is TOPIC/PARTITION.
+func (a assignment) name() string { return fmt.Sprintf("%s/%d", a.topic.Name, a.partition) }

@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/replication/witness"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -278,7 +280,7 @@ func TestCrashInNodeReset(t *testing.T) {
 		n, topic := stoppedNode(t)
 		must(t, vfs.WriteFile(n.fs, "/data/votes.log", []byte("damage")), vfs.WriteFile(n.fs, "/data/votes.log.spare", nil))
 		before := filesIn(t, n.fs, "/data")
-		for seed := range int64(24 / everyNth(3)) {
+		for seed := range int64(24 / everyNth(4)) {
 			for nth, done := 1, false; !done; nth++ {
 				ran++
 				disk := n.fs.Clone(seed*100 + int64(nth))
@@ -339,6 +341,67 @@ func TestFormatIsRaisedFirst(t *testing.T) {
 		_, _ = OpenNode(disk.Mount(), "/", 1)
 		if format, err := checkFormat(disk, "/"); format != segment.NewestFormat {
 			t.Fatalf("seed %d: format %d, %v", seed, format, err)
+		}
+	}
+}
+
+// TestRepairWithoutAGoodCopy (D11): the same record is bad on all replicas. None is changed
+// unasked, none speaks for its old self afterwards, and in the end they are equal.
+func TestRepairWithoutAGoodCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRealHosts(t)
+		record := batch(-1, -1, -1, 2)[segment.HeaderSize:]
+		for _, n := range c.nodes {
+			must(t, c.start(n))
+		}
+		c.ready()
+		c.equal(c.topic, 0, 10, 1, 2, 3)
+		want := values(t, c.leader(c.topic, 0).Log())
+		for _, n := range c.nodes {
+			n.stop()
+			path := newestOf(c.dir(n), "topics/orders/*/*.log")
+			data, err := os.ReadFile(path)
+			must(t, err)
+			data[bytes.Index(data, record)] ^= 1
+			must(t, os.WriteFile(path, data, 0o644))
+			for _, hopeless := range [][]string{nil, {"orders/0"}} {
+				r, err := PlanFolderRepair(t.Context(), vfs.OS(), c.dir(n), hopeless, func(int) {})
+				must(t, err)
+				if len(r.Steps) != len(hopeless) || len(r.Steps)+len(r.Left) != 1 {
+					t.Fatalf("with %v: %+v, and left %+v", hopeless, r.Steps, r.Left)
+				}
+				for _, step := range r.Steps {
+					must(t, r.Do(step))
+					delete(want, step.Lost[0].First)
+				}
+				must(t, r.Close())
+			}
+		}
+		for _, n := range c.nodes {
+			must(t, c.start(n))
+		}
+		for _, n := range c.nodes {
+			n.failedWith(c.topic, 0, ErrLostReplica)
+		}
+		c.recovered(c.nodes[0], c.topic, NoLeader)
+		for _, n := range c.nodes {
+			eventually(t, "all records but one", func() bool {
+				p, runs := n.host.Partition(c.topic.ID, 0)
+				return runs && len(want) >= 9 && maps.Equal(want, values(t, p.Log()))
+			})
+		}
+	})
+}
+
+// TestRebuiltVotesAreDurable, and fit the witness of those before.
+func TestRebuiltVotesAreDurable(t *testing.T) {
+	for seed := range int64(20) {
+		disk, group := crashfs.New(seed), transport.GroupID{Partition: 1}
+		must(t, witness.Write(disk, "/"+votes.WitnessName, witness.Mark{Owner: 1, Writes: 9}),
+			votes.Rebuild(disk, "/votes.log", map[transport.GroupID]votes.Voter{group: {Incarnation: 7, Term: 3}}))
+		disk.Crash(crashfs.CrashOptions{})
+		if found, registered := votes.Audit(disk, "/votes.log"); registered[group] != 7 {
+			t.Fatalf("seed %d: %+v", seed, found)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func PlanNodeReset(fsys vfs.FS, dir string, node metadata.NodeID) (*NodeReset, e
 	}
 	for _, a := range replicasOf(r.view, r.Node) {
 		if a.only() {
-			r.OnlyCopies = append(r.OnlyCopies, fmt.Sprintf("%s/%d", a.topic.Name, a.partition))
+			r.OnlyCopies = append(r.OnlyCopies, a.name())
 		}
 	}
 	for _, name := range []string{nodeName, votesName, votes.WitnessName, metadataName, metadb.WitnessName} {

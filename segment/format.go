@@ -21,6 +21,8 @@
 //	received.go       CheckReceived: a segment copied from another replica
 //	compacted.go      Compacted: a segment with gaps; builder.go writes one
 //	audit.go          AuditSegment: every byte read and judged, nothing changed
+//	refit.go          Refit: a segment without the frames that nobody can give back
+//	confirm.go        Confirm: an audit of files that may be changing
 //	survey.go         Survey: the frames of a file for people, also behind damage
 //
 // # Crash safety of the files

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"encoding/json"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,7 +17,7 @@ const LowSpaceTag = RecoverTag + 16
 // DescribeLogDirs (key 35). Version 2 is flexible, 3 adds an error code of the
 // whole, 4 the size of the volume. A broker has one directory, its data folder,
 // and answers for the replicas on itself; what is copied for one counts.
-func handleDescribeLogDirs(_ context.Context, n *node, r *request) (kmsg.Response, error) {
+func handleDescribeLogDirs(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DescribeLogDirsRequest)
 	view := n.cluster.View()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
@@ -35,6 +37,11 @@ func handleDescribeLogDirs(_ context.Context, n *node, r *request) (kmsg.Respons
 			dir.Topics = appendLogs(dir.Topics, n, t, body.Topics[i].Partitions)
 		}
 	}
+	body.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == UsageTag {
+			addUsage(ctx, n, view, dir.Topics)
+		}
+	})
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	resp.Dirs = append(resp.Dirs, dir)
 	return resp, nil
@@ -63,4 +70,34 @@ func appendLogs(all []kmsg.DescribeLogDirsResponseDirTopic, n *node, t *metadata
 		return all
 	}
 	return append(all, answer)
+}
+
+// UsageTag is a tagged field of Millrace's own. A DescribeLogDirs that has it gets a log.Usage, as
+// JSON, in the same field of each partition.
+const UsageTag uint32 = 10_000
+
+// What one request may cost: places that are sampled in a topic (but one in each partition) and in a
+// partition, and time.
+const (
+	topicSamples     = 256
+	partitionSamples = 32
+	samplingTime     = 2 * time.Second
+)
+
+// addUsage fills in UsageTag. One request at a time samples, which bounds the memory for it.
+func addUsage(ctx context.Context, n *node, view *metadata.View, topics []kmsg.DescribeLogDirsResponseDirTopic) {
+	ctx, cancel := context.WithTimeout(ctx, samplingTime)
+	defer cancel()
+	n.sampling.Lock()
+	defer n.sampling.Unlock()
+	for _, answer := range topics {
+		t, _ := view.TopicNamed(answer.Topic) // the answer was made of this view
+		places := min(1+topicSamples/len(answer.Partitions), partitionSamples)
+		for i := range answer.Partitions {
+			if p, ok := n.cluster.Partition(t.ID, answer.Partitions[i].Partition); ok {
+				usage, _ := json.Marshal(p.Log().Usage(ctx, places)) // numbers alone
+				answer.Partitions[i].UnknownTags.Set(UsageTag, usage)
+			}
+		}
+	}
 }

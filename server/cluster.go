@@ -98,5 +98,6 @@ type partitionLog interface {
 	MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error)
 	OffsetForTerm(term segment.Term) (segment.Term, segment.Offset, bool)
 	Size() int64
+	Usage(ctx context.Context, places int) log.Usage
 	Dir() string
 }

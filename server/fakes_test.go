@@ -479,6 +479,8 @@ func (l *fakeLog) OffsetForTerm(term segment.Term) (segment.Term, segment.Offset
 	return 3, 1, true
 }
 
+func (l *fakeLog) Usage(context.Context, int) log.Usage { return log.Usage{} }
+
 func (l *fakeLog) Size() int64 { l.mu.Lock(); defer l.mu.Unlock(); return l.size }
 func (l *fakeLog) Dir() string { return "fake" }
 

@@ -60,6 +60,8 @@ type node struct {
 	sentOn             atomic.Pointer[time.Time] // when a client was last told that another broker leads
 	files              atomic.Int64              // record bytes sent from files by sendfile
 	copied             atomic.Int64              // record bytes of files that were read and written
+
+	sampling sync.Mutex // see addUsage
 }
 
 // newNode makes a node over a cluster; the caller sets groups, stopping and draining.

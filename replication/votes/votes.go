@@ -8,6 +8,7 @@
 //	format.go   its layout
 //	recover.go  what a crash, or a bad disk, has left of it
 //	read.go     whether it is the file that was written last; audit.go the same for people
+//	rebuild.go  a new one for a node that is alone
 //	restore.go  a file that somebody took away under a running process
 package votes
 

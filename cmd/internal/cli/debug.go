@@ -1,8 +1,6 @@
 package cli
 
-import (
-	"github.com/spf13/cobra"
-)
+import "github.com/spf13/cobra"
 
 func newDebugCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
@@ -11,6 +9,6 @@ func newDebugCmd(a *app) *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}
-	c.AddCommand(newDebugDumpCmd(a), newDebugVerifyCmd(a), newDebugResetCmd(a), newDebugRecoverCmd(a), newDebugMetadataCmd(a))
+	c.AddCommand(newDebugDumpCmd(a), newDebugVerifyCmd(a), newDebugRepairCmd(a), newDebugResetCmd(a), newDebugRecoverCmd(a), newDebugMetadataCmd(a))
 	return c
 }

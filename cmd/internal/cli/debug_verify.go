@@ -53,8 +53,7 @@ The exit code is 1 if there is a problem:
   unreadable   a file that the system refuses to read
   newer        a file of a later version of millrace
   uncertain    a bad end that may have been acknowledged; a start cuts it, and keeps a copy
-  index        a bad or absent index; remove it while the broker is stopped. It is made anew when
-               its segment is next read, and is reported until then
+  index        a bad or absent index; the broker makes it anew when it meets it, and so does "debug repair"
 What is only "unfinished" is no problem: any crash may leave it, and the next start puts it right.`,
 		Example: `  millrace debug verify /var/lib/millrace
   millrace debug verify /var/lib/millrace/topics/orders/0-* --format json`,

@@ -50,7 +50,8 @@ func withBroker(t *testing.T, dir string, use func(commands)) {
 	t.Helper()
 	broker, err := server.Open(t.Context(), server.Config{
 		DataDir: dir, NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
-		Settings: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1"},
+		Settings: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1",
+			"log.cleaner.backoff.ms": "100", "millrace.cleaner.horizon.interval.ms": "100"},
 	})
 	check(t, err)
 	defer func() { check(t, broker.Close()) }()
@@ -68,14 +69,32 @@ func withBroker(t *testing.T, dir string, use func(commands)) {
 // contentServed is all that a folder holds, in layouts that no later build changes.
 func contentServed(do commands, group string) string {
 	const layout = `%t %o %d %k %V %v{hex} %h{%k=%v}\n`
-	return do("", "consume", "codecs", "-e", "-f", layout) + do("", "consume", "trimmed", "-e", "-f", layout) +
+	compacted := ""
+	if strings.Contains(do("", "topic", "list"), "compacted") { // the first archive has none
+		compacted = do("", "consume", "compacted", "-e", "-f", layout)
+	}
+	return compacted + do("", "consume", "codecs", "-e", "-f", layout) + do("", "consume", "trimmed", "-e", "-f", layout) +
 		do("", "consume", "unsynced", "-e", "-f", layout) + do("", "consume", "codecs", "-e", "-g", group, "-f", `left %o\n`)
+}
+
+// fillCompacted leaves a topic with gaps and a tombstone, of which no compaction takes more.
+func fillCompacted(t *testing.T, do commands) {
+	for _, record := range []string{`"a","value":"1"`, `"b","value":"1"`, `"c","value":"1"`, `"a","value":"2"`, `"c","value":null`} {
+		do(`{"key":`+record+"}\n", "produce", "compacted", "-f", "json")
+	}
+	for deadline := time.Now().Add(time.Minute); do("", "consume", "compacted", "-e", "-f", "%o") != "134"; {
+		if time.Now().After(deadline) {
+			t.Fatal("the topic is not compacted")
+		}
+	}
 }
 
 func writeFolder(t *testing.T, archive string) {
 	dir := t.TempDir()
 	withBroker(t, filepath.Join(dir, "stopped"), func(do commands) {
 		create := func(args ...string) { do("", append([]string{"topic", "create", "-c", "retention.ms=-1"}, args...)...) }
+		create("compacted", "-c", "cleanup.policy=compact", "-c", "max.compaction.lag.ms=1", "-c", "delete.retention.ms=3000000000000")
+		fillCompacted(t, do)
 		create("codecs")
 		for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 			do(strings.Repeat(strings.Repeat(codec, 12)+"\n", 2), "produce", "codecs", "-z", codec, "-k", codec, "-H", "h:v")

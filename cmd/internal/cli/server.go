@@ -112,7 +112,9 @@ func (o *serverOptions) explain(err error) error {
 		return adviseNewer(err)
 	case errors.Is(err, replication.ErrOwnFile):
 		return advise(err, "a single node has no cluster to learn from; for that, try: millrace debug repair "+o.config.DataDir).named(codeFolder)
-	case errors.Is(err, replication.ErrFolderFormat), errors.Is(err, replication.ErrFolderOfOther):
+	case errors.Is(err, replication.ErrFolderFormat):
+		return advise(err, "if it is the folder of another program, choose another --data-dir").named(codeFolder)
+	case errors.Is(err, replication.ErrFolderOfOther):
 		return advise(err, "choose another --data-dir, or start the node that "+o.config.DataDir+" belongs to").named(codeFolder)
 	case errors.Is(err, syscall.EADDRINUSE):
 		return advise(err, "see which program has the port of "+portFlag(err)+" with: lsof -nP -iTCP -sTCP:LISTEN").named(codeAddress)

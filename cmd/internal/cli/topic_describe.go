@@ -18,8 +18,9 @@ import (
 )
 
 type topicDescribeOptions struct {
-	app  *app
-	name string
+	app     *app
+	name    string
+	storage bool
 }
 
 // topicDescribeOutput is the JSON of topic describe.
@@ -42,17 +43,19 @@ type partitionOutput struct {
 }
 
 type dirOutput struct {
-	Node  int32  `json:"node"`
-	Path  string `json:"path"`
-	Bytes int64  `json:"bytes"`
+	Node    int32          `json:"node"`
+	Path    string         `json:"path"`
+	Bytes   int64          `json:"bytes"`
+	Storage *storageOutput `json:"storage,omitempty"`
 }
 
 func newTopicDescribeCmd(a *app) *cobra.Command {
 	o := topicDescribeOptions{app: a}
-	return &cobra.Command{
+	c := &cobra.Command{
 		Use:   "describe NAME",
 		Short: "Show a topic's partitions, leaders, offsets, folders and configurations",
 		Example: `  millrace topic describe orders
+  millrace topic describe orders --storage
   millrace topic describe orders --format json`,
 		Args: exactly(1, "the name of a topic"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,6 +63,8 @@ func newTopicDescribeCmd(a *app) *cobra.Command {
 			return a.request(cmd.Context(), o.run)
 		},
 	}
+	c.Flags().BoolVar(&o.storage, "storage", false, "show each replica's size, segments and compression ratio, which is sampled")
+	return c
 }
 
 func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error {
@@ -75,6 +80,11 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Configs: configs, Partitions: []partitionOutput{}}
 	starts, ends := offsetsOf(ctx, admin.Kadm(), o.name)
 	dirs := dirsOf(ctx, admin.Kadm(), topic)
+	write := writeTopic
+	if o.storage {
+		addStorage(ctx, c, o.name, dirs)
+		write = writeStorage
+	}
 	for _, p := range topic.Partitions {
 		out.Partitions = append(out.Partitions, partitionOutput{
 			Partition: p.ID, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
@@ -83,7 +93,7 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 			Dirs: orEmpty(dirs[p.ID]),
 		})
 	}
-	return o.app.print(out, func(w io.Writer) { writeTopic(w, out) })
+	return o.app.print(out, func(w io.Writer) { write(w, out) })
 }
 
 // offsetsOf asks for the ends of all partitions. A partition without a leader

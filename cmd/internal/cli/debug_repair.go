@@ -1,0 +1,173 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+type debugRepairOptions struct {
+	app      *app
+	dir      string
+	hopeless []string
+	yes      bool
+	accept   bool
+	dryRun   bool
+}
+
+// debugRepairOutput is the JSON of debug repair.
+type debugRepairOutput struct {
+	OK         bool                     `json:"ok"` // no damage is left
+	DryRun     bool                     `json:"dry_run"`
+	Quarantine string                   `json:"quarantine"`
+	Repairs    []repairOutput           `json:"repairs"`
+	Left       []replication.Unrepaired `json:"left"`
+}
+
+type repairOutput struct {
+	Dir       string       `json:"dir"`
+	Partition string       `json:"partition"` // empty for the node's own files
+	Files     []string     `json:"files"`
+	Lost      []lossOutput `json:"lost"`
+	Leaves    bool         `json:"leaves_group"`
+	Withheld  bool         `json:"withheld"` // for lack of --accept-data-loss
+	Done      bool         `json:"done"`
+}
+
+type lossOutput struct {
+	First int64 `json:"first_offset"`
+	Count int64 `json:"offsets"` // -1: all that followed
+}
+
+func newDebugRepairCmd(a *app) *cobra.Command {
+	o := debugRepairOptions{app: a}
+	c := &cobra.Command{
+		Use:   "repair DIR",
+		Short: "Repair the data folder of a stopped broker from what is left in it",
+		Long: `Repair the data folder of a stopped broker from what is left in it.
+
+A broker heals by itself from other replicas; this is for when there are none. It shows what it
+would do, and asks. Each file that it replaces is kept in DIR/quarantine. Run it as the user of
+the broker; if it is interrupted, run it again.
+
+Without loss it rebuilds indexes, headers, manifests and checkpoints, and on a single node
+node.json and votes.log. With --accept-data-loss it also gives up the unreadable batches of a
+partition that has no other replica, and names their offsets. All other records keep theirs.
+
+If all replicas of a partition are damaged, repair each with --no-good-copy. That takes them out
+of their group, and "debug recover-partition" then goes on with one of them.
+
+The exit code is 1 if damage is left, unless with --dry-run.`,
+		Example: `  millrace debug repair /var/lib/millrace --dry-run
+  millrace debug repair /var/lib/millrace -y --accept-data-loss`,
+		Args: exactly(1, "a data folder"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.dir = args[0]
+			return o.run(cmd.Context())
+		},
+	}
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do it without asking")
+	c.Flags().BoolVar(&o.accept, "accept-data-loss", false, "also give up records that cannot be read")
+	c.Flags().StringSliceVar(&o.hopeless, "no-good-copy", nil, "a `TOPIC/PARTITION` whose other replicas are damaged too, repeatable")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be done")
+	return c
+}
+
+func (o *debugRepairOptions) run(ctx context.Context) error {
+	r, err := replication.PlanFolderRepair(ctx, vfs.OS(), o.dir, o.hopeless, newProgress(o.app, "repair", "left to read").left)
+	switch {
+	case errors.Is(err, context.Canceled):
+		return err
+	case errors.Is(err, replication.ErrNotHere):
+		return usagef("%s", err).withHint("--no-good-copy takes TOPIC/PARTITION, such as orders/3")
+	case err != nil:
+		return explainFolder(o.dir, err)
+	}
+	defer r.Close()
+	out := o.plan(r)
+	if !o.dryRun && slices.ContainsFunc(out.Repairs, func(s repairOutput) bool { return !s.Withheld }) {
+		if o.app.format == "text" && !o.yes {
+			out.write(o.app.Err)
+		}
+		if err := o.app.confirm(o.yes, "Repair it?"); err != nil {
+			return err
+		}
+		for i, step := range r.Steps {
+			if err == nil && !out.Repairs[i].Withheld {
+				err = r.Do(step)
+				out.Repairs[i].Done = err == nil
+			}
+		}
+	}
+	out.OK = len(out.Left) == 0 && !slices.ContainsFunc(out.Repairs, func(s repairOutput) bool { return !s.Done })
+	switch unprinted := o.app.print(out, out.write); { // also after an error: some was done
+	case err != nil:
+		return adviseAgain(err)
+	case unprinted != nil || out.OK || o.dryRun:
+		return unprinted
+	}
+	return &silent{exitError}
+}
+
+func (o *debugRepairOptions) plan(r *replication.FolderRepair) debugRepairOutput {
+	out := debugRepairOutput{DryRun: o.dryRun, Quarantine: r.Quarantine, Repairs: []repairOutput{}, Left: orEmpty(r.Left)}
+	for _, step := range r.Steps {
+		s := repairOutput{Dir: step.Dir, Partition: step.Partition, Files: step.Files, Lost: []lossOutput{}, Leaves: step.Leaves,
+			Withheld: !o.accept && (len(step.Lost) > 0 || step.Leaves)}
+		for _, lost := range step.Lost {
+			s.Lost = append(s.Lost, lossOutput{First: int64(lost.First), Count: int64(max(lost.Next-lost.First, -1))})
+		}
+		out.Repairs = append(out.Repairs, s)
+	}
+	return out
+}
+
+func (out debugRepairOutput) write(w io.Writer) {
+	done := 0
+	for _, s := range out.Repairs {
+		state := "to repair"
+		if s.Done {
+			state = "repaired"
+			done++
+		} else if s.Withheld {
+			state = "needs --accept-data-loss"
+		}
+		fmt.Fprintf(w, "%s: %s\n    new files: %s\n", state, s.Dir, strings.Join(s.Files, ", "))
+		for _, lost := range s.Lost {
+			fmt.Fprintf(w, "    %s loses %s\n", s.Partition, lost)
+		}
+		if s.Leaves {
+			fmt.Fprintf(w, "    this replica leaves its group; when all have: millrace debug recover-partition %s\n", strings.Replace(s.Partition, "/", " ", 1))
+		}
+	}
+	for _, left := range out.Left {
+		fmt.Fprintf(w, "not repaired: %s\n    %s\n", left.Path, left.Why)
+	}
+	switch {
+	case done > 0:
+		fmt.Fprintf(w, "%s done, %d left; the originals are in %s\n", count(done, "repair"), len(out.Repairs)-done+len(out.Left), out.Quarantine)
+	case out.OK:
+		fmt.Fprintln(w, "ok: nothing to repair")
+	}
+}
+
+// String names the offsets.
+func (l lossOutput) String() string {
+	switch l.Count {
+	case -1:
+		return fmt.Sprintf("whatever it had from offset %d on; new records get those offsets", l.First)
+	case 0:
+		return fmt.Sprintf("no record, but an internal entry before offset %d", l.First)
+	case 1:
+		return fmt.Sprintf("offset %d", l.First)
+	}
+	return fmt.Sprintf("offsets %d to %d", l.First, l.First+l.Count-1)
+}

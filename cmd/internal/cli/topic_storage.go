@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/server"
+)
+
+// storageOutput is what topic describe --storage adds to a replica's folder.
+type storageOutput struct {
+	log.Usage
+	Ratio float64 `json:"compression_ratio"` // of the sample; 0 without one
+}
+
+// addStorage asks the brokers of a topic's replicas. One that does not answer, or is none of
+// Millrace's, leaves its part out.
+func addStorage(ctx context.Context, c *client.Client, topic string, dirs map[int32][]dirOutput) {
+	held := map[int32][]int32{}
+	for partition, list := range dirs {
+		for _, d := range list {
+			held[d.Node] = append(held[d.Node], partition)
+		}
+	}
+	var work sync.WaitGroup
+	for node, partitions := range held {
+		work.Go(func() {
+			for _, p := range askStorage(ctx, c, node, topic, partitions) {
+				for i := range dirs[p.Partition] {
+					if d := &dirs[p.Partition][i]; d.Node == node {
+						d.Storage = storageIn(p.UnknownTags)
+					}
+				}
+			}
+		})
+	}
+	work.Wait()
+}
+
+func askStorage(ctx context.Context, c *client.Client, node int32, topic string, partitions []int32) []kmsg.DescribeLogDirsResponseDirTopicPartition {
+	request := kmsg.NewPtrDescribeLogDirsRequest()
+	request.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: topic, Partitions: partitions}}
+	request.UnknownTags.Set(server.UsageTag, nil)
+	response, err := request.RequestWith(ctx, c.Kgo().Broker(int(node)))
+	if err != nil || len(response.Dirs) != 1 || len(response.Dirs[0].Topics) != 1 {
+		return nil
+	}
+	return response.Dirs[0].Topics[0].Partitions
+}
+
+func storageIn(tags kmsg.Tags) (s *storageOutput) {
+	tags.Each(func(tag uint32, content []byte) {
+		var u log.Usage
+		if tag == server.UsageTag && json.Unmarshal(content, &u) == nil {
+			s = &storageOutput{Usage: u, Ratio: math.Round(100*float64(u.SampledPlainBytes)/float64(max(u.SampledBytes, 1))) / 100}
+		}
+	})
+	return s
+}
+
+func writeStorage(w io.Writer, out topicDescribeOutput) {
+	fmt.Fprintf(w, "NAME  %s\nID    %s\n\n", out.Name, out.ID)
+	t := newTable(">PARTITION", ">NODE", ">SIZE", ">SEGMENTS", ">COMPACTED", ">ACTIVE", ">RATIO")
+	var total, sampled int64
+	answered, replicas := 0, 0
+	for _, p := range out.Partitions {
+		answered, replicas = answered+len(p.Dirs), replicas+len(p.Replicas)
+		for _, d := range p.Dirs {
+			row := []any{p.Partition, d.Node, showBytes(d.Bytes), "-", "-", "-", "-"}
+			if s := d.Storage; s != nil {
+				row[3], row[4], row[5] = s.Segments, s.Compacted, showBytes(s.ActiveBytes)
+				if sampled += s.SampledBytes; s.Ratio > 0 {
+					row[6] = fmt.Sprintf("%.2f", s.Ratio)
+				}
+			}
+			t.add(row...)
+			total += d.Bytes
+		}
+	}
+	t.write(w)
+	fmt.Fprintf(w, "\n%s in %d of %s; RATIO is uncompressed to stored, in a sample of %s\n", showBytes(total), answered, count(replicas, "replica"), showBytes(sampled))
+}

@@ -1,0 +1,30 @@
+package votes
+
+import (
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/witness"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// Voter is a replica that has voted for nobody in its term.
+type Voter struct {
+	// Incarnation is the replica's.
+	Incarnation uint64
+	// Term is its current term.
+	Term uint64
+}
+
+// Rebuild replaces a file of votes that nobody has open, durably and at once. Whatever was voted is
+// forgotten, so it is only for replicas that are alone in their groups.
+func Rebuild(fsys vfs.FS, path string, voters map[transport.GroupID]Voter) error {
+	seen, err := witness.Read(fsys, witnessOf(path))
+	if err != nil {
+		return err
+	}
+	groups := map[transport.GroupID]groupState{}
+	for group, v := range voters {
+		groups[group] = groupState{incarnation: v.Incarnation, term: v.Term}
+	}
+	data, _ := encodeFile(groups, seen)
+	return vfs.WriteFile(fsys, path, data)
+}
