@@ -257,6 +257,20 @@ func TestHealBesideAppends(t *testing.T) {
 	must(t, powerCut(t, disk, l, o, w.all))
 }
 
+// TestHealCatchesUp: more is appended during the fetch than is copied while appends wait.
+func TestHealCatchesUp(t *testing.T) {
+	disk := crashfs.New(1)
+	o := smallOptions(disk.Mount())
+	o.SegmentBytes = 1 << 30
+	l, op := filled(t, o, 2)
+	w := wardOf(t, disk, l, op.before)
+	w.flip(segment.LogName(0), 500)
+	help := w.help()
+	help.Found = func(Damage) { w.all = append(w.all, mustAppend(t, l, sized(1, lockedCopy, 10)...)...) }
+	must(t, errors.Join(scrub(l), l.Heal(t.Context(), help)))
+	w.sound()
+}
+
 // TestCutMeetsDamage: that ends the replica, not the process, and a wrong term does not become
 // part of the chain.
 func TestCutMeetsDamage(t *testing.T) {
@@ -378,5 +392,16 @@ func TestCrashInHeal(t *testing.T) {
 		"manifest":          healing(false, manifestName, 20),
 		"checkpoint":        healing(false, checkpointName, 20),
 		"unopened":          healingUnopened,
+		"a lost end": func(t *testing.T, disk *crashfs.FS) *operation {
+			l, op := filled(t, smallOptions(disk.Mount()), 1)
+			op.run = l.LoseEnd
+			op.also = func(l *Log, done bool) error {
+				if done && !l.Recovery().Lost {
+					return errors.New("the loss is forgotten")
+				}
+				return nil
+			}
+			return op
+		},
 	})
 }

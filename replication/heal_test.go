@@ -136,6 +136,23 @@ func TestUncommittedEntryRots(t *testing.T) {
 	})
 }
 
+// TestTermOfTheLastEntryRots, which no checksum covers after a crash. With it a replica that is
+// behind would seem to have the longest log.
+func TestTermOfTheLastEntryRots(t *testing.T) {
+	inWard(t, "follower", 3, func(w *ward) {
+		w.write(2)
+		n := w.nodes[2]
+		w.restart("killed", func() {
+			w.write(2)
+			w.rot(n, 1, true)
+			w.nodes[0].stop()
+		}, n)
+		eventually(w.T, "it to stay out", func() bool { return n.logs.has("cannot be of term") })
+		w.nodes[0].start()
+		w.whole()
+	})
+}
+
 // TestLastCopyIsNotSetAside: a replica that cannot be opened has the only good copy of a record,
 // which nobody knows yet.
 func TestLastCopyIsNotSetAside(t *testing.T) {
