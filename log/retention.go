@@ -118,6 +118,10 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 // clockSlack is how far a clock may step back, in milliseconds, and still be believed.
 const clockSlack = int64(time.Hour / time.Millisecond)
 
+// clockUnset is 1990, in milliseconds: a clock that says less was never set. Its appends cannot
+// be told by the segments before them alone, since those expire.
+const clockUnset = 631_152_000_000
+
 // appendTimes is what a pass over the segments, from the first on, knows of their append times.
 type appendTimes struct {
 	now     int64
@@ -128,10 +132,12 @@ type appendTimes struct {
 }
 
 // lastAppendLocked is when a segment was appended to last, at the latest. A time in the
-// future, or before that of an earlier segment, is that of a clock that was wrong; then
+// future, before that of an earlier segment, or from before the clock was set, is wrong; then
 // it is the first append to a later segment that can be believed, or now.
 func (l *Log) lastAppendLocked(n int, t *appendTimes) int64 {
-	believed := func(at int64) bool { return at >= t.earlier-clockSlack && at <= t.now }
+	believed := func(at int64) bool {
+		return at >= t.earlier-clockSlack && at <= t.now && (at >= clockUnset || t.now < clockUnset)
+	}
 	if last := l.boundsLocked(l.parts[n]).times.last; believed(last) {
 		return last
 	}
