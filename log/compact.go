@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -99,11 +100,13 @@ func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segm
 
 // mergeable is how many of the first segments become one, at least one.
 func (c Compaction) mergeable(parts []*part) int {
-	first, size := parts[0].header.Seal, int64(0)
+	size, oldest, newest := int64(0), int64(math.MaxInt64), int64(math.MinInt64)
 	for n, p := range parts {
 		seal := p.header.Seal
 		size += seal.Length
-		apart := c.MergeSpan > 0 && seal.LastAppend-first.FirstAppend > c.MergeSpan.Milliseconds()
+		// A clock may have gone back, so the later segment need not have the later time.
+		oldest, newest = min(oldest, seal.FirstAppend, seal.LastAppend), max(newest, seal.LastAppend)
+		apart := c.MergeSpan > 0 && newest-oldest > c.MergeSpan.Milliseconds()
 		if n > 0 && (size > min(c.MergeBytes, maxSegmentBytes) || apart) {
 			return n
 		}

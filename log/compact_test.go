@@ -316,3 +316,19 @@ func TestCompactedOffsetIsChecked(t *testing.T) {
 		}
 	}
 }
+
+// TestMergeKeepsAges: retention goes by one time a segment, so segments become one only if
+// theirs are close, whichever way the clock has moved.
+func TestMergeKeepsAges(t *testing.T) {
+	for step, want := range map[time.Duration]int{time.Minute: 1, -time.Minute: 1, 40 * time.Minute: 2, 2 * time.Hour: 3, -9000 * time.Hour: 3} {
+		b := newTable(t, crashfs.New(1))
+		b.policy.MergeSpan = time.Hour
+		for _, batch := range []string{"a=1", "b=1", "c=1"} {
+			b.wait(step)
+			b.seal(batch)
+		}
+		if b.leaves(0, 1, 2); len(b.parts)-1 != want {
+			t.Errorf("three segments, %v apart, have become %d", step, len(b.parts)-1)
+		}
+	}
+}
