@@ -349,6 +349,9 @@ func TestPlainSnappy(t *testing.T) {
 	if plainSnappy(nil) || plainSnappy([]byte{5, 1}) || plainSnappy([]byte{5, 0xfc, 1}) {
 		t.Error("a block that is cut off is accepted")
 	}
+	if !plainSnappy([]byte("\x81\x80\x80\x80\x00\x00x")) || plainSnappy([]byte("\x81\x80\x80\x80\x80\x00\x00x")) {
+		t.Error("the length of a block may take five bytes, and no more")
+	}
 }
 
 func TestParseCodec(t *testing.T) {

@@ -91,6 +91,9 @@ func (d *snappyDecoder) nextBlock() (block []byte, n int, err error) {
 		block, rest = d.src[4:4+size], d.src[4+size:]
 	}
 	d.src = rest
+	if _, used := binary.Uvarint(block); used > binary.MaxVarintLen32 { // this library takes it, those of consumers do not
+		return nil, 0, errSnappy
+	}
 	n, err = snappy.DecodedLen(block)
 	if err != nil || n > snappyMaxRatio*len(block) {
 		return nil, 0, errSnappy
