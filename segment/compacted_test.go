@@ -2,6 +2,7 @@ package segment
 
 import (
 	"encoding/hex"
+	"runtime"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -37,15 +38,18 @@ func FuzzFilter(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, frame []byte, mask uint8) {
 		before, _ := DecodeHeader(frame)
-		if _, err := Records(frame, 1<<20); err != nil || before.Kind() != KindRecords || before.MaxTimestamp < -1 {
+		all, err := Records(frame, 1<<20)
+		if err != nil || before.Kind() != KindRecords || before.MaxTimestamp < -1 {
 			return
 		}
 		want := []Record{}
 		out, kept, err := Filter(frame, func(r Record) bool {
 			stays := mask>>(r.Offset%8)&1 == 1
 			if stays {
+				r.Headers = all[0].Headers
 				want = append(want, r)
 			}
+			all = all[1:]
 			return stays
 		})
 		got, _ := Records(out, 1<<20)
@@ -54,4 +58,17 @@ func FuzzFilter(f *testing.F) {
 			t.Errorf("%+v has become %+v: %v %s", before, after, err, diff)
 		}
 	})
+}
+
+// TestFilterOfManyHeaders: an empty header takes two bytes, next to none compressed, and forty
+// decoded. A small batch of them must not cost every replica gigabytes.
+func TestFilterOfManyHeaders(t *testing.T) {
+	frame := Build([]Record{{Key: []byte("k"), Headers: make([]RecordHeader, 200_000)}}, BuildOptions{})
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, kept, err := Filter(frame, func(Record) bool { return true })
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; err != nil || kept != 1 || used > 4<<20 {
+		t.Errorf("%d bytes allocated for %d: %v", used, len(frame), err)
+	}
 }

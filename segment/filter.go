@@ -3,8 +3,9 @@ package segment
 import "math"
 
 // Filter returns a batch with only the records for which keep is true, and how many these
-// are. keep sees each record once, in order, and must not hold on to its bytes. If it keeps
-// all, the result is frame itself, which is never changed.
+// are. keep sees each record once, in order, and must not hold on to its bytes. It sees no
+// headers: decoded, they may take twenty times their size. If it keeps all, the
+// result is frame itself, which is never changed.
 //
 // Base and last offset, term, producer and codec stay, and so does every byte of a record.
 // A batch of which nothing is left is a header alone, without codec and timestamps. frame
@@ -21,7 +22,7 @@ func Filter(frame []byte, keep func(Record) bool) (out []byte, kept int, err err
 			return nil, 0, asBatchError(err)
 		}
 	}
-	w, newest := walker{buf: plain, pos: HeaderSize, keep: true}, int64(-1)
+	w, newest := walker{buf: plain, pos: HeaderSize, keep: true, bare: true}, int64(-1)
 	for i := range int(h.NumRecords) {
 		from := w.pos
 		r, err := w.nextOf(h, i)

@@ -18,6 +18,7 @@ type walker struct {
 	passed int64     // bytes of the stream before buf
 	reader io.Reader // nil: buf holds everything
 	keep   bool      // keep keys, values and headers; memory only
+	bare   bool      // but no headers
 	err    error     // of the reader, io.EOF included
 	bad    bool      // met a varint that is too long or cut off
 }
@@ -121,7 +122,7 @@ func (w *walker) headers(raw *rawRecord, end int64) error {
 		if err != nil {
 			return fmt.Errorf("header value: %w", err)
 		}
-		if w.keep {
+		if w.keep && !w.bare {
 			raw.headers = append(raw.headers, RecordHeader{Key: string(key), Value: value})
 		}
 	}
