@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -137,6 +138,9 @@ func newBrokerSettings(set map[string]string) (*brokerSettings, error) {
 		return nil, errors.Join(faults...)
 	}
 	s := &brokerSettings{set: set}
+	if err := checkLags(nil, s); err != nil {
+		return nil, fmt.Errorf("the defaults in log.cleaner.*: %w", err)
+	}
 	s.autoCreate = s.text("auto.create.topics.enable") == "true"
 	s.deleteTopics = s.text("delete.topic.enable") == "true"
 	s.partitions = int32(s.number("num.partitions"))

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -37,7 +38,7 @@ func compactionOf(topic *metadata.Topic, broker *brokerSettings, policy replicat
 	c := &log.Compaction{MinLag: duration("min.compaction.lag.ms"), DeleteRetention: duration("delete.retention.ms"), MergeBytes: policy.SegmentBytes}
 	c.DirtyRatio, _ = strconv.ParseFloat(get("min.cleanable.dirty.ratio"), 64)
 	if lag := duration("max.compaction.lag.ms"); lag < forEver*time.Millisecond {
-		c.MaxLag = max(lag, c.MinLag) // where they contradict each other, records stay
+		c.MaxLag = max(lag, c.MinLag) // a default may have changed since checkLags: records stay
 	}
 	if policy.Delete && policy.Retention.Age >= 0 {
 		c.MergeSpan = max(policy.Retention.Age/mergeShare, time.Millisecond)
@@ -46,6 +47,17 @@ func compactionOf(topic *metadata.Topic, broker *brokerSettings, policy replicat
 		c.RollBytes, c.DeleteRetention = internalRollBytes, max(c.DeleteRetention, internalTombstones)
 	}
 	return c
+}
+
+// checkLags refuses a topic's configuration whose two lags, set or by default, contradict each
+// other, as Kafka does.
+func checkLags(configs map[string]string, broker *brokerSettings) error {
+	least, _ := strconv.ParseInt(topicValue("min.compaction.lag.ms", configs, broker), 10, 64)
+	most, _ := strconv.ParseInt(topicValue("max.compaction.lag.ms", configs, broker), 10, 64)
+	if most < least {
+		return fmt.Errorf("max.compaction.lag.ms=%d: want at least min.compaction.lag.ms, which is %d", most, least)
+	}
+	return nil
 }
 
 // cleaner is how this broker compacts.

@@ -10,10 +10,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
 )
 
 func TestCompactionPolicy(t *testing.T) {
@@ -84,5 +86,48 @@ func TestCompactedPositions(t *testing.T) {
 		if got, ok := fetched.Lookup("t", 0); err != nil || !ok || got.At != want {
 			t.Errorf("%s is at %d, %v", group, got.At, err)
 		}
+	}
+}
+
+func TestCompactionKeysThatAreRefused(t *testing.T) {
+	n := newTestNode(t, 1, map[string]string{"log.cleaner.min.compaction.lag.ms": "1000"})
+	for _, tt := range []struct {
+		configs map[string]string
+		refused bool
+	}{
+		{map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "10"}, false},
+		{map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "9"}, true},
+		{map[string]string{"max.compaction.lag.ms": "999"}, true},
+		{map[string]string{"min.cleanable.dirty.ratio": "NaN"}, true},
+	} {
+		_, failure := n.plan(n.cluster.View(), &topicSpec{name: "t", partitions: 1, factor: 1, configs: tt.configs})
+		if (failure != nil) != tt.refused || tt.refused && failure.code != kerr.InvalidConfig.Code {
+			t.Errorf("%v: %+v", tt.configs, failure)
+		}
+	}
+	if _, err := newBrokerSettings(map[string]string{"log.cleaner.min.compaction.lag.ms": "10", "log.cleaner.max.compaction.lag.ms": "9"}); err == nil {
+		t.Error("a broker takes defaults with which no topic can be created")
+	}
+}
+
+// TestLoadFollowsTheEnd: compaction may remove a position, before a coordinator has come to it,
+// for one that was committed since the load began.
+func TestLoadFollowsTheEnd(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.topic(t, offsetsTopic, 1, nil)
+	p := n.node.cluster.(*fakeCluster).partition(offsetsTopic, 0)
+	term, seen := p.Leadership().Term, 0
+	commit := func() {
+		p.log.append(segment.Build([]segment.Record{{Key: []byte("k")}}, segment.BuildOptions{}), term)
+	}
+	commit()
+	succeeded(t, offsetsStore{n.node}.Load(t.Context(), 0, term, func(segment.Record) error {
+		if seen++; seen == 1 {
+			commit()
+		}
+		return nil
+	}))
+	if seen != 2 {
+		t.Errorf("%d records were loaded", seen)
 	}
 }

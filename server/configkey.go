@@ -55,7 +55,7 @@ func (k *configKey) check(value string) error {
 		return k.checkNumber(value)
 	case kmsg.ConfigTypeDouble:
 		f, err := strconv.ParseFloat(value, 64)
-		if err != nil || f < float64(k.low) || k.high > 0 && f > float64(k.high) {
+		if err != nil || math.IsNaN(f) || f < float64(k.low) || k.high > 0 && f > float64(k.high) {
 			return fmt.Errorf("%s=%q: want a number from %d to %d", k.name, value, k.low, k.high)
 		}
 	case kmsg.ConfigTypeList:

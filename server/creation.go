@@ -69,6 +69,9 @@ func (n *node) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic
 			return nil, fail(kerr.InvalidConfig, err.Error())
 		}
 	}
+	if err := checkLags(spec.configs, n.settings); err != nil {
+		return nil, fail(kerr.InvalidConfig, err.Error())
+	}
 	placed, failure := n.place(view, spec)
 	if failure != nil {
 		return nil, failure
