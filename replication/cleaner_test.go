@@ -2,6 +2,7 @@ package replication
 
 import (
 	"encoding/binary"
+	"errors"
 	"maps"
 	"slices"
 	"testing"
@@ -207,5 +208,68 @@ func TestCompactionRestsAfterClockJump(t *testing.T) {
 				t.Fatalf("%+v: %d horizons", step, p.Log().LastIndex()-last)
 			}
 		}
+	})
+}
+
+// TestCleanerKeepsItsRateAndSparesSeeds: a log that is copied from stays as it is, until the
+// copying has ended.
+func TestCleanerKeepsItsRateAndSparesSeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCompacted(t, 3, time.Second)
+		node := 1
+		if c.replica(node).Leadership().Leader { // that would hold the horizon as well
+			node = 2
+		}
+		l, cleaner, begun := c.replica(node).Log(), newCleaner(c.nodes[node-1].host), time.Now()
+		must(t, cleaner.pace(l, defaultCleanerRate))
+		if took := time.Since(begun); took.Round(10*time.Millisecond) != time.Second {
+			t.Errorf("the bytes of a second took %v", took)
+		}
+		source, err := l.OpenSeed(0)
+		must(t, err)
+		c.until("another to compact", func() bool {
+			_, err := source.ReadAt(1, make([]byte, 1), 0)
+			must(t, err)
+			return c.have(20, 3) && time.Since(begun) > 2*defaultCleanerInterval
+		})
+		if err := cleaner.pace(l, 0); !errors.Is(err, errGivesSeed) {
+			t.Errorf("a compaction under way is told %v", err)
+		}
+		c.until("it to compact too", func() bool { return c.have(20, node) })
+	})
+}
+
+// TestLeaderRepeatsWhatFollowerHasCompacted: an acknowledgement is lost, and the same entries come
+// again when the follower has them as entries no more.
+func TestLeaderRepeatsWhatFollowerHasCompacted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &compacted{hosts: newHostsWith(t, 3, Timings{})}
+		c.ready()
+		c.topic = c.createOn("table", 1, 2, 3)
+		c.write(0, 1, true)
+		c.until("all to have it", func() bool { return c.have(1, 1, 2, 3) })
+		follower := c.nodes[2]
+		follower.stop()
+		c.write(1, 30, true)
+		p := c.leader(c.topic, 0)
+		term := p.Leadership().Term
+		_, err := await(t.Context(), p.proposeInternal(t.Context(), term, segment.EncodeHorizon(0, segment.Horizon{Through: p.Log().LastIndex()})))
+		must(t, err)
+
+		c.policy = func(*metadata.Topic) Policy { return Policy{SegmentBytes: 1000, Compaction: &log.Compaction{}} }
+		follower.fs.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: ".idx", Do: func() { // it rolls, amid the entries
+			c.network.Drop("broker3", "broker1")
+			c.network.Drop("broker3", "broker2")
+		}})
+		follower.start()
+		c.until("it to compact", func() bool { return c.have(30, 3) && c.replica(3).Log().ReplayBase() > 0 })
+		if through, _ := p.acknowledged(term); through >= c.replica(3).Log().ReplayBase() {
+			t.Fatalf("the leader has heard of entry %d", through)
+		}
+		c.network.Reset("broker3", "broker1")
+		c.network.Reset("broker3", "broker2")
+		c.network.RestoreAll()
+		c.write(30, 31, true)
+		c.until("it to follow again", func() bool { return c.have(31, 3) })
 	})
 }
