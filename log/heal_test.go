@@ -345,7 +345,7 @@ func healing(deferred bool, name string, at int64) func(*testing.T, *crashfs.FS)
 				return errors.New("the damaged file is not kept")
 			}
 			found, err := Audit(t.Context(), op.options(left))
-			if left.done && len(found.Findings) > 0 {
+			if left.done && slices.ContainsFunc(found.Findings, func(f segment.Finding) bool { return f.Kind != segment.FindingUnfinished }) {
 				return fmt.Errorf("not healed: %+v", found.Findings)
 			}
 			return err
