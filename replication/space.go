@@ -62,13 +62,15 @@ func (d DiskSpace) String() string {
 const spaceAdvice = "delete records or topics, shorten retention, or enlarge the volume; writes go on by themselves then"
 
 // spaceMeter knows what is free on the volume without asking for each batch. All methods may
-// be called concurrently. Its lock is a leaf.
+// be called concurrently. Lock order: looking, then mu, which is a leaf.
 type spaceMeter struct {
 	fs      vfs.FS
 	dir     string
 	setting int64         // Config.DiskReserve
 	changed chan struct{} // capacity 1: the level is another, here or on a peer
 	level   atomic.Uint32 // changed under mu
+
+	looking sync.Mutex // held while the volume is measured
 
 	mu       sync.Mutex
 	seen     DiskSpace // at the last look
@@ -77,16 +79,17 @@ type spaceMeter struct {
 	wanted   int64     // by the batch that made it low, which will come again
 }
 
-// look measures the volume.
+// look measures the volume. That can hang with it, as on NFS, so batches pass meanwhile: they
+// must come as far as StoreLogs for their leader to be relieved (stuck.go).
 func (m *spaceMeter) look() DiskSpace {
+	m.looking.Lock()
+	defer m.looking.Unlock()
+	m.mu.Lock()
+	measured := m.spent
+	m.mu.Unlock()
+	space, err := m.fs.Space(m.dir)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.lookLocked()
-	return m.seen
-}
-
-func (m *spaceMeter) lookLocked() {
-	space, err := m.fs.Space(m.dir)
 	reserve := m.setting
 	switch {
 	case err != nil:
@@ -97,7 +100,7 @@ func (m *spaceMeter) lookLocked() {
 	if reserve > 0 {
 		reserve = max(reserve, 2*spaceFloor) // or the lines would change their order
 	}
-	m.seen.Space, m.seen.Reserve, m.spent = space, reserve, 0
+	m.seen.Space, m.seen.Reserve, m.spent = space, reserve, m.spent-measured
 	switch {
 	case reserve == 0 || space.Free-reserve >= 2*m.marginLocked()+m.wanted:
 		m.wanted = 0
@@ -107,6 +110,7 @@ func (m *spaceMeter) lookLocked() {
 	case m.aboveLocked(spaceLow) < 0:
 		m.setLocked(max(spaceLow, m.level.Load()))
 	}
+	return m.seen
 }
 
 func (m *spaceMeter) marginLocked() int64 {
@@ -137,7 +141,9 @@ func (m *spaceMeter) promise(cost int64, before spaceLevel) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.seen.Reserve > 0 && (m.level.Load() >= before || m.spent+m.promised+cost > m.aboveLocked(before)/4) {
-		m.lookLocked()
+		m.mu.Unlock()
+		m.look()
+		m.mu.Lock()
 	}
 	switch left := m.aboveLocked(before); {
 	case m.seen.Reserve == 0:
@@ -147,7 +153,7 @@ func (m *spaceMeter) promise(cost int64, before spaceLevel) bool {
 		m.wanted = cost
 		m.setLocked(before)
 		return false
-	case m.promised+cost > left: // they may take less than they were promised: the next try shows
+	case m.spent+m.promised+cost > left: // they may take less than they were promised: the next try shows
 		return false
 	}
 	m.promised += cost
@@ -171,12 +177,12 @@ type reservedFS struct {
 // Space leaves out the reserve, both margins, and what is promised; see vfs.FS.
 func (r reservedFS) Space(dir string) (vfs.Space, error) {
 	m := r.meter
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.lookLocked(); m.seen.Reserve == 0 {
+	if m.look().Reserve == 0 {
 		return r.FS.Space(dir)
 	}
-	return vfs.Space{Total: m.seen.Total, Free: max(0, m.aboveLocked(spaceLow)-m.marginLocked()-m.promised-m.wanted)}, nil
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return vfs.Space{Total: m.seen.Total, Free: max(0, m.aboveLocked(spaceLow)-m.marginLocked()-m.spent-m.promised-m.wanted)}, nil
 }
 
 // DiskSpace measures the volume of this node's partitions.
