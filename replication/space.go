@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -32,6 +33,10 @@ const (
 	spaceFloor         = 512 << 10
 	diskBlock          = 4 << 10
 )
+
+// wantedFor is how long a batch that did not fit keeps the volume low. It may never fit, and
+// never come again.
+const wantedFor = 30 * time.Second
 
 // spaceLevel is how short of space a node is. It travels between nodes: never change.
 type spaceLevel = uint32
@@ -77,6 +82,7 @@ type spaceMeter struct {
 	promised int64     // to batches on their way into a log
 	spent    int64     // by batches since the last look
 	wanted   int64     // by the batch that made it low, which will come again
+	wantedAt time.Time // when that was
 }
 
 // look measures the volume. That can hang with it, as on NFS, so batches pass meanwhile: they
@@ -101,6 +107,9 @@ func (m *spaceMeter) look() DiskSpace {
 		reserve = max(reserve, 2*spaceFloor) // or the lines would change their order
 	}
 	m.seen.Space, m.seen.Reserve, m.spent = space, reserve, m.spent-measured
+	if time.Since(m.wantedAt) > wantedFor {
+		m.wanted = 0
+	}
 	switch {
 	case reserve == 0 || space.Free-reserve >= 2*m.marginLocked()+m.wanted:
 		m.wanted = 0
@@ -150,7 +159,7 @@ func (m *spaceMeter) promise(cost int64, before spaceLevel) bool {
 	case m.level.Load() >= before:
 		return false
 	case cost > left:
-		m.wanted = cost
+		m.wanted, m.wantedAt = cost, time.Now()
 		m.setLocked(before)
 		return false
 	case m.spent+m.promised+cost > left: // they may take less than they were promised: the next try shows

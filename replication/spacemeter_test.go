@@ -2,6 +2,8 @@ package replication
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -35,4 +37,19 @@ func TestBatchesPassALookThatHangs(t *testing.T) {
 	if s.look(); s.spent != diskBlock {
 		t.Errorf("%d bytes count as written since the look", s.spent)
 	}
+}
+
+func TestBatchThatNeverFitsIsForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := crashfs.New(1)
+		disk.SetFree(testReserve + 8<<20)
+		s := newNodeSpace(&Config{FS: disk, DiskReserve: testReserve})
+		if s.look(); s.promise(9<<20, spaceLow) || !s.look().Low {
+			t.Fatal("the batch does not make it low")
+		}
+		<-time.After(time.Minute) // virtual
+		if !s.promise(diskBlock, spaceLow) {
+			t.Errorf("small batches are still refused: %v", s.look())
+		}
+	})
 }
