@@ -42,6 +42,11 @@ type spareSpace struct {
 func (s *spareSpace) grow(size, free int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if info, err := s.fs.Stat(s.path); err == nil { // somebody in need of space may have taken it
+		s.size.Store(info.Size())
+	} else if errors.Is(err, fs.ErrNotExist) {
+		s.size.Store(0)
+	}
 	size -= size % sparePiece
 	if lacks := size - s.size.Load(); lacks <= 0 || lacks+spaceFloor > free/2 {
 		return
