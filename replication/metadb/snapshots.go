@@ -145,10 +145,11 @@ func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, memb
 		return nil, err
 	}
 	label := s.label(&raft.SnapshotMeta{Index: index, Term: term, Configuration: members, ConfigurationIndex: membersIndex})
-	if _, err := file.Write(label); err != nil {
-		return nil, errors.Join(err, file.Cancel())
+	begun := &sink{SnapshotSink: file, db: s.db}
+	if _, err := begun.Write(label); err != nil {
+		return nil, errors.Join(err, begun.Cancel())
 	}
-	return &sink{SnapshotSink: file, db: s.db}, nil
+	return begun, nil
 }
 
 // sink tells the witness of a snapshot once that is durable.
@@ -161,7 +162,16 @@ type sink struct {
 // Cancel implements raft.SnapshotSink.
 func (s *sink) Cancel() error {
 	s.ended = true
-	return s.SnapshotSink.Cancel()
+	return s.tidy(s.SnapshotSink.Cancel())
+}
+
+// tidy removes the unfinished folder after an error. Raft leaves it for ever, and on a volume
+// that is nearly full each try would keep what it found free.
+func (s *sink) tidy(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.Join(err, s.db.fs.RemoveAll(filepath.Join(snapshots{s.db}.dir(), s.ID()+".tmp")))
 }
 
 // Close implements raft.SnapshotSink.
@@ -169,7 +179,7 @@ func (s *sink) Close() error {
 	ended := s.ended
 	s.ended = true
 	if err := s.SnapshotSink.Close(); err != nil || ended {
-		return err
+		return s.tidy(err)
 	}
 	s.db.writing.Lock()
 	defer s.db.writing.Unlock()
