@@ -396,7 +396,7 @@ func (f *metaMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if f.failed.Load() {
 		return nil, errMachineStopped
 	}
-	return metaSnapshot{f.state.View(), f.group.config.Fatal}, nil
+	return metaSnapshot{f.state.View()}, nil
 }
 
 // Restore implements raft.FSM.
@@ -412,18 +412,10 @@ func (f *metaMachine) Restore(from io.ReadCloser) error {
 }
 
 // metaSnapshot is one view, which never changes.
-type metaSnapshot struct {
-	view  *metadata.View
-	fatal func(error)
-}
+type metaSnapshot struct{ view *metadata.View }
 
 // Persist implements raft.FSMSnapshot.
-func (s metaSnapshot) Persist(sink raft.SnapshotSink) (err error) {
-	defer func() {
-		if diskFailed(err) { // raft would try again, which is right where space was lacking
-			s.fatal(fmt.Errorf("metadata group: write a snapshot: %w", err))
-		}
-	}()
+func (s metaSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.view.WriteSnapshot(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}

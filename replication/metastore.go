@@ -76,6 +76,10 @@ func (s *failStop) write(what string, do func() error) error {
 	if err == nil {
 		return nil
 	}
+	return s.fail(what, err)
+}
+
+func (s *failStop) fail(what string, err error) error {
 	err = fmt.Errorf("%s: %w", what, err)
 	if !s.poisoned.Swap(true) {
 		s.failed(err)
@@ -149,3 +153,47 @@ func (s *failStop) SetUint64(key []byte, value uint64) error {
 	_ = s.write("store a term", func() error { return s.MetaStores.SetUint64(key, value) })
 	return nil
 }
+
+// Snapshots implements MetaStores.
+func (s *failStop) Snapshots() raft.SnapshotStore {
+	return failStopSnapshots{s.MetaStores.Snapshots(), s}
+}
+
+// wroteSnapshot judges the error of a snapshot, this node's own or a leader's. Raft tries again
+// after any, which is right where space or descriptors were lacking.
+func (s *failStop) wroteSnapshot(err error) error {
+	if diskFailed(err) {
+		return s.fail("write a snapshot", err)
+	}
+	return err
+}
+
+// failStopSnapshots are the snapshots of a failStop.
+type failStopSnapshots struct {
+	raft.SnapshotStore
+	stores *failStop
+}
+
+// Create implements raft.SnapshotStore.
+func (s failStopSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
+	if err != nil {
+		return nil, s.stores.wroteSnapshot(err)
+	}
+	return failStopSink{sink, s.stores}, nil
+}
+
+// failStopSink is one of them that is being written.
+type failStopSink struct {
+	raft.SnapshotSink
+	stores *failStop
+}
+
+// Write implements raft.SnapshotSink.
+func (s failStopSink) Write(p []byte) (int, error) {
+	n, err := s.SnapshotSink.Write(p)
+	return n, s.stores.wroteSnapshot(err)
+}
+
+// Close implements raft.SnapshotSink.
+func (s failStopSink) Close() error { return s.stores.wroteSnapshot(s.SnapshotSink.Close()) }

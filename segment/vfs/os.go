@@ -263,8 +263,8 @@ func syncName(fsys FS, name string) error {
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
 		if errors.Is(err, ErrNoSpace) {
 			// The new content is there, and maybe on the disk: who takes this for a
-			// write that did not happen goes on with the old one.
-			err = errors.New(err.Error())
+			// write that did not happen goes on with the old one. It stays a failed sync.
+			err = &fs.PathError{Op: "sync", Path: filepath.Dir(name), Err: errors.New(ErrNoSpace.Error())}
 		}
 		return fmt.Errorf("write %s: sync its name: %w", name, err)
 	}
