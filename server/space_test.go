@@ -1,0 +1,58 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// gaugedFS is a volume of a gigabyte, of which a test says what is free.
+type gaugedFS struct {
+	vfs.FS
+	free atomic.Int64
+}
+
+func (g *gaugedFS) Space(string) (vfs.Space, error) {
+	return vfs.Space{Total: 1e9, Free: g.free.Load()}, nil
+}
+
+// TestSpaceIsTold: by DescribeLogDirs, /healthz and /metrics, of a broker that starts in its reserve.
+func TestSpaceIsTold(t *testing.T) {
+	config, disk := testConfig(t), &gaugedFS{FS: vfs.OS()}
+	config.FS = disk
+	disk.free.Store(4e7)
+	b := openBroker(t, config)
+	client := newClient(t, []string{b.KafkaAddr()})
+	says := func(h http.HandlerFunc, text string) bool {
+		recorder := httptest.NewRecorder()
+		h(recorder, httptest.NewRequest("GET", "/", nil))
+		return strings.Contains(recorder.Body.String(), text)
+	}
+	for _, free := range []int64{4e7, 7e8} {
+		disk.free.Store(free)
+		low := free < 5e7
+		answer, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(t.Context(), client.Broker(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d := answer.Dirs[0]; d.TotalBytes != 1e9 || d.UsableBytes != free || (d.UnknownTags.Len() > 0) != low {
+			t.Errorf("%d bytes free: %+v", free, d)
+		}
+		healthz := (&httpServer{broker: b}).healthz
+		if says(healthz, `"disks_full":[1]`) != low || says(healthz, `"healthy":false`) != low {
+			t.Errorf("%d bytes free: /healthz is wrong", free)
+		}
+		for name, want := range map[string]float64{"free": float64(free), "total": 1e9, "reserve": 5e7} {
+			if line := fmt.Sprintf("millrace_storage_disk_%s_bytes %g\n", name, want); !says(b.metrics().ServeHTTP, line) {
+				t.Errorf("/metrics lacks %q", line)
+			}
+		}
+	}
+}
