@@ -231,3 +231,18 @@ func FuzzFile(f *testing.F) {
 		_ = new(DB).decode(patched)
 	})
 }
+
+// TestSnapshotsAfterARecovery: a later term wins against a higher index.
+func TestSnapshotsAfterARecovery(t *testing.T) {
+	db := filled(t, "one")
+	for _, index := range []uint64{5, 6} { // the second removes that of entry 8
+		sink, err := db.Snapshots().Create(1, index, 1003, raft.Configuration{}, 1, nil)
+		must(t, err)
+		must(t, sink.Close())
+		read, err := Read(db.fs, db.dir)
+		must(t, err)
+		if list, _ := read.Snapshots().List(); list[0].Index != index {
+			t.Errorf("a start would restore %s", list[0].ID)
+		}
+	}
+}

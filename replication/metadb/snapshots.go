@@ -2,7 +2,6 @@ package metadb
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -54,27 +53,30 @@ func (s snapshots) label(m *raft.SnapshotMeta) []byte {
 	return segment.Wrap(segment.FormatMetadata2, e.Body())
 }
 
-// indexOf is the index in the name of a finished snapshot, 0 for any other name.
-func indexOf(id string) uint64 {
-	var term, index, at uint64
-	if _, err := fmt.Sscanf(id+"\n", "%d-%d-%d\n", &term, &index, &at); err != nil {
-		return 0
+// rankOf is term, index and time in the name of a finished snapshot, zeros for any other name.
+func rankOf(id string) []uint64 {
+	rank := make([]uint64, 3)
+	if _, err := fmt.Sscanf(id+"\n", "%d-%d-%d\n", &rank[0], &rank[1], &rank[2]); err != nil {
+		clear(rank)
 	}
-	return index
+	return rank
 }
 
-// ids names the snapshots, the newest first.
+func indexOf(id string) uint64 { return rankOf(id)[1] }
+
+// ids names the snapshots, the newest first. The term decides, as it does when raft removes old
+// ones: after a recovery of the metadata, a higher index may be of the history that was given up.
 func (s snapshots) ids() ([]string, error) {
 	ids, err := s.db.fs.List(s.dir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	ids = slices.DeleteFunc(ids, func(id string) bool { return indexOf(id) == 0 })
-	slices.SortFunc(ids, func(a, b string) int { return cmp.Or(cmp.Compare(indexOf(b), indexOf(a)), cmp.Compare(b, a)) })
+	slices.SortFunc(ids, func(a, b string) int { return slices.Compare(rankOf(b), rankOf(a)) })
 	return ids, nil
 }
 
-// newest checks the newest snapshot, which must reach an index, and returns its own; 0 without one.
+// newest checks the newest snapshot, and that some reaches least. It returns its index, 0 for none.
 // The one before it is no substitute: below a snapshot that a leader sent, the log may have entries
 // that were never committed, and lacks some that were acknowledged.
 func (s snapshots) newest(least uint64) (index uint64, err error) {
@@ -83,7 +85,7 @@ func (s snapshots) newest(least uint64) (index uint64, err error) {
 		index = indexOf(ids[0])
 		_, _, err = s.Open(ids[0])
 	}
-	if err == nil && index < least {
+	if err == nil && least > 0 && !slices.ContainsFunc(ids, func(id string) bool { return indexOf(id) >= least }) {
 		err = &DamageError{s.dir(), fmt.Errorf("the snapshot of entry %d is missing", least)}
 	}
 	return index, err
@@ -184,5 +186,8 @@ func (s *sink) Close() error {
 	s.db.writing.Lock()
 	defer s.db.writing.Unlock()
 	s.db.mark.Snapshot = max(s.db.mark.Snapshot, indexOf(s.ID()))
+	if ids, _ := (snapshots{s.db}).ids(); len(ids) > 0 { // the newest need not be the highest
+		s.db.mark.Snapshot = min(s.db.mark.Snapshot, indexOf(ids[0]))
+	}
 	return s.db.tellWitness()
 }
