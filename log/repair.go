@@ -42,7 +42,7 @@ type repairedSegment struct {
 	segmentRef
 	header  *segment.FileHeader // nil until it is derived
 	partial bool                // the header lacks the state from before the segment
-	refit   *segment.Refit      // nil if none of its files is new
+	refit   *segment.Refit      // nil if frames and index stay, or are left to the next start
 }
 
 func (r *Repair) renews(name string) bool { return slices.Contains(r.Files, name) }
@@ -81,11 +81,8 @@ func (r *Repair) Do(keep func(name string) error) error {
 
 // stage writes the new files of a segment into the staging folder.
 func (r *Repair) stage(s *repairedSegment) error {
-	if s.refit == nil {
-		return nil
-	}
-	return s.refit.Frames(func(frames io.Reader) error {
-		contents := []io.Reader{frames, bytes.NewReader(s.refit.Index()), bytes.NewReader(s.header.Encode())}
+	write := func(frames io.Reader, index []byte) error {
+		contents := []io.Reader{frames, bytes.NewReader(index), bytes.NewReader(s.header.Encode())}
 		for i, name := range segment.FileNames(s.base) {
 			if !r.renews(name) {
 				continue
@@ -95,5 +92,9 @@ func (r *Repair) stage(s *repairedSegment) error {
 			}
 		}
 		return nil
-	})
+	}
+	if s.refit == nil { // the next start makes an empty index anew
+		return write(nil, nil)
+	}
+	return s.refit.Frames(func(frames io.Reader) error { return write(frames, s.refit.Index()) })
 }

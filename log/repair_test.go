@@ -186,3 +186,34 @@ func TestRepairOfACompactedSegment(t *testing.T) {
 		}
 	}
 }
+
+// killed is a log of one segment whose checkpoint and index know nothing of its frames. The second
+// term begins with two internal entries.
+func killed(t *testing.T) (*crashfs.FS, []stored) {
+	disk := crashfs.New(1)
+	l := create(t, smallOptions(disk))
+	defer l.Close()
+	list := mustAppend(t, l, internalFrame(1, segment.KindConfiguration, "voters"), internalFrame(2, segment.KindNoop, ""),
+		internalFrame(2, segment.KindBarrier, ""), batchOfRecords(2, 1, 30, 1, 1000), batchOfRecords(2, 1, 30, 2, 1000))
+	return disk.Clone(1), list
+}
+
+// TestRepairAfterAPowerCut: what a start would have mended by itself does not stop a repair halfway.
+func TestRepairAfterAPowerCut(t *testing.T) {
+	for _, gone := range [][]string{{checkpointName, segment.IndexName(0)}, {segment.HeaderName(0)}} {
+		disk, list := killed(t)
+		torn := len(slices.Concat(list[0].frame, list[1].frame, list[2].frame, list[3].frame)) - 2
+		must(t, disk.FlipBit(filepath.Join(testDir, segment.LogName(0)), 8*int64(torn)))
+		for _, name := range gone {
+			must(t, disk.Remove(filepath.Join(testDir, name)))
+		}
+		r, err := PlanRepair(t.Context(), smallOptions(disk), true)
+		must(t, err)
+		must(t, r.Do(keepNothing))
+		l := open(t, smallOptions(disk))
+		if l.LastIndex() != 3 {
+			t.Errorf("without %v: %d entries", gone, l.LastIndex())
+		}
+		must(t, l.Close())
+	}
+}

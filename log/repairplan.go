@@ -48,6 +48,11 @@ func PlanRepair(ctx context.Context, o Options, only bool) (*Repair, error) {
 	if err := p.planCheckpoint(); err != nil {
 		return nil, err
 	}
+	// A power cut may take the last index. That is no damage, but a switch needs every file.
+	index := segment.IndexName(p.segments[len(p.segments)-1].base)
+	if _, err := o.FS.Stat(filepath.Join(o.Dir, index)); errors.Is(err, fs.ErrNotExist) && len(p.Files) > 0 {
+		p.Files = append(p.Files, index)
+	}
 	p.manifest.segments = nil
 	for _, s := range p.segments {
 		p.manifest.segments = append(p.manifest.segments, s.segmentRef)
