@@ -37,6 +37,8 @@ func stoppedCleanly(fsys vfs.FS) Options {
 	return o
 }
 
+var soleVoter = []byte("voters")
+
 func keepNothing(string) error { return nil }
 
 // requireRepaired requires a sound log in which each entry is what it was, or was named as lost.
@@ -87,7 +89,7 @@ func TestRepair(t *testing.T) {
 				if must(t, disk.Remove(path)); how != "missing" {
 					must(t, vfs.WriteFile(disk, path, damages[how]))
 				}
-				r, err := PlanRepair(t.Context(), stoppedCleanly(disk), ran%2 == 0)
+				r, err := PlanRepair(t.Context(), stoppedCleanly(disk), [][]byte{soleVoter, nil}[ran%2])
 				must(t, err)
 				if !r.renews(name) || (len(r.Lost) > 0) != (filepath.Ext(name) == ".log") ||
 					strings.HasPrefix(how, "flipped") && len(r.Lost) > 0 && r.Lost[0].Next-r.Lost[0].First > 22 {
@@ -125,14 +127,14 @@ func TestCrashInRepair(t *testing.T) {
 		for nth, done := 1, false; !done; nth++ {
 			ran++
 			disk := damaged.Clone(1000*seed + int64(nth))
-			first, err := PlanRepair(t.Context(), stoppedCleanly(disk.Mount()), true)
+			first, err := PlanRepair(t.Context(), stoppedCleanly(disk.Mount()), soleVoter)
 			must(t, err)
 			fault := disk.Inject(crashfs.Fault{Op: crashfs.OpChange, Nth: nth, Do: func() { disk.Crash(crashfs.CrashOptions{}) }})
 			done = first.Do(keepNothing) == nil
 			fault.Remove()
 			disk.Crash(crashfs.CrashOptions{})
 			if _, err := readManifest(disk, testDir); err != nil && !done {
-				again, err := PlanRepair(t.Context(), stoppedCleanly(disk), true)
+				again, err := PlanRepair(t.Context(), stoppedCleanly(disk), soleVoter)
 				must(t, err)
 				must(t, again.Do(keepNothing))
 			}
@@ -171,7 +173,7 @@ func TestRepairOfACompactedSegment(t *testing.T) {
 			at, want = segment.HeaderSize+4, "[{1 2}] 2 map[a:2 c:2]"
 		}
 		must(t, errors.Join(b.Close(), b.disk.FlipBit(filepath.Join(testDir, name), 8*at)))
-		r, err := PlanRepair(t.Context(), stoppedCleanly(b.disk), true)
+		r, err := PlanRepair(t.Context(), stoppedCleanly(b.disk), soleVoter)
 		must(t, err)
 		must(t, r.Do(keepNothing))
 		b.Log = open(t, b.opening())
@@ -207,7 +209,7 @@ func TestRepairAfterAPowerCut(t *testing.T) {
 		for _, name := range gone {
 			must(t, disk.Remove(filepath.Join(testDir, name)))
 		}
-		r, err := PlanRepair(t.Context(), smallOptions(disk), true)
+		r, err := PlanRepair(t.Context(), smallOptions(disk), soleVoter)
 		must(t, err)
 		must(t, r.Do(keepNothing))
 		l := open(t, smallOptions(disk))
@@ -215,5 +217,29 @@ func TestRepairAfterAPowerCut(t *testing.T) {
 			t.Errorf("without %v: %d entries", gone, l.LastIndex())
 		}
 		must(t, l.Close())
+	}
+}
+
+// TestRepairOfTheFirstEntries: without a checkpoint only they say who votes, and where a term begins.
+func TestRepairOfTheFirstEntries(t *testing.T) {
+	for _, gone := range []bool{false, true} {
+		disk, list := killed(t)
+		path, at := filepath.Join(testDir, segment.LogName(0)), int64(0)
+		for _, e := range list[:3] {
+			at += int64(len(e.frame))
+			must(t, disk.FlipBit(path, 8*at-1))
+		}
+		if gone {
+			must(t, disk.Remove(path))
+		}
+		r, err := PlanRepair(t.Context(), stoppedCleanly(disk), soleVoter)
+		must(t, err)
+		must(t, r.Do(keepNothing))
+		l := open(t, smallOptions(disk))
+		_, err = l.Apply(l.LastIndex())
+		if term, _ := l.TermOf(3); !bytes.Equal(l.AppliedState().Configuration, soleVoter) || !gone && term != 2 {
+			t.Errorf("%+v, and term %d before the first record", l.AppliedState(), term)
+		}
+		must(t, errors.Join(err, l.Close()))
 	}
 }

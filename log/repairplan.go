@@ -17,6 +17,7 @@ import (
 type planner struct {
 	*Repair
 	only   bool
+	alone  []byte              // see PlanRepair
 	terms  []segment.TermStart // the longest table that any file has
 	behind *segment.FileHeader // the state behind the segment before; nil if that is not known
 	trims  []trimAt
@@ -28,15 +29,15 @@ type trimAt struct {
 	index segment.Index
 }
 
-// PlanRepair reads a replica's folder, which must be that of o.Identity, and changes nothing. only
-// says that no other log counts, so that all its entries will be committed. The error says why
-// there is no repair.
-func PlanRepair(ctx context.Context, o Options, only bool) (*Repair, error) {
+// PlanRepair reads a replica's folder, which must be that of o.Identity, and changes nothing. alone
+// is nil unless no other log counts, so that all its entries will be committed: then it is the
+// configuration of a group of this replica alone. The error says why there is no repair.
+func PlanRepair(ctx context.Context, o Options, alone []byte) (*Repair, error) {
 	o, err := o.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	p := planner{Repair: &Repair{options: o}, only: only}
+	p := planner{Repair: &Repair{options: o}, only: alone != nil, alone: alone}
 	if err := cmp.Or(CheckFormats(o.FS, o.Dir), p.readSmall()); err != nil {
 		return nil, err
 	}
@@ -135,7 +136,7 @@ func (p *planner) planSegment(n int) error {
 	if err := p.planHeader(n, least); err != nil {
 		return err
 	}
-	refit, err := segment.NewRefit(o.FS, o.Dir, s.header, least, p.terms)
+	refit, err := segment.NewRefit(o.FS, o.Dir, s.header, least, p.terms, p.alone)
 	if err != nil {
 		return err
 	}

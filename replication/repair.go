@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -138,7 +140,11 @@ func (r *FolderRepair) logOptions(a assignment) log.Options {
 // planReplica adds a step or a reason; false if its files need neither.
 func (r *FolderRepair) planReplica(ctx context.Context, a assignment, hopeless bool) bool {
 	o := r.logOptions(a)
-	repair, err := log.PlanRepair(ctx, o, a.only() || hopeless)
+	var alone []byte
+	if id := transport.ServerID(a.replica.Node, a.replica.Incarnation); a.only() || hopeless {
+		alone = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}})
+	}
+	repair, err := log.PlanRepair(ctx, o, alone)
 	if err == nil && len(repair.Lost) > 0 && !a.only() && !hopeless {
 		err = errors.New("frames are damaged")
 	}

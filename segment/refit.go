@@ -25,13 +25,18 @@ type Refit struct {
 
 	exam    Exam
 	terms   []TermStart
+	first   []byte
 	entries []IndexEntry
 }
 
 // NewRefit examines a segment. A seal without a length is one that was lost. Without a seal the
-// segment is known to reach least; terms are those of the log, as far as they are known.
-func NewRefit(fsys vfs.FS, dir string, header *FileHeader, least Place, terms []TermStart) (*Refit, error) {
-	r := &Refit{terms: terms, exam: Exam{FS: fsys, Dir: dir, Header: header, Pace: func(Offset, int64) error { return nil }}}
+// segment is known to reach least; terms are those of the log, as far as they are known. first, unless
+// nil, is the configuration that stands in for entry 1: a log without any never gets a leader.
+func NewRefit(fsys vfs.FS, dir string, header *FileHeader, least Place, terms []TermStart, first []byte) (*Refit, error) {
+	if first != nil && header.BaseIndex == 1 {
+		least.Index = max(least.Index, 2)
+	}
+	r := &Refit{terms: terms, first: first, exam: Exam{FS: fsys, Dir: dir, Header: header, Pace: func(Offset, int64) error { return nil }}}
 	if header.Seal != nil && header.Seal.Length > 0 {
 		r.exam.End = header.SealedEnd()
 	} else if err := r.findEnd(); err != nil {
@@ -45,7 +50,28 @@ func NewRefit(fsys vfs.FS, dir string, header *FileHeader, least Place, terms []
 	if end := r.exam.End; end.Offset < least.Offset || end.Index < least.Index && header.Compacted == nil {
 		r.Lost = append(r.Lost, Range{From: end, To: IndexEntry{Index: least.Index, Offset: least.Offset, Position: end.Position}})
 	}
-	return r, nil
+	return r, r.findTerms()
+}
+
+// findTerms looks for terms that began among lost frames, and that no table has. A term does not
+// begin with records, and a start takes a log in which it seems to for damaged.
+func (r *Refit) findTerms() error {
+	file, err := r.open()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	for n, lost := range r.Lost {
+		next := lost.To
+		if r.exam.Header.Compacted != nil || n+1 < len(r.Lost) && r.Lost[n+1].From.Position == next.Position {
+			continue
+		}
+		h, _, err := NewScanner(file, next.Position, r.exam.End.Position, HeaderSize).Header() // Walk tells its error
+		if err == nil && h.Kind() == KindRecords && h.Term() > r.termAt(next.Index, next.Offset) {
+			r.terms = append(slices.Clip(r.terms), TermStart{Term: h.Term(), Index: next.Index - 1, Offset: next.Offset})
+		}
+	}
+	return nil
 }
 
 func (r *Refit) open() (Remains, error) {
@@ -91,7 +117,9 @@ func (r *Refit) standIns(lost Range) (frames []byte) {
 	}
 	for index := lost.From.Index; index <= last; index++ {
 		frame, base := EncodeInternal(KindNoop, at, nil), at
-		if count := min(lost.To.Offset-at, math.MaxInt32); count > 0 {
+		if index == 1 && r.first != nil && r.exam.Header.Compacted == nil {
+			frame = EncodeInternal(KindConfiguration, at, r.first)
+		} else if count := min(lost.To.Offset-at, math.MaxInt32); count > 0 {
 			h := Header{LastOffsetDelta: int32(count - 1), BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
 			frame, at = make([]byte, HeaderSize), at+count
 			h.put(frame)
@@ -104,7 +132,7 @@ func (r *Refit) standIns(lost Range) (frames []byte) {
 
 // termAt is the term of a frame, or of the last one before it whose term is known.
 func (r *Refit) termAt(index Index, offset Offset) Term {
-	term, compacted := r.exam.Header.PrevTerm, r.exam.Header.Compacted != nil
+	term, compacted := max(1, r.exam.Header.PrevTerm), r.exam.Header.Compacted != nil
 	for _, t := range r.terms {
 		if compacted && t.Offset <= offset || !compacted && t.Index <= index {
 			term = max(term, t.Term)
