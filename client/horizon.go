@@ -79,6 +79,14 @@ func (h *horizon) skipped(r *Record) (last *Record, gone bool) {
 	return &Record{Topic: r.Topic, Partition: r.Partition, LeaderEpoch: r.LeaderEpoch, Offset: h.ends[tp] - 1}, true
 }
 
+// position is where a partition is read; false if it is not, or is at its end.
+func (h *horizon) position(tp topicPartition) (int64, bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	at, ok := h.left[tp]
+	return at, ok && at >= 0
+}
+
 // advance notes that the record has been dealt with.
 func (h *horizon) advance(r *Record) {
 	h.mu.Lock()

@@ -174,6 +174,7 @@ func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription
 		}
 		s.horizon = newHorizon(ends, begins)
 		opts = append(opts, kgo.KeepControlRecords()) // they move the position, too
+		opts = append(opts, kgo.WithHooks(&s.emptied))
 	}
 	if cfg.group != "" {
 		return append(opts, cfg.groupOptions(s, within)...), nil

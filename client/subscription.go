@@ -35,6 +35,7 @@ type Subscription struct {
 	kgo     *kgo.Client
 	config  subscribeConfig
 	horizon *horizon // nil: the loop has no end of its own
+	emptied emptyBatches
 
 	growthInterval time.Duration
 	closeTimeout   time.Duration
@@ -93,6 +94,7 @@ func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 		defer cancel()
 		if s.horizon != nil {
 			waker.Go(func() { cancelWhenDone(polling, cancel, s.horizon.done) })
+			waker.Go(func() { s.watchEmptyEnds(polling) })
 			if s.config.group != "" {
 				waker.Go(func() { s.watchGroup(polling) })
 			}

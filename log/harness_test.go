@@ -228,6 +228,11 @@ func checkRead(l *Log, list []stored, at segment.Offset, moving bool) error {
 		if err != nil {
 			return err
 		}
+		for n := 0; at < s.First && n < len(list); n++ { // the stand-ins of a repair may be passed
+			if e := list[n]; len(e.frame) == segment.HeaderSize && e.base <= at && at < e.next {
+				got, at = append(got, e.frame...), e.next
+			}
+		}
 		if s.First > at || s.Next <= at {
 			return fmt.Errorf("read of %d returned %d to %d", at, s.First, s.Next)
 		}

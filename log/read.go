@@ -41,6 +41,16 @@ func (s *Slice) Release() {
 	}
 }
 
+// standsIn reports batches without any record, as a repair leaves them.
+func (s *Slice) standsIn() bool {
+	for rest := s.Bytes; len(rest) > 0; rest = rest[segment.HeaderSize:] {
+		if h, err := segment.DecodeHeader(rest); err != nil || h.FrameSize() != segment.HeaderSize {
+			return false
+		}
+	}
+	return len(s.Bytes) > 0
+}
+
 // smallRead is the size below which bytes are copied: sending a file range has a
 // price of its own.
 const smallRead = 32 << 10
@@ -67,7 +77,7 @@ type extent struct {
 // its end is ErrOffsetOutOfRange. What is returned was found sound, by CRCs and chain, now or
 // within the last hour. It ends before damage; at damage the error is a *CorruptionError.
 //
-// Where from was compacted away it begins with the next batch that has records, if there is
+// Where from was compacted away or given up it begins with the next batch that has records, if there is
 // one: some clients take an answer without any for a batch that is too large.
 func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (Slice, error) {
 	for {
@@ -75,6 +85,8 @@ func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (Sli
 		switch {
 		case errors.Is(err, errTrimmed): // either the start has moved, or a swap has put another there
 		case err == nil && s.Length == 0 && s.Next > from:
+			from = s.Next
+		case err == nil && s.standsIn() && s.Next < min(limit, l.HighWatermark()):
 			from = s.Next
 		default:
 			return s, err

@@ -58,6 +58,12 @@ func requireRepaired(t *testing.T, disk vfs.FS, list []stored, lost []Loss) {
 		string(l.AppliedState().Configuration) != "voters" || len(l.Producers()) != 1 {
 		t.Fatalf("%d entries, offsets %d to %d, %+v", len(now), l.StartOffset(), l.NextOffset(), l.AppliedState())
 	}
+	for _, loss := range lost {
+		s, err := l.Read(max(loss.First, 3), l.NextOffset(), 1, true)
+		if s.Release(); err != nil || s.Length <= segment.HeaderSize && s.Next < l.NextOffset() {
+			t.Fatalf("a read at %d has no record: %v", loss.First, err)
+		}
+	}
 	for i, was := range list {
 		named := slices.ContainsFunc(lost, func(l Loss) bool { return l.First <= was.base && was.next <= l.Next })
 		if same := bytes.Equal(now[i].frame, was.frame); !same && !named || same && named && was.kind == segment.KindRecords || now[i].term != was.term {

@@ -84,3 +84,22 @@ func TestDescribeStorage(t *testing.T) {
 		}
 	})
 }
+
+// TestConsumeEndsAfterARepair that has given up the last record.
+func TestConsumeEndsAfterARepair(t *testing.T) {
+	dir, find := firstFolder(t)
+	withBroker(t, dir, func(do commands) {
+		do("", "topic", "create", "ends")
+		do("kept\n", "produce", "ends")
+		do("rotten\n", "produce", "ends")
+	})
+	path := find("topics/ends/*/*.log")
+	data, err := os.ReadFile(path)
+	check(t, err, os.WriteFile(path, bytes.Replace(data, []byte("rotten"), []byte("Rotten"), 1), 0o644))
+	must(t, "", "debug", "repair", dir, "-y", "--accept-data-loss")
+	withBroker(t, dir, func(do commands) {
+		if got := do("", "consume", "ends", "-e") + do("", "consume", "ends", "-e", "-g", "ends"); got != "kept\nkept\n" {
+			t.Errorf("read %q", got)
+		}
+	})
+}
