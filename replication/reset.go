@@ -131,7 +131,10 @@ func (r *NodeReset) findPeers() {
 	for _, node := range slices.Sorted(maps.Keys(known)) {
 		r.peers, r.Peers = append(r.peers, known[node]), append(r.Peers, known[node].Address)
 	}
-	r.Alone = len(known) == 0 && (r.view != nil || file.Member)
+	// A single node that was reset and has not started since is in no cluster.
+	_, err := r.own.fs.Stat(r.own.path(metadataName))
+	again := r.nodeErr == nil && file.Cluster == "" && errors.Is(err, fs.ErrNotExist)
+	r.Alone = len(known) == 0 && (r.view != nil || file.Member || again)
 }
 
 // Do resets the folder, durably. Afterwards the reset can only be closed.

@@ -51,6 +51,7 @@ func TestResetOfASingleNode(t *testing.T) {
 	goldenIn(t, dir, "debug-reset-other.text", "debug", "reset-node", dir, "--node-id", "2")
 	goldenIn(t, dir, "debug-reset-alone.text", "debug", "reset-node", dir, "-y")
 	goldenIn(t, dir, "debug-reset.text", "debug", "reset-node", dir, "-y", "--accept-data-loss")
+	must(t, "", "debug", "reset-node", dir, "-y", "--accept-data-loss") // as who does not know that it was done
 	must(t, "", "debug", "verify", dir)
 	withBroker(t, dir, func(do commands) { do("", "topic", "create", "codecs") })
 	find("quarantine/codecs-*/*.log")
