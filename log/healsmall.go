@@ -44,6 +44,9 @@ func (l *Log) checkSmall(name string) (wrong string, err error) {
 	if right {
 		return "", nil
 	}
+	if errors.Is(bad, segment.ErrNewerFormat) {
+		return "", fmt.Errorf("%s: %w", filepath.Join(l.options.Dir, name), bad)
+	}
 	return cmp.Or(err, bad, errNotLast).Error(), nil
 }
 

@@ -45,7 +45,9 @@ func checkFormat(fsys vfs.FS, dir string) (segment.Format, error) {
 		return 0, fmt.Errorf("%w: %s says %.40q, which no version of millrace writes: if this is the folder of a broker, remove that file, and the next start writes it anew",
 			ErrFolderFormat, path, line)
 	case format > segment.NewestFormat:
-		return 0, fmt.Errorf("%w: %s says %q: %w", ErrFolderFormat, path, line, format.Check())
+		// The line has no checksum, so a flipped bit looks the same.
+		return 0, fmt.Errorf("%w: %s says %q: %w (if no newer one has ever run on this folder, the file is damaged: remove that file, and the next start asks the others)",
+			ErrFolderFormat, path, line, format.Check())
 	default:
 		return format, nil
 	}

@@ -311,11 +311,11 @@ func TestCrashInNodeReset(t *testing.T) {
 // TestNewerFileOfAReplica stops the start, and is neither healed nor set aside. Where FORMAT cannot
 // have told, nothing at all is changed.
 func TestNewerFileOfAReplica(t *testing.T) {
-	for _, name := range []string{"manifest", "checkpoint", segment.HeaderName(0)} {
+	for _, name := range []string{"manifest", "checkpoint", segment.HeaderName(0), segment.IndexName(0)} {
 		synctest.Test(t, func(t *testing.T) {
 			n, topic := stoppedNode(t)
 			dir := n.folder(topic, 0)
-			must(t, vfs.WriteFile(n.fs, filepath.Join(dir, name), segment.Wrap(segment.NewestFormat+1, nil)))
+			must(t, vfs.WriteFile(n.fs, filepath.Join(dir, name), segment.Wrap(segment.NewestFormat+1, make([]byte, 16)))) // also the preamble of an index
 			before, fatal := filesIn(t, n.fs, dir), make(chan error, 1)
 			must(t, n.tryStart(func(c *Config) { c.Fatal = func(err error) { fatal <- err } }))
 			eventually(t, "the broker to stop", func() bool { return len(fatal) > 0 })

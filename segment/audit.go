@@ -122,6 +122,10 @@ func (a *Audit) readIndex(fsys vfs.FS, name string, header *FileHeader) (entries
 	if err != nil {
 		return nil, -1, err.Error()
 	}
+	if err := newerIndex(name, data); err != nil {
+		a.Failed(name, err)
+		return nil, -1, ""
+	}
 	if entries, err = decodeIndex(data, header.Start()); err != nil {
 		return nil, 0, "it does not begin as the index of this segment"
 	}

@@ -180,6 +180,9 @@ func (x *Exam) anchors(d *Diagnosis) ([]IndexEntry, error) {
 	}
 	defer index.Close()
 	entries, intact, err := index.entries(x.Header.Start())
+	if err == nil && intact == 0 {
+		err = CheckIndexFormat(x.FS, filepath.Join(x.Dir, IndexName(x.Header.BaseOffset)))
+	}
 	entries = slices.DeleteFunc(entries, func(e IndexEntry) bool { return e.Position > x.End.Position })
 	want := indexPreamble + int64(x.Indexed)*indexEntrySize
 	if x.Header.Seal != nil {

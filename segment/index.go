@@ -98,6 +98,31 @@ func encodeIndexPreamble(start Cursor) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
+// newerIndex is ErrNewerFormat for the beginning of an index that a later version wrote, else nil.
+// Every format keeps the places of the preamble's magic, format and CRC.
+func newerIndex(name string, data []byte) error {
+	if len(data) < indexPreamble || string(data[:4]) != envelopeMagic || crc32.Checksum(data[:28], castagnoli) != binary.BigEndian.Uint32(data[28:]) {
+		return nil
+	}
+	if err := Format(binary.BigEndian.Uint32(data[4:])).Check(); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// CheckIndexFormat is ErrNewerFormat if a later version wrote an index file, and else nil, also
+// for one that is damaged or cannot be read.
+func CheckIndexFormat(fsys vfs.FS, name string) error {
+	file, err := fsys.OpenReadOnly(name)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	preamble := make([]byte, indexPreamble)
+	n, _ := file.ReadAt(preamble, 0)
+	return newerIndex(name, preamble[:n])
+}
+
 // appendIndexEntry appends the 32 bytes of an entry to b.
 func appendIndexEntry(b []byte, start Cursor, sum uint32, e IndexEntry) []byte {
 	at := len(b)
@@ -202,6 +227,9 @@ const maxIndexSize = indexPreamble + indexEntrySize*(math.MaxUint32/indexInterva
 func recoverIndex(fsys vfs.FS, name string, start Cursor, from int64) (*IndexFile, []IndexEntry, error) {
 	end, err := readIndexEnd(fsys, name, start, from)
 	if err != nil {
+		if err := CheckIndexFormat(fsys, name); err != nil {
+			return nil, nil, err
+		}
 		index, err := recreateIndex(fsys, name, start)
 		return index, nil, err
 	}

@@ -38,7 +38,10 @@ func OpenReader(fsys vfs.FS, dir string, header *FileHeader) (*Reader, error) {
 	name := filepath.Join(dir, IndexName(header.BaseOffset))
 	err = r.openIndex(fsys, name)
 	if errors.Is(err, ErrBadIndex) {
-		if err = rebuildIndex(fsys, name, file, header); err == nil {
+		if err = CheckIndexFormat(fsys, name); err == nil {
+			err = rebuildIndex(fsys, name, file, header)
+		}
+		if err == nil {
 			err = r.openIndex(fsys, name)
 		}
 	}
