@@ -122,6 +122,9 @@ func (l *Log) healSegment(ctx context.Context, a *ailment, base segment.Offset, 
 		written && (errors.Is(d.File, fs.ErrNotExist) || d.File == nil && d.Index != nil)
 	if frames || !written && d.Index != nil {
 		if err := l.replace(ctx, a, m, frames, help); err != nil {
+			if errors.Is(err, segment.ErrUnread) {
+				v.part = nil // it is examined again
+			}
 			return err
 		}
 		l.takeSuspicion(a) // of the old files
@@ -223,6 +226,9 @@ func (l *Log) leave(a *ailment, left []segment.Range) error {
 // failHealing is fail for what is written beside the log. Only a disk that fails ends the
 // process: a quarantine that belongs to another user does not.
 func (l *Log) failHealing(err error) error {
+	if errors.Is(err, segment.ErrUnread) {
+		return fmt.Errorf("%w: %w", ErrChanged, err)
+	}
 	if !errors.Is(err, segment.ErrSync) && (errors.Is(err, errEnded) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
 		return err
 	}
@@ -245,7 +251,7 @@ func (l *Log) prepare(ctx context.Context, a *ailment, m *segment.Mend, to int64
 		return err
 	}
 	defer old.Close()
-	if err := m.Copy(untilEnded{ctx, l, old}, to); err != nil || len(a.found.Ranges) == 0 && a.found.File == nil {
+	if err := m.Copy(untilEnded{ctx, l, a.found.Strict(old)}, to); err != nil || len(a.found.Ranges) == 0 && a.found.File == nil {
 		return err
 	}
 	return l.keep(ctx, a.name, help.Quarantine)
@@ -264,7 +270,7 @@ func (l *Log) replace(ctx context.Context, a *ailment, m *segment.Mend, frames b
 	}
 	err := l.prepare(ctx, a, m, to, help)
 	if err == nil && v.Header.Seal == nil {
-		err = l.catchUp(ctx, v, m)
+		err = l.catchUp(ctx, a, m)
 	}
 	if err != nil {
 		return l.failHealing(err)
@@ -277,7 +283,7 @@ func (l *Log) replace(ctx context.Context, a *ailment, m *segment.Mend, frames b
 		return cmp.Or(err, ErrChanged)
 	}
 	if v.Header.Seal == nil {
-		err = errors.Join(m.Copy(w.Reader().Remains(), w.End().Position), m.Follow(w, v.End.Position))
+		err = errors.Join(m.Copy(a.found.Strict(w.Reader().Remains()), w.End().Position), m.Follow(w, v.End.Position))
 	}
 	if err == nil {
 		err = m.Index()
@@ -289,7 +295,8 @@ func (l *Log) replace(ctx context.Context, a *ailment, m *segment.Mend, frames b
 }
 
 // catchUp copies most of what was appended since a view, while appends go on.
-func (l *Log) catchUp(ctx context.Context, v *examView, m *segment.Mend) error {
+func (l *Log) catchUp(ctx context.Context, a *ailment, m *segment.Mend) error {
+	v := &a.view
 	h := l.files.enter(v.part)
 	if h == nil {
 		return nil
@@ -301,7 +308,7 @@ func (l *Log) catchUp(ctx context.Context, v *examView, m *segment.Mend) error {
 		if end-copied < lockedCopy {
 			break
 		}
-		if err := m.Copy(untilEnded{ctx, l, h.reader.Remains()}, end); err != nil {
+		if err := m.Copy(untilEnded{ctx, l, a.found.Strict(h.reader.Remains())}, end); err != nil {
 			return err
 		}
 		copied = end

@@ -64,6 +64,7 @@ func (u *Unopened) Heal(ctx context.Context, help Help) error {
 		return errors.Join(ErrChanged, err)
 	}
 	err = l.prepare(ctx, a, m, length, help)
+	a.told = !errors.Is(err, segment.ErrUnread) // else it is examined again
 	if err == nil && endLost {
 		err = l.LoseEnd()
 	}

@@ -54,7 +54,9 @@ type Diagnosis struct {
 	// Index is what is wrong with the index, or nil.
 	Index error
 
-	entries []IndexEntry // that the index should have
+	entries []IndexEntry   // that the index should have
+	unread  map[int64]bool // where the blocks begin that the disk did not give
+	end     int64          // up to which it was read
 }
 
 // Sound reports that nothing was found.
@@ -73,6 +75,9 @@ type Remains struct {
 	Lost error
 
 	file vfs.File
+	// excused says whether zeros may stand for the block at a position that the disk does not
+	// give. Without it they always may.
+	excused func(block int64) bool
 }
 
 // OpenRemains opens a file, which need not be there.
@@ -101,7 +106,11 @@ func (r Remains) ReadAt(p []byte, at int64) (int, error) {
 		done += n
 		lost := len(p) - done
 		if errors.Is(err, syscall.EIO) { // the next block may be good
-			lost = min(lost, int(allocationUnit-(at+int64(done))%allocationUnit))
+			within := (at + int64(done)) % allocationUnit
+			if r.excused != nil && !r.excused(at+int64(done)-within) {
+				return done, fmt.Errorf("%w: %w", ErrUnread, err)
+			}
+			lost = min(lost, int(allocationUnit-within))
 		} else if err != nil && !errors.Is(err, io.EOF) && !Unreadable(err) {
 			return done, err
 		}
@@ -160,12 +169,14 @@ func (x *Exam) Run() (d Diagnosis, err error) {
 	if d.File = frames.Lost; d.File == nil && (frames.Size < x.End.Position || x.Header.Seal != nil && frames.Size > x.End.Position) {
 		d.File = fmt.Errorf("it has %d bytes, not %d", frames.Size, x.End.Position)
 	}
+	d.unread, d.end = map[int64]bool{}, x.End.Position
+	frames.excused = func(block int64) bool { d.unread[block] = true; return true }
 	broken, err := x.stretches(&d, frames, anchors)
 	if err != nil || !broken || len(anchors) == 0 {
 		return d, err
 	}
 	// An index from before a cut has valid entries of other frames.
-	alone := Diagnosis{File: d.File, Index: fmt.Errorf("%w: it is of other frames", ErrBadIndex)}
+	alone := Diagnosis{File: d.File, unread: d.unread, Index: fmt.Errorf("%w: it is of other frames", ErrBadIndex)}
 	if broken, err = x.stretches(&alone, frames, nil); broken || err != nil {
 		return d, err
 	}

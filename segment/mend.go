@@ -25,6 +25,9 @@ const (
 	mendSuffix = ".mend" + vfs.TempSuffix
 )
 
+// ErrUnread is a read that fails where the exam has found nothing wrong. It takes another exam.
+var ErrUnread = errors.New("segment: frames that were sound cannot be read")
+
 // Mend makes new files for a damaged segment: Fetch, Copy, Index, Place, and Close in any case.
 // Every frame keeps its position, so that the header, a checkpoint and whatever is known in
 // memory stay true. It belongs to one goroutine.
@@ -149,6 +152,17 @@ func (m *Mend) ask(c Cursor, next IndexEntry, runEnd int64, sources []Source) in
 		m.ahead, m.aheadAt = source(want), c.Position
 		return len(m.ahead) > 0
 	})
+}
+
+// Strict has the old file fail with ErrUnread, for Mend.Copy. An error may pass, and zeros in the
+// new file would not.
+func (d *Diagnosis) Strict(old Remains) Remains {
+	old.excused = func(block int64) bool {
+		return d.unread[block] || slices.ContainsFunc(d.Ranges, func(r Range) bool {
+			return r.From.Position <= block && block < r.To.Position && min(block+allocationUnit, d.end) <= r.To.Position
+		})
+	}
+	return old
 }
 
 // Copy takes from the old file what was not fetched, damaged or not, from where the last call
