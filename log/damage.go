@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"syscall"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -162,10 +163,16 @@ func beginsBehind(h *segment.FileHeader, w segment.Want) bool {
 	return h.BaseOffset > w.Offset || w.Index > 0 && h.BaseIndex > w.Index
 }
 
+// localDamage reports an error of a read that says nothing of the rest of the file: wrong bytes,
+// or a bad sector.
+func localDamage(err error) bool {
+	return errors.As(err, new(*CorruptionError)) || errors.Is(err, syscall.EIO)
+}
+
 // readAround is a Read that has failed. Much is checked at a time, and damage anywhere in that
 // must not keep consumers from the batches before and behind it.
 func (l *Log) readAround(cause error, from, limit segment.Offset, maxBytes int64, minOne bool) (Slice, error) {
-	if cause = l.corruption(cause); !errors.As(cause, new(*CorruptionError)) {
+	if cause = l.corruption(cause); !localDamage(cause) {
 		return Slice{}, cause
 	}
 	frames, err := l.salvage(segment.Want{Offset: from, Bytes: min(maxBytes, segment.MaxWant)}, true)

@@ -2,10 +2,13 @@ package log
 
 import (
 	"errors"
+	"io/fs"
+	"path/filepath"
 	"syscall"
 	"testing"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
@@ -24,4 +27,52 @@ func TestReadErrorInAMend(t *testing.T) {
 	}
 	must(t, l.Heal(t.Context(), alone))
 	w.sound()
+}
+
+// badSector is a disk that cannot read one byte of the first segment.
+type badSector struct {
+	vfs.FS
+	at int64
+}
+
+func (b badSector) Open(name string) (vfs.File, error) {
+	file, err := b.FS.Open(name)
+	if err != nil || filepath.Base(name) != segment.LogName(0) {
+		return file, err
+	}
+	return fileOnBadSector{file, b.at}, nil
+}
+
+type fileOnBadSector struct {
+	vfs.File
+	at int64
+}
+
+func (f fileOnBadSector) ReadAt(p []byte, from int64) (int, error) {
+	if f.at < from || f.at >= from+int64(len(p)) {
+		return f.File.ReadAt(p, from)
+	}
+	n, _ := f.File.ReadAt(p[:f.at-from], from)
+	return n, &fs.PathError{Op: "read", Path: segment.LogName(0), Err: syscall.EIO}
+}
+
+// TestBadSectorCostsItsBatch, and neither its neighbours nor the start.
+func TestBadSectorCostsItsBatch(t *testing.T) {
+	disk := crashfs.New(1)
+	o := smallOptions(disk)
+	o.SegmentBytes = 1 << 20
+	l := create(t, o)
+	all := mustAppend(t, l, sized(1, 40_000, 40_000, 40_000, 40_000)...)
+	must(t, errors.Join(applyAll(l), l.Close()))
+	for bad, at := range []int64{10, 60_000} {
+		o.FS = badSector{disk, at}
+		l = open(t, o)
+		for i, s := range all {
+			slice, err := l.Read(s.base, l.HighWatermark(), 1<<20, true)
+			if slice.Release(); (err != nil) != (i == bad) {
+				t.Errorf("batch %d, with byte %d bad: %v", i, at, err)
+			}
+		}
+		must(t, l.Close())
+	}
 }

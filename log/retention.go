@@ -33,7 +33,7 @@ func (l *Log) recoverTimes() error {
 			last = l.options.Clock()
 		}
 		record, err := firstTimestamp(w)
-		if errors.As(l.corruption(err), new(*CorruptionError)) { // no reason not to start
+		if localDamage(l.corruption(err)) { // no reason not to start
 			record = -1
 		} else if err != nil {
 			return err
