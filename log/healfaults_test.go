@@ -76,3 +76,19 @@ func TestBadSectorCostsItsBatch(t *testing.T) {
 		must(t, l.Close())
 	}
 }
+
+// TestSearchByTimeMeetsDamage: it does not pass a batch whose timestamp has rotted.
+func TestSearchByTimeMeetsDamage(t *testing.T) {
+	const maxTimestamp = 35 // in a frame
+	for _, batches := range []int{1, 3} {
+		disk := crashfs.New(1)
+		l := create(t, smallOptions(disk))
+		for range batches {
+			mustAppend(t, l, batchOfRecords(1, 1, 5000/batches, 1, 1000))
+		}
+		must(t, errors.Join(applyAll(l), disk.Corrupt(testDir+"/"+segment.LogName(0), maxTimestamp, make([]byte, 8))))
+		if offset, _, found, err := l.OffsetForTime(1000, l.HighWatermark()); !errors.As(err, new(*CorruptionError)) {
+			t.Errorf("offset %d, found %v: %v", offset, found, err)
+		}
+	}
+}

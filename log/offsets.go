@@ -98,6 +98,11 @@ func (l *Log) searchTime(v segmentView, ts int64, limit segment.Offset) (segment
 		func(c segment.Cursor, header segment.Header) bool {
 			return c.Offset >= limit || candidate(header, ts, v.start)
 		})
+	if err == nil || errors.Is(err, io.EOF) { // a batch whose timestamp has rotted was passed
+		if err := h.reader.Vouch(at, l.appliedAnchor(v.part)); err != nil {
+			return 0, 0, false, err
+		}
+	}
 	for {
 		if errors.Is(err, io.EOF) || err == nil && at.Offset >= limit {
 			return 0, 0, false, nil

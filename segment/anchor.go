@@ -101,8 +101,9 @@ func (r *Reader) stretch(end IndexEntry, before func(IndexEntry) bool) (from Cur
 // MetBadIndex reports whether a check has met a bad index entry since the last call.
 func (r *Reader) MetBadIndex() bool { return r.badIndex.Load() && r.badIndex.Swap(false) }
 
-// vouch proves the headers over which a cursor has come, by going on to the next anchor.
-func (r *Reader) vouch(c Cursor, end IndexEntry) (err error) {
+// Vouch proves the headers over which a cursor has come, by going on to the next anchor.
+// That is end at the latest. Wrong ones are a *DamageError.
+func (r *Reader) Vouch(c Cursor, end IndexEntry) (err error) {
 	to := end
 	if c.Position < end.Position {
 		if _, to, err = r.stretch(end, func(e IndexEntry) bool { return e.Position < c.Position }); err != nil {
@@ -140,7 +141,7 @@ func (r *Reader) Check(position int64, frames []byte, end IndexEntry) (internal 
 		p.due = p.at.Step(frames, h, p.due[:0])
 		frames = frames[h.FrameSize():]
 	}
-	return internal, r.vouch(p.at, end)
+	return internal, r.Vouch(p.at, end)
 }
 
 // admits is the header of the first of some frames, if that is whole, may come next, and has the

@@ -80,7 +80,7 @@ func (r *Reader) checked(checks *Checks, n int, to int64, final IndexEntry, now 
 	if err := r.check(&p, end, to); err != nil {
 		return piece{}, err
 	}
-	if err := r.vouch(p.upTo, final); err != nil {
+	if err := r.Vouch(p.upTo, final); err != nil {
 		return piece{}, err
 	}
 	checks.put(n, p)
