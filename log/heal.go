@@ -51,6 +51,7 @@ type ailment struct {
 	found    segment.Diagnosis
 	nextExam time.Time
 	told     bool // of a small file
+	kept     bool // the quarantine has the frames with all the damage that is known
 }
 
 // Heal looks at the files that were suspected, and replaces those that are damaged, as far as it
@@ -191,6 +192,7 @@ func (l *Log) diagnosed(a *ailment, d segment.Diagnosis, help Help) {
 		news.Next, news.Bytes = r.To.Offset, news.Bytes+r.Bytes()
 	}
 	if news.Detail != "" {
+		a.kept = false
 		help.Found(news)
 	}
 	if d.Index != nil && a.found.Index == nil {
@@ -251,10 +253,12 @@ func (l *Log) prepare(ctx context.Context, a *ailment, m *segment.Mend, to int64
 		return err
 	}
 	defer old.Close()
-	if err := m.Copy(untilEnded{ctx, l, a.found.Strict(old)}, to); err != nil || len(a.found.Ranges) == 0 && a.found.File == nil {
+	if err := m.Copy(untilEnded{ctx, l, a.found.Strict(old)}, to); err != nil || a.kept || len(a.found.Ranges) == 0 && a.found.File == nil {
 		return err
 	}
-	return l.keep(ctx, a.name, help.Quarantine)
+	err = l.keep(ctx, a.name, help.Quarantine)
+	a.kept = err == nil
+	return err
 }
 
 // replace completes the files of a mend, and puts them in the place of the segment's.

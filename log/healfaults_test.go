@@ -92,3 +92,21 @@ func TestSearchByTimeMeetsDamage(t *testing.T) {
 		}
 	}
 }
+
+// TestSegmentThatHealsInStepsIsKeptOnce: each copy may take a gigabyte.
+func TestSegmentThatHealsInStepsIsKeptOnce(t *testing.T) {
+	w := newWard(t, true)
+	name, peer := segment.LogName(0), w.peer.options.FS.(*crashfs.FS)
+	w.flip(name, 1000)
+	w.flip(name, 7000)
+	bad := readFile(t, w.disk, name)
+	for _, want := range []error{ErrNoCopy, nil} {
+		must(t, peer.FlipBit(testDir+"/"+name, 8000))
+		if err := w.heal(); !errors.Is(err, want) {
+			t.Fatal(err)
+		}
+	}
+	if kept, _ := w.disk.List(testQuarantine); len(kept) != 1 || !isKept(w.disk, bad) {
+		t.Errorf("kept are %v", kept)
+	}
+}
