@@ -110,3 +110,22 @@ func TestSegmentThatHealsInStepsIsKeptOnce(t *testing.T) {
 		t.Errorf("kept are %v", kept)
 	}
 }
+
+// TestPeerWithOtherFrames, as one that has compacted them, is not asked for the rest of the segment
+// with each stretch.
+func TestPeerWithOtherFrames(t *testing.T) {
+	disk := crashfs.New(1)
+	o := smallOptions(disk)
+	o.SegmentBytes = 1 << 20
+	w := &ward{T: t, disk: disk, log: create(t, o)}
+	o.FS = crashfs.New(2)
+	w.peer = create(t, o)
+	for range 50 {
+		mustAppend(t, w.log, sized(1, 1000)...)
+		mustAppend(t, w.peer, sized(2, 1000)...)
+	}
+	must(t, disk.Corrupt(testDir+"/"+segment.LogName(0), 0, make([]byte, w.log.Size())))
+	if err := w.heal(); !errors.Is(err, ErrNoCopy) || w.fetched > 2*w.damaged {
+		t.Errorf("fetched %d bytes for %d: %v", w.fetched, w.damaged, err)
+	}
+}

@@ -84,7 +84,8 @@ func (m *Mend) Fetch(ranges []Range, sources []Source) (left []Range, err error)
 	if err := m.begin(); err != nil {
 		return nil, err
 	}
-	run := 0 // the last range that follows this one without a gap
+	run := 0                // the last range that follows this one without a gap
+	reach := int64(MaxWant) // how many bytes of those may come with it
 	for i, r := range ranges {
 		if len(left) == maxMisses {
 			return slices.Concat(ranges[i:], left), nil
@@ -92,14 +93,14 @@ func (m *Mend) Fetch(ranges []Range, sources []Source) (left []Range, err error)
 		for run = max(run, i); m.header.Compacted == nil && run+1 < len(ranges) && ranges[run+1].From.Position == ranges[run].To.Position; {
 			run++
 		}
-		got, err := m.fetchRange(&r, ranges[run].To.Position, sources)
+		got, err := m.fetchRange(&r, min(ranges[run].To.Position, r.To.Position+reach), sources)
 		if err != nil {
 			return nil, fmt.Errorf("write fetched frames: %w", err)
 		}
 		if got {
-			m.fetched = append(m.fetched, r)
+			m.fetched, reach = append(m.fetched, r), reach+r.Bytes()
 		} else {
-			left = append(left, r)
+			left, reach = append(left, r), 0 // what follows is most likely of no use either
 		}
 	}
 	return left, nil
