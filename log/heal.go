@@ -152,6 +152,7 @@ func (l *Log) examine(ctx context.Context, a *ailment, base segment.Offset, help
 	}
 	if d.Sound() {
 		a.found = d
+		l.readAnew(v.part)
 		return nil
 	}
 	l.append.Lock() // a cut that is being made changes the files before it says so
@@ -336,17 +337,32 @@ func (l *Log) placeMended(v *examView, m *segment.Mend, frames bool) (err error)
 	if err != nil { // whatever it is: an append might go to a file without a name
 		return l.fail("place healed segment", errors.New(err.Error()))
 	}
-	l.files.drop(v.part)
-	l.heals.Add(1)
-	l.files.located.forget(v.part)
-	l.walking.Lock()
-	l.walking.part = nil
-	l.walking.Unlock()
+	l.forgetFiles(v.part)
 	if w != nil {
 		l.files.abandon(l.tail.handle)
 		l.tail.writer, l.tail.handle = w, l.files.adopt(v.part, w.Reader())
 	}
 	return nil
+}
+
+// readAnew is for a segment that was suspected and is sound. Somebody may have put its file back
+// from a backup, while consumers that try again and again keep the damaged one open.
+func (l *Log) readAnew(p *part) {
+	p.opening.Lock() // no cut makes it the one being written
+	defer p.opening.Unlock()
+	if p.sealed.Load() {
+		l.forgetFiles(p)
+	}
+}
+
+// forgetFiles drops the open files of a segment and what was read from them, under part.opening.
+func (l *Log) forgetFiles(p *part) {
+	l.files.drop(p)
+	l.heals.Add(1)
+	l.files.located.forget(p)
+	l.walking.Lock()
+	l.walking.part = nil
+	l.walking.Unlock()
 }
 
 // errEnded is a copy that was given up.

@@ -129,3 +129,14 @@ func TestPeerWithOtherFrames(t *testing.T) {
 		t.Errorf("fetched %d bytes for %d: %v", w.fetched, w.damaged, err)
 	}
 }
+
+// TestFileThatIsPutBack from a backup is read, though consumers have kept the damaged one open.
+func TestFileThatIsPutBack(t *testing.T) {
+	w := newWard(t, true)
+	name := segment.LogName(0)
+	backup := readFile(t, w.disk, name)
+	w.flip(name, 1000)
+	w.refused()
+	must(t, errors.Join(vfs.WriteFile(w.disk, testDir+"/"+name, backup), w.heal()))
+	w.sound()
+}
