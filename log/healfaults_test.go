@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -139,4 +140,20 @@ func TestFileThatIsPutBack(t *testing.T) {
 	w.refused()
 	must(t, errors.Join(vfs.WriteFile(w.disk, testDir+"/"+name, backup), w.heal()))
 	w.sound()
+}
+
+// TestForbiddenHeaderStays where no other can be made: its owner may be put right.
+func TestForbiddenHeaderStays(t *testing.T) {
+	w := newWard(t, true)
+	name := segment.HeaderName(w.log.parts[1].base)
+	before := readFile(t, w.disk, name)
+	w.flip(segment.LogName(0), 14)
+	fault := w.disk.Inject(crashfs.Fault{Op: crashfs.OpOpen, PathEnds: name, Repeat: true, Err: fs.ErrPermission})
+	alone := Help{Quarantine: testQuarantine, Found: func(Damage) {}}
+	if err := errors.Join(scrub(w.log), w.log.Heal(t.Context(), alone)); !errors.Is(err, ErrNoCopy) {
+		t.Fatal(err)
+	}
+	if fault.Remove(); !bytes.Equal(readFile(t, w.disk, name), before) {
+		t.Error("it has changed")
+	}
 }

@@ -102,25 +102,25 @@ func (l *Log) healSmall(ctx context.Context, a *ailment, help Help) error {
 	if err := l.usable(); err != nil {
 		return err
 	}
+	if a.name != manifestName && a.name != checkpointName {
+		return l.rewriteHeader(ctx, a.name, help)
+	}
 	if err := l.keep(ctx, a.name, help.Quarantine); err != nil {
 		return l.failHealing(err)
 	}
-	switch a.name {
-	case manifestName:
+	if a.name == manifestName {
 		l.listing.Lock()
 		defer l.listing.Unlock()
 		return l.listLocked(l.listed)
-	case checkpointName:
-		l.checkpointing.Lock()
-		l.checkpointDamaged = true
-		l.checkpointing.Unlock()
-		return l.WriteCheckpoint()
 	}
-	return l.rewriteHeader(a.name)
+	l.checkpointing.Lock()
+	l.checkpointDamaged = true
+	l.checkpointing.Unlock()
+	return l.WriteCheckpoint()
 }
 
 // rewriteHeader writes a header file from memory, and from the segment before it.
-func (l *Log) rewriteHeader(name string) error {
+func (l *Log) rewriteHeader(ctx context.Context, name string, help Help) error {
 	base, _ := segment.ParseName(name)
 	v := l.viewAt(base)
 	var derived *segment.FileHeader
@@ -129,6 +129,10 @@ func (l *Log) rewriteHeader(name string) error {
 		if derived, err = l.deriveHeader(*v.Header); err != nil {
 			return err
 		}
+	}
+	// Only now that there is another: one that cannot be opened is moved.
+	if err := l.keep(ctx, name, help.Quarantine); err != nil {
+		return l.failHealing(err)
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
