@@ -214,14 +214,18 @@ func (l *Log) leave(a *ailment, left []segment.Range) error {
 	l.damages.Lock()
 	defer l.damages.Unlock()
 	a.runs, a.last = 0, 0
+	var next segment.Offset // behind the first run
 	for i, r := range left {
 		if i == 0 || left[i-1].To.Position != r.From.Position {
 			a.runs++
 		}
+		if a.runs == 1 {
+			next = r.To.Offset
+		}
 		a.last = max(a.last, r.To.Index-1)
 	}
 	if len(left) > 0 {
-		return fmt.Errorf("%w of offset %d", ErrNoCopy, left[0].From.Offset)
+		return fmt.Errorf("%w from offset %d up to %d", ErrNoCopy, left[0].From.Offset, next)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -72,13 +73,13 @@ type healer struct {
 // patient is one of them.
 type patient struct {
 	since     time.Time
-	news      atomic.Bool // another file is suspected
-	confirmed atomic.Bool // something was found
+	news      atomic.Bool              // another file is suspected
+	confirmed atomic.Bool              // something was found
+	lasting   atomic.Pointer[Unhealed] // nil until healing is overdue
 
 	// These are run's alone.
 	next       time.Time
 	pause      time.Duration
-	lamented   bool
 	unopened   *log.Unopened
 	unopenedBy *log.CorruptionError
 }
@@ -102,6 +103,27 @@ func (h *Host) Healing() Healing {
 		}
 	}
 	return n
+}
+
+// Unhealed is a damaged replica that could not be healed at once.
+type Unhealed struct {
+	// Topic is the name of its topic.
+	Topic string `json:"topic"`
+	// Partition is its number there.
+	Partition int32 `json:"partition"`
+	// Detail is why the last attempt failed, a line for people.
+	Detail string `json:"detail"`
+}
+
+// Unhealed are those of this moment, in the order of their groups. It does not wait for the disk.
+func (h *Host) Unhealed() (all []Unhealed) {
+	patients := h.healer.all()
+	for _, group := range slices.SortedFunc(maps.Keys(patients), compareGroups) {
+		if u := patients[group].lasting.Load(); u != nil {
+			all = append(all, *u)
+		}
+	}
+	return all
 }
 
 // admit has a replica looked at. It does not wait.
@@ -267,10 +289,13 @@ func (r *healer) outcome(a assignment, c *patient, err error) error {
 	case errors.As(err, new(*log.FatalError)):
 		h.fatalFor(h.dir(a))(err)
 	case err == nil && c.confirmed.Swap(false):
+		c.lasting.Store(nil)
 		logger.Info("replica is healed; damaged files are kept", "in", filepath.Join(h.config.DataDir, "quarantine"))
-	case err != nil && c.confirmed.Load() && !c.lamented && time.Since(c.since) > healPromptly:
-		c.lamented = true
-		logger.Warn("replica cannot be healed yet, and what is damaged answers KAFKA_STORAGE_ERROR: start the brokers of its other replicas", "err", err)
+	case err != nil && c.confirmed.Load() && time.Since(c.since) > healPromptly:
+		first, _, _ := strings.Cut(err.Error(), "\n") // there is a line for each file
+		if c.lasting.Swap(&Unhealed{Topic: a.topic.Name, Partition: a.partition, Detail: first}) == nil {
+			logger.Warn("replica cannot be healed yet, and what is damaged answers KAFKA_STORAGE_ERROR: that takes free space, and a running broker with a sound copy", "err", err)
+		}
 	}
 	return err
 }

@@ -14,6 +14,9 @@ import (
 // while the broker refuses records for lack of space, and holds a line for people.
 const LowSpaceTag = RecoverTag + 16
 
+// UnhealedTag is another, while replicas stay damaged: a list of replication.Unhealed, as JSON.
+const UnhealedTag = LowSpaceTag + 1
+
 // DescribeLogDirs (key 35). Version 2 is flexible, 3 adds an error code of the
 // whole, 4 the size of the volume. A broker has one directory, its data folder,
 // and answers for the replicas on itself; what is copied for one counts.
@@ -26,6 +29,10 @@ func handleDescribeLogDirs(ctx context.Context, n *node, r *request) (kmsg.Respo
 	dir.TotalBytes, dir.UsableBytes = space.Total, space.Free
 	if space.Low {
 		dir.UnknownTags.Set(LowSpaceTag, []byte(space.String()))
+	}
+	if unhealed := n.cluster.Unhealed(); len(unhealed) > 0 {
+		list, _ := json.Marshal(unhealed) // texts and numbers
+		dir.UnknownTags.Set(UnhealedTag, list)
 	}
 	if body.Topics == nil {
 		for t := range view.Topics() {

@@ -34,6 +34,8 @@ type cluster interface {
 	ReplicaFailed(topic segment.TopicID, partition int32) error
 	// DiskSpace measures the data volume of this broker.
 	DiskSpace() replication.DiskSpace
+	// Unhealed are the replicas on this node whose damage lasts.
+	Unhealed() []replication.Unhealed
 	// LowOnSpace reports whether a broker refuses records for lack of space.
 	LowOnSpace(node metadata.NodeID) bool
 	// Change makes a change of the metadata, from any broker, and returns once it

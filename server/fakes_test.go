@@ -99,6 +99,8 @@ func (c *fakeCluster) Partition(topic segment.TopicID, number int32) (partition,
 
 func (c *fakeCluster) DiskSpace() replication.DiskSpace { return replication.DiskSpace{} }
 
+func (c *fakeCluster) Unhealed() []replication.Unhealed { return nil }
+
 func (c *fakeCluster) LowOnSpace(metadata.NodeID) bool { return false }
 
 func (c *fakeCluster) ReplicaFailed(topic segment.TopicID, number int32) error {

@@ -51,6 +51,9 @@ func (h hostCluster) ReplicaFailed(topic segment.TopicID, number int32) error {
 // DiskSpace implements cluster.
 func (h hostCluster) DiskSpace() replication.DiskSpace { return h.host.DiskSpace() }
 
+// Unhealed implements cluster.
+func (h hostCluster) Unhealed() []replication.Unhealed { return h.host.Unhealed() }
+
 // LowOnSpace implements cluster.
 func (h hostCluster) LowOnSpace(node metadata.NodeID) bool { return h.host.LowOnSpace(node) }
 

@@ -36,16 +36,17 @@ type clusterHealthOptions struct {
 
 // healthOutput is the JSON of cluster health.
 type healthOutput struct {
-	Healthy         bool      `json:"healthy"`
-	Leaderless      int       `json:"leaderless"`       // partitions without a leader
-	UnderReplicated int       `json:"under_replicated"` // partitions with too few replicas in sync
-	Moving          int       `json:"moving"`           // partitions that get other replicas
-	BrokersDown     []int32   `json:"brokers_down"`
-	DisksFull       []lowDisk `json:"disks_full,omitempty"`
-	FewReplicas     int       `json:"few_replicas"` // topics with fewer than usualReplicas, though there are brokers for more
-	systemFew       bool      // the system's own topics have fewer, too
-	systemGrows     bool      // and are getting more
-	throttle        int64     // bytes a second at which replicas are copied though nothing moves; 0: no throttle was left behind
+	Healthy         bool             `json:"healthy"`
+	Leaderless      int              `json:"leaderless"`       // partitions without a leader
+	UnderReplicated int              `json:"under_replicated"` // partitions with too few replicas in sync
+	Moving          int              `json:"moving"`           // partitions that get other replicas
+	BrokersDown     []int32          `json:"brokers_down"`
+	DisksFull       []lowDisk        `json:"disks_full,omitempty"`
+	Damaged         []damagedReplica `json:"damaged,omitempty"`
+	FewReplicas     int              `json:"few_replicas"` // topics with fewer than usualReplicas, though there are brokers for more
+	systemFew       bool             // the system's own topics have fewer, too
+	systemGrows     bool             // and are getting more
+	throttle        int64            // bytes a second at which replicas are copied though nothing moves; 0: no throttle was left behind
 }
 
 func newClusterHealthCmd(a *app) *cobra.Command {
@@ -145,6 +146,9 @@ func (o *clusterHealthOptions) notInTime(ctx context.Context, out healthOutput, 
 	if len(out.DisksFull) > 0 && len(out.BrokersDown) == 0 {
 		return advise(late{fmt.Errorf("not healthy within %s: %v", o.app.timeout, out.DisksFull[0])}, hintSpace)
 	}
+	if len(out.Damaged) > 0 && len(out.BrokersDown) == 0 {
+		return advise(late{fmt.Errorf("not healthy within %s: %v", o.app.timeout, out.Damaged[0])}, hintDamage)
+	}
 	next := "start the brokers that are down, or wait longer with --timeout"
 	if len(out.BrokersDown) == 0 {
 		next = "wait longer with --timeout, or see which: millrace cluster partitions --offline, or --under-replicated"
@@ -177,6 +181,12 @@ func (o *clusterHealthOptions) print(out healthOutput) error {
 		}
 		if len(out.DisksFull) > 0 {
 			fmt.Fprintln(o.app.Err, "note: "+hintSpace)
+		}
+		for _, d := range out.Damaged {
+			fmt.Fprintln(w, d)
+		}
+		if len(out.Damaged) > 0 {
+			fmt.Fprintln(o.app.Err, "note: "+hintDamage)
 		}
 		if out.FewReplicas > 0 {
 			fmt.Fprintf(o.app.Err, "note: topics with fewer replicas than there are brokers for: %d; give them more with: millrace topic alter NAME... -r %d\n", out.FewReplicas, usualReplicas)
@@ -251,7 +261,8 @@ func health(ctx context.Context, c *client.Client) (healthOutput, error) {
 	}
 	out.BrokersDown = append(out.BrokersDown, slices.Sorted(maps.Keys(down))...)
 	out.DisksFull = lowDisks(ctx, c, without(m.Brokers.NodeIDs(), out.BrokersDown...))
-	out.Healthy = out.Leaderless == 0 && out.UnderReplicated == 0 && len(out.BrokersDown)+len(out.DisksFull) == 0
+	out.Damaged = damagedReplicas(ctx, c, without(m.Brokers.NodeIDs(), out.BrokersDown...))
+	out.Healthy = out.Leaderless == 0 && out.UnderReplicated == 0 && len(out.BrokersDown)+len(out.DisksFull)+len(out.Damaged) == 0
 	if out.Healthy && out.Moving == 0 && len(registered.Brokers) > 0 { // who interrupts a move leaves its throttle behind
 		out.throttle = throttleSet(ctx, c, registered.Brokers[0].NodeID)
 	}

@@ -82,6 +82,7 @@ func (o *consumeOptions) run(ctx context.Context) error {
 	if err := o.noteOutside(limited, c); err != nil {
 		return errors.Join(err, sub.Close())
 	}
+	defer o.watchDamage(ctx, c)()
 	if err := o.loop(ctx, sub, write); err != nil {
 		return errors.Join(err, sub.Close())
 	}

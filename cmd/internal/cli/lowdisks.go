@@ -27,6 +27,14 @@ func (d lowDisk) String() string {
 
 // lowDisks asks brokers about their volumes. Of one that does not answer nothing is said.
 func lowDisks(ctx context.Context, c *client.Client, brokers []int32) (low []lowDisk) {
+	askVolumes(ctx, c, brokers, server.LowSpaceTag, func(node int32, content []byte) {
+		low = append(low, lowDisk{node, string(content)})
+	})
+	return low
+}
+
+// askVolumes tells of each broker that has a tagged field on its directory.
+func askVolumes(ctx context.Context, c *client.Client, brokers []int32, wanted uint32, tell func(node int32, content []byte)) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	for _, node := range brokers {
@@ -38,13 +46,12 @@ func lowDisks(ctx context.Context, c *client.Client, brokers []int32) (low []low
 		}
 		for _, dir := range answer.Dirs {
 			dir.UnknownTags.Each(func(tag uint32, content []byte) {
-				if tag == server.LowSpaceTag {
-					low = append(low, lowDisk{node, string(content)})
+				if tag == wanted {
+					tell(node, content)
 				}
 			})
 		}
 	}
-	return low
 }
 
 // blameDisk names a full disk in the error of a producer: franz-go keeps only the code of a

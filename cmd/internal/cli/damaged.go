@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server"
+)
+
+const (
+	hintDamage = "it heals by itself, given free space and a running broker with a sound copy; if there is none, read on behind it (consume -o, group seek), or see: millrace topic trim --help"
+	// damageLook is after how long a consumer first asks for damage; it doubles up to damageLookMost.
+	damageLook     = 2 * time.Second
+	damageLookMost = time.Minute
+)
+
+// damagedReplica is one that its broker could not heal at once, see server.UnhealedTag.
+type damagedReplica struct {
+	Node      int32  `json:"node"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Detail    string `json:"detail"`
+}
+
+// String is a line for people.
+func (d damagedReplica) String() string {
+	return fmt.Sprintf("partition %d of %s is damaged on broker %d: %s", d.Partition, d.Topic, d.Node, d.Detail)
+}
+
+// damagedReplicas asks brokers for theirs. Of one that does not answer nothing is said.
+func damagedReplicas(ctx context.Context, c *client.Client, brokers []int32) (all []damagedReplica) {
+	askVolumes(ctx, c, brokers, server.UnhealedTag, func(node int32, content []byte) {
+		var list []damagedReplica
+		_ = json.Unmarshal(content, &list) // another product may mean something else by the tag
+		for _, d := range list {
+			d.Node = node
+			all = append(all, d)
+		}
+	})
+	return all
+}
+
+// watchDamage tells, once, of damage on the leader of a partition that is read. The client retries
+// a fetch that meets it, rightly, and without a word.
+func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for pause := damageLook; ; pause = min(2*pause, damageLookMost) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(pause):
+			}
+			m, _ := c.Admin().Kadm().Metadata(ctx, o.topic) // without it nobody is asked
+			for _, d := range damagedReplicas(ctx, c, m.Brokers.NodeIDs()) {
+				read := d.Topic == o.topic && (len(o.partitions) == 0 || slices.Contains(o.partitions, d.Partition))
+				if read && m.Topics[d.Topic].Partitions[d.Partition].Leader == d.Node {
+					fmt.Fprintf(o.app.Err, "note: %v\nnote: reading waits at damaged records; %s\n", d, hintDamage)
+					return
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}

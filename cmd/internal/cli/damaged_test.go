@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestLastingDamageIsNamed (D11) by a consumer that waits at it, and by cluster health.
+func TestLastingDamageIsNamed(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	data := filepath.Join(dir, "millrace-data")
+	withBroker(t, data, func(do commands) {
+		do("", "topic", "create", "orders", "-p", "1")
+		do("rotten\n", "produce", "orders")
+	})
+	logs, err := filepath.Glob(filepath.Join(data, "topics", "orders", "*", "*.log"))
+	check(t, err)
+	frames, err := os.ReadFile(logs[0])
+	check(t, err)
+	flipBytes(t, logs[0], bytes.Index(frames, []byte("rotten")))
+	check(t, os.Rename(binaryDir(t), filepath.Join(dir, "bin")))
+	address, _ := startBroker(t, dir)
+
+	var notes safeBuffer
+	consumer := exec.Command(os.Args[0], "consume", "orders", "-e", "-b", address, "--timeout", "1m")
+	consumer.Env, consumer.Stderr = append(os.Environ(), "MILLRACE_TEST_MAIN=1"), &notes
+	check(t, consumer.Start())
+	defer func() { _, _ = consumer.Process.Kill(), consumer.Wait() }()
+	pollUntil(t, func() bool { return strings.Contains(notes.String(), "from offset 0 up to 1") })
+	pollUntil(t, func() bool {
+		o := run(t, "", "cluster", "health", "-b", address)
+		return o.code == exitError && strings.Contains(o.out, "partition 0 of orders is damaged on broker 1")
+	})
+}
