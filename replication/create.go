@@ -239,7 +239,7 @@ func (h *Host) wasWritten(a assignment) (bool, error) {
 func (h *Host) removeHalfMade(a assignment) error {
 	dir := h.dir(a)
 	half, err := log.HalfMade(h.config.FS, dir)
-	if err != nil {
+	if mayPass(err) { // else what cannot be read is kept
 		return err
 	}
 	if !half {
