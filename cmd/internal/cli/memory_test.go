@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"runtime"
 	"runtime/debug"
 	"testing"
+	"testing/synctest"
 )
 
 func TestHeapGrowthIsLimited(t *testing.T) {
@@ -15,5 +17,16 @@ func TestHeapGrowthIsLimited(t *testing.T) {
 		if got := debug.SetGCPercent(100); got != want {
 			t.Errorf("GOGC=%q: the heap grows by %d%%, want %d%%", environment, got, want)
 		}
+	}
+}
+
+// TestSprintEnds: also in a broker that never becomes ready.
+func TestSprintEnds(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	t.Setenv("GOGC", "")
+	processors := runtime.GOMAXPROCS(0)
+	synctest.Test(t, func(*testing.T) { sprint(nil, nil) })
+	if growth := debug.SetGCPercent(100); growth != heapGrowth || runtime.GOMAXPROCS(0) != processors {
+		t.Errorf("the heap grows by %d%%, on %d processors", growth, runtime.GOMAXPROCS(0))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -79,6 +80,11 @@ func (o *serverOptions) run(ctx context.Context) error {
 	if err != nil {
 		return o.explain(err)
 	}
+	var sprinting sync.WaitGroup
+	defer sprinting.Wait()
+	ended := make(chan struct{})
+	defer close(ended)
+	sprinting.Go(func() { sprint(broker.Ready(), ended) })
 	ready := broker.Ready()
 	for {
 		select {
