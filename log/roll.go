@@ -30,17 +30,29 @@ func (l *Log) roll(a *Append, n int) error {
 	}
 	next, err := segment.Create(l.files.writing(l.options.FS), l.options.Dir, header)
 	if err != nil {
-		return l.fail("begin segment", err)
+		return l.unbegin(header.BaseOffset, l.fail("begin segment", err))
 	}
 	l.steps.Add(1)
 	p := &part{base: header.BaseOffset, index: header.BaseIndex, header: header, newestBefore: old.newestThrough()}
 	chain := append(l.tail.chain[:len(l.tail.chain):len(l.tail.chain)], p)
 	if err := l.list(chain, nil); err != nil {
-		return errors.Join(err, next.Close())
+		return l.unbegin(header.BaseOffset, errors.Join(err, next.Close()))
 	}
 	l.tail.chain, l.tail.dropped = l.kept(chain), nil
 	l.tail.writer, l.tail.handle = next, l.files.adopt(p, next.Reader())
 	return nil
+}
+
+// unbegin removes the empty files of a roll that lacked space, since the next one may be at another
+// offset, and returns its error. After a FatalError they stay: the manifest may list them.
+func (l *Log) unbegin(base segment.Offset, cause error) error {
+	if l.fatal.Load() != nil {
+		return cause
+	}
+	if err := segment.Remove(l.options.FS, l.options.Dir, base); err != nil {
+		return l.fail("begin segment", err)
+	}
+	return cause
 }
 
 // list writes the manifest for a chain of segments, of which those that were

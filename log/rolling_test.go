@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -94,4 +95,20 @@ func manySegments(b *testing.B, n int) *Log {
 	must(b, batch.Settle())
 	l.SetRolling(Rolling{})
 	return l
+}
+
+// TestFailedRollLeavesNoSegment: the next roll may be at another offset, and to whoever walks the
+// files an empty segment between the others is a hole in the log.
+func TestFailedRollLeavesNoSegment(t *testing.T) {
+	for _, name := range []string{segment.HeaderName(1), manifestName} {
+		disk := crashfs.New(1)
+		l := create(t, smallOptions(disk))
+		mustAppend(t, l, batchOfRecords(1, 1, 5000, 1, 0))
+		disk.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: name, Nth: 1, Err: vfs.ErrNoSpace})
+		_, err := appendTo(l, batchOfRecords(1, 1, 5000, 1, 0))
+		if left := names(t, disk, ".log"); !errors.Is(err, ErrNoSpace) || len(left) != 1 {
+			t.Errorf("no space for %s: %v; segments %v", name, err, left)
+		}
+		must(t, l.Close())
+	}
 }
