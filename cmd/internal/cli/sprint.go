@@ -20,8 +20,8 @@ const (
 	sprintLimit = 5 * time.Second
 )
 
-// sprint sets the process up for a start until ready or ended is closed, and returns then. What
-// the environment has set it leaves alone.
+// sprint sets the process up for a start until ready or ended is closed. What the
+// environment has set it leaves alone.
 func sprint(ready, ended <-chan struct{}) {
 	lasts := func(d time.Duration) bool {
 		select {
@@ -37,7 +37,7 @@ func sprint(ready, ended <-chan struct{}) {
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(sprintHeapGrowth)
-		defer debug.FreeOSMemory()
+		defer giveBack(ended)
 		defer limitHeapGrowth()
 	}
 	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < sprintProcessors {
@@ -45,4 +45,15 @@ func sprint(ready, ended <-chan struct{}) {
 		defer runtime.SetDefaultGOMAXPROCS()
 	}
 	lasts(sprintLimit)
+}
+
+// giveBack returns what the start needed to the system, when its last goroutines have ended. An idle
+// broker would take minutes for it. A collection only halves a stack, so there are two.
+func giveBack(ended <-chan struct{}) {
+	select {
+	case <-ended:
+	case <-time.After(time.Second):
+		runtime.GC()
+		debug.FreeOSMemory()
+	}
 }
