@@ -3,6 +3,8 @@ package cli
 import (
 	"os"
 	"runtime/debug"
+	"runtime/metrics"
+	"time"
 )
 
 // heapGrowth is by how many percent the heap of a broker may grow before garbage is
@@ -15,5 +17,31 @@ const heapGrowth = 50
 func limitHeapGrowth() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(heapGrowth)
+	}
+}
+
+const (
+	// idleHeapGrowth takes the place of heapGrowth in a broker that has collected nothing for
+	// idleAfter. Room for garbage saves a busy one processor time, and an idle one next to none.
+	idleHeapGrowth = 15
+	idleAfter      = 3 * time.Second
+)
+
+// shrinkWhileIdle gives an idle broker's garbage back to the system, until ended is closed. With
+// a GOGC in the environment it returns at once.
+func shrinkWhileIdle(ended <-chan struct{}) {
+	heap := []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
+	for before := uint64(0); os.Getenv("GOGC") == ""; {
+		select {
+		case <-ended:
+			return
+		case <-time.After(idleAfter):
+		}
+		metrics.Read(heap)
+		cycles, live, all := heap[0].Value.Uint64(), heap[1].Value.Uint64(), heap[2].Value.Uint64()
+		if cycles == before && all > live+live/100*idleHeapGrowth {
+			debug.FreeOSMemory()
+		}
+		before = cycles
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -28,5 +29,21 @@ func TestSprintEnds(t *testing.T) {
 	synctest.Test(t, func(*testing.T) { sprint(nil, nil) })
 	if growth := debug.SetGCPercent(100); growth != heapGrowth || runtime.GOMAXPROCS(0) != processors {
 		t.Errorf("the heap grows by %d%%, on %d processors", growth, runtime.GOMAXPROCS(0))
+	}
+}
+
+func TestIdleBrokerGivesGarbageBack(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	t.Setenv("GOGC", "")
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	runtime.KeepAlive(make([]byte, before.HeapAlloc))
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*idleAfter)
+		defer cancel()
+		shrinkWhileIdle(ctx.Done())
+	})
+	if runtime.ReadMemStats(&after); after.NumForcedGC == before.NumForcedGC {
+		t.Error("nothing was collected")
 	}
 }

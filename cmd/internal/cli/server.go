@@ -80,11 +80,14 @@ func (o *serverOptions) run(ctx context.Context) error {
 	if err != nil {
 		return o.explain(err)
 	}
-	var sprinting sync.WaitGroup
-	defer sprinting.Wait()
+	var tuning sync.WaitGroup
+	defer tuning.Wait()
 	ended := make(chan struct{})
 	defer close(ended)
-	sprinting.Go(func() { sprint(broker.Ready(), ended) })
+	tuning.Go(func() {
+		sprint(broker.Ready(), ended)
+		shrinkWhileIdle(ended)
+	})
 	ready := broker.Ready()
 	for {
 		select {
