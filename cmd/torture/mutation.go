@@ -13,7 +13,7 @@ import (
 )
 
 // leastNoticed is to the sites what minima are to the cases.
-const leastNoticed = 90
+const leastNoticed = 120
 
 // site is what one run leaves out.
 type site struct {
