@@ -226,6 +226,23 @@ func TestScrubber(t *testing.T) {
 	})
 }
 
+func TestScrubberReadsTheVotes(t *testing.T) {
+	inWard(t, "running", 1, func(w *ward) {
+		n := w.nodes[0]
+		if n.host.scrubRound(&scrubState{}); n.host.Healing().Found != 0 {
+			w.Fatal("sound files were reported")
+		}
+		file, err := n.fs.Open("/data/" + votesName)
+		must(w, err)
+		defer file.Close()
+		_, err = file.WriteAt([]byte("rot"), 1)
+		must(w, err)
+		if n.host.scrubRound(&scrubState{}); n.host.Healing().Found != 1 || !n.logs.has("file=/data/votes.log") {
+			w.Error("the damage was not reported")
+		}
+	})
+}
+
 var (
 	goldenGroup = transport.GroupID{Topic: segment.TopicID{1, 2}, Partition: 3}
 	goldenScrub = scrubState{begun: 4, done: true, group: goldenGroup, offset: 5}

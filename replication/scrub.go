@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -143,7 +145,25 @@ func (h *Host) scrubRound(s *scrubState) {
 			h.logger.Warn("the scrubber could not read a replica", "topic", p.topic, "partition", group.Partition, "err", err)
 		}
 	}
+	h.scrubOwnFiles()
 	s.done = true
+}
+
+// scrubOwnFiles reads node.json, the votes and the metadata. The node runs on what it has in memory,
+// so their damage would show only at its next start, which may be that of all nodes.
+func (h *Host) scrubOwnFiles() {
+	fsys, dir := h.config.FS, h.config.DataDir
+	found, _ := votes.Audit(fsys, filepath.Join(dir, votesName))
+	if h.config.MetaStores == nil { // else the files are of another kind
+		found.Add(segment.Confirm(func() segment.Audit { return auditOwn(fsys, dir) }))
+	}
+	for _, f := range found.Findings {
+		if f.Kind != segment.FindingUnfinished {
+			h.healer.found.Add(1)
+			h.logger.Error("a file of this broker is damaged, and its next start may be refused: see millrace debug reset-node --help",
+				"node", h.node.ID(), "file", f.File, "what", f.Detail)
+		}
+	}
 }
 
 // scrubPace counts what was read, and waits so that it is no more than a rate.
