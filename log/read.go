@@ -75,7 +75,7 @@ type extent struct {
 // an internal frame and at the end of a segment, so that short answers do not mean
 // the end. At or above limit the slice is empty; below the log's start or above
 // its end is ErrOffsetOutOfRange. What is returned was found sound, by CRCs and chain, now or
-// within the last hour. It ends before damage; at damage the error is a *CorruptionError.
+// in the last two seconds. It ends before damage; at damage the error is a *CorruptionError.
 //
 // Where from was compacted away or given up it begins with the next batch that has records, if there is
 // one: some clients take an answer without any for a batch that is too large.

@@ -12,8 +12,10 @@ const (
 	// pieceSize is the unit in which a segment's checksums are checked.
 	pieceSize = 1 << 20
 	// checkLasts is how long a check counts: no batch is sent that was bad on the
-	// disk that long ago.
-	checkLasts = time.Hour
+	// disk that long ago. It is long enough for the consumers at the end of a log to share one
+	// check, and so short that they are sent the very pages that were checked. DESIGN 3 allows an
+	// hour, in which those leave the cache, and a consumer would get a bad batch again and again.
+	checkLasts = 2 * time.Second
 )
 
 // Checks remembers which 1 MiB pieces of a segment this process has checked
@@ -40,7 +42,7 @@ type Internal struct {
 }
 
 // Verify checks that every frame that begins in [from, to) is sound, unless that was
-// done within the last hour. from and to must be ends of frames (or 0), and the
+// done in the last two seconds. from and to must be ends of frames (or 0), and the
 // frames up to the anchor final, which is not before to, must never be cut. It returns the first
 // internal frame in the range, if there is one. A wrong frame in or near it is a DamageError.
 func (r *Reader) Verify(checks *Checks, from, to int64, final IndexEntry, now time.Time) (first Internal, found bool, err error) {

@@ -329,10 +329,10 @@ func TestVerify(t *testing.T) {
 	if err := s.disk.FlipBit(s.path(LogName(0)), (boundaries[100]+1000)*8); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := r.Verify(&checks, boundaries[100], boundaries[101], s.header.SealedEnd(), now.Add(59*time.Minute)); err != nil {
-		t.Errorf("checked again within the hour: %v", err)
+	if _, _, err := r.Verify(&checks, boundaries[100], boundaries[101], s.header.SealedEnd(), now.Add(time.Second)); err != nil {
+		t.Errorf("checked again within a second: %v", err)
 	}
-	_, _, err = r.Verify(&checks, boundaries[100], boundaries[101], s.header.SealedEnd(), now.Add(time.Hour))
+	_, _, err = r.Verify(&checks, boundaries[100], boundaries[101], s.header.SealedEnd(), now.Add(2*time.Second))
 	var damage *DamageError
 	if !errors.As(err, &damage) || damage.Position != boundaries[100] {
 		t.Errorf("after an hour: %v", err)

@@ -15,7 +15,8 @@ import (
 )
 
 // BenchmarkRatioSendfile reads a log of 64 MiB from the page cache into a socket, a fetch of 1 MiB
-// at a time, beside a bare sendfile loop over its file. CRCs are checked in the first turn only.
+// at a time, beside a bare sendfile loop over its file. CRCs are checked in the first turn, and
+// then every two seconds: -benchtime 1x shows a read that checks them all.
 func BenchmarkRatioSendfile(b *testing.B) {
 	check := func(errs ...error) {
 		if err := errors.Join(errs...); err != nil {
