@@ -207,8 +207,11 @@ func (d *detector) adopt(orphans map[transport.GroupID]*orphan) {
 // adoptOne has a replica campaign if a majority agrees and it is its turn. Those that
 // agree take turns.
 func (d *detector) adoptOne(o *orphan, s *suspected, others int) bool {
-	now, wait := time.Now(), d.patience(o.tries, others)
 	rank, majority := s.rank()
+	if majority && o.alone { // the doubling was for questions in vain, not for elections that failed
+		o.tries = 1
+	}
+	now, wait := time.Now(), d.patience(o.tries, others)
 	o.alone = !majority
 	if majority && o.agreed.IsZero() {
 		o.agreed = now

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -291,4 +292,27 @@ func TestLeaderThatWasNeverReady(t *testing.T) {
 		return elected > before && c.leader(topic, 0).Leadership().Term > elected
 	})
 	release()
+}
+
+// TestTurnsAfterLongWithoutAMajority: to have asked in vain says nothing of how long an election
+// takes. The first one with the majority back fails, and the same replica is the only one to win.
+func TestTurnsAfterLongWithoutAMajority(t *testing.T) {
+	inBubble(t, 3, 1, func(w *watched) {
+		w.log(3, 5, 99)
+		tries := 0
+		w.wins = func(r *watchedReplica) bool {
+			if r == w.nodes[2].replicas[0] {
+				tries++
+			}
+			return tries == 2
+		}
+		w.fault(func() { w.forget(3) })
+		w.pass(time.Minute)
+		w.fault(func() { w.forget(1, 2) })
+		w.pass(time.Minute)
+		own := slices.DeleteFunc(w.stood, func(c candidacy) bool { return c.node != 3 })
+		if len(own) != 2 || own[1].after-own[0].after > 4*orphanPatience {
+			t.Errorf("stood: %+v", own)
+		}
+	})
 }
