@@ -22,7 +22,7 @@
 //	filter.go    Filter: a batch without some of its records
 //	codec.go     Codec, Compress, Inflate
 //	inflate.go   decompression as a bounded stream; lz4.go and snappy.go
-//	compress.go  the encoders
+//	compress.go  the encoders; level.go those of compression.type, with levels
 //	internal.go  Kind, internal frames, voids
 //	ids.go       Offset, Index, Term, TopicID
 //

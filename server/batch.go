@@ -67,17 +67,12 @@ func recode(p *prepared, s *topicSettings) *failure {
 	if want == have {
 		return nil
 	}
-	if have != segment.CodecNone {
-		plain, err := segment.Inflate(p.frame, s.inflatedBytes)
-		if err != nil {
-			return batchFailure(err)
-		}
-		p.frame, p.fresh = plain, true
+	out, err := segment.Recode(p.frame, want, s.level, s.inflatedBytes)
+	if err != nil {
+		return batchFailure(err)
 	}
-	if want == segment.CodecNone {
-		return nil
-	}
-	return compress(p, want)
+	p.frame, p.fresh = out, true
+	return nil
 }
 
 // compress replaces the frame by a smaller one, if the codec makes it smaller.

@@ -19,12 +19,12 @@ var topicKeys = []configKey{
 	{name: "cleanup.policy", kind: kmsg.ConfigTypeList, value: "delete", oneOf: []string{"delete", "compact"},
 		broker: []synonym{{key: "log.cleanup.policy"}},
 		doc:    "What happens to old records: delete removes whole segments by time or size, compact keeps the last record of each key; both, or empty for neither. Records of a compacted topic must have keys."},
-	{name: "compression.gzip.level", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: 9, doc: "Level for compression.type=gzip; kept for compatibility, the broker chooses the level."},
-	{name: "compression.lz4.level", kind: kmsg.ConfigTypeInt, value: "9", low: 1, high: 17, doc: "Level for compression.type=lz4; kept for compatibility, the broker chooses the level."},
+	{name: "compression.gzip.level", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: 9, doc: "Level for compression.type=gzip: 1 to 9, or -1 for the usual one. A batch that arrives in gzip is kept."},
+	{name: "compression.lz4.level", kind: kmsg.ConfigTypeInt, value: "9", low: 1, high: 17, doc: "Level for compression.type=lz4: as in Kafka, 9 is the fast compressor, all others are slower and smaller. A batch that arrives in lz4 is kept."},
 	{name: "compression.type", kind: kmsg.ConfigTypeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"},
 		broker: []synonym{{key: "compression.type"}},
 		doc:    "The codec in which every batch is stored. producer keeps the codec of the producer; what it sends uncompressed is subject to millrace.compression."},
-	{name: "compression.zstd.level", kind: kmsg.ConfigTypeInt, value: "3", low: -131072, high: 22, doc: "Level for compression.type=zstd; kept for compatibility, the broker chooses the level."},
+	{name: "compression.zstd.level", kind: kmsg.ConfigTypeInt, value: "3", low: -131072, high: 22, doc: "Level for compression.type=zstd, in four steps: below 3, from 3, from 6, from 10. A batch that arrives in zstd is kept; millrace.compression has no level."},
 	{name: "delete.retention.ms", kind: kmsg.ConfigTypeLong, value: "86400000", broker: []synonym{{key: "log.cleaner.delete.retention.ms"}}, doc: "How long a tombstone of a compacted topic is kept, in milliseconds."},
 	{name: "file.delete.delay.ms", kind: kmsg.ConfigTypeLong, value: "60000", doc: "Has no effect: a removed segment file goes at once, and those who read it keep it until they are done."},
 	{name: "flush.messages", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.flush.interval.messages"}}, doc: "Has no effect: with millrace.durability=fsync every acknowledged record is synced, otherwise flush.ms counts."},
@@ -76,6 +76,7 @@ type topicSettings struct {
 	limits        segment.Limits // Now is set for each batch
 	appendTime    bool
 	stored        string // compression.type
+	level         int    // of that codec
 	atRest        segment.Codec
 	inflate       string // millrace.fetch.inflate
 	minInSync     int
@@ -165,6 +166,7 @@ func settingsOf(configs map[string]string, internal bool, broker *brokerSettings
 		minInSync:     int(number("min.insync.replicas")),
 		inflatedBytes: number("millrace.batch.inflated.max.bytes"),
 	}
+	s.level = int(number("compression." + s.stored + ".level"))
 	if internal { // stays as it is written: the coordinators' own format
 		s.stored, s.atRest = "producer", segment.CodecNone
 	}
