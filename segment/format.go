@@ -118,6 +118,8 @@ const (
 	FormatScrub1 Format = 19
 	// FormatEnds1 says how far a node's logs went, see package replication.
 	FormatEnds1 Format = 20
+	// FormatReplaceConfigs1 is command 30 of the metadata log, see package metadata.
+	FormatReplaceConfigs1 Format = 21
 
 	// NewestFormat is the last of the list, and what this program writes into a data folder's
 	// FORMAT. New ones go above it.

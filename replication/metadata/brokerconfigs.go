@@ -69,6 +69,18 @@ func (v *View) BrokerConfig(node NodeID, key string) (value string, every, ok bo
 	return value, ok, ok
 }
 
+// BrokerConfigs are the configurations that are set for just this broker, or for EveryBroker.
+func (v *View) BrokerConfigs(node NodeID) map[string]string {
+	configs, _ := v.configs.get(nodeKey(node))
+	return configs
+}
+
+// ConfigsVersion is compared with ==: views with the same one have the same configurations of brokers.
+type ConfigsVersion struct{ configs table[map[string]string] }
+
+// BrokerConfigsVersion is another one whenever a configuration of a broker has changed.
+func (v *View) BrokerConfigsVersion() ConfigsVersion { return ConfigsVersion{v.configs} }
+
 // brokerConfigs are the configurations of a broker in snapshots.
 type brokerConfigs struct {
 	node    NodeID

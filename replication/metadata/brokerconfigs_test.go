@@ -29,3 +29,26 @@ func TestBrokerConfigs(t *testing.T) {
 	m.want(UnknownBroker, &AlterBrokerConfigs{Node: 3, Set: map[string]string{"rate": "7"}})
 	m.want(UnknownBroker, &AlterBrokerConfigs{Node: -2, Set: map[string]string{"rate": "7"}})
 }
+
+func TestReplaceConfigs(t *testing.T) {
+	m := trio(t)
+	one, two := map[string]string{"a": "1"}, map[string]string{"b": "2"}
+	version := m.View().BrokerConfigsVersion()
+	m.want(OK, create("t", 1, 1))
+	for _, r := range []ReplaceConfigs{{Topic: topicID(1), Node: 2}, {Node: 2}, {Node: EveryBroker}} {
+		replace := func(code Code, seen, configs map[string]string) {
+			t.Helper()
+			r.Seen, r.Configs = seen, configs
+			m.want(code, &r)
+		}
+		replace(OK, nil, one)
+		replace(ConfigsChanged, nil, two)
+		replace(OK, one, two)
+		replace(OK, two, one)
+		if changed := m.View().BrokerConfigsVersion() != version; changed != r.Topic.IsZero() {
+			t.Errorf("%+v: the brokers' version has changed: %v", r, changed)
+		}
+	}
+	m.want(UnknownTopic, &ReplaceConfigs{Topic: topicID(2), Node: 2})
+	m.want(UnknownBroker, &ReplaceConfigs{Node: 9})
+}

@@ -34,6 +34,7 @@ const (
 	numberBrokerConfigs       number = 20
 	numberBrokerFilled        number = 16
 	numberReplicaStopped      number = 21
+	numberReplaceConfigs      number = 30
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -60,6 +61,7 @@ var commands = map[number]spec{
 	numberDeleteTopic:         {1, func() Command { return new(DeleteTopic) }},
 	numberConfirmDelete:       {1, func() Command { return new(ConfirmDelete) }},
 	numberAlterTopicConfigs:   {1, func() Command { return new(AlterTopicConfigs) }},
+	numberReplaceConfigs:      {1, func() Command { return new(ReplaceConfigs) }},
 	numberAllocateProducerIDs: {1, func() Command { return new(AllocateProducerIDs) }},
 	numberFoundWithout:        {1, func() Command { return new(FoundWithout) }},
 	numberEndFounding:         {1, func() Command { return new(EndFounding) }},

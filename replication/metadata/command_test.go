@@ -31,6 +31,7 @@ var goldenCommands = map[string]Command{
 	"delete_topic":        &DeleteTopic{ID: topicID(4), LastTerm: 17},
 	"confirm_delete":      &ConfirmDelete{Node: 1, IDs: []segment.TopicID{topicID(4), topicID(5)}},
 	"alter_topic_configs": &AlterTopicConfigs{ID: topicID(6), Set: map[string]string{"a": "1", "b": ""}, Remove: []string{"c", "d"}},
+	"replace_configs":     &ReplaceConfigs{Topic: topicID(6), Node: 2, Seen: map[string]string{"a": "1"}, Configs: map[string]string{"a": "2", "b": ""}},
 	"found_without":       &FoundWithout{Founders: 2},
 	"end_founding":        &EndFounding{},
 	"replicas_left":       &ReplicasLeft{Topic: topicID(7), Partition: 3, Changed: 19},

@@ -13,7 +13,7 @@ func TestLayoutsAreInTheListOfFormats(t *testing.T) {
 	for _, row := range commands {
 		layouts += int(row.version)
 	}
-	if envelopeVersion != 1 || layouts != 19 || snapshotVersion != 8 {
+	if envelopeVersion != 1 || layouts != 20 || snapshotVersion != 8 {
 		t.Errorf("%d layouts of commands and snapshots of version %d are not formats %d and %d: add one to the list in package segment",
 			layouts, snapshotVersion, segment.FormatCommands1, segment.FormatSnapshot8)
 	}

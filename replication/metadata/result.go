@@ -58,12 +58,15 @@ const (
 	AssignmentChanged Code = 19
 	// BeingRecovered is a change of the replicas of a partition that is being recovered.
 	BeingRecovered Code = 20
+	// ConfigsChanged are configurations that were made from others than there are now.
+	ConfigsChanged Code = 21
 )
 
 var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "topic exists", "unknown topic",
 	"invalid topic name", "invalid partitions", "invalid replicas", "stale broker", "other cluster",
 	"duplicate node id", "retired incarnation", "rolled-back disk", "the cluster is being founded",
-	"drained broker", "unknown broker", "the broker holds replicas", "the replicas were changed", "the partition is being recovered"}
+	"drained broker", "unknown broker", "the broker holds replicas", "the replicas were changed", "the partition is being recovered",
+	"the configurations were changed"}
 
 // String is the code in words.
 func (c Code) String() string {
