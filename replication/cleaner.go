@@ -52,6 +52,9 @@ const (
 // errGivesSeed ends the compaction of a log that is being copied.
 var errGivesSeed = errors.New("another replica is seeded from this log")
 
+// errOtherPolicy ends a compaction whose policy has changed, or may have; see configure.go.
+var errOtherPolicy = errors.New("the topic's configuration is not known to be the same")
+
 // cleaner compacts the logs of a node, one after the other, on one goroutine.
 type cleaner struct {
 	host   *Host
@@ -65,17 +68,29 @@ type cleaning struct{ propose, compact time.Duration }
 
 func newCleaner(h *Host) *cleaner {
 	return &cleaner{host: h, clock: newClockWatch(machineClock(), h.node.Clock()),
-		budget: rate.NewLimiter(rate.Limit(orDefault(h.config.Cleaner.Rate, defaultCleanerRate)), segment.ChunkFar)}
+		budget: rate.NewLimiter(defaultCleanerRate, segment.ChunkFar)}
+}
+
+// settings are those in force.
+func (c *cleaner) settings() Cleaner {
+	if c.host.config.Cleaner == nil {
+		return Cleaner{}
+	}
+	return c.host.config.Cleaner(c.host.meta.View())
 }
 
 func (c *cleaner) run() {
-	for {
+	changed := make(chan struct{}, 1)
+	defer c.host.meta.Watch(changed)()
+	for last := time.Now(); ; {
 		select {
 		case <-c.host.stop:
 			return
-		case <-time.After(orDefault(c.host.config.Cleaner.Interval, defaultCleanerInterval)):
+		case <-changed: // the interval may be another
+		case <-time.After(orDefault(c.settings().Interval, defaultCleanerInterval) - time.Since(last)):
 			c.each(c.propose) // all first: other nodes wait for it
 			c.each(c.compact)
+			last = time.Now()
 		}
 	}
 }
@@ -83,8 +98,9 @@ func (c *cleaner) run() {
 // each does something for the replicas of compacted topics. After a jump of the wall clock it
 // rests as retention does: consumers were promised time to see tombstones.
 func (c *cleaner) each(do func(*Partition, log.Compaction, time.Time)) {
-	for topic := range c.host.meta.View().Topics() {
-		policy := c.host.policy(topic).Compaction
+	view := c.host.meta.View()
+	for topic := range view.Topics() {
+		policy := c.host.policy(view, topic).Compaction
 		for i := 0; policy != nil && i < len(topic.Partitions); i++ {
 			now, steady := c.clock.look()
 			if !steady || c.host.context.Err() != nil {
@@ -98,7 +114,7 @@ func (c *cleaner) each(do func(*Partition, log.Compaction, time.Time)) {
 }
 
 func (c *cleaner) horizons() time.Duration {
-	return orDefault(c.host.config.Cleaner.Horizons, defaultHorizons)
+	return orDefault(c.settings().Horizons, defaultHorizons)
 }
 
 // givesSeed reports whether a log was copied from lately. It stays as it is then, and so does its
@@ -131,18 +147,25 @@ func (c *cleaner) compact(p *Partition, policy log.Compaction, now time.Time) {
 	if begun < p.cleaning.compact {
 		return
 	}
-	worked := 0
-	err := l.Compact(policy, log.Cleaning{Now: now, MapBytes: orDefault(h.config.Cleaner.MapBytes, defaultCleanerMap),
+	worked, confirmed := 0, false
+	err := l.Compact(policy, log.Cleaning{Now: now, MapBytes: orDefault(c.settings().MapBytes, defaultCleanerMap),
 		Pace: func(bytes int) error {
 			worked += bytes
-			return c.pace(l, bytes)
+			if err := c.pace(l, bytes); err != nil {
+				return err
+			}
+			// Here, and not before: only now it is known that there is work, and up to which horizon.
+			if confirmed = confirmed || h.confirmPolicies(); !confirmed || !c.inForce(p, policy) {
+				return errOtherPolicy
+			}
+			return nil
 		}})
 	switch {
 	case errors.As(err, new(*log.FatalError)):
 		h.fatal(err)
-	case errors.Is(err, log.ErrClosed), errors.Is(err, errGivesSeed), h.context.Err() != nil:
+	case errors.Is(err, log.ErrClosed), errors.Is(err, errGivesSeed), errors.Is(err, errOtherPolicy), h.context.Err() != nil:
 	case err != nil:
-		rest := cleanerRest * orDefault(h.config.Cleaner.Interval, defaultCleanerInterval)
+		rest := cleanerRest * orDefault(c.settings().Interval, defaultCleanerInterval)
 		p.cleaning.compact = c.clock.elapsed() + rest
 		h.logger.Warn("could not compact a log", "topic", p.topic, "partition", p.group.Partition, "again_in", rest, "err", err)
 	case worked > 0:
@@ -151,8 +174,20 @@ func (c *cleaner) compact(p *Partition, policy log.Compaction, now time.Time) {
 	}
 }
 
+// inForce reports whether a partition is still to be compacted in this way, as far as known here.
+func (c *cleaner) inForce(p *Partition, policy log.Compaction) bool {
+	view := c.host.meta.View()
+	topic, ok := view.Topic(p.group.Topic)
+	if !ok {
+		return false
+	}
+	present := c.host.policy(view, topic).Compaction
+	return present != nil && *present == policy
+}
+
 // pace waits until the budget has paid for some bytes, and says why not to go on.
 func (c *cleaner) pace(l *log.Log, bytes int) error {
+	c.budget.SetLimit(rate.Limit(orDefault(c.settings().Rate, defaultCleanerRate)))
 	for ; bytes > 0; bytes -= c.budget.Burst() {
 		if err := c.budget.WaitN(c.host.context, min(bytes, c.budget.Burst())); err != nil {
 			return err

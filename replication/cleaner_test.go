@@ -262,7 +262,10 @@ func TestLeaderRepeatsWhatFollowerHasCompacted(t *testing.T) {
 			c.network.Drop("broker3", "broker2")
 		}})
 		follower.start()
-		c.until("it to compact", func() bool { return c.have(30, 3) && c.replica(3).Log().ReplayBase() > 0 })
+		c.until("it to compact", func() bool { // by hand: its cleaner reaches nobody who confirms the policy
+			return c.have(30, 3) && c.replica(3).Log().Compact(log.Compaction{}, log.Cleaning{Now: time.Now(), MapBytes: 1 << 20}) == nil &&
+				c.replica(3).Log().ReplayBase() > 0
+		})
 		if through, _ := p.acknowledged(term); through >= c.replica(3).Log().ReplayBase() {
 			t.Fatalf("the leader has heard of entry %d", through)
 		}

@@ -52,16 +52,16 @@ type Config struct {
 	// Timings are raft's clocks; zero values are the defaults.
 	Timings Timings
 	// Policy says how a topic's logs are cut into segments and what they keep; without,
-	// segments have the topic's segment.bytes and everything is kept.
-	Policy func(*metadata.Topic) Policy
+	// segments have the topic's segment.bytes and everything is kept. The view has the defaults.
+	Policy func(*metadata.View, *metadata.Topic) Policy
 	// RetentionInterval is how often retention looks for what has expired; 5 minutes
 	// without.
 	RetentionInterval time.Duration
 	// RetentionWait is how long trims keep files for a member that acknowledges nothing;
 	// then it is seeded when it is back. An hour without.
 	RetentionWait time.Duration
-	// Cleaner says how logs are compacted.
-	Cleaner Cleaner
+	// Cleaner says how logs are compacted. It is asked often, and must not wait; may be nil.
+	Cleaner func(*metadata.View) Cleaner
 	// CopyRates bounds, in bytes a second, what this node gives to replicas that are new
 	// or far behind, and what it takes in as files for its own. It is asked again whenever
 	// the metadata changes, and must not wait; 64 MiB each without.
@@ -146,6 +146,7 @@ type Host struct {
 	stoppedFor map[transport.GroupID]uint64
 	heirless   atomic.Bool // the reconciler waits for a leader, see recover.go
 	caughtUp   atomic.Bool
+	unsure     atomic.Bool   // confirmPolicies has failed last
 	settled    chan struct{} // closed when unknown folders were set aside once
 	poke       chan struct{} // asks the reconciler to look again
 	look       chan struct{} // asks lostLoop for a look at all folders

@@ -106,10 +106,13 @@ func (n *hostNode) tryStart(changes ...func(*Config)) error {
 		RPCAddress: address, KafkaAddress: fmt.Sprintf("broker%d:9092", n.id), Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (MetaStores, error) { return metamodel.Open(fsys, dir) },
 		Timings:    t.timings, Balance: t.balance, Rebalance: t.rebalance, Scrub: t.scrub, DiskReserve: t.reserve,
-		Policy: t.policy, RetentionInterval: t.retentionInterval, RetentionWait: t.retentionWait,
+		RetentionInterval: t.retentionInterval, RetentionWait: t.retentionWait,
 		LookInterval: t.lookInterval,
 		Logger:       slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Fatal:        func(err error) { t.Logf("node %d: fatal: %v", n.id, err) },
+	}
+	if policy := t.policy; policy != nil {
+		config.Policy = func(_ *metadata.View, topic *metadata.Topic) Policy { return policy(topic) }
 	}
 	for _, change := range changes {
 		change(&config)

@@ -91,7 +91,7 @@ type Partition struct {
 	looked     segment.Index            // the log's end when its folder was last looked for; lostLoop's alone
 
 	settings   atomic.Pointer[logSettings] // see configureLogs
-	configured *metadata.Topic             // as last looked at; the reconciler's alone
+	configured policySource                // as last looked at; the reconciler's alone
 
 	starved atomic.Bool // it has refused entries for lack of space, and its leader waits
 

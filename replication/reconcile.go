@@ -127,6 +127,9 @@ func (h *Host) reconcile(view *metadata.View) error {
 	if registered, err := h.registered(view); err != nil || !registered {
 		return err
 	}
+	if h.followed != nil && h.followed.BrokerConfigsVersion() != view.BrokerConfigsVersion() {
+		h.followed = nil // they are the defaults of all topics
+	}
 	topics := view.TopicsSince(h.followed)
 	h.followed = nil
 	err := h.follow(view, topics)
@@ -139,7 +142,7 @@ func (h *Host) reconcile(view *metadata.View) error {
 // follow is reconcile for these topics of the view, ascending by their index.
 func (h *Host) follow(view *metadata.View, topics []*metadata.Topic) error {
 	defer h.reportAside()
-	defer h.configureLogs(topics)           // last: also of what is opened here
+	defer h.configureLogs(view, topics)     // last: also of what is opened here
 	recovered := h.followRecoveries(topics) // before anything is opened, and before anything that left is removed
 	h.stopLost(view, topics)
 	left := h.forgetFailed(view)
@@ -220,7 +223,7 @@ func (h *Host) missing(topics []*metadata.Topic) (created, opened []assignment) 
 }
 
 func (h *Host) logOptions(a assignment) log.Options {
-	policy := h.policy(a.topic)
+	policy := h.policy(h.meta.View(), a.topic) // until configureLogs
 	return log.Options{
 		FlushInterval: policy.FlushInterval, Flusher: h.flusher, Checkpointer: h.checkpointer,
 		FS:  h.logs,

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -127,12 +126,15 @@ func (r *retainer) check() {
 			return
 		}
 	}
-	view := r.host.meta.View()
+	confirmed := r.host.confirmPolicies() // after now was read, see configure.go
 	var held heldBack
 	for _, p := range r.host.allPartitions() {
+		view := r.host.meta.View()
 		topic, ok := view.Topic(p.group.Topic)
 		if ok && !topic.Internal {
-			p.retain(r.host.policy(topic), now, &held)
+			policy := r.host.policy(view, topic)
+			policy.Delete = policy.Delete && confirmed // what earlier trims have left is freed in any case
+			p.retain(policy, now, &held)
 		}
 	}
 	r.report(&held)
@@ -240,12 +242,4 @@ func (w *clockWatch) look() (time.Time, bool) {
 func (w *clockWatch) elapsed() time.Duration {
 	_, since := w.now()
 	return since
-}
-
-// policy is a topic's.
-func (h *Host) policy(topic *metadata.Topic) Policy {
-	if h.config.Policy == nil {
-		return Policy{SegmentBytes: segmentBytes(topic)}
-	}
-	return h.config.Policy(topic)
 }

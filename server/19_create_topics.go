@@ -77,7 +77,7 @@ func createTopic(ctx context.Context, n *node, body *kmsg.CreateTopicsRequest, w
 	answer.NumPartitions, answer.ReplicationFactor = int32(len(partitions)), int16(replicasOf(partitions))
 	for i := range topicKeys {
 		key := &topicKeys[i]
-		s := shown(key, configs, replicasOf(partitions), n.settings)
+		s := shown(key, configs, replicasOf(partitions), n.current())
 		if set, ok := configs[key.name]; ok && set != s.value {
 			n.logger.Warn("a topic's setting has no effect, since it is below the majority of its replicas",
 				"topic", want.Topic, "key", key.name, "set", set, "effective", s.value)

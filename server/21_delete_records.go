@@ -61,14 +61,15 @@ func handleDeleteRecords(ctx context.Context, n *node, r *request) (kmsg.Respons
 
 // deletable is a topic of which clients may delete records.
 func (n *node) deletable(name string) (*metadata.Topic, *failure) {
-	t, failure := n.topic(n.cluster.View(), topicRef{name: name})
+	view := n.cluster.View()
+	t, failure := n.topic(view, topicRef{name: name})
 	if failure != nil {
 		return nil, failure
 	}
 	if t.Internal {
 		return nil, fail(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own", t.Name))
 	}
-	if !policyOf(t, n.settings).Delete {
+	if !policyOf(t, n.live.at(view)).Delete {
 		return nil, fail(kerr.PolicyViolation, fmt.Sprintf("the cleanup.policy of %s does not delete", t.Name))
 	}
 	return t, nil

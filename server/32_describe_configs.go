@@ -2,8 +2,10 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,18 +13,32 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
+const (
+	// describeCatchUpWait is how long a description waits for the metadata to be current.
+	describeCatchUpWait = 250 * time.Millisecond
+	// maxDescriptions is how often a request may name one resource: a few bytes ask for kilobytes.
+	maxDescriptions = 8
+)
+
 // DescribeConfigs (key 32). Version 1 brings sources and synonyms, 3 types and
 // documentation, 4 flexible encoding. Topics and brokers are described; a
 // broker's own configuration is known to itself only, but for the keys that the
-// cluster keeps: asked for by name, those of any broker are told.
-func handleDescribeConfigs(_ context.Context, n *node, r *request) (kmsg.Response, error) {
+// cluster keeps: asked for by name, those of any broker are told. As in Kafka, a broker
+// without a name has what was altered for all brokers, and nothing else.
+func handleDescribeConfigs(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DescribeConfigsRequest)
 	resp := kmsg.NewPtrDescribeConfigsResponse()
+	view, times := n.recentView(ctx), map[configResource]int{}
 	for i := range body.Resources {
 		want := &body.Resources[i]
 		answer := kmsg.NewDescribeConfigsResponseResource()
 		answer.ResourceType, answer.ResourceName = want.ResourceType, want.ResourceName
-		configs, failure := describeResource(n, r.client, want)
+		var configs []describedKey
+		failure := fail(kerr.InvalidRequest, "the request names the resource too often")
+		if resource := (configResource{want.ResourceType, want.ResourceName}); times[resource] < maxDescriptions {
+			times[resource]++
+			configs, failure = describeResource(n, view, r.client, want)
+		}
 		if failure != nil {
 			answer.ErrorCode, answer.ErrorMessage = failure.code, failure.text()
 		}
@@ -33,7 +49,7 @@ func handleDescribeConfigs(_ context.Context, n *node, r *request) (kmsg.Respons
 			if !body.IncludeDocumentation {
 				c.Documentation = nil
 			}
-			if want.ConfigNames == nil || slices.Contains(want.ConfigNames, c.Name) {
+			if len(want.ConfigNames) == 0 || slices.Contains(want.ConfigNames, c.Name) {
 				answer.Configs = append(answer.Configs, c)
 			}
 		}
@@ -42,78 +58,87 @@ func handleDescribeConfigs(_ context.Context, n *node, r *request) (kmsg.Respons
 	return resp, nil
 }
 
+// recentView is the metadata with every acknowledged change, so that a client reads what it has
+// altered through another broker; or, if that cannot be had in a moment, what is known here.
+func (n *node) recentView(ctx context.Context) *metadata.View {
+	if _, known := n.cluster.Controller(); known {
+		_ = n.catchUp(ctx, describeCatchUpWait)
+	}
+	return n.cluster.View()
+}
+
+// describedKey is the answer for one key.
+type describedKey = kmsg.DescribeConfigsResponseResourceConfig
+
 // describeResource lists all keys of a resource.
-func describeResource(n *node, c *client, want *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, *failure) {
-	switch want.ResourceType {
-	case kmsg.ConfigResourceTypeTopic:
-		t, failure := n.topic(n.cluster.View(), topicRef{name: want.ResourceName})
+func describeResource(n *node, view *metadata.View, c *client, want *kmsg.DescribeConfigsRequestResource) (all []describedKey, _ *failure) {
+	switch {
+	case want.ResourceType == kmsg.ConfigResourceTypeTopic:
+		t, failure := n.configuredTopic(view, want.ResourceName)
 		if failure != nil {
 			return nil, failure
 		}
-		var all []kmsg.DescribeConfigsResponseResourceConfig
+		broker := n.live.at(view)
 		for i := range topicKeys {
-			all = append(all, describeKey(&topicKeys[i], shown(&topicKeys[i], t.Configs, replicasOf(t.Partitions), n.settings)))
+			key := &topicKeys[i]
+			all = append(all, describeKey(key, shown(key, t.Configs, replicasOf(t.Partitions), broker), whyReadOnly(t.Internal, key.name) != ""))
 		}
 		return all, nil
-	case kmsg.ConfigResourceTypeBroker:
-		return describeBroker(n, c, want)
-	default:
-		return nil, fail(kerr.InvalidRequest, "only topics and brokers have configurations in this version")
+	case want.ResourceType != kmsg.ConfigResourceTypeBroker:
+		return nil, withoutConfigs()
+	case want.ResourceName != "":
+		return describeBroker(n, view, c, want)
 	}
-}
-
-// describeBroker lists the keys of this broker, or those of another that are shared.
-func describeBroker(n *node, c *client, want *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, *failure) {
-	own := n.cluster.Node()
-	id, self := own, want.ResourceName == "" || want.ResourceName == strconv.Itoa(int(own))
-	if !self {
-		private := func(name string) bool {
-			key, ok := findKey(brokerKeys, name)
-			return !ok || !key.shared
-		}
-		if len(want.ConfigNames) == 0 || slices.ContainsFunc(want.ConfigNames, private) {
-			return nil, fail(kerr.InvalidRequest, "this is broker "+strconv.Itoa(int(own))+": ask broker "+want.ResourceName+" itself")
-		}
-		var failure *failure
-		if id, failure = registeredBroker(n.cluster.View(), want.ResourceName); failure != nil {
-			return nil, failure
-		}
-	}
-	var all []kmsg.DescribeConfigsResponseResourceConfig
+	altered := view.BrokerConfigs(metadata.EveryBroker)
 	for i := range brokerKeys {
-		switch key := &brokerKeys[i]; {
-		case key.shared:
-			all = append(all, describeKey(key, sharedSetting(key, n.cluster.View(), id)))
-		case self:
-			all = append(all, describeKey(key, n.brokerSetting(key, c)))
+		if value, ok := altered[brokerKeys[i].name]; ok {
+			all = append(all, describeKey(&brokerKeys[i], settingOf(link{brokerKeys[i].name, value, kmsg.ConfigSourceDynamicDefaultBrokerConfig}), false))
 		}
 	}
 	return all, nil
 }
 
-// sharedSetting is the value of a key that the cluster keeps, as it holds for a broker.
-func sharedSetting(key *configKey, view *metadata.View, id metadata.NodeID) setting {
-	standard := link{key.name, key.value, kmsg.ConfigSourceDefaultConfig}
-	value, every, set := view.BrokerConfig(id, key.name)
-	if key.name == drainedKey {
-		value, set = "true", view.Drained(id)
+// describeBroker lists the keys of this broker, or those of another that are shared.
+func describeBroker(n *node, view *metadata.View, c *client, want *kmsg.DescribeConfigsRequestResource) (all []describedKey, _ *failure) {
+	private := func(name string) bool {
+		key, ok := findKey(brokerKeys, name)
+		return !ok || !key.shared
 	}
-	if !set {
-		return setting{value: standard.value, source: standard.source, chain: []link{standard}}
+	self := want.ResourceName == strconv.Itoa(int(n.cluster.Node()))
+	if !self && (len(want.ConfigNames) == 0 || slices.ContainsFunc(want.ConfigNames, private)) {
+		return nil, fail(kerr.InvalidRequest, fmt.Sprintf("this is broker %d: ask broker %.80s itself", n.cluster.Node(), want.ResourceName))
 	}
-	own := link{key.name, value, kmsg.ConfigSourceDynamicBrokerConfig}
-	if every {
-		own.source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
+	id, failure := registeredBroker(view, want.ResourceName)
+	if failure != nil {
+		return nil, failure
 	}
-	return setting{value: own.value, source: own.source, chain: []link{own, standard}}
+	settings := n.settings.with(view.BrokerConfigs(id), view.BrokerConfigs(metadata.EveryBroker))
+	for i := range brokerKeys {
+		key := &brokerKeys[i]
+		if !self && !key.shared {
+			continue
+		}
+		s := settings.resolve(key)
+		switch {
+		case key.fixed:
+			s = settingOf(link{key.name, n.fixed(key.name, c), kmsg.ConfigSourceStaticBrokerConfig})
+		case key.name == drainedKey && view.Drained(id):
+			s = settingOf(link{key.name, "true", kmsg.ConfigSourceDynamicBrokerConfig}, s.chain[0])
+		}
+		all = append(all, describeKey(key, s, !key.alterable()))
+	}
+	return all, nil
 }
 
-// describeKey is the answer for one key.
-func describeKey(key *configKey, s setting) kmsg.DescribeConfigsResponseResourceConfig {
+// settingOf is the setting that the first of these links gives.
+func settingOf(chain ...link) setting { return setting{chain[0].value, chain[0].source, chain} }
+
+func describeKey(key *configKey, s setting, readOnly bool) describedKey {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
-	c.Name, c.Value, c.Source = key.name, &s.value, s.source
-	c.IsDefault = s.source == kmsg.ConfigSourceDefaultConfig
-	c.ReadOnly = key.fixed
+	c.Name, c.Source, c.ReadOnly = key.name, s.source, readOnly
+	if !key.null(s.value) {
+		c.Value = &s.value
+	}
 	c.ConfigType, c.Documentation = key.kind, &key.doc
 	for i := range s.chain {
 		synonym := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
@@ -121,24 +146,6 @@ func describeKey(key *configKey, s setting) kmsg.DescribeConfigsResponseResource
 		c.ConfigSynonyms = append(c.ConfigSynonyms, synonym)
 	}
 	return c
-}
-
-// brokerSetting is a broker key's value; those marked fixed come from how the
-// broker was started.
-func (n *node) brokerSetting(key *configKey, c *client) setting {
-	value, source := key.value, kmsg.ConfigSourceDefaultConfig
-	if set, ok := n.settings.set[key.name]; ok {
-		value, source = set, kmsg.ConfigSourceStaticBrokerConfig
-	}
-	if key.fixed {
-		value, source = n.fixed(key.name, c), kmsg.ConfigSourceStaticBrokerConfig
-	}
-	s := setting{value: value, source: source}
-	s.chain = append(s.chain, link{key.name, value, source})
-	if source != kmsg.ConfigSourceDefaultConfig && !key.fixed {
-		s.chain = append(s.chain, link{key.name, key.value, kmsg.ConfigSourceDefaultConfig})
-	}
-	return s
 }
 
 // fixed is the value of a key that only describes how the broker runs.

@@ -57,6 +57,7 @@ var table = [...]api{
 	{key: 22, name: "InitProducerId", min: 0, max: 5, shape: initProducerIDShape, handle: handleInitProducerID},
 	{key: 23, name: "OffsetForLeaderEpoch", min: 2, max: 4, shape: offsetForLeaderEpochShape, handle: handleOffsetForLeaderEpoch},
 	{key: 32, name: "DescribeConfigs", min: 1, max: 4, shape: describeConfigsShape, handle: handleDescribeConfigs},
+	{key: 33, name: "AlterConfigs", min: 0, max: 2, shape: alterConfigsShape, handle: handleAlterConfigs},
 	{key: 35, name: "DescribeLogDirs", min: 1, max: 4, shape: describeLogDirsShape, handle: handleDescribeLogDirs},
 	{key: 42, name: "DeleteGroups", min: 0, max: 2, shape: deleteGroupsShape, handle: handleDeleteGroups},
 	{key: 43, name: "ElectLeaders", min: 0, max: 2, shape: electLeadersShape, handle: handleElectLeaders},
@@ -67,6 +68,7 @@ var table = [...]api{
 	{key: 55, name: "DescribeQuorum", min: 0, max: 2, shape: describeQuorumShape, handle: handleDescribeQuorum},
 	{key: 60, name: "DescribeCluster", min: 0, max: 2, shape: describeClusterShape, handle: handleDescribeCluster},
 	{key: 64, name: "UnregisterBroker", min: 0, max: 0, shape: unregisterBrokerShape, handle: handleUnregisterBroker},
+	{key: 74, name: "ListConfigResources", min: 0, max: 1, shape: listConfigResourcesShape, handle: handleListConfigResources},
 }
 
 const (

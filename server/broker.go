@@ -145,13 +145,15 @@ func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Co
 	if rpc == "" {
 		rpc = reachable(s.rpc.Addr().String())
 	}
+	live := &liveSettings{node: metadata.NodeID(c.NodeID), started: settings}
 	return replication.Config{
 		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
 		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
 		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
 		OpenFiles: openSegments(fileLimit()), Balance: settings.balance, Rebalance: settings.rebalance, Scrub: settings.scrub, Logger: c.Logger,
-		Policy:            func(t *metadata.Topic) replication.Policy { return policyOf(t, settings) },
-		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait, Cleaner: settings.cleaner(),
+		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return policyOf(t, live.at(v)) },
+		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.at(v).cleaner() },
+		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait,
 		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.copyRates(metadata.NodeID(c.NodeID), v) },
 		DiskReserve: settings.number("millrace.disk.reserve"),
 		Fatal: func(err error) {

@@ -260,6 +260,12 @@ func TestAdministrationOfASingleNode(t *testing.T) {
 // addresses in its configuration, for another start.
 func openThree(t *testing.T) (configs []Config, brokers []*Broker, addrs []string) {
 	t.Helper()
+	return openThreeWith(t, nil)
+}
+
+// openThreeWith is openThree with broker configurations.
+func openThreeWith(t *testing.T, settings map[string]string) (configs []Config, brokers []*Broker, addrs []string) {
+	t.Helper()
 	rpc, held := make([]string, 3), make([]net.Listener, 3)
 	for i := range rpc {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -272,6 +278,7 @@ func openThree(t *testing.T) (configs []Config, brokers []*Broker, addrs []strin
 	for i := range configs {
 		configs[i] = testConfig(t)
 		configs[i].NodeID, configs[i].RPCAddr, configs[i].Join = int32(i+1), rpc[i], rpc
+		configs[i].Settings = settings
 		held[i].Close()
 		var err error
 		if brokers[i], err = Open(t.Context(), configs[i]); err != nil {

@@ -23,7 +23,10 @@ var brokerKeys = []configKey{
 	{name: "auto.leader.rebalance.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether leadership goes back to preferred replicas by itself, one partition after the other."},
 	{name: "broker.id", kind: kmsg.ConfigTypeInt, fixed: true, low: -1, doc: "As node.id, for older tools."},
 	{name: "broker.rack", kind: kmsg.ConfigTypeString, fixed: true, doc: "The rack of this broker, its failure domain; set by --rack."},
+	{name: "compression.gzip.level", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: 9, notZero: true, doc: "Default of the topic key of this name."},
+	{name: "compression.lz4.level", kind: kmsg.ConfigTypeInt, value: "9", low: 1, high: 17, doc: "Default of the topic key of this name."},
 	{name: "compression.type", kind: kmsg.ConfigTypeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"}, doc: "Default of the topic key."},
+	{name: "compression.zstd.level", kind: kmsg.ConfigTypeInt, value: "3", low: -131072, high: 22, doc: "Default of the topic key of this name."},
 	{name: "connections.max.idle.ms", kind: kmsg.ConfigTypeLong, value: "600000", low: -1, doc: "How long a connection may be idle, in milliseconds; -1: for ever."},
 	{name: "default.replication.factor", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: math.MaxInt16, doc: "Replicas of a topic that is created without a number; -1: three, or as many as there are brokers."},
 	{name: "delete.topic.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether topics can be deleted."},
@@ -39,10 +42,10 @@ var brokerKeys = []configKey{
 	{name: "leader.imbalance.per.broker.percentage", kind: kmsg.ConfigTypeInt, value: "10", low: 0, high: 100, doc: "How much of what a broker should lead may be led by others before anything is handed back to it."},
 	{name: leaderRateKey, kind: kmsg.ConfigTypeLong, shared: true, low: minCopyRate, doc: "How many bytes a second a broker gives to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
 	{name: "listeners", kind: kmsg.ConfigTypeString, fixed: true, doc: "Where this broker listens; set by --kafka-addr."},
-	{name: "log.cleaner.backoff.ms", kind: kmsg.ConfigTypeLong, value: "15000", doc: "The pause between two looks for logs to compact, in milliseconds."},
-	{name: "log.cleaner.dedupe.buffer.size", kind: kmsg.ConfigTypeLong, value: "134217728", low: 1 << 10, high: math.MaxInt32, doc: "The most memory for keys while a log is compacted, in bytes: 34,952 keys a MiB. More keys take more passes."},
+	{name: "log.cleaner.backoff.ms", kind: kmsg.ConfigTypeLong, value: "15000", dynamic: true, doc: "The pause between two looks for logs to compact, in milliseconds."},
+	{name: "log.cleaner.dedupe.buffer.size", kind: kmsg.ConfigTypeLong, value: "134217728", low: 1 << 10, high: math.MaxInt32, dynamic: true, doc: "The most memory for keys while a log is compacted, in bytes: 34,952 keys a MiB. More keys take more passes."},
 	{name: "log.cleaner.delete.retention.ms", kind: kmsg.ConfigTypeLong, value: "86400000", doc: "Default of the topic key delete.retention.ms."},
-	{name: "log.cleaner.io.max.bytes.per.second", kind: kmsg.ConfigTypeLong, value: "134217728", low: 1 << 10, doc: "How many bytes a second compaction reads and writes, together."},
+	{name: "log.cleaner.io.max.bytes.per.second", kind: kmsg.ConfigTypeLong, value: "134217728", low: 1 << 10, dynamic: true, doc: "How many bytes a second compaction reads and writes, together."},
 	{name: "log.cleaner.max.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, doc: "Default of the topic key max.compaction.lag.ms."},
 	{name: "log.cleaner.min.cleanable.ratio", kind: kmsg.ConfigTypeDouble, value: "0.5", high: 1, doc: "Default of the topic key min.cleanable.dirty.ratio."},
 	{name: "log.cleaner.min.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: "0", doc: "Default of the topic key min.compaction.lag.ms."},
@@ -62,8 +65,8 @@ var brokerKeys = []configKey{
 	{name: "log.roll.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", doc: "Default of the topic key segment.jitter.ms."},
 	{name: "log.roll.ms", kind: kmsg.ConfigTypeLong, value: "", low: 1, doc: "Default of the topic key segment.ms."},
 	{name: "log.segment.bytes", kind: kmsg.ConfigTypeInt, value: "1073741824", low: 1 << 20, doc: "Default of the topic key segment.bytes."},
-	{name: "max.connections", kind: kmsg.ConfigTypeInt, value: maxInt, doc: "The most client connections at a time."},
-	{name: "max.connections.per.ip", kind: kmsg.ConfigTypeInt, value: maxInt, doc: "The most client connections at a time from one address."},
+	{name: "max.connections", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time."},
+	{name: "max.connections.per.ip", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time from one address."},
 	{name: "max.incremental.fetch.session.cache.slots", kind: kmsg.ConfigTypeInt, value: "1000", doc: "The most incremental fetch sessions kept."},
 	{name: "message.max.bytes", kind: kmsg.ConfigTypeInt, value: "1048588", low: 61, high: maxBatchBytes, doc: "Default of the topic key max.message.bytes."},
 	{name: "millrace.batch.inflated.max.bytes", kind: kmsg.ConfigTypeLong, value: "104857600", low: 1 << 10, high: 1 << 31, doc: "Default of the topic key of this name."},
@@ -92,9 +95,11 @@ var brokerKeys = []configKey{
 	{name: "socket.request.max.bytes", kind: kmsg.ConfigTypeInt, value: "104857600", low: 1 << 10, high: 1 << 30, doc: "The largest request accepted, in bytes; one that carries no records may have 8 MiB at most."},
 }
 
-// brokerSettings is a broker's configuration, set once when it opens.
+// brokerSettings is a broker's configuration at one time. It never changes: see liveSettings.
 type brokerSettings struct {
 	set map[string]string // what -c set
+	own map[string]string // altered for this broker
+	all map[string]string // altered for all brokers
 
 	autoCreate       bool
 	deleteTopics     bool
@@ -141,6 +146,12 @@ func newBrokerSettings(set map[string]string) (*brokerSettings, error) {
 	if err := checkLags(nil, s); err != nil {
 		return nil, fmt.Errorf("the defaults in log.cleaner.*: %w", err)
 	}
+	s.parse()
+	return s, nil
+}
+
+// parse fills the fields from values that were checked.
+func (s *brokerSettings) parse() {
 	s.autoCreate = s.text("auto.create.topics.enable") == "true"
 	s.deleteTopics = s.text("delete.topic.enable") == "true"
 	s.partitions = int32(s.number("num.partitions"))
@@ -172,7 +183,6 @@ func newBrokerSettings(set map[string]string) (*brokerSettings, error) {
 			s.rebalance.ReplaceAfter = milliseconds(after)
 		}
 	}
-	return s, nil
 }
 
 // internalFactor is how many replicas internal topics get in a cluster that is large
@@ -188,8 +198,10 @@ func (s *brokerSettings) internalFactor() int {
 
 // text is the value of a key, set or default.
 func (s *brokerSettings) text(name string) string {
-	if value, ok := s.set[name]; ok {
-		return value
+	for _, values := range []map[string]string{s.own, s.all, s.set} {
+		if value, ok := values[name]; ok {
+			return value
+		}
 	}
 	key, _ := findKey(brokerKeys, name)
 	return key.value
@@ -202,81 +214,6 @@ func (s *brokerSettings) number(name string) int64 {
 		return 0
 	}
 	return n
-}
-
-// setting is an effective value and where it comes from.
-type setting struct {
-	value  string
-	source kmsg.ConfigSource
-	// chain lists every place that gives a value, strongest first.
-	chain []link
-}
-
-// link is one place that gives a value.
-type link struct {
-	name   string
-	value  string
-	source kmsg.ConfigSource
-}
-
-// effective resolves a topic key: the topic's own value, else what the broker
-// was started with, else the default.
-func effective(key *configKey, configs map[string]string, broker *brokerSettings) setting {
-	var s setting
-	if value, ok := configs[key.name]; ok {
-		s.chain = append(s.chain, link{key.name, value, kmsg.ConfigSourceDynamicTopicConfig})
-	}
-	for _, synonym := range key.broker {
-		if value, ok := broker.set[synonym.key]; ok && value != "" {
-			s.chain = append(s.chain, link{synonym.key, synonym.convert(value), kmsg.ConfigSourceStaticBrokerConfig})
-		}
-	}
-	name := key.name
-	if len(key.broker) > 0 {
-		name = key.broker[len(key.broker)-1].key
-	}
-	s.chain = append(s.chain, link{name, key.value, kmsg.ConfigSourceDefaultConfig})
-	s.value, s.source = s.chain[0].value, s.chain[0].source
-	return s
-}
-
-// minInSyncKey is the one topic key whose effective value depends on the topic's
-// replicas.
-const minInSyncKey = "min.insync.replicas"
-
-// shown resolves a topic key as it holds for a topic with that many replicas: fewer
-// than the majority of them never hold an acknowledged record, so a lower
-// min.insync.replicas has no effect. That of a broker is then named behind the
-// majority. That of the topic stays the source, so that tools which compare find
-// their key, and stays first in the chain as it was set; only the value differs.
-func shown(key *configKey, configs map[string]string, replicas int, broker *brokerSettings) setting {
-	s := effective(key, configs, broker)
-	if key.name != minInSyncKey {
-		return s
-	}
-	majority, last := replicas/2+1, len(s.chain)-1
-	s.chain[last].value = strconv.Itoa(majority)
-	if n, err := strconv.Atoi(s.value); last == 0 || err != nil || n < majority {
-		if s.source == kmsg.ConfigSourceDynamicTopicConfig {
-			s.value = s.chain[last].value
-			return s
-		}
-		s.chain = append([]link{s.chain[last]}, s.chain[:last]...)
-	}
-	s.value, s.source = s.chain[0].value, s.chain[0].source
-	return s
-}
-
-// convert turns a broker key's value into the topic key's unit.
-func (s synonym) convert(value string) string {
-	n, err := strconv.ParseInt(value, 10, 64)
-	if s.times == 0 || err != nil || n < 0 {
-		return value
-	}
-	if n > math.MaxInt64/s.times {
-		return maxLong
-	}
-	return strconv.FormatInt(n*s.times, 10)
 }
 
 // sortedKeys returns a map's keys in order.

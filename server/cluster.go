@@ -18,6 +18,8 @@ type cluster interface {
 	ClusterID() string
 	// View is the cluster's metadata as known here.
 	View() *metadata.View
+	// CaughtUp returns once View holds every change that was acknowledged before the call.
+	CaughtUp(ctx context.Context) error
 	// Controller is the broker that leads the metadata group, if one is known.
 	Controller() (metadata.NodeID, bool)
 	// Leader is the last ready leader that was heard of.

@@ -22,6 +22,8 @@ type configKey struct {
 	oneOf []string
 	// low and high bound a number; both zero: the type's own bounds.
 	low, high int64
+	// notZero takes 0 out of those bounds.
+	notZero bool
 	// broker names the broker keys that set the default of a topic key, strongest
 	// first.
 	broker []synonym
@@ -30,6 +32,20 @@ type configKey struct {
 	// shared marks a broker key that is kept in the cluster's metadata: every broker
 	// knows its value for each broker, and any can alter it.
 	shared bool
+	// dynamic marks a broker key that is read from node.current at each use.
+	dynamic bool
+}
+
+// alterable reports whether a broker key can be altered while brokers run. The defaults of topics
+// all can; as in Kafka, under their strongest name only.
+func (k *configKey) alterable() bool {
+	_, place := defaultOf(k.name)
+	return k.dynamic || k.shared || place == 0
+}
+
+// null reports a number that is not set, which clients are told as null.
+func (k *configKey) null(value string) bool {
+	return value == "" && k.kind != kmsg.ConfigTypeString && k.kind != kmsg.ConfigTypeList
 }
 
 // synonym is a broker key that gives a topic key its default.
@@ -46,27 +62,30 @@ const (
 
 // check reports what is wrong with a value, in words for the user.
 func (k *configKey) check(value string) error {
+	if len(value) > math.MaxInt16 { // older versions of DescribeConfigs could not carry it
+		return fmt.Errorf("%s has a value of %d bytes: want at most %d", k.name, len(value), math.MaxInt16)
+	}
 	switch k.kind {
 	case kmsg.ConfigTypeBoolean:
 		if value != "true" && value != "false" {
-			return fmt.Errorf("%s=%q: want true or false", k.name, value)
+			return fmt.Errorf("%s=%.80q: want true or false", k.name, value)
 		}
 	case kmsg.ConfigTypeInt, kmsg.ConfigTypeLong, kmsg.ConfigTypeShort:
 		return k.checkNumber(value)
 	case kmsg.ConfigTypeDouble:
 		f, err := strconv.ParseFloat(value, 64)
 		if err != nil || math.IsNaN(f) || f < float64(k.low) || k.high > 0 && f > float64(k.high) {
-			return fmt.Errorf("%s=%q: want a number from %d to %d", k.name, value, k.low, k.high)
+			return fmt.Errorf("%s=%.80q: want a number from %d to %d", k.name, value, k.low, k.high)
 		}
 	case kmsg.ConfigTypeList:
 		for _, item := range splitList(value) {
 			if len(k.oneOf) > 0 && !slices.Contains(k.oneOf, item) {
-				return fmt.Errorf("%s=%q: want a list of %s", k.name, value, strings.Join(k.oneOf, ", "))
+				return fmt.Errorf("%s=%.80q: want a list of %s", k.name, value, strings.Join(k.oneOf, ", "))
 			}
 		}
 	default:
 		if len(k.oneOf) > 0 && !slices.Contains(k.oneOf, value) {
-			return fmt.Errorf("%s=%q: want one of %s", k.name, value, strings.Join(k.oneOf, ", "))
+			return fmt.Errorf("%s=%.80q: want one of %s", k.name, value, strings.Join(k.oneOf, ", "))
 		}
 	}
 	return nil
@@ -76,10 +95,13 @@ func (k *configKey) checkNumber(value string) error {
 	low, high := k.bounds()
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil {
-		return fmt.Errorf("%s=%q: want a whole number", k.name, value)
+		return fmt.Errorf("%s=%.80q: want a whole number", k.name, value)
+	}
+	if n == 0 && k.notZero {
+		return fmt.Errorf("%s=0: want a number from %d to %d other than 0", k.name, low, high)
 	}
 	if n < low || n > high {
-		return fmt.Errorf("%s=%s: want a number from %d to %d", k.name, value, low, high)
+		return fmt.Errorf("%s=%.80s: want a number from %d to %d", k.name, value, low, high)
 	}
 	return nil
 }
@@ -122,23 +144,31 @@ func findKey(keys []configKey, name string) (*configKey, bool) {
 
 // unknownKey is the error for a name that is no key, with the nearest one.
 func unknownKey(keys []configKey, what, name string) error {
-	best, distance := "", 1+len(name)/3
+	best, distance := "", 1+min(len(name), longestKey)/3
 	for i := range keys {
 		if d := editDistance(name, keys[i].name); d <= distance {
 			best, distance = keys[i].name, d
 		}
 	}
+	// Topics and brokers have other names for the same thing.
+	if key, _ := defaultOf(name); key != nil {
+		best = key.name
+	} else if key, ok := findKey(topicKeys, name); ok && len(key.broker) > 0 {
+		best = key.broker[0].key
+	}
 	if best == "" {
-		return fmt.Errorf("unknown %s configuration %q", what, name)
+		return fmt.Errorf("unknown %s configuration %.80q", what, name)
 	}
 	return fmt.Errorf("unknown %s configuration %q; did you mean %q?", what, name, best)
 }
 
+// longestKey is a length that no key reaches; longer text is similar to none.
+const longestKey = 128
+
 // editDistance is the Levenshtein distance of two short texts.
 func editDistance(a, b string) int {
-	const longest = 128 // keys are shorter; longer text is similar to none
-	if len(a) > longest || len(b) > longest {
-		return longest
+	if len(a) > longestKey || len(b) > longestKey {
+		return longestKey
 	}
 	row := make([]int, len(b)+1)
 	for j := range row {

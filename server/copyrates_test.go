@@ -23,7 +23,7 @@ func TestCopyRates(t *testing.T) {
 		r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, broker, []string{leaderRateKey}
 		req.Resources = append(req.Resources, r)
 		c := n.call(t, req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs[0]
-		return *c.Value, c.Source
+		return strOf(c.Value), c.Source
 	}
 	for _, step := range []struct {
 		broker string

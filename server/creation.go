@@ -69,7 +69,7 @@ func (n *node) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic
 			return nil, fail(kerr.InvalidConfig, err.Error())
 		}
 	}
-	if err := checkLags(spec.configs, n.settings); err != nil {
+	if err := checkLags(spec.configs, n.live.at(view)); err != nil {
 		return nil, fail(kerr.InvalidConfig, err.Error())
 	}
 	placed, failure := n.place(view, spec)

@@ -63,7 +63,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		want string
 		says string
 	}{
-		{"topic", topic, "INVALID_REQUEST", "when it is created"},
+		{"topic", topic, "UNKNOWN_TOPIC_OR_PARTITION", ""},
 		{"no broker", alterRequest("", "millrace.drained", "true"), "INVALID_REQUEST", "no broker id"},
 		{"negative", alterRequest("-1", "millrace.drained", "true"), "INVALID_REQUEST", "no broker id"},
 		{"unknown broker", alterRequest("7", "millrace.drained", "true"), "BROKER_ID_NOT_REGISTERED", "no broker 7"},
@@ -71,7 +71,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		{"static key", alterRequest("2", "num.partitions", "3"), "INVALID_REQUEST", "start it with another value"},
 		{"bad value", alterRequest("2", "millrace.drained", "yes"), "INVALID_CONFIG", "want true or false"},
 		{"append", appended, "INVALID_CONFIG", "is no list"},
-		{"no value", none, "INVALID_CONFIG", "has no value"},
+		{"no value", none, "INVALID_REQUEST", "has no value"},
 		{"key twice", alterRequest("2", "millrace.drained", "true", "millrace.drained", "-"), "INVALID_REQUEST", "more than once"},
 		{"resource twice", twice, "INVALID_REQUEST", "more than once"},
 		{"dry", dry, "OK", ""},
@@ -132,7 +132,7 @@ func TestDrainedIsTold(t *testing.T) {
 		code   int16
 	}{
 		{"1", nil, "false", kmsg.ConfigSourceDefaultConfig, 0},
-		{"", []string{"millrace.drained"}, "false", kmsg.ConfigSourceDefaultConfig, 0},
+		{"", []string{"millrace.drained"}, "", 0, 0},
 		{"2", []string{"millrace.drained"}, "true", kmsg.ConfigSourceDynamicBrokerConfig, 0},
 		{"3", []string{"millrace.drained"}, "false", kmsg.ConfigSourceDefaultConfig, 0},
 		{"2", nil, "", 0, kerr.InvalidRequest.Code},

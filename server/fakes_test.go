@@ -73,6 +73,8 @@ func (c *fakeCluster) Node() metadata.NodeID { return 1 }
 func (c *fakeCluster) ClusterID() string     { return c.View().ClusterID() }
 func (c *fakeCluster) View() *metadata.View  { return c.state.View() }
 
+func (c *fakeCluster) CaughtUp(ctx context.Context) error { return ctx.Err() }
+
 func (c *fakeCluster) Controller() (metadata.NodeID, bool) { return 1, true }
 
 func (c *fakeCluster) Leader(topic segment.TopicID, number int32) (replication.LeaderInfo, bool) {

@@ -20,6 +20,9 @@ func (h hostCluster) ClusterID() string { return h.host.ClusterID() }
 // View implements cluster.
 func (h hostCluster) View() *metadata.View { return h.host.Meta().View() }
 
+// CaughtUp implements cluster.
+func (h hostCluster) CaughtUp(ctx context.Context) error { return h.host.Meta().CaughtUp(ctx) }
+
 // Controller implements cluster.
 func (h hostCluster) Controller() (metadata.NodeID, bool) { return h.host.Meta().Leader() }
 

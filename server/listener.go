@@ -86,8 +86,8 @@ func (l *listener) take(c net.Conn) {
 	}
 	cn := newConn(l.node, c)
 	l.mu.Lock()
-	refuse := l.mu.stopping || len(l.mu.conns) >= l.node.settings.maxConnections ||
-		l.mu.hosts[host] >= l.node.settings.maxPerAddress
+	refuse := l.mu.stopping || len(l.mu.conns) >= l.node.current().maxConnections ||
+		l.mu.hosts[host] >= l.node.current().maxPerAddress
 	if !refuse {
 		l.mu.conns[cn] = struct{}{}
 		l.mu.hosts[host]++

@@ -25,7 +25,8 @@ const sendfileSlots = 64
 // first connection and then only read; each points at a type that guards itself.
 type node struct {
 	cluster  cluster
-	settings *brokerSettings
+	settings *brokerSettings // as started; dynamic keys are read from current
+	live     *liveSettings
 	logger   *slog.Logger
 	now      func() time.Time
 	random   func(n int) int
@@ -71,13 +72,14 @@ func newNode(c cluster, settings *brokerSettings, logger *slog.Logger) *node {
 		budget: newBudget(settings.requestMemory), decoding: newBudget(settings.requestMemory),
 		sendSlots: make(chan struct{}, sendfileSlots),
 		processor: make(chan struct{}, runtime.GOMAXPROCS(0)),
-		topics:    newTopicCache(settings),
+		live:      &liveSettings{node: c.Node(), started: settings},
 		sessions:  newSessionCache(settings.sessionSlots),
 		leaders:   newPulse(),
 		creating:  newCreations(),
 		apis:      table[:],
 	}
 	n.refusals = newRefusals(func() time.Time { return n.now() })
+	n.topics = newTopicCache(n.current)
 	n.ids = newProducerIDs(c)
 	return n
 }
@@ -250,19 +252,21 @@ func bounded(ctx context.Context, timeoutMillis int32, limit time.Duration) (con
 }
 
 // topicCache keeps the parsed settings of topics. A topic in a View never
-// changes: a change of configuration makes another one, and with it a new entry.
+// changes: a change of configuration makes another one, and with it a new entry. So
+// it is with the settings of the broker, which are the defaults.
 type topicCache struct {
-	broker *brokerSettings
+	broker func() *brokerSettings
 	mu     sync.RWMutex
 	byID   map[segment.TopicID]cachedTopic
 }
 
 type cachedTopic struct {
 	topic    *metadata.Topic
+	broker   *brokerSettings
 	settings *topicSettings
 }
 
-func newTopicCache(broker *brokerSettings) *topicCache {
+func newTopicCache(broker func() *brokerSettings) *topicCache {
 	return &topicCache{broker: broker, byID: map[segment.TopicID]cachedTopic{}}
 }
 
@@ -271,13 +275,14 @@ func (c *topicCache) get(t *metadata.Topic) *topicSettings {
 	c.mu.RLock()
 	entry := c.byID[t.ID]
 	c.mu.RUnlock()
-	if entry.topic == t {
+	broker := c.broker()
+	if entry.topic == t && entry.broker == broker {
 		return entry.settings
 	}
-	settings := settingsOf(t.Configs, t.Internal, c.broker)
+	settings := settingsOf(t.Configs, t.Internal, broker)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.byID[t.ID] = cachedTopic{t, settings}
+	c.byID[t.ID] = cachedTopic{t, broker, settings}
 	return settings
 }
 

@@ -61,6 +61,8 @@ var (
 		since(3, num(4)), array(text, array(num(4), since(2, num(4)), num(4))),
 	}
 	incrementalAlterConfigsShape = shape{array(num(1), text, array(text, num(1), text)), num(1)}
+	alterConfigsShape            = shape{array(num(1), text, array(text, text)), num(1)}
+	listConfigResourcesShape     = shape{since(1, plain(num(1)))}
 	unregisterBrokerShape        = shape{num(4)}
 	describeConfigsShape         = shape{array(num(1), text, plain(text)), since(1, num(1)), since(3, num(1))}
 	describeLogDirsShape         = shape{array(text, plain(num(4)))}

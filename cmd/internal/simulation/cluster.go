@@ -122,7 +122,7 @@ type bootFS struct {
 func (b bootFS) BootID() string { return b.boot }
 
 // policy is a topic's configuration as far as the simulator has any.
-func policy(t *metadata.Topic) replication.Policy {
+func policy(_ *metadata.View, t *metadata.Topic) replication.Policy {
 	p := replication.Policy{SegmentBytes: 1 << 30}
 	if size, err := strconv.ParseInt(t.Configs["segment.bytes"], 10, 64); err == nil {
 		p.SegmentBytes = size
@@ -207,7 +207,7 @@ func (n *node) config(p *process, fsys vfs.FS, listener net.Listener) replicatio
 		RPCAddress: n.address(), KafkaAddress: n.host() + ":9092", Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(fsys, dir) },
 		Timings:    timings,
-		Cleaner:    cleaner,
+		Cleaner:    func(*metadata.View) replication.Cleaner { return cleaner },
 		Policy:     policy,
 		Logger:     p.logger,
 		Fatal: func(err error) {

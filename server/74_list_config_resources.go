@@ -1,0 +1,45 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ListConfigResources (key 74, KIP-1142). Version 0 lists subscriptions to client metrics, of
+// which there are none. Version 1 lists the types asked for, or all: here topics and brokers.
+func handleListConfigResources(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
+	body := r.body.(*kmsg.ListConfigResourcesRequest)
+	resp := kmsg.NewPtrListConfigResourcesResponse()
+	if body.Version == 0 {
+		return resp, nil
+	}
+	for _, kind := range body.ResourceTypes {
+		switch kmsg.ConfigResourceType(kind) {
+		case kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger,
+			kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeGroupConfig:
+		default:
+			resp.ErrorCode = kerr.UnsupportedVersion.Code // as Kafka: a new type comes with a new version
+			return resp, nil
+		}
+	}
+	wanted := func(kind int8) bool { return len(body.ResourceTypes) == 0 || slices.Contains(body.ResourceTypes, kind) }
+	add := func(kind int8, name string) {
+		resp.ConfigResources = append(resp.ConfigResources, kmsg.ListConfigResourcesResponseConfigResource{Type: kind, Name: name})
+	}
+	view := n.recentView(ctx)
+	if kind := int8(kmsg.ConfigResourceTypeBroker); wanted(kind) {
+		for b := range view.Brokers() {
+			add(kind, strconv.Itoa(int(b.Node)))
+		}
+	}
+	if kind := int8(kmsg.ConfigResourceTypeTopic); wanted(kind) {
+		for t := range view.Topics() {
+			add(kind, t.Name)
+		}
+	}
+	return resp, nil
+}

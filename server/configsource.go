@@ -1,0 +1,129 @@
+package server
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// setting is an effective value and where it comes from.
+type setting struct {
+	value  string
+	source kmsg.ConfigSource
+	// chain lists every place that gives a value, strongest first.
+	chain []link
+}
+
+// link is one place that gives a value.
+type link struct {
+	name   string
+	value  string
+	source kmsg.ConfigSource
+}
+
+// chain lists the values of broker keys that mean the same, each in its own unit, in Kafka's
+// order: altered for this broker, altered for all, set at the start, the default.
+//
+// Kafka leaves out what comes before the first link with the strongest name, and so calls
+// retention.ms a default when log.retention.hours is set. Here the chain is always whole.
+func (s *brokerSettings) chain(synonyms []synonym) (chain []link) {
+	add := func(values map[string]string, source kmsg.ConfigSource) {
+		for _, synonym := range synonyms {
+			if value, ok := values[synonym.key]; ok {
+				chain = append(chain, link{synonym.key, value, source})
+			}
+		}
+	}
+	add(s.own, kmsg.ConfigSourceDynamicBrokerConfig)
+	add(s.all, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	add(s.set, kmsg.ConfigSourceStaticBrokerConfig)
+	for _, synonym := range synonyms {
+		if key, _ := findKey(brokerKeys, synonym.key); !key.null(key.value) {
+			chain = append(chain, link{key.name, key.value, kmsg.ConfigSourceDefaultConfig})
+		}
+	}
+	return chain
+}
+
+// resolve is the value of a broker key; its chain has the weaker keys of the same meaning too.
+func (s *brokerSettings) resolve(key *configKey) setting {
+	synonyms := []synonym{{key: key.name}}
+	if topicKey, place := defaultOf(key.name); topicKey != nil {
+		synonyms = topicKey.broker[place:]
+	}
+	chain := s.chain(synonyms)
+	if i := slices.IndexFunc(chain, func(l link) bool { return l.name == key.name }); i >= 0 {
+		return setting{chain[i].value, chain[i].source, chain}
+	}
+	return setting{source: kmsg.ConfigSourceDefaultConfig, chain: chain}
+}
+
+// defaultOf is the topic key to which a broker key gives its default, and its place among those
+// that do; nil if there is none.
+func defaultOf(name string) (*configKey, int) {
+	for i := range topicKeys {
+		if place := slices.IndexFunc(topicKeys[i].broker, func(s synonym) bool { return s.key == name }); place >= 0 {
+			return &topicKeys[i], place
+		}
+	}
+	return nil, -1
+}
+
+// effective resolves a topic key: the topic's own value, else the broker's.
+func effective(key *configKey, configs map[string]string, broker *brokerSettings) setting {
+	s := setting{chain: broker.chain(key.broker)}
+	if len(s.chain) == 0 {
+		s.chain = []link{{key.name, key.value, kmsg.ConfigSourceDefaultConfig}}
+	}
+	if value, ok := configs[key.name]; ok {
+		s.chain = slices.Insert(s.chain, 0, link{key.name, value, kmsg.ConfigSourceDynamicTopicConfig})
+	}
+	s.value, s.source = s.chain[0].value, s.chain[0].source
+	for _, synonym := range key.broker {
+		if synonym.key == s.chain[0].name {
+			s.value = synonym.convert(s.value)
+		}
+	}
+	return s
+}
+
+// minInSyncKey is the one topic key whose effective value depends on the topic's
+// replicas.
+const minInSyncKey = "min.insync.replicas"
+
+// shown resolves a topic key as it holds for a topic with that many replicas: fewer
+// than the majority of them never hold an acknowledged record, so a lower
+// min.insync.replicas has no effect. That of a broker is then named behind the
+// majority. That of the topic stays the source, so that tools which compare find
+// their key, and stays first in the chain as it was set; only the value differs.
+func shown(key *configKey, configs map[string]string, replicas int, broker *brokerSettings) setting {
+	s := effective(key, configs, broker)
+	if key.name != minInSyncKey {
+		return s
+	}
+	majority, last := replicas/2+1, len(s.chain)-1
+	s.chain[last].value = strconv.Itoa(majority)
+	if n, err := strconv.Atoi(s.value); last == 0 || err != nil || n < majority {
+		if s.source == kmsg.ConfigSourceDynamicTopicConfig {
+			s.value = s.chain[last].value
+			return s
+		}
+		s.chain = append([]link{s.chain[last]}, s.chain[:last]...)
+	}
+	s.value, s.source = s.chain[0].value, s.chain[0].source
+	return s
+}
+
+// convert turns a broker key's value into the topic key's unit.
+func (s synonym) convert(value string) string {
+	n, err := strconv.ParseInt(value, 10, 64)
+	if s.times == 0 || err != nil || n < 0 {
+		return value
+	}
+	if n > math.MaxInt64/s.times {
+		return maxLong
+	}
+	return strconv.FormatInt(n*s.times, 10)
+}
