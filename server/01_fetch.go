@@ -35,10 +35,9 @@ type fetching struct {
 	view    *metadata.View
 	wanted  []*fetchPartition
 	results []fetchResult
-	bytes   int64 // record bytes in results
-	failed  bool  // a partition is answered with an error
-	held    int64 // taken from the node's budget for inflated batches
-	short   bool  // has waited for memory in vain, and does not wait again
+	bytes   int64        // record bytes in results
+	failed  bool         // a partition is answered with an error
+	memory  answerMemory // of results
 }
 
 // fetchPartition is a partition that a client wants, as named by a request or
@@ -77,7 +76,8 @@ func handleFetch(ctx context.Context, n *node, r *request) (*answer, error) {
 		return encodeFetch(r.header, &fetchResponse{code: code}), nil
 	}
 	f := &fetching{node: n, body: body, client: r.client, wanted: session.wanted}
-	if err := f.poll(ctx); err != nil {
+	f.memory.claim = n.memory.claim(&r.client.account, forAnswers)
+	if err := f.gather(ctx); err != nil {
 		f.release()
 		return nil, err
 	}
@@ -87,6 +87,20 @@ func handleFetch(ctx context.Context, n *node, r *request) (*answer, error) {
 		f.collect(ctx)
 	}
 	return encodeFetch(r.header, f.response(session)), nil
+}
+
+// gather polls, and waits for memory if there is none for the first records. It holds nothing
+// meanwhile, neither bytes nor files: thousands may wait.
+func (f *fetching) gather(ctx context.Context) error {
+	err := f.poll(ctx)
+	for err == nil && f.memory.lacks > 0 && f.bytes == 0 && !f.failed {
+		need := f.memory.lacks
+		f.release()
+		if err = f.memory.cover(ctx, need); err == nil {
+			f.collect(ctx)
+		}
+	}
+	return err
 }
 
 // vacant are the partitions whose next leader the client has to hear of.
@@ -121,22 +135,29 @@ func (f *fetching) poll(ctx context.Context) error {
 		if f.collect(ctx); f.enough() {
 			return nil
 		}
+		dropped := f.memory.bytes > 0
+		if dropped { // less than min_bytes, and too much to keep from others for a minute
+			f.release()
+		}
 		select {
 		case <-changed:
+			continue
 		case <-timer.C:
-			return nil
 		case <-f.node.draining.Done():
-			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		if dropped {
+			f.collect(ctx)
+		}
+		return nil
 	}
 }
 
 // enough reports whether to answer now; a client that wants no bytes at least
-// (min_bytes 0) does not wait, as in Kafka.
+// (min_bytes 0) does not wait, as in Kafka. Nor does one that has as much as there is memory for.
 func (f *fetching) enough() bool {
-	return f.failed || len(f.wanted) == 0 || f.bytes >= int64(f.body.MinBytes)
+	return f.failed || f.memory.lacks > 0 || len(f.wanted) == 0 || f.bytes >= int64(f.body.MinBytes)
 }
 
 // logs are the logs whose high watermark the fetch waits for.
@@ -172,6 +193,7 @@ func (f *fetching) collect(ctx context.Context) {
 		f.bytes += result.size
 		f.results = append(f.results, result)
 	}
+	f.memory.shrink(f.memory.used)
 }
 
 // read reads one partition.
@@ -205,7 +227,7 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 		return fail(kerr.OffsetOutOfRange, "")
 	}
 	limit := min(int64(max(want.maxBytes, 0)), left)
-	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 {
+	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 || f.memory.lacks > 0 {
 		return nil
 	}
 	slice, err := records.Read(want.offset, result.watermark, limit, f.bytes == 0)
@@ -218,11 +240,32 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 	}
 	result.slice = slice
 	result.size = sliceSize(&slice)
-	if failure := f.inflate(ctx, result, f.node.topics.get(topic)); failure != nil {
+	if failure := f.inflate(result, f.node.topics.get(topic)); failure != nil {
 		result.size = 0
+		result.dropSlice()
 		return failure
 	}
+	f.keep(result)
 	return nil
+}
+
+// keep counts a slice that is sent as it is, or leaves it for the next fetch if there is no
+// memory.
+func (f *fetching) keep(result *fetchResult) {
+	cost := result.size
+	if result.slice.File != nil {
+		cost = f.node.memory.pin
+	}
+	if result.size == 0 || result.bytes != nil || !f.memory.use(cost) {
+		result.size = int64(len(result.bytes))
+		result.dropSlice()
+	}
+}
+
+// dropSlice lets go of the stored records.
+func (r *fetchResult) dropSlice() {
+	r.slice.Release()
+	r.slice = log.Slice{}
 }
 
 // sliceSize is the length of a slice in bytes.
@@ -238,9 +281,9 @@ func (f *fetching) release() {
 	for i := range f.results {
 		f.results[i].slice.Release()
 	}
+	clear(f.results)
 	f.results = f.results[:0]
-	f.node.budget.give(f.held)
-	f.held = 0
+	f.memory.release()
 }
 
 // response groups the results by topic, in the order in which they were wanted.

@@ -40,8 +40,17 @@ func handleMetadata(ctx context.Context, n *node, r *request) (kmsg.Response, er
 		}
 	}
 	mayCreate := n.settings.autoCreate && (body.Version < 4 || body.AllowAutoTopicCreation)
-	for i := range body.Topics {
-		topics = append(topics, metadataTopic(ctx, n, body, &body.Topics[i], mayCreate))
+	// Each topic once, as in Kafka: else a request of a megabyte is answered with gigabytes.
+	seen := map[topicRef]bool{}
+	for _, want := range body.Topics {
+		ref := topicRef{id: want.TopicID}
+		if want.Topic != nil {
+			ref = topicRef{name: *want.Topic}
+		}
+		if !seen[ref] {
+			seen[ref] = true
+			topics = append(topics, metadataTopic(ctx, n, body, ref, mayCreate))
+		}
 	}
 	if n.awaitSuccessors(ctx, n.vacantIn(topics), leaderPatience, r.client.pressed) {
 		for i := range topics {
@@ -80,11 +89,7 @@ func (n *node) vacantIn(topics []kmsg.MetadataResponseTopic) map[seat]segment.Te
 
 // metadataTopic answers for one topic that was asked for, and creates it where
 // that is wanted.
-func metadataTopic(ctx context.Context, n *node, body *kmsg.MetadataRequest, want *kmsg.MetadataRequestTopic, mayCreate bool) kmsg.MetadataResponseTopic {
-	ref := topicRef{id: want.TopicID}
-	if want.Topic != nil {
-		ref = topicRef{name: *want.Topic}
-	}
+func metadataTopic(ctx context.Context, n *node, body *kmsg.MetadataRequest, ref topicRef, mayCreate bool) kmsg.MetadataResponseTopic {
 	t, failure := n.topic(n.cluster.View(), ref)
 	if failure != nil && ref.id.IsZero() {
 		if err := metadata.CheckTopicName(ref.name); err != nil {

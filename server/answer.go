@@ -1,8 +1,10 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,9 +20,15 @@ const (
 	// writeStall is how long a client may take to accept the next piece of an
 	// answer before it counts as gone.
 	writeStall = 30 * time.Second
-	// writePiece is how much is written under one deadline.
+	// writePiece is how much is written within writeStall.
 	writePiece = 1 << 20
+	// trialUnsent bounds what waits in the socket of a client that is not known to read. The
+	// system would take megabytes for each, and slow all of TCP down when that is too much.
+	trialUnsent = 16 << 10
 )
+
+// errSlowReader is an answer of which a piece was not accepted within writeStall.
+var errSlowReader = errors.New("the client does not read its answers")
 
 // answer is a response on its way out: pieces of memory and ranges of segment
 // files, in order. The first four bytes are the length of the rest.
@@ -77,9 +85,16 @@ func encode(h header, response kmsg.Response) *answer {
 
 // sink writes answers to one connection.
 type sink struct {
-	conn net.Conn
-	raw  sendfiler // nil where the connection cannot take files (TLS, pipes)
-	node *node     // counts what is sent how
+	conn    net.Conn
+	raw     sendfiler // nil where the connection cannot take files (TLS, pipes)
+	node    *node     // counts what is sent how
+	account *account
+}
+
+// newSink makes the sink of a new connection.
+func newSink(conn net.Conn, n *node, a *account) *sink {
+	limitUnsent(conn, trialUnsent)
+	return &sink{conn: conn, raw: newSendfiler(conn, n.sendSlots), node: n, account: a}
 }
 
 // write sends the whole answer.
@@ -121,10 +136,7 @@ func (s *sink) buffers(buffers net.Buffers) error {
 				buffers = buffers[1:]
 			}
 		}
-		if err := s.deadline(); err != nil {
-			return err
-		}
-		if _, err := piece.WriteTo(s.conn); err != nil {
+		if err := s.piece(func() (int64, error) { return piece.WriteTo(s.conn) }); err != nil {
 			return fmt.Errorf("write answer: %w", err)
 		}
 	}
@@ -137,19 +149,20 @@ func (s *sink) slice(slice *log.Slice) error {
 	file, ok := descriptor(slice.File)
 	if ok && s.raw != nil && left >= sendfileMin {
 		for left > 0 {
-			if err := s.deadline(); err != nil {
-				return err
-			}
-			n, err := s.raw.sendfile(file, position, min(left, writePiece))
+			end := position + min(left, writePiece)
+			err := s.piece(func() (int64, error) {
+				n, err := s.raw.sendfile(file, position, end-position)
+				position, left = position+n, left-n
+				s.node.files.Add(n)
+				return n, err
+			})
 			if err != nil {
 				return fmt.Errorf("send segment: %w", err)
 			}
-			position, left = position+n, left-n
-			s.node.files.Add(n)
 		}
 		return nil
 	}
-	buf := make([]byte, min(left, writePiece))
+	buf := make([]byte, min(left, sendfileMin)) // small, since no budget counts it
 	for left > 0 {
 		n := min(left, int64(len(buf)))
 		if _, err := slice.File.ReadAt(buf[:n], position); err != nil {
@@ -174,9 +187,35 @@ func descriptor(f vfs.File) (uintptr, bool) {
 	return d.Fd(), true
 }
 
-func (s *sink) deadline() error {
-	if err := s.conn.SetWriteDeadline(time.Now().Add(writeStall)); err != nil {
-		return fmt.Errorf("set write deadline: %w", err)
+// piece calls send, which goes on where it stopped, until it is done. A client that makes
+// no progress gives way to those who wait for its memory, and to a stop of the broker.
+func (s *sink) piece(send func() (int64, error)) error {
+	for range writeStall / stallCheck {
+		if err := s.conn.SetWriteDeadline(time.Now().Add(stallCheck)); err != nil {
+			return fmt.Errorf("set write deadline: %w", err)
+		}
+		n, err := send()
+		if all := s.account.written.Add(n); all > unreadBytes && all-n <= unreadBytes {
+			limitUnsent(s.conn, 0)
+		}
+		switch {
+		case !errors.Is(err, os.ErrDeadlineExceeded):
+			return err
+		case n >= stallBytes:
+		case s.account.draining.Load():
+			return s.discard(errSlowReader)
+		case s.node.memory.ousts(s.account, nil):
+			return s.discard(errStalled)
+		}
 	}
-	return nil
+	return s.discard(errSlowReader)
+}
+
+// discard returns why, and lets the system drop what is unsent when the connection is closed;
+// it would try for minutes.
+func (s *sink) discard(why error) error {
+	if tcp, ok := s.conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // fails if it is closed already
+	}
+	return why
 }

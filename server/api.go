@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -108,11 +109,16 @@ func (a *api) speaks(version int16) bool {
 	return version >= max(a.min, a.served) && version <= a.max
 }
 
-// decode turns a frame into a request and tells what it costs in memory beyond
-// its frame. An unknown key or version, or a malformed body, is an error that
+// repeatable reports whether to handle a request twice is as good as once.
+func (a *api) repeatable() bool {
+	return a.name == "Metadata" || a.name == "OffsetFetch" || strings.HasPrefix(a.name, "Describe") || strings.HasPrefix(a.name, "List")
+}
+
+// decode turns a frame into a request. Before that costs memory beyond the frame, afford
+// is told how much, unless it is nil. An unknown key or version, or a malformed body, is an error that
 // closes the connection, as Kafka does; only an unknown version of ApiVersions is
 // passed on without a body, to be answered with what is spoken.
-func decode(table []api, frame []byte) (*request, int64, error) {
+func decode(table []api, frame []byte, afford func(cost int64) error) (*request, error) {
 	r := &request{size: len(frame)}
 	var body kmsg.Request
 	head, rest, err := decodeHeader(frame, func(key, version int16) bool {
@@ -125,25 +131,28 @@ func decode(table []api, frame []byte) (*request, int64, error) {
 	})
 	r.header = head
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	if r.api == nil {
-		return nil, 0, fmt.Errorf("%w: key %d", errUnknownAPI, head.key)
+		return nil, fmt.Errorf("%w: key %d", errUnknownAPI, head.key)
 	}
 	if body == nil {
 		if head.key == keyAPIVersions {
-			return r, 0, nil
+			return r, nil
 		}
-		return nil, 0, fmt.Errorf("%w: %s version %d, spoken are %d to %d",
+		return nil, fmt.Errorf("%w: %s version %d, spoken are %d to %d",
 			errUnknownAPI, r.api.name, head.version, max(r.api.min, r.api.served), r.api.max)
 	}
 	cost, err := scanBody(rest, r.api.shape, head.version, body.IsFlexible())
+	if err == nil && afford != nil {
+		err = afford(cost)
+	}
 	if err == nil {
 		err = body.ReadFrom(rest)
 	}
 	if err != nil {
-		return nil, 0, fmt.Errorf("decode %s version %d: %w", r.api.name, head.version, err)
+		return nil, fmt.Errorf("decode %s version %d: %w", r.api.name, head.version, err)
 	}
 	r.body = body
-	return r, cost, nil
+	return r, nil
 }

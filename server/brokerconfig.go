@@ -67,6 +67,7 @@ var brokerKeys = []configKey{
 	{name: "log.segment.bytes", kind: kmsg.ConfigTypeInt, value: "1073741824", low: 1 << 20, doc: "Default of the topic key segment.bytes."},
 	{name: "max.connections", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time."},
 	{name: "max.connections.per.ip", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time from one address."},
+	{name: overridesKey, kind: kmsg.ConfigTypeString, dynamic: true, doc: "Other limits than max.connections.per.ip for some IP addresses, such as 10.0.0.7:200,[::1]:0."},
 	{name: "max.incremental.fetch.session.cache.slots", kind: kmsg.ConfigTypeInt, value: "1000", doc: "The most incremental fetch sessions kept."},
 	{name: "message.max.bytes", kind: kmsg.ConfigTypeInt, value: "1048588", low: 61, high: maxBatchBytes, doc: "Default of the topic key max.message.bytes."},
 	{name: "millrace.batch.inflated.max.bytes", kind: kmsg.ConfigTypeLong, value: "104857600", low: 1 << 10, high: 1 << 31, doc: "Default of the topic key of this name."},
@@ -79,7 +80,7 @@ var brokerKeys = []configKey{
 	{name: "millrace.rebalance.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether replicas move by themselves: internal topics get more replicas when there are more brokers, and a broker that was added gets its share, once. What holds is the setting of the broker that leads the cluster's metadata: set it on all."},
 	{name: "millrace.rebalance.quiet.ms", kind: kmsg.ConfigTypeLong, value: "30000", low: 1, doc: "How long all brokers must have been up, all replicas in sync and no partition on the move before a replica moves by itself, in milliseconds. Internal topics get more replicas at once."},
 	{name: "millrace.rebalance.replace.after.ms", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, doc: "How long a broker must be down until its replicas are made anew on the others by themselves, in milliseconds; -1: never, that is decided with cluster decommission."},
-	{name: "millrace.request.memory.bytes", kind: kmsg.ConfigTypeLong, value: "268435456", low: 1 << 20, doc: "The memory that requests under way may hold together, in bytes; connections wait when it is used up. Never less than one request of socket.request.max.bytes, and one such request may exceed it."},
+	{name: "millrace.request.memory.bytes", kind: kmsg.ConfigTypeLong, value: "268435456", low: 1 << 20, doc: "The memory that requests and answers under way may hold together, in bytes: half of it for Produce, 3/16 for other requests, 5/16 for answers. Connections wait when their part is used up; one thing at a time may be larger than its part. Never less than socket.request.max.bytes."},
 	{name: "millrace.requests.in.flight", kind: kmsg.ConfigTypeInt, value: "64", low: 1, high: 10_000, doc: "Requests of one connection that may wait for their answers before the broker stops reading from it."},
 	{name: "millrace.retention.wait.ms", kind: kmsg.ConfigTypeLong, value: "3600000", low: 1000, doc: "How long retention and DeleteRecords keep files for a replica that is away, in milliseconds. One that comes back later gets a copy of the segments instead of the entries that it missed."},
 	{name: "millrace.scrub.interval.ms", kind: kmsg.ConfigTypeLong, value: "604800000", low: 0, doc: "How often the broker reads all files of its replicas to find and heal damage, in milliseconds; 0: never."},
@@ -113,6 +114,7 @@ type brokerSettings struct {
 	retentionCheck   time.Duration
 	maxConnections   int
 	maxPerAddress    int
+	addressLimits    map[string]int // instead of maxPerAddress
 	sessionSlots     int
 	offsetPartitions int32
 	offsetReplicas   int16
@@ -167,8 +169,9 @@ func (s *brokerSettings) parse() {
 	s.retentionWait = milliseconds(s.number("millrace.retention.wait.ms"))
 	s.scrub = replication.Scrub{Interval: milliseconds(s.number("millrace.scrub.interval.ms")), Rate: s.number("millrace.scrub.rate")}
 	s.seedRate = s.number("millrace.seeding.rate")
-	s.maxConnections = min(int(s.number("max.connections")), openConnections(fileLimit()))
+	s.maxConnections = int(s.number("max.connections"))
 	s.maxPerAddress = int(s.number("max.connections.per.ip"))
+	s.addressLimits, _ = parseOverrides(s.text(overridesKey)) // it was checked
 	s.sessionSlots = int(s.number("max.incremental.fetch.session.cache.slots"))
 	s.offsetPartitions = int32(s.number("offsets.topic.num.partitions"))
 	s.offsetReplicas = int16(s.number("offsets.topic.replication.factor"))

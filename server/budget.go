@@ -5,188 +5,185 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 )
 
-// budget is the memory that requests of one node may hold at a time, in bytes.
-// A request takes its share before it is read and returns it when it has been
-// answered. Who finds too little waits, first come first served, and meanwhile
-// does not read from its connection: TCP slows the client down, and no number of
-// connections makes the node run out of memory.
+// budget is an amount of memory, in bytes, that connections take from and wait for. Who
+// waits neither reads nor answers meanwhile, so TCP slows its client down.
 //
-// A large request takes its memory in steps, as its bytes arrive (grow). All that
-// grow share half of the budget, so that clients which send a part of something
-// large and stop leave the other half to small requests and to answers. They hold
-// what they have while they wait for more, so they could wait for each other for
-// ever; therefore one of them at a time gets what it needs beyond the budget. It
-// is the only one to exceed it, by one request at most.
+// First come, first served is right as long as all who are served get done. But behind
+// thousands that will each stall until they are closed, a good client would wait for an
+// hour. So a budget that has reason to doubt its queue is wary: it serves the last to come
+// first, and keeps its last quarter from the queue, for those who come with a modest wish.
+// They do not wait at all.
 type budget struct {
+	size  int64
+	trial bool // always wary
+
 	mu      sync.Mutex
-	size    int64
 	used    int64
-	large   int64     // of used: what claims have grown to
-	over    *claim    // the one that may exceed the budget, nil if nobody does
-	waiting list.List // of *budgetWait, for take
-	growing list.List // of *budgetWait, for grow
+	ousted  time.Time // when a holder last had to give way
+	waiting list.List // of *budgetWait that hold nothing; the back came last
+	growing list.List // of *budgetWait that hold something
 }
 
-// claim is what one request holds of a budget.
-type claim struct {
-	bytes int64
-	large int64 // of bytes: by grow
-}
-
-// budgetWait is a request that waits for its share.
+// budgetWait is somebody who waits for n bytes.
 type budgetWait struct {
 	n       int64
-	claim   *claim // of grow
+	since   time.Time
 	granted chan struct{}
 }
 
-// newBudget makes a budget of size bytes.
-func newBudget(size int64) *budget { return &budget{size: size} }
+// portion is what n bytes count as. Something too large for the budget must be served too:
+// it counts as so much that there is room for small things beside it, and for no second
+// of its kind.
+func (b *budget) portion(n int64) int64 { return min(n, b.size/8*5) }
 
-// grow adds n bytes to a claim, waiting for them while the claim keeps what it
-// has.
-func (b *budget) grow(ctx context.Context, c *claim, n int64) error {
-	b.mu.Lock()
-	if (b.growing.Len() == 0 || b.over == c) && b.growLocked(c, n) {
-		b.mu.Unlock()
-		return nil
-	}
-	w := &budgetWait{n: n, claim: c, granted: make(chan struct{})}
-	place := b.growing.PushBack(w)
-	b.mu.Unlock()
+// roomyLocked reports whether n bytes more leave the last quarter alone.
+func (b *budget) roomyLocked(n int64) bool { return b.used+n <= b.size/4*3 }
 
-	select {
-	case <-w.granted:
-		return nil
-	case <-ctx.Done():
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	select {
-	case <-w.granted: // at the same moment: the claim has it, and gives it back
-	default:
-		b.growing.Remove(place)
-	}
-	b.grantLocked()
-	return fmt.Errorf("wait for request memory: %w", context.Cause(ctx))
+func (b *budget) waryLocked() bool {
+	return b.trial || !b.ousted.IsZero() && time.Since(b.ousted) < memoryTimeout
 }
 
-// growLocked grows a claim if that is possible now.
-func (b *budget) growLocked(c *claim, n int64) bool {
-	if fits := b.large+n <= b.size/2 && b.used+n <= b.size; !fits && b.over != c {
-		if b.over != nil {
-			return false
-		}
-		b.over = c
+// admitLocked takes n bytes for somebody who has just come, if it need not wait.
+func (b *budget) admitLocked(n int64) bool {
+	ok := b.waiting.Len() == 0 && b.used+n <= b.size
+	if b.waryLocked() {
+		// A quarter of what is free: any number of one size leave room for smaller ones.
+		ok = b.roomyLocked(n) || 4*n <= b.size-b.used
 	}
-	b.used += n
-	b.large += n
-	c.bytes += n
-	c.large += n
-	return true
-}
-
-// drop gives back all that a claim holds.
-func (b *budget) drop(c *claim) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.used -= c.bytes
-	b.large -= c.large
-	if b.over == c {
-		b.over = nil
-	}
-	c.bytes, c.large = 0, 0
-	b.grantLocked()
-}
-
-// modestClaim is how much a claim may hold without standing in the way of those who
-// grow: room for a batch of the largest size that topics have by default.
-const modestClaim = 2 << 20
-
-// impedes reports whether others wait for memory because of a claim. Those of take
-// wait for everybody. Those of grow come one after the other beyond the budget, so
-// that only the one that is there and those that hold much keep them.
-func (b *budget) impedes(c *claim) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.waiting.Len() > 0 || b.growing.Len() > 0 && (b.over == c || c.bytes > modestClaim)
-}
-
-// take waits for n bytes. More than the whole budget counts as the whole budget,
-// or a large request could never be served.
-func (b *budget) take(ctx context.Context, n int64) (int64, error) {
-	b.mu.Lock()
-	n = min(n, b.size)
-	if b.waiting.Len() == 0 && b.used+n <= b.size {
+	if ok {
 		b.used += n
-		b.mu.Unlock()
-		return n, nil
 	}
-	w := &budgetWait{n: n, granted: make(chan struct{})}
-	place := b.waiting.PushBack(w)
-	b.mu.Unlock()
-
-	select {
-	case <-w.granted:
-		return n, nil
-	case <-ctx.Done():
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	select {
-	case <-w.granted: // granted at the same moment: give it to the next
-		b.used -= n
-	default:
-		b.waiting.Remove(place)
-	}
-	b.grantLocked()
-	return 0, fmt.Errorf("wait for request memory: %w", context.Cause(ctx))
+	return ok
 }
 
-// tryTake takes n bytes if nobody waits and they are there.
+// tryTake is take without waiting.
 func (b *budget) tryTake(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.waiting.Len() > 0 || b.used+n > b.size {
+	return b.admitLocked(n)
+}
+
+// trySpare takes n bytes that one can do without, if there is plenty.
+func (b *budget) trySpare(n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting.Len() > 0 || !b.roomyLocked(n) {
 		return false
 	}
 	b.used += n
 	return true
 }
 
+// take waits for a portion of n bytes. Every stallCheck it asks giveUp, whose error ends
+// the wait.
+func (b *budget) take(ctx context.Context, n int64, giveUp func(wary bool, waited time.Duration) error) error {
+	b.mu.Lock()
+	if b.admitLocked(n) {
+		b.mu.Unlock()
+		return nil
+	}
+	return b.waitAndUnlock(ctx, &b.waiting, n, giveUp)
+}
+
+// grow is take for somebody who took too little and cannot give it back. Such could wait for
+// each other for ever, so one of them at a time may overdraw the budget.
+func (b *budget) grow(ctx context.Context, n int64, giveUp func(wary bool, waited time.Duration) error) error {
+	b.mu.Lock()
+	if b.used <= b.size {
+		b.used += n
+		b.mu.Unlock()
+		return nil
+	}
+	return b.waitAndUnlock(ctx, &b.growing, n, giveUp)
+}
+
+// waitAndUnlock joins a queue. After an error nothing is taken.
+func (b *budget) waitAndUnlock(ctx context.Context, queue *list.List, n int64, giveUp func(bool, time.Duration) error) (err error) {
+	w := &budgetWait{n: n, since: time.Now(), granted: make(chan struct{})}
+	place := queue.PushBack(w)
+	b.mu.Unlock()
+	tick := time.NewTicker(stallCheck)
+	defer tick.Stop()
+	for err == nil {
+		select {
+		case <-w.granted:
+			return nil
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		case <-tick.C:
+			b.mu.Lock()
+			wary := b.waryLocked()
+			b.mu.Unlock()
+			err = giveUp(wary, time.Since(w.since))
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	select {
+	case <-w.granted: // at the same moment: it goes to the next
+		b.used -= n
+	default:
+		queue.Remove(place)
+	}
+	b.grantLocked()
+	return fmt.Errorf("wait for %d bytes of memory: %w", n, err)
+}
+
+// charge counts n bytes that are in use already, whether there is room or not.
+func (b *budget) charge(n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.used += n
+}
+
 // give returns n bytes.
 func (b *budget) give(n int64) {
-	if n == 0 {
-		return
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n
 	b.grantLocked()
 }
 
-// grantLocked serves those who wait: first those of take, who hold nothing and
-// would otherwise wait until nothing large is under way.
+// grantLocked serves those who wait.
 func (b *budget) grantLocked() {
-	for e := b.waiting.Front(); e != nil; e = b.waiting.Front() {
-		w := e.Value.(*budgetWait)
-		if b.used+w.n > b.size {
-			break
-		}
-		b.waiting.Remove(e)
+	grant := func(queue *list.List, e *list.Element) {
+		w := queue.Remove(e).(*budgetWait)
 		b.used += w.n
 		close(w.granted)
 	}
-	for e := b.growing.Front(); e != nil; e = b.growing.Front() {
-		w := e.Value.(*budgetWait)
-		if !b.growLocked(w.claim, w.n) {
+	for b.growing.Len() > 0 && b.used <= b.size {
+		grant(&b.growing, b.growing.Front())
+	}
+	for b.waiting.Len() > 0 {
+		next := b.waiting.Front()
+		fits := b.used+next.Value.(*budgetWait).n <= b.size
+		if b.waryLocked() {
+			next = b.waiting.Back()
+			fits = b.roomyLocked(next.Value.(*budgetWait).n)
+		}
+		if !fits {
 			return
 		}
-		b.growing.Remove(e)
-		close(w.granted)
+		grant(&b.waiting, next)
 	}
+}
+
+// ousts reports whether a holder that makes no progress has to give way. Not to those whom a
+// wary budget has passed over for long: most likely they are no better, and it would keep the
+// processors busy to give each of them a turn.
+func (b *budget) ousts() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	last := b.waiting.Back()
+	wanted := b.growing.Len() > 0 ||
+		last != nil && (!b.waryLocked() || !b.roomyLocked(0) || time.Since(last.Value.(*budgetWait).since) <= 2*stallCheck)
+	if wanted {
+		b.ousted = time.Now()
+	}
+	return wanted
 }
 
 // inUse is what is taken at present.

@@ -65,6 +65,10 @@ func (k *configKey) check(value string) error {
 	if len(value) > math.MaxInt16 { // older versions of DescribeConfigs could not carry it
 		return fmt.Errorf("%s has a value of %d bytes: want at most %d", k.name, len(value), math.MaxInt16)
 	}
+	if k.name == overridesKey {
+		_, err := parseOverrides(value)
+		return err
+	}
 	switch k.kind {
 	case kmsg.ConfigTypeBoolean:
 		if value != "true" && value != "false" {

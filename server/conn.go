@@ -3,7 +3,6 @@ package server
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,34 +10,16 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	// handshakeTimeout is how long a new connection may take for its first
-	// request.
-	handshakeTimeout = 10 * time.Second
-	// frameTimeout is how long each piece of a request may take to arrive (its
-	// first eagerFrame bytes, then framePiece at a time): a client that sends a
-	// byte a second is dropped, and one that stops does not keep its memory.
-	frameTimeout = 30 * time.Second
-	// frameStall is how long the next eagerFrame bytes may take while others wait
-	// for memory because of them.
-	frameStall = 3 * time.Second
-	// readBuffer is the buffer of a connection's reader: small requests come
-	// several to a read; large ones bypass it.
-	readBuffer = 4 << 10
-)
-
 // Reasons why the broker closes a connection.
 var (
 	errUnknownAPI = errors.New("unknown API key or version")
 	errDraining   = errors.New("the broker is stopping")
-	errStalled    = errors.New("the request arrived too slowly while others waited for memory")
 )
 
 // client is what is known of the program at the other end.
@@ -56,6 +37,8 @@ type client struct {
 	software string
 	// produce orders the produce requests of the connection; for its reader.
 	produce produceOrder
+	// account decides about the memory that the connection gets.
+	account account
 }
 
 // host is the address the client connects from, without the port.
@@ -79,38 +62,42 @@ type conn struct {
 	calls  chan *call
 	// underWay counts the calls that were read and not yet answered.
 	underWay atomic.Int32
+	// questions are call.done of the last requests other than Produce; for the reader.
+	questions [freeCalls]chan struct{}
+	began     time.Time
+	answered  atomic.Int64 // when a call last ended, as a time.Duration since began
 
 	// ctx ends when the connection is given up.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	// draining: read nothing more, answer what was read.
-	draining chan struct{}
-	drain    func()
 }
 
 // call is a request on its way through a connection.
 type call struct {
-	request *request
-	finish  func(context.Context) (kmsg.Response, error) // of api.begin
-	charge  claim                                        // of node.budget
-	cost    int64                                        // taken from node.decoding
-	done    chan struct{}                                // closed when answered
+	request              *request
+	finish               func(context.Context) (kmsg.Response, error) // of api.begin
+	memory, answerMemory claim
+	done                 chan struct{} // closed when answered
 }
 
 func newConn(n *node, c net.Conn) *conn {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	draining := make(chan struct{})
-	drain := sync.OnceFunc(func() { close(draining); c.SetReadDeadline(time.Unix(1, 0)) })
 	made := &conn{
 		node: n, net: c, ctx: ctx, cancel: cancel,
-		client:   &client{local: c.LocalAddr().String(), remote: c.RemoteAddr().String(), number: n.accepted.Add(1), renew: drain},
-		logger:   n.logger.With("client", c.RemoteAddr().String()),
-		calls:    make(chan *call, n.settings.inFlight),
-		draining: draining,
-		drain:    drain,
+		client: &client{local: c.LocalAddr().String(), remote: c.RemoteAddr().String(), number: n.accepted.Add(1)},
+		logger: n.logger.With("client", c.RemoteAddr().String()),
+		calls:  make(chan *call, n.settings.inFlight),
+		began:  time.Now(),
 	}
 	made.client.pressed = func() bool { return made.underWay.Load() > 1 }
+	made.client.renew = made.drain
 	return made
+}
+
+// drain lets the connection read nothing more, and answer what was read.
+func (c *conn) drain() {
+	c.client.account.draining.Store(true)
+	c.net.SetReadDeadline(time.Unix(1, 0))
 }
 
 // serve runs the connection until it ends. It returns when both goroutines have.
@@ -128,8 +115,8 @@ func (c *conn) serve() {
 	close(c.calls)
 	<-answered
 	c.cancel(errDraining)
-	if !quiet(err) {
-		c.logger.Warn("closed a client connection", "err", err)
+	if err := context.Cause(c.ctx); !quiet(err) { // the first reason, of either goroutine
+		c.node.complaints.warn(c.logger, "closed a client connection", "err", err)
 	}
 }
 
@@ -143,7 +130,7 @@ func quiet(err error) bool {
 func (c *conn) read() (err error) {
 	defer c.recover(&err)
 	reader := bufio.NewReaderSize(c.net, readBuffer)
-	var ordered *call // the last request that later ones must not overtake
+	var ordered chan struct{} // call.done of the last request that later ones must not overtake
 	for wait := handshakeTimeout; ; wait = c.node.settings.idle {
 		next, err := c.readCall(reader, wait)
 		if err != nil {
@@ -151,12 +138,12 @@ func (c *conn) read() (err error) {
 		}
 		if next.request.api.begin == nil {
 			if next.request.api.stream == nil {
-				ordered = next
+				ordered = next.done
 			}
 		} else {
 			// Produce overtakes a long poll before it, nothing else: what a client
 			// sent earlier may have made the topic that it now writes to.
-			if ordered != nil && !c.wait(ordered.done) {
+			if ordered != nil && !c.wait(ordered) {
 				c.release(next)
 				return context.Cause(c.ctx)
 			}
@@ -182,165 +169,19 @@ func (c *conn) wait(done <-chan struct{}) bool {
 	}
 }
 
-// readCall reads and decodes one request. idle bounds the wait for its first
-// byte; 0 is no bound.
-func (c *conn) readCall(reader *bufio.Reader, idle time.Duration) (*call, error) {
-	if err := c.awaitFrame(reader, idle); err != nil {
-		return nil, err
-	}
-	var prefix [4]byte
-	if _, err := io.ReadFull(reader, prefix[:]); err != nil {
-		return nil, c.readError(err)
-	}
-	size, err := frameLength(prefix, c.node.settings.requestMaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.checkSize(reader, size); err != nil {
-		return nil, err
-	}
-	// Memory is taken for what a client sends, not for what it says it will: a few
-	// connections that only claim to send 100 MiB must not stop all the others.
-	charge, err := c.node.budget.take(c.ctx, int64(min(size, eagerFrame)))
-	if err != nil {
-		return nil, err
-	}
-	next := &call{charge: claim{bytes: charge}, done: make(chan struct{})}
-	c.underWay.Add(1)
-	if err := c.readBody(reader, size, next); err != nil {
-		c.release(next)
-		return nil, err
-	}
-	return next, nil
-}
-
-// checkSize refuses a large request that does not write records before it is read.
-func (c *conn) checkSize(reader *bufio.Reader, size int) error {
-	if size <= maxOrdinaryFrame {
-		return nil
-	}
-	if err := c.readBy(frameTimeout); err != nil {
-		return err
-	}
-	first, err := reader.Peek(2)
-	if err != nil {
-		return c.readError(err)
-	}
-	key := int16(binary.BigEndian.Uint16(first))
-	if key == keyProduce {
-		return nil
-	}
-	return fmt.Errorf("%w: %d for a request with API key %d, allowed are %d", errFrameLength, size, key, maxOrdinaryFrame)
-}
-
-// awaitFrame waits for the length of the next frame. A connection is idle only
-// while nothing of it is under way: a member may wait longer for its group.
-func (c *conn) awaitFrame(reader *bufio.Reader, idle time.Duration) error {
-	for {
-		if err := c.readBy(idle); err != nil {
-			return err
-		}
-		_, err := reader.Peek(4)
-		if err == nil {
-			return nil
-		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) || reader.Buffered() > 0 || c.underWay.Load() == 0 {
-			return c.readError(err)
-		}
-	}
-}
-
-// readBody reads and decodes what follows the length.
-func (c *conn) readBody(reader *bufio.Reader, size int, next *call) error {
-	fill := func(p []byte) error { return c.fill(reader, p, &next.charge) }
-	frame, err := readFrame(size, fill, func(n int) error { return c.node.budget.grow(c.ctx, &next.charge, int64(n)) })
-	if err != nil {
-		return err
-	}
-	request, cost, err := decode(c.node.apis, frame)
-	if err != nil {
-		return err
-	}
-	request.client, request.at = c.client, c.node.now()
-	next.request = request
-	if cost > freeDecoding {
-		next.cost, err = c.node.decoding.take(c.ctx, cost)
-	}
-	return err
-}
-
-// fill reads one piece of a request. It has frameTimeout to arrive; a client that
-// stops, or trickles, gives way to those who wait for the memory that it holds; not
-// with a batch of ordinary size, for which a thin line needs its time, to those who
-// send something large.
-func (c *conn) fill(reader *bufio.Reader, p []byte, held *claim) error {
-	for end := time.Now().Add(frameTimeout); ; {
-		left := time.Until(end)
-		if left <= 0 {
-			return c.readError(os.ErrDeadlineExceeded)
-		}
-		if err := c.readBy(min(left, frameStall)); err != nil {
-			return err
-		}
-		n, err := io.ReadFull(reader, p)
-		p = p[n:]
-		switch {
-		case err == nil:
-			return nil
-		case !errors.Is(err, os.ErrDeadlineExceeded):
-			return c.readError(err)
-		case n < eagerFrame && left > frameStall && c.node.budget.impedes(held):
-			return c.readError(errStalled)
-		}
-	}
-}
-
-// freeDecoding is the decoding cost that is not accounted for.
-const freeDecoding = 16 << 10
-
-// readBy sets the deadline of the next read.
-func (c *conn) readBy(d time.Duration) error {
-	var at time.Time
-	if d > 0 {
-		at = time.Now().Add(d)
-	}
-	if err := c.net.SetReadDeadline(at); err != nil {
-		return c.readError(err)
-	}
-	select {
-	case <-c.draining: // which may have set its own deadline before ours
-		return errDraining
-	default:
-		return nil
-	}
-}
-
-// readError tells a stop of the broker from a failure of the connection.
-func (c *conn) readError(err error) error {
-	select {
-	case <-c.draining:
-		return errDraining
-	default:
-		return fmt.Errorf("read request: %w", err)
-	}
-}
-
 // answer is the answering goroutine.
 func (c *conn) answer() {
-	out := sink{conn: c.net, raw: newSendfiler(c.net, c.node.sendSlots), node: c.node}
+	out := newSink(c.net, c.node, &c.client.account)
 	failed := false
 	for next := range c.calls {
 		if failed {
 			c.abandon(next)
 			continue
 		}
-		if err := c.answerCall(&out, next); err != nil {
+		if err := c.answerCall(out, next); err != nil {
 			failed = true
 			c.cancel(err)
 			c.net.Close() // wakes the reader, which ends the queue
-			if !quiet(err) {
-				c.logger.Warn("closed a client connection", "err", err)
-			}
 		}
 		c.release(next)
 	}
@@ -360,12 +201,35 @@ func (c *conn) abandon(next *call) {
 // answerCall produces one answer and writes it.
 func (c *conn) answerCall(out *sink, next *call) (err error) {
 	defer c.recover(&err)
-	a, err := c.run(next)
+	a, err := c.runWithin(next)
 	if err != nil || a == nil {
 		return err
 	}
 	defer a.close()
 	return out.write(a)
+}
+
+// runWithin is run within the memory for answers. How large an answer is shows when it is
+// made. If there is no room for it then, it is thrown away and made again when there is;
+// that of a request which has changed something must be kept, and is counted all the same.
+func (c *conn) runWithin(next *call) (*answer, error) {
+	a, err := c.run(next)
+	api := next.request.api
+	if a == nil || a.size <= allowance || api.stream != nil { // which sees to its memory itself
+		return a, err
+	}
+	held := &next.answerMemory
+	*held = c.node.memory.claim(&c.client.account, forAnswers)
+	if size := a.size; api.repeatable() && !held.tryCover(size) {
+		if err := held.cover(c.ctx, size); err != nil {
+			return nil, err
+		}
+		if a, err = c.run(next); a == nil {
+			return nil, err
+		}
+	}
+	held.charge(a.size)
+	return a, nil
 }
 
 // run executes or finishes a call. A nil answer is no answer.
@@ -389,8 +253,12 @@ func (c *conn) run(next *call) (*answer, error) {
 
 // release returns what a call holds and lets later ones pass.
 func (c *conn) release(next *call) {
-	c.node.budget.drop(&next.charge)
-	c.node.decoding.give(next.cost)
+	if next.request != nil && next.memory.purpose == forRecords {
+		c.client.account.produced.Add(int64(next.request.size))
+	}
+	next.memory.shrink(0)
+	next.answerMemory.shrink(0)
+	c.answered.Store(int64(time.Since(c.began)))
 	c.underWay.Add(-1)
 	close(next.done)
 }

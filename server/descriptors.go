@@ -32,3 +32,12 @@ func openConnections(limit int64) int {
 	}
 	return int(min(max(1, limit/2-limit/16), math.MaxInt32))
 }
+
+// httpConnections says how many connections the HTTP address keeps, of that part.
+func httpConnections(limit int64) int {
+	const least, most = 8, 256
+	if limit <= 0 {
+		return most
+	}
+	return int(min(max(least, limit/64), most))
+}

@@ -29,13 +29,6 @@ func TestOpenConnections(t *testing.T) {
 			t.Errorf("limit %d: %d connections, want %d", limit, got, want)
 		}
 	}
-	settings, err := newBrokerSettings(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if limit := fileLimit(); limit > 0 && int64(settings.maxConnections) > limit/2 {
-		t.Errorf("%d connections for %d descriptors", settings.maxConnections, limit)
-	}
 }
 
 // Why there are no groups stands in the log, and does not fill it.

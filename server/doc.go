@@ -10,7 +10,7 @@
 //	             └─► prepare ─► queue in order ─► committed ─┘
 //	                 (check, compress)
 //
-// Each connection has two goroutines. The reader (conn.go) checks a frame's
+// Each connection has two goroutines. The reader (receive.go) checks a frame's
 // length before anything is allocated, takes its memory from the node's budget,
 // walks the body against its shape (scan.go) and only then lets kmsg decode it.
 // The answerer runs the handlers one after the other, so answers keep the order
@@ -26,7 +26,9 @@
 // from it. Beside the handlers:
 //
 //   - broker.go, config.go   a whole broker: Open, Close, Kill
-//   - listener.go, conn.go   connections, limits and time-outs
+//   - listener.go, conn.go, receive.go   connections and their time-outs
+//   - connlimits.go, descriptors.go      how many of them; complaints.go logs what they do wrong
+//   - memory.go, budget.go   what requests and answers may hold, whatever clients do
 //   - frame.go, scan.go, shapes.go   what comes in, before it is decoded
 //   - answer.go, sendfile_*.go       what goes out; segment files by sendfile
 //   - fetch_encode.go, fetch_session.go, inflate.go   the parts of Fetch
@@ -49,8 +51,8 @@
 // its no-op is applied, because before that its high watermark may lie below
 // records that were acknowledged.
 //
-// No length or count from the network is believed: frames are allocated, and their
-// memory taken, as their bytes arrive (budget.go); only Produce may be large; bodies are walked before they are decoded, decompression is
+// No length or count from the network is believed: frames are allocated
+// as their bytes arrive; only Produce may be large; bodies are walked before they are decoded, decompression is
 // bounded by its output, and memory is taken from budgets of the node. What a
 // client sends can end its own connection, never the broker: handlers run under
 // recover.

@@ -533,10 +533,8 @@ func newTestNode(t testing.TB, brokers int, settings map[string]string) *testNod
 		if err := n.groups.close(); err != nil {
 			t.Error(err)
 		}
-		for _, b := range []*budget{n.budget, n.decoding} {
-			if used := b.inUse(); used != 0 {
-				t.Errorf("%d bytes of request memory were never given back", used)
-			}
+		if used := n.memory.inUse(); used != 0 {
+			t.Errorf("%d bytes of request memory were never given back", used)
 		}
 	})
 	return test
@@ -566,13 +564,6 @@ func (n *testNode) call(t testing.TB, req kmsg.Request) kmsg.Response {
 	c := dial(t, n.addr)
 	defer c.close()
 	return c.request(t, req)
-}
-
-// contended reports whether anybody waits for memory.
-func (b *budget) contended() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.waiting.Len() > 0 || b.growing.Len() > 0
 }
 
 // eventually polls until the condition holds.

@@ -7,11 +7,9 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"runtime"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -451,7 +449,7 @@ func TestRecordsAreSentFromTheFile(t *testing.T) {
 	sender.Go(func() {
 		defer left.Close()
 		slice := log.Slice{File: p.log.file, Length: int64(len(want))}
-		out := sink{conn: left, raw: newSendfiler(left, n.sendSlots), node: n.node}
+		out := newSink(left, n.node, &account{})
 		if err := out.slice(&slice); err != nil {
 			t.Error(err)
 		}
@@ -492,7 +490,7 @@ func TestSendfileInSmallSteps(t *testing.T) {
 	sender.Go(func() {
 		defer served.Close()
 		slice := log.Slice{File: records.file, Position: 1000, Length: int64(len(want)) - 1000}
-		out := sink{conn: served, raw: newSendfiler(served, n.sendSlots), node: n.node}
+		out := newSink(served, n.node, &account{})
 		if err := out.slice(&slice); err != nil {
 			t.Error(err)
 		}
@@ -501,21 +499,6 @@ func TestSendfileInSmallSteps(t *testing.T) {
 	if err != nil || !bytes.Equal(got, want[1000:]) {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
-}
-
-// A client that reads nothing is given up; what its answer held is released.
-func TestClientThatNeverReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		left, right := net.Pipe()
-		defer right.Close()
-		out := sink{conn: left, node: &node{}}
-		a := &answer{}
-		a.addBytes(make([]byte, 100))
-		began := time.Now()
-		if err := out.write(a); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != writeStall {
-			t.Fatalf("%v after %s", err, time.Since(began))
-		}
-	})
 }
 
 // A stop of the broker ends long polls and members that wait for a rebalance.

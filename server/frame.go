@@ -63,9 +63,8 @@ func frameLength(prefix [4]byte, limit int32) (int, error) {
 }
 
 // readFrame reads size bytes, which were checked by frameLength, by fill. Beyond
-// eagerFrame the frame grows as its bytes arrive: claim is called before that many
-// bytes more are allocated, and its error, as that of fill, ends the read.
-func readFrame(size int, fill func([]byte) error, claim func(n int) error) ([]byte, error) {
+// eagerFrame the frame grows as its bytes arrive.
+func readFrame(size int, fill func([]byte) error) ([]byte, error) {
 	frame := make([]byte, min(size, eagerFrame))
 	if err := fill(frame); err != nil {
 		return nil, err
@@ -73,9 +72,6 @@ func readFrame(size int, fill func([]byte) error, claim func(n int) error) ([]by
 	for len(frame) < size {
 		arrived := len(frame)
 		room := min(size, frameGrowth*arrived)
-		if err := claim(room - arrived); err != nil {
-			return nil, err
-		}
 		grown := make([]byte, room)
 		copy(grown, frame)
 		frame = grown

@@ -53,6 +53,7 @@ func newHTTPServer(b *Broker, l net.Listener) *httpServer {
 	mux.HandleFunc("/debug/pprof/symbol", onLoopback(pprof.Symbol))
 	mux.HandleFunc("/debug/pprof/trace", onLoopback(pprof.Trace))
 	s.server = &http.Server{Handler: mux, ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdle, MaxHeaderBytes: httpHeaderBytes}
+	s.server.ConnState = limitHTTP(httpConnections(fileLimit()))
 	return s
 }
 

@@ -1,11 +1,9 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -68,16 +66,13 @@ const (
 	inflateRatio = 8
 	// minInflateRoom is the least room for an inflated batch.
 	minInflateRoom = 64 << 10
-	// inflateWait is how long a fetch waits for memory before its answer is empty;
-	// once, however many partitions it names and however often it looks at them.
-	inflateWait = time.Second
 )
 
 // inflate replaces the result's records by inflated ones where the client needs
 // that. What does not fit into the node's memory budget is left for the next
 // fetch; a batch above the topic's limit is sent as stored, so that the client
 // names the codec it lacks.
-func (f *fetching) inflate(ctx context.Context, result *fetchResult, s *topicSettings) *failure {
+func (f *fetching) inflate(result *fetchResult, s *topicSettings) *failure {
 	if result.size == 0 || s.inflate == "auto" && f.body.Version >= zstdVersion && decodesAll(f.client.software) ||
 		s.inflate == "never" && f.body.Version >= zstdVersion {
 		return nil
@@ -101,7 +96,7 @@ func (f *fetching) inflate(ctx context.Context, result *fetchResult, s *topicSet
 		if failure != nil {
 			return failure
 		}
-		more, err := f.addBatch(ctx, result, s, b, out)
+		more, err := f.addBatch(result, s, b, out)
 		if err != nil {
 			return readFailure(err)
 		}
@@ -141,33 +136,32 @@ func (f *fetching) batchAt(result *fetchResult, at int64, s *topicSettings) (sto
 // addBatch appends a batch to out, inflated or as it is. Memory is taken before it
 // is used: for what is read from the file, and for what may come out; the answer
 // keeps only what did come out. nil ends the answer, for lack of memory.
-func (f *fetching) addBatch(ctx context.Context, result *fetchResult, s *topicSettings, b storedBatch, out []byte) ([]byte, error) {
+func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch, out []byte) ([]byte, error) {
 	read := int64(0)
 	if result.slice.File != nil {
 		read = b.size
 	}
-	// Never so much that the memory which this very fetch and other long polls hold
-	// would have to come back first: it would wait for ever, and all behind it.
+	// One answer at a time may be larger than its budget, but not by any amount.
 	limit := min(s.inflatedBytes, f.node.settings.requestMemory/2-read-segment.HeaderSize)
 	room := min(max(inflateRatio*b.size, minInflateRoom), limit)
 	for {
 		if !b.inflate || limit <= 0 {
 			room = b.size
 		}
-		taken, ok := f.reserve(ctx, read+segment.HeaderSize+room, len(out) > 0 || f.bytes > 0)
-		if !ok {
+		taken := read + segment.HeaderSize + room
+		if !f.memory.use(taken) {
 			return nil, nil
 		}
 		frame, err := sliceBytes(&result.slice, b.position, make([]byte, read))
 		if err != nil {
-			f.node.budget.give(taken)
+			f.memory.unuse(taken)
 			return nil, err
 		}
 		frame = frame[:b.size]
 		if b.inflate && limit > 0 {
 			plain, err := segment.Inflate(frame, room)
 			if errors.Is(err, segment.ErrInflatedTooLarge) {
-				f.node.budget.give(taken)
+				f.memory.unuse(taken)
 				if b.inflate = room < limit; b.inflate {
 					room = min(inflateRatio*room, limit)
 				}
@@ -178,25 +172,9 @@ func (f *fetching) addBatch(ctx context.Context, result *fetchResult, s *topicSe
 			}
 		}
 		keep := min(int64(len(frame)), taken)
-		f.held += keep
-		f.node.budget.give(taken - keep)
+		f.memory.unuse(taken - keep)
 		return append(out, frame...), nil
 	}
-}
-
-// reserve takes memory for a batch. With something in the answer already, or held,
-// it does not wait for it, nor after it has waited in vain; nor for ever otherwise,
-// because requests that came after this one on its connection may hold the memory
-// until this one is answered.
-func (f *fetching) reserve(ctx context.Context, size int64, started bool) (int64, bool) {
-	if started || f.held > 0 || f.short {
-		return size, f.node.budget.tryTake(size)
-	}
-	ctx, cancel := context.WithTimeout(ctx, inflateWait)
-	defer cancel()
-	taken, err := f.node.budget.take(ctx, size)
-	f.short = err != nil
-	return taken, err == nil
 }
 
 // sliceBytes is a slice's content from a position on: that of len(into) bytes read

@@ -2,12 +2,8 @@ package server
 
 import (
 	"bytes"
-	"context"
-	"log/slog"
 	"runtime"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -46,8 +42,9 @@ func TestInflateTakesMemoryFirst(t *testing.T) {
 	p.log.inFile(t, n)
 	p.fill(stored)
 	f := &fetching{node: n.node, body: fetchRequest(12, fetchTopicOf("t", topic.ID, 0)), client: &client{}}
+	f.memory.claim = n.memory.claim(&f.client.account, forAnswers)
 	settings := n.topics.get(topic)
-	inflate := func(ctx context.Context) (fetchResult, uint64) {
+	inflate := func() (fetchResult, uint64) {
 		t.Helper()
 		slice, err := p.log.Read(0, 1, 1<<20, true)
 		if err != nil {
@@ -56,25 +53,22 @@ func TestInflateTakesMemoryFirst(t *testing.T) {
 		result := fetchResult{slice: slice, size: sliceSize(&slice)}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		if failure := f.inflate(ctx, &result, settings); failure != nil {
+		if failure := f.inflate(&result, settings); failure != nil {
 			t.Fatal(failure)
 		}
 		runtime.ReadMemStats(&after)
 		return result, after.TotalAlloc - before.TotalAlloc
 	}
-	all, err := n.budget.take(t.Context(), n.settings.requestMemory)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if result, used := inflate(t.Context()); result.size != 0 || used > size/4 {
+	b := &n.memory.budgets[forAnswers][onTrial]
+	b.charge(b.size)
+	if result, used := inflate(); result.size != 0 || used > size/4 {
 		t.Errorf("without memory: an answer of %d bytes, %d allocated", result.size, used)
 	}
-	n.budget.give(all)
-	result, _ := inflate(t.Context())
-	if result.size < size || f.held < result.size || n.budget.inUse() != f.held {
-		t.Errorf("an answer of %d bytes holds %d, %d are taken", result.size, f.held, n.budget.inUse())
+	b.give(b.size)
+	got := n.call(t, f.body).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	if len(got.RecordBatches) < size {
+		t.Errorf("with memory: an answer of %d bytes", len(got.RecordBatches))
 	}
-	f.release()
 }
 
 // What needs no inflating is not read for a client that is not known to read every
@@ -123,42 +117,4 @@ func TestMixedBatchesAreInflatedInOrder(t *testing.T) {
 			rest = rest[h.FrameSize():]
 		}
 	}
-}
-
-// A fetch that finds no memory waits for it once, not for each of its partitions
-// and not each time it looks at them again.
-func TestFetchWaitsForMemoryOnce(t *testing.T) {
-	stored, _, err := segment.Compress(bigBatch(), segment.CodecZstd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	synctest.Test(t, func(t *testing.T) {
-		settings, err := newBrokerSettings(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c := newFakeCluster(t, 1)
-		n := &testNode{node: newNode(c, settings, slog.New(slog.DiscardHandler)), cluster: c} // without a listener, whose goroutines hold the fake clock
-		n.stopping, n.draining = t.Context(), t.Context()
-		topic := n.topic(t, "t", 4, nil)
-		for i := range int32(4) {
-			c.partition("t", i).fill(stored)
-		}
-		all, err := n.budget.take(t.Context(), settings.requestMemory)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body := fetchRequest(12, fetchTopicOf("t", topic.ID, 0, 1, 2, 3))
-		body.MaxWaitMillis = 100
-		f := &fetching{node: n.node, body: body, client: &client{}, wanted: requested(body)}
-		begin := time.Now()
-		if err := f.poll(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if took := time.Since(begin); took != inflateWait+100*time.Millisecond || f.bytes != 0 {
-			t.Errorf("%d bytes after %v, want none after one wait for memory and max_wait", f.bytes, took)
-		}
-		f.release()
-		n.budget.give(all)
-	})
 }

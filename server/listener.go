@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -22,6 +23,8 @@ type listener struct {
 	node   *node
 	net    net.Listener
 	logger *slog.Logger
+	// files is fileLimit. It is asked again and again: prlimit changes it while a process runs.
+	files func() int64
 
 	mu struct {
 		sync.Mutex
@@ -34,7 +37,7 @@ type listener struct {
 }
 
 func newListener(n *node, l net.Listener) *listener {
-	ln := &listener{node: n, net: l, logger: n.logger, stop: make(chan struct{})}
+	ln := &listener{node: n, net: l, logger: n.logger, files: fileLimit, stop: make(chan struct{})}
 	ln.mu.conns = map[*conn]struct{}{}
 	ln.mu.hosts = map[string]int{}
 	return ln
@@ -59,7 +62,7 @@ func (l *listener) start() error {
 func (l *listener) accept() {
 	backoff := acceptBackoffMin
 	for {
-		c, err := l.net.Accept()
+		c, err := l.next()
 		if err == nil {
 			backoff = acceptBackoffMin
 			l.take(c)
@@ -68,7 +71,11 @@ func (l *listener) accept() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		l.logger.Warn("accept a client connection", "err", err, "again_in", backoff, "descriptors_used_up", errors.Is(err, syscall.EMFILE))
+		message := "accept a client connection"
+		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+			message = "file descriptors are running out: new clients wait; raise the limit (ulimit -n, LimitNOFILE)"
+		}
+		l.node.complaints.warn(l.logger, message, "err", err, "connections", l.connections(), "again_in", backoff)
 		select {
 		case <-time.After(backoff):
 		case <-l.stop:
@@ -76,6 +83,14 @@ func (l *listener) accept() {
 		}
 		backoff = min(2*backoff, acceptBackoffMax)
 	}
+}
+
+// next accepts a connection, but not with a descriptor that is meant for storage.
+func (l *listener) next() (net.Conn, error) {
+	if limit := l.files(); l.connections() >= openConnections(limit) {
+		return nil, fmt.Errorf("%w: clients have their share of %d", syscall.EMFILE, limit)
+	}
+	return l.net.Accept()
 }
 
 // take serves a connection, or closes it if there are too many.
@@ -86,14 +101,17 @@ func (l *listener) take(c net.Conn) {
 	}
 	cn := newConn(l.node, c)
 	l.mu.Lock()
-	refuse := l.mu.stopping || len(l.mu.conns) >= l.node.current().maxConnections ||
-		l.mu.hosts[host] >= l.node.current().maxPerAddress
+	key, limit := l.node.current().connectionLimit(host, len(l.mu.conns), l.mu.hosts[host])
+	refuse := l.mu.stopping || key != ""
 	if !refuse {
 		l.mu.conns[cn] = struct{}{}
 		l.mu.hosts[host]++
 		l.wg.Add(1)
 	}
 	l.mu.Unlock()
+	if key != "" {
+		l.node.complaints.warn(cn.logger, "refused a client connection: there are too many", "config", key, "limit", limit)
+	}
 	if refuse {
 		cn.cancel(errDraining)
 		c.Close()

@@ -38,10 +38,10 @@ type node struct {
 	dataDir    string
 	apis       []api // what is announced and dispatched
 
-	loopback sync.Once // the warning about addresses that remote clients cannot use
+	complaints complaints
+	loopback   sync.Once // the warning about addresses that remote clients cannot use
 
-	budget    *budget // frames of requests, and what is inflated for answers
-	decoding  *budget // requests once decoded
+	memory    *memory // of requests and answers
 	sendSlots chan struct{}
 	processor chan struct{} // slots for checking and compressing batches
 	topics    *topicCache
@@ -69,7 +69,7 @@ type node struct {
 func newNode(c cluster, settings *brokerSettings, logger *slog.Logger) *node {
 	n := &node{
 		cluster: c, settings: settings, logger: logger, now: time.Now, random: rand.IntN,
-		budget: newBudget(settings.requestMemory), decoding: newBudget(settings.requestMemory),
+		memory:    newMemory(settings.requestMemory, openSegments(fileLimit())),
 		sendSlots: make(chan struct{}, sendfileSlots),
 		processor: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		live:      &liveSettings{node: c.Node(), started: settings},

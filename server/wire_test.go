@@ -1,21 +1,16 @@
 package server
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"io"
 	"net"
 	"os"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/millrace/millrace/segment"
 )
 
 // wire is a client that writes frames by hand.
@@ -250,127 +245,6 @@ func TestSlowClientIsDropped(t *testing.T) {
 	eventually(t, "the connection is forgotten", func() bool { return n.ln.connections() == 0 })
 }
 
-// Connections that only claim to send large requests take no memory from others.
-func TestClaimedLengthsTakeNoMemory(t *testing.T) {
-	n := newTestNode(t, 1, map[string]string{"socket.request.max.bytes": "1048576", "millrace.request.memory.bytes": "1048576"})
-	const claims = 4
-	for range claims {
-		c := dial(t, n.addr)
-		defer c.close()
-		if _, err := c.Write([]byte{0, 0x10, 0, 0}); err != nil { // 1 MiB, of which nothing comes
-			t.Fatal(err)
-		}
-	}
-	eventually(t, "the lengths have been read", func() bool { return n.budget.inUse() >= claims*eagerFrame })
-	n.call(t, kmsg.NewPtrApiVersionsRequest())
-}
-
-// Clients that send the beginning of something large and stop hold no more than
-// that; while others wait for memory they have to go.
-func TestStalledRequestsStopNobody(t *testing.T) {
-	n := newTestNode(t, 1, map[string]string{"socket.request.max.bytes": "1048576", "millrace.request.memory.bytes": "1048576"})
-	n.topic(t, "t", 1, nil)
-	const stalled = 3
-	for range stalled {
-		c := dial(t, n.addr)
-		defer c.close()
-		c.write(t, []byte{0, 0x10, 0, 0}) // 1 MiB
-		c.write(t, make([]byte, eagerFrame+1))
-	}
-	eventually(t, "they wait for more memory", n.budget.contended)
-	n.call(t, kmsg.NewPtrApiVersionsRequest()) // small requests never wait for them
-	if got := n.produceOne(t, produceRequest("t", 0, segment.Build([]segment.Record{{Value: noise(700_000)}}, segment.BuildOptions{}))); got.ErrorCode != 0 {
-		t.Fatalf("code %d", got.ErrorCode)
-	}
-}
-
-// While nobody waits for its memory, a slow client has its time.
-func TestSlowRequestIsReadWhileThereIsMemory(t *testing.T) {
-	n := newTestNode(t, 1, nil)
-	n.topic(t, "t", 1, nil)
-	c := dial(t, n.addr)
-	defer c.close()
-	whole := frame(1, produceRequest("t", 0, segment.Build([]segment.Record{{Value: noise(200_000)}}, segment.BuildOptions{})))
-	c.write(t, whole[:eagerFrame+100])
-	<-time.After(frameStall + frameStall/4)
-	c.write(t, whole[eagerFrame+100:])
-	if id, _ := c.receive(t); id != 1 {
-		t.Fatalf("answer to request %d", id)
-	}
-}
-
-// A slow client with a batch of ordinary size has its time too while others wait
-// with something large: they get past it.
-func TestSlowRequestIsReadWhileLargeOnesGrow(t *testing.T) {
-	n := newTestNode(t, 1, nil)
-	n.topic(t, "t", 1, nil)
-	c := dial(t, n.addr)
-	defer c.close()
-	whole := frame(1, produceRequest("t", 0, segment.Build([]segment.Record{{Value: noise(1_000_000)}}, segment.BuildOptions{})))
-	c.write(t, whole[:8*eagerFrame+100])
-	eventually(t, "the rest of the batch is awaited", func() bool { return n.budget.inUse() > 8*eagerFrame })
-	var half, over, third claim // the last waits until the one before it is done
-	var waiter sync.WaitGroup
-	for _, large := range []*claim{&half, &over, &third} {
-		waiter.Go(func() {
-			if err := n.budget.grow(t.Context(), large, n.settings.requestMemory/2-(2<<20)); err != nil {
-				t.Error(err)
-			}
-		})
-		if large != &third {
-			waiter.Wait()
-		}
-	}
-	eventually(t, "somebody waits to grow", n.budget.contended)
-	<-time.After(frameStall + frameStall/4)
-	if !n.budget.contended() {
-		t.Error("nobody waits any more")
-	}
-	c.write(t, whole[8*eagerFrame+100:])
-	if id, _ := c.receive(t); id != 1 {
-		t.Errorf("answer to request %d", id)
-	}
-	n.budget.drop(&half)
-	n.budget.drop(&over)
-	waiter.Wait()
-	n.budget.drop(&third)
-}
-
-// Who keeps others from the memory gives way to them: everybody to those who hold
-// nothing, the one beyond the budget and who holds much to those who grow.
-func TestWhoImpedesOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBudget(32 << 20)
-		var small, much, over, waits claim
-		for _, row := range []struct {
-			c *claim
-			n int64
-		}{{&small, modestClaim}, {&much, modestClaim + 1}, {&over, 20 << 20}} {
-			if err := b.grow(t.Context(), row.c, row.n); err != nil {
-				t.Fatal(err)
-			}
-		}
-		check := func(state string, want ...bool) {
-			t.Helper()
-			for i, c := range []*claim{&small, &much, &over} {
-				if got := b.impedes(c); got != want[i] {
-					t.Errorf("%s: claim %d impedes others: %v, want %v", state, i, got, want[i])
-				}
-			}
-		}
-		check("nobody waits", false, false, false)
-		ctx, cancel := context.WithCancel(t.Context())
-		go b.grow(ctx, &waits, 1)
-		synctest.Wait()
-		check("one waits to grow", false, true, true)
-		go b.take(ctx, 20<<20)
-		synctest.Wait()
-		check("one waits with nothing", true, true, true)
-		cancel()
-		synctest.Wait()
-	})
-}
-
 // Only a request that carries records may be large, and it is refused for its
 // length and key alone.
 func TestLargeRequestsWithoutRecordsAreRefused(t *testing.T) {
@@ -382,13 +256,10 @@ func TestLargeRequestsWithoutRecordsAreRefused(t *testing.T) {
 		c.write(t, binary.BigEndian.AppendUint16(head, key))
 		c.expectClosed(t)
 	}
-	if used := n.budget.inUse(); used != 0 {
-		t.Errorf("%d bytes were taken", used)
-	}
 	c := dial(t, n.addr)
 	defer c.close()
-	c.write(t, binary.BigEndian.AppendUint16(head, keyProduce))
-	eventually(t, "the records are awaited", func() bool { return n.budget.inUse() == eagerFrame })
+	c.write(t, append(head, make([]byte, readBuffer)...))
+	eventually(t, "the records are awaited", func() bool { return n.memory.inUse() > maxOrdinaryFrame })
 }
 
 // A fetch that wants no bytes at least is answered at once.
