@@ -100,7 +100,7 @@ func (l *Log) recoverLast(at startPlace, claim func() error) error {
 		l.recovery.CutBytes = report.Cut
 		l.options.Logger.Warn("cut the unfinished end of a log", "topic", l.identity.Topic,
 			"partition", l.identity.Partition, "file", segment.LogName(p.base), "position", report.Position,
-			"bytes", report.Cut, "class", report.Class.String(), "why", report.Detail)
+			"bytes", report.Cut, "class", report.Class.String(), "reason", report.Detail)
 	}
 	if size, err := w.File().Size(); err == nil && size < w.End().Position {
 		l.suspect(segment.LogName(p.base))

@@ -17,7 +17,7 @@ func (h *Host) reportAside() {
 	for why, folders := range aside {
 		slices.Sort(folders)
 		h.logger.Warn("set aside folders of replicas; they are kept", "folders", len(folders), "first", folders[:min(len(folders), maxTold)],
-			"in", filepath.Join(h.config.DataDir, "quarantine"), "why", why)
+			"in", filepath.Join(h.config.DataDir, "quarantine"), "reason", why)
 	}
 }
 

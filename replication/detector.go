@@ -313,7 +313,7 @@ func (q *inquiry) round(wait time.Duration) time.Duration {
 		q.turns[group] = time.Now().Add(campaignAgain + others - turn)
 	}
 	if elections > 0 || first && len(q.turns) > 0 {
-		q.detector.logger.Info("a broker that led groups is down", "node", int32(q.node), "verdict", q.detector.network.Verdict(q.node).String(),
+		q.detector.logger.Info("a broker that led groups is down", "peer", int32(q.node), "verdict", q.detector.network.Verdict(q.node).String(),
 			"groups", len(q.asked), "agreed", len(q.turns), "elections", elections)
 	}
 	return wait

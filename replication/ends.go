@@ -136,7 +136,7 @@ func (h *Host) judgeEnd(a assignment, l *log.Log) error {
 		return nil
 	}
 	h.healer.found.Add(1)
-	h.logger.Error("a replica's log is shorter than it was: its files are older copies, or corrupt", "node", h.node.ID(), "topic", a.topic.Name,
+	h.logger.Error("a replica's log is shorter than it was: its files are older copies, or corrupt", "topic", a.topic.Name,
 		"partition", a.partition, "offset", l.NextOffset(), "file", l.Dir(), "last_index", l.LastIndex(), "was", had)
 	return h.fatalStorage(l.LoseEnd())
 }

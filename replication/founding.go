@@ -307,7 +307,7 @@ func (m *MetaGroup) findStrangers() {
 			}
 			said[cluster] = true
 			m.logger.Error("a --join address belongs to another cluster; this node stays in the one of its data folder: correct --join, or start with an empty --data-dir to join the other",
-				"address", address, "its_cluster", cluster, "own_cluster", m.node.ClusterID(), "data_dir", m.dataDir())
+				"address", address, "its_cluster", cluster, "own_cluster", m.node.ClusterID(), "dir", m.dataDir())
 		})
 	}
 	work.Wait()
@@ -352,7 +352,7 @@ func (m *MetaGroup) found(founders int) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("found a cluster: %w", err), stores.Close())
 	}
-	m.logger.Info("founded a cluster", "cluster", cluster, "node", m.node.ID(), "founders", founders)
+	m.logger.Info("founded a cluster", "cluster", cluster, "founders", founders)
 	return m.startInstance(stores)
 }
 

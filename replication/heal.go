@@ -269,7 +269,7 @@ func (r *healer) help(a assignment, c *patient) log.Help {
 	help := log.Help{Quarantine: filepath.Join(h.config.DataDir, "quarantine"), Found: func(d log.Damage) {
 		c.confirmed.Store(true)
 		r.damaged.Add(d.Bytes)
-		h.logger.Error("a file of a replica is corrupt", "node", h.node.ID(), "topic", a.topic.Name, "partition", a.partition,
+		h.logger.Error("a file of a replica is corrupt", "topic", a.topic.Name, "partition", a.partition,
 			"offset", d.Offset, "next_offset", d.Next, "bytes", d.Bytes, "file", d.File, "what", d.Detail)
 		r.found.Add(1)
 	}}
@@ -284,7 +284,7 @@ func (r *healer) help(a assignment, c *patient) log.Help {
 // outcome says what has come of an attempt, where that is news.
 func (r *healer) outcome(a assignment, c *patient, err error) error {
 	h := r.host
-	logger := h.logger.With("node", h.node.ID(), "topic", a.topic.Name, "partition", a.partition)
+	logger := h.logger.With("topic", a.topic.Name, "partition", a.partition)
 	switch {
 	case errors.As(err, new(*log.FatalError)):
 		h.fatalFor(h.dir(a))(err)

@@ -46,7 +46,7 @@ func TestRecordThatIsBadEverywhere(t *testing.T) {
 				}
 			}, w.nodes...)
 			w.onlyRefuses(5)
-			line := "node=1 topic=orders partition=0 offset=5 next_offset=6 bytes=1000 file=" + w.files(w.nodes[0], "*.log")[0]
+			line := "topic=orders partition=0 offset=5 next_offset=6 bytes=1000 file=" + w.files(w.nodes[0], "*.log")[0]
 			if n := w.nodes[0].logs.count(line); n != 1 {
 				w.Errorf("said %d times: %s", n, line)
 			}

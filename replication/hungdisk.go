@@ -41,7 +41,7 @@ func (d *diskState) hangs(since time.Time) {
 	}
 	d.since = since
 	d.logger.Warn("the disk hangs: a write does not return, and other brokers are asked to lead what is stored there",
-		"folder", d.folder, "since", since.UTC().Format(time.RFC3339Nano))
+		"dir", d.folder, "since", since.UTC().Format(time.RFC3339Nano))
 }
 
 // goesOn ends what hangs has begun.
@@ -53,7 +53,7 @@ func (d *diskState) goesOn() {
 	defer d.mu.Unlock()
 	d.calls--
 	if d.calls == 0 {
-		d.logger.Warn("the disk answers again", "folder", d.folder, "after", time.Since(d.since).Round(time.Millisecond))
+		d.logger.Warn("the disk answers again", "dir", d.folder, "after", time.Since(d.since).Round(time.Millisecond))
 	}
 }
 

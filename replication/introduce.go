@@ -314,7 +314,7 @@ func (m *MetaGroup) introduceTo(in *metaInstance, peer transport.Peer, announce 
 	}
 	if up, err := in.up(); err == nil && announce {
 		if err := m.config.Router.Announce(ctx, peer.Node, up); err != nil {
-			m.logger.Debug("metadata replica not announced", "node", peer.Node, "err", err)
+			m.logger.Debug("metadata replica not announced", "peer", peer.Node, "err", err)
 		}
 	}
 	reply, err := m.config.Mux.Call(ctx, peer.Node, transport.Control, transport.MethodFounding, own)

@@ -134,7 +134,7 @@ func (m *MetaGroup) noticeCopy(peer transport.Peer, theirs introduction) {
 	}
 	if len(m.node.knownPeers()) == 0 { // the next start has to find the cluster
 		if err := m.node.setPeers([]peerEntry{{Node: peer.Node, Incarnation: peer.Incarnation, Address: theirs.Address}}); err != nil {
-			m.logger.Warn("the address of a broker is not saved", "node", peer.Node, "err", err)
+			m.logger.Warn("the address of a broker is not saved", "peer", peer.Node, "err", err)
 		}
 	}
 	m.mustBecomeOther(own, fmt.Errorf("%w: node %d has seen start %d of it by another process, and this is start %d: the disk is an old copy", errOtherDisk, peer.Node, you.Starts, starts))
@@ -251,7 +251,7 @@ func (m *MetaGroup) becomeMember(d decision) error {
 	if err := m.node.becomeMember(d.cluster, peers); err != nil {
 		return errors.Join(fmt.Errorf("join cluster %s: %w", d.cluster, err), stores.Close())
 	}
-	m.logger.Info("joined a cluster", "cluster", d.cluster, "node", m.node.ID(), "incarnation", m.node.Incarnation())
+	m.logger.Info("joined a cluster", "cluster", d.cluster, "incarnation", m.node.Incarnation())
 	return m.startInstance(stores)
 }
 

@@ -215,10 +215,10 @@ func (h *Host) spaceLoop() {
 		d := h.space.look()
 		switch {
 		case d.Low && !wasLow:
-			h.logger.Warn("the data volume is down to its reserve, and records are refused: "+spaceAdvice, "folder", h.config.DataDir, "free", d.Free, "reserve", d.Reserve)
+			h.logger.Warn("the data volume is down to its reserve, and records are refused: "+spaceAdvice, "dir", h.config.DataDir, "free", d.Free, "reserve", d.Reserve)
 			poke(h.vacate)
 		case !d.Low && wasLow:
-			h.logger.Info("the data volume has room again, and records are taken", "folder", h.config.DataDir, "free", d.Free, "reserve", d.Reserve)
+			h.logger.Info("the data volume has room again, and records are taken", "dir", h.config.DataDir, "free", d.Free, "reserve", d.Reserve)
 			poke(h.poke)
 		}
 		if d.Low || wasLow {

@@ -207,7 +207,7 @@ func (m *MetaGroup) run(first start) {
 			m.config.Fatal(refuseOwn(m.dataDir(), fmt.Errorf("node.json does not fit metadata/, and no other broker is known: %w", err)))
 			return
 		}
-		m.logger.Warn("this disk is no longer the broker it was: it joins again as a new incarnation", "reason", err, "incarnation", m.node.Incarnation())
+		m.logger.Warn("this disk is no longer the broker it was: it joins again as a new incarnation", "err", err, "incarnation", m.node.Incarnation())
 		if err := m.becomeOther(); err != nil {
 			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
 			return

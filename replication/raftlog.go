@@ -17,7 +17,7 @@ func raftLogger(logger *slog.Logger, topic string, partition int32) hclog.Logger
 	if !logger.Enabled(context.Background(), slog.LevelDebug) {
 		return hclog.NewNullLogger()
 	}
-	out := raftLines{logger.With("component", "raft", "topic", topic, "partition", partition)}
+	out := raftLines{logger.With("topic", topic, "partition", partition)}
 	return hclog.New(&hclog.LoggerOptions{Output: out, Level: hclog.Warn, DisableTime: true})
 }
 
@@ -27,6 +27,6 @@ type raftLines struct{ logger *slog.Logger }
 var _ io.Writer = raftLines{}
 
 func (l raftLines) Write(line []byte) (int, error) {
-	l.logger.Debug(string(bytes.TrimSpace(line)))
+	l.logger.Debug("raft: " + string(bytes.TrimSpace(line)))
 	return len(line), nil
 }

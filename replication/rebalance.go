@@ -125,7 +125,7 @@ func (h *Host) markFilled(b *metadata.Broker) {
 	ctx, cancel := context.WithTimeout(h.context, rebalanceTimeout)
 	defer cancel()
 	if _, _, err := h.meta.Change(ctx, &metadata.BrokerFilled{Node: b.Node, Incarnation: b.Incarnation}); err == nil {
-		h.logger.Info("a new broker has its share of the replicas", "broker", b.Node)
+		h.logger.Info("a new broker has its share of the replicas", "peer", b.Node)
 	}
 }
 

@@ -84,7 +84,7 @@ func (h *Host) reconcileLoop() {
 			h.fatal(err)
 			return
 		}
-		h.logger.Error("replicas do not match the metadata yet", "retry_in", pause, "err", err)
+		h.logger.Error("replicas do not match the metadata yet", "again_in", pause, "err", err)
 		retry.Reset(pause)
 		pause = min(2*pause, reconcileRetryMost)
 	}
@@ -412,7 +412,7 @@ func (h *Host) setUnknownAside(view *metadata.View) error {
 		folders, err := h.config.FS.List(filepath.Join(h.topicsDir(), name))
 		if err != nil {
 			// A file, or the folder of another user: not ours, and no reason to wait.
-			h.logger.Warn("left alone what is no topic's folder", "path", filepath.Join(h.topicsDir(), name), "err", err)
+			h.logger.Warn("left alone what is no topic's folder", "file", filepath.Join(h.topicsDir(), name), "err", err)
 			continue
 		}
 		for _, folder := range folders {

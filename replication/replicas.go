@@ -257,10 +257,10 @@ func (h *Host) allLinks() []*link {
 // peerChanged acts on a broker that connected or went away.
 func (h *Host) peerChanged(l *link, up bool) {
 	if up {
-		h.logger.Info("connected to a broker", "node", l.peer)
+		h.logger.Info("connected to a broker", "peer", l.peer)
 		l.report(h.leaders.between(h.node.ID(), l.peer)...)
 	} else {
-		h.logger.Info("connection to a broker is lost", "node", l.peer)
+		h.logger.Info("connection to a broker is lost", "peer", l.peer)
 	}
 	for _, p := range h.allPartitions() {
 		replica, shared := p.replicaOn(l.peer)

@@ -189,7 +189,7 @@ func (r *retainer) report(held *heldBack) {
 	r.reported = since
 	for member, count := range held.members {
 		r.host.logger.Warn("retention waits for a replica that has not acknowledged what would be removed",
-			"replica", member, "partitions", count, "for_example", held.example.topic, "partition", held.example.group.Partition)
+			"replica", member, "partitions", count, "topic", held.example.topic, "partition", held.example.group.Partition)
 	}
 }
 

@@ -161,7 +161,7 @@ func (h *Host) scrubOwnFiles() {
 		if f.Kind != segment.FindingUnfinished {
 			h.healer.found.Add(1)
 			h.logger.Error("a file of this broker is damaged, and its next start may be refused: see millrace debug reset-node --help",
-				"node", h.node.ID(), "file", f.File, "what", f.Detail)
+				"file", f.File, "what", f.Detail)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func askStarts(ctx context.Context, node metadata.NodeID, of ...*Partition) []lo
 		known, err = decodeStarts(answer)
 	}
 	if err != nil {
-		of[0].logger.Debug("a leader did not say where its logs begin", "node", node, "err", err)
+		of[0].logger.Debug("a leader did not say where its logs begin", "peer", node, "err", err)
 	}
 	return known
 }

@@ -372,7 +372,7 @@ func TestHungDiskIsNamedOnce(t *testing.T) {
 		if _, is := d.hung(); is {
 			t.Error("what has ended hangs, it is said")
 		}
-		if logs.count("the disk hangs") != 2 || logs.count("answers again") != 2 || !logs.has("folder=/data/topics since="+began.UTC().Format(time.RFC3339Nano)) {
+		if logs.count("the disk hangs") != 2 || logs.count("answers again") != 2 || !logs.has("dir=/data/topics since="+began.UTC().Format(time.RFC3339Nano)) {
 			t.Errorf("logged:\n%s", logs.b.String())
 		}
 	})

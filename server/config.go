@@ -60,7 +60,7 @@ type Config struct {
 	MetaStores replication.StoreFactory
 	// Timings are raft's clocks; zero values are the defaults.
 	Timings replication.Timings
-	// Logger takes the broker's log. Default: discarded.
+	// Logger takes the broker's log, each line with node and component. Default: discarded.
 	Logger *slog.Logger
 	// OnFatal is called once, on a goroutine of its own, when the disk can no
 	// longer be trusted; the broker closes itself. A process that serves nothing
@@ -97,6 +97,7 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	c.Logger = brokerLogger(c.Logger, c.NodeID)
 	if c.OnFatal == nil {
 		c.OnFatal = func(error) {}
 	}

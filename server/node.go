@@ -160,7 +160,7 @@ func (n *node) addressOf(b *metadata.Broker, c *client) address {
 	}
 	if isLoopback(host) && !isLoopback(c.host()) {
 		n.loopback.Do(func() {
-			n.logger.Warn("a remote client is told a loopback address, which it cannot reach; set --advertise", "broker", b.Node, "address", text, "client", c.remote)
+			n.logger.Warn("a remote client is told a loopback address, which it cannot reach; set --advertise", "peer", b.Node, "address", text, "client", c.remote)
 		})
 	}
 	if b.Rack != "" {

@@ -126,7 +126,7 @@ func (f *Facade) ask(ctx context.Context, peers []raft.ServerID, term uint64, an
 		f.work.Go(func() {
 			accepted, err := f.askVoter(ctx, id, term)
 			if err != nil {
-				f.config.Logger.Debug("leadership not confirmed", "group", f.config.Group.String(), "by", string(id), "err", err)
+				f.config.Logger.Debug("leadership not confirmed", "raft_group", f.config.Group.String(), "by", string(id), "err", err)
 			}
 			answers <- accepted
 		})

@@ -303,7 +303,7 @@ func (c *conn) handle(r *Request) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			c.mux.config.Logger.Error("a request handler panicked; its connection is closed",
-				"method", r.Method.String(), "peer", int32(c.peer.Node), "cause", cause, "stack", string(debug.Stack()))
+				"method", r.Method.String(), "peer", int32(c.peer.Node), "panic", cause, "stack", string(debug.Stack()))
 			r.ReplyError(&RemoteError{Code: CodePanic, Message: fmt.Sprintf("the handler of %v panicked", r.Method)})
 			c.fail(fmt.Errorf("the handler of %v panicked", r.Method))
 		}

@@ -141,7 +141,7 @@ func (f *Facade) receiveAppend(ctx context.Context, sender raft.ServerID, r *wir
 		check = checkFrames
 	}
 	if err := check(args.Entries); err != nil {
-		f.config.Logger.Warn("entries refused", "group", f.config.Group.String(), "from", string(sender), "err", err)
+		f.config.Logger.Warn("entries refused", "raft_group", f.config.Group.String(), "from", string(sender), "err", err)
 		return nil, &RemoteError{Code: CodeBadEntries, Message: err.Error()}
 	}
 	if f.config.Admit != nil && len(args.Entries) > 0 {

@@ -98,7 +98,7 @@ func (f *Facade) askToSeed(id raft.ServerID, args *raft.InstallSnapshotRequest, 
 		if !ok {
 			// After a refusal raft tries again by itself, less and less often; after an error it
 			// waits until something is written, or for its CommitTimeout.
-			f.config.Logger.Debug("a follower was not seeded", "group", f.config.Group.String(), "replica", string(id), "err", err)
+			f.config.Logger.Debug("a follower was not seeded", "raft_group", f.config.Group.String(), "replica", string(id), "err", err)
 			*resp = raft.InstallSnapshotResponse{RPCHeader: rpcHeader(id), Term: args.Term}
 			return nil
 		}

@@ -26,13 +26,13 @@ func (f *Facade) stepDownLocked(term uint64, why string) {
 	if f.isClosed || f.reign.term != term || f.reign.ctx.Err() != nil || !f.leads(term) {
 		return
 	}
-	f.config.Logger.Debug("this replica gives up leading its group: "+why, "group", f.config.Group.String(), "term", term)
+	f.config.Logger.Debug("this replica gives up leading its group: "+why, "raft_group", f.config.Group.String(), "term", term)
 	f.work.Go(func() {
 		ctx, cancel := context.WithTimeout(f.ctx, f.config.VoteTimeout)
 		defer cancel()
 		request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}, Term: term}
 		if _, err := f.deliver(ctx, raft.RPC{Command: request}); err != nil { // it has a lease, too
-			f.config.Logger.Debug("raft was not told to step down", "group", f.config.Group.String(), "err", err)
+			f.config.Logger.Debug("raft was not told to step down", "raft_group", f.config.Group.String(), "err", err)
 		}
 	})
 }

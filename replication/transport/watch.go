@@ -83,7 +83,7 @@ func (m *Mux) closePeer(p Peer, err error) {
 		}
 	}
 	m.mu.Unlock()
-	m.config.Logger.Warn("peer is silent; its connections are closed", "peer", int32(p.Node), "error", err)
+	m.config.Logger.Warn("peer is silent; its connections are closed", "peer", int32(p.Node), "err", err)
 	for _, c := range conns {
 		c.fail(err)
 	}
@@ -138,5 +138,5 @@ func (m *Mux) complain(what string, p Peer, class Class, nc net.Conn, err error)
 	if !m.noise.allow(fmt.Sprintf("%s/%d/%s", kind, p.Node, host)) {
 		return
 	}
-	m.config.Logger.Warn("transport: "+what, "peer", int32(p.Node), "class", class.String(), "remote", address, "error", err)
+	m.config.Logger.Warn("transport: "+what, "peer", int32(p.Node), "class", class.String(), "remote", address, "err", err)
 }

@@ -45,7 +45,7 @@ type shard struct {
 func newShard(c *Coordinator, partition int32, term segment.Term) *shard {
 	s := &shard{
 		c: c, partition: partition, term: term,
-		log:     c.cfg.Logger.With("component", "groups", "partition", partition, "term", term),
+		log:     c.cfg.Logger.With("topic", "__consumer_offsets", "partition", partition, "term", term),
 		wake:    make(chan struct{}, 1),
 		groups:  make(map[string]*group),
 		deleted: make(map[string]uint64),
@@ -85,7 +85,7 @@ func (s *shard) retry(what string, step func() error) bool {
 			return true
 		}
 		s.unavailable(err)
-		s.log.Warn("coordinator is not available, will try again", "step", what, "err", err, "delay", delay)
+		s.log.Warn("coordinator is not available, will try again", "step", what, "err", err, "again_in", delay)
 		clock := time.NewTimer(delay)
 		select {
 		case <-clock.C:

@@ -28,6 +28,8 @@ type Environment struct {
 	Out, Err io.Writer
 	// Terminal is true when In is a terminal, so that somebody can answer.
 	Terminal bool
+	// ErrTerminal is true when Err is a terminal.
+	ErrTerminal bool
 	// Environ are the environment variables, as from os.Environ.
 	Environ []string
 	// Now is the wall clock.
@@ -41,10 +43,11 @@ func System() Environment {
 	return Environment{
 		Context: context.Background(),
 		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr,
-		Terminal: term.IsTerminal(int(os.Stdin.Fd())),
-		Environ:  os.Environ(),
-		Now:      time.Now,
-		Notify:   signal.Notify,
+		Terminal:    term.IsTerminal(int(os.Stdin.Fd())),
+		ErrTerminal: term.IsTerminal(int(os.Stderr.Fd())),
+		Environ:     os.Environ(),
+		Now:         time.Now,
+		Notify:      signal.Notify,
 	}
 }
 

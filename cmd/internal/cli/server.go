@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -19,10 +18,11 @@ import (
 )
 
 type serverOptions struct {
-	app      *app
-	config   server.Config
-	settings pairs
-	logLevel string
+	app       *app
+	config    server.Config
+	settings  pairs
+	logLevel  string
+	logFormat string
 }
 
 func newServerCmd(a *app) *cobra.Command {
@@ -58,14 +58,15 @@ and SIGINT stop it gracefully; a second one stops it at once.`,
 	flags.StringVar(&o.config.Rack, "rack", "", "the failure domain of this node")
 	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the broker, repeatable")
 	flags.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
+	flags.StringVar(&o.logFormat, "log-format", "auto", "text or json; auto: text if standard error is a terminal")
 	return c
 }
 
 // run serves until ctx is cancelled or the disk fails.
 func (o *serverOptions) run(ctx context.Context) error {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
-		return usagef("--log-level %q is not one of debug, info, warn and error", o.logLevel).withHint("--log-level debug, info, warn or error")
+	logger, err := o.logger()
+	if err != nil {
+		return err
 	}
 	if o.config.DataDir == "" {
 		return usagef("--data-dir is empty").withHint("name the folder of all data, such as --data-dir ./millrace-data")
@@ -74,7 +75,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 	failed := make(chan error, 1)
 	o.config.Settings = o.settings.values
 	o.config.Version = Version()
-	o.config.Logger = slog.New(slog.NewTextHandler(o.app.Err, &slog.HandlerOptions{Level: level}))
+	o.config.Logger = logger
 	o.config.OnFatal = func(err error) { failed <- err }
 	broker, err := server.Open(ctx, o.config)
 	if err != nil {
