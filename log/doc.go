@@ -26,6 +26,7 @@
 //	repair.go      Repair: a closed log mended from itself; repairplan.go decides how, derive.go
 //	               has the state between segments, arriving.go a folder in mid-switch
 //	usage.go       Usage: segments, and a sample of the compression
+//	backlog.go     how far a follower or a consumer is behind
 //	newer.go       CheckFormats: whether a later version wrote the folder
 //	log.go         Log, its locks, Close
 //	append.go      Begin, Stage, Commit: the end of the log

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -21,6 +22,10 @@ const defaultFiles = 16
 // closed first, and all that are not used when Rest is called. All methods may be
 // called concurrently.
 type FileCache struct {
+	// Synced is told how long each sync of appended frames took, and must not wait. It may
+	// be set before the first use.
+	Synced func(took time.Duration)
+
 	limit   int
 	located locatedCache
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
@@ -191,6 +192,9 @@ func (f *restingFile) Sync() error {
 	}
 	defer done()
 	changes := f.changes.Load()
+	if synced := f.cache.Synced; synced != nil && !f.isIndex {
+		defer func(begun time.Time) { synced(time.Since(begun)) }(time.Now())
+	}
 	if err := file.Sync(); err != nil {
 		return err
 	}

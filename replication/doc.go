@@ -38,6 +38,7 @@
 //	startcounter.go quorum.go          the data folder's identity and the metadata group
 //	folderformat.go ownfiles.go        what a start refuses: newer formats, damage to the node's own files
 //	offline.go reset.go repair.go      what an operator does about damage, while the broker is stopped
+//	observe.go backlog.go              numbers for metrics; what lies behind the positions of consumers
 //	audit.go                           a data folder checked from outside
 //	planted.go                         bugs that the simulator must find, in no ordinary build
 //

@@ -83,6 +83,8 @@ type Config struct {
 	Balance Balance
 	// Rebalance says which replicas move by themselves; none without.
 	Rebalance Rebalance
+	// Observer hears what the partitions do; may be nil.
+	Observer Observer
 	// Logger is needed.
 	Logger *slog.Logger
 	// Fatal is called once, from any goroutine, when the disk can no longer be
@@ -153,6 +155,7 @@ type Host struct {
 	lost       chan struct{} // tells lostLoop that a replica is out of its group
 	vacate     chan struct{} // tells drainLoop that the volume is low
 	moving     chan struct{} // capacity 1: a leadership is on its way to another node
+	dating     chan struct{} // capacity 1: records are read for their timestamps
 	context    context.Context
 	cancel     context.CancelFunc
 	stop       chan struct{}
@@ -185,6 +188,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		vacate:     make(chan struct{}, 1),
 		space:      newNodeSpace(&config),
 		moving:     make(chan struct{}, 1),
+		dating:     make(chan struct{}, 1),
 		stop:       make(chan struct{}),
 	}
 	h.retainer = newRetainer(h)
@@ -263,6 +267,9 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	h.cache = log.NewTailCache(orDefault(c.CacheBytes, defaultCacheBytes))
 	h.flusher, h.checkpointer = log.NewFlusher(), log.NewCheckpointer()
 	h.files = log.NewFileCache(orDefault(c.OpenFiles, defaultOpenFiles))
+	if c.Observer != nil {
+		h.files.Synced = c.Observer.Synced
+	}
 	h.mux = transport.New(transport.Config{
 		Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.node.Identity,
 	})
@@ -276,6 +283,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	h.mux.Handle(transport.MethodLogSize, h.handleLogSize)
 	h.mux.Handle(transport.MethodSpaceLevel, h.space.handleLevel)
 	h.mux.Handle(transport.MethodLogStart, h.handleLogStart)
+	h.mux.Handle(transport.MethodBacklogs, h.handleBacklogs)
 	h.copying = newCopying(defaultCopyRate)
 	giveSeeds(h.mux.Handle, h.copying.out, func(group transport.GroupID) *Partition {
 		p, _ := h.Partition(group.Topic, group.Partition)

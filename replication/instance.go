@@ -130,7 +130,7 @@ func (p *Partition) newInstance() (in *instance, err error) {
 		return nil, err
 	}
 	p.probation.applyTo(in.facade)
-	in.store = &logStore{log: l, proposals: p.proposals, disk: &in.disk, space: p.space, failed: in.poisoned,
+	in.store = &logStore{log: l, proposals: p.proposals, disk: &in.disk, space: p.space, observer: p.observer, failed: in.poisoned,
 		watch:    newStoreWatch(p.disk, l.Steps, in.diskHangs),
 		appended: func(done *Proposal) { p.queue.release(len(done.frame)) }}
 	snapshots := &snapshotStore{log: l, checkpoint: l.AppliedState()}

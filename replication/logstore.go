@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -26,6 +27,7 @@ type logStore struct {
 	disk      *diskCalls  // counts the calls that may wait for the disk; may be nil
 	watch     *storeWatch // notices a StoreLogs that hangs; may be nil
 	space     *nodeSpace  // may be nil
+	observer  Observer    // may be nil
 	// appended is told about each fresh entry once it is durable or refused.
 	appended func(*Proposal)
 	// failed is told once about the error that poisoned the instance; it must
@@ -103,7 +105,11 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	if s.space != nil {
 		s.space.beforeStore(entries)
 	}
+	begun := time.Now()
 	fresh, err := s.append(entries)
+	if s.observer != nil {
+		s.observer.Appended(time.Since(begun))
+	}
 	for _, p := range fresh {
 		p.keepPromise()
 		s.appended(p)

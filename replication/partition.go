@@ -42,6 +42,7 @@ type partitionConfig struct {
 	disk       *diskState         // of the folder that all partitions are in; may be nil
 	space      *nodeSpace         // of its volume, and of the peers'
 	internal   bool               // its records may use the reserve
+	observer   Observer           // may be nil
 	logger     *slog.Logger
 	network    transport.Network             // to the other nodes
 	heartbeats *transport.Heartbeats         // of all groups; may be nil
@@ -196,6 +197,7 @@ func (p *Partition) Propose(ctx context.Context, frame []byte, guard Guard) *Pro
 		return failedProposal(fmt.Errorf("a frame of %d bytes is no batch of records of %d bytes", len(frame), header.FrameSize()))
 	}
 	proposal := newProposal(frame, header, guard)
+	proposal.offered = time.Now()
 	if err := p.admit(proposal); err != nil {
 		p.proposals.refuse(header)
 		return failedProposal(err)
@@ -258,6 +260,9 @@ func (p *Partition) settle(proposal *Proposal, result Result, err error) {
 	if p.proposals.settle(proposal, err) || proposal.handle == 0 {
 		p.queue.release(len(proposal.frame))
 	}
+	if p.observer != nil && err == nil && !proposal.offered.IsZero() {
+		p.observer.Committed(time.Since(proposal.offered))
+	}
 	proposal.resolve(result, err)
 }
 
@@ -280,6 +285,9 @@ func (p *Partition) lead(l Leadership) {
 func (p *Partition) ready(seen *Leadership) {
 	if p.leadership.CompareAndSwap(seen, &Leadership{Leader: true, Ready: true, Term: seen.Term}) {
 		p.logger.Debug("the leader is ready", "topic", p.topic, "partition", p.group.Partition, "term", int64(seen.Term))
+		if p.observer != nil {
+			p.observer.Elected()
+		}
 		p.announce(p)
 	}
 }

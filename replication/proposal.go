@@ -67,6 +67,7 @@ type Proposal struct {
 	guard   Guard
 	handle  uint64
 	barrier bool
+	offered time.Time // to Propose; zero for entries of our own
 
 	meter    *spaceMeter  // that has promised it space
 	promised atomic.Int64 // in bytes, until it is appended or refused

@@ -145,6 +145,7 @@ func (h *Host) partitionConfig(a assignment, l *log.Log) partitionConfig {
 		space:      h.space,
 		internal:   a.topic.Internal,
 		disk:       h.disk,
+		observer:   h.config.Observer,
 		logger:     h.logger,
 		fatal:      h.fatalFor(h.dir(a)),
 		announce:   h.announce,

@@ -240,12 +240,15 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 		panic(p.panic) // on the goroutine of the connection, which closes it
 	}
 	if p.body.Acks == 0 {
+		var err error
 		for _, item := range p.items {
 			if item.failure != nil {
-				return nil, errAcksZero
+				err = errAcksZero
+			} else {
+				p.node.meters.produced(item.topic, &item.header)
 			}
 		}
-		return nil, nil
+		return nil, err
 	}
 	wait := min(max(time.Duration(p.body.TimeoutMillis)*time.Millisecond, time.Second), maxProduceWait)
 	timer := time.NewTimer(wait - p.node.now().Sub(p.at))
@@ -299,6 +302,8 @@ func (p *producing) await(ctx context.Context, item *produceItem, timer *time.Ti
 	var err error
 	if item.result, err = item.proposal.Result(); err != nil {
 		item.failure = p.outcome(item, err)
+	} else if !item.result.Duplicate {
+		p.node.meters.produced(item.topic, &item.header)
 	}
 	if errors.Is(err, replication.ErrNotLeader) {
 		item.lost = item.term

@@ -59,6 +59,7 @@ type fetchPartition struct {
 // fetchResult is one partition's part of the answer.
 type fetchResult struct {
 	want      *fetchPartition
+	topic     *metadata.Topic // where something was read
 	code      int16
 	watermark segment.Offset
 	start     segment.Offset
@@ -238,7 +239,7 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 		f.node.logger.Error("read records for a consumer", "topic", topic.Name, "partition", want.number, "offset", int64(want.offset), "err", err)
 		return readFailure(err)
 	}
-	result.slice = slice
+	result.topic, result.slice = topic, slice
 	result.size = sliceSize(&slice)
 	if failure := f.inflate(result, f.node.topics.get(topic)); failure != nil {
 		result.size = 0
@@ -299,6 +300,7 @@ func (f *fetching) response(session fetchSession) *fetchResponse {
 			hints[result.hint.node] = struct{}{}
 		}
 		resp.add(result)
+		f.node.meters.fetched(result.topic, result.size)
 	}
 	if f.body.Version >= 16 && len(hints) > 0 {
 		resp.brokers = f.node.endpoints(f.view, f.client, hints)

@@ -35,6 +35,7 @@ var errSlowReader = errors.New("the client does not read its answers")
 type answer struct {
 	parts []part
 	size  int64
+	code  int16 // the first error code in it, for metrics
 	// release gives back what the answer holds (pinned files, memory). Called
 	// once, after the answer was written or given up; may be nil.
 	release func()
@@ -78,7 +79,7 @@ func encode(h header, response kmsg.Response) *answer {
 	b := appendAnswerHeader(make([]byte, 0, 256), h.correlation, response.IsFlexible() && h.key != keyAPIVersions)
 	b = response.AppendTo(b)
 	setAnswerLength(b, int64(len(b)))
-	a := &answer{}
+	a := &answer{code: firstCode(response)}
 	a.addBytes(b)
 	return a
 }

@@ -31,6 +31,7 @@ type Broker struct {
 	host     *replication.Host
 	listener *listener
 	http     *httpServer
+	meters   *meters
 	info     Info
 	opened   time.Time
 
@@ -70,7 +71,7 @@ type Info struct {
 // locked and read and the listeners are bound; Ready tells when the broker can
 // serve. ctx bounds Open alone.
 func Open(ctx context.Context, config Config) (*Broker, error) {
-	b := &Broker{opened: time.Now(), ready: make(chan struct{}),
+	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: newMeters(table[:]),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
 	b.config = config.withDefaults()
 	settings, err := b.config.validate()
@@ -156,6 +157,7 @@ func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Co
 		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait,
 		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.copyRates(metadata.NodeID(c.NodeID), v) },
 		DiskReserve: settings.number("millrace.disk.reserve"),
+		Observer:    b.meters,
 		Fatal: func(err error) {
 			select {
 			case b.fatal <- err:
@@ -186,6 +188,7 @@ func (b *Broker) assemble(settings *brokerSettings, s *sockets) {
 	b.node.advertised, b.node.rack = b.config.Advertise, b.config.Rack
 	b.node.listen, b.node.dataDir = s.kafka.Addr().String(), b.config.DataDir
 	b.node.stopping, b.node.draining = b.stopping, b.draining
+	b.node.meters = b.meters // the host has begun to count
 	b.node.groups = newGroupService(b.node)
 	b.listener = newListener(b.node, s.kafka)
 	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka.Addr().String(), RPC: s.rpc.Addr().String()}

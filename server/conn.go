@@ -202,11 +202,15 @@ func (c *conn) abandon(next *call) {
 func (c *conn) answerCall(out *sink, next *call) (err error) {
 	defer c.recover(&err)
 	a, err := c.runWithin(next)
+	c.node.meters.answered(next.request, a, err)
 	if err != nil || a == nil {
 		return err
 	}
 	defer a.close()
-	return out.write(a)
+	if err = out.write(a); err == nil {
+		c.node.meters.sent.Add(a.size)
+	}
+	return err
 }
 
 // runWithin is run within the memory for answers. How large an answer is shows when it is

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/binary"
 )
 
@@ -48,7 +49,7 @@ type fetchEncoder struct {
 
 // encodeFetch lays out the answer; the ranges stay where they are.
 func encodeFetch(h header, r *fetchResponse) *answer {
-	e := &fetchEncoder{answer: &answer{release: r.release}, version: h.version, flexible: h.version >= 12}
+	e := &fetchEncoder{answer: &answer{release: r.release, code: r.code}, version: h.version, flexible: h.version >= 12}
 	first := appendAnswerHeader(make([]byte, 0, 512), h.correlation, e.flexible)
 	e.b = first
 	e.i32(0) // throttle time
@@ -80,6 +81,7 @@ func (e *fetchEncoder) topic(t *fetchTopic) {
 }
 
 func (e *fetchEncoder) partition(r *fetchResult) {
+	e.answer.code = cmp.Or(e.answer.code, r.code)
 	e.i32(r.want.number)
 	e.i16(r.code)
 	e.i64(int64(r.watermark))

@@ -149,6 +149,7 @@ func (g groupService) dropTopics(n *node, view *metadata.View, known map[segment
 	}
 	if gone {
 		n.topics.prune(view)
+		n.meters.prune(n.cluster)
 	}
 	if len(known) == view.TopicCount() {
 		return

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/pprof"
@@ -34,18 +35,22 @@ const (
 //	/version   the program's version
 //	/debug/pprof/  profiles, for clients on this machine only
 type httpServer struct {
-	broker *Broker
-	net    net.Listener
-	server *http.Server
+	broker  *Broker
+	net     net.Listener
+	server  *http.Server
+	metrics *exporter
 }
 
 func newHTTPServer(b *Broker, l net.Listener) *httpServer {
-	s := &httpServer{broker: b, net: l}
+	s := &httpServer{broker: b, net: l, metrics: newExporter(b)}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") })
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /healthz", s.healthz)
-	mux.Handle("GET /metrics", b.metrics())
+	mux.Handle("GET /metrics", s.metrics)
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
+		writeText(w, http.StatusOK, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n")
+	})
 	mux.HandleFunc("GET /version", s.version)
 	mux.HandleFunc("/debug/pprof/", onLoopback(pprof.Index))
 	mux.HandleFunc("/debug/pprof/cmdline", onLoopback(pprof.Cmdline))
@@ -54,6 +59,7 @@ func newHTTPServer(b *Broker, l net.Listener) *httpServer {
 	mux.HandleFunc("/debug/pprof/trace", onLoopback(pprof.Trace))
 	s.server = &http.Server{Handler: mux, ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdle, MaxHeaderBytes: httpHeaderBytes}
 	s.server.ConnState = limitHTTP(httpConnections(fileLimit()))
+	s.server.ErrorLog = slog.NewLogLogger(b.config.Logger.Handler(), slog.LevelWarn)
 	return s
 }
 
@@ -71,6 +77,7 @@ func (s *httpServer) close() {
 	if s.server.Shutdown(ctx) != nil {
 		s.server.Close()
 	}
+	s.metrics.close()
 }
 
 // onLoopback refuses clients on other machines: a profile shows what the broker

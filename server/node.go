@@ -46,6 +46,7 @@ type node struct {
 	processor chan struct{} // slots for checking and compressing batches
 	topics    *topicCache
 	refusals  *refusals
+	meters    *meters
 	sessions  *sessionCache
 	ids       *producerIDs
 	leaders   *pulse
@@ -75,6 +76,7 @@ func newNode(c cluster, settings *brokerSettings, logger *slog.Logger) *node {
 		live:      &liveSettings{node: c.Node(), started: settings},
 		sessions:  newSessionCache(settings.sessionSlots),
 		leaders:   newPulse(),
+		meters:    newMeters(table[:]),
 		creating:  newCreations(),
 		apis:      table[:],
 	}

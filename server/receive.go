@@ -138,6 +138,7 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 	if err != nil {
 		return err
 	}
+	c.node.meters.received.Add(int64(4 + len(frame)))
 	next.request, err = decode(c.node.apis, frame, func(cost int64) error {
 		need := int64(size) + cost + callCost
 		if free && need <= allowance {

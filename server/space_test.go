@@ -50,7 +50,7 @@ func TestSpaceIsTold(t *testing.T) {
 			t.Errorf("%d bytes free: /healthz is wrong", free)
 		}
 		for name, want := range map[string]float64{"free": float64(free), "total": 1e9, "reserve": 5e7} {
-			if line := fmt.Sprintf("millrace_storage_disk_%s_bytes %g\n", name, want); !says(b.metrics().ServeHTTP, line) {
+			if line := fmt.Sprintf("millrace_storage_disk_%s_bytes %g\n", name, want); !says(b.http.metrics.ServeHTTP, line) {
 				t.Errorf("/metrics lacks %q", line)
 			}
 		}

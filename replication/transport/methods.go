@@ -100,6 +100,8 @@ const (
 	MethodSpaceLevel Method = 40
 	// MethodLogStart asks the leader of partitions where their logs begin.
 	MethodLogStart Method = 41
+	// MethodBacklogs asks the leader of partitions what lies behind positions of consumers.
+	MethodBacklogs Method = 48
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -109,7 +111,7 @@ var methodNames = [...]string{
 	MethodRaftTimeoutNow: "RaftTimeoutNow", MethodRaftSnapshot: "RaftSnapshot", MethodGroupUp: "GroupUp",
 	MethodGossip: "Gossip", MethodGossipPull: "GossipPull", MethodForward: "Forward",
 	MethodMoveLeader: "MoveLeader", MethodQuorum: "Quorum", MethodSuspect: "Suspect",
-	MethodSpaceLevel: "SpaceLevel", MethodLogStart: "LogStart",
+	MethodSpaceLevel: "SpaceLevel", MethodLogStart: "LogStart", MethodBacklogs: "Backlogs",
 	MethodSeedDescribe: "SeedDescribe", MethodSeedRead: "SeedRead",
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodFrames: "Frames", MethodVouch: "Vouch",

@@ -46,6 +46,7 @@ type group struct {
 	protocolType string    // "" until a member has joined
 	protocol     string    // chosen for the generation, "" in Empty
 	generation   int32
+	rebalances   int64  // generations begun since it was loaded
 	leader       string // member id, "" for none
 	members      map[string]*member
 	static       map[string]string // instance id -> member id

@@ -35,7 +35,16 @@ func (c *Coordinator) Offsets(ctx context.Context, group string) ([]Position, er
 	if code != codeNone {
 		return nil, kerr.ErrorForCode(code)
 	}
-	var positions []Position
+	positions := s.positions(group)
+	s.mu.Unlock()
+	if err := c.cfg.Confirm(ctx, s.partition, s.term); err != nil {
+		return nil, kerr.NotCoordinator
+	}
+	return positions, nil
+}
+
+// positions are the durable ones of a group; the caller holds the lock.
+func (s *shard) positions(group string) (positions []Position) {
 	if g := s.group(group, false); g != nil {
 		for _, target := range g.targets() {
 			if p := g.offsets[target]; !p.damaged {
@@ -43,11 +52,7 @@ func (c *Coordinator) Offsets(ctx context.Context, group string) ([]Position, er
 			}
 		}
 	}
-	s.mu.Unlock()
-	if err := c.cfg.Confirm(ctx, s.partition, s.term); err != nil {
-		return nil, kerr.NotCoordinator
-	}
-	return positions, nil
+	return positions
 }
 
 // targets is what the group has visible positions for, sorted, without those of a

@@ -160,6 +160,7 @@ func (g *group) completeJoin() {
 		return
 	}
 	g.generation++
+	g.rebalances++
 	g.storing = false
 	clear(g.pendingSync)
 	if len(g.members) == 0 {

@@ -1,0 +1,99 @@
+package log
+
+import (
+	"fmt"
+	"sort"
+
+	"github.com/millrace/millrace/segment"
+)
+
+// Bounds of a batch that is decoded for one timestamp. Producers choose what a batch inflates to.
+const (
+	maxDatedBytes   = 16 << 20
+	maxDatedRecords = 100_000
+)
+
+// RecordsBehind is how many offsets are behind an entry. Of an entry that is not in memory
+// it is an estimate, as if all around it had as many records: the disk is not asked.
+func (l *Log) RecordsBehind(i segment.Index) int64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	i++ // the first that counts
+	if i >= l.end.index {
+		return 0
+	}
+	if e := l.entryLocked(i); e != nil {
+		return int64(l.end.offset - e.base)
+	}
+	n := sort.Search(len(l.parts), func(n int) bool { return l.parts[n].index > i })
+	if n == 0 {
+		return int64(l.end.offset - l.parts[0].base)
+	}
+	before, after := l.parts[n-1], l.end
+	if e := l.entryLocked(l.firstEntry); e != nil {
+		after = place{index: l.firstEntry, offset: e.base}
+	}
+	if n < len(l.parts) && l.parts[n].index < after.index {
+		after = place{index: l.parts[n].index, offset: l.parts[n].base}
+	}
+	between := float64(after.offset-before.base) * float64(after.index-i) / float64(after.index-before.index)
+	return int64(l.end.offset-after.offset) + int64(between)
+}
+
+// TimestampAt is the timestamp, in milliseconds, of the first record that a consumer at an offset
+// would get; -1 if there is none, or it has none. It reads as Read does, with the same errors.
+func (l *Log) TimestampAt(from segment.Offset) (int64, error) {
+	for end := l.HighWatermark(); from < end; {
+		slice, err := l.Read(from, end, 1, true)
+		if err != nil {
+			return -1, err
+		}
+		timestamp, found, err := slice.timestampAt(from)
+		slice.Release()
+		if found || err != nil || slice.Next <= from {
+			return timestamp, err
+		}
+		from = slice.Next // compaction has taken the rest of that batch
+	}
+	return -1, nil
+}
+
+// timestampAt is that of the slice's first record at or behind an offset.
+func (s *Slice) timestampAt(from segment.Offset) (timestamp int64, found bool, err error) {
+	frames := s.Bytes
+	if s.File != nil {
+		frames = make([]byte, s.Length)
+		if _, err := s.File.ReadAt(frames, s.Position); err != nil {
+			return -1, false, fmt.Errorf("read the batch at offset %d: %w", s.First, err)
+		}
+	}
+	for len(frames) > 0 {
+		h, err := segment.DecodeHeader(frames)
+		if err != nil {
+			return -1, false, err
+		}
+		size := min(h.FrameSize(), len(frames))
+		if timestamp, found := timestampIn(frames[:size], h, from); found {
+			return timestamp, true, nil
+		}
+		frames = frames[size:]
+	}
+	return -1, false, nil
+}
+
+// timestampIn is timestampAt for one batch. Where that cannot be looked into, its largest stands for all.
+func timestampIn(frame []byte, h segment.Header, from segment.Offset) (timestamp int64, found bool) {
+	if h.NumRecords > maxDatedRecords {
+		return h.MaxTimestamp, true
+	}
+	records, err := segment.Records(frame, maxDatedBytes)
+	if err != nil {
+		return h.MaxTimestamp, true
+	}
+	for _, r := range records {
+		if r.Offset >= from {
+			return r.Timestamp, true
+		}
+	}
+	return -1, false
+}

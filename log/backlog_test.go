@@ -1,0 +1,37 @@
+package log
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// Where all batches are alike the estimate is exact, in memory and after a restart has emptied it.
+func TestBacklogs(t *testing.T) {
+	const batches = 60
+	o := smallOptions(crashfs.New(1))
+	l := create(t, o)
+	for i := range segment.Index(batches) {
+		mustAppend(t, l, batchOfRecords(1, 3, 100, uint64(i), 1000*int64(i+1)))
+		_, err := l.Apply(i + 1)
+		must(t, err)
+	}
+	check := func(l *Log) {
+		for i := range int64(batches + 1) {
+			if got := l.RecordsBehind(segment.Index(i)); got != 3*(batches-i) {
+				t.Errorf("%d records behind entry %d", got, i)
+			}
+			want := 1000 * (i + 1)
+			if i == batches {
+				want = -1
+			}
+			if got, err := l.TimestampAt(segment.Offset(3 * i)); got != want || err != nil {
+				t.Errorf("timestamp at offset %d: %d, %v", 3*i, got, err)
+			}
+		}
+		must(t, l.Close())
+	}
+	check(l)
+	check(open(t, o))
+}
