@@ -164,7 +164,7 @@ func newRootCmd(a *app) *cobra.Command {
 	flags.StringVar(&a.config, "config", "", "YAML file with a key for each flag")
 	root.AddCommand(
 		newServerCmd(a), newTopicCmd(a), newProduceCmd(a), newConsumeCmd(a),
-		newGroupCmd(a), newClusterCmd(a), newDebugCmd(a), newVersionCmd(a),
+		newGroupCmd(a), newClusterCmd(a), newBenchCmd(a), newDebugCmd(a), newVersionCmd(a),
 	)
 	for _, c := range allCommands(root) {
 		c.DisableFlagsInUseLine = true

@@ -1,0 +1,162 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+)
+
+// Config says what to measure. A run ends at the first of Records and Duration; 0 is no limit.
+type Config struct {
+	// Connect gives a new client with these options besides its own. The run closes it.
+	Connect func(context.Context, ...kgo.Opt) (*kgo.Client, error)
+	// Topic must exist.
+	Topic string
+	// Clients is how many share the work, 1 at least.
+	Clients int
+	// Records is how many are written or read.
+	Records int64
+	// Duration is for how long.
+	Duration time.Duration
+	// Rate is how many records are due a second; 0: as many as are taken.
+	Rate int64
+	// Warmup is how much of the beginning is left out of the percentiles.
+	Warmup time.Duration
+	// Corpus are the values that are written.
+	Corpus Corpus
+	// Patience is how long the brokers may bring nothing forward.
+	Patience time.Duration
+	// Progress is told the result so far, once a second, from one goroutine; may be nil.
+	Progress func(Result)
+}
+
+// errDone ends a run that has reached its goal.
+var errDone = errors.New("done")
+
+// stalled is the error of a run that has lost its patience.
+type stalled time.Duration
+
+func (s stalled) Error() string {
+	return fmt.Sprintf("no record was acknowledged or read for %s", time.Duration(s))
+}
+
+func (stalled) Unwrap() error { return context.DeadlineExceeded }
+
+// run is one measurement.
+type run struct {
+	Config
+	ctx     context.Context
+	end     context.CancelCauseFunc
+	begin   time.Time
+	clients []*kgo.Client
+	workers sync.WaitGroup
+
+	sent, unsent, records, bytes atomic.Int64
+	plain, packed                atomic.Int64 // bytes of batches
+
+	endToEnd, acknowledge, sendDelay, poll latencies
+	ofRecords                              []*latencies // those that this run measures of each record
+}
+
+func newRun(ctx context.Context, config Config) *run {
+	r := &run{Config: config}
+	r.ctx, r.end = context.WithCancelCause(ctx)
+	return r
+}
+
+func (r *run) connect(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
+	c, err := r.Connect(ctx, options...)
+	if err == nil {
+		r.clients = append(r.clients, c)
+	}
+	return c, err
+}
+
+// close gives up what is under way.
+func (r *run) close() {
+	r.end(errDone)
+	for _, c := range r.clients {
+		r.workers.Go(c.Close)
+	}
+	r.workers.Wait()
+}
+
+// bounds are the starts and ends of the topic's partitions, once all have a leader that answers.
+func (r *run) bounds(ctx context.Context) (starts, ends map[int32]kadm.ListedOffset, err error) {
+	c, err := r.connect(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for admin := kadm.NewClient(c); ; {
+		first, errFirst := admin.ListStartOffsets(ctx, r.Topic)
+		last, errLast := admin.ListEndOffsets(ctx, r.Topic)
+		if err = client.Typed(cmp.Or(errFirst, errLast, first.Error(), last.Error())); err == nil {
+			return first[r.Topic], last[r.Topic], nil
+		}
+		if ctx.Err() != nil || errors.Is(err, client.ErrDenied) {
+			return nil, nil, fmt.Errorf("find the ends of topic %q: %w", r.Topic, err)
+		}
+		pause(ctx, 50*time.Millisecond)
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// watch waits for the end of the run, and brings it about when no record is counted for too long,
+// though one is awaited.
+func (r *run) watch(awaited func() bool) (*Result, error) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for seen, since := int64(0), r.begin; ; {
+		select {
+		case <-r.ctx.Done():
+			result, err := r.result(), context.Cause(r.ctx)
+			if errors.Is(err, errDone) {
+				err = nil
+			}
+			return &result, client.Typed(err)
+		case now := <-tick.C:
+			if records := r.records.Load(); records != seen || !awaited() {
+				seen, since = records, now
+			} else if now.Sub(since) >= r.Patience {
+				r.end(stalled(r.Patience))
+			}
+			if r.Progress != nil {
+				r.Progress(r.result())
+			}
+		}
+	}
+}
+
+// measure notes the time since a moment of the run, unless that belongs to the warm-up.
+func (r *run) measure(l *latencies, since time.Duration, times int64) {
+	if since >= r.Warmup {
+		l.add(time.Since(r.begin)-since, times)
+	}
+}
+
+// OnProduceBatchWritten implements kgo.HookProduceBatchWritten.
+func (r *run) OnProduceBatchWritten(_ kgo.BrokerMetadata, _ string, _ int32, m kgo.ProduceBatchMetrics) {
+	r.plain.Add(int64(m.UncompressedBytes))
+	r.packed.Add(int64(m.CompressedBytes))
+}
+
+// OnFetchBatchRead implements kgo.HookFetchBatchRead.
+func (r *run) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
+	r.plain.Add(int64(m.UncompressedBytes))
+	r.packed.Add(int64(m.CompressedBytes))
+}

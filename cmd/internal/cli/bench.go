@@ -1,0 +1,250 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/bench"
+)
+
+const (
+	benchDuration = 10 * time.Second // of a run without another limit
+	benchFill     = 256 << 20        // bytes that bench consume writes to a topic of its own
+	benchMaxBatch = 16 << 20
+	// benchOverhead is room for the headers of a batch and its one record, in bytes.
+	benchOverhead = 512
+	// benchEventBytes is about the mean size of a whole event.
+	benchEventBytes = 10_000
+)
+
+type benchOptions struct {
+	app     *app
+	mode    string
+	measure func(context.Context, bench.Config) (*bench.Result, error)
+	config  bench.Config
+	topic   topicCreateOptions
+	append  bool
+
+	corpus, size, batch, acks, codec string
+	linger                           time.Duration
+	sizeBytes, batchBytes            int64 // sizeBytes is 0 for whole events
+}
+
+const benchWrites = `
+
+Without TOPIC it makes a topic and deletes it afterwards. A TOPIC that you name is made and kept;
+one that exists is written to only with --append, and never changed otherwise or deleted.
+
+With --rate, latencies count from when a record was due, so a stall counts for all records that
+it held up; send_delay is the part of that before the client took the record. Without a rate they
+are mostly the wait in the client's buffer. Ctrl-C reports what was measured until then.`
+
+func newBenchCmd(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "bench", Short: "Measure throughput and latency of any Kafka-protocol broker", Args: cobra.ArbitraryArgs, RunE: runGroup}
+	produce := benchOptions{app: a, measure: bench.Produce, linger: 5 * time.Millisecond}
+	consume := benchOptions{app: a, measure: bench.Consume, linger: 5 * time.Millisecond}
+	e2e := benchOptions{app: a, measure: bench.EndToEnd, config: bench.Config{Rate: 1000}}
+	c.AddCommand(produce.command(&cobra.Command{
+		Use:   "produce [TOPIC]",
+		Short: "Measure how fast records are acknowledged",
+		Long:  "Measure how fast records are acknowledged." + benchWrites,
+		Example: `  millrace bench produce
+  millrace bench produce load -n 1000000 --corpus random --size 100 --clients 4 --format json`,
+	}), consume.command(&cobra.Command{
+		Use:   "consume [TOPIC]",
+		Short: "Measure how fast a topic is read",
+		Long: `Measure how fast a topic is read, from its start to where it ends now. It joins no group and
+commits nothing. The latency is how long each poll waits for records.
+
+Without TOPIC it makes a topic, fills it with -n records (default: 256 MiB, a million at most), and
+deletes it afterwards; the flags for writing are for that alone.`,
+		Example: `  millrace bench consume -z zstd
+  millrace bench consume orders --clients 3 --duration 30s`,
+	}), e2e.command(&cobra.Command{
+		Use:   "e2e [TOPIC]",
+		Short: "Measure how long records take from a producer to a consumer",
+		Long:  "Measure how long records take from a producer to a consumer." + benchWrites,
+		Example: `  millrace bench e2e
+  millrace bench e2e -b kafka.example.com:9092 -r 3 --rate 5000 --duration 1m --warmup 10s`,
+	}))
+	return c
+}
+
+// command gives one of the three its flags.
+func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
+	o.mode, o.acks = c.Name(), "all"
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 1 || slices.Contains(args, "") {
+			return usagef("%s takes the name of one topic, or none", cmd.CommandPath()).withHint("usage: " + cmd.UseLine())
+		}
+		if len(args) == 1 {
+			o.topic.name = args[0]
+		}
+		for _, check := range []func(*cobra.Command) error{o.topic.check, o.checkLoad, o.checkRecords} {
+			if err := check(cmd); err != nil {
+				return err
+			}
+		}
+		return o.run(cmd.Context())
+	}
+	flags, duration := c.Flags(), "stop after this time"
+	if o.mode != "consume" {
+		duration += " (default 10s without -n)"
+		flags.Int64Var(&o.config.Rate, "rate", o.config.Rate, "records a second, of all clients together; 0: as many as are taken")
+		flags.BoolVar(&o.append, "append", false, "write to TOPIC though it exists: its consumers get the records")
+		flags.StringVar(&o.acks, "acks", "all", "all (idempotent), 1, or 0: a record counts when it is sent")
+	}
+	flags.Int64VarP(&o.config.Records, "count", "n", 0, "stop after so many records")
+	flags.DurationVar(&o.config.Duration, "duration", 0, duration)
+	flags.DurationVar(&o.config.Warmup, "warmup", 0, "leave this much of the beginning out of the percentiles")
+	flags.IntVar(&o.config.Clients, "clients", 1, "clients that share the work, each with its own connections")
+	flags.StringVar(&o.corpus, "corpus", "events", "events: GitHub's webhook examples, with varied ids; random: incompressible")
+	flags.StringVar(&o.size, "size", "1KiB", "bytes of a value; whole: events as they are, 10 kB on average")
+	flags.StringVarP(&o.codec, "compression", "z", string(client.None), "none, gzip, snappy, lz4 or zstd")
+	flags.StringVar(&o.batch, "batch-size", "1MB", "bytes of a batch at most, before compression")
+	flags.DurationVar(&o.linger, "linger", o.linger, "how long a record waits for others to share its batch")
+	flags.IntVarP(&o.topic.partitions, "partitions", "p", 6, "partitions of a new topic")
+	flags.IntVarP(&o.topic.replicas, "replicas", "r", 0, "replicas of a new topic (default: the broker's default.replication.factor)")
+	flags.VarP(&o.topic.configs, "topic-config", "c", "a configuration of a new topic, repeatable")
+	return c
+}
+
+func (o *benchOptions) checkLoad(cmd *cobra.Command) error {
+	c, given := &o.config, cmd.Flags().Changed
+	if !given("count") && !given("duration") && o.mode != "consume" {
+		c.Duration = benchDuration
+	}
+	switch {
+	case given("count") && c.Records < 1:
+		return usagef("-n must be 1 or more")
+	case given("duration") && c.Duration <= 0:
+		return usagef("--duration must be more than 0")
+	case c.Rate < 0 || c.Rate > 1e9:
+		return usagef("--rate %d is not between 0 and a billion records a second", c.Rate)
+	case c.Clients < 1 || c.Clients > 1000:
+		return usagef("--clients %d is not between 1 and 1000", c.Clients)
+	case c.Warmup < 0:
+		return usagef("--warmup cannot be negative")
+	case c.Duration > 0 && c.Warmup >= c.Duration:
+		return usagef("--warmup %s leaves nothing of a run of %s", c.Warmup, c.Duration).withHint("the warm-up is a part of --duration")
+	case !slices.Contains([]string{"all", "-1", "1", "0"}, o.acks):
+		return usagef("--acks %q is not one of all, 1 and 0", o.acks)
+	}
+	return nil
+}
+
+func (o *benchOptions) checkRecords(*cobra.Command) (err error) {
+	if corpora := []string{"events", "random"}; !slices.Contains(corpora, o.corpus) {
+		return usagef("--corpus %q is not one of events and random", o.corpus).withHint(nearest(o.corpus, corpora))
+	}
+	if o.batchBytes, err = parseBytes(o.batch); err != nil || o.batchBytes < 1000 || o.batchBytes > benchMaxBatch {
+		return usagef("--batch-size %q is no size between 1KB and 16MiB", o.batch)
+	}
+	if o.size == "whole" && o.corpus == "events" {
+		return nil
+	}
+	if o.sizeBytes, err = parseBytes(o.size); err != nil || o.sizeBytes < 1 {
+		return usagef("--size %q is no size of a value", o.size).withHint("give bytes, such as 100 or 4KiB; or whole, with --corpus events")
+	}
+	if o.sizeBytes > o.batchBytes-benchOverhead {
+		return usagef("--size %s does not fit into a batch of %s", o.size, o.batch).withHint("raise --batch-size, and the topic's limit with -c max.message.bytes=BYTES")
+	}
+	return nil
+}
+
+func (o *benchOptions) run(ctx context.Context) error {
+	limited, done := o.app.limit(ctx)
+	defer done()
+	c, err := o.open(limited)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	topic, temporary, err := o.findTopic(limited, c)
+	if temporary {
+		defer o.removeTopic(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	o.config.Connect, o.config.Patience = o.connect, o.app.timeout
+	out := benchOutput{Mode: o.mode, Topic: toTopicOutput(topic), Clients: o.config.Clients, Rate: o.config.Rate}
+	if o.mode != "consume" || temporary {
+		out.Written = &benchWritten{o.corpus, o.sizeBytes, o.codec, o.acks, o.batchBytes, o.linger.Seconds() * 1e3}
+		err = o.prepare(ctx)
+	}
+	if err == nil {
+		o.config.Progress = o.progress(o.mode)
+		out.Result, err = o.measure(ctx, o.config)
+	}
+	if out.Complete = err == nil; out.Result != nil && (out.Complete || out.Records > 0) {
+		err = errors.Join(err, o.app.print(out, out.write))
+	}
+	return o.explain(ctx, err)
+}
+
+// prepare makes the corpus, and fills the topic of bench consume.
+func (o *benchOptions) prepare(ctx context.Context) (err error) {
+	each := o.sizeBytes
+	if each == 0 {
+		each = benchEventBytes
+	}
+	// A partition gets pieces from all over the corpus: with much less, a batch would have some twice.
+	values := min(4*benchMaxBatch/each, 1e6)
+	if o.config.Records > 0 {
+		values = min(values, o.config.Records)
+	}
+	if o.corpus == "random" {
+		o.config.Corpus = bench.Random(int(o.sizeBytes), int(values*each))
+	} else if o.config.Corpus, err = bench.Events(int(o.sizeBytes), int(values*each)); err != nil {
+		return err
+	}
+	if o.mode != "consume" {
+		return nil
+	}
+	fill := o.config
+	if fill.Duration, fill.Progress = 0, o.progress("fill"); fill.Records == 0 {
+		fill.Records = min(benchFill/each, 1e6)
+	}
+	_, err = bench.Produce(ctx, fill)
+	return err
+}
+
+// open connects with what the flags say of producing.
+func (o *benchOptions) open(ctx context.Context, options ...kgo.Opt) (*client.Client, error) {
+	if acks, weaker := map[string]kgo.Acks{"0": kgo.NoAck(), "1": kgo.LeaderAck()}[o.acks]; weaker {
+		// As many requests under way as an idempotent producer has.
+		options = append(options, kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5))
+	}
+	return o.app.open(ctx, client.WithClientID("millrace-bench"), client.WithCompression(client.Codec(o.codec)), client.WithLinger(o.linger),
+		client.WithKgo(kgo.ProducerBatchMaxBytes(int32(o.batchBytes))), client.WithKgo(options...))
+}
+
+// connect is bench.Config.Connect. The SDK's own Close would wait for records that are given up.
+func (o *benchOptions) connect(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
+	c, err := o.open(ctx, options...)
+	if err != nil {
+		return nil, err
+	}
+	return c.Kgo(), nil
+}
+
+func (o *benchOptions) explain(ctx context.Context, err error) error {
+	switch {
+	case err != nil && errors.Is(context.Cause(ctx), errTerminated):
+		return &silent{exitInterrupted}
+	case errors.Is(err, bench.ErrEmpty):
+		return advise(fmt.Errorf("topic %q has no records to read", o.config.Topic), "without a topic it fills one of its own: millrace bench consume").named(codeInput)
+	case errors.Is(err, kerr.MessageTooLarge):
+		return advise(err, "a record must fit into --batch-size, and that into the topic's max.message.bytes")
+	}
+	return err
+}
