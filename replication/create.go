@@ -276,7 +276,7 @@ func (h *Host) registerVotes(a assignment) error {
 func (a assignment) firstTerm() uint64 { return max(1, a.topic.StartTerm) }
 
 // bootstrap writes the group's first entry, the same on every replica, so that
-// each of them can win the first election. It names those that the topic was created with,
+// each of them can win the first election. It names those that it was created with,
 // whatever is wanted by now: with others this replica could begin a second group. The
 // metadata has them all until the group has reached another state; then it has had a
 // leader, and the entry comes from that.

@@ -25,6 +25,7 @@
 //	stuck.go metastuck.go drain.go
 //	stopping.go hungdisk.go            and away from a hung disk and a broker that is to be stopped, or stops
 //	membership.go                      a partition's group gets the replicas that the metadata wants
+//	additions.go                       partitions that a topic gets later, and when clients hear of them
 //	left.go                            a replica that left its group is deleted
 //	recover.go survivors.go            one that has lost its majority goes on with one replica,
 //	metarecover.go                     and so does the metadata group
@@ -143,6 +144,15 @@
 // all again, by the names of the folders. Only what is durable is confirmed, so no folder comes
 // back that nobody knows, but for the topic's empty one. A new topic of that name has another
 // id, and other folders.
+//
+// # What a crash leaves of added partitions
+//
+//  1. The metadata commits their replicas, and keeps the index of that record with the topic.
+//  2. Each broker makes its own as those of a new topic: folder and vote record, then node.json's
+//     metadata index, and only then a vote. What is half made above that index is made anew.
+//  3. Whoever leads the metadata group when all have leaders commits that they are announced.
+//
+// Each step follows from the metadata alone, so every start goes on with them.
 //
 // # Seeding
 //

@@ -219,6 +219,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	}
 	h.workers.Go(h.membershipLoop)
 	h.workers.Go(h.lostLoop)
+	h.workers.Go(h.announceLoop)
 	h.workers.Go(h.healer.run)
 	h.workers.Go(h.healer.relieve)
 	h.workers.Go(h.voucher.run)

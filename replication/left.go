@@ -76,9 +76,9 @@ func (h *Host) removeReleased(view *metadata.View) (failed error) {
 		switch {
 		case !exists, h.assigned(view, group.Topic, group.Partition):
 			// The folder goes with the topic, or makes room for the new replica.
-		case left.found && h.wasRecovered(group):
+		case left.found && (h.wasRecovered(group) || h.mayBeNamesake(topic, group)):
 			dir := h.dir(assignment{topic: topic, partition: group.Partition})
-			if err := h.quarantine(topic.Name, filepath.Base(dir), "its partition was recovered without it"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := h.quarantine(topic.Name, filepath.Base(dir), "its partition, or the metadata, was recovered without it"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				failed = errors.Join(failed, err)
 				continue
 			}

@@ -399,10 +399,20 @@ func (f *metaMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return metaSnapshot{f.state.View()}, nil
 }
 
-// Restore implements raft.FSM.
+// Restore implements raft.FSM. Whatever runs relies on a topic's partitions staying what they are,
+// so a snapshot that has forgotten some ends the node. The next start begins with that snapshot,
+// and sets their folders aside.
 func (f *metaMachine) Restore(from io.ReadCloser) error {
 	defer from.Close()
-	if err := f.state.Restore(from); err != nil {
+	if f.failed.Load() {
+		return errMachineStopped
+	}
+	before := f.state.View()
+	err := f.state.Restore(from)
+	if topic, forgot := f.state.View().Forgot(before); forgot {
+		err = fmt.Errorf("%w (it lacks partitions of topic %s; started again, this broker keeps their folders in quarantine/)", errForgets, topic)
+	}
+	if err != nil {
 		f.failed.Store(true)
 		f.group.config.Fatal(fmt.Errorf("metadata group: %w", err))
 		return err

@@ -43,7 +43,7 @@ type assignment struct {
 }
 
 // since is the metadata index of the record that gave the replica to its node.
-func (a assignment) since() uint64 { return a.topic.Since(a.replica) }
+func (a assignment) since() uint64 { return a.topic.Since(a.partition, a.replica) }
 
 func (a assignment) group() transport.GroupID {
 	return transport.GroupID{Topic: a.topic.ID, Partition: a.partition}

@@ -120,6 +120,10 @@ const (
 	FormatEnds1 Format = 20
 	// FormatReplaceConfigs1 is command 30 of the metadata log, see package metadata.
 	FormatReplaceConfigs1 Format = 21
+	// FormatAdditions1 are the commands 22 and 23 of the metadata log, which add partitions.
+	FormatAdditions1 Format = 22
+	// FormatSnapshot9 is a state of the metadata that says which partitions were added.
+	FormatSnapshot9 Format = 23
 
 	// NewestFormat is the last of the list, and what this program writes into a data folder's
 	// FORMAT. New ones go above it.

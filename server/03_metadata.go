@@ -118,8 +118,8 @@ func describeTopic(n *node, t *metadata.Topic, operations bool) kmsg.MetadataRes
 	if operations {
 		answer.AuthorizedOperations = topicOperations
 	}
-	answer.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
-	for i := range t.Partitions {
+	answer.Partitions = make([]kmsg.MetadataResponseTopicPartition, t.Announced())
+	for i := range answer.Partitions {
 		answer.Partitions[i] = describePartition(n, t, int32(i))
 	}
 	return answer

@@ -72,11 +72,21 @@ func (n *node) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic
 	if err := checkLags(spec.configs, n.live.at(view)); err != nil {
 		return nil, fail(kerr.InvalidConfig, err.Error())
 	}
+	partitions, failure := n.newPartitions(view, spec)
+	if failure != nil {
+		return nil, failure
+	}
+	cmd := &metadata.CreateTopic{Name: spec.name, ID: segment.NewTopicID(), Configs: spec.configs, Partitions: partitions, Internal: internalTopic(spec.name)}
+	return cmd, nil
+}
+
+// newPartitions places the replicas of new partitions, and draws who they are.
+func (n *node) newPartitions(view *metadata.View, spec *topicSpec) ([]metadata.Partition, *failure) {
 	placed, failure := n.place(view, spec)
 	if failure != nil {
 		return nil, failure
 	}
-	cmd := &metadata.CreateTopic{Name: spec.name, ID: segment.NewTopicID(), Configs: spec.configs, Internal: internalTopic(spec.name)}
+	var partitions []metadata.Partition
 	for _, nodes := range placed {
 		var p metadata.Partition
 		for _, id := range nodes {
@@ -86,9 +96,16 @@ func (n *node) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic
 			}
 			p.Replicas = append(p.Replicas, metadata.Replica{Node: id, Incarnation: newIncarnation(), NodeIncarnation: b.Incarnation})
 		}
-		cmd.Partitions = append(cmd.Partitions, p)
+		partitions = append(partitions, p)
 	}
-	return cmd, nil
+	return partitions, nil
+}
+
+// outdated reports a refusal of something that was planned by an older picture of the cluster.
+func outdated(err error) bool {
+	var refused *metadata.Refusal
+	return errors.As(err, &refused) &&
+		(refused.Code == metadata.StaleBroker || refused.Code == metadata.DrainedBroker || refused.Code == metadata.AssignmentChanged)
 }
 
 // newIncarnation draws the identity of a replica: 64 random bits, not zero.
@@ -176,8 +193,7 @@ func (n *node) create(ctx context.Context, spec *topicSpec) (*metadata.Topic, *f
 		if err == nil {
 			break
 		}
-		var refused *metadata.Refusal
-		if try+1 < createTries && errors.As(err, &refused) && (refused.Code == metadata.StaleBroker || refused.Code == metadata.DrainedBroker) {
+		if try+1 < createTries && outdated(err) {
 			continue
 		}
 		return nil, changeFailure(err)

@@ -33,6 +33,7 @@ var minima = map[string]int{
 	"ENOSPC: votes":       9,
 	"crash: first start":  520,
 	"crash: folders":      160,
+	"crash: partitions":   900,
 	"crash: topic delete": 600,
 	"crash: votes":        59,
 	"real: I/O error":     2,

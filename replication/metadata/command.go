@@ -35,6 +35,8 @@ const (
 	numberBrokerFilled        number = 16
 	numberReplicaStopped      number = 21
 	numberReplaceConfigs      number = 30
+	numberAddPartitions       number = 22
+	numberAnnouncePartitions  number = 23
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -74,6 +76,8 @@ var commands = map[number]spec{
 	numberReplicaStopped:      {1, func() Command { return new(ReplicaStopped) }},
 	numberBrokerConfigs:       {1, func() Command { return new(AlterBrokerConfigs) }},
 	numberBrokerFilled:        {1, func() Command { return new(BrokerFilled) }},
+	numberAddPartitions:       {1, func() Command { return new(AddPartitions) }},
+	numberAnnouncePartitions:  {1, func() Command { return new(AnnouncePartitions) }},
 }
 
 // The envelope of a command:

@@ -32,6 +32,8 @@ var goldenCommands = map[string]Command{
 	"confirm_delete":      &ConfirmDelete{Node: 1, IDs: []segment.TopicID{topicID(4), topicID(5)}},
 	"alter_topic_configs": &AlterTopicConfigs{ID: topicID(6), Set: map[string]string{"a": "1", "b": ""}, Remove: []string{"c", "d"}},
 	"replace_configs":     &ReplaceConfigs{Topic: topicID(6), Node: 2, Seen: map[string]string{"a": "1"}, Configs: map[string]string{"a": "2", "b": ""}},
+	"add_partitions":      add(3, 2, 1, 2),
+	"announce_partitions": &AnnouncePartitions{Topic: topicID(1), Count: 5},
 	"found_without":       &FoundWithout{Founders: 2},
 	"end_founding":        &EndFounding{},
 	"replicas_left":       &ReplicasLeft{Topic: topicID(7), Partition: 3, Changed: 19},

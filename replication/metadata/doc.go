@@ -13,6 +13,7 @@
 //   - broker.go, drain.go, filled.go, brokerconfigs.go, unregister.go, topic.go, producerids.go, founding.go   the commands
 //   - membership.go, retarget.go, assignment.go, reassign.go, replace.go   which replicas a partition is to have
 //   - replaceconfigs.go   configurations, changed on condition that nobody else has
+//   - additions.go more partitions for a topic, and when clients hear of them
 //   - recover.go   a partition that goes on with what one replica holds
 //   - result.go    what a command answers: a Result, refusals included
 //   - session.go   each command takes effect once, however often it is sent

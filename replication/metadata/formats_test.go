@@ -13,8 +13,8 @@ func TestLayoutsAreInTheListOfFormats(t *testing.T) {
 	for _, row := range commands {
 		layouts += int(row.version)
 	}
-	if envelopeVersion != 1 || layouts != 20 || snapshotVersion != 8 {
+	if envelopeVersion != 1 || layouts != 22 || snapshotVersion != 9 {
 		t.Errorf("%d layouts of commands and snapshots of version %d are not formats %d and %d: add one to the list in package segment",
-			layouts, snapshotVersion, segment.FormatCommands1, segment.FormatSnapshot8)
+			layouts, snapshotVersion, segment.FormatCommands1, segment.FormatSnapshot9)
 	}
 }

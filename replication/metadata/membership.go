@@ -21,11 +21,11 @@ func (p Partition) IsJoining(r Replica) bool { return r.Index > p.Reached }
 
 // Since is the index of the record that gave a replica to its node: only a node that has
 // not come that far may make the folder.
-func (t *Topic) Since(r Replica) uint64 {
+func (t *Topic) Since(partition int32, r Replica) uint64 {
 	if r.Index != 0 {
 		return r.Index
 	}
-	return t.Index
+	return t.Created(partition)
 }
 
 // Members are the replicas that a partition is to have, in order of preference, and

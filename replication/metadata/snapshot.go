@@ -11,7 +11,7 @@ import (
 // A snapshot is the whole state:
 //
 //	0   8  "MRMETA" and two zero bytes
-//	8   4  version, 8
+//	8   4  version, 9
 //	12  8  length of the body
 //	20     body
 //	    4  CRC32C of everything before
@@ -24,7 +24,7 @@ import (
 //	| version 7: configurations of brokers (i32 node, configs as in codeTopic)
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
-	snapshotVersion = 8
+	snapshotVersion = 9
 	snapshotHeader  = 20
 )
 

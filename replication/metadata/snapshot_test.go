@@ -100,6 +100,7 @@ func TestSnapshotGolden(t *testing.T) {
 	if b, _ := m.View().Broker(5); b.Filled {
 		t.Error("a broker is filled by what was said of another disk")
 	}
+	m.want(OK, add(1, 2, 1, 5))
 	b := golden(t, "snapshot", m.bytes())
 	restored := newMachine(t)
 	if err := restored.Restore(iotest.OneByteReader(bytes.NewReader(b))); err != nil {
@@ -276,7 +277,11 @@ func drawCommand(r *rapid.T) (Origin, Command) {
 	id := rapid.ByteRange(1, 5).Draw(r, "id")
 	o := Origin{Node: node, Session: uint64(rapid.IntRange(0, 2).Draw(r, "session")), Sequence: uint64(rapid.IntRange(1, 9).Draw(r, "sequence"))}
 	o.Done = min(o.Sequence, uint64(rapid.IntRange(0, 5).Draw(r, "done")))
-	switch rapid.IntRange(0, 8).Draw(r, "kind") {
+	switch rapid.IntRange(0, 10).Draw(r, "kind") {
+	case 9:
+		return o, add(int32(id), 1, node)
+	case 10:
+		return o, &AnnouncePartitions{Topic: topicID(1), Count: int32(id)}
 	case 0:
 		return o, &Found{ClusterID: fmt.Sprint("c", node), Founders: rapid.Uint32Range(0, 4).Draw(r, "founders")}
 	case 1:

@@ -29,7 +29,7 @@ type Replica struct {
 	// when it was created; only that one may make the folder.
 	NodeIncarnation Incarnation
 	// Index is where in the metadata log the replica was given to its node; 0 for one
-	// that the topic was created with, see Topic.Since.
+	// that the partition was created with, see Topic.Since.
 	Index uint64
 }
 
@@ -102,6 +102,10 @@ type Topic struct {
 	StartTerm uint64
 	// Internal topics are the system's own, such as __consumer_offsets.
 	Internal bool
+	// Additions say which partitions came after its creation, oldest first.
+	Additions []Addition
+	// Unannounced is how many of the last partitions clients are not told of yet.
+	Unannounced int32
 }
 
 const topicSize = 4 + 16 + 8 + 4 + 4 + 8 + 1
@@ -109,6 +113,7 @@ const topicSize = 4 + 16 + 8 + 4 + 4 + 8 + 1
 // codeTopic codes a topic in snapshots:
 //
 //	u32 length, name | 16 id | u64 index | configs | partitions | u64 start term | u8 internal
+//	| version 9: additions, see codeAdditions
 //
 // where configs are u32 n, n x (u32 length, key, u32 length, value) in key order,
 // partitions u32 n, n x (replicas, and from version 4 on: leaving, u64 changed, u64 reached, from
@@ -123,6 +128,9 @@ func codeTopic(c *coder, t *Topic) {
 	list(c, &t.Partitions, 4, codeStoredPartition)
 	code64(c, &t.StartTerm)
 	c.bool(&t.Internal)
+	if c.version >= 9 {
+		codeAdditions(c, t)
+	}
 }
 
 // Deletion is a topic that is deleted, but whose folders may still exist. A broker
@@ -200,7 +208,7 @@ func (t *CreateTopic) apply(d *draft) Result {
 	if len(t.Configs) > MaxConfigs {
 		return refuse(Malformed, "%d configurations, at most %d", len(t.Configs), MaxConfigs)
 	}
-	if r := t.checkPartitions(d); r.Code != OK {
+	if r := d.checkPartitions(0, t.Partitions); r.Code != OK {
 		return r
 	}
 	// Fewer brokers than the cluster will have would get its replicas, for good.
@@ -214,11 +222,13 @@ func (t *CreateTopic) apply(d *draft) Result {
 	return Result{StartTerm: topic.StartTerm}
 }
 
-func (t *CreateTopic) checkPartitions(d *draft) Result {
-	if n := len(t.Partitions); n < 1 || n > MaxPartitions {
-		return refuse(InvalidPartitions, "%d partitions, 1 to %d are possible", n, MaxPartitions)
+// checkPartitions judges new partitions, whose numbers begin with first.
+func (d *draft) checkPartitions(first int, partitions []Partition) Result {
+	if n := first + len(partitions); n == first || n > MaxPartitions {
+		return refuse(InvalidPartitions, "%d partitions, %d to %d are possible", n, first+1, MaxPartitions)
 	}
-	for i, p := range t.Partitions {
+	for i, p := range partitions {
+		i += first
 		if n := len(p.Replicas); n < 1 || n > MaxReplicas {
 			return refuse(InvalidReplicas, "partition %d has %d replicas, 1 to %d are possible", i, n, MaxReplicas)
 		}

@@ -31,6 +31,13 @@ type View struct {
 // draft is the next view while a command makes it.
 type draft struct{ View }
 
+// Try is the *Refusal that a command would meet if it came next, or nil. It changes nothing.
+func (v *View) Try(cmd Command) error {
+	next := draft{*v}
+	next.index++
+	return cmd.apply(&next).Err()
+}
+
 // Index is the position in the metadata log that the view reflects.
 func (v *View) Index() uint64 { return v.index }
 
