@@ -10,9 +10,6 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// inflateLimit bounds what is decompressed to find a record in its batch.
-const inflateLimit = 100 << 20
-
 // segmentView is one segment as a search sees it.
 type segmentView struct {
 	part   *part
@@ -132,15 +129,16 @@ func candidate(header segment.Header, ts int64, start segment.Offset) bool {
 
 // recordAt is the first such record of a candidate. There may be none where the log
 // starts inside of the batch.
-func recordAt(frame []byte, header segment.Header, ts int64, start segment.Offset) (segment.Offset, int64, bool) {
-	records, err := segment.Records(frame, inflateLimit)
+func recordAt(frame []byte, header segment.Header, ts int64, start segment.Offset) (offset segment.Offset, timestamp int64, found bool) {
+	err := segment.Times(frame, func(o segment.Offset, t int64) bool {
+		offset, timestamp, found = o, t, t >= ts && o >= start
+		return !found
+	})
 	if err != nil { // it cannot be looked into: the batch as a whole
 		return max(header.BaseOffset, start), header.MaxTimestamp, true
 	}
-	for _, r := range records {
-		if r.Timestamp >= ts && r.Offset >= start {
-			return r.Offset, r.Timestamp, true
-		}
+	if found {
+		return offset, timestamp, true
 	}
 	if header.BaseOffset < start {
 		return 0, 0, false
@@ -230,12 +228,12 @@ func newestBehind(r *segment.Reader, v segmentView, limit segment.Offset) (times
 		if err != nil {
 			return 0, false, err
 		}
-		records, _ := segment.Records(frame, inflateLimit) // what cannot be looked into has no say
-		for _, record := range records {
-			if record.Offset >= v.start {
-				timestamp = max(timestamp, record.Timestamp)
+		_ = segment.Times(frame, func(o segment.Offset, t int64) bool { // what cannot be looked into has no say
+			if o >= v.start {
+				timestamp = max(timestamp, t)
 			}
-		}
+			return true
+		})
 	}
 	return timestamp, timestamp >= 0, nil
 }
@@ -254,4 +252,16 @@ func (l *Log) OffsetForTerm(t segment.Term) (last segment.Term, end segment.Offs
 		end = min(l.terms[n].Offset, l.highWatermark)
 	}
 	return 0, 0, false
+}
+
+// TermAt is the term in which the record at an offset was written; behind the last record, the
+// last term. ok is false where the log knows no such term.
+func (l *Log) TermAt(offset segment.Offset) (term segment.Term, ok bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	n := sort.Search(len(l.terms), func(n int) bool { return l.terms[n].Offset > offset })
+	if n == 0 {
+		return 0, false
+	}
+	return l.terms[n-1].Term, true
 }

@@ -20,6 +20,7 @@
 //	walk.go      the grammar of records, from memory or as a stream
 //	records.go   Record, Records, Build
 //	filter.go    Filter: a batch without some of its records
+//	times.go     Times: offsets and timestamps of records, without decoding them
 //	codec.go     Codec, Compress, Inflate
 //	inflate.go   decompression as a bounded stream; lz4.go and snappy.go
 //	compress.go  the encoders; level.go those of compression.type, with levels
