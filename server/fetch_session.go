@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -106,7 +107,11 @@ func (c *sessionCache) resume(body *kmsg.FetchRequest, now time.Time) (fetchSess
 	s.used = now
 	c.byUse.MoveToBack(place)
 	for _, p := range requested(body) {
-		c.putLocked(s, p)
+		if !c.putLocked(s, p, now) {
+			// Its client would wait for that partition for ever. Now it names all again.
+			c.removeLocked(s.id)
+			return fetchSession{}, kerr.FetchSessionIDNotFound.Code
+		}
 	}
 	for i := range body.ForgottenTopics {
 		t := &body.ForgottenTopics[i]
@@ -137,15 +142,10 @@ func requested(body *kmsg.FetchRequest) []*fetchPartition {
 
 // storeLocked makes a session, and returns 0 if there is no place for it.
 func (c *sessionCache) storeLocked(body *kmsg.FetchRequest, wanted []*fetchPartition, now time.Time) int32 {
-	if c.partitions+len(wanted) > maxSessionPartitions {
-		return 0
-	}
-	if c.byUse.Len() >= c.slots {
-		oldest := c.byUse.Front()
-		if oldest == nil || now.Sub(oldest.Value.(*storedSession).used) < sessionIdle {
+	for c.byUse.Len() >= c.slots || c.partitions+len(wanted) > maxSessionPartitions {
+		if !c.evictLocked(now) {
 			return 0
 		}
-		c.removeLocked(oldest.Value.(*storedSession).id)
 	}
 	id := rand.Int32N(math.MaxInt32-1) + 1
 	for c.byID[id] != nil {
@@ -154,25 +154,45 @@ func (c *sessionCache) storeLocked(body *kmsg.FetchRequest, wanted []*fetchParti
 	s := &storedSession{id: id, epoch: 1, byIDs: body.Version >= 13, used: now, order: list.New(), keys: map[sessionKey]*list.Element{}}
 	c.byID[id] = c.byUse.PushBack(s)
 	for _, p := range wanted {
-		c.putLocked(s, p)
+		if !c.putLocked(s, p, now) {
+			c.removeLocked(id)
+			return 0
+		}
 	}
 	return id
 }
 
-// putLocked adds or updates a partition of a session.
-func (c *sessionCache) putLocked(s *storedSession, p *fetchPartition) {
+// evictLocked removes the session that was unused for longest, if that is long enough.
+func (c *sessionCache) evictLocked(now time.Time) bool {
+	oldest := c.byUse.Front()
+	if oldest == nil || now.Sub(oldest.Value.(*storedSession).used) < sessionIdle {
+		return false
+	}
+	c.removeLocked(oldest.Value.(*storedSession).id)
+	return true
+}
+
+// putLocked adds or updates a partition of a session; false if there is no room for it, or for its
+// name, which no topic can have.
+func (c *sessionCache) putLocked(s *storedSession, p *fetchPartition, now time.Time) bool {
 	key := sessionKey{p.ref, p.number}
 	if place, ok := s.keys[key]; ok {
 		kept := place.Value.(*fetchPartition)
 		kept.offset, kept.maxBytes, kept.epoch = p.offset, p.maxBytes, p.epoch
-		return
+		return true
 	}
-	if c.partitions >= maxSessionPartitions {
-		return
+	for c.partitions >= maxSessionPartitions {
+		if !c.evictLocked(now) {
+			return false
+		}
+	}
+	if len(p.ref.name) > metadata.MaxTopicName {
+		return false
 	}
 	kept := *p
 	s.keys[key] = s.order.PushBack(&kept)
 	c.partitions++
+	return true
 }
 
 func (c *sessionCache) forgetLocked(s *storedSession, key sessionKey) {

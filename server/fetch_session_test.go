@@ -1,0 +1,65 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// An incremental fetch of a thousand idle partitions is under 200 bytes, request and answer
+// together, and still notices a record in any of them.
+func TestIdleSessionIsSmall(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	numbers := make([]int32, 1000)
+	for i := range numbers {
+		numbers[i] = int32(i)
+	}
+	topic := n.topic(t, "t", len(numbers), nil)
+	c := dial(t, n.addr)
+	defer c.close()
+	last := n.cluster.partition("t", 999)
+	for version := int16(7); version <= lookup(table[:], 1).max; version++ {
+		full := fetchRequest(version, fetchTopicOf("t", topic.ID, numbers...))
+		full.SessionEpoch, full.Topics[0].Partitions[999].FetchOffset = fetchInitial, int64(last.log.NextOffset())
+		idle := fetchRequest(version, nil)
+		idle.SessionID, idle.SessionEpoch = c.request(t, full).(*kmsg.FetchResponse).SessionID, 1
+		asked := len(frame(c.send(t, idle), idle))
+		_, body := c.receive(t)
+		answered := 8 + len(body) // length and correlation id
+		if t.Logf("version %d: %d bytes asked, %d answered", version, asked, answered); asked+answered >= 200 {
+			t.Fail()
+		}
+		last.fill(batchOf(1))
+		idle.SessionEpoch++
+		if got := c.request(t, idle).(*kmsg.FetchResponse).Topics; len(got) != 1 || len(got[0].Partitions) != 1 || len(got[0].Partitions[0].RecordBatches) == 0 {
+			t.Errorf("version %d, after a record: %+v", version, got)
+		}
+	}
+}
+
+// A session has all the partitions that its client believes it has, or it ends.
+func TestSessionsWithoutRoom(t *testing.T) {
+	c, now := newSessionCache(10), time.Now()
+	open := func(id, epoch int32, topic string) (int32, int16) {
+		req := fetchRequest(12, fetchTopicOf(topic, [16]byte{}, 0))
+		req.SessionID, req.SessionEpoch = id, epoch
+		s, code := c.open(req, now)
+		return s.id, code
+	}
+	if id, _ := open(0, fetchInitial, strings.Repeat("x", 1000)); id != 0 {
+		t.Error("a name of any length is kept")
+	}
+	c.partitions = maxSessionPartitions - 1
+	id, _ := open(0, fetchInitial, "a")
+	if _, code := open(id, 1, "b"); id == 0 || code != kerr.FetchSessionIDNotFound.Code {
+		t.Errorf("one partition too many for session %d: code %d", id, code)
+	}
+	open(0, fetchInitial, "abandoned")
+	now = now.Add(sessionIdle)
+	if id, _ := open(0, fetchInitial, "a"); id == 0 {
+		t.Error("an abandoned session keeps its room")
+	}
+}
