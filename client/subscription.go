@@ -451,11 +451,16 @@ func (s *Subscription) drop(gone map[string][]int32) {
 }
 
 // commitError is the first error in an answer to a commit.
-func commitError(answer *kmsg.OffsetCommitResponse, err error) error {
+func commitError(asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) error {
 	if err != nil || answer == nil {
 		return convert(err, "", -1)
 	}
 	for _, topic := range answer.Topics {
+		for _, t := range asked.Topics {
+			if topic.Topic == "" && t.TopicID == topic.TopicID { // newer answers have no names
+				topic.Topic = t.Topic
+			}
+		}
 		for _, p := range topic.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return convert(err, topic.Topic, p.Partition)

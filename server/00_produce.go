@@ -393,6 +393,9 @@ func (p *producing) answerItem(item *produceItem, hints map[int32]struct{}) kmsg
 	}
 	if item.topic != nil && hintsFor(item.failure.code) {
 		h := p.node.hint(item.topic.ID, item.number)
+		if p.body.Version < 10 { // version 9 has tags, but a client that knows these refuses them there
+			return sp
+		}
 		sp.CurrentLeader.LeaderID, sp.CurrentLeader.LeaderEpoch = h.node, h.epoch
 		hints[h.node] = struct{}{}
 	}

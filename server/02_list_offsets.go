@@ -29,10 +29,24 @@ const (
 	earliestPendingOffset = -6
 )
 
+// timestampSince is the version that brought each of them.
+var timestampSince = map[int64]int16{latestOffset: 0, earliestOffset: 0, maxTimestampOffset: 7, earliestLocalOffset: 8,
+	latestTieredOffset: 9, earliestPendingOffset: 11}
+
 func handleListOffsets(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(body.Topics))
+	type place struct {
+		topic  string
+		number int32
+	}
+	times := map[place]int{}
+	for i := range body.Topics {
+		for _, p := range body.Topics[i].Partitions {
+			times[place{body.Topics[i].Topic, p.Partition}]++
+		}
+	}
 	var readings []reading
 	for i := range body.Topics {
 		want, t := &body.Topics[i], kmsg.NewListOffsetsResponseTopic()
@@ -41,7 +55,11 @@ func handleListOffsets(ctx context.Context, n *node, r *request) (kmsg.Response,
 		for j := range want.Partitions {
 			sp := &t.Partitions[j]
 			noOffset(sp, want.Partitions[j].Partition)
-			c, failure := listOffset(n, t.Topic, &want.Partitions[j], sp)
+			if times[place{t.Topic, sp.Partition}] > 1 { // as in Kafka; each may cost a search
+				sp.ErrorCode = kerr.InvalidRequest.Code
+				continue
+			}
+			c, failure := listOffset(n, body.Version, t.Topic, &want.Partitions[j], sp)
 			if failure != nil {
 				sp.ErrorCode = failure.code
 				continue
@@ -61,7 +79,10 @@ func noOffset(sp *kmsg.ListOffsetsResponseTopicPartition, number int32) {
 }
 
 // listOffset answers for one partition, if the reading it returns is confirmed.
-func listOffset(n *node, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (reading, *failure) {
+func listOffset(n *node, version int16, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (reading, *failure) {
+	if since, known := timestampSince[want.Timestamp]; want.Timestamp < 0 && (!known || version < since) {
+		return reading{}, fail(kerr.UnsupportedVersion, "")
+	}
 	t, failure := n.topic(n.cluster.View(), topicRef{name: topic})
 	if failure != nil {
 		return reading{}, failure
@@ -69,6 +90,9 @@ func listOffset(n *node, topic string, want *kmsg.ListOffsetsRequestTopicPartiti
 	p, l, failure := n.leading(t, want.Partition, want.CurrentLeaderEpoch)
 	if failure != nil {
 		return reading{}, failure
+	}
+	if !l.Ready && version < 5 { // its clients do not know the other code (KIP-207)
+		return reading{}, fail(kerr.LeaderNotAvailable, "")
 	}
 	if !l.Ready {
 		return reading{}, fail(kerr.OffsetNotAvailable, "")
@@ -80,6 +104,9 @@ func listOffset(n *node, topic string, want *kmsg.ListOffsetsRequestTopicPartiti
 	sp.Offset, sp.Timestamp = int64(offset), timestamp
 	if offset >= 0 {
 		sp.LeaderEpoch = int32(l.Term)
+		if written, ok := p.Log().TermAt(offset); ok {
+			sp.LeaderEpoch = int32(written)
+		}
 	}
 	withdraw := func(code int16) {
 		noOffset(sp, want.Partition)
@@ -98,16 +125,13 @@ func findOffset(records partitionLog, timestamp int64) (segment.Offset, int64, *
 	switch timestamp {
 	case latestOffset:
 		return watermark, -1, nil
-	case earliestOffset, earliestLocalOffset, earliestPendingOffset:
+	case earliestOffset, earliestLocalOffset:
 		return records.StartOffset(), -1, nil // nothing is tiered: all is local
-	case latestTieredOffset:
+	case latestTieredOffset, earliestPendingOffset:
 		return -1, -1, nil
 	case maxTimestampOffset:
 		offset, found, ok, err = records.MaxTimestamp(watermark)
 	default:
-		if timestamp < 0 {
-			return -1, -1, fail(kerr.InvalidRequest, "")
-		}
 		offset, found, ok, err = records.OffsetForTime(timestamp, watermark)
 	}
 	if err != nil {

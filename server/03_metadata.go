@@ -44,7 +44,7 @@ func handleMetadata(ctx context.Context, n *node, r *request) (kmsg.Response, er
 	seen := map[topicRef]bool{}
 	for _, want := range body.Topics {
 		ref := topicRef{id: want.TopicID}
-		if want.Topic != nil {
+		if want.Topic != nil && ref.id.IsZero() { // the Java client sends an empty name with an id
 			ref = topicRef{name: *want.Topic}
 		}
 		if !seen[ref] {

@@ -61,6 +61,9 @@ func createTopic(ctx context.Context, n *node, body *kmsg.CreateTopicsRequest, w
 			if failure != nil {
 				return nil, nil, failure
 			}
+			if err := n.cluster.View().Try(cmd); err != nil {
+				return nil, nil, changeFailure(err)
+			}
 			return cmd.Partitions, cmd.Configs, nil
 		}
 		t, failure := n.create(ctx, spec)

@@ -28,6 +28,10 @@ func handleInitProducerID(ctx context.Context, n *node, r *request) (kmsg.Respon
 		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code // see noTransactions
 		return resp, nil
 	}
+	if (body.ProducerID == -1) != (body.ProducerEpoch == -1) {
+		resp.ErrorCode = kerr.InvalidRequest.Code
+		return resp, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, producerIDWait)
 	defer cancel()
 	id, err := n.ids.next(ctx)

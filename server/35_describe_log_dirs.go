@@ -40,7 +40,7 @@ func handleDescribeLogDirs(ctx context.Context, n *node, r *request) (kmsg.Respo
 		}
 	}
 	for i := range body.Topics {
-		if t, ok := view.TopicNamed(body.Topics[i].Topic); ok {
+		if t, ok := view.TopicNamed(body.Topics[i].Topic); ok && len(body.Topics[i].Partitions) > 0 {
 			dir.Topics = appendLogs(dir.Topics, n, t, body.Topics[i].Partitions)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 // DescribeCluster (key 60). Version 1 brings the endpoint type (brokers or
 // controllers, which have no endpoint for clients here), 2 fenced brokers.
 
-// brokerEndpoints is the endpoint type of brokers.
-const brokerEndpoints = 1
+// The endpoint types.
+const brokerEndpoints, controllerEndpoints = 1, 2
 
 func handleDescribeCluster(_ context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DescribeClusterRequest)
@@ -21,6 +21,9 @@ func handleDescribeCluster(_ context.Context, n *node, r *request) (kmsg.Respons
 	resp.ClusterAuthorizedOperations = math.MinInt32
 	if body.Version >= 1 && body.EndpointType != brokerEndpoints {
 		resp.ErrorCode = kerr.UnsupportedEndpointType.Code
+		if body.EndpointType == controllerEndpoints {
+			resp.ErrorCode = kerr.MismatchedEndpointType.Code
+		}
 		text := "controllers have no endpoint for clients; ask for brokers"
 		resp.ErrorMessage = &text
 		resp.EndpointType = body.EndpointType
@@ -61,5 +64,6 @@ func controllerID(n *node) int32 {
 // IdempotentWrite 12.
 const (
 	clusterOperations = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
+	groupOperations   = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 	topicOperations   = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
 )

@@ -391,7 +391,7 @@ func TestListOffsets(t *testing.T) {
 		{"by time", 0, 1002, -1, 2, 1002, 0},
 		{"by a time above all", 0, 9999, -1, -1, -1, 0},
 		{"largest timestamp", 0, maxTimestampOffset, -1, 4, 1004, 0},
-		{"no such question", 0, -77, -1, -1, -1, kerr.InvalidRequest.Code},
+		{"no such question", 0, -77, -1, -1, -1, kerr.UnsupportedVersion.Code},
 		{"fenced", 0, latestOffset, 4, -1, -1, kerr.FencedLeaderEpoch.Code},
 		{"a leader that is not ready", 1, latestOffset, -1, -1, -1, kerr.OffsetNotAvailable.Code},
 		{"no such partition", 7, latestOffset, -1, -1, -1, kerr.UnknownTopicOrPartition.Code},
@@ -544,7 +544,7 @@ func TestDescribeCluster(t *testing.T) {
 		t.Fatalf("%+v", got.Brokers)
 	}
 	req.EndpointType = 2
-	if got := n.call(t, req).(*kmsg.DescribeClusterResponse); got.ErrorCode != kerr.UnsupportedEndpointType.Code {
+	if got := n.call(t, req).(*kmsg.DescribeClusterResponse); got.ErrorCode != kerr.MismatchedEndpointType.Code {
 		t.Fatalf("%+v", got)
 	}
 }

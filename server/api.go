@@ -42,8 +42,8 @@ var table = [...]api{
 	{key: 1, name: "Fetch", min: 4, max: 18, shape: fetchShape, stream: handleFetch},
 	{key: 2, name: "ListOffsets", min: 1, max: 11, shape: listOffsetsShape, handle: handleListOffsets},
 	{key: 3, name: "Metadata", min: 0, max: 13, shape: metadataShape, handle: handleMetadata},
-	{key: 8, name: "OffsetCommit", min: 2, max: 9, shape: offsetCommitShape, handle: handleOffsetCommit},
-	{key: 9, name: "OffsetFetch", min: 1, max: 9, shape: offsetFetchShape, handle: handleOffsetFetch},
+	{key: 8, name: "OffsetCommit", min: 2, max: 10, shape: offsetCommitShape, handle: handleOffsetCommit},
+	{key: 9, name: "OffsetFetch", min: 1, max: 10, shape: offsetFetchShape, handle: handleOffsetFetch},
 	{key: 10, name: "FindCoordinator", min: 0, max: 6, shape: findCoordinatorShape, handle: handleFindCoordinator},
 	{key: 11, name: "JoinGroup", min: 0, max: 9, shape: joinGroupShape, handle: handleJoinGroup},
 	{key: 12, name: "Heartbeat", min: 0, max: 4, shape: heartbeatShape, handle: handleHeartbeat},
@@ -71,6 +71,7 @@ var table = [...]api{
 	{key: 60, name: "DescribeCluster", min: 0, max: 2, shape: describeClusterShape, handle: handleDescribeCluster},
 	{key: 64, name: "UnregisterBroker", min: 0, max: 0, shape: unregisterBrokerShape, handle: handleUnregisterBroker},
 	{key: 74, name: "ListConfigResources", min: 0, max: 1, shape: listConfigResourcesShape, handle: handleListConfigResources},
+	{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, shape: describeTopicPartitionsShape, handle: handleDescribeTopicPartitions},
 }
 
 const (

@@ -69,6 +69,7 @@ var brokerKeys = []configKey{
 	{name: "max.connections.per.ip", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time from one address."},
 	{name: overridesKey, kind: kmsg.ConfigTypeString, dynamic: true, doc: "Other limits than max.connections.per.ip for some IP addresses, such as 10.0.0.7:200,[::1]:0."},
 	{name: "max.incremental.fetch.session.cache.slots", kind: kmsg.ConfigTypeInt, value: "1000", doc: "The most incremental fetch sessions kept."},
+	{name: "max.request.partition.size.limit", kind: kmsg.ConfigTypeInt, value: "2000", low: 1, doc: "The most partitions in one answer of DescribeTopicPartitions."},
 	{name: "message.max.bytes", kind: kmsg.ConfigTypeInt, value: "1048588", low: 61, high: maxBatchBytes, doc: "Default of the topic key max.message.bytes."},
 	{name: "millrace.batch.inflated.max.bytes", kind: kmsg.ConfigTypeLong, value: "104857600", low: 1 << 10, high: 1 << 31, doc: "Default of the topic key of this name."},
 	{name: "millrace.cleaner.horizon.interval.ms", kind: kmsg.ConfigTypeLong, value: "60000", low: 1, doc: "The least time between two entries by which a leader lets compaction go ahead, in milliseconds; for half of it a log that was copied from is left alone. Lower it in tests."},

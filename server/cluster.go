@@ -101,6 +101,7 @@ type partitionLog interface {
 	OffsetForTime(timestamp int64, limit segment.Offset) (segment.Offset, int64, bool, error)
 	MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error)
 	OffsetForTerm(term segment.Term) (segment.Term, segment.Offset, bool)
+	TermAt(offset segment.Offset) (segment.Term, bool)
 	Size() int64
 	Usage(ctx context.Context, places int) log.Usage
 	Dir() string

@@ -237,6 +237,9 @@ func newCreations() *creations { return &creations{under: map[string]chan struct
 
 // automatic creates a topic with default settings because a client named it.
 func (c *creations) automatic(ctx context.Context, n *node, name string) (*metadata.Topic, *failure) {
+	if name == offsetsTopic { // it keeps its number of partitions for good
+		return c.offsets(ctx, n)
+	}
 	return c.once(ctx, n, &topicSpec{name: name, partitions: -1, factor: -1})
 }
 

@@ -44,6 +44,9 @@
 //   - http.go, metrics.go    health, metrics, version, profiles; logging.go the keys of every log line
 //   - meters.go, metrics_*.go        what is counted on the way, and what a scrape looks up
 //
+// Each API has a script in testdata/apis, which is played in every version: it shows what each
+// field does, or says why it does nothing (fields_test.go).
+//
 // # Rules
 //
 // An error code is a promise. What may be in the log is never answered with a

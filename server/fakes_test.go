@@ -483,6 +483,15 @@ func (l *fakeLog) OffsetForTerm(term segment.Term) (segment.Term, segment.Offset
 	return 3, 1, true
 }
 
+func (l *fakeLog) TermAt(offset segment.Offset) (segment.Term, bool) {
+	for _, frame := range l.stored() {
+		if h, _ := segment.DecodeHeader(frame); offset <= h.LastOffset() {
+			return h.Term(), true
+		}
+	}
+	return 0, false
+}
+
 func (l *fakeLog) Usage(context.Context, int) log.Usage { return log.Usage{} }
 
 func (l *fakeLog) Size() int64 { l.mu.Lock(); defer l.mu.Unlock(); return l.size }

@@ -55,11 +55,10 @@ func newGroupService(n *node) groupService {
 			return int32(len(t.Partitions))
 		},
 		Topics: func(name string) (groups.Topic, bool) {
-			t, ok := n.cluster.View().TopicNamed(name)
-			if !ok {
-				return groups.Topic{}, false
-			}
-			return groups.Topic{Created: t.Index, Partitions: int32(len(t.Partitions))}, true
+			return coordinatedTopic(n.cluster.View().TopicNamed(name))
+		},
+		TopicsByID: func(id segment.TopicID) (groups.Topic, bool) {
+			return coordinatedTopic(n.cluster.View().Topic(id))
 		},
 		Confirm:               offsetsStore{n}.confirm,
 		NextConnection:        func() uint64 { return n.accepted.Load() + 1 },
@@ -71,6 +70,14 @@ func newGroupService(n *node) groupService {
 		MaxMetadataBytes:      int(s.number("offset.metadata.max.bytes")),
 		Retention:             time.Duration(max(s.number("offsets.retention.minutes"), 0)) * time.Minute,
 	})}
+}
+
+// coordinatedTopic is a topic that was looked up, as the coordinators need it.
+func coordinatedTopic(t *metadata.Topic, found bool) (groups.Topic, bool) {
+	if !found {
+		return groups.Topic{}, false
+	}
+	return groups.Topic{Name: t.Name, ID: t.ID, Created: t.Index, Partitions: int32(len(t.Partitions))}, true
 }
 
 // handle passes a request of a group to its coordinator.

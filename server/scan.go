@@ -39,6 +39,7 @@ const (
 	kindArray              // int32 count, or compact; elements are structs (with tags if flexible)
 	kindPlain              // as kindArray, elements are plain values (never with tags)
 	kindTag                // a known tagged field that is a struct
+	kindMaybe              // a struct behind one byte, which is -1 if there is none
 )
 
 // field describes one field of a request body.
@@ -68,6 +69,9 @@ func array(fields ...field) field { return field{kind: kindArray, fields: fields
 
 // plain is an array of single values.
 func plain(of field) field { return field{kind: kindPlain, fields: shape{of}} }
+
+// optional is a struct that may be null.
+func optional(fields ...field) field { return field{kind: kindMaybe, fields: fields} }
 
 // tagged is a struct in a tagged field; other known tags are single values and
 // need no description.
@@ -133,6 +137,12 @@ func (s *scanner) field(f *field, depth int) error {
 			return err
 		}
 		return s.skip(n)
+	case kindMaybe:
+		present := s.left
+		if err := s.skip(1); err != nil || int8(present[0]) == -1 {
+			return err
+		}
+		return s.fields(f.fields, depth+1)
 	default:
 		return s.array(f, depth)
 	}

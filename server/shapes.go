@@ -70,6 +70,7 @@ var (
 	electLeadersShape            = shape{since(1, num(1)), array(text, plain(num(4))), num(4)}
 	alterReassignmentsShape      = shape{num(4), since(1, num(1)), array(text, array(num(4), plain(num(4))))}
 	listReassignmentsShape       = shape{num(4), array(text, plain(num(4)))}
+	describeTopicPartitionsShape = shape{array(text), num(4), optional(text, num(4))}
 	describeQuorumShape          = shape{array(text, array(num(4)))}
 	deleteGroupsShape            = shape{plain(text)}
 	offsetDeleteShape            = shape{text, array(text, array(num(4)))}

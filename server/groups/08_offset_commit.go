@@ -16,7 +16,11 @@ import (
 //     none is given)
 //   - v6 adds the leader epoch
 //   - v7 adds the instance id (KIP-345)
-//   - v10 names topics by id and is not offered
+//   - v10 names topics by id (KIP-848), so that no position in a deleted topic
+//     is taken for one in its namesake
+
+// topicIDVersion is the first version of OffsetCommit and OffsetFetch with topic ids.
+const topicIDVersion = 10
 
 // commit is one position of a request and where its result goes.
 type commit struct {
@@ -57,11 +61,17 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 		in, out := &r.Topics[i], &resp.Topics[i]
 		out.Topic, out.Partitions = in.Topic, make([]kmsg.OffsetCommitResponseTopicPartition, len(in.Partitions))
 		topic, ok := c.cfg.Topics(in.Topic)
-		ok = ok && in.Topic != "" && len(in.Topic) <= maxTopicName
+		topic.Name, out.TopicID = in.Topic, in.TopicID
+		if r.Version >= topicIDVersion {
+			topic, ok = c.cfg.TopicsByID(in.TopicID)
+		}
+		ok = ok && topic.Name != "" && len(topic.Name) <= maxTopicName
 		for j := range in.Partitions {
 			p, result := &in.Partitions[j], &out.Partitions[j]
 			result.Partition = p.Partition
 			switch {
+			case !ok && r.Version >= topicIDVersion:
+				result.ErrorCode = codeUnknownTopicID
 			case !ok || p.Partition < 0 || p.Partition >= topic.Partitions:
 				result.ErrorCode = codeUnknownTopic
 			case len(text(p.Metadata)) > c.cfg.MaxMetadataBytes:
@@ -70,7 +80,7 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 				result.ErrorCode = codeInvalidRequest
 			default:
 				commits = append(commits, commit{
-					target: topicPartition{in.Topic, p.Partition}, code: &result.ErrorCode,
+					target: topicPartition{topic.Name, p.Partition}, code: &result.ErrorCode,
 					position: position{
 						offset: segment.Offset(p.Offset), epoch: p.LeaderEpoch, metadata: text(p.Metadata),
 						at: now, created: topic.Created, connection: client.Connection,

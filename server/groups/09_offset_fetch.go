@@ -14,13 +14,20 @@ import (
 //   - v7 adds RequireStable (KIP-447)
 //   - v8 asks for several groups
 //   - v9 adds member id and epoch of KIP-848 groups, which classic ones pass over
-//   - v10 names topics by id and is not offered
+//   - v10 names topics by id (KIP-848)
 
 func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.OffsetFetchResponse)
 	if r.Version >= 8 {
+		seen := map[string]bool{}
 		for i := range r.Groups {
-			resp.Groups = append(resp.Groups, c.fetchGroup(ctx, &r.Groups[i], r.RequireStable))
+			asked := &r.Groups[i]
+			answer := kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: codeInvalidRequest}
+			if !seen[asked.Group] { // or a few bytes could ask for all its positions again and again
+				answer = c.fetchGroup(ctx, r, asked)
+			}
+			seen[asked.Group] = true
+			resp.Groups = append(resp.Groups, answer)
 		}
 		return resp
 	}
@@ -31,11 +38,11 @@ func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchReques
 	for _, t := range r.Topics {
 		asked.Topics = append(asked.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	got := c.fetchGroup(ctx, &asked, r.RequireStable)
+	got := c.fetchGroup(ctx, r, &asked)
 	resp.ErrorCode = got.ErrorCode
 	if r.Version < 2 && got.ErrorCode != codeNone {
 		// No place for the group's error: every partition says it.
-		got.Topics = fetchTopics(asked.Topics, func(_ string, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
+		got.Topics = fetchTopics(asked.Topics, func(_ *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
 			p.ErrorCode = got.ErrorCode
 		})
 	}
@@ -51,16 +58,26 @@ func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchReques
 	return resp
 }
 
-// fetchTopics lays out a position "none" for everything asked for and lets fill
+// fetchTopics lays out a position "none" for everything asked for, once, and lets fill
 // improve it.
-func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, fill func(string, *kmsg.OffsetFetchResponseGroupTopicPartition)) []kmsg.OffsetFetchResponseGroupTopic {
+func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, fill func(*kmsg.OffsetFetchRequestGroupTopic, *kmsg.OffsetFetchResponseGroupTopicPartition)) []kmsg.OffsetFetchResponseGroupTopic {
 	topics := make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(asked))
+	type place struct {
+		topicPartition
+		id [16]byte
+	}
+	seen := map[place]bool{}
 	for _, t := range asked {
-		out := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
+		out := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, partition := range t.Partitions {
+			at := place{topicPartition{t.Topic, partition}, t.TopicID}
+			if seen[at] {
+				continue
+			}
+			seen[at] = true
 			none := ""
 			p := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: &none}
-			fill(t.Topic, &p)
+			fill(&t, &p)
 			out.Partitions = append(out.Partitions, p)
 		}
 		topics = append(topics, out)
@@ -70,7 +87,7 @@ func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, fill func(string, *k
 
 // fetchGroup answers for one group: its durable positions, or an error. Position
 // -1 is answered only by a loaded coordinator in whose log there is none.
-func (c *Coordinator) fetchGroup(ctx context.Context, asked *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.OffsetFetchResponseGroup {
+func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.OffsetFetchResponseGroup{Group: asked.Group, Topics: []kmsg.OffsetFetchResponseGroupTopic{}}
 	if len(asked.Group) > maxGroupID {
 		resp.ErrorCode = codeInvalidGroup
@@ -85,12 +102,16 @@ func (c *Coordinator) fetchGroup(ctx context.Context, asked *kmsg.OffsetFetchReq
 	if g == nil {
 		g = newGroup(s, asked.Group) // not kept: it has no positions
 	}
-	topics := asked.Topics
+	topics, byID := asked.Topics, r.Version >= topicIDVersion
 	if topics == nil {
-		topics = g.allTopics()
+		topics = g.allTopics(byID)
 	}
-	resp.Topics = fetchTopics(topics, func(topic string, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
-		g.fetch(topicPartition{topic, p.Partition}, stable, p)
+	resp.Topics = fetchTopics(topics, func(t *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
+		if byID {
+			g.fetchByID(t.TopicID, r.RequireStable, p)
+		} else {
+			g.fetch(topicPartition{t.Topic, p.Partition}, r.RequireStable, p)
+		}
 	})
 	s.mu.Unlock()
 	if err := c.cfg.Confirm(ctx, s.partition, s.term); err != nil {
@@ -99,17 +120,33 @@ func (c *Coordinator) fetchGroup(ctx context.Context, asked *kmsg.OffsetFetchReq
 	return resp
 }
 
-// allTopics is a request for every position there is.
-func (g *group) allTopics() []kmsg.OffsetFetchRequestGroupTopic {
+// allTopics is a request for every position there is; by id, only in topics that have one.
+func (g *group) allTopics(byID bool) []kmsg.OffsetFetchRequestGroupTopic {
 	var topics []kmsg.OffsetFetchRequestGroupTopic
 	for _, target := range g.targets() {
 		if n := len(topics); n == 0 || topics[n-1].Topic != target.topic {
-			topics = append(topics, kmsg.OffsetFetchRequestGroupTopic{Topic: target.topic})
+			t, exists := g.s.c.cfg.Topics(target.topic)
+			if byID && !exists {
+				continue
+			}
+			topics = append(topics, kmsg.OffsetFetchRequestGroupTopic{Topic: target.topic, TopicID: t.ID})
 		}
 		last := &topics[len(topics)-1]
 		last.Partitions = append(last.Partitions, target.partition)
 	}
 	return topics
+}
+
+// fetchByID is fetch for a topic id. A position in a later topic of that name shows that this
+// one is deleted, though this node's metadata may not say so yet.
+func (g *group) fetchByID(id [16]byte, stable bool, out *kmsg.OffsetFetchResponseGroupTopicPartition) {
+	t, ok := g.s.c.cfg.TopicsByID(id)
+	target := topicPartition{t.Name, out.Partition}
+	if !ok || g.offsets[target].created > t.Created {
+		out.ErrorCode = codeUnknownTopicID
+		return
+	}
+	g.fetch(target, stable, out)
 }
 
 // fetch fills in one position.

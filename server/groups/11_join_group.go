@@ -27,6 +27,7 @@ type joinRequest struct {
 	rebalance    time.Duration
 	protocolType string
 	protocols    []protocol
+	reason       *string
 	needID       bool // v4+
 	canSkip      bool // v9+
 	answer       chan<- joinResult
@@ -97,7 +98,7 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 // the connection's buffer.
 func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (joinRequest, int16) {
 	j := joinRequest{
-		memberID: r.MemberID, instance: r.InstanceID, protocolType: r.ProtocolType,
+		memberID: r.MemberID, instance: r.InstanceID, protocolType: r.ProtocolType, reason: r.Reason,
 		client:  ClientInfo{ID: client.ID[:min(len(client.ID), maxName)], Host: client.Host[:min(len(client.Host), maxName)]},
 		session: time.Duration(r.SessionTimeoutMillis) * time.Millisecond,
 		needID:  r.Version >= 4 && r.InstanceID == nil,
@@ -124,6 +125,14 @@ func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (jo
 		j.protocols = append(j.protocols, protocol{p.Name, slices.Clone(p.Metadata)})
 	}
 	return j, codeNone
+}
+
+// because adds the reason that a client has given, if any, to what it did.
+func because(what string, reason *string) string {
+	if text(reason) == "" {
+		return what
+	}
+	return what + ": " + (*reason)[:min(len(*reason), maxReason)]
 }
 
 // validGroup says whether a group can have members.
@@ -185,7 +194,7 @@ func (g *group) joinAgain(j joinRequest) {
 		// changed that no metadata shows, such as the partitions of a topic.
 		g.update(m, j)
 		g.awaitJoin(m, j.answer)
-		g.maybePrepareRebalance("a member joined again")
+		g.maybePrepareRebalance(because("a member joined again", j.reason))
 	}
 }
 
@@ -210,7 +219,7 @@ func (g *group) addMember(j joinRequest, id string) {
 	if g.state == Preparing && g.generation == 0 {
 		g.newcomer = true
 	}
-	g.maybePrepareRebalance("a member joined")
+	g.maybePrepareRebalance(because("a member joined", j.reason))
 }
 
 // replaceStatic lets a restarted static member take the place of its former self,
@@ -237,7 +246,7 @@ func (g *group) replaceStatic(j joinRequest, old, id string) {
 		return
 	}
 	g.awaitJoin(m, j.answer)
-	g.maybePrepareRebalance("a static member came back")
+	g.maybePrepareRebalance(because("a static member came back", j.reason))
 }
 
 // sameTopics compares what two subscriptions name. What else they hold (owned

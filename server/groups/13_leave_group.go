@@ -41,7 +41,7 @@ func (c *Coordinator) leaveMembers(id string, members []kmsg.LeaveGroupRequestMe
 		result := kmsg.LeaveGroupResponseMember{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID}
 		result.ErrorCode = codeUnknownMember
 		if g != nil {
-			result.ErrorCode = g.leaveOne(leaving.MemberID, leaving.InstanceID)
+			result.ErrorCode = g.leaveOne(leaving.MemberID, leaving.InstanceID, leaving.Reason)
 		}
 		results = append(results, result)
 	}
@@ -53,7 +53,7 @@ func (c *Coordinator) leaveMembers(id string, members []kmsg.LeaveGroupRequestMe
 
 // leaveOne takes a member out by its id, or by its instance id alone, as an
 // administrator does who does not know the other.
-func (g *group) leaveOne(id string, instance *string) int16 {
+func (g *group) leaveOne(id string, instance, reason *string) int16 {
 	if _, pending := g.pending[id]; pending {
 		g.removePending(id)
 		g.maybeCompleteJoin()
@@ -67,6 +67,6 @@ func (g *group) leaveOne(id string, instance *string) int16 {
 		return code
 	}
 	g.s.log.Info("member left", "group", g.id, "member", m.id)
-	g.leave(m, "a member left")
+	g.leave(m, because("a member left", reason))
 	return codeNone
 }

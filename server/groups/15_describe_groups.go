@@ -14,8 +14,12 @@ import (
 
 func (c *Coordinator) describeGroups(r *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.DescribeGroupsResponse)
+	seen := map[string]bool{}
 	for _, id := range r.Groups {
-		resp.Groups = append(resp.Groups, c.describeGroup(id, r.Version))
+		if !seen[id] { // or a few bytes could ask for all its assignments again and again
+			resp.Groups = append(resp.Groups, c.describeGroup(id, r.Version))
+		}
+		seen[id] = true
 	}
 	return resp
 }

@@ -12,6 +12,7 @@ const codeNone int16 = 0
 var (
 	codeUnknownServer     = kerr.UnknownServerError.Code
 	codeUnknownTopic      = kerr.UnknownTopicOrPartition.Code
+	codeUnknownTopicID    = kerr.UnknownTopicID.Code
 	codeMetadataTooLarge  = kerr.OffsetMetadataTooLarge.Code
 	codeLoading           = kerr.CoordinatorLoadInProgress.Code
 	codeNotAvailable      = kerr.CoordinatorNotAvailable.Code

@@ -16,6 +16,7 @@ const (
 	maxName       = 4096 // bytes of an instance id, protocol name or type, or host
 	maxClientID   = 255  // bytes of a client id that become part of a member id
 	maxTopicName  = 249  // Kafka's own limit
+	maxReason     = 255  // bytes of a reason that are logged
 	maxProtocols  = 256  // protocols offered by one member
 	maxStringSize = math.MaxInt16
 )
@@ -31,6 +32,8 @@ type Config struct {
 	// called with locks held: it must not wait for anything that calls the
 	// Coordinator. Nil accepts every topic and partition.
 	Topics func(name string) (Topic, bool)
+	// TopicsByID is Topics by id. Nil knows none.
+	TopicsByID func(id segment.TopicID) (Topic, bool)
 	// Confirm, when set, is asked before committed positions are answered: it
 	// returns nil only if this node surely still leads the partition in term
 	// (DESIGN 4.3 k). Without it, a leader that was deposed while paused can answer
@@ -92,6 +95,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Topics == nil {
 		c.Topics = func(string) (Topic, bool) { return Topic{Partitions: math.MaxInt32}, true }
+	}
+	if c.TopicsByID == nil {
+		c.TopicsByID = func(segment.TopicID) (Topic, bool) { return Topic{}, false }
 	}
 	if c.Confirm == nil {
 		c.Confirm = func(context.Context, int32, segment.Term) error { return nil }

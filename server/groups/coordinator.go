@@ -152,7 +152,7 @@ func (c *Coordinator) lock(id string) (*shard, int16) {
 }
 
 // Handle answers one request of the group APIs: JoinGroup 0-9, SyncGroup 0-5,
-// Heartbeat 0-4, LeaveGroup 0-5, OffsetCommit 0-9, OffsetFetch 0-9, OffsetDelete
+// Heartbeat 0-4, LeaveGroup 0-5, OffsetCommit 0-10, OffsetFetch 0-10, OffsetDelete
 // 0, ListGroups 0-5, DescribeGroups 0-6 and DeleteGroups 0-2. The response has the
 // request's version; for any other request it is nil. Handle blocks while a join
 // waits for other members, a sync for its leader, and a write for its disks; when

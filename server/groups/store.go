@@ -44,6 +44,10 @@ var (
 
 // Topic is what the coordinator asks the metadata about a topic.
 type Topic struct {
+	// Name is what positions are kept by.
+	Name string
+	// ID is what newer requests name it by.
+	ID segment.TopicID
 	// Created is the metadata index of the record that created the topic. A topic
 	// deleted and created again under its name has a larger one.
 	Created uint64
