@@ -87,6 +87,7 @@ func createTopic(ctx context.Context, n *node, body *kmsg.CreateTopicsRequest, w
 		}
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Value, c.Source = key.name, &s.value, int8(s.source)
+		c.ReadOnly = whyReadOnly(internalTopic(want.Topic), key.name) != ""
 		answer.Configs = append(answer.Configs, c)
 	}
 	return answer

@@ -29,6 +29,7 @@ func handleCreatePartitions(ctx context.Context, n *node, r *request) (kmsg.Resp
 	for i := range body.Topics {
 		times[body.Topics[i].Topic]++
 	}
+	n.recentView(ctx) // the topic may have been created through another broker just now
 	failures := make([]*failure, len(body.Topics))
 	for i := range body.Topics {
 		if want := &body.Topics[i]; times[want.Topic] > 1 {

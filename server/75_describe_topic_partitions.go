@@ -14,10 +14,10 @@ import (
 //
 // It says what Metadata says of topics, in pages: sorted by name, up to a number of partitions, and
 // with a cursor that tells where the next page begins. No topics is all; none is ever created.
-func handleDescribeTopicPartitions(_ context.Context, n *node, r *request) (kmsg.Response, error) {
+func handleDescribeTopicPartitions(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
-	view := n.cluster.View()
+	view := n.recentView(ctx)
 	names := namesToDescribe(view, body)
 	var cursor kmsg.DescribeTopicPartitionsRequestCursor
 	if body.Cursor != nil {
