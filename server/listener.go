@@ -110,6 +110,7 @@ func (l *listener) take(c net.Conn) {
 	}
 	l.mu.Unlock()
 	if key != "" {
+		l.node.meters.refused.Add(1)
 		l.node.complaints.warn(cn.logger, "refused a client connection: there are too many", "config", key, "limit", limit)
 	}
 	if refuse {

@@ -20,8 +20,8 @@ type meters struct {
 	apis   map[int16]*apiMeter // by key; not changed
 	topics sync.Map            // segment.TopicID to *topicMeter, of those that were used
 
-	received, sent, elections atomic.Int64
-	commits, appends, syncs   prometheus.Histogram
+	received, sent, refused, elections atomic.Int64
+	commits, appends, syncs            prometheus.Histogram
 }
 
 // apiMeter counts the requests of one API.

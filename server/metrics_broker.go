@@ -10,6 +10,8 @@ const listenerLabel = "plaintext"
 
 func (b *Broker) connectionMetrics(s *sample) {
 	s.gauge("kafka_connections", "Open connections of clients.", int64(b.listener.connections()), "listener", listenerLabel)
+	s.counter("kafka_connections_refused_total", "Connections closed at once because there were too many; the log names the limit.", b.meters.refused.Load(), "listener", listenerLabel)
+	s.gauge("kafka_request_memory_bytes", "What requests and answers hold of the broker's budget for them.", b.node.memory.inUse())
 	s.counter("kafka_received_bytes_total", "Bytes of requests that have arrived whole.", b.meters.received.Load(), "listener", listenerLabel)
 	s.counter("kafka_sent_bytes_total", "Bytes of answers that were sent whole.", b.meters.sent.Load(), "listener", listenerLabel)
 }

@@ -27,7 +27,7 @@ func TestEveryMetricMoves(t *testing.T) {
 	var seen, moved sync.Map
 	var playing sync.WaitGroup // they mostly wait, for which t.Parallel has too few places
 	for name, scene := range map[string]func(scraper){
-		"traffic": scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names,
+		"traffic": scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names, "limits": scraper.limits,
 		"volume": scraper.volume, "hung reads": scraper.hungReads, "damage": scraper.damage, "healing": scraper.healing,
 	} {
 		playing.Go(func() { t.Run(name, func(t *testing.T) { scene(scraper{t, &seen, &moved}) }) })
@@ -89,6 +89,19 @@ func (s scraper) traffic() {
 	_, err := s.admin(b).DeleteTopic(s.Context(), "t")
 	s.ok(err)
 	s.lacks(s.rose(was, series{"cluster_topics": -1}, b), `topic_size_bytes{topic="t"}`)
+}
+
+// limits has one client in the middle of a request, and no room for another.
+func (s scraper) limits() {
+	config := s.config()
+	config.Settings["max.connections.per.ip"] = "1"
+	b := openBroker(s, config)
+	w, request := dial(s, b.KafkaAddr()), frame(1, produceRequest("t", 0, make([]byte, 100_000)))
+	defer w.close()
+	w.write(s, request[:50_000])
+	s.rose(nil, series{"kafka_request_memory_bytes": float64(len(request) - 4 + allowance)}, b)
+	defer dial(s, b.KafkaAddr()).close()
+	s.rose(nil, series{`kafka_connections_refused_total{listener="plaintext"}`: 1}, b)
 }
 
 func (s scraper) groups() {
