@@ -72,6 +72,13 @@ var errInterrupted = errors.New("interrupted")
 // errTerminated is the cause of the context when SIGTERM came.
 var errTerminated = errors.New("terminated")
 
+// timeout(1) signals its child and then the child's group. So a second signal that comes faster
+// than anybody types leaves the command a moment to clean up.
+const (
+	echoWithin = 50 * time.Millisecond
+	echoGrace  = 2 * time.Second
+)
+
 // Main runs one command line, without the program's name, and gives its exit
 // code. The first SIGINT or SIGTERM cancels the command's context, the second
 // gives up on it at once.
@@ -94,16 +101,23 @@ func Main(args []string, env Environment) int {
 		}
 		result <- a.report(ctx, err)
 	}()
-	stopping := false
+	var first time.Time
+	var giveUp <-chan time.Time
 	for {
 		select {
 		case code := <-result:
 			return code
+		case <-giveUp:
+			return exitInterrupted
 		case s := <-signals:
-			if stopping {
+			if time.Since(first) < echoWithin {
+				giveUp = time.After(echoGrace)
+				continue
+			}
+			if !first.IsZero() {
 				return exitInterrupted // the process ends with whatever hangs
 			}
-			stopping = true
+			first = time.Now()
 			cause := errTerminated
 			if s == os.Interrupt {
 				cause = errInterrupted

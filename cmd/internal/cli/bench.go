@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"os/signal"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -161,6 +164,11 @@ func (o *benchOptions) checkRecords(*cobra.Command) (err error) {
 }
 
 func (o *benchOptions) run(ctx context.Context) error {
+	if o.app.Notify != nil { // or a reader that leaves, as head does, ends the process with its topic left
+		broken := make(chan os.Signal, 1)
+		o.app.Notify(broken, syscall.SIGPIPE)
+		defer signal.Stop(broken)
+	}
 	limited, done := o.app.limit(ctx)
 	defer done()
 	c, err := o.open(limited)
@@ -174,6 +182,9 @@ func (o *benchOptions) run(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if temporary && o.app.format == "text" {
+		fmt.Fprintf(o.app.Err, "created topic %s, which is deleted afterwards\n", topic.Name)
 	}
 	o.config.Connect, o.config.Patience = o.connect, o.app.timeout
 	out := benchOutput{Mode: o.mode, Topic: toTopicOutput(topic), Clients: o.config.Clients, Rate: o.config.Rate}
