@@ -10,7 +10,7 @@
 //	headerfile.go     FileHeader; producerstate.go its producers
 //	cursor.go         Cursor: what is known between two frames, the chain
 //	index.go          IndexFile; search.go finds its entries
-//	writer.go         Writer: rounds, preallocation, cuts, seals; syncs.go its syncs
+//	writer.go         Writer: rounds, preallocation, cuts, seals; syncs.go its syncs, pave.go cheaper ones
 //	recover.go        Recover: what a crash left; classify.go torn or corrupt;
 //	                  rewrite.go what a failed sync may have left in memory alone
 //	scanner.go        Scanner: frames of a file, one after the other

@@ -105,6 +105,7 @@ type Writer struct {
 
 	end         Cursor
 	allocated   int64 // length of the file
+	zeroed      int64 // up to where the file was written to; see paved
 	firstAppend int64
 	lastAppend  int64
 	due         []IndexEntry // reused
@@ -231,7 +232,7 @@ func (w *Writer) write(frames [][]byte, total, now int64) error {
 	if err := w.reserve(total); err != nil {
 		return err
 	}
-	if _, err := w.file.WritevAt(frames, w.end.Position); err != nil {
+	if _, err := w.file.WritevAt(w.paved(frames, total), w.end.Position); err != nil {
 		return fmt.Errorf("write frames: %w", err)
 	}
 	w.due = w.due[:0]
@@ -353,7 +354,7 @@ func (w *Writer) Cut(to Cursor) error {
 	if err := w.syncs.inTurn(); err != nil {
 		return err
 	}
-	w.allocated = to.Position
+	w.allocated, w.zeroed = to.Position, 0
 	w.end = to
 	return nil
 }
@@ -376,7 +377,7 @@ func (w *Writer) Settle() error {
 	if err := w.syncs.now(); err != nil {
 		return err
 	}
-	w.allocated = w.end.Position
+	w.allocated, w.zeroed = w.end.Position, 0
 	return nil
 }
 
