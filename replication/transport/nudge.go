@@ -13,10 +13,26 @@ import (
 // (b), and long enough that under load nearly every one is carried.
 const nudgeDelay = 2 * time.Millisecond
 
+// A partition that is written to every few milliseconds would send a nudge behind each
+// AppendEntries, twice the messages, to say what the next one says anyway. So after
+// nudgeBurst rounds in quick succession there is one each nudgeInterval.
+const (
+	nudgeInterval = 50 * time.Millisecond
+	nudgeBurst    = 8
+)
+
 // nudges is the timer of the next round of nudges; guarded by Facade.mu.
 type nudges struct {
 	timer *time.Timer
-	armed bool // the timer runs, and holds Facade.work
+	armed bool      // the timer runs, and holds Facade.work
+	paid  time.Time // each round moves it on by nudgeInterval, from now at the earliest
+}
+
+// pace counts a round and returns how long it waits.
+func (n *nudges) pace(now time.Time) time.Duration {
+	owed := max(n.paid.Sub(now), 0) + nudgeInterval
+	n.paid = now.Add(owed)
+	return max(nudgeDelay, owed-nudgeBurst*nudgeInterval)
 }
 
 // stop ends the timer; a round that has begun ends by itself.
@@ -46,7 +62,11 @@ func (f *Facade) armLocked() {
 	}
 	f.nudges.armed = true
 	f.work.Add(1)
-	f.nudges.timer = time.AfterFunc(nudgeDelay, f.nudgeRound)
+	delay := nudgeDelay
+	if f.config.Source != nil { // for the metadata's followers clients are waiting
+		delay = f.nudges.pace(time.Now())
+	}
+	f.nudges.timer = time.AfterFunc(delay, f.nudgeRound)
 }
 
 // nudgeRound sends the commit index to every follower that has not heard it and

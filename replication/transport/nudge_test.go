@@ -203,3 +203,22 @@ func TestCloseJoinsNudges(t *testing.T) {
 		})
 	}
 }
+
+// TestNudgePace: only a partition that commits all the time tells of it later, and not much.
+func TestNudgePace(t *testing.T) {
+	var n nudges
+	now := time.Now()
+	for range 2 {
+		var delay time.Duration
+		for round := range 100 {
+			if delay = n.pace(now); delay > nudgeInterval || round < nudgeBurst && delay != nudgeDelay {
+				t.Fatalf("round %d waits for %v", round, delay)
+			}
+			now = now.Add(delay)
+		}
+		if delay != nudgeInterval {
+			t.Errorf("under load a round waits for %v", delay)
+		}
+		now = now.Add(time.Second)
+	}
+}
