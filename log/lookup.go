@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -244,7 +245,7 @@ func (l *Log) readKnown(infos []EntryInfo, at location) ([]byte, error) {
 	for _, info := range infos {
 		size += info.Size
 	}
-	if frames := l.cached(infos, size); frames != nil {
+	if frames := l.cached(infos); frames != nil {
 		return frames, nil
 	}
 	frames, err := l.readRange(at, size, vfs.File.ReadAt)
@@ -344,7 +345,7 @@ func entryAt(b []byte) (entry, int, error) {
 }
 
 // cached is a run of entries from the tail cache, nil unless all are there.
-func (l *Log) cached(infos []EntryInfo, size int) []byte {
+func (l *Log) cached(infos []EntryInfo) []byte {
 	if l.options.Cache == nil {
 		return nil
 	}
@@ -359,11 +360,7 @@ func (l *Log) cached(infos []EntryInfo, size int) []byte {
 	if len(parts) == 1 {
 		return parts[0]
 	}
-	frames := make([]byte, 0, size)
-	for _, frame := range parts {
-		frames = append(frames, frame...)
-	}
-	return frames
+	return bytes.Join(parts, nil)
 }
 
 // readRange reads a range of one segment, with ReadAt or one like it.

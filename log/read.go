@@ -210,7 +210,7 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 func (l *Log) slice(x extent) (Slice, error) {
 	small := x.size <= smallRead
 	if small && x.inMemory != nil {
-		if frames := l.cached(x.inMemory, int(x.size)); frames != nil {
+		if frames := l.cached(x.inMemory); frames != nil {
 			return Slice{Bytes: frames, Length: x.size, First: x.first, Next: x.next}, nil
 		}
 	}
