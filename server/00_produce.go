@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -22,8 +23,8 @@ import (
 //
 // The batches of a connection enter each partition's queue in the order in which
 // they were sent, while those of later requests are checked and compressed
-// already: each request has a goroutine that prepares its batches, then waits
-// until the request before it has queued its own. acks=1 is treated as acks=all.
+// already: each convoy of requests has a goroutine that prepares their batches, then
+// waits until the one before it has queued its own. acks=1 is treated as acks=all.
 
 const (
 	// maxProduceWait bounds how long a client may let a produce request wait.
@@ -37,24 +38,6 @@ const (
 // sent something that cannot be written: the only way to tell it, as in Kafka.
 var errAcksZero = errors.New("a batch sent with acks=0 was refused")
 
-// produceOrder is the order of one connection's produce requests. The reader of
-// the connection is the only one to use it.
-type produceOrder struct {
-	last chan struct{} // closed when the last request has queued its batches
-}
-
-// next registers a request: it may queue when before is closed, and closes after.
-func (o *produceOrder) next() (before <-chan struct{}, after chan struct{}) {
-	before = o.last
-	if before == nil {
-		closed := make(chan struct{})
-		close(closed)
-		before = closed
-	}
-	o.last = make(chan struct{})
-	return before, o.last
-}
-
 // producing is one produce request under way.
 type producing struct {
 	node  *node
@@ -64,12 +47,14 @@ type producing struct {
 	size  int // of the request
 	items []*produceItem
 
-	queued chan struct{} // closed when run has returned
-	panic  any           // what run panicked with
+	pooled *pooledFrame // the request's frame, if that is to be used again
+	convoy *convoy
+	next   *producing // in the convoy
 }
 
 // produceItem is one batch of a request.
 type produceItem struct {
+	of       *producing
 	ref      topicRef
 	topic    *metadata.Topic
 	number   int32
@@ -90,45 +75,41 @@ type produceItem struct {
 // beginProduce starts a request on the reader's goroutine.
 func beginProduce(ctx context.Context, n *node, r *request) func(context.Context) (kmsg.Response, error) {
 	body := r.body.(*kmsg.ProduceRequest)
-	p := &producing{node: n, body: body, view: n.cluster.View(), at: r.at, size: r.size, queued: make(chan struct{})}
+	p := &producing{node: n, body: body, view: n.cluster.View(), at: r.at, size: r.size, pooled: r.pooled}
 	for i := range body.Topics {
 		t := &body.Topics[i]
 		for j := range t.Partitions {
-			p.items = append(p.items, &produceItem{ref: topicRef{t.Topic, t.TopicID}, number: t.Partitions[j].Partition,
+			p.items = append(p.items, &produceItem{of: p, ref: topicRef{t.Topic, t.TopicID}, number: t.Partitions[j].Partition,
 				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1})
 		}
 	}
-	before, after := r.client.produce.next()
-	go p.run(ctx, before, after)
+	r.client.produce.send(ctx, p, n.current().linger)
 	return func(ctx context.Context) (kmsg.Response, error) { return p.finish(ctx, r) }
 }
 
-// run prepares the batches, waits for its turn and queues them.
-func (p *producing) run(ctx context.Context, before <-chan struct{}, after chan struct{}) {
-	defer close(p.queued)
-	defer close(after)
-	defer func() { p.panic = recover() }()
+// prepare makes the batches ready for their logs.
+func (p *producing) prepare(ctx context.Context) {
 	refused := p.refused()
 	for _, item := range p.items {
 		if item.failure = refused; refused == nil {
 			p.find(item)
 		}
 	}
-	p.prepare(ctx)
-	select {
-	case <-before:
-	case <-ctx.Done():
-		<-before // order also among those that are given up
+	if p.body.Acks == 0 {
+		ctx = context.WithoutCancel(ctx) // who waits for no answer may hang up at once
 	}
-	for _, item := range p.items {
-		if item.failure != nil {
-			// Now, not when it is answered: the next request queues before that.
-			p.remember(item)
-			continue
-		}
-		refused := p.node.refusals.before(p.key(item), item.header)
-		item.proposal = item.partition.Propose(ctx, item.frame, replication.Guard{Refused: refused})
+	p.prepareItems(ctx)
+}
+
+// propose queues a batch that was prepared. It is the last use of its bytes in the request's frame.
+func (p *producing) propose(ctx context.Context, item *produceItem) {
+	if item.failure != nil {
+		// Now, not when it is answered: the next request queues before that.
+		p.remember(item)
+		return
 	}
+	refused := p.node.refusals.before(p.key(item), item.header)
+	item.proposal = item.partition.Propose(ctx, item.frame, replication.Guard{Refused: refused})
 }
 
 // refused is what is wrong with the request as a whole.
@@ -174,8 +155,8 @@ func (p *producing) find(item *produceItem) {
 	}
 }
 
-// prepare checks and compresses the batches, side by side where that is worth it.
-func (p *producing) prepare(ctx context.Context) {
+// prepareItems checks and compresses the batches, side by side where that is worth it.
+func (p *producing) prepareItems(ctx context.Context) {
 	if len(p.items) < 2 || p.size < parallelBytes {
 		for _, item := range p.items {
 			if item.failure == nil {
@@ -226,18 +207,19 @@ func (p *producing) prepareItem(ctx context.Context, item *produceItem) {
 		return
 	}
 	item.frame, item.appended = batch.frame, batch.appended
-	if 2*len(item.frame) < p.size && !batch.fresh {
-		// The log keeps recent batches in memory; a small one must not keep the
-		// whole request alive.
-		item.frame = append(make([]byte, 0, len(item.frame)), item.frame...)
+	if !batch.fresh && (p.pooled != nil || 2*len(item.frame) < p.size) {
+		// The log keeps recent batches in memory: the next request must not overwrite
+		// one, and a small one must not keep the whole request alive.
+		item.frame = bytes.Clone(item.frame)
 	}
 }
 
 // finish waits for the outcomes and answers.
 func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, error) {
-	<-p.queued
-	if p.panic != nil {
-		panic(p.panic) // on the goroutine of the connection, which closes it
+	<-p.convoy.queued
+	defer r.client.produce.answered(p)
+	if p.convoy.panic != nil {
+		panic(p.convoy.panic) // on the goroutine of the connection, which closes it
 	}
 	if p.body.Acks == 0 {
 		var err error
@@ -262,7 +244,26 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 		}
 	}
 	p.node.awaitSuccessors(ctx, p.vacant(), time.Duration(p.body.TimeoutMillis)*time.Millisecond-p.node.now().Sub(p.at), nil)
+	r.followed = p.next != nil && p.next.acknowledged()
 	return p.response(r), nil
+}
+
+// acknowledged reports whether finish would answer without waiting.
+func (p *producing) acknowledged() bool {
+	for _, item := range p.items {
+		if item.proposal == nil {
+			return false
+		}
+		select {
+		case <-item.proposal.Done():
+		default:
+			return false
+		}
+		if _, err := item.proposal.Result(); err != nil {
+			return false
+		}
+	}
+	return p.body.Acks != 0
 }
 
 // vacant are the partitions whose next leader the client has to hear of; none if there is

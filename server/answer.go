@@ -39,6 +39,8 @@ type answer struct {
 	// release gives back what the answer holds (pinned files, memory). Called
 	// once, after the answer was written or given up; may be nil.
 	release func()
+	// followed: the next answer is ready, and this one may go in the same write.
+	followed bool
 }
 
 // part is a piece of an answer: bytes, or a slice of a log.
@@ -90,6 +92,7 @@ type sink struct {
 	raw     sendfiler // nil where the connection cannot take files (TLS, pipes)
 	node    *node     // counts what is sent how
 	account *account
+	held    []byte // answers that go with the next
 }
 
 // newSink makes the sink of a new connection.
@@ -100,7 +103,14 @@ func newSink(conn net.Conn, n *node, a *account) *sink {
 
 // write sends the whole answer.
 func (s *sink) write(a *answer) error {
+	if a.followed && int64(len(s.held))+a.size <= allowance {
+		s.held = append(s.held, a.parts[0].bytes...) // an encoded response has no other
+		return nil
+	}
 	var buffers net.Buffers
+	if s.held != nil {
+		buffers, s.held = append(buffers, s.held), nil
+	}
 	flush := func() error {
 		if len(buffers) == 0 {
 			return nil

@@ -86,7 +86,10 @@ type request struct {
 	body   kmsg.Request // nil for an ApiVersions version that is not spoken
 	size   int          // of the frame that body's byte slices point into
 	client *client
-	at     time.Time // when it was read
+	at     time.Time    // when it was read
+	pooled *pooledFrame // the frame of a produce request that is to give it back; else nil
+	// followed is set by a handler which knows that the answer to the next request is ready.
+	followed bool
 }
 
 // lookup finds the row of a key, nil if there is none.

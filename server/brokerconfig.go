@@ -77,6 +77,7 @@ var brokerKeys = []configKey{
 	{name: "millrace.disk.reserve", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, doc: "How many bytes of the data volume are kept free, 1 MiB at least: producers are refused before, while reads, deletions and consumer groups go on. -1: 5 GiB or 5% of the volume, whichever is smaller; 0: none."},
 	{name: "millrace.drained", kind: kmsg.ConfigTypeBoolean, value: "false", shared: true, doc: "Whether this broker is drained: it gets no new replica, and no leadership that another broker can have. Kept in the cluster's metadata; altered with cluster drain and undrain, or IncrementalAlterConfigs."},
 	{name: "millrace.fetch.inflate", kind: kmsg.ConfigTypeString, value: "auto", oneOf: []string{"auto", "always", "never"}, doc: "Default of the topic key of this name."},
+	{name: "millrace.produce.linger.max.ms", kind: kmsg.ConfigTypeInt, value: "15", high: 100, dynamic: true, doc: "How long small batches of a producer with several requests in flight may wait for each other, to share their syncs, in milliseconds. Never more than three times what a write takes; 0: the lowest latency on an idle machine, for more processor time."},
 	{name: "millrace.rebalance.bytes", kind: kmsg.ConfigTypeLong, value: "1073741824", low: 1, doc: "How much data is copied at a time for what millrace.rebalance.enable does, in bytes; a larger partition is moved alone."},
 	{name: "millrace.rebalance.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether replicas move by themselves: internal topics get more replicas when there are more brokers, and a broker that was added gets its share, once. What holds is the setting of the broker that leads the cluster's metadata: set it on all."},
 	{name: "millrace.rebalance.quiet.ms", kind: kmsg.ConfigTypeLong, value: "30000", low: 1, doc: "How long all brokers must have been up, all replicas in sync and no partition on the move before a replica moves by itself, in milliseconds. Internal topics get more replicas at once."},
@@ -112,6 +113,7 @@ type brokerSettings struct {
 	requestMaxBytes  int32
 	requestMemory    int64
 	inFlight         int
+	linger           time.Duration
 	idle             time.Duration // 0: for ever
 	retentionCheck   time.Duration
 	maxConnections   int
@@ -163,6 +165,7 @@ func (s *brokerSettings) parse() {
 	s.fetchMaxBytes = s.number("fetch.max.bytes")
 	s.requestMaxBytes = int32(s.number("socket.request.max.bytes"))
 	s.requestMemory = max(s.number("millrace.request.memory.bytes"), int64(s.requestMaxBytes))
+	s.linger = milliseconds(s.number("millrace.produce.linger.max.ms"))
 	s.inFlight = int(s.number("millrace.requests.in.flight"))
 	if idle := s.number("connections.max.idle.ms"); idle > 0 {
 		s.idle = milliseconds(idle)

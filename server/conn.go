@@ -137,6 +137,7 @@ func (c *conn) read() (err error) {
 			return err
 		}
 		if next.request.api.begin == nil {
+			c.client.produce.depart()
 			if next.request.api.stream == nil {
 				ordered = next.done
 			}
@@ -207,6 +208,7 @@ func (c *conn) answerCall(out *sink, next *call) (err error) {
 		return err
 	}
 	defer a.close()
+	a.followed = next.request.followed
 	if err = out.write(a); err == nil {
 		c.node.meters.sent.Add(a.size)
 	}

@@ -14,7 +14,7 @@
 // length before anything is allocated, takes its memory from the node's budget,
 // walks the body against its shape (scan.go) and only then lets kmsg decode it.
 // The answerer runs the handlers one after the other, so answers keep the order
-// of requests. Produce begins on the reader's side (00_produce.go): each request
+// of requests. Produce begins on the reader's side (00_produce.go): each request, or convoy of small ones,
 // has a goroutine that checks and compresses while earlier ones wait for the
 // disk, and offers its batches to the partitions when the request before it has;
 // it overtakes nothing but a long poll.
@@ -32,7 +32,7 @@
 //   - frame.go, scan.go, shapes.go   what comes in, before it is decoded
 //   - answer.go, sendfile_*.go       what goes out; segment files by sendfile
 //   - fetch_encode.go, fetch_session.go, inflate.go   the parts of Fetch
-//   - batch.go, refusals.go          the parts of Produce
+//   - batch.go, convoy.go, framepool.go, refusals.go   the parts of Produce
 //   - vacancies.go, farewell.go      clients of a leader that is gone, or going
 //   - creation.go            new topics, asked for or automatic
 //   - recover.go             a partition that has lost the majority of its replicas

@@ -44,6 +44,7 @@ type node struct {
 	memory    *memory // of requests and answers
 	sendSlots chan struct{}
 	processor chan struct{} // slots for checking and compressing batches
+	frames    framePool
 	topics    *topicCache
 	refusals  *refusals
 	meters    *meters

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -134,7 +135,7 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 			return err
 		}
 	}
-	frame, err := readFrame(size, func(p []byte) error { return c.fill(reader, p, held) })
+	frame, pooled, err := c.receive(reader, size, held)
 	if err != nil {
 		return err
 	}
@@ -150,9 +151,27 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 		return held.cover(c.ctx, need)
 	})
 	if err == nil {
-		next.request.client, next.request.at = c.client, c.node.now()
+		next.request.client, next.request.at, next.request.pooled = c.client, c.node.now(), pooled
 	}
 	return err
+}
+
+// receive reads a frame, that of a producer into a buffer of the pool if it has such.
+func (c *conn) receive(reader *bufio.Reader, size int, held *claim) (frame []byte, pooled *pooledFrame, err error) {
+	// Only for who has sent as much before: a length alone is to cost little.
+	if held.purpose == forRecords && c.client.account.produced.Load() >= int64(size) {
+		pooled = c.node.frames.get(size)
+	}
+	if pooled == nil {
+		frame, err = readFrame(size, func(p []byte) error { return c.fill(reader, p, held) })
+		return frame, nil, err
+	}
+	for piece := range slices.Chunk(pooled.bytes, framePiece) {
+		if err := c.fill(reader, piece, held); err != nil {
+			return nil, nil, err
+		}
+	}
+	return pooled.bytes, pooled, nil
 }
 
 // fill reads one piece of a request. It has frameTimeout to arrive; a client that

@@ -1,0 +1,169 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A replication round costs three syncs and two round trips, whether it carries one record or a
+// thousand. A producer that sends each record as it comes, without waiting for the answers,
+// would get a round for each, until the processors are so busy that the rounds queue up. So
+// the small requests of such a connection travel together:
+//
+//	requests   1  2  3  4  5               6  7  8  9  10
+//	           └─ linger ────────┴─ round ─┴─ linger ────────┴─ round ─┘
+//
+// Linux's journal waits for company in the same way, and as there the wait follows what is
+// measured. It ends with the first of these:
+//
+//   - lingerFactor times what a round takes, so that a fast machine waits little;
+//   - lingerFactor times what the producer took to send as many requests as it keeps in flight: one
+//     that has records waiting sends them at once, and is not held back;
+//   - millrace.produce.linger.max.ms.
+//
+// Nobody waits who waits for each answer, or who sends batches of some size.
+
+const (
+	lingerFactor = 3
+	// convoyDepth is how many requests a connection must have had unanswered at a time for
+	// the next to expect company.
+	convoyDepth = 3
+	// smallBatch is the mean size of a connection's batches below which they may wait, in bytes. It is
+	// below the 16 KiB at which Java's producer closes a batch: it could not make up for the wait.
+	smallBatch = 12 << 10
+	// A convoy with convoyBytes or convoyRequests is worth its round, and leaves.
+	convoyBytes    = 128 << 10
+	convoyRequests = 32
+)
+
+// produceOrder is the order of one connection's produce requests.
+type produceOrder struct {
+	// These are the reader's.
+	last  *convoy
+	peak  int // the most requests that were unanswered at a time since last began
+	batch int // the bytes of a batch, smoothed
+
+	unanswered atomic.Int32
+	round      atomic.Int64 // the time.Duration from a convoy's departure to its answers, smoothed
+}
+
+// convoy is produce requests of one connection that enter their partitions' queues together,
+// most often a single one. From its departure on it has a goroutine, which they wait for.
+type convoy struct {
+	before <-chan struct{} // queued of the convoy before it; nil for the first
+	queued chan struct{}   // closed when run has returned
+
+	// These are the reader's.
+	began    time.Time
+	linger   time.Duration // from began on; 0: it takes no more requests
+	timer    *time.Timer   // starts run; nil if it left at once
+	bytes    int
+	expected int // requests
+
+	mu       sync.Mutex
+	requests []*producing // nil from its departure on
+
+	// These may be read once queued is closed.
+	left  time.Time
+	panic any // what run panicked with
+}
+
+// send puts a request on its way, after limit at the latest.
+func (o *produceOrder) send(ctx context.Context, p *producing, limit time.Duration) {
+	depth := int(o.unanswered.Add(1))
+	o.peak = max(o.peak, depth)
+	o.batch += (p.size/max(len(p.items), 1) - o.batch) / 8
+	mayWait := p.body.Acks != 0 && o.batch < smallBatch && p.size < convoyBytes
+	if o.last != nil && o.last.board(p, mayWait) {
+		return
+	}
+	c := &convoy{queued: make(chan struct{}), requests: []*producing{p}, bytes: p.size, expected: o.peak}
+	if o.last != nil {
+		c.before = o.last.queued
+	}
+	o.last, o.peak, p.convoy = c, depth, c
+	if mayWait && c.expected >= convoyDepth {
+		c.linger = min(lingerFactor*time.Duration(o.round.Load()), limit)
+	}
+	if c.linger == 0 {
+		go c.run(ctx)
+		return
+	}
+	c.began, c.timer = time.Now(), time.AfterFunc(c.linger, func() { c.run(ctx) })
+}
+
+// depart is called for every other request, so that those of a convoy follow each other.
+func (o *produceOrder) depart() {
+	if o.last != nil {
+		o.last.shorten(0)
+	}
+}
+
+// answered is called by the answering goroutine, once for each request.
+func (o *produceOrder) answered(p *producing) {
+	o.unanswered.Add(-1)
+	if p.next == nil {
+		round := o.round.Load()
+		o.round.Store(round + (int64(time.Since(p.convoy.left))-round)/8)
+	}
+}
+
+// board adds a request unless the convoy has left. One that may not wait makes it leave.
+func (c *convoy) board(p *producing, mayWait bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.linger == 0 || c.requests == nil {
+		return false
+	}
+	c.requests[len(c.requests)-1].next, p.convoy = p, c
+	c.requests = append(c.requests, p)
+	switch c.bytes += p.size; {
+	case !mayWait || c.bytes >= convoyBytes || len(c.requests) >= convoyRequests:
+		c.shorten(0)
+	case len(c.requests) == c.expected:
+		c.shorten(lingerFactor * time.Since(c.began))
+	}
+	return true
+}
+
+// shorten lowers the time for which the convoy lingers.
+func (c *convoy) shorten(linger time.Duration) {
+	if linger >= c.linger {
+		return
+	}
+	c.linger = linger
+	if c.timer.Stop() {
+		// An idle Go program sleeps in whole milliseconds, rounded up.
+		c.timer.Reset((linger - time.Since(c.began)).Truncate(time.Millisecond))
+	}
+}
+
+// run prepares the batches, waits for its turn and queues them.
+func (c *convoy) run(ctx context.Context) {
+	defer close(c.queued)
+	defer func() { c.panic = recover() }()
+	c.mu.Lock()
+	requests := c.requests
+	c.requests, c.left = nil, time.Now()
+	c.mu.Unlock()
+	var items []*produceItem
+	for _, p := range requests {
+		p.prepare(ctx)
+		items = append(items, p.items...)
+	}
+	// One partition after the other, or raft would begin a round with the first batch of each.
+	slices.SortStableFunc(items, func(a, b *produceItem) int { return cmp.Compare(a.number, b.number) })
+	if c.before != nil {
+		<-c.before // also if the connection was given up
+	}
+	for _, item := range items {
+		item.of.propose(ctx, item)
+	}
+	for _, p := range requests {
+		p.pooled.release()
+	}
+}

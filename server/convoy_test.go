@@ -1,0 +1,176 @@
+package server
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/segment"
+)
+
+// pipeliner writes to a partition whose rounds take a fixed time.
+type pipeliner struct {
+	*wire
+	partition *fakePartition
+	queued    []time.Time // when each batch of the last burst reached it
+}
+
+func newPipeliner(t *testing.T, round time.Duration, settings map[string]string) *pipeliner {
+	n := newPipedNode(t, 1024, settings)
+	n.topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
+	p := &pipeliner{wire: n.connect(), partition: n.cluster.partition("t", 0)}
+	t.Cleanup(p.close)
+	p.partition.decide(func(_ []byte, result *fakeProposal) bool {
+		place := segment.Offset(len(p.queued))
+		p.queued = append(p.queued, time.Now())
+		time.AfterFunc(round, func() { result.resolve(okResult(place), nil) })
+		return true
+	})
+	return p
+}
+
+// burst sends requests with a gap between them and then reads their answers. It returns for how
+// long the first was held back, and in how many rounds they went.
+func (p *pipeliner) burst(t *testing.T, requests, size int, gap time.Duration) (held time.Duration, rounds int) {
+	t.Helper()
+	p.queued = nil
+	began, request := time.Now(), produceRequest("t", 0, zeroBatch(size))
+	for range requests {
+		p.send(t, request)
+		elapse(gap)
+	}
+	for i := range requests {
+		_, body := p.receive(t)
+		got := decodeAnswer(t, request, body).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		if got.ErrorCode != 0 || got.BaseOffset != int64(i) {
+			t.Fatalf("answer %d: %+v", i, got)
+		}
+	}
+	return p.queued[0].Sub(began).Round(time.Millisecond), len(slices.Compact(p.queued))
+}
+
+func TestWhoLingers(t *testing.T) {
+	const ms = time.Millisecond
+	for _, row := range []struct {
+		name           string
+		limit          string
+		requests, size int
+		gap, held      time.Duration
+		rounds         int
+	}{
+		{"a trickle", "15", 5, 100, ms, 12 * ms, 1},
+		{"a slow trickle", "15", 5, 100, 3 * ms, 15 * ms, 1},
+		{"switched off", "0", 5, 100, ms, 0, 5},
+		{"a backlog", "15", 5, 100, 0, 0, 1},
+		{"one at a time", "15", 1, 100, ms, 0, 1},
+		{"two at a time", "15", 2, 100, ms, 0, 2},
+		{"full batches", "15", 5, 16 << 10, ms, 0, 5},
+		{"very many", "15", convoyRequests, 100, ms / 10, 3 * ms, 1},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPipeliner(t, 20*ms, map[string]string{"millrace.produce.linger.max.ms": row.limit})
+				for range 10 {
+					p.burst(t, row.requests, row.size, row.gap)
+				}
+				if held, rounds := p.burst(t, row.requests, row.size, row.gap); held != row.held || rounds != row.rounds {
+					t.Errorf("held for %v, in %d rounds; want %v, %d", held, rounds, row.held, row.rounds)
+				}
+			})
+		})
+	}
+}
+
+// Company that does not come is waited for as long as three rounds take, and once.
+func TestLingerFollowsTheRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPipeliner(t, time.Millisecond, nil)
+		for range 40 {
+			p.burst(t, 5, 100, 0)
+		}
+		for _, want := range []time.Duration{3 * time.Millisecond, 0} {
+			if held, _ := p.burst(t, 1, 100, 0); held != want {
+				t.Errorf("held for %v, want %v", held, want)
+			}
+		}
+	})
+}
+
+// An acknowledgement shares its write with the next one only if that is there.
+func TestAcknowledgementWaitsForNothing(t *testing.T) {
+	poll := fetchRequest(12, fetchTopicOf("t", segment.TopicID{}, 0))
+	poll.MinBytes, poll.MaxWaitMillis = 1<<20, 5000
+	quick, stuck := produceRequest("t", 0, zeroBatch(10)), produceRequest("t", 0, zeroBatch(1000))
+	for name, second := range map[string]kmsg.Request{"a long poll": poll, "a batch that is not committed": stuck} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPipeliner(t, time.Millisecond, nil)
+				p.burst(t, 5, 100, 0)
+				p.partition.decide(func(frame []byte, _ *fakeProposal) bool { return len(frame) > 1000 })
+				began := time.Now()
+				for _, request := range []kmsg.Request{quick, second, quick} {
+					p.send(t, request)
+				}
+				if p.receive(t); time.Since(began) > time.Second {
+					t.Errorf("answered after %v", time.Since(began))
+				}
+			})
+		})
+	}
+}
+
+func TestAcksZeroMayHangUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipedNode(t, 1024, nil)
+		n.topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
+		for range cap(n.processor) {
+			n.processor <- struct{}{}
+		}
+		request, w := produceRequest("t", 0, batchOf(1)), n.connect()
+		request.Acks = 0
+		w.send(t, request)
+		w.close()
+		synctest.Wait()
+		<-n.processor
+		synctest.Wait()
+		if stored := n.cluster.partition("t", 0).log.stored(); len(stored) != 1 {
+			t.Errorf("%d batches were stored", len(stored))
+		}
+	})
+}
+
+// The log keeps the batches that it is given, while their frames are used again.
+func TestBatchOutlivesItsFrame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPipeliner(t, 0, nil)
+		value := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 2*minPooledFrame) }
+		for i := range 20 {
+			p.request(t, produceRequest("t", 0, segment.Build([]segment.Record{{Value: value(i)}}, segment.BuildOptions{})))
+		}
+		for i := range 20 {
+			if !bytes.Contains(p.partition.frames[i], value(i)) {
+				t.Errorf("batch %d was overwritten", i)
+			}
+		}
+	})
+}
+
+func TestFramePoolSizes(t *testing.T) {
+	var pool framePool
+	for edge := minPooledFrame; edge <= maxPooledFrame; edge *= 2 {
+		for _, size := range []int{edge - 1, edge, edge + 1, edge + edge/8, edge + edge/8 + 1} {
+			got := pool.get(size)
+			if want := size > minPooledFrame && size <= maxPooledFrame; (got != nil) != want {
+				t.Fatalf("%d bytes: pooled is not %t", size, want)
+			}
+			if got != nil && (len(got.bytes) != size || cap(got.bytes) > size+size/8) {
+				t.Errorf("%d bytes: length %d, capacity %d", size, len(got.bytes), cap(got.bytes))
+			}
+			got.release()
+		}
+	}
+}
