@@ -83,8 +83,9 @@ func newEncoder(c Codec) encoder {
 		writer.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
 		return &streamEncoder{writer: writer}
 	default:
+		// The window before the level, which would halve the blocks: slower, and no smaller.
 		writer, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
-			zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(zstdEncodeWindow), zstd.WithLowerEncoderMem(true))
+			zstd.WithWindowSize(zstdEncodeWindow), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
 		return zstdEncoder{writer}
 	}
 }
