@@ -15,7 +15,7 @@ const nudgeDelay = 2 * time.Millisecond
 
 // A partition that is written to every few milliseconds would send a nudge behind each
 // AppendEntries, twice the messages, to say what the next one says anyway. So after
-// nudgeBurst rounds in quick succession there is one each nudgeInterval.
+// nudgeBurst rounds in quick succession the next waits until nothing was committed for nudgeInterval.
 const (
 	nudgeInterval = 50 * time.Millisecond
 	nudgeBurst    = 8
@@ -25,6 +25,7 @@ const (
 type nudges struct {
 	timer *time.Timer
 	armed bool      // the timer runs, and holds Facade.work
+	busy  bool      // it runs for nudgeInterval
 	paid  time.Time // each round moves it on by nudgeInterval, from now at the earliest
 }
 
@@ -32,7 +33,10 @@ type nudges struct {
 func (n *nudges) pace(now time.Time) time.Duration {
 	owed := max(n.paid.Sub(now), 0) + nudgeInterval
 	n.paid = now.Add(owed)
-	return max(nudgeDelay, owed-nudgeBurst*nudgeInterval)
+	if n.busy = owed > nudgeBurst*nudgeInterval; n.busy {
+		return nudgeInterval
+	}
+	return nudgeDelay
 }
 
 // stop ends the timer; a round that has begun ends by itself.
@@ -52,6 +56,9 @@ func (f *Facade) CommitMoved() {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if n := &f.nudges; n.armed && n.busy && n.timer.Stop() {
+		n.timer.Reset(nudgeInterval)
+	}
 	f.armLocked()
 }
 
