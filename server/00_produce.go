@@ -49,6 +49,7 @@ type producing struct {
 
 	pooled *pooledFrame // the request's frame, if that is to be used again
 	convoy *convoy
+	first  bool       // in the convoy
 	next   *producing // in the convoy
 }
 
@@ -217,7 +218,7 @@ func (p *producing) prepareItem(ctx context.Context, item *produceItem) {
 // finish waits for the outcomes and answers.
 func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, error) {
 	<-p.convoy.queued
-	defer r.client.produce.answered(p)
+	defer r.client.produce.unanswered.Add(-1)
 	if p.convoy.panic != nil {
 		panic(p.convoy.panic) // on the goroutine of the connection, which closes it
 	}
@@ -244,6 +245,9 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 		}
 	}
 	p.node.awaitSuccessors(ctx, p.vacant(), time.Duration(p.body.TimeoutMillis)*time.Millisecond-p.node.now().Sub(p.at), nil)
+	if p.first {
+		r.client.produce.pause(ctx, p)
+	}
 	r.followed = p.next != nil && p.next.acknowledged()
 	return p.response(r), nil
 }

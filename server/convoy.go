@@ -14,21 +14,26 @@ import (
 // would get a round for each, until the processors are so busy that the rounds queue up. So
 // the small requests of such a connection travel together:
 //
-//	requests   1  2  3  4  5               6  7  8  9  10
-//	           └─ linger ────────┴─ round ─┴─ linger ────────┴─ round ─┘
+//	requests   1  2  3  4  5                    6  7  8  9  10
+//	           └─ linger ──┴─ round ─┴─ pause ─┘└─ linger ──┴─ round ─┴─ ...
+//	                          consumers ▲      ▲ answers
 //
-// Linux's journal waits for company in the same way, and as there the wait follows what is
-// measured. It ends with the first of these:
+// They linger until as many are there as the producer keeps in flight. It can then send nothing
+// before it is answered, and collects its records into larger batches, which are cheaper yet
+// and compress better: that is what the pause is for. It lies behind the round, so that the
+// records are durable, and consumers have them, as early as can be.
 //
-//   - lingerFactor times what a round takes, so that a fast machine waits little;
-//   - lingerFactor times what the producer took to send as many requests as it keeps in flight: one
-//     that has records waiting sends them at once, and is not held back;
-//   - millrace.produce.linger.max.ms.
-//
-// Nobody waits who waits for each answer, or who sends batches of some size.
+// This buys processor time with latency. As in Linux's journal, the price follows what is
+// measured: a machine with fast rounds waits little, and so does a producer that has records
+// waiting, since it sends all its requests at once. Nobody waits who waits for each answer, or who
+// sends batches of some size; and millrace.produce.linger.max.ms bounds linger and pause together.
 
 const (
-	lingerFactor = 3
+	// lingerRounds is how long company is waited for, in what a round takes.
+	lingerRounds = 2
+	// The pause ends when a convoy is as old as so many rounds, or so many times its linger.
+	pauseRounds  = 7
+	pauseLingers = 8
 	// convoyDepth is how many requests a connection must have had unanswered at a time for
 	// the next to expect company.
 	convoyDepth = 3
@@ -48,7 +53,7 @@ type produceOrder struct {
 	batch int // the bytes of a batch, smoothed
 
 	unanswered atomic.Int32
-	round      atomic.Int64 // the time.Duration from a convoy's departure to its answers, smoothed
+	round      atomic.Int64 // the time.Duration from a convoy's departure to its first outcomes, smoothed
 }
 
 // convoy is produce requests of one connection that enter their partitions' queues together,
@@ -59,8 +64,8 @@ type convoy struct {
 
 	// These are the reader's.
 	began    time.Time
-	linger   time.Duration // from began on; 0: it takes no more requests
-	timer    *time.Timer   // starts run; nil if it left at once
+	oldest   time.Duration // the age at which any pause ends
+	timer    *time.Timer   // starts run; nil if it takes no more requests
 	bytes    int
 	expected int // requests
 
@@ -68,8 +73,9 @@ type convoy struct {
 	requests []*producing // nil from its departure on
 
 	// These may be read once queued is closed.
-	left  time.Time
-	panic any // what run panicked with
+	left   time.Time
+	resume time.Time // the end of the pause; zero without one
+	panic  any       // what run panicked with
 }
 
 // send puts a request on its way, after limit at the latest.
@@ -85,30 +91,35 @@ func (o *produceOrder) send(ctx context.Context, p *producing, limit time.Durati
 	if o.last != nil {
 		c.before = o.last.queued
 	}
-	o.last, o.peak, p.convoy = c, depth, c
-	if mayWait && c.expected >= convoyDepth {
-		c.linger = min(lingerFactor*time.Duration(o.round.Load()), limit)
-	}
-	if c.linger == 0 {
+	o.last, o.peak, p.convoy, p.first = c, depth, c, true
+	round := time.Duration(o.round.Load())
+	if !mayWait || c.expected < convoyDepth || min(round, limit) == 0 {
 		go c.run(ctx)
 		return
 	}
-	c.began, c.timer = time.Now(), time.AfterFunc(c.linger, func() { c.run(ctx) })
+	c.began, c.oldest = time.Now(), min(pauseRounds*round, limit)
+	c.timer = time.AfterFunc(min(lingerRounds*round, limit), func() { c.run(ctx) })
 }
 
 // depart is called for every other request, so that those of a convoy follow each other.
 func (o *produceOrder) depart() {
 	if o.last != nil {
-		o.last.shorten(0)
+		o.last.depart()
 	}
 }
 
-// answered is called by the answering goroutine, once for each request.
-func (o *produceOrder) answered(p *producing) {
-	o.unanswered.Add(-1)
-	if p.next == nil {
-		round := o.round.Load()
-		o.round.Store(round + (int64(time.Since(p.convoy.left))-round)/8)
+// pause is called by the answering goroutine when the outcomes of a convoy's first request are known.
+func (o *produceOrder) pause(ctx context.Context, p *producing) {
+	if !p.acknowledged() {
+		return // the client has something to do, and the time was no round's
+	}
+	round := o.round.Load()
+	o.round.Store(round + (int64(time.Since(p.convoy.left))-round)/8)
+	if rest := time.Until(p.convoy.resume); rest >= time.Millisecond { // Go sleeps no shorter
+		select {
+		case <-time.After(rest):
+		case <-ctx.Done():
+		}
 	}
 }
 
@@ -116,30 +127,27 @@ func (o *produceOrder) answered(p *producing) {
 func (c *convoy) board(p *producing, mayWait bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.linger == 0 || c.requests == nil {
+	if c.timer == nil || c.requests == nil {
 		return false
 	}
 	c.requests[len(c.requests)-1].next, p.convoy = p, c
 	c.requests = append(c.requests, p)
 	switch c.bytes += p.size; {
 	case !mayWait || c.bytes >= convoyBytes || len(c.requests) >= convoyRequests:
-		c.shorten(0)
+		c.depart()
 	case len(c.requests) == c.expected:
-		c.shorten(lingerFactor * time.Since(c.began))
+		c.resume = c.began.Add(min(pauseLingers*time.Since(c.began), c.oldest))
+		c.depart()
 	}
 	return true
 }
 
-// shorten lowers the time for which the convoy lingers.
-func (c *convoy) shorten(linger time.Duration) {
-	if linger >= c.linger {
-		return
+// depart ends the wait for company.
+func (c *convoy) depart() {
+	if c.timer != nil && c.timer.Stop() {
+		c.timer.Reset(0)
 	}
-	c.linger = linger
-	if c.timer.Stop() {
-		// An idle Go program sleeps in whole milliseconds, rounded up.
-		c.timer.Reset((linger - time.Since(c.began)).Truncate(time.Millisecond))
-	}
+	c.timer = nil
 }
 
 // run prepares the batches, waits for its turn and queues them.

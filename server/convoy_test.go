@@ -16,13 +16,15 @@ import (
 type pipeliner struct {
 	*wire
 	partition *fakePartition
-	queued    []time.Time // when each batch of the last burst reached it
+	round     time.Duration
+	paused    time.Duration // between the outcome of its last batch and its last answer
+	queued    []time.Time   // when each batch of the last burst reached it
 }
 
 func newPipeliner(t *testing.T, round time.Duration, settings map[string]string) *pipeliner {
 	n := newPipedNode(t, 1024, settings)
 	n.topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
-	p := &pipeliner{wire: n.connect(), partition: n.cluster.partition("t", 0)}
+	p := &pipeliner{wire: n.connect(), round: round, partition: n.cluster.partition("t", 0)}
 	t.Cleanup(p.close)
 	p.partition.decide(func(_ []byte, result *fakeProposal) bool {
 		place := segment.Offset(len(p.queued))
@@ -50,49 +52,51 @@ func (p *pipeliner) burst(t *testing.T, requests, size int, gap time.Duration) (
 			t.Fatalf("answer %d: %+v", i, got)
 		}
 	}
+	p.paused = (time.Since(p.queued[requests-1]) - p.round).Round(time.Millisecond)
 	return p.queued[0].Sub(began).Round(time.Millisecond), len(slices.Compact(p.queued))
 }
 
 func TestWhoLingers(t *testing.T) {
 	const ms = time.Millisecond
 	for _, row := range []struct {
-		name           string
-		limit          string
-		requests, size int
-		gap, held      time.Duration
-		rounds         int
+		name              string
+		limit             string
+		requests, size    int
+		gap, held, paused time.Duration
+		rounds            int
 	}{
-		{"a trickle", "15", 5, 100, ms, 12 * ms, 1},
-		{"a slow trickle", "15", 5, 100, 3 * ms, 15 * ms, 1},
-		{"switched off", "0", 5, 100, ms, 0, 5},
-		{"a backlog", "15", 5, 100, 0, 0, 1},
-		{"one at a time", "15", 1, 100, ms, 0, 1},
-		{"two at a time", "15", 2, 100, ms, 0, 2},
-		{"full batches", "15", 5, 16 << 10, ms, 0, 5},
-		{"very many", "15", convoyRequests, 100, ms / 10, 3 * ms, 1},
+		{"a trickle", "100", 5, 100, ms, 4 * ms, 18 * ms, 1},
+		{"a slow trickle", "100", 5, 100, 3 * ms, 12 * ms, 48 * ms, 1},
+		{"a trickle, with a limit", "20", 5, 100, ms, 4 * ms, 6 * ms, 1},
+		{"switched off", "0", 5, 100, ms, 0, 0, 5},
+		{"a backlog", "30", 5, 100, 0, 0, 0, 1},
+		{"one at a time", "30", 1, 100, ms, 0, 0, 1},
+		{"two at a time", "30", 2, 100, ms, 0, 0, 2},
+		{"full batches", "30", 5, 16 << 10, ms, 0, 0, 5},
+		{"very many", "30", convoyRequests, 100, ms / 10, 3 * ms, 0, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPipeliner(t, 20*ms, map[string]string{"millrace.produce.linger.max.ms": row.limit})
-				for range 10 {
+				p := newPipeliner(t, 10*ms, map[string]string{"millrace.produce.linger.max.ms": row.limit})
+				for range 50 {
 					p.burst(t, row.requests, row.size, row.gap)
 				}
-				if held, rounds := p.burst(t, row.requests, row.size, row.gap); held != row.held || rounds != row.rounds {
-					t.Errorf("held for %v, in %d rounds; want %v, %d", held, rounds, row.held, row.rounds)
+				if held, rounds := p.burst(t, row.requests, row.size, row.gap); held != row.held || rounds != row.rounds || p.paused != row.paused {
+					t.Errorf("held for %v, in %d rounds, paused for %v", held, rounds, p.paused)
 				}
 			})
 		})
 	}
 }
 
-// Company that does not come is waited for as long as three rounds take, and once.
+// Company that does not come is waited for as long as two rounds take, and once.
 func TestLingerFollowsTheRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPipeliner(t, time.Millisecond, nil)
 		for range 40 {
 			p.burst(t, 5, 100, 0)
 		}
-		for _, want := range []time.Duration{3 * time.Millisecond, 0} {
+		for _, want := range []time.Duration{2 * time.Millisecond, 0} {
 			if held, _ := p.burst(t, 1, 100, 0); held != want {
 				t.Errorf("held for %v, want %v", held, want)
 			}
