@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Admin creates, lists, describes and deletes topics. It uses the connections of
-// its client and needs no closing.
+// Admin creates, lists, describes, alters and deletes topics, and configures brokers. It uses
+// the connections of its client and needs no closing.
 type Admin struct {
 	client *Client
 	kadm   *kadm.Client
@@ -230,26 +230,13 @@ func (a *Admin) describe(ctx context.Context, name string) (Topic, error) {
 // Configs gives the configurations in force for a topic. Secret ones have no
 // value. It asks again as Describe does.
 func (a *Admin) Configs(ctx context.Context, name string) (map[string]string, error) {
-	if a.client.isClosed() {
-		return nil, fmt.Errorf("describe configurations: %w", ErrClosed)
-	}
-	return retry(ctx, func(ctx context.Context) (map[string]string, error) { return a.configs(ctx, name) })
-}
-
-// configs asks once.
-func (a *Admin) configs(ctx context.Context, name string) (map[string]string, error) {
-	answer, err := a.kadm.DescribeTopicConfigs(ctx, name)
+	described, err := a.DescribeConfigs(ctx, TopicResource(name))
 	if err != nil {
-		return nil, fmt.Errorf("describe configurations: %w", convert(err, name, -1))
+		return nil, err
 	}
 	configs := map[string]string{}
-	for _, resource := range answer {
-		if resource.Err != nil {
-			return nil, fmt.Errorf("describe configurations: %w", withMessage(resource.Err, resource.ErrMessage, name))
-		}
-		for _, c := range resource.Configs {
-			configs[c.Key] = c.MaybeValue()
-		}
+	for _, c := range described {
+		configs[c.Key] = c.Value
 	}
 	return configs, nil
 }

@@ -5,11 +5,12 @@ import "github.com/spf13/cobra"
 func newClusterCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show the brokers and partitions, whether all is well, elect leaders, drain brokers, and move partitions",
+		Short: "Show the brokers and partitions, whether all is well, elect leaders, configure and drain brokers, and move partitions",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}
 	c.AddCommand(newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterBrokersCmd(a), newClusterPartitionsCmd(a), newClusterLeadersCmd(a),
-		newClusterDrainCmd(a), newClusterUndrainCmd(a), newClusterMoveCmd(a), newClusterBalanceCmd(a), newClusterDecommissionCmd(a))
+		newClusterDrainCmd(a), newClusterUndrainCmd(a), newClusterMoveCmd(a), newClusterBalanceCmd(a), newClusterDecommissionCmd(a),
+		newClusterConfigCmd(a))
 	return c
 }

@@ -19,4 +19,5 @@
 //     then needs -y.
 //   - Each flag is also an environment variable MILLRACE_FLAG_NAME and a key of
 //     the file named by --config: flag, then environment, then file, then default.
+//     Only what topic alter and cluster config are to change must be on the command line.
 package cli

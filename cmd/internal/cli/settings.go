@@ -27,6 +27,17 @@ const levels = "\x1f"
 // the version that somebody wants to deploy.
 var questions = []string{"help", "version"}
 
+// notASetting is the annotation of commandLineOnly.
+const notASetting = "command-line-only"
+
+// commandLineOnly keeps the environment and the file from flags that say what is to be altered:
+// a number of partitions that is meant for new topics must not be given to an old one.
+func commandLineOnly(c *cobra.Command, flags ...string) {
+	for _, name := range flags {
+		c.Flags().Lookup(name).Annotations = map[string][]string{notASetting: {}}
+	}
+}
+
 // settings are the layers under the command line, the strongest first.
 type settings struct{ layers []layer }
 
@@ -67,7 +78,7 @@ func (a *app) loadSettings(cmd *cobra.Command) (*settings, error) {
 func (s *settings) apply(cmd *cobra.Command) error {
 	var fault error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if fault != nil || slices.Contains(questions, f.Name) {
+		if fault != nil || slices.Contains(questions, f.Name) || f.Annotations[notASetting] != nil {
 			return
 		}
 		several, isPairs := f.Value.(*pairs)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,93 +18,216 @@ import (
 )
 
 type topicAlterOptions struct {
-	app      *app
-	names    []string
-	replicas int
-	dryRun   bool
-	parallel int
+	app        *app
+	names      []string
+	edits      configEdits
+	partitions int
+	replicas   int
+	dryRun     bool
+	yes        bool
+	parallel   int
+
+	topics []client.Topic // that the names stand for, as they were before
+	out    topicAlterOutput
+}
+
+// topicAlterOutput is the JSON of topic alter: the partitions that move, and all else that changes.
+type topicAlterOutput struct {
+	clusterMoveOutput
+	Changes []configChange `json:"changes"`
 }
 
 func newTopicAlterCmd(a *app) *cobra.Command {
 	o := topicAlterOptions{app: a}
 	c := &cobra.Command{
-		Use:   "alter NAME... -r REPLICAS [--dry-run]",
-		Short: "Give topics more or fewer replicas",
-		Long: `Give topics more or fewer replicas.
+		Use:   "alter NAME... [--set key=value]... [--delete KEY]... [-p PARTITIONS] [-r REPLICAS] [-y] [--dry-run]",
+		Short: "Change the configurations, partitions or replicas of topics",
+		Long: `Change the configurations, partitions or replicas of topics, while they are used.
 
 A NAME may be a pattern: '*' stands for all topics but the system's own, which get their
-replicas by themselves ('__*' names these). New replicas go where they spread best over
-brokers and racks; the topics are written to and read meanwhile. This waits until it is done
+replicas by themselves ('__*' names these). Everything is checked before anything is changed.
+A shorter retention and another cleanup.policy remove records: they ask, or need -y. What is
+to change is taken from the command line only, not from the environment or --config.
+
+Partitions can only become more. Records stay where they are, so the next ones of a key may
+go to another partition than those before.
+
+New replicas go where they spread best over brokers and racks. -r waits until that is done
 (for ever, unless --timeout is given); what was begun goes on without it, and is taken back
 with: millrace cluster move --cancel`,
-		Example: `  millrace topic alter orders -r 3
+		Example: `  millrace topic alter orders --set retention.ms=2592000000 --delete segment.ms
+  millrace topic alter orders -p 12
   millrace topic alter '*' -r 3 --dry-run`,
 		Args: atLeastOne("the name of a topic"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.names = args
-			if err := o.check(); err != nil {
+			if err := o.check(cmd); err != nil {
 				return err
 			}
-			a.patient(cmd, o.dryRun)
-			return a.request(cmd.Context(), o.run)
+			a.patient(cmd, o.dryRun || o.replicas == 0)
+			return o.run(cmd.Context())
 		},
 	}
+	c.Flags().VarP(&o.edits.set, "set", "c", "a configuration to set, repeatable")
+	c.Flags().StringSliceVar(&o.edits.delete, "delete", nil, "a configuration that returns to its default, repeatable")
+	c.Flags().IntVarP(&o.partitions, "partitions", "p", 0, "how many partitions there are to be in all")
 	c.Flags().IntVarP(&o.replicas, "replicas", "r", 0, "copies of each partition")
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a change that removes records")
+	commandLineOnly(c, "set", "delete", "partitions", "replicas")
 	moveFlags(c, &o.dryRun, &o.parallel)
+	c.Flags().Lookup("dry-run").Usage = "only check and show what would change"
 	a.throttleFlag(c)
 	return c
 }
 
-func (o *topicAlterOptions) check() error {
+func (o *topicAlterOptions) check(cmd *cobra.Command) error {
 	for _, name := range o.names {
 		if _, err := path.Match(name, ""); err != nil {
 			return usagef("%q is no pattern of names", name).withHint("* stands for anything, ? for one character, [a-c] for one of some")
 		}
 	}
+	for i, key := range o.edits.delete {
+		if slices.Contains(o.edits.set.keys, key) || slices.Contains(o.edits.delete[:i], key) {
+			return usagef("%q is given twice", key)
+		}
+	}
 	switch {
-	case o.replicas < 1 || o.replicas > metadata.MaxReplicas:
+	case cmd.Flags().Changed("replicas") && (o.replicas < 1 || o.replicas > metadata.MaxReplicas):
 		return usagef("topic alter needs a number of replicas, 1 to %d", metadata.MaxReplicas).withHint("-r 3 keeps each partition on three brokers")
+	case cmd.Flags().Changed("partitions") && o.partitions < 1:
+		return usagef("-p %d is not a number of partitions", o.partitions)
+	case o.replicas == 0 && o.partitions == 0 && len(o.edits.changes()) == 0:
+		return usagef("topic alter needs something to change").withHint("--set key=value, --delete KEY, -p PARTITIONS or -r REPLICAS")
 	case o.parallel < 1:
 		return usagef("--parallel must be at least 1")
 	}
 	return nil
 }
 
-func (o *topicAlterOptions) run(ctx context.Context, c *client.Client) error {
-	chosen, err := o.choose(ctx, c)
-	if err != nil {
+func (o *topicAlterOptions) run(ctx context.Context) error {
+	o.out = topicAlterOutput{clusterMoveOutput{o.dryRun, []partitionMove{}}, []configChange{}}
+	if err := o.app.request(ctx, o.plan); err != nil {
 		return err
+	}
+	if o.replicas == 2 && len(o.out.Partitions) > 0 {
+		fmt.Fprintln(o.app.Err, "note: with 2 replicas both have to be up to write; with 3 one may be down")
+	}
+	if !o.dryRun {
+		if err := o.app.confirmChanges(o.yes, o.out.Changes); err != nil {
+			return err
+		}
+		if err := o.app.request(ctx, o.apply); err != nil {
+			return err
+		}
+	}
+	return o.app.print(o.out, func(w io.Writer) {
+		if len(o.out.Changes) > 0 {
+			writeChanges(w, o.out.Changes, o.dryRun)
+		}
+		switch {
+		case len(o.out.Partitions) > 0 && o.dryRun:
+			writeMoves(w, "WOULD-GO-TO", o.out.Partitions)
+		case len(o.out.Partitions) > 0:
+			writeMoves(w, "TO", o.out.Partitions)
+		case len(o.out.Changes) == 0:
+			fmt.Fprintln(w, "everything is where it should be")
+		}
+	})
+}
+
+// plan has the cluster check everything, and notes what would change.
+func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err error) {
+	if o.topics, err = o.choose(ctx, c); err != nil {
+		return err
+	}
+	for _, t := range o.topics {
+		var changes []configChange
+		if edits, topic := o.edits.changes(), client.TopicResource(t.Name); len(edits) > 0 {
+			if err := c.Admin().ValidateConfigs(ctx, topic, edits...); err != nil {
+				return err
+			}
+			if changes, err = o.edits.preview(ctx, c, topic, client.SourceTopic); err != nil {
+				return err
+			}
+		}
+		if o.resizes(t) {
+			if err := c.Admin().ValidateGrow(ctx, t.Name, o.partitions); errors.Is(err, kerr.InvalidTopicException) {
+				return advise(err, "the system's own topics keep their partitions")
+			} else if err != nil {
+				return err
+			}
+		}
+		if o.partitions > 0 {
+			changes = append(changes, configChange{Key: "partitions", Before: fmt.Sprint(len(t.Partitions)), After: fmt.Sprint(o.partitions), Source: "topic"})
+		}
+		for _, change := range changes {
+			change.Topic = t.Name
+			o.out.Changes = append(o.out.Changes, change)
+		}
+	}
+	return o.planReplicas(ctx, c)
+}
+
+func (o *topicAlterOptions) resizes(t client.Topic) bool {
+	return o.partitions > 0 && o.partitions != len(t.Partitions)
+}
+
+// planReplicas notes the moves that -r needs.
+func (o *topicAlterOptions) planReplicas(ctx context.Context, c *client.Client) error {
+	if o.replicas == 0 {
+		return nil
+	}
+	chosen := map[segment.TopicID]bool{}
+	for _, t := range o.topics {
+		chosen[planID(t.Name)] = true
 	}
 	moves, err := planMoves(ctx, c, nil, func(p *metadata.Plan) ([]metadata.Assigned, error) {
 		return p.Resize(o.replicas, func(a metadata.Assigned) bool { return chosen[a.Topic] })
 	})
 	if err == nil {
-		moves, err = withBegun(ctx, c, moves, func(topic string) bool { return chosen[planID(topic)] })
+		o.out.Partitions, err = withBegun(ctx, c, moves, func(topic string) bool { return chosen[planID(topic)] })
 	}
 	if errors.Is(err, metadata.ErrTooFewBrokers) {
 		return advise(err, "add or undrain brokers, and see which are up with: millrace cluster brokers")
 	}
-	if err != nil {
-		return err
-	}
-	if o.replicas == 2 && len(moves) > 0 {
-		fmt.Fprintln(o.app.Err, "note: with 2 replicas both have to be up to write; with 3 one may be down")
-	}
-	return o.app.move(ctx, c, "alter "+strings.Join(o.names, " "), moves, o.dryRun, o.parallel)
+	return err
 }
 
-// choose finds the topics that are named, as a plan knows them.
-func (o *topicAlterOptions) choose(ctx context.Context, c *client.Client) (map[segment.TopicID]bool, error) {
+// apply makes the changes. Each can be made again, so a command that failed halfway can be repeated.
+func (o *topicAlterOptions) apply(ctx context.Context, c *client.Client) (err error) {
+	for _, t := range o.topics {
+		if edits := o.edits.changes(); len(edits) > 0 {
+			err = c.Admin().AlterConfigs(ctx, client.TopicResource(t.Name), edits...)
+		}
+		if err == nil && o.resizes(t) {
+			err = c.Admin().Grow(ctx, t.Name, o.partitions)
+		}
+		if err != nil {
+			return advise(err, "some of the changes may have been made; run it again for the rest")
+		}
+		o.app.noteIgnored(ctx, c.Admin(), t.Name, o.edits.set.values)
+	}
+	if slices.ContainsFunc(o.topics, o.resizes) { // the new partitions have as many replicas as the old
+		err = o.planReplicas(ctx, c)
+	}
+	if err != nil || o.replicas == 0 {
+		return err
+	}
+	return o.app.doMoves(ctx, c, "alter "+strings.Join(o.names, " "), o.out.Partitions, o.parallel)
+}
+
+// choose finds the topics that are named.
+func (o *topicAlterOptions) choose(ctx context.Context, c *client.Client) ([]client.Topic, error) {
 	topics, err := c.Admin().List(ctx, true)
 	if err != nil {
 		return nil, err
 	}
-	chosen := map[segment.TopicID]bool{}
+	chosen := map[string]bool{}
 	for _, name := range o.names {
 		found := false
 		for _, t := range topics {
 			if ok, _ := path.Match(name, t.Name); ok && (!t.Internal || strings.HasPrefix(name, "_")) {
-				chosen[planID(t.Name)], found = true, true
+				chosen[t.Name], found = true, true
 			}
 		}
 		if !found {
@@ -113,5 +238,5 @@ func (o *topicAlterOptions) choose(ctx context.Context, c *client.Client) (map[s
 			return nil, aboutTopic(ctx, c, name, err, listTopics)
 		}
 	}
-	return chosen, nil
+	return slices.DeleteFunc(topics, func(t client.Topic) bool { return !chosen[t.Name] }), nil
 }

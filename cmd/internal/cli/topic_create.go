@@ -75,7 +75,7 @@ func (o *topicCreateOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	o.noteIgnored(ctx, admin)
+	o.app.noteIgnored(ctx, admin, o.name, o.configs.values)
 	out := toTopicOutput(topic)
 	return o.app.print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "created topic %s: %s, %s\n", out.Name, count(int(out.Partitions), "partition"), count(int(out.Replicas), "replica"))
@@ -84,18 +84,18 @@ func (o *topicCreateOptions) run(ctx context.Context, c *client.Client) error {
 
 // noteIgnored says which of the configurations that were asked for have another value
 // in force. The topic is there; what cannot be read now is no failure.
-func (o *topicCreateOptions) noteIgnored(ctx context.Context, admin *client.Admin) {
-	if len(o.configs.values) == 0 {
+func (a *app) noteIgnored(ctx context.Context, admin *client.Admin, topic string, configs map[string]string) {
+	if len(configs) == 0 {
 		return
 	}
-	inForce, err := admin.Configs(ctx, o.name)
+	inForce, err := admin.Configs(ctx, topic)
 	if err != nil {
 		return
 	}
-	for _, key := range slices.Sorted(maps.Keys(o.configs.values)) {
-		asked := o.configs.values[key]
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		asked := configs[key]
 		if value, known := inForce[key]; known && value != asked {
-			fmt.Fprintf(o.app.Err, "note: %s=%s has no effect, %s is in force%s\n", key, asked, value, whyIgnored[key])
+			fmt.Fprintf(a.Err, "note: %s=%s has no effect, %s is in force%s\n", key, asked, value, whyIgnored[key])
 		}
 	}
 }

@@ -2,4 +2,5 @@
 -- out --
 dry_run: true
 partitions: []
+changes: []
 -- err --

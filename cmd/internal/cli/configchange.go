@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/client"
+)
+
+// configEdits are keys to set and keys to delete, of topic alter and cluster config.
+type configEdits struct {
+	set    pairs
+	delete []string
+}
+
+// configChange is one thing that is altered, with the values in force before and after.
+type configChange struct {
+	Topic  string `json:"topic,omitempty"`
+	Key    string `json:"key"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+	Source string `json:"source"` // of After
+}
+
+func (e *configEdits) changes() (all []client.ConfigChange) {
+	for _, key := range e.set.keys {
+		all = append(all, client.SetConfig(key, e.set.values[key]))
+	}
+	for _, key := range e.delete {
+		all = append(all, client.DeleteConfig(key))
+	}
+	return all
+}
+
+// preview tells what the edits do when they are made at a level, by the description of a resource.
+func (e *configEdits) preview(ctx context.Context, c *client.Client, described client.Resource, level client.Source) ([]configChange, error) {
+	configs, err := c.Admin().DescribeConfigs(ctx, described)
+	var all []configChange
+	for _, config := range configs {
+		after := valueFrom(config, level+1)
+		if value, set := e.set.values[config.Key]; set {
+			after = client.Setting{Value: value, Source: level}
+		} else if !slices.Contains(e.delete, config.Key) {
+			continue
+		}
+		all = append(all, configChange{Key: config.Key, Before: valueFrom(config, level).Value, After: after.Value, Source: after.Source.String()})
+	}
+	return all, err
+}
+
+// valueFrom is what holds for a key without the sources that are stronger than one.
+func valueFrom(config client.Config, strongest client.Source) client.Setting {
+	for _, s := range config.Synonyms {
+		if s.Source < strongest {
+			continue
+		}
+		if n, err := strconv.ParseInt(s.Value, 10, 64); err == nil && n > 0 {
+			s.Value = strconv.FormatInt(n*(unitOf(s.Key)/unitOf(config.Key)), 10)
+		}
+		return s
+	}
+	if config.Source >= strongest {
+		return config.Setting
+	}
+	return client.Setting{Source: client.SourceDefault}
+}
+
+// unitOf is the unit of a time in milliseconds, and 1 for other keys. Weaker synonyms have larger ones.
+func unitOf(key string) int64 {
+	switch {
+	case strings.HasSuffix(key, ".hours"):
+		return 3_600_000
+	case strings.HasSuffix(key, ".minutes"):
+		return 60_000
+	}
+	return 1
+}
+
+// removesRecords reports a change after which records go that would have stayed.
+func (c configChange) removesRecords() bool {
+	switch strings.TrimPrefix(c.Key, "log.") {
+	case "retention.ms", "retention.bytes":
+		before, _ := strconv.ParseInt(c.Before, 10, 64)
+		after, _ := strconv.ParseInt(c.After, 10, 64)
+		return after >= 0 && (before < 0 || after < before)
+	case "cleanup.policy":
+		added := func(policy string) bool {
+			return strings.Contains(c.After, policy) && !strings.Contains(c.Before, policy)
+		}
+		return added("delete") || added("compact")
+	}
+	return false
+}
+
+// confirmChanges asks before changes that remove records.
+func (a *app) confirmChanges(yes bool, changes []configChange) error {
+	removing := slices.IndexFunc(changes, configChange.removesRecords)
+	if yes || removing < 0 {
+		return nil
+	}
+	writeChanges(a.Err, changes, true)
+	fmt.Fprintf(a.Err, "note: with this %s, records may be removed that are kept now\n", changes[removing].Key)
+	return a.confirm(false, "Change it?")
+}
+
+func writeChanges(w io.Writer, changes []configChange, dryRun bool) {
+	after, first := "AFTER", 1
+	if dryRun {
+		after = "WOULD-BE"
+	}
+	if len(changes) > 0 && changes[0].Topic != "" {
+		first = 0
+	}
+	t := newTable([]string{"TOPIC", "KEY", "BEFORE", after, "SOURCE"}[first:]...)
+	for _, c := range changes {
+		t.add([]any{c.Topic, c.Key, c.Before, c.After, c.Source}[first:]...)
+	}
+	t.write(w)
+}

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/client/millracetest"
+)
+
+// TestAlterGolden is a story of topic alter and cluster config, on a broker of its own. What the
+// environment says for topic create alters nothing.
+func TestAlterGolden(t *testing.T) {
+	environ := []string{"MILLRACE_BROKERS=" + millracetest.Start(t).Addrs()[0], "MILLRACE_PARTITIONS=2"}
+	var story outcome
+	for _, step := range []struct {
+		code int
+		line string
+	}{
+		{0, "topic create a -p 1 -c segment.ms=5"},
+		{0, "topic create b -p 4"},
+		{0, "topic alter a --set retention.ms=1 --delete segment.ms -p 3 --dry-run"},
+		{2, "topic alter a --set retention.ms=1"},
+		{2, "topic alter a --set cleanup.policy=compact,delete"},
+		{1, "topic alter * --set retention.ms=-1 -p 3"},
+		{1, "topic alter a --set retention.ms=-1 -r 3"},
+		{1, "topic alter a --set retension.ms=1"},
+		{0, "topic alter * -c retention.ms=-1"},
+		{0, "topic alter a --delete retention.ms -p 3 -r 1 -y --format json"},
+		{0, "topic alter a -p 3"},
+		{0, "cluster config set log.retention.ms=1 --dry-run --format yaml"},
+		{2, "cluster config set log.retention.ms=1"},
+		{0, "cluster config set log.retention.ms=-1 message.max.bytes=2000000"},
+		{0, "cluster config set message.max.bytes=3000000 --node 1 --format json"},
+		{0, "cluster config list --altered"},
+		{0, "cluster config list --altered --node 1"},
+		{0, "topic alter b --delete retention.ms"},
+		{0, "cluster config delete message.max.bytes --node 1"},
+		{2, "cluster config delete log.retention.ms"},
+		{0, "cluster config get message.max.bytes --node 1 --format json"},
+		{0, "cluster config get num.partitions"},
+		{1, "cluster config get num.partitons"},
+		{1, "cluster config set num.partitions=3"},
+		{1, "cluster config list --node 7"},
+		{2, "cluster config set log.retention.ms"},
+	} {
+		o := runIn(t, t.Context(), environ, "", strings.Fields(step.line)...)
+		if o.code != step.code {
+			t.Errorf("%s: exit %d\n%s", step.line, o.code, o.err)
+		}
+		story.out += "$ " + step.line + "\n" + o.out
+		for line := range strings.Lines(o.err) {
+			story.out += "! " + line
+		}
+	}
+	golden(t, "alter-story.text", story)
+}
