@@ -112,6 +112,9 @@ func specOf(want *kmsg.CreateTopicsRequestTopic) (*topicSpec, *failure) {
 			return nil, fail(kerr.InvalidConfig, fmt.Sprintf("%s is given twice", c.Name))
 		}
 		spec.configs[c.Name] = *c.Value
+		if key, known := findKey(topicKeys, c.Name); known {
+			spec.configs[c.Name] = key.normal(*c.Value)
+		}
 	}
 	if len(want.ReplicaAssignment) == 0 {
 		return spec, nil

@@ -68,7 +68,7 @@ func (n *node) alterConfigs(ctx context.Context, c *client, all []alteration, va
 		case behind != nil:
 			failures[i] = behind
 		case validate:
-			_, failures[i] = n.planAlteration(a)
+			_, failures[i] = n.planAlteration(c, a)
 		default:
 			failures[i] = n.alter(ctx, c, a)
 		}
@@ -89,7 +89,7 @@ func (n *node) catchUp(ctx context.Context, limit time.Duration) *failure {
 // alter makes one alteration. Each time it begins again, another one has succeeded.
 func (n *node) alter(ctx context.Context, c *client, a alteration) *failure {
 	for {
-		cmd, failure := n.planAlteration(a)
+		cmd, failure := n.planAlteration(c, a)
 		if cmd == nil {
 			return failure
 		}
@@ -111,12 +111,12 @@ func (n *node) alter(ctx context.Context, c *client, a alteration) *failure {
 }
 
 // planAlteration checks an alteration and makes its command; none if nothing would change.
-func (n *node) planAlteration(a alteration) (metadata.Command, *failure) {
+func (n *node) planAlteration(c *client, a alteration) (metadata.Command, *failure) {
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return n.planTopicConfigs(n.cluster.View(), a)
 	case kmsg.ConfigResourceTypeBroker:
-		return n.planBrokerConfigs(n.cluster.View(), a)
+		return n.planBrokerConfigs(n.cluster.View(), c, a)
 	}
 	return nil, withoutConfigs()
 }
@@ -181,7 +181,7 @@ func whyReadOnly(internal bool, name string) string {
 	return ""
 }
 
-func (n *node) planBrokerConfigs(view *metadata.View, a alteration) (metadata.Command, *failure) {
+func (n *node) planBrokerConfigs(view *metadata.View, c *client, a alteration) (metadata.Command, *failure) {
 	id, drains := metadata.EveryBroker, slices.ContainsFunc(a.edits, func(e configEdit) bool { return e.Name == drainedKey })
 	if a.name != "" || drains {
 		var failure *failure
@@ -201,7 +201,7 @@ func (n *node) planBrokerConfigs(view *metadata.View, a alteration) (metadata.Co
 		return nil, failure
 	}
 	for _, e := range a.edits {
-		if failure := checkDynamic(e.Name, configs[e.Name]); failure != nil {
+		if failure := checkDynamic(c, e.Name, configs[e.Name]); failure != nil {
 			return nil, failure
 		}
 	}
@@ -222,7 +222,7 @@ func (n *node) planBrokerConfigs(view *metadata.View, a alteration) (metadata.Co
 }
 
 // checkDynamic refuses what a broker may only be started with.
-func checkDynamic(name, value string) *failure {
+func checkDynamic(c *client, name, value string) *failure {
 	if key, _ := findKey(brokerKeys, name); !key.alterable() {
 		instead := "start it with another value"
 		if topicKey, place := defaultOf(name); place > 0 {
@@ -232,6 +232,12 @@ func checkDynamic(name, value string) *failure {
 	}
 	if limit, err := strconv.Atoi(value); err == nil && limit < leastConnections && (name == "max.connections" || name == "max.connections.per.ip") {
 		return fail(kerr.InvalidConfig, fmt.Sprintf("%s=%d: want at least %d, or nobody could connect to take it back", name, limit, leastConnections))
+	}
+	if name == overridesKey {
+		limits, _ := parseOverrides(value)
+		if limit, named := limits[c.host()]; named && limit < leastConnections {
+			return fail(kerr.InvalidConfig, fmt.Sprintf("%s: want at least %d for %s, or you could not connect to take it back", name, leastConnections, c.host()))
+		}
 	}
 	return nil
 }
@@ -268,7 +274,8 @@ func (a alteration) edit(configs map[string]string, keys []configKey, inForce fu
 		case e.Op != kmsg.IncrementalAlterConfigOpSet && key.kind != kmsg.ConfigTypeList:
 			return fail(kerr.InvalidConfig, e.Name+" is no list: it can be set and deleted")
 		}
-		value, err := *e.Value, key.check(*e.Value)
+		value := key.normal(*e.Value)
+		err := key.check(value)
 		if err == nil && e.Op != kmsg.IncrementalAlterConfigOpSet {
 			value = editList(inForce(e.Name), value, e.Op == kmsg.IncrementalAlterConfigOpAppend)
 			err = key.check(value)

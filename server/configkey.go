@@ -60,6 +60,14 @@ const (
 	maxInt  = "2147483647"
 )
 
+// normal is a client's value as it is kept. Kafka ignores spaces around it, and takes Python's "True".
+func (k *configKey) normal(value string) string {
+	if k.kind == kmsg.ConfigTypeBoolean {
+		value = strings.ToLower(value)
+	}
+	return strings.TrimSpace(value)
+}
+
 // check reports what is wrong with a value, in words for the user.
 func (k *configKey) check(value string) error {
 	if len(value) > math.MaxInt16 { // older versions of DescribeConfigs could not carry it

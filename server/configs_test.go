@@ -88,7 +88,7 @@ func TestConfigPrecedence(t *testing.T) {
 	w.mustEdit(t, "", "log.retention.ms=3")
 	want("t", "retention.ms", "3@cluster [log.retention.ms=3@cluster "+hours)
 	w.mustEdit(t, "1", "log.retention.ms=2")
-	w.mustEdit(t, "t", "retention.ms=1")
+	w.mustEdit(t, "t", "retention.ms= 1 ", "preallocate=True")
 	want("t", "retention.ms", "1@topic [retention.ms=1@topic log.retention.ms=2@broker log.retention.ms=3@cluster "+hours)
 	want("1", "log.retention.ms", "2@broker [log.retention.ms=2@broker log.retention.ms=3@cluster "+hours)
 	want("", "log.retention.ms", "3@cluster [log.retention.ms=3@cluster]")
@@ -158,6 +158,7 @@ func TestAlterationsThatChangeNothing(t *testing.T) {
 		{offsetsTopic, "cleanup.policy+=delete", "INVALID_CONFIG", "read-only"},
 		{"", "log.retention.hours=1", "INVALID_REQUEST", "alter log.retention.ms"},
 		{"1", "node.id=2", "INVALID_REQUEST", "read-only"},
+		{"", overridesKey + "=127.0.0.1:0", "INVALID_CONFIG", "take it back"},
 		{"", "max.connections=0", "INVALID_CONFIG", "take it back"},
 		{"", "log.cleaner.min.compaction.lag.ms=2 log.cleaner.max.compaction.lag.ms=1", "INVALID_CONFIG", "at least"},
 		{"1", "millrace.drained=true log.roll.ms=1", "INVALID_REQUEST", "together"},

@@ -43,7 +43,7 @@ func (e *configEdits) preview(ctx context.Context, c *client.Client, described c
 	for _, config := range configs {
 		after := valueFrom(config, level+1)
 		if value, set := e.set.values[config.Key]; set {
-			after = client.Setting{Value: value, Source: level}
+			after = client.Setting{Value: strings.TrimSpace(value), Source: level}
 		} else if !slices.Contains(e.delete, config.Key) {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -94,7 +95,7 @@ func (a *app) noteIgnored(ctx context.Context, admin *client.Admin, topic string
 	}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		asked := configs[key]
-		if value, known := inForce[key]; known && value != asked {
+		if value, known := inForce[key]; known && !strings.EqualFold(value, strings.TrimSpace(asked)) {
 			fmt.Fprintf(a.Err, "note: %s=%s has no effect, %s is in force%s\n", key, asked, value, whyIgnored[key])
 		}
 	}
