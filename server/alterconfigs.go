@@ -183,7 +183,10 @@ func whyReadOnly(internal bool, name string) string {
 
 func (n *node) planBrokerConfigs(view *metadata.View, c *client, a alteration) (metadata.Command, *failure) {
 	id, drains := metadata.EveryBroker, slices.ContainsFunc(a.edits, func(e configEdit) bool { return e.Name == drainedKey })
-	if a.name != "" || drains {
+	if a.name == "" && drains {
+		return nil, fail(kerr.InvalidRequest, drainedKey+" belongs to one broker, and no broker id is given")
+	}
+	if a.name != "" {
 		var failure *failure
 		if id, failure = registeredBroker(view, a.name); failure != nil {
 			return nil, failure

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -106,13 +107,13 @@ func (k *configKey) check(value string) error {
 func (k *configKey) checkNumber(value string) error {
 	low, high := k.bounds()
 	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil {
+	if errors.Is(err, strconv.ErrSyntax) {
 		return fmt.Errorf("%s=%.80q: want a whole number", k.name, value)
 	}
 	if n == 0 && k.notZero {
 		return fmt.Errorf("%s=0: want a number from %d to %d other than 0", k.name, low, high)
 	}
-	if n < low || n > high {
+	if err != nil || n < low || n > high {
 		return fmt.Errorf("%s=%.80s: want a number from %d to %d", k.name, value, low, high)
 	}
 	return nil
