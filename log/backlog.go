@@ -41,8 +41,12 @@ func (l *Log) RecordsBehind(i segment.Index) int64 {
 }
 
 // TimestampAt is the timestamp, in milliseconds, of the first record that a consumer at an offset
-// would get; -1 if there is none, or it has none. It reads as Read does, with the same errors.
+// would get; -1 if there is none, or it has none. In a recent batch that spans less than a second,
+// the first record stands for all and no file is opened. Else it reads as Read does, with the same errors.
 func (l *Log) TimestampAt(from segment.Offset) (int64, error) {
+	if timestamp, known := l.recentTimestamp(from); known {
+		return timestamp, nil
+	}
 	for end := l.HighWatermark(); from < end; {
 		slice, err := l.Read(from, end, 1, true)
 		if err != nil {
@@ -56,6 +60,30 @@ func (l *Log) TimestampAt(from segment.Offset) (int64, error) {
 		from = slice.Next // compaction has taken the rest of that batch
 	}
 	return -1, nil
+}
+
+// wideSpread is the spread from which a batch is looked into.
+const wideSpread = 1000
+
+// spreadOf is how many milliseconds the first timestamp of a batch is below its largest, wideSpread
+// at most: so it fits into the padding of an entry.
+func spreadOf(h segment.Header) uint16 {
+	if h.Attributes.LogAppendTime() {
+		return 0
+	}
+	return uint16(min(uint64(h.MaxTimestamp-h.BaseTimestamp), wideSpread))
+}
+
+// recentTimestamp answers from the entries in memory.
+func (l *Log) recentTimestamp(from segment.Offset) (timestamp int64, known bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	n := sort.Search(len(l.entries), func(n int) bool { return l.entries[n].next > from })
+	if n == len(l.entries) || from < l.start || from >= l.highWatermark {
+		return -1, false
+	}
+	e := &l.entries[n]
+	return e.batch.timestamp - int64(e.spread), e.kind == segment.KindRecords && e.base <= from && e.spread < wideSpread
 }
 
 // timestampAt is that of the slice's first record at or behind an offset.

@@ -10,7 +10,8 @@ import (
 // Where all batches are alike the estimate is exact, in memory and after a restart has emptied it.
 func TestBacklogs(t *testing.T) {
 	const batches = 60
-	o := smallOptions(crashfs.New(1))
+	disk := crashfs.New(1)
+	o := smallOptions(disk)
 	l := create(t, o)
 	for i := range segment.Index(batches) {
 		mustAppend(t, l, batchOfRecords(1, 3, 100, uint64(i), 1000*int64(i+1)))
@@ -30,8 +31,12 @@ func TestBacklogs(t *testing.T) {
 				t.Errorf("timestamp at offset %d: %d, %v", 3*i, got, err)
 			}
 		}
-		must(t, l.Close())
 	}
+	unreadable := disk.Inject(crashfs.Fault{Op: crashfs.OpRead, Repeat: true}) // recent entries need no file
 	check(l)
-	check(open(t, o))
+	unreadable.Remove()
+	must(t, l.Close())
+	l = open(t, o)
+	check(l)
+	must(t, l.Close())
 }

@@ -56,6 +56,7 @@ type entry struct {
 	size     int32
 	chain    uint32 // of its segment before it
 	kind     segment.Kind
+	spread   uint16 // see spreadOf
 }
 
 // recentEntries is how many applied entries stay in memory, for followers that are
@@ -72,7 +73,7 @@ func (e *entry) info(index segment.Index) EntryInfo {
 func newEntry(h segment.Header, kind segment.Kind, content []byte) (entry, error) {
 	e := entry{
 		term: h.Term(), base: h.BaseOffset, next: h.NextOffset(), size: int32(h.FrameSize()),
-		kind: kind, batch: batchOf(h),
+		kind: kind, batch: batchOf(h), spread: spreadOf(h),
 	}
 	switch kind {
 	case segment.KindVoid:
