@@ -52,6 +52,13 @@ chaos: build ## the fault catalogue against real brokers, in about 20 minutes (L
 	@$(GO) build -trimpath -o bin/chaos ./cmd/chaos
 	@bin/chaos -millrace bin/millrace $(if $(ONLY),-only $(ONLY))
 
+.PHONY: rolling slow-clients
+rolling: build ## ten rolling restarts under load: no error at a client, no gap above 1 s
+	@$(GO) run ./cmd/strain -millrace bin/millrace rolling
+
+slow-clients: build ## 5,000 clients that trickle or never read, and descriptors running out (Linux)
+	@$(GO) run ./cmd/strain -millrace bin/millrace $(if $(ONLY),-only '$(ONLY)') crowds descriptors
+
 catchup: build ## what a replica that is 10 GB behind costs the writers (40 GB of disk)
 	@$(GO) build -trimpath -o bin/catchup ./cmd/catchup
 	@bin/catchup -millrace bin/millrace

@@ -4,13 +4,15 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // ResumeLimit is how soon writes must go on once a majority is ready.
 const ResumeLimit = 5 * time.Second
 
-// Gaps knows when each partition acknowledged something to an idempotent producer. Its
-// methods may be called concurrently.
+// Gaps knows when each partition acknowledged something to an idempotent producer, or served
+// another client. Its methods may be called concurrently.
 type Gaps struct {
 	mu      sync.Mutex
 	last    []time.Time
@@ -32,6 +34,15 @@ func (g *Gaps) acked(partition int32, now time.Time) {
 	g.last[partition] = now
 	close(g.changed)
 	g.changed = make(chan struct{})
+}
+
+// fetched notes the partitions of which a consumer was given records.
+func (g *Gaps) fetched(fetches kgo.Fetches) {
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if len(p.Records) > 0 {
+			g.acked(p.Partition, time.Now())
+		}
+	})
 }
 
 // Longest is the longest time between two acknowledgements of a partition.

@@ -2,6 +2,7 @@ package durability
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -20,6 +21,8 @@ const commitInterval = 100 * time.Millisecond
 type Group struct {
 	load *Load
 	name string
+	// Given and Commits know when records of each partition came, and commits were acknowledged.
+	Given, Commits *Gaps
 
 	mu        sync.Mutex
 	seen      []bitmap // by partition
@@ -29,13 +32,13 @@ type Group struct {
 // Group starts a consumer group of some members.
 func (l *Load) Group(name string, members int) (*Group, error) {
 	g := &Group{load: l, name: name, seen: make([]bitmap, l.target.Partitions), committed: make([]int64, l.target.Partitions)}
+	g.Given, g.Commits = newGaps(l.target.Partitions), newGaps(l.target.Partitions)
 	for n := range members {
-		client, err := l.client(
+		client, err := l.client(append(l.tuned(kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(200*time.Millisecond)),
 			kgo.ClientID(fmt.Sprintf("%s-%d", name, n)), kgo.ConsumerGroup(name), kgo.ConsumeTopics(l.target.Topic),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 			kgo.AutoCommitInterval(cmp.Or(l.target.CommitInterval, commitInterval)), kgo.AutoCommitCallback(g.done),
-			kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(200*time.Millisecond),
-		)
+		)...)
 		if err != nil {
 			return nil, err
 		}
@@ -51,6 +54,7 @@ func (g *Group) read(client *kgo.Client) {
 		fetches := client.PollFetches(g.load.context)
 		fetches.EachError(func(_ string, partition int32, err error) { g.load.consumerError("group "+g.name, partition, err) })
 		fetches.EachRecord(func(r *kgo.Record) { g.load.ledger.Read(r.Partition, r.Offset, r.Value) })
+		g.Given.fetched(fetches)
 		g.mu.Lock()
 		fetches.EachRecord(func(r *kgo.Record) { g.seen[r.Partition].set(r.Offset) })
 		g.mu.Unlock()
@@ -60,6 +64,9 @@ func (g *Group) read(client *kgo.Client) {
 // done notes the commits that were acknowledged.
 func (g *Group) done(_ *kgo.Client, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
 	if err != nil || resp == nil {
+		if g.load.target.Stock && err != nil && !errors.Is(err, context.Canceled) { // which the next commit does
+			g.load.consumerError("commit of group "+g.name, -1, err)
+		}
 		return
 	}
 	positions := map[int32]int64{}
@@ -79,7 +86,8 @@ func (g *Group) done(_ *kgo.Client, req *kmsg.OffsetCommitRequest, resp *kmsg.Of
 				g.load.faults.Add(CE, "group %s: a commit of partition %d was answered that nobody sent", g.name, p.Partition)
 			case err == nil:
 				g.committed[p.Partition] = max(g.committed[p.Partition], position)
-			case !kerr.IsRetriable(err) && !expectedOfMembers(err):
+				g.Commits.acked(p.Partition, time.Now())
+			case g.load.target.Stock, !kerr.IsRetriable(err) && !expectedOfMembers(err):
 				g.load.faults.Add(CE, "group %s, partition %d: commit: %v", g.name, p.Partition, err)
 			}
 		}

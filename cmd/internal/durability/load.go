@@ -29,6 +29,9 @@ type Target struct {
 	// CommitInterval is how often the members of a group commit; 0 means 100 ms. It must be
 	// longer than a commit takes: franz-go queues them without a bound.
 	CommitInterval time.Duration
+	// Stock leaves time-outs, pauses and retries of clients as their library has them, and
+	// makes a violation of every error that one shows its user.
+	Stock bool
 }
 
 // Load is clients at work on a cluster, and what they were told. Everything is
@@ -67,20 +70,28 @@ func (l *Load) Gaps() *Gaps { return l.gaps }
 // client opens a client that is quick to find a new leader: a test of brokers has
 // no use for a client's patience.
 func (l *Load) client(opts ...kgo.Opt) (*kgo.Client, error) {
-	base := []kgo.Opt{
-		kgo.SeedBrokers(l.target.Seeds...),
+	base := l.tuned(
 		kgo.RetryBackoffFn(func(int) time.Duration { return 30 * time.Millisecond }),
-		kgo.MetadataMinAge(20 * time.Millisecond),
-		kgo.DialTimeout(2 * time.Second),
-		kgo.RetryTimeout(10 * time.Minute),
+		kgo.MetadataMinAge(20*time.Millisecond),
+		kgo.DialTimeout(2*time.Second),
+		kgo.RetryTimeout(10*time.Minute),
 		kgo.DisableClientMetrics(),
 		kgo.AlwaysRetryEOF(),
-	}
+	)
+	base = append(base, kgo.SeedBrokers(l.target.Seeds...))
 	c, err := kgo.NewClient(append(append(base, l.target.Dial...), opts...)...)
 	if err != nil {
 		return nil, fmt.Errorf("open client: %w", err)
 	}
 	return c, nil
+}
+
+// tuned are options that stock clients do not get.
+func (l *Load) tuned(opts ...kgo.Opt) []kgo.Opt {
+	if l.target.Stock {
+		return nil
+	}
+	return opts
 }
 
 // Pause keeps producers from sending more until resume is called: a check of all

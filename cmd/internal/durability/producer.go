@@ -15,13 +15,13 @@ const maxBuffered = 4096
 // Producer starts an idempotent producer with acks=all, which sends to all
 // partitions in turn and tries until it is answered.
 func (l *Load) Producer() error {
-	client, err := l.client(
-		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	client, err := l.client(append(l.tuned(
+		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.MaxBufferedRecords(maxBuffered), kgo.ProducerLinger(2*time.Millisecond),
 		kgo.UnknownTopicRetries(-1), kgo.StopProducerOnDataLossDetected(),
 		kgo.ProducerBatchMaxBytes(int32(max(l.target.MaxMessageBytes, 1<<16))),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
-	)
+	), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,8 @@ type Reader struct {
 	load   *Load
 	name   string
 	client *kgo.Client
+	// Given knows when records of each partition came.
+	Given *Gaps
 
 	mu   sync.Mutex
 	next []int64 // by partition; -1 until the first record
@@ -28,7 +30,7 @@ func (l *Load) Reader(name string, latest bool) (*Reader, error) {
 		begin = kgo.NewOffset().AtEnd()
 	}
 	assigned := map[int32]kgo.Offset{}
-	r := &Reader{load: l, name: name, next: make([]int64, l.target.Partitions)}
+	r := &Reader{load: l, name: name, Given: newGaps(l.target.Partitions), next: make([]int64, l.target.Partitions)}
 	for p := range l.target.Partitions {
 		assigned[p] = begin
 		if r.next[p] = 0; latest {
@@ -50,6 +52,7 @@ func (r *Reader) run() {
 		fetches := r.client.PollFetches(r.load.context)
 		fetches.EachError(func(_ string, partition int32, err error) { r.load.consumerError(r.name, partition, err) })
 		r.take(fetches)
+		r.Given.fetched(fetches)
 	}
 }
 
@@ -86,6 +89,8 @@ func (l *Load) consumerError(name string, partition int32, err error) {
 	case l.context.Err() != nil, errors.Is(err, kgo.ErrClientClosed):
 	case errors.As(err, &loss), errors.Is(err, kerr.OffsetOutOfRange), errors.Is(err, kerr.CorruptMessage):
 		l.faults.Add(MN, "%s, partition %d: %v", name, partition, err)
+	case l.target.Stock:
+		l.faults.Add(CE, "%s, partition %d: %v", name, partition, err)
 	case kerr.IsRetriable(err), !isCode(err):
 	case expectedOfMembers(err): // a member that joins again, as after a change of coordinator
 	default:
