@@ -271,14 +271,14 @@ func (p *producing) acknowledged() bool {
 }
 
 // vacant are the partitions whose next leader the client has to hear of; none if there is
-// something to acknowledge, which must not wait for them.
+// something to acknowledge, which must not wait for them, unless the broker is leaving.
 func (p *producing) vacant() map[seat]segment.Term {
 	var seats map[seat]segment.Term
 	for _, item := range p.items {
-		if item.failure == nil {
+		if item.failure == nil && !p.node.leaving() {
 			return nil
 		}
-		if item.topic == nil || !hintsFor(item.failure.code) {
+		if item.failure == nil || item.topic == nil || !hintsFor(item.failure.code) {
 			continue
 		}
 		if seats == nil {

@@ -83,7 +83,7 @@ func handleFetch(ctx context.Context, n *node, r *request) (*answer, error) {
 		return nil, err
 	}
 	left := time.Duration(body.MaxWaitMillis)*time.Millisecond - n.now().Sub(r.at)
-	if f.failed && f.bytes == 0 && n.awaitSuccessors(ctx, f.vacant(), left, nil) { // records must not wait
+	if f.failed && (f.bytes == 0 || n.leaving()) && n.awaitSuccessors(ctx, f.vacant(), left, nil) { // else records must not wait
 		f.release()
 		f.collect(ctx)
 	}

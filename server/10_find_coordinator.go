@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 )
 
@@ -77,6 +78,7 @@ func coordinatorOf(ctx context.Context, n *node, c *client, kind int8, key strin
 		return address{}, fail(kerr.CoordinatorNotAvailable, failure.message)
 	}
 	number := groups.PartitionFor(key, int32(len(topic.Partitions)))
+	n.awaitSuccessors(ctx, map[seat]segment.Term{{topic.ID, number}: 0}, leaderPatience, c.pressed)
 	l, ok := n.cluster.Leader(topic.ID, number)
 	if !ok || l.Node == replication.NoLeader {
 		return address{}, fail(kerr.CoordinatorNotAvailable, "")

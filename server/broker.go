@@ -304,8 +304,8 @@ func (b *Broker) close(graceful bool) error {
 func (b *Broker) closeGracefully() error {
 	ctx, cancel := context.WithTimeout(context.Background(), transferGrace)
 	defer cancel()
-	b.listener.stopAccepting()
 	b.host.HandOverAll(ctx)
+	b.host.HandOverAll(ctx) // what found its followers busy, while clients can still be told
 	b.farewell(ctx)
 	b.drain()
 	b.listener.drain(drainGrace)

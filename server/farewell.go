@@ -9,15 +9,26 @@ import (
 // yet. One that is told learns in the same answer who leads now, and goes on there at
 // once. One whose connection ends instead knows of nothing: it tries here again, is
 // refused, and asks another broker when its library finds that it is time, which may be
-// seconds later. So the broker stays for as long as clients still come to be sent on.
+// seconds later. So the broker stays for as long as clients still come to be sent on,
+// and takes new connections meanwhile: consumers make them whenever a partition moves.
+//
+// Its partitions go one after the other, so that a request often finds one still here and
+// another between two leaders. Even an acknowledgement then waits the few milliseconds until
+// the answer can name the next: without, a producer pauses that partition for seconds.
 
 const (
 	// farewellQuiet is how long nobody may have come before the broker goes.
 	farewellQuiet = 200 * time.Millisecond
+	// farewellPause is added when somebody was sent on: clients pause for up to 300 ms after a
+	// refusal before they ask for their other partitions.
+	farewellPause = 200 * time.Millisecond
 	// farewellLimit bounds it all: there are clients that understand no such answer.
 	farewellLimit = time.Second
 	farewellPoll  = 10 * time.Millisecond
 )
+
+// leaving reports whether the broker has begun to stop.
+func (n *node) leaving() bool { return n.stopping.Err() != nil }
 
 // farewell waits until the clients have been sent on, or ctx ends.
 func (b *Broker) farewell(ctx context.Context) {
@@ -29,7 +40,7 @@ func (b *Broker) farewell(ctx context.Context) {
 	tick := time.NewTicker(farewellPoll)
 	defer tick.Stop()
 	begin := time.Now()
-	for b.listener.connections() > 0 && time.Since(latest(begin, b.node.sentOn.Load())) < farewellQuiet {
+	for b.listener.connections() > 0 && (time.Since(begin) < farewellQuiet || b.node.sentOnLately()) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -38,10 +49,8 @@ func (b *Broker) farewell(ctx context.Context) {
 	}
 }
 
-// latest is the later of two times, the second of which may be missing.
-func latest(a time.Time, b *time.Time) time.Time {
-	if b == nil || b.Before(a) {
-		return a
-	}
-	return *b
+// sentOnLately reports whether a client that was sent on may yet come back.
+func (n *node) sentOnLately() bool {
+	last := n.sentOn.Load()
+	return last != nil && time.Since(*last) < farewellQuiet+farewellPause
 }

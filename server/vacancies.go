@@ -20,7 +20,7 @@ import (
 // not held up again. An answer that has something else to say, an acknowledgement or records,
 // is not held up at all, nor is one of metadata that other requests of its connection wait for:
 // these may be writes to partitions that are well. (Clients that send them on one connection
-// have short pauses.)
+// have short pauses.) A broker that stops makes an exception, see farewell.go.
 
 const (
 	// leaderPatience is for how long after a partition was first seen without a leader
