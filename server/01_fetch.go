@@ -97,7 +97,7 @@ func (f *fetching) gather(ctx context.Context) error {
 	for err == nil && f.memory.lacks > 0 && f.bytes == 0 && !f.failed {
 		need := f.memory.lacks
 		f.release()
-		if err = f.memory.cover(ctx, need); err == nil {
+		if err = f.memory.await(ctx, need); err == nil {
 			f.collect(ctx)
 		}
 	}

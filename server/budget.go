@@ -30,6 +30,7 @@ type budget struct {
 // budgetWait is somebody who waits for n bytes.
 type budgetWait struct {
 	n       int64
+	rank    int64
 	since   time.Time
 	granted chan struct{}
 }
@@ -78,14 +79,14 @@ func (b *budget) trySpare(n int64) bool {
 }
 
 // take waits for a portion of n bytes. Every stallCheck it asks giveUp, whose error ends
-// the wait.
-func (b *budget) take(ctx context.Context, n int64, giveUp func(wary bool, waited time.Duration) error) error {
+// the wait. For a wary budget the one of the highest rank has come last.
+func (b *budget) take(ctx context.Context, n, rank int64, giveUp func(wary bool, waited time.Duration) error) error {
 	b.mu.Lock()
 	if b.admitLocked(n) {
 		b.mu.Unlock()
 		return nil
 	}
-	return b.waitAndUnlock(ctx, &b.waiting, n, giveUp)
+	return b.waitAndUnlock(ctx, &b.waiting, n, rank, giveUp)
 }
 
 // grow is take for somebody who took too little and cannot give it back. Such could wait for
@@ -97,13 +98,20 @@ func (b *budget) grow(ctx context.Context, n int64, giveUp func(wary bool, waite
 		b.mu.Unlock()
 		return nil
 	}
-	return b.waitAndUnlock(ctx, &b.growing, n, giveUp)
+	return b.waitAndUnlock(ctx, &b.growing, n, 0, giveUp)
 }
 
 // waitAndUnlock joins a queue. After an error nothing is taken.
-func (b *budget) waitAndUnlock(ctx context.Context, queue *list.List, n int64, giveUp func(bool, time.Duration) error) (err error) {
-	w := &budgetWait{n: n, since: time.Now(), granted: make(chan struct{})}
+func (b *budget) waitAndUnlock(ctx context.Context, queue *list.List, n, rank int64, giveUp func(bool, time.Duration) error) (err error) {
+	w := &budgetWait{n: n, rank: rank, since: time.Now(), granted: make(chan struct{})}
 	place := queue.PushBack(w)
+	if b.waryLocked() {
+		next := place
+		for e := place.Prev(); e != nil && e.Value.(*budgetWait).rank > rank; e = e.Prev() {
+			next = e
+		}
+		queue.MoveBefore(place, next)
+	}
 	b.mu.Unlock()
 	tick := time.NewTicker(stallCheck)
 	defer tick.Stop()
@@ -191,4 +199,11 @@ func (b *budget) inUse() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.used
+}
+
+// contended reports whether anybody waits.
+func (b *budget) contended() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waiting.Len() > 0
 }

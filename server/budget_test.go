@@ -18,7 +18,7 @@ func TestBudgetOrder(t *testing.T) {
 			var order []int
 			for i := range want {
 				go func() {
-					if b.take(t.Context(), 60, neverGiveUp) == nil {
+					if b.take(t.Context(), 60, 0, neverGiveUp) == nil {
 						order = append(order, i)
 						b.give(60)
 					}
@@ -27,7 +27,7 @@ func TestBudgetOrder(t *testing.T) {
 			}
 			over, cancel := context.WithCancel(t.Context())
 			cancel()
-			if b.take(over, 60, neverGiveUp) == nil || b.trySpare(1) || b.tryTake(1) != trial {
+			if b.take(over, 60, 0, neverGiveUp) == nil || b.trySpare(1) || b.tryTake(1) != trial {
 				t.Errorf("trial %v: the wrong ones overtake those who wait", trial)
 			}
 			b.give(b.inUse())

@@ -67,6 +67,10 @@ type conn struct {
 	began     time.Time
 	answered  atomic.Int64 // when a call last ended, as a time.Duration since began
 
+	// asked: there was a request whose answer may be large. large: the last answer was. For the
+	// answerer, see pace.
+	asked, large bool
+
 	// ctx ends when the connection is given up.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -74,6 +78,7 @@ type conn struct {
 
 // call is a request on its way through a connection.
 type call struct {
+	ahead                bool // it came in one read with the request before it, or had to wait for an earlier one
 	request              *request
 	finish               func(context.Context) (kmsg.Response, error) // of api.begin
 	memory, answerMemory claim
@@ -102,7 +107,7 @@ func (c *conn) drain() {
 
 // serve runs the connection until it ends. It returns when both goroutines have.
 func (c *conn) serve() {
-	defer c.net.Close()
+	defer hangUp(c.net)
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
@@ -219,15 +224,19 @@ func (c *conn) answerCall(out *sink, next *call) (err error) {
 // made. If there is no room for it then, it is thrown away and made again when there is;
 // that of a request which has changed something must be kept, and is counted all the same.
 func (c *conn) runWithin(next *call) (*answer, error) {
-	a, err := c.run(next)
 	api := next.request.api
+	if err := c.pace(next); err != nil {
+		return nil, err
+	}
+	a, err := c.run(next)
+	c.large = a != nil && a.size > allowance
 	if a == nil || a.size <= allowance || api.stream != nil { // which sees to its memory itself
 		return a, err
 	}
 	held := &next.answerMemory
 	*held = c.node.memory.claim(&c.client.account, forAnswers)
 	if size := a.size; api.repeatable() && !held.tryCover(size) {
-		if err := held.cover(c.ctx, size); err != nil {
+		if err := held.await(c.ctx, size); err != nil {
 			return nil, err
 		}
 		if a, err = c.run(next); a == nil {

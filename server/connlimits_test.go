@@ -26,6 +26,8 @@ func TestLimitsByAddress(t *testing.T) {
 		if n.said("config=max.connections.per.ip limit=2") != 2 || n.said("config="+overridesKey) != 8 {
 			t.Errorf("the log says:\n%s", &n.lines)
 		}
+		n.connect().mustEdit(t, "", overridesKey+"=[::2]:1")
+		n.connectFrom("::2").request(t, kmsg.NewPtrApiVersionsRequest())
 	})
 	for _, bad := range []string{"10.0.0.1", "10.0.0.1:", "10.0.0.1:-1", ":1", "7", "somehost:1"} {
 		if _, err := newBrokerSettings(map[string]string{overridesKey: bad}); err == nil {

@@ -28,7 +28,7 @@
 //   - broker.go, config.go   a whole broker: Open, Close, Kill
 //   - listener.go, conn.go, receive.go   connections and their time-outs
 //   - connlimits.go, descriptors.go      how many of them; complaints.go logs what they do wrong
-//   - memory.go, budget.go   what requests and answers may hold, whatever clients do
+//   - memory.go, budget.go, turnstile.go, socket_*.go   what requests and answers may cost, whatever clients do
 //   - frame.go, scan.go, shapes.go   what comes in, before it is decoded
 //   - answer.go, sendfile_*.go       what goes out; segment files by sendfile
 //   - fetch_encode.go, fetch_session.go, inflate.go   the parts of Fetch

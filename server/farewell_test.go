@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/binary"
 	"io"
+	"net"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -38,6 +39,12 @@ func TestStoppingBrokerSendsClientsOn(t *testing.T) {
 			}
 			if got.ErrorCode == kerr.NotLeaderForPartition.Code && got.CurrentLeader.LeaderID > 0 && got.CurrentLeader.LeaderID != int32(leader) {
 				sentOn++
+				again, err := net.Dial("tcp", addrs[leader-1]) // new connections are served too
+				if err != nil {
+					break
+				}
+				c.close()
+				c = &wire{Conn: again}
 			}
 		}
 		c.close()

@@ -61,12 +61,13 @@ type memory struct {
 	budgets [purposes][standings]budget
 	// pin is what a range of a file counts as in an answer. It takes no memory, but keeps a
 	// segment open; at this price answers cannot keep more open than the node may.
-	pin int64
+	pin       int64
+	turnstile budget // see turn
 }
 
 // newMemory divides size bytes, for a node that may keep so many sealed segments open.
 func newMemory(size int64, segments int) *memory {
-	m := &memory{}
+	m := &memory{turnstile: budget{size: 8, trial: true}}
 	for p, shares := range sixteenths {
 		for s, share := range shares {
 			m.budgets[p][s].size, m.budgets[p][s].trial = size/16*share, s == onTrial
@@ -94,6 +95,9 @@ type account struct {
 	written  atomic.Int64 // of answers
 	held     [purposes][standings]atomic.Int64
 	draining atomic.Bool // the connection is about to end: nothing is waited for long
+	// came is when the last request began that was not sent ahead, in Unix nanoseconds. It is the
+	// rank in every queue: a crowd that moves from one to the next must not count as new there.
+	came atomic.Int64
 }
 
 // standing is how the connection stands for n bytes more.
@@ -159,7 +163,7 @@ func (c *claim) cover(ctx context.Context, n int64) (err error) {
 	b, bytes := c.budget(), n
 	if c.covers == 0 {
 		b, bytes = c.choose(n)
-		err = b.take(ctx, bytes, c.giveUp)
+		err = b.take(ctx, bytes, c.account.came.Load(), c.giveUp)
 	} else {
 		err = b.grow(ctx, n-c.bytes, c.giveUp)
 	}

@@ -39,17 +39,23 @@ var errSlowRequest = errors.New("the client began a request and did not send the
 
 // readCall reads and decodes one request. idle bounds the wait for its length; 0 is no bound.
 func (c *conn) readCall(reader *bufio.Reader, idle time.Duration) (*call, error) {
+	ahead := reader.Buffered() > 0
 	size, p, err := c.readHead(reader, idle)
 	if err != nil {
 		return nil, err
 	}
 	next := &call{memory: c.node.memory.claim(&c.client.account, p), done: make(chan struct{})}
 	if p == forQuestions {
-		if oldest := c.questions[0]; oldest != nil && !c.wait(oldest) {
+		oldest := c.questions[0]
+		waits := oldest != nil && !closed(oldest)
+		if next.ahead = ahead || waits; waits && !c.wait(oldest) {
 			return nil, context.Cause(c.ctx)
 		}
 		copy(c.questions[:], c.questions[1:])
 		c.questions[freeCalls-1] = next.done
+	}
+	if !next.ahead {
+		c.client.account.came.Store(time.Now().UnixNano())
 	}
 	free := c.underWay.Add(1) <= freeCalls || p == forQuestions
 	if err := c.readBody(reader, size, free, next); err != nil {
@@ -131,7 +137,7 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 		if held.purpose == forQuestions {
 			guess = min(decodedRatio*size, maxGuess)
 		}
-		if err := held.cover(c.ctx, int64(size+guess)); err != nil {
+		if err := held.await(c.ctx, int64(size+guess)); err != nil {
 			return err
 		}
 	}

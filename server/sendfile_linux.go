@@ -74,13 +74,3 @@ func (t tcpSendfile) sendfile(file uintptr, position, n int64) (int64, error) {
 	}
 	return sent, err
 }
-
-// limitUnsent bounds what a socket takes beyond what its peer has room for; 0 is the system's
-// own bound. Where that cannot be done, the latter holds.
-func limitUnsent(conn net.Conn, bytes int) {
-	if t, ok := newSendfiler(conn, nil).(tcpSendfile); ok {
-		_ = t.raw.Control(func(socket uintptr) {
-			_ = unix.SetsockoptInt(int(socket), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
-		})
-	}
-}

@@ -12,6 +12,3 @@ type sendfiler interface {
 
 // newSendfiler returns nil: ranges are read and written.
 func newSendfiler(net.Conn, chan struct{}) sendfiler { return nil }
-
-// limitUnsent leaves it to the system how much a socket takes.
-func limitUnsent(net.Conn, int) {}

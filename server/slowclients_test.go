@@ -304,7 +304,7 @@ func TestStopDoesNotWaitForClientsThatNeverRead(t *testing.T) {
 			n.connect().send(t, fetchOfAll("inflated", 1))
 		}
 		began := time.Now()
-		if n.ln.drain(drainGrace); time.Since(began) > 2*stallCheck {
+		if n.ln.drain(drainGrace); time.Since(began) >= drainGrace {
 			t.Errorf("the stop took %s", time.Since(began))
 		}
 	})
@@ -320,4 +320,28 @@ func TestMetadataAnswersATopicOnce(t *testing.T) {
 	if got := n.call(t, req).(*kmsg.MetadataResponse); len(got.Topics) != 1 {
 		t.Errorf("%d topics", len(got.Topics))
 	}
+}
+
+// Clients that ask ahead of their large answers take turns until they are known to read; one
+// that waits for each answer does not.
+func TestWhoAsksAheadTakesTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, req := besieged(t).connect(), fetchOfAll("memory", 1)
+		began := time.Now()
+		for range 5 {
+			c.request(t, req)
+			synctest.Wait()
+		}
+		if time.Since(began) > 0 {
+			t.Errorf("one after the other: %s", time.Since(began))
+		}
+		c.write(t, bytes.Repeat(frame(1, req), 40))
+		for range 40 {
+			synctest.Wait()
+			c.receive(t)
+		}
+		if took := time.Since(began); took < 5*shortTurn || took > unreadBytes/30_000*longTurn {
+			t.Errorf("ahead: %s", took)
+		}
+	})
 }

@@ -237,11 +237,17 @@ func TestVacantSeatHoldsUpNothingElse(t *testing.T) {
 			}
 		},
 	} {
-		for led, want := range []time.Duration{patience, 0} {
-			t.Run(fmt.Sprintf("%s, %d led here", name, led), func(t *testing.T) {
+		for row, want := range []time.Duration{patience, 0, patience} {
+			led, leaving := min(row, 1), row == 2
+			t.Run(fmt.Sprintf("%s, %d led here, leaving %v", name, led, leaving), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					n := newQuietNode(t)
 					topic := n.vacate(t, led, 2)
+					if leaving { // then the next leader is worth more, see farewell.go
+						stopping, stop := context.WithCancel(t.Context())
+						n.stopping = stopping
+						stop()
+					}
 					if led > 0 {
 						n.partition("t", 0).fill(batchOf(1))
 					}

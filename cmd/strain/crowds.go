@@ -24,6 +24,7 @@ const (
 	// calmFor and crowdedFor are how long is measured without a crowd and with it. The broker
 	// looks for clients that stall twice in the latter.
 	calmFor, crowdedFor = 3 * time.Second, 7 * time.Second
+	requests            = 64 // that a client sends at once
 	widePartitions      = 500
 	smallPartitions     = 32
 )
@@ -41,7 +42,7 @@ func habits() []habit {
 	}
 	often := func(req kmsg.Request, version int16) []byte {
 		req.SetVersion(version)
-		return bytes.Repeat(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1), 64)
+		return bytes.Repeat(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1), requests)
 	}
 	fetch := func(topic string, partitions int32) []byte {
 		req := kmsg.NewPtrFetchRequest()
@@ -53,13 +54,15 @@ func habits() []habit {
 		}
 		return often(req, 11)
 	}
+	inflated := fetch("packed", 1)
 	return []habit{
 		{"a byte a second", begin(1<<20, 0), true},
 		{"announce 100 MiB", begin(100<<20, 5000), false},
 		{"stop half way", begin(140_000, 70_000), false},
 		{"unread: sendfile", fetch("file", 1), false},
 		{"unread: from memory", fetch("wide", smallPartitions), false},
-		{"unread: inflated", fetch("packed", 1), false},
+		{"unread: inflated", inflated, false},
+		{"unread: one inflated", inflated[:len(inflated)/requests], false},
 		{"unread: metadata", often(kmsg.NewPtrMetadataRequest(), 8), false},
 	}
 }
@@ -81,6 +84,19 @@ func (c *crowd) arrive(ctx context.Context, address string, n int, sends []byte)
 		}
 	}
 	return nil
+}
+
+// accepted waits until a broker has taken all connections from its queue: it answers a later one.
+func accepted(address string) error {
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	err = conn.SetDeadline(time.Now().Add(time.Minute))
+	_, unsent := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
+	_, unanswered := conn.Read(make([]byte, 1))
+	return errors.Join(err, unsent, unanswered)
 }
 
 // stay lets time pass, in which each may send a byte a second.
@@ -161,7 +177,9 @@ func besiege(ctx context.Context, o options, c *localcluster.Cluster, h habit) e
 	alone, err1 := good.measure(ctx, func() { rest(ctx, calmFor) })
 	before, err2 := memory(c.Pid(1), "VmRSS")
 	began := time.Now()
-	coming, err3 := good.measure(ctx, func() { refused = bad.arrive(ctx, address, o.clients, h.sends) })
+	coming, err3 := good.measure(ctx, func() {
+		refused = errors.Join(bad.arrive(ctx, address, o.clients, h.sends), accepted(address))
+	})
 	came := time.Since(began)
 	there, err4 := good.measure(ctx, func() { bad.stay(ctx, crowdedFor, h.trickles) })
 	if err := errors.Join(err1, err2, err3, err4, refused); err != nil {
