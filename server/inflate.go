@@ -14,16 +14,21 @@ import (
 // codecClients are the names, as sent in ApiVersions, of client libraries that
 // decode every codec. They get the stored bytes; all others, and those that send
 // no name, get batches inflated, because a client without zstd fails on records
-// that its own producers never compressed.
+// that its own producers never compressed. `make interop` holds the list against
+// the real clients.
+//
+// A name belongs here only if the library has all codecs as it is usually installed.
+// "kafka-python" is the same with and without its extras. So is "librdkafka", the
+// name of every binding that gives none of its own: Rust's rdkafka builds it
+// without zstd unless asked, and node-rdkafka wherever it finds no libzstd.
 var codecClients = []string{
 	"apache-kafka-java",
 	"kgo",
-	"librdkafka",
 	"confluent-kafka-go",
 	"confluent-kafka-python",
 	"confluent-kafka-dotnet",
 	"confluent-kafka-javascript",
-	"rdkafka",
+	"krafka", // only its encoder of zstd is optional
 	"sarama",
 	"millrace-go", // package client, which the command line uses too
 }

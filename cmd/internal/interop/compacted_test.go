@@ -31,6 +31,6 @@ func TestKcatReadsCompactedTopic(t *testing.T) {
 		}
 	}
 	c.same("a batch a fetch", want, read("-X", "fetch.message.max.bytes=1"))
-	c.same("inflated", want, read("-X", "client.software.name=without-codecs"))
+	c.same("as stored", want, read("-X", "client.software.name=confluent-kafka-go"))
 	c.same("from within a gap", "5 a=5\n8 d=8\n", read("-o", "2"))
 }
