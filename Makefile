@@ -89,8 +89,8 @@ proof: ## produce a gigabyte and prove that the segment files are the log
 strace-proof: build ## prove by system calls: a sync before each answer, sendfile for consumers
 	@testdata/scripts/strace-proof bin/millrace
 
-interop: ## produce and consume with kcat (librdkafka), which it installs, in all codecs
-	$(GO) test -count=1 -tags interop -timeout 5m $(GOTESTFLAGS) ./cmd/internal/interop
+interop: ## install Kafka clients of five languages, try each, print a table (ONLY=regexp selects)
+	$(GO) -C cmd/internal/interop test -count=1 -tags interop -timeout 30m $(GOTESTFLAGS) -clients '$(value ONLY)'
 
 fuzz: ## run each fuzz target for FUZZTIME (10s)
 	@set -e; for pkg in $$($(GO) list ./...); do \
@@ -103,6 +103,8 @@ fuzz: ## run each fuzz target for FUZZTIME (10s)
 lint: ## gofmt, go vet (also for darwin and windows) and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet ./...
+	$(GO) vet -tags interop ./cmd/internal/interop
+	$(GO) -C cmd/internal/interop/drivers/go vet .
 	GOOS=darwin $(GO) vet ./...
 	GOOS=windows $(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...

@@ -1,7 +1,41 @@
-// Package interop holds the tests that try whole broker processes with Kafka
-// clients of others, from outside: kcat, which is librdkafka, beside franz-go.
+// Package interop holds the tests that try whole broker processes with the Kafka
+// clients of others, in five languages. `make test` runs the three Go clients;
+// `make interop` runs all and prints a table (ONLY=regexp selects by name), and also
+// the tests that have the build tag interop.
 //
-// They need a program that is not part of a Go installation, so they run with
-// `make interop` and not with `make test`. They install it themselves where that
-// is possible (Debian's and Ubuntu's package kcat), or fail and say how.
+// The tests install each client themselves, at a pinned version and from its package
+// manager, under .interop/ (drivers/install). For all of them that takes Debian 12,
+// Python 3.11, Node.js, Maven with a JDK 17, and Rust; what is missing is named.
+//
+// # Drivers
+//
+// A driver is a small program around one library. It judges nothing, and leaves the
+// library's settings at their defaults unless a comment says why not.
+//
+//	driver produce BROKERS TOPIC CODEC
+//	driver offset  BROKERS TOPIC OFFSET        reads all three partitions from there
+//	driver time    BROKERS TOPIC MILLISECONDS  likewise
+//	driver group   BROKERS TOPIC GROUP         from its positions, or else the start
+//
+// A record is a line, in which bytes are "x" and hexadecimal digits, and null is "-":
+//
+//	PARTITION OFFSET MILLISECONDS KEY VALUE [HEADER-KEY HEADER-VALUE]...
+//
+// A producer reads such lines, leaves partition and offset to its library, and at each
+// empty line waits for the acknowledgements. A consumer prints them. Both close their
+// client when standard input ends; a producer's exit code 0 says that every record was
+// acknowledged. With IDEMPOTENT in the environment, confluent-kafka and aiokafka are
+// that, which by default they are not.
+//
+// # Files
+//
+//	clients_test.go         the clients, what is expected of each, and the table
+//	oracle_test.go          the records, and the one oracle
+//	scenarios_test.go       codecs, tombstones, offsets, times, rebalances, positions
+//	kill_test.go            a broker killed under producers, consumers and groups
+//	inflate_test.go         who is sent stored batches, and who can decode them
+//	sendfile_linux_test.go  franz-go gets the bytes of the segment files, by sendfile
+//	kcat_test.go, compacted_test.go  kcat as it is used in a shell
+//	promtool_test.go        /metrics as Prometheus judges it
+//	stage_test.go, driver_test.go, tap_test.go  brokers, clients, and the wire between
 package interop

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -27,92 +27,30 @@ const (
 	// run is how many of them one kcat writes: its headers are those of its
 	// command line.
 	run = 400
-	// patience bounds one run of kcat.
-	patience = time.Minute
+	// kcat is its name for drivers/install.
+	kcat = "kcat-1.7.1"
 )
 
-// codecs are the names that kcat's -z knows and what franz-go calls them.
-var codecs = []struct {
-	name  string
-	codec kgo.CompressionCodec
-	kind  uint8 // in a batch's attributes
-}{
-	{"none", kgo.NoCompression(), 0},
-	{"gzip", kgo.GzipCompression(), 1},
-	{"snappy", kgo.SnappyCompression(), 2},
-	{"lz4", kgo.Lz4Compression(), 3},
-	{"zstd", kgo.ZstdCompression(), 4},
-}
-
-// kcatPath finds kcat, and installs it if it is not there.
-func kcatPath(t *testing.T) string {
-	t.Helper()
-	if path, err := exec.LookPath("kcat"); err == nil {
-		return path
-	}
-	var prefix []string
-	if os.Geteuid() != 0 {
-		prefix = []string{"sudo", "-n"}
-	}
-	for _, args := range [][]string{{"apt-get", "update", "-qq"}, {"apt-get", "install", "-y", "-qq", "kcat"}} {
-		args = append(prefix[:len(prefix):len(prefix)], args...)
-		command := exec.Command(args[0], args[1:]...)
-		command.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive")
-		if out, err := command.CombinedOutput(); err != nil {
-			t.Logf("%s: %v\n%s", strings.Join(args, " "), err, out)
-		}
-	}
-	path, err := exec.LookPath("kcat")
-	if err != nil {
-		t.Fatal("kcat is not on the PATH and could not be installed: run `apt-get install kcat` as root, or `brew install kcat`, then `make interop` again")
-	}
-	return path
-}
-
-// cluster is three brokers with a kcat and a franz-go client at their door.
+// cluster is three brokers with a kcat at their door.
 type cluster struct {
 	*testing.T
 	brokers string
-	kcat    string
-	client  *kgo.Client
 	admin   *kadm.Client
 }
 
 func start(t *testing.T) *cluster {
 	t.Helper()
-	kcat := kcatPath(t)
-	ports, err := localcluster.FreePorts(3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	nodes, err := localcluster.New(localcluster.Config{Binary: testbinary.Build(t), Dir: t.TempDir(), Ports: ports,
-		Args: []string{"-c", "group.initial.rebalance.delay.ms=0", "-c", "log.cleaner.backoff.ms=200", "-c", "millrace.cleaner.horizon.interval.ms=200"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		if err := nodes.Close(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	if err := nodes.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(nodes.Addrs()...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return &cluster{T: t, brokers: strings.Join(nodes.Addrs(), ","), kcat: kcat, client: client, admin: kadm.NewClient(client)}
+	install(t, kcat)
+	t.Parallel()
+	s := newStage(t, localcluster.Config{Binary: testbinary.Build(t), Ports: freePorts(t, 3)})
+	return &cluster{t, s.brokers, s.admin}
 }
 
 // topic makes a topic of one partition, so that the order of all records is known.
 func (c *cluster) topic(name string) {
 	c.Helper()
-	plain := "none" // the broker compresses nothing by itself
-	resp, err := c.admin.CreateTopic(c.Context(), 1, 3, map[string]*string{"millrace.compression": &plain}, name)
+	none, never := "none", "never" // the broker leaves batches as they are
+	resp, err := c.admin.CreateTopic(c.Context(), 1, 3, map[string]*string{"millrace.compression": &none, "millrace.fetch.inflate": &never}, name)
 	if err != nil || resp.Err != nil {
 		c.Fatal(name, err, resp.Err)
 	}
@@ -123,7 +61,8 @@ func (c *cluster) run(input string, args ...string) string {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
-	command := exec.CommandContext(ctx, c.kcat, append([]string{"-b", c.brokers, "-q"}, args...)...)
+	command := exec.CommandContext(ctx, filepath.Join(installed, kcat, "usr/bin/kcat"), append([]string{"-b", c.brokers, "-q"}, args...)...)
+	command.Env = append(os.Environ(), "LD_LIBRARY_PATH="+filepath.Join(installed, kcat, "libraries"))
 	var out, errs bytes.Buffer
 	command.Stdin, command.Stdout, command.Stderr = strings.NewReader(input), &out, &errs
 	if err := command.Run(); err != nil {
@@ -191,7 +130,7 @@ func TestKcatProduces(t *testing.T) {
 	c := start(t)
 	for _, row := range codecs {
 		t.Run(row.name, func(t *testing.T) {
-			c := &cluster{t, c.brokers, c.kcat, c.client, c.admin}
+			c := &cluster{t, c.brokers, c.admin}
 			topic := "kcat-" + row.name
 			c.topic(topic)
 			var want strings.Builder
@@ -225,7 +164,7 @@ func TestKcatConsumesWhatFranzGoProduced(t *testing.T) {
 	c := start(t)
 	for _, row := range codecs {
 		t.Run(row.name, func(t *testing.T) {
-			c := &cluster{t, c.brokers, c.kcat, c.client, c.admin}
+			c := &cluster{t, c.brokers, c.admin}
 			topic := "kgo-" + row.name
 			c.topic(topic)
 			client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.brokers, ",")...), kgo.ProducerBatchCompression(row.codec),

@@ -1,0 +1,123 @@
+// Command go is the driver of the three Go clients; the comment of package interop
+// describes the protocol. It is a module of its own, so that Millrace does not
+// depend on them.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// partitions is how many each topic has.
+	partitions = 3
+	// pace replaces the seconds that the libraries let pass between heartbeats and
+	// commits and in an idle fetch, because these clients run in `make test`.
+	pace = 250 * time.Millisecond
+)
+
+// job is the command line.
+type job struct {
+	verb, topic, argument string
+	brokers               []string
+}
+
+// library is a client. Its consumer reads until the context ends.
+type library struct {
+	produce, consume func(context.Context, job)
+}
+
+func main() {
+	l := map[string]library{
+		"franz-go": {franzProduce, franzConsume},
+		"sarama":   {saramaProduce, saramaConsume},
+		"kafka-go": {segmentioProduce, segmentioConsume},
+	}[os.Args[1]]
+	j := job{verb: os.Args[2], brokers: strings.Split(os.Args[3], ","), topic: os.Args[4], argument: os.Args[5]}
+	if j.verb == "produce" {
+		l.produce(context.Background(), j)
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer cancel()
+		must(io.Copy(io.Discard, os.Stdin))
+	}()
+	l.consume(ctx, j)
+}
+
+// record is a line.
+type record struct {
+	partition  int32
+	offset     int64
+	time       time.Time
+	key, value []byte
+	headers    [][2][]byte
+}
+
+// chunks yields the records of standard input, up to each empty line.
+func chunks(yield func([]record) bool) {
+	var chunk []record
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, 4<<20)
+	for lines.Scan() {
+		f := strings.Fields(lines.Text())
+		if len(f) == 0 {
+			if !yield(chunk) {
+				return
+			}
+			chunk = nil
+			continue
+		}
+		r := record{time: time.UnixMilli(number(f[2])), key: decode(f[3]), value: decode(f[4])}
+		for i := 5; i < len(f); i += 2 {
+			r.headers = append(r.headers, [2][]byte{decode(f[i]), decode(f[i+1])})
+		}
+		chunk = append(chunk, r)
+	}
+	check(lines.Err())
+}
+
+// show prints the record with one write, so it may be called concurrently.
+func (r record) show() {
+	fields := []any{r.partition, r.offset, r.time.UnixMilli(), encode(r.key), encode(r.value)}
+	for _, h := range r.headers {
+		fields = append(fields, encode(h[0]), encode(h[1]))
+	}
+	fmt.Println(fields...)
+}
+
+func decode(field string) []byte {
+	if field == "-" {
+		return nil
+	}
+	return must(hex.DecodeString(field[1:]))
+}
+
+func encode(data []byte) string {
+	if data == nil {
+		return "-"
+	}
+	return "x" + hex.EncodeToString(data)
+}
+
+func number(field string) int64 { return must(strconv.ParseInt(field, 10, 64)) }
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}

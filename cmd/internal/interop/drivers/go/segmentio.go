@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+)
+
+func segmentioProduce(ctx context.Context, j job) {
+	// By default it asks for no acknowledgement, scatters a key over all partitions,
+	// lingers for a second, and may give up before it has looked for a new leader.
+	writer := &kafka.Writer{
+		Addr: kafka.TCP(j.brokers...), Topic: j.topic, RequiredAcks: kafka.RequireAll, Balancer: &kafka.Hash{},
+		BatchTimeout: 5 * time.Millisecond, MaxAttempts: 60, Transport: &kafka.Transport{MetadataTTL: 3 * time.Second},
+	}
+	check(writer.Compression.UnmarshalText([]byte(j.argument)))
+	for chunk := range chunks {
+		var messages []kafka.Message
+		for _, r := range chunk {
+			m := kafka.Message{Time: r.time, Key: r.key, Value: r.value}
+			for _, h := range r.headers {
+				m.Headers = append(m.Headers, kafka.Header{Key: string(h[0]), Value: h[1]})
+			}
+			messages = append(messages, m)
+		}
+		check(writer.WriteMessages(ctx, messages...))
+	}
+	check(writer.Close())
+}
+
+func segmentioConsume(ctx context.Context, j job) {
+	config := kafka.ReaderConfig{Brokers: j.brokers, Topic: j.topic, MaxWait: time.Second}
+	config.ErrorLogger = kafka.LoggerFunc(func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) })
+	if j.verb == "group" {
+		config.GroupID, config.HeartbeatInterval, config.CommitInterval, config.JoinGroupBackoff = j.argument, pace, pace, pace
+		segmentioRead(ctx, kafka.NewReader(config))
+		return
+	}
+	var reading sync.WaitGroup
+	for config.Partition = range partitions {
+		reader := kafka.NewReader(config)
+		if j.verb == "time" {
+			check(reader.SetOffsetAt(ctx, time.UnixMilli(number(j.argument))))
+		} else {
+			check(reader.SetOffset(number(j.argument)))
+		}
+		reading.Go(func() { segmentioRead(ctx, reader) })
+	}
+	reading.Wait()
+}
+
+func segmentioRead(ctx context.Context, reader *kafka.Reader) {
+	for ctx.Err() == nil {
+		m, err := reader.ReadMessage(ctx)
+		if err != nil { // it reports a broker that is away, and goes on
+			fmt.Fprintln(os.Stderr, err)
+			continue
+		}
+		r := record{int32(m.Partition), m.Offset, m.Time, m.Key, m.Value, nil}
+		for _, h := range m.Headers {
+			r.headers = append(r.headers, [2][]byte{[]byte(h.Key), h.Value})
+		}
+		r.show()
+	}
+	check(reader.Close())
+}

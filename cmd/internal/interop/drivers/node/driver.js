@@ -1,0 +1,82 @@
+// The driver of kafkajs; the comment of package interop describes the protocol.
+const { once } = require('node:events')
+const readline = require('node:readline')
+const { CompressionTypes, Kafka, Partitioners, logLevel } = require('kafkajs')
+
+const [verb, brokers, topic, argument] = process.argv.slice(2)
+const partitions = [0, 1, 2]
+const kafka = new Kafka({ brokers: brokers.split(','), logLevel: logLevel.ERROR })
+
+const decode = field => (field === '-' ? null : Buffer.from(field.slice(1), 'hex'))
+const encode = data => (data === null ? '-' : 'x' + Buffer.from(data).toString('hex'))
+
+function fail(error) {
+  console.error(error)
+  process.exit(1)
+}
+
+// Each send() has records of one partition. When kafkajs retries, it leaves out the
+// brokers that have answered, also one that has taken over a failed partition since:
+// it never sends those records, and reports success (responsePerBroker in its
+// src/producer/sendMessages.js).
+async function produce() {
+  const compression = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP }[argument]
+  const producer = kafka.producer()
+  await producer.connect()
+  const partitioner = Partitioners.DefaultPartitioner()
+  const partitionMetadata = partitions.map(partitionId => ({ partitionId, leader: 0 }))
+  const waiting = partitions.map(() => [])
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    if (line === '') {
+      for (const messages of waiting) {
+        if (messages.length > 0) await producer.send({ topic, compression, messages: messages.splice(0) })
+      }
+      continue
+    }
+    const fields = line.split(' ')
+    const [key, value, ...rest] = fields.slice(3).map(decode)
+    const headers = {}
+    for (let i = 0; i < rest.length; i += 2) (headers[rest[i]] ??= []).push(rest[i + 1])
+    const partition = partitioner({ topic, partitionMetadata, message: { key } })
+    waiting[partition].push({ partition, timestamp: fields[2], key, value, headers })
+  }
+  await producer.disconnect()
+}
+
+async function starts() {
+  if (verb === 'group') return []
+  if (verb === 'offset') return partitions.map(partition => ({ partition, offset: argument }))
+  const admin = kafka.admin()
+  await admin.connect()
+  const found = await admin.fetchTopicOffsetsByTimestamp(topic, Number(argument))
+  await admin.disconnect()
+  return found
+}
+
+function show(partition, m) {
+  const headers = Object.entries(m.headers).flatMap(([k, values]) => [values].flat().flatMap(v => [k, v]))
+  console.log([partition, m.offset, m.timestamp, ...[m.key, m.value, ...headers].map(encode)].join(' '))
+}
+
+// kafkajs reads only in groups: without one, it is alone in its own, commits nothing,
+// and seeks whenever it has joined.
+async function consume() {
+  const seeks = await starts()
+  const consumer = kafka.consumer({ groupId: verb === 'group' ? argument : `alone-${process.pid}` })
+  consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || fail(payload.error))
+  consumer.on(consumer.events.GROUP_JOIN, () => seeks.forEach(seek => consumer.seek({ topic, ...seek })))
+  await consumer.connect()
+  await consumer.subscribe({ topic, fromBeginning: true })
+  await consumer.run({
+    autoCommit: verb === 'group',
+    async eachMessage({ partition, message }) {
+      show(partition, message)
+      for (const seek of seeks) if (seek.partition === partition) seek.offset = String(Number(message.offset) + 1)
+    },
+  })
+  await once(process.stdin.resume(), 'end')
+  await consumer.disconnect()
+}
+
+const main = verb === 'produce' ? produce : consume
+main().catch(fail)

@@ -1,0 +1,50 @@
+"""The line protocol of the drivers; the comment of package interop describes it."""
+
+import os
+import sys
+import threading
+
+PARTITIONS = range(3)
+IDEMPOTENT = "IDEMPOTENT" in os.environ
+
+
+def _decode(field):
+    return None if field == "-" else bytes.fromhex(field[1:])
+
+
+def _encode(data):
+    return "-" if data is None else "x" + data.hex()
+
+
+def chunks():
+    """Yields lists of (timestamp, key, value, headers) from standard input."""
+    chunk = []
+    for line in sys.stdin:
+        if fields := line.split():
+            key, value, *rest = map(_decode, fields[3:])
+            headers = [(k.decode(), v) for k, v in zip(rest[::2], rest[1::2])]
+            chunk.append((int(fields[2]), key, value, headers))
+        else:
+            yield chunk
+            chunk = []
+
+
+def show(partition, offset, timestamp, key, value, headers):
+    """Prints a record."""
+    fields = [key, value]
+    for k, v in headers or ():
+        fields += [k.encode(), v]
+    print(partition, offset, timestamp, *map(_encode, fields), flush=True)
+
+
+def at_end(action):
+    """Calls action when standard input ends."""
+    threading.Thread(target=lambda: (os.read(0, 1), action()), daemon=True).start()
+
+
+def turns():
+    """Yields until standard input ends."""
+    ended = threading.Event()
+    at_end(ended.set)
+    while not ended.is_set():
+        yield

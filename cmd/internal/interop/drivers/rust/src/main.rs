@@ -1,0 +1,98 @@
+//! The driver of krafka; the comment of package interop describes the protocol.
+
+use krafka::consumer::AutoOffsetReset;
+use krafka::{Compression, Kafka, Record};
+use std::{env, io, thread, time::Duration};
+
+type Outcome = Result<(), Box<dyn std::error::Error>>;
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let args: Vec<String> = env::args().collect();
+    let mut builder = Kafka::builder(args[2].as_str());
+    if args[1] != "produce" {
+        builder = builder.metadata_max_age(Duration::from_secs(2)); // see consume
+    }
+    let kafka = builder.connect().await?;
+    match args[1].as_str() {
+        "produce" => produce(kafka, &args[3], &args[4]).await,
+        verb => consume(kafka, verb, &args[3], &args[4]).await,
+    }
+}
+
+async fn produce(kafka: Kafka, topic: &str, codec: &str) -> Outcome {
+    let codec = match codec {
+        "gzip" => Compression::Gzip,
+        "snappy" => Compression::Snappy,
+        "lz4" => Compression::Lz4,
+        "zstd" => Compression::Zstd,
+        _ => Compression::None,
+    };
+    let producer = kafka.producer().compression(codec).build().await?;
+    let mut sent = Vec::new();
+    for line in io::stdin().lines() {
+        let line = line?;
+        if !line.is_empty() {
+            sent.push(producer.enqueue(parse(topic, &line)).await?);
+            continue;
+        }
+        for acknowledgement in sent.drain(..) {
+            let _ = acknowledgement.await?;
+        }
+    }
+    Ok(producer.close().await?)
+}
+
+async fn consume(kafka: Kafka, verb: &str, topic: &str, argument: &str) -> Outcome {
+    let consumer;
+    if verb == "group" {
+        let builder = kafka.consumer(argument);
+        consumer = builder.auto_offset_reset(AutoOffsetReset::Earliest).build().await?;
+        consumer.subscribe([topic]).await?;
+    } else {
+        consumer = kafka.consumer_without_group().build().await?;
+        consumer.assign(topic, vec![0, 1, 2]).await?;
+        for p in 0..3 {
+            match verb {
+                "time" => consumer.seek_to_timestamp(topic, p, argument.parse()?).await?,
+                _ => consumer.seek(topic, p, argument.parse()?).await?,
+            }
+        }
+    }
+    let input = thread::spawn(|| io::stdin().lines().count());
+    while !input.is_finished() {
+        // When a fetch cannot reach the leader, krafka backs off and tries the same
+        // broker again, without asking who leads now (src/consumer/fetcher/mod.rs).
+        if let Err(error) = consumer.fetch_metadata(Some(topic)).await {
+            eprintln!("{error}");
+        }
+        for r in consumer.poll(Duration::from_millis(500)).await? {
+            let mut fields = vec![encode(r.key), encode(r.value)];
+            for (key, value) in r.headers {
+                fields.extend([encode(Some(key)), encode(value)]);
+            }
+            println!("{} {} {} {}", r.partition, r.offset, r.timestamp, fields.join(" "));
+        }
+    }
+    Ok(consumer.close().await?)
+}
+
+fn parse(topic: &str, line: &str) -> Record {
+    let fields: Vec<&str> = line.split(' ').collect();
+    let mut record = Record::new(topic, "").timestamp(fields[2].parse().unwrap());
+    record.key = decode(fields[3]).map(Into::into);
+    record.value = decode(fields[4]).map(Into::into);
+    for pair in fields[5..].chunks(2) {
+        let key = String::from_utf8(decode(pair[0]).unwrap()).unwrap();
+        record.headers.push((key, decode(pair[1]).map(Into::into)));
+    }
+    record
+}
+
+fn decode(field: &str) -> Option<Vec<u8>> {
+    field.strip_prefix('x').map(|digits| hex::decode(digits).unwrap())
+}
+
+fn encode(data: Option<impl AsRef<[u8]>>) -> String {
+    data.map_or("-".into(), |data| format!("x{}", hex::encode(data)))
+}
