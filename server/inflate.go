@@ -178,6 +178,9 @@ func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch
 		}
 		keep := min(int64(len(frame)), taken)
 		f.memory.unuse(taken - keep)
+		if out == nil && read > 0 { // nobody else has it: no copy is needed
+			return frame, nil
+		}
 		return append(out, frame...), nil
 	}
 }

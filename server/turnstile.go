@@ -14,13 +14,13 @@ import (
 //   - when they had to wait for the memory of stalled ones, which is given to many at once,
 //   - for their first answer that may be large, but only while others wait for one of these reasons.
 //
-// A client that waits for each answer hardly ever meets it, and its turn is short: thousands of
-// good ones may come at once too.
+// A client that waits for each answer hardly ever meets it, and its turn is short as long as
+// there is memory: thousands of good ones may come at once too.
 
 // How long the turnstile stays shut behind a connection.
 const (
 	shortTurn = time.Millisecond
-	longTurn  = 20 * time.Millisecond
+	longTurn  = 50 * time.Millisecond
 )
 
 // turn waits for a connection's turn, unless it is known to read. The turnstile is a wary
@@ -49,8 +49,9 @@ func (c *conn) pace(next *call) error {
 	}
 	m, first := c.node.memory, !c.asked
 	c.asked = true
-	if c.large && next.ahead || first && (m.turnstile.contended() || m.budgets[forAnswers][onTrial].contended()) {
-		return m.turn(c.ctx, &c.client.account, c.client.pressed)
+	trial := &m.budgets[forAnswers][onTrial]
+	if c.large && next.ahead || first && (m.turnstile.contended() || trial.contended()) {
+		return m.turn(c.ctx, &c.client.account, func() bool { return c.client.pressed() || trial.contended() })
 	}
 	return nil
 }
