@@ -199,11 +199,12 @@ func (h *Host) stopLost(view *metadata.View, topics []*metadata.Topic) {
 // replaceLost asks for new replicas in the place of those that are lost and have a leader
 // elsewhere; true if some have not been replaced yet.
 func (h *Host) replaceLost() (waiting bool) {
-	view := h.meta.View()
+	all := h.lostReplicas()
+	view := h.meta.View() // second: an older one may lack a partition that was added
 	asking, cancel := context.WithTimeout(h.context, replaceTimeout)
 	defer cancel()
 	var candidates []metadata.LostReplica
-	for group, f := range h.lostReplicas() {
+	for group, f := range all {
 		topic, ok := view.Topic(group.Topic)
 		if !ok || !slices.ContainsFunc(topic.Partitions[group.Partition].Replicas, func(r metadata.Replica) bool {
 			return r.Node == h.node.ID() && r.Incarnation == f.incarnation

@@ -91,7 +91,7 @@ func (h *Host) membershipLoop() {
 func (h *Host) strayed(view *metadata.View) (strayed []assignment) {
 	for _, p := range h.allPartitions() {
 		topic, ok := view.Topic(p.group.Topic)
-		if !ok || !p.Leadership().Ready {
+		if !ok || int(p.group.Partition) >= len(topic.Partitions) || !p.Leadership().Ready { // it may be newer than the view
 			continue
 		}
 		if wanted := topic.Partitions[p.group.Partition]; wanted.IsSettled() && !wanted.IsRecovering() && !p.consistsOf(wanted.Replicas) {
