@@ -60,6 +60,11 @@ func newGroupService(n *node) groupService {
 		TopicsByID: func(id segment.TopicID) (groups.Topic, bool) {
 			return coordinatedTopic(n.cluster.View().Topic(id))
 		},
+		CatchUp: func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return n.cluster.CaughtUp(ctx)
+		},
 		Confirm:               offsetsStore{n}.confirm,
 		NextConnection:        func() uint64 { return n.accepted.Load() + 1 },
 		Logger:                n.logger,

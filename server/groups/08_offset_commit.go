@@ -2,6 +2,8 @@ package groups
 
 import (
 	"context"
+	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,6 +24,9 @@ import (
 // topicIDVersion is the first version of OffsetCommit and OffsetFetch with topic ids.
 const topicIDVersion = 10
 
+// codeBehind is never answered: it says to catch up with the metadata first, see group.ahead.
+const codeBehind = math.MinInt16
+
 // commit is one position of a request and where its result goes.
 type commit struct {
 	target topicPartition
@@ -35,7 +40,14 @@ func (c *Coordinator) offsetCommit(ctx context.Context, r *kmsg.OffsetCommitRequ
 		return resp
 	}
 	answer := make(chan error, 1)
-	code := c.beginCommit(r, commits, client, answer)
+	code := c.beginCommit(r, commits, client, answer, false)
+	if code == codeBehind {
+		if c.cfg.CatchUp(ctx) != nil {
+			code = codeNotAvailable
+		} else if resp, commits = c.checkCommits(r, client); len(commits) > 0 {
+			code = c.beginCommit(r, commits, client, answer, true)
+		}
+	}
 	if code == codeNone {
 		select {
 		case err := <-answer:
@@ -94,7 +106,7 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 
 // beginCommit queues the positions, or says why not. They become visible, all at
 // once, when they are durable.
-func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit, client ClientInfo, answer chan<- error) int16 {
+func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit, client ClientInfo, answer chan<- error, caughtUp bool) int16 {
 	if len(r.Group) > maxGroupID {
 		return codeInvalidGroup
 	}
@@ -110,6 +122,9 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 	defer s.dropIfVacant(g)
 	if code := g.checkCommit(r); code != codeNone {
 		return code
+	}
+	if !caughtUp && slices.ContainsFunc(commits, func(item commit) bool { return g.ahead(item.target, item.created) }) {
+		return codeBehind
 	}
 	if g.late(commits) {
 		s.log.Info("a commit would take a position back and may be late: its client is to send it again", "group", g.id, "client", client.Host)

@@ -24,7 +24,7 @@ func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchReques
 			asked := &r.Groups[i]
 			answer := kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: codeInvalidRequest}
 			if !seen[asked.Group] { // or a few bytes could ask for all its positions again and again
-				answer = c.fetchGroup(ctx, r, asked)
+				answer = c.fetchGroup(ctx, r, asked, false)
 			}
 			seen[asked.Group] = true
 			resp.Groups = append(resp.Groups, answer)
@@ -38,7 +38,7 @@ func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchReques
 	for _, t := range r.Topics {
 		asked.Topics = append(asked.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	got := c.fetchGroup(ctx, r, &asked)
+	got := c.fetchGroup(ctx, r, &asked, false)
 	resp.ErrorCode = got.ErrorCode
 	if r.Version < 2 && got.ErrorCode != codeNone {
 		// No place for the group's error: every partition says it.
@@ -87,7 +87,7 @@ func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, fill func(*kmsg.Offs
 
 // fetchGroup answers for one group: its durable positions, or an error. Position
 // -1 is answered only by a loaded coordinator in whose log there is none.
-func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
+func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, caughtUp bool) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.OffsetFetchResponseGroup{Group: asked.Group, Topics: []kmsg.OffsetFetchResponseGroupTopic{}}
 	if len(asked.Group) > maxGroupID {
 		resp.ErrorCode = codeInvalidGroup
@@ -106,14 +106,18 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 	if topics == nil {
 		topics = g.allTopics(byID)
 	}
+	behind := false
 	resp.Topics = fetchTopics(topics, func(t *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
 		if byID {
-			g.fetchByID(t.TopicID, r.RequireStable, p)
+			behind = g.fetchByID(t.TopicID, r.RequireStable, caughtUp, p) || behind
 		} else {
 			g.fetch(topicPartition{t.Topic, p.Partition}, r.RequireStable, p)
 		}
 	})
 	s.mu.Unlock()
+	if behind && c.cfg.CatchUp(ctx) == nil {
+		return c.fetchGroup(ctx, r, asked, true)
+	}
 	if err := c.cfg.Confirm(ctx, s.partition, s.term); err != nil {
 		resp.Topics, resp.ErrorCode = resp.Topics[:0], codeNotCoordinator
 	}
@@ -137,16 +141,21 @@ func (g *group) allTopics(byID bool) []kmsg.OffsetFetchRequestGroupTopic {
 	return topics
 }
 
-// fetchByID is fetch for a topic id. A position in a later topic of that name shows that this
-// one is deleted, though this node's metadata may not say so yet.
-func (g *group) fetchByID(id [16]byte, stable bool, out *kmsg.OffsetFetchResponseGroupTopicPartition) {
+// fetchByID is fetch for a topic id. It reports whether this node's metadata may be behind, see
+// ahead; until it has caught up the topic counts as deleted.
+func (g *group) fetchByID(id [16]byte, stable, caughtUp bool, out *kmsg.OffsetFetchResponseGroupTopicPartition) (behind bool) {
 	t, ok := g.s.c.cfg.TopicsByID(id)
-	target := topicPartition{t.Name, out.Partition}
-	if !ok || g.offsets[target].created > t.Created {
+	switch target := (topicPartition{t.Name, out.Partition}); {
+	case !ok:
 		out.ErrorCode = codeUnknownTopicID
-		return
+	case !g.ahead(target, t.Created):
+		g.fetch(target, stable, out)
+	case !caughtUp:
+		out.ErrorCode, behind = codeUnknownTopicID, true
+	case stable && g.inFlight[target].commits > 0:
+		out.ErrorCode = codeUnstableOffset
 	}
-	g.fetch(target, stable, out)
+	return behind
 }
 
 // fetch fills in one position.

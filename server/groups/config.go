@@ -34,6 +34,9 @@ type Config struct {
 	Topics func(name string) (Topic, bool)
 	// TopicsByID is Topics by id. Nil knows none.
 	TopicsByID func(id segment.TopicID) (Topic, bool)
+	// CatchUp returns nil once Topics knows every acknowledged change of the metadata, and an
+	// error if that takes long. It is called without locks. Nil: it always does.
+	CatchUp func(ctx context.Context) error
 	// Confirm, when set, is asked before committed positions are answered: it
 	// returns nil only if this node surely still leads the partition in term
 	// (DESIGN 4.3 k). Without it, a leader that was deposed while paused can answer
@@ -98,6 +101,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.TopicsByID == nil {
 		c.TopicsByID = func(segment.TopicID) (Topic, bool) { return Topic{}, false }
+	}
+	if c.CatchUp == nil {
+		c.CatchUp = func(context.Context) error { return nil }
 	}
 	if c.Confirm == nil {
 		c.Confirm = func(context.Context, int32, segment.Term) error { return nil }

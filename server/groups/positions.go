@@ -83,6 +83,14 @@ func (g *group) replaced(target topicPartition, p position) bool {
 	return ok && t.Created > p.created
 }
 
+// ahead reports a position in a topic of that name that was created after the one that this node
+// knows. Either this node's metadata is behind: what it committed now would replace that position,
+// and then go with the deleted topic. Or the metadata was recovered and has forgotten the later
+// topic, and the position counts for nothing. Catching up tells which.
+func (g *group) ahead(target topicPartition, created uint64) bool {
+	return max(g.offsets[target].created, g.inFlight[target].created) > created
+}
+
 // begin counts a commit that was queued; end makes it visible, if err is nil.
 func (g *group) begin(target topicPartition, p position) {
 	f := g.inFlight[target]
