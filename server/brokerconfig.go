@@ -165,14 +165,14 @@ func (s *brokerSettings) parse() {
 	s.fetchMaxBytes = s.number("fetch.max.bytes")
 	s.requestMaxBytes = int32(s.number("socket.request.max.bytes"))
 	s.requestMemory = max(s.number("millrace.request.memory.bytes"), int64(s.requestMaxBytes))
-	s.linger = milliseconds(s.number("millrace.produce.linger.max.ms"))
+	s.linger = s.duration("millrace.produce.linger.max.ms")
 	s.inFlight = int(s.number("millrace.requests.in.flight"))
 	if idle := s.number("connections.max.idle.ms"); idle > 0 {
 		s.idle = milliseconds(idle)
 	}
-	s.retentionCheck = milliseconds(s.number("log.retention.check.interval.ms"))
-	s.retentionWait = milliseconds(s.number("millrace.retention.wait.ms"))
-	s.scrub = replication.Scrub{Interval: milliseconds(s.number("millrace.scrub.interval.ms")), Rate: s.number("millrace.scrub.rate")}
+	s.retentionCheck = s.duration("log.retention.check.interval.ms")
+	s.retentionWait = s.duration("millrace.retention.wait.ms")
+	s.scrub = replication.Scrub{Interval: s.duration("millrace.scrub.interval.ms"), Rate: s.number("millrace.scrub.rate")}
 	s.seedRate = s.number("millrace.seeding.rate")
 	s.maxConnections = int(s.number("max.connections"))
 	s.maxPerAddress = int(s.number("max.connections.per.ip"))
@@ -185,7 +185,7 @@ func (s *brokerSettings) parse() {
 			Percentage: int(s.number("leader.imbalance.per.broker.percentage"))}
 	}
 	if s.text("millrace.rebalance.enable") == "true" {
-		s.rebalance = replication.Rebalance{Fill: true, InternalFactor: s.internalFactor(), Quiet: milliseconds(s.number("millrace.rebalance.quiet.ms")),
+		s.rebalance = replication.Rebalance{Fill: true, InternalFactor: s.internalFactor(), Quiet: s.duration("millrace.rebalance.quiet.ms"),
 			Bytes: s.number("millrace.rebalance.bytes")}
 		if after := s.number("millrace.rebalance.replace.after.ms"); after >= 0 {
 			s.rebalance.ReplaceAfter = milliseconds(after)
@@ -222,6 +222,15 @@ func (s *brokerSettings) number(name string) int64 {
 		return 0
 	}
 	return n
+}
+
+// longestPause is as good as for ever, and can still be added to and multiplied.
+const longestPause = 10 * 365 * 24 * time.Hour
+
+// duration is the value of a key in milliseconds. It is 0 only if that is: those who get it take
+// 0 for "off", or for their default.
+func (s *brokerSettings) duration(name string) time.Duration {
+	return time.Duration(min(s.number(name), longestPause.Milliseconds())) * time.Millisecond
 }
 
 // sortedKeys returns a map's keys in order.

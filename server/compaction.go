@@ -63,8 +63,8 @@ func checkLags(configs map[string]string, broker *brokerSettings) error {
 // cleaner is how this broker compacts.
 func (s *brokerSettings) cleaner() replication.Cleaner {
 	return replication.Cleaner{
-		Interval: milliseconds(max(s.number("log.cleaner.backoff.ms"), 1)), // 0 would keep a processor busy
-		Horizons: milliseconds(s.number("millrace.cleaner.horizon.interval.ms")),
+		Interval: max(s.duration("log.cleaner.backoff.ms"), time.Millisecond), // 0 would keep a processor busy
+		Horizons: s.duration("millrace.cleaner.horizon.interval.ms"),
 		Rate:     s.number("log.cleaner.io.max.bytes.per.second"),
 		MapBytes: s.number("log.cleaner.dedupe.buffer.size"),
 	}

@@ -240,3 +240,20 @@ func TestConnectionLimitsAreAltered(t *testing.T) {
 		second.close()
 	}
 }
+
+// TestExtremeTimes: 0 switches off what it is said to, and the largest number is not taken for
+// "unset", with which retention and compaction would run at their usual pace.
+func TestExtremeTimes(t *testing.T) {
+	s, err := newBrokerSettings(map[string]string{"millrace.scrub.interval.ms": "0", "millrace.produce.linger.max.ms": "0",
+		"log.retention.check.interval.ms": maxLong, "millrace.retention.wait.ms": maxLong, "millrace.rebalance.quiet.ms": maxLong,
+		"log.cleaner.backoff.ms": maxLong, "millrace.cleaner.horizon.interval.ms": maxLong})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.scrub.Interval != 0 || s.linger != 0 {
+		t.Errorf("0 is a scrub every %v and a linger of %v", s.scrub.Interval, s.linger)
+	}
+	if least := min(s.retentionCheck, s.retentionWait, s.rebalance.Quiet, s.cleaner().Interval, s.cleaner().Horizons); least.Hours() < 365*24 {
+		t.Errorf("the longest time is %v", least)
+	}
+}
