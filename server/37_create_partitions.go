@@ -75,6 +75,7 @@ func (n *node) addPartitions(ctx context.Context, want *kmsg.CreatePartitionsReq
 		if try == createTries || !outdated(err) {
 			return changeFailure(err)
 		}
+		n.recentView(ctx) // a refusal may come before the change that caused it
 	}
 }
 

@@ -78,6 +78,7 @@ func reassign(ctx context.Context, n *node, name string, want *kmsg.AlterPartiti
 		case err == nil:
 			return nil
 		case try < reassignTries && errors.As(err, &refused) && (refused.Code == metadata.AssignmentChanged || refused.Code == metadata.StaleBroker):
+			n.recentView(ctx) // a refusal may come before the change that caused it
 		default:
 			return changeFailure(err)
 		}

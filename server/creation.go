@@ -194,6 +194,7 @@ func (n *node) create(ctx context.Context, spec *topicSpec) (*metadata.Topic, *f
 			break
 		}
 		if try+1 < createTries && outdated(err) {
+			n.recentView(ctx) // a refusal may come before the change that caused it
 			continue
 		}
 		return nil, changeFailure(err)
