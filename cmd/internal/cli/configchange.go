@@ -82,8 +82,8 @@ func unitOf(key string) int64 {
 
 // removesRecords reports a change after which records go that would have stayed.
 func (c configChange) removesRecords() bool {
-	switch strings.TrimPrefix(c.Key, "log.") {
-	case "retention.ms", "retention.bytes":
+	switch strings.TrimPrefix(strings.TrimPrefix(c.Key, "log."), "cleaner.") {
+	case "retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms":
 		before, _ := strconv.ParseInt(c.Before, 10, 64)
 		after, _ := strconv.ParseInt(c.After, 10, 64)
 		return after >= 0 && (before < 0 || after < before)
