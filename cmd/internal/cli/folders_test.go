@@ -2,6 +2,7 @@ package cli
 
 import (
 	"archive/zip"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,7 +13,11 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/metadb"
+	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
 )
 
@@ -73,8 +78,65 @@ func contentServed(do commands, group string) string {
 	if strings.Contains(do("", "topic", "list"), "compacted") { // the first archive has none
 		compacted = do("", "consume", "compacted", "-e", "-f", layout)
 	}
-	return compacted + do("", "consume", "codecs", "-e", "-f", layout) + do("", "consume", "trimmed", "-e", "-f", layout) +
+	return grownServed(do, layout) + compacted + do("", "consume", "codecs", "-e", "-f", layout) + do("", "consume", "trimmed", "-e", "-f", layout) +
 		do("", "consume", "unsynced", "-e", "-f", layout) + do("", "consume", "codecs", "-e", "-g", group, "-f", `left %o\n`)
+}
+
+// grownServed is what fillGrown has left; nothing in archives before format 23.
+func grownServed(do commands, layout string) (served string) {
+	if !strings.Contains(do("", "topic", "list"), "grown") {
+		return ""
+	}
+	for p := range 3 {
+		served += do("", "consume", "grown", "-p", fmt.Sprint(p), "-e", "-f", "%p "+layout)
+	}
+	for _, line := range []string{
+		"topic alter grown --delete segment.ms",
+		"cluster config delete message.max.bytes",
+		"cluster config delete message.max.bytes --node 1",
+	} {
+		var out struct {
+			Changes []struct{ Key, Before string }
+		}
+		err := json.Unmarshal([]byte(do("", strings.Fields(line+" --dry-run --format json")...)), &out)
+		served += fmt.Sprintln(out.Changes, err)
+	}
+	return served
+}
+
+// fillGrown adds partitions twice, and alters a topic, a broker and all brokers.
+func fillGrown(do commands) {
+	for p := range 3 {
+		do("", "topic", "alter", "grown", "-p", fmt.Sprint(p+1), "--set", fmt.Sprint("segment.ms=", 70_000_000+p))
+		do(fmt.Sprintln("in", p), "produce", "grown", "-p", fmt.Sprint(p))
+	}
+	do("", "cluster", "config", "set", "message.max.bytes=2000000")
+	do("", "cluster", "config", "set", "message.max.bytes=3000000", "--node", "1")
+}
+
+// snapshotMetadata gives a stopped broker the snapshot that it would write after thousands of changes.
+func snapshotMetadata(t *testing.T, data string) {
+	db, err := metadb.Open(vfs.OS(), filepath.Join(data, "metadata"))
+	check(t, err)
+	last, err := db.LastIndex()
+	check(t, err)
+	var entry, members raft.Log
+	state := metadata.NewState()
+	for index := uint64(1); index <= last; index++ {
+		entry = raft.Log{}
+		check(t, db.GetLog(index, &entry))
+		switch entry.Type {
+		case raft.LogCommand:
+			_, err := state.Apply(index, entry.Data)
+			check(t, err)
+		case raft.LogConfiguration:
+			members = entry
+		}
+	}
+	_, peers := raft.NewInmemTransport("")
+	sink, err := db.Snapshots().Create(raft.SnapshotVersionMax, last, entry.Term, raft.DecodeConfiguration(members.Data), members.Index, peers)
+	check(t, err)
+	check(t, state.View().WriteSnapshot(sink), sink.Close(), db.Close())
 }
 
 // fillCompacted leaves a topic with gaps and a tombstone, of which no compaction takes more.
@@ -95,6 +157,8 @@ func writeFolder(t *testing.T, archive string) {
 		create := func(args ...string) { do("", append([]string{"topic", "create", "-c", "retention.ms=-1"}, args...)...) }
 		create("compacted", "-c", "cleanup.policy=compact", "-c", "max.compaction.lag.ms=1", "-c", "delete.retention.ms=3000000000000")
 		fillCompacted(t, do)
+		create("grown")
+		fillGrown(do)
 		create("codecs")
 		for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 			do(strings.Repeat(strings.Repeat(codec, 12)+"\n", 2), "produce", "codecs", "-z", codec, "-k", codec, "-H", "h:v")
@@ -115,6 +179,7 @@ func writeFolder(t *testing.T, archive string) {
 		check(t, os.WriteFile(filepath.Join(dir, "served"), []byte(contentServed(do, "then")), 0o644),
 			os.CopyFS(filepath.Join(dir, "killed"), os.DirFS(filepath.Join(dir, "stopped"))))
 	})
+	snapshotMetadata(t, filepath.Join(dir, "stopped")) // "killed" starts from the commands
 	file, err := os.OpenFile(archive, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	check(t, err)
 	packed := zip.NewWriter(file)
