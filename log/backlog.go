@@ -7,12 +7,6 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Bounds of a batch that is decoded for one timestamp. Producers choose what a batch inflates to.
-const (
-	maxDatedBytes   = 16 << 20
-	maxDatedRecords = 100_000
-)
-
 // RecordsBehind is how many offsets are behind an entry. Of an entry that is not in memory
 // it is an estimate, as if all around it had as many records: the disk is not asked.
 func (l *Log) RecordsBehind(i segment.Index) int64 {
@@ -111,17 +105,15 @@ func (s *Slice) timestampAt(from segment.Offset) (timestamp int64, found bool, e
 
 // timestampIn is timestampAt for one batch. Where that cannot be looked into, its largest stands for all.
 func timestampIn(frame []byte, h segment.Header, from segment.Offset) (timestamp int64, found bool) {
-	if h.NumRecords > maxDatedRecords {
-		return h.MaxTimestamp, true
-	}
-	records, err := segment.Records(frame, maxDatedBytes)
+	timestamp = -1
+	err := segment.Times(frame, func(offset segment.Offset, at int64) bool {
+		if found = offset >= from; found {
+			timestamp = at
+		}
+		return !found
+	})
 	if err != nil {
 		return h.MaxTimestamp, true
 	}
-	for _, r := range records {
-		if r.Offset >= from {
-			return r.Timestamp, true
-		}
-	}
-	return -1, false
+	return timestamp, found
 }

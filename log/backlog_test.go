@@ -1,6 +1,7 @@
 package log
 
 import (
+	"runtime"
 	"testing"
 
 	"github.com/millrace/millrace/segment"
@@ -39,4 +40,17 @@ func TestBacklogs(t *testing.T) {
 	l = open(t, o)
 	check(l)
 	must(t, l.Close())
+}
+
+// A batch of a kilobyte, decoded, would cost a scrape a hundred megabytes.
+func TestDatingDecodesNoHeaders(t *testing.T) {
+	records := []segment.Record{{Timestamp: 5, Headers: make([]segment.RecordHeader, 500_000)}, {Timestamp: 7}, {Timestamp: 9}}
+	slice := Slice{Bytes: segment.Build(records, segment.BuildOptions{Codec: segment.CodecGzip, BaseOffset: 10})}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	timestamp, found, err := slice.timestampAt(11)
+	runtime.ReadMemStats(&after)
+	if taken := after.TotalAlloc - before.TotalAlloc; timestamp != 7 || !found || err != nil || taken > 2<<20 {
+		t.Errorf("timestamp %d (%t, %v), found with %d bytes", timestamp, found, err, taken)
+	}
 }
