@@ -72,12 +72,9 @@ var errInterrupted = errors.New("interrupted")
 // errTerminated is the cause of the context when SIGTERM came.
 var errTerminated = errors.New("terminated")
 
-// timeout(1) signals its child and then the child's group. So a second signal that comes faster
-// than anybody types leaves the command a moment to clean up.
-const (
-	echoWithin = 50 * time.Millisecond
-	echoGrace  = 2 * time.Second
-)
+// echoWithin is less than anybody needs to type Ctrl-C again. A signal that follows the first so
+// soon is the same one: timeout(1) signals its child and then the child's group.
+const echoWithin = 50 * time.Millisecond
 
 // Main runs one command line, without the program's name, and gives its exit
 // code. The first SIGINT or SIGTERM cancels the command's context, the second
@@ -102,16 +99,12 @@ func Main(args []string, env Environment) int {
 		result <- a.report(ctx, err)
 	}()
 	var first time.Time
-	var giveUp <-chan time.Time
 	for {
 		select {
 		case code := <-result:
 			return code
-		case <-giveUp:
-			return exitInterrupted
 		case s := <-signals:
 			if time.Since(first) < echoWithin {
-				giveUp = time.After(echoGrace)
 				continue
 			}
 			if !first.IsZero() {

@@ -221,8 +221,13 @@ func TestSecondSignal(t *testing.T) {
 	env.Notify = func(c chan<- os.Signal, _ ...os.Signal) {
 		go func() {
 			pollUntil(t, func() bool { return strings.Contains(env.Err.(*safeBuffer).String(), "[y/N]") })
-			c <- os.Interrupt
-			c <- os.Interrupt
+			for {
+				select {
+				case c <- os.Interrupt: // the first few count as one
+				case <-hang:
+					return
+				}
+			}
 		}()
 	}
 	if code := Main([]string{"topic", "delete", "hanging"}, env); code != exitInterrupted {
