@@ -43,8 +43,17 @@ func (b *budget) portion(n int64) int64 { return min(n, b.size/8*5) }
 // roomyLocked reports whether n bytes more leave the last quarter alone.
 func (b *budget) roomyLocked(n int64) bool { return b.used+n <= b.size/4*3 }
 
-func (b *budget) waryLocked() bool {
-	return b.trial || !b.ousted.IsZero() && time.Since(b.ousted) < memoryTimeout
+func (b *budget) waryLocked() bool { return b.trial || b.oustedLatelyLocked() }
+
+func (b *budget) oustedLatelyLocked() bool {
+	return !b.ousted.IsZero() && time.Since(b.ousted) < memoryTimeout
+}
+
+// oustedLately reports whether stalled clients are known to have held this memory.
+func (b *budget) oustedLately() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.oustedLatelyLocked()
 }
 
 // admitLocked takes n bytes for somebody who has just come, if it need not wait.

@@ -174,11 +174,13 @@ func (c *claim) cover(ctx context.Context, n int64) (err error) {
 }
 
 // giveUp says why to wait no longer, if so. A queue that is served in order is worth any wait.
+// Only an answer that waits keeps its connection from giving other memory back; the requests
+// before one that waits go on without it.
 func (c *claim) giveUp(wary bool, waited time.Duration) error {
 	switch {
 	case c.account.draining.Load():
 		return errDraining
-	case wary && (waited >= memoryTimeout || c.memory.ousts(c.account, c.budget())):
+	case wary && (waited >= memoryTimeout || c.purpose == forAnswers && c.memory.ousts(c.account, c.budget())):
 		return errNoMemory
 	}
 	return nil

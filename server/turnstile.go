@@ -68,5 +68,8 @@ func (c *claim) await(ctx context.Context, n int64) error {
 	if c.account.draining.Load() { // else the stop waits for one stall after the other
 		return errDraining
 	}
+	if c.purpose == forRecords && !c.budget().oustedLately() { // a disk or an election took that long
+		return nil
+	}
 	return c.memory.turn(ctx, c.account, func() bool { return true })
 }

@@ -1,0 +1,38 @@
+package server
+
+import (
+	"bytes"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// Producers that wait for memory because the disk does are no slow clients: none is closed, and
+// all go on as soon as the disk does.
+func TestProducersOutlastASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, request := besieged(t), produceRequest("in", 0, zeroBatch(30_000))
+		var crowd []*wire
+		for i := range 150 {
+			crowd = append(crowd, n.connect())
+			for range 2 { // which has it trusted with one
+				crowd[i].request(t, request)
+			}
+		}
+		back := time.Now().Add(stallCheck + time.Second)
+		n.cluster.partition("in", 0).decide(func(_ []byte, result *fakeProposal) bool {
+			time.AfterFunc(time.Until(back), func() { result.resolve(okResult(0), nil) })
+			return true
+		})
+		two := bytes.Repeat(frame(1, request), 2)
+		for _, c := range crowd {
+			go c.Write(two)
+			go io.Copy(io.Discard, c)
+		}
+		elapse(time.Until(back))
+		if left, used := n.ln.connections(), n.memory.inUse(); left != len(crowd) || used > 0 {
+			t.Errorf("%d of %d connections are left, and hold %d bytes", left, len(crowd), used)
+		}
+	})
+}
