@@ -36,3 +36,16 @@ func TestProducersOutlastASlowDisk(t *testing.T) {
 		}
 	})
 }
+
+// What was guessed for a request is not kept while it waits: the members of a large group would
+// use up the memory that the rest needs to join.
+func TestWaitingRequestKeepsNoGuess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, poll := besieged(t), fetchOfAll("in", 1)
+		poll.MaxWaitMillis, poll.Rack = 1000, string(make([]byte, readBuffer))
+		n.connect().send(t, poll)
+		if synctest.Wait(); n.memory.inUse() > 0 {
+			t.Errorf("a small request holds %d bytes", n.memory.inUse())
+		}
+	})
+}

@@ -149,6 +149,7 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 	next.request, err = decode(c.node.apis, frame, func(cost int64) error {
 		need := int64(size) + cost + callCost
 		if free && need <= allowance {
+			held.shrink(0)
 			return nil
 		}
 		if held.purpose == forQuestions {
