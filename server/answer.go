@@ -17,10 +17,10 @@ const (
 	// sendfileMin is the shortest file range that is sent by sendfile; a shorter
 	// one is cheaper to copy.
 	sendfileMin = 32 << 10
-	// writeStall is how long a client may take to accept the next piece of an
+	// writeStall is how long a client may take to accept the next stallBytes of an
 	// answer before it counts as gone.
 	writeStall = 30 * time.Second
-	// writePiece is how much is written within writeStall.
+	// writePiece is how much is written at a time.
 	writePiece = 1 << 20
 	// trialUnsent bounds what waits in the socket of a client that is not known to read. The
 	// system would take megabytes for each, and slow all of TCP down when that is too much.
@@ -201,11 +201,12 @@ func descriptor(f vfs.File) (uintptr, bool) {
 // piece calls send, which goes on where it stopped, until it is done. A client that makes
 // no progress gives way to those who wait for its memory, and to a stop of the broker.
 func (s *sink) piece(send func() (int64, error)) error {
-	for range writeStall / stallCheck {
+	for slow := (lull{}); slow.lasted < writeStall; {
 		if err := s.conn.SetWriteDeadline(time.Now().Add(stallCheck)); err != nil {
 			return fmt.Errorf("set write deadline: %w", err)
 		}
 		n, err := send()
+		slow.note(n)
 		if all := s.account.written.Add(n); all > unreadBytes && all-n <= unreadBytes {
 			limitUnsent(s.conn, 0)
 		}

@@ -32,8 +32,6 @@ const (
 	// alone carries records. The largest in use, the assignment of a large group
 	// (SyncGroup) and a topic of thousands of partitions, stay far below it.
 	maxOrdinaryFrame = 8 << 20
-	// framePiece is how much of the rest is read under one deadline.
-	framePiece = 1 << 20
 	// minFrame is key, version and correlation id.
 	minFrame = 8
 )
@@ -75,12 +73,8 @@ func readFrame(size int, fill func([]byte) error) ([]byte, error) {
 		grown := make([]byte, room)
 		copy(grown, frame)
 		frame = grown
-		for rest := frame[arrived:]; len(rest) > 0; {
-			piece := rest[:min(len(rest), framePiece)]
-			if err := fill(piece); err != nil {
-				return nil, err
-			}
-			rest = rest[len(piece):]
+		if err := fill(frame[arrived:]); err != nil {
+			return nil, err
 		}
 	}
 	return frame, nil

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,6 +47,26 @@ func TestWaitingRequestKeepsNoGuess(t *testing.T) {
 		n.connect().send(t, poll)
 		if synctest.Wait(); n.memory.inUse() > 0 {
 			t.Errorf("a small request holds %d bytes", n.memory.inUse())
+		}
+	})
+}
+
+// A batch of the usual greatest size gets through a line of 80 kbit/s, in both directions.
+func TestThinLine(t *testing.T) {
+	const size, perSecond = 1_000_000, 10_000
+	synctest.Test(t, func(t *testing.T) {
+		c := besieged(t).connect()
+		for piece := range slices.Chunk(frame(1, produceRequest("in", 0, zeroBatch(size))), perSecond) {
+			c.write(t, piece)
+			elapse(time.Second)
+		}
+		c.receive(t)
+		c.send(t, fetchOfAll("in", 1))
+		for i := range size / perSecond {
+			if _, err := io.CopyN(io.Discard, c, perSecond); err != nil {
+				t.Fatalf("after %d s: %v", i, err)
+			}
+			elapse(time.Second)
 		}
 	})
 }

@@ -36,6 +36,20 @@ var (
 	errNoMemory = errors.New("slow clients hold it (millrace.request.memory.bytes)")
 )
 
+// lull is how long a client has been at its next stallBytes.
+type lull struct {
+	lasted time.Duration
+	moved  int64
+}
+
+// note counts a stallCheck in which n bytes were moved, maybe all at its beginning.
+func (l *lull) note(n int64) {
+	if l.moved += n; l.moved >= stallBytes {
+		*l = lull{}
+	}
+	l.lasted += stallCheck
+}
+
 // purpose is what memory is taken for.
 type purpose int
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"time"
 )
 
@@ -17,7 +16,7 @@ const (
 	// request.
 	handshakeTimeout = 10 * time.Second
 	// frameTimeout is how long each piece of a request may take to arrive (its
-	// first readBuffer bytes, then framePiece at most at a time): a client that sends a
+	// first readBuffer bytes, then stallBytes at a time): a client that sends a
 	// byte a second is dropped, and one that stops does not keep its memory.
 	frameTimeout = 30 * time.Second
 	// readBuffer is the buffer of a connection's reader: small requests come
@@ -173,18 +172,13 @@ func (c *conn) receive(reader *bufio.Reader, size int, held *claim) (frame []byt
 		frame, err = readFrame(size, func(p []byte) error { return c.fill(reader, p, held) })
 		return frame, nil, err
 	}
-	for piece := range slices.Chunk(pooled.bytes, framePiece) {
-		if err := c.fill(reader, piece, held); err != nil {
-			return nil, nil, err
-		}
-	}
-	return pooled.bytes, pooled, nil
+	return pooled.bytes, pooled, c.fill(reader, pooled.bytes, held)
 }
 
-// fill reads one piece of a request. It has frameTimeout to arrive; a client that
+// fill reads a part of a request. Each stallBytes have frameTimeout to arrive; a client that
 // stops, or trickles, gives way to those who wait for the memory that it holds.
 func (c *conn) fill(reader *bufio.Reader, p []byte, held *claim) error {
-	for range frameTimeout / stallCheck {
+	for slow := (lull{}); slow.lasted < frameTimeout; {
 		if reader.Buffered() < len(p) {
 			if err := c.readBy(stallCheck); err != nil {
 				return err
@@ -192,6 +186,7 @@ func (c *conn) fill(reader *bufio.Reader, p []byte, held *claim) error {
 		}
 		n, err := io.ReadFull(reader, p)
 		p = p[n:]
+		slow.note(int64(n))
 		switch {
 		case err == nil:
 			return nil
