@@ -109,6 +109,9 @@ func (p *producing) propose(ctx context.Context, item *produceItem) {
 		p.remember(item)
 		return
 	}
+	if p.body.Acks == 0 {
+		ctx = p.node.draining // a full queue is waited for also when the client has hung up
+	}
 	refused := p.node.refusals.before(p.key(item), item.header)
 	item.proposal = item.partition.Propose(ctx, item.frame, replication.Guard{Refused: refused})
 }

@@ -269,7 +269,12 @@ func (p *fakePartition) Confirm(_ context.Context, term segment.Term) error {
 	return nil
 }
 
-func (p *fakePartition) Propose(_ context.Context, frame []byte, guard replication.Guard) proposal {
+func (p *fakePartition) Propose(ctx context.Context, frame []byte, guard replication.Guard) proposal {
+	if err := ctx.Err(); err != nil { // as if the queue were full
+		refused := &fakeProposal{done: make(chan struct{})}
+		refused.resolve(replication.Result{}, err)
+		return refused
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.frames, p.guards = append(p.frames, frame), append(p.guards, guard)
