@@ -220,6 +220,7 @@ func (p *producing) prepareItem(ctx context.Context, item *produceItem) {
 
 // finish waits for the outcomes and answers.
 func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, error) {
+	turn := time.Now()
 	<-p.convoy.queued
 	defer r.client.produce.unanswered.Add(-1)
 	if p.convoy.panic != nil {
@@ -249,7 +250,7 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 	}
 	p.node.awaitSuccessors(ctx, p.vacant(), time.Duration(p.body.TimeoutMillis)*time.Millisecond-p.node.now().Sub(p.at), nil)
 	if p.first {
-		r.client.produce.pause(ctx, p)
+		r.client.produce.pause(ctx, p, turn)
 	}
 	r.followed = p.next != nil && p.next.acknowledged()
 	return p.response(r), nil

@@ -109,12 +109,13 @@ func (o *produceOrder) depart() {
 }
 
 // pause is called by the answering goroutine when the outcomes of a convoy's first request are known.
-func (o *produceOrder) pause(ctx context.Context, p *producing) {
+// It has waited for them since turn; what kept it before, such as an earlier pause, is no part of a round.
+func (o *produceOrder) pause(ctx context.Context, p *producing, turn time.Time) {
 	if !p.acknowledged() {
 		return // the client has something to do, and the time was no round's
 	}
-	round := o.round.Load()
-	o.round.Store(round + (int64(time.Since(p.convoy.left))-round)/8)
+	round, took := o.round.Load(), min(time.Since(p.convoy.left), time.Since(turn))
+	o.round.Store(round + (int64(took)-round)/8)
 	if rest := time.Until(p.convoy.resume); rest >= time.Millisecond { // Go sleeps no shorter
 		select {
 		case <-time.After(rest):

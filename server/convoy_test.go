@@ -104,6 +104,31 @@ func TestLingerFollowsTheRounds(t *testing.T) {
 	})
 }
 
+// A producer that goes on sending during a pause must not make the next one longer.
+func TestPauseIsNoRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const round = time.Millisecond
+		p := newPipeliner(t, round, nil)
+		request, sent := produceRequest("t", 0, zeroBatch(10)), make(chan time.Time, 1000)
+		go func() {
+			defer close(sent)
+			for i := range cap(sent) {
+				sent <- time.Now()
+				p.Write(frame(1, request))
+				<-time.After(round * time.Duration(1+i*i%13) / 10)
+			}
+		}()
+		var longest time.Duration
+		for at := range sent {
+			p.receive(t)
+			longest = max(longest, time.Since(at))
+		}
+		if longest > pauseRounds*round {
+			t.Errorf("an answer took %v", longest)
+		}
+	})
+}
+
 // An acknowledgement shares its write with the next one only if that is there.
 func TestAcknowledgementWaitsForNothing(t *testing.T) {
 	poll := fetchRequest(12, fetchTopicOf("t", segment.TopicID{}, 0))
