@@ -16,7 +16,7 @@ import (
 func newTestLoad() (*Load, *Group, *watch) {
 	l, f := newTestLedger()
 	load := NewLoad(Target{Partitions: 1}, l, f)
-	group := &Group{load: load, name: "g", seen: make([]bitmap, 1), committed: make([]int64, 1)}
+	group := &Group{load: load, name: "g", seen: make([]bitmap, 1), committed: make([]int64, 1), Given: newGaps(1), Commits: newGaps(1)}
 	return load, group, &watch{load: load, group: group, ends: make([]int64, 1), positions: make([]int64, 1)}
 }
 
