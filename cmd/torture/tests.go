@@ -40,7 +40,7 @@ func (t *test) run(env ...string) (output string, err error) {
 
 var (
 	testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`)
-	countsCases  = regexp.MustCompile(`\bcases\(t, |\.Attr\("cases"`)
+	countsCases  = regexp.MustCompile(`\b(cases|wrecksOf)\(t, |\.Attr\("cases"`)
 )
 
 // mounting is the folder of the tests on real file systems.
