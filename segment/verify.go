@@ -123,9 +123,15 @@ func (r *Reader) firstFrame(begin, end int64) (Cursor, error) {
 	return c, nil
 }
 
+// checkBuffers spare a consumer that catches up a new buffer for each piece.
+var checkBuffers = sync.Pool{New: func() any { return new([ChunkFar]byte) }}
+
 // check goes on with the frames of a piece that begin before end.
 func (r *Reader) check(p *piece, end, fileEnd int64) error {
 	scanner := NewScanner(r.file, p.upTo.Position, fileEnd, ChunkFar)
+	buffer := checkBuffers.Get().(*[ChunkFar]byte)
+	defer checkBuffers.Put(buffer)
+	scanner.buf = buffer[:0]
 	// The slice may be shared with an older copy of the piece: never append in place.
 	p.internal = p.internal[:len(p.internal):len(p.internal)]
 	var due [2]IndexEntry
