@@ -21,16 +21,19 @@ func limitHeapGrowth() {
 }
 
 const (
-	// idleHeapGrowth takes the place of heapGrowth in a broker that has collected nothing for
+	// idleHeapGrowth takes the place of heapGrowth in a broker that has done little for
 	// idleAfter. Room for garbage saves a busy one processor time, and an idle one next to none.
 	idleHeapGrowth = 15
 	idleAfter      = 3 * time.Second
+	// idleBytes is the most that it has allocated in that time. Under a light load collections are
+	// rare too, and what was given back would be taken again at once, page by page.
+	idleBytes = 8 << 20
 )
 
 // shrinkWhileIdle gives an idle broker's garbage back to the system, until ended is closed. With
 // a GOGC in the environment it returns at once.
 func shrinkWhileIdle(ended <-chan struct{}) {
-	heap := []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
 	for before := uint64(0); os.Getenv("GOGC") == ""; {
 		select {
 		case <-ended:
@@ -38,10 +41,10 @@ func shrinkWhileIdle(ended <-chan struct{}) {
 		case <-time.After(idleAfter):
 		}
 		metrics.Read(heap)
-		cycles, live, all := heap[0].Value.Uint64(), heap[1].Value.Uint64(), heap[2].Value.Uint64()
-		if cycles == before && all > live+live/100*idleHeapGrowth {
+		allocated, live, all := heap[0].Value.Uint64(), heap[1].Value.Uint64(), heap[2].Value.Uint64()
+		if allocated-before <= idleBytes && all > live+live/100*idleHeapGrowth {
 			debug.FreeOSMemory()
 		}
-		before = cycles
+		before = allocated
 	}
 }
