@@ -31,9 +31,12 @@ import (
 const (
 	// lingerRounds is how long company is waited for, in what a round takes.
 	lingerRounds = 2
+	// lingerGap bounds that for each request that is expected. A producer that lingers itself, as
+	// Java's does for 5 ms, then never fills a convoy; else each pause would cause the next.
+	lingerGap = 2500 * time.Microsecond
 	// The pause ends when a convoy is as old as so many rounds, or so many times its linger.
-	pauseRounds  = 7
-	pauseLingers = 8
+	pauseRounds  = 8
+	pauseLingers = 10
 	// convoyDepth is how many requests a connection must have had unanswered at a time for
 	// the next to expect company.
 	convoyDepth = 3
@@ -98,7 +101,7 @@ func (o *produceOrder) send(ctx context.Context, p *producing, limit time.Durati
 		return
 	}
 	c.began, c.oldest = time.Now(), min(pauseRounds*round, limit)
-	c.timer = time.AfterFunc(min(lingerRounds*round, limit), func() { c.run(ctx) })
+	c.timer = time.AfterFunc(min(lingerRounds*round, time.Duration(c.expected-1)*lingerGap, limit), func() { c.run(ctx) })
 }
 
 // depart is called for every other request, so that those of a convoy follow each other.

@@ -65,8 +65,8 @@ func TestWhoLingers(t *testing.T) {
 		gap, held, paused time.Duration
 		rounds            int
 	}{
-		{"a trickle", "100", 5, 100, ms, 4 * ms, 18 * ms, 1},
-		{"a slow trickle", "100", 5, 100, 3 * ms, 12 * ms, 48 * ms, 1},
+		{"a trickle", "100", 5, 100, ms, 4 * ms, 26 * ms, 1},
+		{"a slow trickle", "100", 5, 100, 9 * ms / 4, 9 * ms, 61 * ms, 1},
 		{"a trickle, with a limit", "20", 5, 100, ms, 4 * ms, 6 * ms, 1},
 		{"switched off", "0", 5, 100, ms, 0, 0, 5},
 		{"a backlog", "30", 5, 100, 0, 0, 0, 1},
@@ -125,6 +125,18 @@ func TestPauseIsNoRound(t *testing.T) {
 		}
 		if longest > pauseRounds*round {
 			t.Errorf("an answer took %v", longest)
+		}
+	})
+}
+
+func TestProducerThatLingersItselfIsNotPaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPipeliner(t, 20*time.Millisecond, map[string]string{"millrace.produce.linger.max.ms": "100"})
+		for range 30 {
+			p.burst(t, 5, 100, 6*time.Millisecond)
+		}
+		if p.paused != 0 {
+			t.Errorf("paused for %v", p.paused)
 		}
 	})
 }
