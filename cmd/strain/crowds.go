@@ -132,15 +132,30 @@ func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
 		if !strings.Contains(h.name, o.only) {
 			continue
 		}
-		if err := restart(ctx, c, 1, 0); err != nil {
-			return err
-		}
-		faults = append(faults, besiege(ctx, o, c, h))
+		faults = append(faults, judge(ctx, o, c, h))
 	}
 	if len(faults) == 0 {
 		return fmt.Errorf("no crowd has %q in its name", o.only)
 	}
 	return errors.Join(faults...)
+}
+
+// judge goes by the median of three sieges for the delay, so it ends when two agree: without any
+// crowd, one p99 is five times another. Every other fault counts at once.
+func judge(ctx context.Context, o options, c *localcluster.Cluster, h habit) error {
+	for verdicts := map[bool]int{}; verdicts[false] < 2; {
+		if err := restart(ctx, c, 1, 0); err != nil {
+			return err
+		}
+		doubled, err := besiege(ctx, o, c, h)
+		if err != nil {
+			return err
+		}
+		if verdicts[doubled]++; verdicts[true] == 2 {
+			return fmt.Errorf("%s: the delay has more than doubled", h.name)
+		}
+	}
+	return nil
 }
 
 // stockUp makes the topics, with about a megabyte for each way of sending records.
@@ -164,11 +179,11 @@ func stockUp(ctx context.Context, c *localcluster.Cluster) error {
 }
 
 // besiege measures one crowd and prints its row.
-func besiege(ctx context.Context, o options, c *localcluster.Cluster, h habit) error {
+func besiege(ctx context.Context, o options, c *localcluster.Cluster, h habit) (doubled bool, err error) {
 	address := c.Addrs()[0]
 	good, err := newProbe(ctx, address, 0)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer good.Close()
 	var bad crowd
@@ -183,28 +198,25 @@ func besiege(ctx context.Context, o options, c *localcluster.Cluster, h habit) e
 	came := time.Since(began)
 	there, err4 := good.measure(ctx, func() { bad.stay(ctx, crowdedFor, h.trickles) })
 	if err := errors.Join(err1, err2, err3, err4, refused); err != nil {
-		return fmt.Errorf("%s: %w", h.name, err)
+		return false, fmt.Errorf("%s: %w", h.name, err)
 	}
 	began = time.Now()
 	newcomer, err := newProbe(ctx, address, 1)
 	if err != nil {
-		return fmt.Errorf("%s: %w", h.name, err)
+		return false, fmt.Errorf("%s: %w", h.name, err)
 	}
 	defer newcomer.Close()
 	first := time.Since(began)
 	peak, err := memory(c.Pid(1), "VmHWM")
 	fmt.Printf("%-20s %6.2f %6.2f %7.1f %6.2f %6.1f %6.2f %6.2f %6.1f %10d %5d\n", h.name, alone.at(50), alone.at(99),
 		came.Seconds(), coming.at(50), coming.at(99), there.at(50), there.at(99), there.at(100), first.Milliseconds(), peak-before)
-	if there.at(50) > 2*alone.at(50) || there.at(99) > 2*alone.at(99) {
-		err = errors.Join(err, fmt.Errorf("%s: the delay has more than doubled", h.name))
-	}
 	if first > maxGap {
 		err = errors.Join(err, fmt.Errorf("%s: a new client needed %s", h.name, first))
 	}
 	if peak-before > budgetMiB {
 		err = errors.Join(err, fmt.Errorf("%s: the broker has grown by more than %d MiB", h.name, budgetMiB))
 	}
-	return err
+	return there.at(50) > 2*alone.at(50) || there.at(99) > 2*alone.at(99), err
 }
 
 // memory is a figure of /proc/PID/status, in MiB.
