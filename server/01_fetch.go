@@ -231,7 +231,13 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 || f.memory.lacks > 0 {
 		return nil
 	}
-	slice, err := records.Read(want.offset, result.watermark, limit, f.bytes == 0)
+	portion := min(limit, f.node.current().partitionBytes+int64(max(f.body.MinBytes, 0)))
+	slice, err := records.Read(want.offset, result.watermark, portion, f.bytes == 0)
+	if err == nil && portion < limit && slice.Next < result.watermark && sliceSize(&slice) < int64(max(f.body.MinBytes, 1)) {
+		// A large batch may be next. Neither is it to starve behind other partitions, nor the fetch to wait for it.
+		slice.Release()
+		slice, err = records.Read(want.offset, result.watermark, limit, f.bytes == 0)
+	}
 	if errors.Is(err, log.ErrOffsetOutOfRange) { // trimmed since
 		return readFailure(err)
 	}

@@ -77,6 +77,7 @@ var brokerKeys = []configKey{
 	{name: "millrace.disk.reserve", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, doc: "How many bytes of the data volume are kept free, 1 MiB at least: producers are refused before, while reads, deletions and consumer groups go on. -1: 5 GiB or 5% of the volume, whichever is smaller; 0: none."},
 	{name: "millrace.drained", kind: kmsg.ConfigTypeBoolean, value: "false", shared: true, doc: "Whether this broker is drained: it gets no new replica, and no leadership that another broker can have. Kept in the cluster's metadata; altered with cluster drain and undrain, or IncrementalAlterConfigs."},
 	{name: "millrace.fetch.inflate", kind: kmsg.ConfigTypeString, value: "auto", oneOf: []string{"auto", "always", "never"}, doc: "Default of the topic key of this name."},
+	{name: "millrace.fetch.partition.max.bytes", kind: kmsg.ConfigTypeInt, value: "2097152", low: 1024, dynamic: true, doc: "The most bytes of one partition in an answer, beyond the consumer's fetch.min.bytes; it does not hold a larger batch back. Consumers inflate an answer whole, and are slower with larger ones; raise it for those far away."},
 	{name: "millrace.produce.linger.max.ms", kind: kmsg.ConfigTypeInt, value: "40", high: 100, dynamic: true, doc: "How long small batches of a producer with several requests in flight and their answers may be held back, so that more records share a sync, in milliseconds. Never more than eight times what a write takes; 0: the lowest latency on an idle machine, for more processor time."},
 	{name: "millrace.rebalance.bytes", kind: kmsg.ConfigTypeLong, value: "1073741824", low: 1, doc: "How much data is copied at a time for what millrace.rebalance.enable does, in bytes; a larger partition is moved alone."},
 	{name: "millrace.rebalance.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether replicas move by themselves: internal topics get more replicas when there are more brokers, and a broker that was added gets its share, once. What holds is the setting of the broker that leads the cluster's metadata: set it on all."},
@@ -109,6 +110,7 @@ type brokerSettings struct {
 	deleteTopics     bool
 	partitions       int32
 	replication      int16
+	partitionBytes   int64 // of a fetch
 	fetchMaxBytes    int64
 	requestMaxBytes  int32
 	requestMemory    int64
@@ -162,6 +164,7 @@ func (s *brokerSettings) parse() {
 	s.deleteTopics = s.text("delete.topic.enable") == "true"
 	s.partitions = int32(s.number("num.partitions"))
 	s.replication = int16(s.number("default.replication.factor"))
+	s.partitionBytes = s.number("millrace.fetch.partition.max.bytes")
 	s.fetchMaxBytes = s.number("fetch.max.bytes")
 	s.requestMaxBytes = int32(s.number("socket.request.max.bytes"))
 	s.requestMemory = max(s.number("millrace.request.memory.bytes"), int64(s.requestMaxBytes))
