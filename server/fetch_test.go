@@ -435,6 +435,7 @@ func TestRecordsAreSentFromTheFile(t *testing.T) {
 	}
 	req := fetchRequest(12, fetchTopicOf("t", topic.ID, 0))
 	req.Topics[0].Partitions[0].PartitionMaxBytes = 50 << 20
+	req.MinBytes = int32(len(want)) // more than a portion
 	got := n.call(t, req).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	if !bytes.Equal(got.RecordBatches, want) {
 		t.Fatalf("%d bytes, want %d", len(got.RecordBatches), len(want))
