@@ -20,9 +20,11 @@ build: ## build bin/millrace
 test: ## run all tests (no C compiler needed)
 	$(GO) test -count=1 -timeout 15m $(GOTESTFLAGS) ./replication ./...
 
+PACKAGES ?= ./...
+
 race: export CGO_ENABLED = 1
 race: ## run all tests under the race detector (needs a C compiler)
-	$(GO) test -count=1 -race -timeout 30m ./...
+	$(GO) test -count=1 -race -exec "'$(CURDIR)/testdata/scripts/race-exec'" -parallel 2 -timeout 30m $(GOTESTFLAGS) $(PACKAGES)
 
 demo: build ## 3 brokers, 50,000 real events, a killed leader, nothing lost
 	@$(GO) build -trimpath -o bin/demo ./cmd/demo
