@@ -2,6 +2,7 @@ package segment
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -36,22 +37,27 @@ const maxKeptScratch = 4 << 20
 // rarely larger.
 const zstdEncodeWindow = 1 << 20
 
-// scratchPools keep encoders by codec.
-var scratchPools [len(codecNames)]sync.Pool
+// scratchPools keep encoders by codec and effort.
+var scratchPools [len(codecNames)][maxEffort + 1]sync.Pool
 
 // compress makes a frame of at most limit bytes with header h (length, codec and
 // CRC are set anew) and the payload compressed by c, a codec that is known. Above
 // the limit the error is errNotSmaller.
 func compress(h Header, payload []byte, c Codec, limit int) ([]byte, error) {
-	s, ok := scratchPools[c].Get().(*scratch)
+	return compressAt(h, payload, c, 0, limit)
+}
+
+// compressAt is compress with an effort of effortOf.
+func compressAt(h Header, payload []byte, c Codec, effort, limit int) ([]byte, error) {
+	s, ok := scratchPools[c][effort].Get().(*scratch)
 	if !ok {
-		s = &scratch{encoder: newEncoder(c)}
+		s = &scratch{encoder: newEncoder(c, effort)}
 	}
 	defer func() {
 		if cap(s.buffer) > maxKeptScratch {
 			s.buffer = nil
 		}
-		scratchPools[c].Put(s)
+		scratchPools[c][effort].Put(s)
 	}()
 	var err error
 	if s.buffer, err = s.encoder.encode(s.buffer[:0], payload); err != nil {
@@ -67,12 +73,12 @@ func compress(h Header, payload []byte, c Codec, limit int) ([]byte, error) {
 	return frame, nil
 }
 
-// newEncoder makes an encoder for a codec that compresses. All options are
-// constants, so that no error is possible.
-func newEncoder(c Codec) encoder {
+// newEncoder makes an encoder for a codec that compresses. No package refuses an effort of
+// effortOf, and the other options are constants, so that no error is possible.
+func newEncoder(c Codec, effort int) encoder {
 	switch c {
 	case CodecGzip:
-		writer, _ := gzip.NewWriterLevel(io.Discard, gzip.DefaultCompression)
+		writer, _ := gzip.NewWriterLevel(io.Discard, cmp.Or(effort, gzip.DefaultCompression))
 		return &streamEncoder{writer: writer}
 	case CodecSnappy:
 		return snappyEncoder{}
@@ -81,11 +87,15 @@ func newEncoder(c Codec) encoder {
 		// What Java writes: blocks of 64 KiB, independent, no content checksum
 		// (the batch has its CRC).
 		writer.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
+		if effort > 0 {
+			writer.Apply(lz4.CompressionLevelOption(lz4.Level1 << (effort - 1)))
+		}
 		return &streamEncoder{writer: writer}
 	default:
+		level := cmp.Or(zstd.EncoderLevel(effort), zstd.SpeedFastest)
 		// The window before the level, which would halve the blocks: slower, and no smaller.
 		writer, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
-			zstd.WithWindowSize(zstdEncodeWindow), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
+			zstd.WithWindowSize(zstdEncodeWindow), zstd.WithEncoderLevel(level), zstd.WithLowerEncoderMem(true))
 		return zstdEncoder{writer}
 	}
 }

@@ -23,7 +23,7 @@
 //	times.go     Times: offsets and timestamps of records, without decoding them
 //	codec.go     Codec, Compress, Inflate
 //	inflate.go   decompression as a bounded stream; lz4.go and snappy.go
-//	compress.go  the encoders; level.go those of compression.type, with levels
+//	compress.go  the encoders; level.go their levels, for compression.type
 //	internal.go  Kind, internal frames, voids
 //	ids.go       Offset, Index, Term, TopicID
 //
