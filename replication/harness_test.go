@@ -217,6 +217,7 @@ func (n *trioNode) start() {
 		},
 		announce:  n.announced,
 		up:        mux.Up,
+		saidLost:  func(transport.GroupID, raft.ServerID) bool { return false },
 		restarted: func(*Partition) { n.tellAll() },
 	})
 	must(t, err)

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -255,14 +257,43 @@ func (h *Host) askLeader(ctx context.Context, group transport.GroupID) (said Rep
 	if !led {
 		return said, ErrNotLeader
 	}
-	reply, err := h.mux.Call(ctx, leader.Node, transport.Control, transport.MethodReplicaState, encodeMove(group, leader.Node))
-	if err == nil {
-		err = json.Unmarshal(reply, &said)
-	}
-	if err == nil && !said.Confirmed {
+	if said, err = h.askPeer(ctx, leader.Node, group); err == nil && !said.Confirmed {
 		err = ErrNotLeader
 	}
 	return said, err
+}
+
+// askPeer is the state of a connected broker's replica.
+func (h *Host) askPeer(ctx context.Context, node metadata.NodeID, group transport.GroupID) (said ReplicaState, err error) {
+	reply, err := h.mux.Call(ctx, node, transport.Control, transport.MethodReplicaState, encodeMove(group, node))
+	if err == nil {
+		err = json.Unmarshal(reply, &said)
+	}
+	return said, err
+}
+
+// saidLost asks the broker of another replica whether that is lost. It waits for surveyTimeout
+// at most; no answer is a no.
+func (h *Host) saidLost(group transport.GroupID, replica raft.ServerID) bool {
+	node, _, err := transport.ParseServerID(replica)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(h.context, surveyTimeout)
+	defer cancel()
+	said, err := h.askPeer(ctx, node, group)
+	return err == nil && said.Lost == replica
+}
+
+// lostHere names this node's replica of a group if it is lost.
+func (h *Host) lostHere(group transport.GroupID) raft.ServerID {
+	h.mu.RLock()
+	f := h.failed[group]
+	h.mu.RUnlock()
+	if !errors.Is(f.err, ErrLostReplica) {
+		return ""
+	}
+	return transport.ServerID(h.node.ID(), f.incarnation)
 }
 
 // lostReplicas are those that are out of their groups because they are lost.

@@ -54,6 +54,8 @@ type partitionConfig struct {
 	announce   func(*Partition)              // leadership or in-sync set may have changed
 	restarted  func(*Partition)              // a new instance runs: the peers should hear "group up"
 	tidy       func(*Partition)              // space may be freed, by a trim or of a copy that is not needed; must not wait
+
+	saidLost func(transport.GroupID, raft.ServerID) bool // see Host.saidLost
 }
 
 // Partition is this node's replica of one partition. All methods may be called

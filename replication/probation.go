@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,8 @@ import (
 //     voters are present, and only for a log that is as long as the longest of them.
 //     Who then votes or leads logs it as a possible loss. A voter in whose place the
 //     metadata has put another replica is not waited for: it never speaks again.
+//     Nor, on soft probation, is one whose broker says that it is lost: that one is
+//     replaced only under a leader (lost.go), so that each would wait for the other.
 //  3. An operator who knows what is not coming back recovers the partition (recover.go).
 //
 // What 2 can lose on hard probation is what no voter has any more. Let an entry have been
@@ -94,6 +97,8 @@ type probation struct {
 	longest atomic.Pointer[logEnd]
 	// led is when a leader was known last; serveProbation's alone.
 	led time.Time
+	// lost are the voters that were lost when their brokers were asked last; serveProbation's alone.
+	lost []raft.ServerID
 	// word is what the leader in office said of its log.
 	word struct {
 		sync.Mutex
@@ -226,6 +231,7 @@ func (p *Partition) serveProbation() {
 		if now.Sub(reminded) >= probationReminder {
 			reminded = now
 			p.restarted(p)
+			p.probation.lost = p.lostVoters(in)
 		}
 	}
 }
@@ -264,7 +270,7 @@ func (p *Partition) settled(in *instance) bool {
 // waiveProbation lets the replica vote in doubt as it is.
 func (p *Partition) waiveProbation(in *instance) {
 	p.probation.waived.Store(true)
-	p.logger.Warn("replica votes although the end of its log is in doubt: the others cannot elect a leader without it",
+	p.logger.Warn("replica votes although the end of its log is in doubt: the others cannot elect a leader without it, and acknowledged records may be lost",
 		"topic", p.topic, "partition", p.group.Partition, "dir", p.Log().Dir())
 	p.probation.applyTo(in.facade)
 	p.standForElection()
@@ -399,9 +405,22 @@ func (p *Partition) nobodyElse(in *instance) bool {
 	if _, leader := in.raft.LeaderWithID(); leader != "" {
 		return false
 	}
-	present, doubtful := p.peers.present(members, p.local, p.silent)
+	present, doubtful := p.peers.present(members, p.local, func(id raft.ServerID) bool {
+		return p.silent(id) || slices.Contains(p.probation.lost, id)
+	})
 	majority := len(members)/2 + 1
 	return present+1 >= majority && len(members)-(doubtful+1) < majority
+}
+
+// lostVoters asks the other voters' brokers, if this replica is on soft probation and has no
+// leader. No answer is kept for long: a folder may be put back while its broker is down.
+func (p *Partition) lostVoters(in *instance) []raft.ServerID {
+	if _, leader := in.raft.LeaderWithID(); leader != "" || p.probation.hard.Load() || p.probation.waived.Load() {
+		return nil
+	}
+	return slices.DeleteFunc(p.members(), func(id raft.ServerID) bool {
+		return id == p.local || !p.connected(id) || !p.saidLost(p.group, id)
+	})
 }
 
 // present counts the other members that have spoken and are connected, and those of

@@ -214,6 +214,44 @@ func TestAllOnProbation(t *testing.T) {
 	})
 }
 
+// TestProbationBesideALostReplica: one replica is sound, one on probation and one lost. The
+// last is replaced only under a leader, and there is none without the vote of the second.
+func TestProbationBesideALostReplica(t *testing.T) {
+	for _, what := range []string{"folder", "votes", "disk"} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newHostsWith(t, 3, Timings{})
+				topic := c.createOn("orders", 1, 2, 3)
+				c.produceMany(topic, 0, 10)
+				c.equal(topic, 0, 10, 1, 2, 3)
+				sound, doubtful, loser := c.nodes[0], c.nodes[1], c.nodes[2]
+				end := partitionOn(t, doubtful, topic).Log().Size()
+				for _, n := range []*hostNode{doubtful, loser, sound} {
+					n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+					n.stop()
+				}
+				must(t, doubtful.fs.FlipBit(doubtful.folder(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
+				if loser.takeAway(topic, what); what == "disk" {
+					loser.fs = crashfs.New(4)
+				}
+				sound.start()
+				doubtful.start()
+				doubtful.hasReplica(topic, 0)
+				waits := partitionOn(t, doubtful, topic).probation.withholds
+				keepsFor(t, 2*leaderlessLimit, "a voter that is only away is waited for", waits)
+				loser.start()
+				keepsFor(t, leaderlessLimit, "a leader has its time", waits)
+				c.produceMany(topic, 10, 20)
+				c.settledOn(topic, 1, 2, 3)
+				c.equal(topic, 0, 20, 1, 2, 3)
+				if !doubtful.logs.has("may be lost") {
+					t.Error("the log does not say what the vote may have cost")
+				}
+			})
+		})
+	}
+}
+
 // TestNobodyElse: who must be there before a replica on probation may give up hope.
 func TestNobodyElse(t *testing.T) {
 	ids := []raft.ServerID{"1/a", "2/b", "3/c", "4/d", "5/e"}

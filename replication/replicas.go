@@ -157,6 +157,7 @@ func (h *Host) partitionConfig(a assignment, l *log.Log) partitionConfig {
 		up:         h.mux.Up,
 		restarted:  h.tellPeers,
 		tidy:       h.retainer.tidy,
+		saidLost:   h.saidLost,
 	}
 }
 

@@ -55,6 +55,8 @@ type ReplicaState struct {
 	OldLog bool `json:"old_log,omitempty"`
 	// Failure is why it is out of its group, empty if it runs.
 	Failure string `json:"failure,omitempty"`
+	// Lost names it if that failure is ErrLostReplica.
+	Lost raft.ServerID `json:"lost,omitempty"`
 	// Leads: it is the ready leader.
 	Leads bool `json:"leads"`
 	// Confirmed: it leads, and a majority has said so since it was asked.
@@ -201,7 +203,7 @@ func (h *Host) replicaState(group transport.GroupID) ReplicaState {
 	}
 	p, ok := h.Partition(group.Topic, group.Partition)
 	if !ok {
-		s.Failure = cmp.Or(s.Failure, "it does not run")
+		s.Failure, s.Lost = cmp.Or(s.Failure, "it does not run"), h.lostHere(group)
 		topic, exists := h.meta.View().Topic(group.Topic)
 		s.Missing = exists && !h.hasFolder(h.dir(assignment{topic: topic, partition: group.Partition}))
 		return s
