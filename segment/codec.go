@@ -1,9 +1,13 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"math"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // Codec is a compression of record batches, by its number in the attributes
@@ -102,16 +106,33 @@ func Inflate(frame []byte, limit int64) ([]byte, error) {
 	return out, nil
 }
 
+// StatedPrefix is how many bytes of a frame StatedSize looks at.
+const StatedPrefix = HeaderSize + zstd.HeaderMaxSize + 1
+
+// StatedSize is how many bytes the records of a frame in that codec say they have when inflated,
+// 0 if they do not: only zstd does, unless it was written as a stream. It is a hint: more may
+// follow, and an unchecked frame may say anything. prefix has HeaderSize bytes at least.
+func StatedSize(prefix []byte, codec Codec) int64 {
+	var h zstd.Header
+	if codec != CodecZstd || h.Decode(prefix[HeaderSize:]) != nil {
+		return 0
+	}
+	return int64(min(h.FrameContentSize, math.MaxInt32))
+}
+
+// eagerInflated is the most that is allocated for records before they have come.
+const eagerInflated = 1 << 20
+
 // inflate returns the records of a frame uncompressed, behind HeaderSize bytes
-// of room. It does not trust what the frame says about its size, but allocates
-// as the bytes come.
+// of room. Beyond eagerInflated it allocates as the bytes come.
 func inflate(frame []byte, codec Codec, limit int64) ([]byte, error) {
 	stream, err := openStream(codec, frame[HeaderSize:], limit)
 	if err != nil {
 		return nil, err
 	}
 	defer stream.close()
-	out := make([]byte, HeaderSize, HeaderSize+min(4*len(frame), int(min(limit, 1<<20))))
+	expected := cmp.Or(StatedSize(frame, codec), 4*int64(len(frame)))
+	out := make([]byte, HeaderSize, HeaderSize+min(expected, limit, eagerInflated)+1) // one to meet the end with
 	for {
 		if len(out) == cap(out) {
 			out = append(out, 0)[:len(out)]

@@ -370,3 +370,22 @@ func TestParseCodec(t *testing.T) {
 		t.Error("MaxFrameSize does not fit the length field")
 	}
 }
+
+// A batch that states its size is inflated into that much; one that says less is inflated whole.
+func TestStatedSize(t *testing.T) {
+	const size = 900_000
+	frame := batchOf(t, CodecZstd, 1, make([]byte, size))
+	if got := StatedSize(frame[:StatedPrefix], CodecZstd); got != size {
+		t.Errorf("%d bytes are stated, want %d", got, size)
+	}
+	if got := StatedSize(frame[:HeaderSize+5], CodecZstd) + StatedSize(frame, CodecGzip); got != 0 {
+		t.Errorf("half a header, or another codec, states %d bytes", got)
+	}
+	if plain, err := Inflate(frame, size); err != nil || cap(plain) != HeaderSize+size+1 {
+		t.Errorf("inflated into %d bytes: %v", cap(plain), err)
+	}
+	twice := append(frame, frame[HeaderSize:]...)
+	if plain, err := inflate(twice, CodecZstd, 2*size); err != nil || len(plain) != HeaderSize+2*size {
+		t.Errorf("two zstd frames inflate to %d bytes: %v", len(plain), err)
+	}
+}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -65,8 +66,8 @@ func (f *fetching) inflates(codec segment.Codec, mode string) (inflate bool, fai
 }
 
 const (
-	// inflateRatio is what a batch is expected to grow by at most. One that grows
-	// more is inflated again with as much more room: that costs little, and a batch
+	// inflateRatio is what a batch that states no size is expected to grow by at most. One
+	// that grows more is inflated again with as much more room: a batch
 	// never takes memory before the budget gave it.
 	inflateRatio = 8
 	// minInflateRoom is the least room for an inflated batch.
@@ -119,12 +120,13 @@ func (f *fetching) inflate(result *fetchResult, s *topicSettings) *failure {
 type storedBatch struct {
 	position int64 // in the slice
 	size     int64 // in bytes
+	stated   int64 // see segment.StatedSize
 	inflate  bool
 }
 
 // batchAt looks at the header of the batch at a position of a result.
 func (f *fetching) batchAt(result *fetchResult, at int64, s *topicSettings) (storedBatch, *failure) {
-	var room [segment.HeaderSize]byte
+	var room [segment.StatedPrefix]byte
 	head, err := sliceBytes(&result.slice, at, room[:min(int64(len(room)), result.size-at)])
 	if err != nil {
 		return storedBatch{}, readFailure(err)
@@ -135,7 +137,7 @@ func (f *fetching) batchAt(result *fetchResult, at int64, s *topicSettings) (sto
 		return storedBatch{}, fail(kerr.KafkaStorageError, "")
 	}
 	want, failure := f.inflates(h.Attributes.Codec(), s.inflate)
-	return storedBatch{at, int64(h.FrameSize()), want}, failure
+	return storedBatch{at, int64(h.FrameSize()), segment.StatedSize(head, h.Attributes.Codec()), want}, failure
 }
 
 // addBatch appends a batch to out, inflated or as it is. Memory is taken before it
@@ -148,7 +150,7 @@ func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch
 	}
 	// One answer at a time may be larger than its budget, but not by any amount.
 	limit := min(s.inflatedBytes, f.node.settings.requestMemory/2-read-segment.HeaderSize)
-	room := min(max(inflateRatio*b.size, minInflateRoom), limit)
+	room := min(max(cmp.Or(b.stated, inflateRatio*b.size), minInflateRoom), limit)
 	for {
 		if !b.inflate || limit <= 0 {
 			room = b.size
