@@ -272,8 +272,8 @@ func (h *Host) askPeer(ctx context.Context, node metadata.NodeID, group transpor
 	return said, err
 }
 
-// saidLost asks the broker of another replica whether that is lost. It waits for surveyTimeout
-// at most; no answer is a no.
+// saidLost asks the broker of another replica whether that is lost with its log. It waits for
+// surveyTimeout at most; no answer is a no.
 func (h *Host) saidLost(group transport.GroupID, replica raft.ServerID) bool {
 	node, _, err := transport.ParseServerID(replica)
 	if err != nil {
@@ -282,7 +282,7 @@ func (h *Host) saidLost(group transport.GroupID, replica raft.ServerID) bool {
 	ctx, cancel := context.WithTimeout(h.context, surveyTimeout)
 	defer cancel()
 	said, err := h.askPeer(ctx, node, group)
-	return err == nil && said.Lost == replica
+	return err == nil && said.Lost == replica && said.Missing
 }
 
 // lostHere names this node's replica of a group if it is lost.

@@ -42,8 +42,9 @@ import (
 //     voters are present, and only for a log that is as long as the longest of them.
 //     Who then votes or leads logs it as a possible loss. A voter in whose place the
 //     metadata has put another replica is not waited for: it never speaks again.
-//     Nor, on soft probation, is one whose broker says that it is lost: that one is
-//     replaced only under a leader (lost.go), so that each would wait for the other.
+//     Nor, on soft probation, is one whose broker says that it is lost with its log: it is
+//     replaced only under a leader (lost.go), so that each would wait for the other. One
+//     that has only lost its votes may hold the last copy of an entry, which 3 can save.
 //  3. An operator who knows what is not coming back recovers the partition (recover.go).
 //
 // What 2 can lose on hard probation is what no voter has any more. Let an entry have been
@@ -225,7 +226,9 @@ func (p *Partition) serveProbation() {
 		case leaderless.IsZero():
 			leaderless = now
 		case now.Sub(leaderless) >= leaderlessLimit:
-			p.waiveProbation(in)
+			if p.probation.lost = p.lostVoters(in); p.nobodyElse(in) { // not on an old answer
+				p.waiveProbation(in)
+			}
 			reminded = time.Time{}
 		}
 		if now.Sub(reminded) >= probationReminder {

@@ -215,7 +215,8 @@ func TestAllOnProbation(t *testing.T) {
 }
 
 // TestProbationBesideALostReplica: one replica is sound, one on probation and one lost. The
-// last is replaced only under a leader, and there is none without the vote of the second.
+// last is replaced only under a leader, and there is none without the vote of the second. But
+// where the lost one still has its log, which may be the longest, an operator decides.
 func TestProbationBesideALostReplica(t *testing.T) {
 	for _, what := range []string{"folder", "votes", "disk"} {
 		t.Run(what, func(t *testing.T) {
@@ -241,10 +242,14 @@ func TestProbationBesideALostReplica(t *testing.T) {
 				keepsFor(t, 2*leaderlessLimit, "a voter that is only away is waited for", waits)
 				loser.start()
 				keepsFor(t, leaderlessLimit, "a leader has its time", waits)
+				if what == "votes" {
+					keepsFor(t, 2*leaderlessLimit, "a log that is left is not passed over", waits)
+					c.recovered(sound, topic, NoLeader)
+				}
 				c.produceMany(topic, 10, 20)
 				c.settledOn(topic, 1, 2, 3)
 				c.equal(topic, 0, 20, 1, 2, 3)
-				if !doubtful.logs.has("may be lost") {
+				if what != "votes" && !doubtful.logs.has("may be lost") {
 					t.Error("the log does not say what the vote may have cost")
 				}
 			})

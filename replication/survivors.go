@@ -56,7 +56,7 @@ type ReplicaState struct {
 	// Failure is why it is out of its group, empty if it runs.
 	Failure string `json:"failure,omitempty"`
 	// Lost names it if that failure is ErrLostReplica.
-	Lost raft.ServerID `json:"lost,omitempty"`
+	Lost raft.ServerID `json:"lost_replica,omitempty"`
 	// Leads: it is the ready leader.
 	Leads bool `json:"leads"`
 	// Confirmed: it leads, and a majority has said so since it was asked.
