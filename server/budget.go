@@ -56,6 +56,13 @@ func (b *budget) oustedLately() bool {
 	return b.oustedLatelyLocked()
 }
 
+// oustedSince reports whether a holder had to give way after a time.
+func (b *budget) oustedSince(t time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.ousted.After(t)
+}
+
 // admitLocked takes n bytes for somebody who has just come, if it need not wait.
 func (b *budget) admitLocked(n int64) bool {
 	ok := b.waiting.Len() == 0 && b.used+n <= b.size

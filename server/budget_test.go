@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,4 +53,33 @@ func TestOneAtATimeOverdrawsABudget(t *testing.T) {
 			b.give(50)
 		}
 	})
+}
+
+// The memory of stalled clients goes to many at once, who do not all use it at once, however
+// short their wait was. That of clients who got done holds nobody up.
+func TestHeirsOfStalledClientsTakeTurns(t *testing.T) {
+	for stalled, want := range map[bool]time.Duration{false: 0, true: 3 * middleTurn} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMemory(16<<20, 16)
+			b := &m.budgets[forAnswers][onTrial]
+			b.charge(b.size)
+			var heirs sync.WaitGroup
+			for range 4 {
+				heirs.Go(func() {
+					c := m.claim(new(account), forAnswers)
+					if err := c.await(t.Context(), 1<<16); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			if elapse(time.Millisecond); stalled {
+				b.ousts()
+			}
+			began := time.Now()
+			b.give(b.size)
+			if heirs.Wait(); time.Since(began) != want {
+				t.Errorf("stalled %t: the last went on after %s, want %s", stalled, time.Since(began), want)
+			}
+		})
+	}
 }

@@ -19,13 +19,14 @@ import (
 
 // How long the turnstile stays shut behind a connection.
 const (
-	shortTurn = time.Millisecond
-	longTurn  = 50 * time.Millisecond
+	shortTurn  = time.Millisecond
+	middleTurn = 10 * time.Millisecond
+	longTurn   = 50 * time.Millisecond
 )
 
 // turn waits for a connection's turn, unless it is known to read. The turnstile is a wary
 // budget with room for one.
-func (m *memory) turn(ctx context.Context, a *account, long func() bool) error {
+func (m *memory) turn(ctx context.Context, a *account, shut func() time.Duration) error {
 	if a.written.Load() > unreadBytes {
 		return nil
 	}
@@ -34,11 +35,7 @@ func (m *memory) turn(ctx context.Context, a *account, long func() bool) error {
 	if err := b.take(ctx, one, a.came.Load(), waiter.giveUp); err != nil {
 		return err
 	}
-	shut := shortTurn
-	if long() {
-		shut = longTurn
-	}
-	time.AfterFunc(shut, func() { b.give(one) })
+	time.AfterFunc(shut(), func() { b.give(one) })
 	return nil
 }
 
@@ -51,19 +48,32 @@ func (c *conn) pace(next *call) error {
 	c.asked = true
 	trial := &m.budgets[forAnswers][onTrial]
 	if c.large && next.ahead || first && (m.turnstile.contended() || trial.contended()) {
-		return m.turn(c.ctx, &c.client.account, func() bool { return c.client.pressed() || trial.contended() })
+		return m.turn(c.ctx, &c.client.account, func() time.Duration {
+			if c.client.pressed() || trial.contended() {
+				return longTurn
+			}
+			return shortTurn
+		})
 	}
 	return nil
 }
 
-// await is cover, with a turn after a wait on trial that was too long for good clients to cause.
+// await is cover, with a turn after a wait on trial that was too long for good clients to cause,
+// or that ended because stalled ones were closed.
 func (c *claim) await(ctx context.Context, n int64) error {
 	if c.tryCover(n) {
 		return nil
 	}
 	began := time.Now()
-	if err := c.cover(ctx, n); err != nil || c.standing == trusted || time.Since(began) < stallCheck/3 {
+	if err := c.cover(ctx, n); err != nil || c.standing == trusted {
 		return err
+	}
+	shut := longTurn
+	if time.Since(began) < stallCheck/3 {
+		if !c.budget().oustedSince(began) {
+			return nil
+		}
+		shut = middleTurn
 	}
 	if c.account.draining.Load() { // else the stop waits for one stall after the other
 		return errDraining
@@ -71,5 +81,5 @@ func (c *claim) await(ctx context.Context, n int64) error {
 	if c.purpose == forRecords && !c.budget().oustedLately() { // a disk or an election took that long
 		return nil
 	}
-	return c.memory.turn(ctx, c.account, func() bool { return true })
+	return c.memory.turn(ctx, c.account, func() time.Duration { return shut })
 }
