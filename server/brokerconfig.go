@@ -65,6 +65,7 @@ var brokerKeys = []configKey{
 	{name: "log.roll.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", doc: "Default of the topic key segment.jitter.ms."},
 	{name: "log.roll.ms", kind: kmsg.ConfigTypeLong, value: "", low: 1, doc: "Default of the topic key segment.ms."},
 	{name: "log.segment.bytes", kind: kmsg.ConfigTypeInt, value: "1073741824", low: 1 << 20, doc: "Default of the topic key segment.bytes."},
+	{name: creationRateKey, kind: kmsg.ConfigTypeInt, value: "1000", low: 1, dynamic: true, doc: "The most new client connections in a second; more wait. Kafka has no limit by default."},
 	{name: "max.connections", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time."},
 	{name: "max.connections.per.ip", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time from one address."},
 	{name: overridesKey, kind: kmsg.ConfigTypeString, dynamic: true, doc: "Other limits than max.connections.per.ip for some IP addresses, such as 10.0.0.7:200,[::1]:0."},
@@ -120,6 +121,7 @@ type brokerSettings struct {
 	retentionCheck   time.Duration
 	maxConnections   int
 	maxPerAddress    int
+	creationRate     int            // of connections, in a second
 	addressLimits    map[string]int // instead of maxPerAddress
 	sessionSlots     int
 	offsetPartitions int32
@@ -177,6 +179,7 @@ func (s *brokerSettings) parse() {
 	s.retentionWait = s.duration("millrace.retention.wait.ms")
 	s.scrub = replication.Scrub{Interval: s.duration("millrace.scrub.interval.ms"), Rate: s.number("millrace.scrub.rate")}
 	s.seedRate = s.number("millrace.seeding.rate")
+	s.creationRate = int(s.number(creationRateKey))
 	s.maxConnections = int(s.number("max.connections"))
 	s.maxPerAddress = int(s.number("max.connections.per.ip"))
 	s.addressLimits, _ = parseOverrides(s.text(overridesKey)) // it was checked

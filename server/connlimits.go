@@ -11,7 +11,10 @@ import (
 	"sync"
 )
 
-const overridesKey = "max.connections.per.ip.overrides"
+const (
+	overridesKey    = "max.connections.per.ip.overrides"
+	creationRateKey = "max.connection.creation.rate"
+)
 
 // parseOverrides reads a value of overridesKey into limits by address, spelled as those of
 // connections are. Unlike Kafka it takes no host names: each broker reads the value again

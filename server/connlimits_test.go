@@ -53,6 +53,25 @@ func TestClientsLeaveDescriptorsForStorage(t *testing.T) {
 	})
 }
 
+// A crowd is let in at the rate in force, and nobody is refused for it.
+func TestConnectionsArePaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipedNode(t, 0, map[string]string{overridesKey: "::2:0"})
+		for _, pause := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
+			began := time.Now()
+			for range 1 + acceptBurst + 5 {
+				n.connectFrom("::2") // refused, which takes nobody's turn
+				n.connect().request(t, kmsg.NewPtrApiVersionsRequest())
+			}
+			if took := time.Since(began).Round(time.Microsecond); took != 5*pause {
+				t.Errorf("five beyond the burst were in after %s, want %s", took, 5*pause)
+			}
+			n.connect().mustEdit(t, "", creationRateKey+"=10")
+			elapse(time.Minute)
+		}
+	})
+}
+
 func TestAcceptBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 0, nil)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	// queue meanwhile.
 	acceptBackoffMin = 5 * time.Millisecond
 	acceptBackoffMax = time.Second
+	// acceptBurst is how many connections are accepted at once after a quiet time.
+	acceptBurst = 32
 )
 
 // listener accepts client connections and owns them.
@@ -24,7 +28,8 @@ type listener struct {
 	net    net.Listener
 	logger *slog.Logger
 	// files is fileLimit. It is asked again and again: prlimit changes it while a process runs.
-	files func() int64
+	files    func() int64
+	arrivals *rate.Limiter // see pace
 
 	mu struct {
 		sync.Mutex
@@ -38,6 +43,7 @@ type listener struct {
 
 func newListener(n *node, l net.Listener) *listener {
 	ln := &listener{node: n, net: l, logger: n.logger, files: fileLimit, stop: make(chan struct{})}
+	ln.arrivals = rate.NewLimiter(0, acceptBurst)
 	ln.mu.conns = map[*conn]struct{}{}
 	ln.mu.hosts = map[string]int{}
 	return ln
@@ -65,7 +71,9 @@ func (l *listener) accept() {
 		c, err := l.next()
 		if err == nil {
 			backoff = acceptBackoffMin
-			l.take(c)
+			if l.take(c) { // else an address that is refused could use up everybody's rate
+				l.pace()
+			}
 			continue
 		}
 		if errors.Is(err, net.ErrClosed) {
@@ -85,6 +93,19 @@ func (l *listener) accept() {
 	}
 }
 
+// pace waits until the next connection may be accepted (KIP-612). Thousands that are set up at
+// once, each with its first request, would stand in line for the processors with the clients that
+// are at work. The price is that a good newcomer waits behind them in the system's queue.
+func (l *listener) pace() {
+	l.arrivals.SetLimit(rate.Limit(l.node.current().creationRate))
+	if wait := l.arrivals.Reserve().Delay(); wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-l.stop:
+		}
+	}
+}
+
 // next accepts a connection, but not with a descriptor that is meant for storage.
 func (l *listener) next() (net.Conn, error) {
 	if limit := l.files(); l.connections() >= openConnections(limit) {
@@ -94,7 +115,7 @@ func (l *listener) next() (net.Conn, error) {
 }
 
 // take serves a connection, or closes it if there are too many.
-func (l *listener) take(c net.Conn) {
+func (l *listener) take(c net.Conn) (served bool) {
 	host, _, err := net.SplitHostPort(c.RemoteAddr().String())
 	if err != nil {
 		host = c.RemoteAddr().String()
@@ -116,13 +137,14 @@ func (l *listener) take(c net.Conn) {
 	if refuse {
 		cn.cancel(errDraining)
 		c.Close()
-		return
+		return false
 	}
 	go func() {
 		defer l.wg.Done()
 		cn.serve()
 		l.forget(cn, host)
 	}()
+	return true
 }
 
 func (l *listener) forget(c *conn, host string) {

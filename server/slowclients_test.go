@@ -228,6 +228,7 @@ func TestTrustedClientsThatHang(t *testing.T) {
 		for range 200 {
 			crowd = append(crowd, n.connect())
 		}
+		elapse(time.Second) // until all are accepted
 		for c := range n.ln.mu.conns {
 			c.client.account.written.Add(1 << 30)
 		}

@@ -27,7 +27,7 @@ import (
 )
 
 // campaignLimit is when a campaign that hangs is given up.
-const campaignLimit = 5 * time.Minute
+const campaignLimit = 10 * time.Minute
 
 // options are the flags.
 type options struct {
