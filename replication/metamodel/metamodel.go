@@ -27,9 +27,6 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// maxTransaction bounds one transaction in bytes.
-const maxTransaction = 64 << 20
-
 const headSize = 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -87,22 +84,27 @@ func Open(fsys vfs.FS, dir string) (*Stores, error) {
 // recover reads all transactions and cuts a torn last one.
 func (s *Stores) recover() error {
 	length, err := s.file.Size()
-	if err != nil {
+	if err != nil || length == 0 {
 		return err
 	}
-	for s.size < length {
-		t, size, err := s.readAt(s.size, length)
-		if err != nil {
-			return err
-		}
-		if size == 0 {
-			break
-		}
-		s.play(t)
-		s.size += size
+	rest := make([]byte, length)
+	if _, err := s.file.ReadAt(rest, 0); err != nil {
+		return err
 	}
-	if s.size == length {
+	for t, size := decode(rest); size > 0; t, size = decode(rest) {
+		s.play(t)
+		s.size += int64(size)
+		rest = rest[size:]
+	}
+	if len(rest) == 0 {
 		return nil
+	}
+	// The length in a torn head may be any, so only a whole transaction further on shows
+	// that this one had been synced.
+	for at := range rest {
+		if _, size := decode(rest[at:]); size > 0 {
+			return fmt.Errorf("%w at byte %d", ErrCorrupt, s.size)
+		}
 	}
 	if err := s.file.Truncate(s.size); err != nil {
 		return err
@@ -110,33 +112,20 @@ func (s *Stores) recover() error {
 	return s.file.Sync()
 }
 
-// readAt reads one transaction; size 0 is a torn one at the end.
-func (s *Stores) readAt(at, length int64) (t transaction, size int64, err error) {
-	var head [headSize]byte
-	if length-at < headSize {
-		return t, 0, nil
+// decode reads the transaction that b begins with; size is 0 if there is no whole one.
+func decode(b []byte) (t transaction, size int) {
+	if len(b) < headSize {
+		return t, 0
 	}
-	if _, err := s.file.ReadAt(head[:], at); err != nil {
-		return t, 0, err
+	n := int64(binary.BigEndian.Uint32(b))
+	if n == 0 || n > int64(len(b)-headSize) {
+		return t, 0
 	}
-	n := int64(binary.BigEndian.Uint32(head[:]))
-	if n > maxTransaction || at+headSize+n > length {
-		return t, 0, nil
+	body := b[headSize:][:n]
+	if crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(b[4:]) || json.Unmarshal(body, &t) != nil {
+		return t, 0
 	}
-	body := make([]byte, n)
-	if _, err := s.file.ReadAt(body, at+headSize); err != nil && n > 0 {
-		return t, 0, err
-	}
-	if crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(head[4:]) {
-		if at+headSize+n < length {
-			return t, 0, fmt.Errorf("%w at byte %d", ErrCorrupt, at)
-		}
-		return t, 0, nil
-	}
-	if n == 0 || json.Unmarshal(body, &t) != nil {
-		return t, 0, nil
-	}
-	return t, headSize + n, nil
+	return t, headSize + len(body)
 }
 
 // play applies a transaction to memory.

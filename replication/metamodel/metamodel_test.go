@@ -90,10 +90,47 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
+// TestTornHead: a head that lies in two sectors can lose either part, and then names
+// another length than the transaction has.
+func TestTornHead(t *testing.T) {
+	for lost := 1; lost <= headSize; lost++ {
+		disk := crashfs.New(1)
+		last := storeThree(t, disk)
+		if err := disk.Corrupt("/m/raft.model", last, make([]byte, lost)); err != nil {
+			t.Fatal(err)
+		}
+		s, err := Open(disk.Mount(), "/m")
+		if err != nil {
+			t.Fatalf("%d bytes lost: %v", lost, err)
+		}
+		if index, _ := s.LastIndex(); index < 2 {
+			t.Errorf("%d bytes lost: the last index is %d", lost, index)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestDamageIsNotCut(t *testing.T) {
-	disk := crashfs.New(1)
+	for part, at := range map[string]int64{"length": 0, "checksum": 4, "body": headSize + 5} {
+		disk := crashfs.New(1)
+		storeThree(t, disk)
+		if err := disk.FlipBit("/m/raft.model", 8*at); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(disk.Mount(), "/m"); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("damage in the %s of the first transaction: %v", part, err)
+		}
+	}
+}
+
+// storeThree leaves three transactions on the disk, and says where the last begins.
+func storeThree(t *testing.T, disk *crashfs.FS) (last int64) {
+	t.Helper()
 	s := open(t, disk)
 	for i := uint64(1); i <= 3; i++ {
+		last = s.size
 		if err := s.StoreLog(&raft.Log{Index: i}); err != nil {
 			t.Fatal(err)
 		}
@@ -101,10 +138,5 @@ func TestDamageIsNotCut(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := disk.FlipBit("/m/raft.model", 8*(headSize+5)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Open(disk.Mount(), "/m"); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("damage in the middle: %v", err)
-	}
+	return last
 }

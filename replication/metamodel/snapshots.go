@@ -20,6 +20,9 @@ import (
 // suffix ends the name of a whole snapshot.
 const suffix = ".snap"
 
+// maxSnapshot bounds the file of a snapshot, in bytes.
+const maxSnapshot = 64 << 20
+
 // retain is how many snapshots stay, as with the real stores.
 const retain = 2
 
@@ -133,7 +136,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 }
 
 func (s *snapshots) read(id string) (*raft.SnapshotMeta, []byte, error) {
-	data, err := vfs.ReadFile(s.fs, filepath.Join(s.dir, id+suffix), maxTransaction)
+	data, err := vfs.ReadFile(s.fs, filepath.Join(s.dir, id+suffix), maxSnapshot)
 	if err != nil {
 		return nil, nil, err
 	}
