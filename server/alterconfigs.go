@@ -110,8 +110,21 @@ func (n *node) alter(ctx context.Context, c *client, a alteration) *failure {
 	}
 }
 
+// absentKeys are keys of Kafka's that do not exist here, and that its tools delete together with
+// others: kafka-reassign-partitions when it takes its throttles back, MirrorMaker for all that a
+// topic has by default. To delete one does nothing; to set one is refused as any unknown key is.
+var absentKeys = map[kmsg.ConfigResourceType][]string{
+	kmsg.ConfigResourceTypeBroker: {"replica.alter.log.dirs.io.max.bytes.per.second"},
+	kmsg.ConfigResourceTypeTopic: {"local.retention.bytes", "local.retention.ms", "message.downconversion.enable", "message.format.version",
+		"message.timestamp.difference.max.ms", "remote.copy.lag.bytes", "remote.copy.lag.ms", "remote.log.copy.disable",
+		"remote.log.delete.on.disable", "remote.storage.enable"},
+}
+
 // planAlteration checks an alteration and makes its command; none if nothing would change.
 func (n *node) planAlteration(c *client, a alteration) (metadata.Command, *failure) {
+	a.edits = slices.DeleteFunc(slices.Clone(a.edits), func(e configEdit) bool {
+		return e.Op == kmsg.IncrementalAlterConfigOpDelete && slices.Contains(absentKeys[a.kind], e.Name)
+	})
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return n.planTopicConfigs(n.cluster.View(), a)

@@ -172,6 +172,25 @@ func TestAlterationsThatChangeNothing(t *testing.T) {
 	}
 }
 
+// TestKafkasOtherKeysCanBeDeleted: its tools delete them with the rest, whether they are set or not.
+func TestKafkasOtherKeysCanBeDeleted(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.topic(t, "t", 1, nil)
+	w := dial(t, n.addr)
+	defer w.close()
+	w.mustEdit(t, "1", leaderRateKey+"=100000", followerRateKey+"=100000")
+	w.mustEdit(t, "1", leaderRateKey, followerRateKey, "replica.alter.log.dirs.io.max.bytes.per.second")
+	w.mustEdit(t, "t", "local.retention.ms", "retention.ms=5", "remote.storage.enable")
+	view := n.cluster.View()
+	topic, _ := view.TopicNamed("t")
+	if got := fmt.Sprint(view.BrokerConfigs(1), topic.Configs); got != "map[] map[retention.ms:5]" {
+		t.Errorf("broker and topic have %s", got)
+	}
+	if got, says := n.altered(t, editRequest("t", "remote.storage.enable=true")); got != "INVALID_CONFIG" {
+		t.Errorf("to set one: %s (%s)", got, says)
+	}
+}
+
 // TestAlterConfigsReplacesAll but what a tool of Kafka's, which knows nothing of it, must not undo.
 func TestAlterConfigsReplacesAll(t *testing.T) {
 	for version := range int16(3) {
