@@ -22,7 +22,7 @@ import (
 // TestDeleteRecords: every answer, in every version.
 func TestDeleteRecords(t *testing.T) {
 	n := newTestNode(t, 3, nil)
-	for name, policy := range map[string]string{"t": "delete", "both": "compact,delete", "compacted": "compact", "unready": "delete", "stuck": "delete"} {
+	for name, policy := range map[string]string{"t": "delete", "both": "compact,delete", "compacted": "compact", "neither": "", "unready": "delete", "stuck": "delete"} {
 		n.topic(t, name, 1, map[string]string{"cleanup.policy": policy})
 		for range 5 {
 			n.cluster.partition(name, 0).log.append(batchOf(1), 3)
@@ -50,6 +50,7 @@ func TestDeleteRecords(t *testing.T) {
 			{"t", 1, 0, outcome{-1, kerr.UnknownTopicOrPartition.Code}},
 			{"none", 0, 0, outcome{-1, kerr.UnknownTopicOrPartition.Code}},
 			{"both", 0, -1, outcome{low: 5}},
+			{"neither", 0, 2, outcome{low: 2}},
 			{"compacted", 0, 1, outcome{-1, kerr.PolicyViolation.Code}},
 			{"elsewhere", 0, 0, outcome{-1, kerr.NotLeaderForPartition.Code}},
 			{"unready", 0, 0, outcome{-1, kerr.NotLeaderForPartition.Code}},
