@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"strings"
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -38,10 +39,16 @@ func (f *failure) Error() string {
 	return f.message
 }
 
+// maxMessage bounds a message, which may quote the client: older versions have 16 bits for its length.
+const maxMessage = 4096
+
 // text is the message as the responses carry it.
 func (f *failure) text() *string {
 	if f == nil || f.message == "" {
 		return nil
+	}
+	if len(f.message) > maxMessage {
+		return new(strings.ToValidUTF8(f.message[:maxMessage], "") + "...")
 	}
 	return &f.message
 }

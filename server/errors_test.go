@@ -1,0 +1,31 @@
+package server
+
+import (
+	"math"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A message that quotes the client must fit the 16 bits that older versions have for its length.
+func TestMessagesFitOlderVersions(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	long := strings.Repeat("€", math.MaxInt16/3)
+	alter := editRequest("", overridesKey+"="+long)
+	alter.Version = 0
+	altered := n.call(t, alter).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
+	created := n.call(t, &kmsg.CreateTopicsRequest{Version: 4, Topics: []kmsg.CreateTopicsRequestTopic{
+		{Topic: "t", NumPartitions: 1, ReplicationFactor: 1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: long}}},
+	}}).(*kmsg.CreateTopicsResponse).Topics[0]
+	if altered.ErrorCode != kerr.InvalidConfig.Code || created.ErrorCode != kerr.InvalidConfig.Code {
+		t.Errorf("the codes are %d and %d", altered.ErrorCode, created.ErrorCode)
+	}
+	for _, message := range []*string{altered.ErrorMessage, created.ErrorMessage} {
+		if message == nil || !utf8.ValidString(*message) {
+			t.Errorf("the message is %.80q", strOf(message))
+		}
+	}
+}
