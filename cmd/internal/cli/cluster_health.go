@@ -279,10 +279,11 @@ func silentBrokers(ctx context.Context, c *client.Client, brokers []kmsg.Describ
 	var probes sync.WaitGroup
 	for _, b := range brokers {
 		probes.Go(func() {
-			broker := c.Kgo().Broker(int(b.NodeID))
-			_, err := broker.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+			broker, probe := c.Kgo().Broker(int(b.NodeID)), kmsg.NewPtrApiVersionsRequest()
+			probe.ClientSoftwareName, probe.ClientSoftwareVersion = "millrace-go", "1" // without them it is invalid
+			_, err := broker.Request(ctx, probe)
 			if err != nil { // once more: a connection may break by itself, or be an old one
-				_, err = broker.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+				_, err = broker.Request(ctx, probe)
 			}
 			if err != nil {
 				mu.Lock()
