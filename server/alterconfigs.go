@@ -96,7 +96,11 @@ func (n *node) alter(ctx context.Context, c *client, a alteration) *failure {
 		_, err := n.cluster.Change(ctx, cmd)
 		if err == nil {
 			if r, ok := cmd.(*metadata.ReplaceConfigs); ok {
-				n.logger.Info("altered configurations", "resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name),
+				logger := n.logger
+				if a.kind == kmsg.ConfigResourceTypeTopic {
+					logger = logger.With("topic", a.name)
+				}
+				logger.Info("altered configurations", "resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name),
 					"before", r.Seen, "after", r.Configs, "client", c.remote)
 			}
 			return nil

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -274,5 +275,19 @@ func TestExtremeTimes(t *testing.T) {
 	}
 	if least := min(s.retentionCheck, s.retentionWait, s.rebalance.Quiet, s.cleaner().Interval, s.cleaner().Horizons); least.Hours() < 365*24 {
 		t.Errorf("the longest time is %v", least)
+	}
+}
+
+// A filter for a topic finds who has altered it.
+func TestAlterationsAreLoggedWithTheirTopic(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.topic(t, "t", 1, nil)
+	var logged strings.Builder
+	n.logger = slog.New(slog.NewTextHandler(&logged, nil))
+	n.call(t, editRequest("t", "retention.ms=5"))
+	n.call(t, editRequest("", "log.retention.ms=5"))
+	lines := strings.Split(logged.String(), "\n")
+	if len(lines) != 3 || !strings.Contains(lines[0], " topic=t ") || strings.Contains(lines[1], " topic=") {
+		t.Errorf("the log has:\n%s", &logged)
 	}
 }
