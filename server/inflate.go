@@ -166,6 +166,10 @@ func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch
 		}
 		frame = frame[:b.size]
 		if b.inflate && limit > 0 {
+			if !segment.ChecksumOK(frame) { // since the log's check; under a new CRC no client could tell
+				f.memory.unuse(taken)
+				return nil, errors.New("a stored batch has a wrong checksum")
+			}
 			plain, err := segment.Inflate(frame, room)
 			if errors.Is(err, segment.ErrInflatedTooLarge) {
 				f.memory.unuse(taken)

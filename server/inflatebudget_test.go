@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
@@ -116,5 +117,27 @@ func TestMixedBatchesAreInflatedInOrder(t *testing.T) {
 			}
 			rest = rest[h.FrameSize():]
 		}
+	}
+}
+
+// Inflating makes a new CRC: what went bad in its file after the log's check must not get one.
+func TestDamageIsNotInflated(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	topic := n.topic(t, "t", 1, nil)
+	value := append(noise(1000), make([]byte, 1000)...)
+	stored, _, err := segment.Compress(segment.Build([]segment.Record{{Value: value}}, segment.BuildOptions{}), segment.CodecZstd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := n.cluster.partition("t", 0)
+	p.log.inFile(t, n)
+	p.fill(stored)
+	at := bytes.Index(stored, value[500:520]) // noise is stored as it is
+	if _, err := p.log.file.WriteAt([]byte{^value[500]}, int64(at)); err != nil {
+		t.Fatal(err)
+	}
+	got := n.call(t, fetchRequest(12, fetchTopicOf("t", topic.ID, 0))).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	if got.ErrorCode != kerr.KafkaStorageError.Code || len(got.RecordBatches) > 0 {
+		t.Fatalf("code %d, %d bytes, with a right CRC: %t", got.ErrorCode, len(got.RecordBatches), segment.ChecksumOK(got.RecordBatches))
 	}
 }
