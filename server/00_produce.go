@@ -229,7 +229,7 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 	if p.body.Acks == 0 {
 		var err error
 		for _, item := range p.items {
-			if item.failure != nil {
+			if item.failure != nil || failedAlready(item.proposal) {
 				err = errAcksZero
 			} else {
 				p.node.meters.produced(item.topic, &item.header)
@@ -254,6 +254,17 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 	}
 	r.followed = p.next != nil && p.next.acknowledged()
 	return p.response(r), nil
+}
+
+// failedAlready reports whether a proposal is known to have failed, as one is at once on a full disk.
+func failedAlready(p proposal) bool {
+	select {
+	case <-p.Done():
+		_, err := p.Result()
+		return err != nil
+	default:
+		return false
+	}
 }
 
 // acknowledged reports whether finish would answer without waiting.

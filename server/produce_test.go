@@ -326,6 +326,22 @@ func TestAcksZero(t *testing.T) {
 	c.expectClosed(t)
 }
 
+// A producer that waits for no answer is told of a full disk as of every other refusal.
+func TestAcksZeroThatThePartitionRefuses(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.topic(t, "t", 1, nil)
+	n.cluster.partition("t", 0).decide(func(_ []byte, p *fakeProposal) bool {
+		p.resolve(replication.Result{}, vfs.ErrNoSpace)
+		return true
+	})
+	c := dial(t, n.addr)
+	defer c.close()
+	req := produceRequest("t", 0, batchOf(1))
+	req.Acks = 0
+	c.write(t, append(frame(1, req), frame(2, kmsg.NewPtrApiVersionsRequest())...))
+	c.expectClosed(t)
+}
+
 // The client's time-out ends the wait, not the write: the outcome is unknown.
 func TestProduceTimesOut(t *testing.T) {
 	n := newTestNode(t, 1, nil)
