@@ -90,10 +90,10 @@ func beginProduce(ctx context.Context, n *node, r *request) func(context.Context
 
 // prepare makes the batches ready for their logs.
 func (p *producing) prepare(ctx context.Context) {
-	refused := p.refused()
+	refused, named := p.refused(), map[seat]bool{}
 	for _, item := range p.items {
 		if item.failure = refused; refused == nil {
-			p.find(item)
+			p.find(item, named)
 		}
 	}
 	if p.body.Acks == 0 {
@@ -127,8 +127,8 @@ func (p *producing) refused() *failure {
 	return nil
 }
 
-// find resolves the partition of an item.
-func (p *producing) find(item *produceItem) {
+// find resolves the partition of an item, and adds it to those that the request has named.
+func (p *producing) find(item *produceItem, named map[seat]bool) {
 	if item.topic, item.failure = p.node.topic(p.view, item.ref); item.failure != nil {
 		return
 	}
@@ -143,15 +143,12 @@ func (p *producing) find(item *produceItem) {
 		return
 	}
 	item.term = l.Term
-	for _, other := range p.items {
-		if other == item {
-			break
-		}
-		if other.topic == item.topic && other.number == item.number {
-			item.failure = fail(kerr.InvalidRecord, "a request can hold one batch for a partition")
-			return
-		}
+	s := seat{item.topic.ID, item.number}
+	if named[s] {
+		item.failure = fail(kerr.InvalidRecord, "a request can hold one batch for a partition")
+		return
 	}
+	named[s] = true
 	settings := p.node.topics.get(item.topic)
 	if need := settings.minInSync; p.body.Acks == -1 && need > len(item.topic.Partitions[item.number].Replicas)/2+1 &&
 		l.Ready && item.partition.InSync() < need {

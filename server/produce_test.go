@@ -326,6 +326,20 @@ func TestAcksZero(t *testing.T) {
 	c.expectClosed(t)
 }
 
+// Only the first batch for a partition counts. To compare each with all before it would take most of a
+// minute here, which neither the end of the connection nor a stop cuts short.
+func TestManyBatchesForOnePartition(t *testing.T) {
+	const many = 100_000
+	n := newTestNode(t, 1, nil)
+	n.topic(t, "t", 1, nil)
+	req := produceRequest("nope", 0, make([][]byte, many)...)
+	req.Topics = append(req.Topics, produceRequest("t", 0, append([][]byte{batchOf(1), batchOf(1)}, make([][]byte, many)...)...).Topics...)
+	got := n.call(t, req).(*kmsg.ProduceResponse).Topics[1].Partitions
+	if got[0].ErrorCode != 0 || got[1].ErrorCode != kerr.InvalidRecord.Code {
+		t.Fatalf("codes %d and %d", got[0].ErrorCode, got[1].ErrorCode)
+	}
+}
+
 // A producer that waits for no answer is told of a full disk as of every other refusal.
 func TestAcksZeroThatThePartitionRefuses(t *testing.T) {
 	n := newTestNode(t, 1, nil)
