@@ -80,6 +80,7 @@ func handleFetch(ctx context.Context, n *node, r *request) (*answer, error) {
 	f.memory.claim = n.memory.claim(&r.client.account, forAnswers)
 	if err := f.gather(ctx); err != nil {
 		f.release()
+		session.done()
 		return nil, err
 	}
 	left := time.Duration(body.MaxWaitMillis)*time.Millisecond - n.now().Sub(r.at)
@@ -295,7 +296,7 @@ func (f *fetching) release() {
 
 // response groups the results by topic, in the order in which they were wanted.
 func (f *fetching) response(session fetchSession) *fetchResponse {
-	resp := &fetchResponse{session: session.id, release: f.release}
+	resp := &fetchResponse{session: session.id, release: func() { f.release(); session.done() }}
 	hints := map[int32]struct{}{}
 	for i := range f.results {
 		result := &f.results[i]

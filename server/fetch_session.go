@@ -35,6 +35,9 @@ type sessionCache struct {
 	byID       map[int32]*list.Element // of *storedSession
 	byUse      *list.List              // least recently used first
 	partitions int
+	// lent counts the partitions of incremental fetches under way. No budget does, their requests
+	// being tiny, and any number of connections may ask for one session and never read.
+	lent int
 }
 
 // storedSession is a session between requests; guarded by the cache.
@@ -119,7 +122,21 @@ func (c *sessionCache) resume(body *kmsg.FetchRequest, now time.Time) (fetchSess
 			c.forgetLocked(s, sessionKey{topicRef{t.Topic, t.TopicID}, number})
 		}
 	}
+	if c.lent+len(s.keys) > maxSessionPartitions {
+		c.removeLocked(s.id)
+		return fetchSession{}, kerr.FetchSessionIDNotFound.Code
+	}
+	c.lent += len(s.keys)
 	return fetchSession{id: s.id, incremental: true, cache: c, wanted: c.snapshotLocked(s.id)}, 0
+}
+
+// done is called once, when the answer has left or was given up.
+func (s *fetchSession) done() {
+	if s.incremental {
+		s.cache.mu.Lock()
+		defer s.cache.mu.Unlock()
+		s.cache.lent -= len(s.wanted)
+	}
 }
 
 // requested lists the partitions a request names.

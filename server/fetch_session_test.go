@@ -3,6 +3,7 @@ package server
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -62,4 +63,38 @@ func TestSessionsWithoutRoom(t *testing.T) {
 	if id, _ := open(0, fetchInitial, "a"); id == 0 {
 		t.Error("an abandoned session keeps its room")
 	}
+}
+
+// A tiny request brings an answer as large as its session: those that nobody reads are bounded.
+func TestUnreadAnswersOfOneSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 10
+		n, req := newPipedNode(t, 1024, nil), fetchOfAll("nope", partitions)
+		others := maxSessionPartitions - 2*partitions
+		n.sessions.lent = others
+		req.SessionEpoch = fetchInitial
+		c := n.connect()
+		req.SessionID, req.Topics = c.request(t, req).(*kmsg.FetchResponse).SessionID, nil
+		ask := func() int16 {
+			req.SessionEpoch++
+			defer synctest.Wait()
+			return c.request(t, req).(*kmsg.FetchResponse).ErrorCode
+		}
+		for range 3 {
+			if code := ask(); code != 0 {
+				t.Fatalf("a client that reads: code %d", code)
+			}
+		}
+		for range 2 {
+			req.SessionEpoch++
+			n.connect().send(t, req)
+			synctest.Wait()
+		}
+		if code := ask(); code != kerr.FetchSessionIDNotFound.Code {
+			t.Errorf("beyond the bound: code %d", code)
+		}
+		if elapse(2 * writeStall); n.sessions.lent != others {
+			t.Errorf("%d partitions were never given back", n.sessions.lent-others)
+		}
+	})
 }
