@@ -131,6 +131,10 @@ func (f *fetching) poll(ctx context.Context) error {
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
+	var check <-chan time.Time
+	if wait > stallCheck {
+		check = time.Tick(stallCheck)
+	}
 	for {
 		// Once more after subscribing: something may have come in between.
 		f.release()
@@ -144,6 +148,11 @@ func (f *fetching) poll(ctx context.Context) error {
 		select {
 		case <-changed:
 			continue
+		case <-check:
+			// Requests behind this one keep their memory until it is answered.
+			if !f.client.pressed() || !f.node.memory.ousts(&f.client.account, nil) {
+				continue
+			}
 		case <-timer.C:
 		case <-f.node.draining.Done():
 		case <-ctx.Done():

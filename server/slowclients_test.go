@@ -346,3 +346,23 @@ func TestWhoAsksAheadTakesTurns(t *testing.T) {
 		}
 	})
 }
+
+// Requests keep their memory until they are answered, and so for as long as a fetch before them waits.
+func TestLongPollGivesWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := besieged(t)
+		regular, parker := n.regular(t), n.connect()
+		n.topic(t, "idle", 1, nil)
+		junk := produceRequest("nope", 0, make([]byte, 1_030_000))
+		for range 4 { // to be trusted
+			parker.request(t, junk)
+		}
+		poll := fetchOfAll("idle", 1)
+		poll.MinBytes, poll.MaxWaitMillis = 1, int32(maxFetchWait.Milliseconds())
+		go parker.Write(append(frame(1, poll), bytes.Repeat(frame(2, junk), 4)...))
+		elapse(time.Second)
+		if took := regular.everyday(t); took == 0 || took > 2*stallCheck {
+			t.Errorf("a regular client took %v", took)
+		}
+	})
+}
