@@ -285,12 +285,17 @@ func (h *Host) saidLost(group transport.GroupID, replica raft.ServerID) bool {
 	return err == nil && said.Lost == replica && said.Missing
 }
 
-// lostHere names this node's replica of a group if it is lost.
+// lostHere names this node's replica of a group if it is lost with its records. Segments without
+// a manifest may be the last copy of some.
 func (h *Host) lostHere(group transport.GroupID) raft.ServerID {
 	h.mu.RLock()
 	f := h.failed[group]
 	h.mu.RUnlock()
-	if !errors.Is(f.err, ErrLostReplica) {
+	a, assigned := h.assignmentOf(group)
+	if !assigned || !errors.Is(f.err, ErrLostReplica) {
+		return ""
+	}
+	if empty, _ := log.HalfMade(h.config.FS, h.dir(a)); !empty {
 		return ""
 	}
 	return transport.ServerID(h.node.ID(), f.incarnation)

@@ -44,7 +44,8 @@ import (
 //     metadata has put another replica is not waited for: it never speaks again.
 //     Nor, on soft probation, is one whose broker says that it is lost with its log: it is
 //     replaced only under a leader (lost.go), so that each would wait for the other. One
-//     that has only lost its votes may hold the last copy of an entry, which 3 can save.
+//     that has only lost its votes or its manifest may hold the last copy of an entry,
+//     which an operator can save.
 //  3. An operator who knows what is not coming back recovers the partition (recover.go).
 //
 // What 2 can lose on hard probation is what no voter has any more. Let an entry have been

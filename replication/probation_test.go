@@ -257,6 +257,38 @@ func TestProbationBesideALostReplica(t *testing.T) {
 	}
 }
 
+// TestProbationBesideALostManifest: a replica is lost with its manifest alone. Its segments hold
+// the last copy of a record that the one on probation has cut, and that the third never had.
+func TestProbationBesideALostManifest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, Timings{})
+		topic := c.createOn("orders", 2, 3, 1)
+		c.produceMany(topic, 0, 10)
+		c.equal(topic, 0, 10, 1, 2, 3)
+		behind, doubtful, loser := c.nodes[0], c.nodes[1], c.nodes[2]
+		behind.stop()
+		c.produceMany(topic, 10, 11)
+		end := partitionOn(t, doubtful, topic).Log().Size()
+		for _, n := range []*hostNode{doubtful, loser} {
+			n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+			n.stop()
+		}
+		must(t, doubtful.fs.FlipBit(doubtful.folder(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
+		manifest := loser.folder(topic, 0) + "/manifest"
+		must(t, loser.fs.Rename(manifest, "/manifest"))
+		for _, n := range c.nodes {
+			n.start()
+		}
+		loser.failedWith(topic, 0, ErrLostReplica)
+		doubtful.hasReplica(topic, 0)
+		keepsFor(t, 3*leaderlessLimit, "segments that are left are not passed over", partitionOn(t, doubtful, topic).probation.withholds)
+		loser.stop()
+		must(t, loser.fs.Rename("/manifest", manifest))
+		loser.start()
+		c.equal(topic, 0, 11, 1, 2, 3)
+	})
+}
+
 // TestNobodyElse: who must be there before a replica on probation may give up hope.
 func TestNobodyElse(t *testing.T) {
 	ids := []raft.ServerID{"1/a", "2/b", "3/c", "4/d", "5/e"}

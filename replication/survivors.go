@@ -55,7 +55,7 @@ type ReplicaState struct {
 	OldLog bool `json:"old_log,omitempty"`
 	// Failure is why it is out of its group, empty if it runs.
 	Failure string `json:"failure,omitempty"`
-	// Lost names it if that failure is ErrLostReplica.
+	// Lost names it if that failure is ErrLostReplica, and its folder holds no record.
 	Lost raft.ServerID `json:"lost_replica,omitempty"`
 	// Leads: it is the ready leader.
 	Leads bool `json:"leads"`
