@@ -45,7 +45,7 @@ import (
 //     Nor, on soft probation, is one whose broker says that it is lost with its log: it is
 //     replaced only under a leader (lost.go), so that each would wait for the other. One
 //     that has only lost its votes or its manifest may hold the last copy of an entry,
-//     which an operator can save.
+//     which an operator can save. So may a voter that the others could outvote.
 //  3. An operator who knows what is not coming back recovers the partition (recover.go).
 //
 // What 2 can lose on hard probation is what no voter has any more. Let an entry have been
@@ -418,13 +418,21 @@ func (p *Partition) nobodyElse(in *instance) bool {
 
 // lostVoters asks the other voters' brokers, if this replica is on soft probation and has no
 // leader. No answer is kept for long: a folder may be put back while its broker is down.
+// It names none unless a leader needs the votes of all that are left, so that it has the longest
+// of their logs.
 func (p *Partition) lostVoters(in *instance) []raft.ServerID {
 	if _, leader := in.raft.LeaderWithID(); leader != "" || p.probation.hard.Load() || p.probation.waived.Load() {
 		return nil
 	}
-	return slices.DeleteFunc(p.members(), func(id raft.ServerID) bool {
+	members := p.members()
+	left := slices.DeleteFunc(slices.Clone(members), p.silent)
+	lost := slices.DeleteFunc(slices.Clone(left), func(id raft.ServerID) bool {
 		return id == p.local || !p.connected(id) || !p.saidLost(p.group, id)
 	})
+	if len(left)-len(lost) > len(members)/2+1 {
+		return nil
+	}
+	return lost
 }
 
 // present counts the other members that have spoken and are connected, and those of

@@ -289,6 +289,41 @@ func TestProbationBesideALostManifest(t *testing.T) {
 	})
 }
 
+// TestProbationOfTwoBesideALostReplica: of five, two are on probation and one is lost. With a third
+// that is behind, the two would elect a leader without the only one that still has the last record.
+func TestProbationOfTwoBesideALostReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 5, Timings{})
+		topic := c.createOn("orders", 3, 4, 5, 1, 2)
+		c.produceMany(topic, 0, 10)
+		c.equal(topic, 0, 10, 1, 2, 3, 4, 5)
+		behind, first, second, loser := c.nodes[0], c.nodes[1], c.nodes[2], c.nodes[3]
+		tear := func(n *hostNode) {
+			end := partitionOn(t, n, topic).Log().Size()
+			n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+			n.stop()
+			must(t, n.fs.FlipBit(n.folder(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
+		}
+		behind.stop()
+		tear(first)
+		c.produceMany(topic, 10, 11)
+		tear(second)
+		loser.stop()
+		loser.takeAway(topic, "folder")
+		c.nodes[4].stop()
+		for _, n := range c.nodes {
+			n.start()
+		}
+		loser.failedWith(topic, 0, ErrLostReplica)
+		for _, n := range []*hostNode{first, second} {
+			n.hasReplica(topic, 0)
+			keepsFor(t, 2*leaderlessLimit, "the longest log is not outvoted", partitionOn(t, n, topic).probation.withholds)
+		}
+		c.recovered(behind, topic, NoLeader)
+		c.equal(topic, 0, 11, 1, 2, 3, 4, 5)
+	})
+}
+
 // TestNobodyElse: who must be there before a replica on probation may give up hope.
 func TestNobodyElse(t *testing.T) {
 	ids := []raft.ServerID{"1/a", "2/b", "3/c", "4/d", "5/e"}
