@@ -239,7 +239,7 @@ func (a *Append) round(from int) (to int, err error) {
 		}
 	}
 	w := l.tail.writer
-	position, size, chain := w.End().Position, int64(0), w.End().Chain
+	position, size, chain, offset := w.End().Position, int64(0), w.End().Chain, w.End().Offset
 	for to = from; to < len(a.frames); to++ {
 		n := int64(len(a.frames[to]))
 		if to > from && (size+n > l.options.RoundBytes || position+size+n > l.rolling.Load().Bytes || l.begins(&a.entries[to])) {
@@ -258,6 +258,9 @@ func (a *Append) round(from int) (to int, err error) {
 	}
 	if err != nil {
 		return 0, l.fail("append", err)
+	}
+	if w.End().Offset > offset {
+		a.entries[from].part.appended.Store(l.options.Elapsed() + 1)
 	}
 	l.steps.Add(1)
 	return to, nil

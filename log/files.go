@@ -58,6 +58,9 @@ type part struct {
 	// modified is when the file of frames was changed last as Open found it, in
 	// milliseconds since 1970.
 	modified int64
+	// appended is one more than Options.Elapsed at the last append of a record; 0 if there was
+	// none since the log was opened.
+	appended atomic.Int64
 
 	// opening keeps two readers from opening the same files, and one from opening
 	// them while they are removed.

@@ -53,7 +53,7 @@ func (p *part) cleanTo() segment.Offset {
 func (l *Log) backlogLocked(c Compaction, now time.Time, horizon segment.Index) backlog {
 	b := backlog{clean: l.parts[0].base, end: l.parts[0].base}
 	var total, dirty int64
-	appends := appendTimes{now: now.UnixMilli()}
+	appends := l.appendTimes(now)
 	for n, p := range l.parts[:len(l.parts)-1] {
 		at := l.boundsLocked(p)
 		if c.MinLag > 0 {

@@ -162,6 +162,13 @@ func (o Options) withDefaults() (Options, error) {
 	if o.SegmentAge < 0 || o.FlushInterval < 0 {
 		return o, errors.New("log: a negative time in the options")
 	}
+	if o.Elapsed == nil {
+		o.Elapsed = o.Clock
+	}
+	if o.Elapsed == nil {
+		begun := time.Now()
+		o.Elapsed = func() int64 { return time.Since(begun).Milliseconds() }
+	}
 	if o.Clock == nil {
 		o.Clock = func() int64 { return time.Now().UnixMilli() }
 	}

@@ -100,4 +100,7 @@ type Options struct {
 	// Clock is the time in milliseconds since 1970, for append times and for
 	// SegmentAge; the machine's clock without. It decides nothing else.
 	Clock func() int64
+	// Elapsed is a clock in milliseconds that nobody sets, since any moment that has passed: the
+	// machine's monotonic one without, or Clock where that is given.
+	Elapsed func() int64
 }

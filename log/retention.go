@@ -94,7 +94,7 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 			spare += l.lengthLocked(p)
 		}
 	}
-	appends := appendTimes{now: now.UnixMilli()}
+	appends := l.appendTimes(now)
 	for n, p := range l.parts {
 		b := l.boundsLocked(p)
 		b.times.last = l.lastAppendLocked(n, &appends)
@@ -125,20 +125,30 @@ const clockUnset = 631_152_000_000
 // appendTimes is what a pass over the segments, from the first on, knows of their append times.
 type appendTimes struct {
 	now     int64
+	apart   int64 // Options.Clock minus Options.Elapsed
 	earlier int64 // the last append before
 	// doubted: no segment before this one has a first append that is of use any more. Without
 	// it thousands of wrong times would each look at all others, while appends wait.
 	doubted int
 }
 
+func (l *Log) appendTimes(now time.Time) appendTimes {
+	return appendTimes{now: now.UnixMilli(), apart: l.options.Clock() - l.options.Elapsed()}
+}
+
 // lastAppendLocked is when a segment was appended to last, at the latest. A time in the
 // future, before that of an earlier segment, or from before the clock was set, is wrong; then
-// it is the first append to a later segment that can be believed, or now.
+// it is the first append to a later segment that can be believed, or now. Of an append since the
+// log was opened the monotonic clock tells, if the wall clock has leapt forward since.
 func (l *Log) lastAppendLocked(n int, t *appendTimes) int64 {
 	believed := func(at int64) bool {
 		return at >= t.earlier-clockSlack && at <= t.now && (at >= clockUnset || t.now < clockUnset)
 	}
-	if last := l.boundsLocked(l.parts[n]).times.last; believed(last) {
+	last := l.boundsLocked(l.parts[n]).times.last
+	if at := l.parts[n].appended.Load(); at != 0 && at+t.apart > last+clockSlack {
+		last = min(at+t.apart, t.now)
+	}
+	if believed(last) {
 		return last
 	}
 	for t.doubted = max(t.doubted, n+1); t.doubted < len(l.parts); t.doubted++ {

@@ -105,6 +105,34 @@ func TestExpiredAfterClockJumps(t *testing.T) {
 	}
 }
 
+// TestExpiredAfterTheClockIsPutRight: no segment before the first tells that the clock was behind
+// at its appends, by a date that could be true. The monotonic clock does.
+func TestExpiredAfterTheClockIsPutRight(t *testing.T) {
+	const day = int64(24 * time.Hour / time.Millisecond)
+	for _, behind := range []int64{30 * day, 5000 * day} {
+		elapsed, apart := int64(0), 20_000*day-behind
+		o := smallOptions(crashfs.New(1).Mount())
+		o.Clock, o.Elapsed = func() int64 { return apart + elapsed }, func() int64 { return elapsed }
+		l := create(t, o)
+		for n := range uint64(2) { // a segment on day 0, and one on day 2
+			mustAppend(t, l, batchOfRecords(1, 1, 4000, n, o.Clock()), batchOfRecords(1, 1, 4000, n, o.Clock()))
+			elapsed += 2 * day
+		}
+		apart += behind
+		mustAppend(t, l, internalFrame(2, segment.KindNoop, ""))
+		if _, err := l.Apply(l.LastIndex()); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []segment.Offset{0, 0, 2, 4} { // on days 4, 6, 8 and 10
+			if start, _ := l.Expired(Retention{7 * 24 * time.Hour, -1}, time.UnixMilli(o.Clock()), l.Applied()); start != want {
+				t.Errorf("%d days behind: start %d on day %d, want %d", behind/day, start, elapsed/day, want)
+			}
+			elapsed += 2 * day
+		}
+		must(t, l.Close())
+	}
+}
+
 // TestExpiredAfterAStartInThePast: what was appended before a restart does not become
 // old because the clock is behind then.
 func TestExpiredAfterAStartInThePast(t *testing.T) {

@@ -37,6 +37,7 @@ func (l *Log) swap(group []*part, header *segment.FileHeader) error {
 	}
 	p := &part{base: first.base, index: first.index, header: slim(header), newestBefore: first.newestBefore, compacted: true}
 	p.sealed.Store(true)
+	p.appended.Store(group[len(group)-1].appended.Load())
 	replaced := func(parts []*part) []*part { return slices.Concat(parts[:at], []*part{p}, parts[at+len(group):]) }
 	next.segments, next.trimmed, next.swapping = replaced(next.segments), slices.Concat(next.trimmed, group[1:]), &p.base
 	if err := l.listLocked(next); err != nil {
