@@ -118,9 +118,9 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 // clockSlack is how far a clock may step back, in milliseconds, and still be believed.
 const clockSlack = int64(time.Hour / time.Millisecond)
 
-// clockUnset is 1990, in milliseconds: a clock that says less was never set. Its appends cannot
+// clockUnset is 2020, in milliseconds: a clock that says less was never set. Its appends cannot
 // be told by the segments before them alone, since those expire.
-const clockUnset = 631_152_000_000
+const clockUnset = 1_577_836_800_000
 
 // appendTimes is what a pass over the segments, from the first on, knows of their append times.
 type appendTimes struct {

@@ -79,6 +79,7 @@ func TestExpiredAfterClockJumps(t *testing.T) {
 		"and days later":           {[]int64{-9, -15_000, -3}, 5, 6},
 		"what was before is gone":  {[]int64{-15_000, -3}, 0, 0},
 		"and days after that":      {[]int64{-15_000, -3}, 5, 4},
+		"reset to the year 2010":   {[]int64{-5_300, -3}, 0, 0},
 		"behind from the start":    {[]int64{-19_999, -19_999}, 0, 0},
 		"and never put right":      {[]int64{-19_999, -19_990}, -19_990, 2},
 		"behind to the end":        {[]int64{-9, -8, -15_000}, 0, 4},
