@@ -170,7 +170,8 @@ func (b *table) print(chosen []client, minimum int) {
 	w.Flush()
 	fmt.Print(`
 kill: no record may be lost. Duplicates in the log are excused, and counted, only where the producer is not idempotent;
-  "reread" counts what a group's member read again from its last commit.
+  "reread" counts what a group's member read again from its last commit. kafka-python 2.0.2, sarama and kafka-go
+  are given more retries than they have by default, and kcat -E.
 inflate: what the client calls itself, and how it is sent compressed batches; "needed": it cannot read them otherwise.
 `)
 	for _, c := range chosen {
@@ -181,7 +182,7 @@ inflate: what the client calls itself, and how it is sent compressed batches; "n
 	fmt.Printf("%d scenarios passed with %d clients; the minimum is %d\n", len(b.cells), len(chosen), minimum)
 }
 
-// limits are all ways in which less is asked of this client than of the others.
+// limits are the ways in which less is asked of this client than of the others.
 func (c client) limits() (all []string) {
 	if c.setsNoTime {
 		all = append(all, "cannot set timestamps, so those that it produces are not compared")
