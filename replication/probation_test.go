@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -282,6 +283,9 @@ func TestProbationBesideALostManifest(t *testing.T) {
 		loser.failedWith(topic, 0, ErrLostReplica)
 		doubtful.hasReplica(topic, 0)
 		keepsFor(t, 3*leaderlessLimit, "segments that are left are not passed over", partitionOn(t, doubtful, topic).probation.withholds)
+		if said := loser.host.replicaState(partitionOn(t, doubtful, topic).group); !strings.Contains(said.Failure, "debug repair") {
+			t.Errorf("an operator is told: %s", said.Failure)
+		}
 		loser.stop()
 		must(t, loser.fs.Rename("/manifest", manifest))
 		loser.start()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -63,7 +64,7 @@ type ReplicaState struct {
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Members are those of its group, if it is Confirmed; none while that is being changed.
 	Members []raft.ServerID `json:"members,omitempty"`
-	// Missing: nothing is left of its log.
+	// Missing: nothing is left of its log that could be opened.
 	Missing bool `json:"missing,omitempty"`
 	// Known: what follows is known. It is not of a replica that does not run: its log is
 	// read when the recovery has begun.
@@ -205,7 +206,15 @@ func (h *Host) replicaState(group transport.GroupID) ReplicaState {
 	if !ok {
 		s.Failure, s.Lost = cmp.Or(s.Failure, "it does not run"), h.lostHere(group)
 		topic, exists := h.meta.View().Topic(group.Topic)
-		s.Missing = exists && !h.hasFolder(h.dir(assignment{topic: topic, partition: group.Partition}))
+		if !exists {
+			return s
+		}
+		dir := h.dir(assignment{topic: topic, partition: group.Partition})
+		if s.Missing = !h.hasFolder(dir); s.Missing {
+			if empty, _ := log.HalfMade(h.config.FS, dir); !empty { // a recovery would pass it over
+				s.Failure = "its segments have no manifest, and count only after millrace debug repair"
+			}
+		}
 		return s
 	}
 	l := p.Log()
