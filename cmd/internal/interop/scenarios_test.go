@@ -77,8 +77,10 @@ func (s *stage) atRest(t *testing.T, topic string) (all []record) {
 	for i := range 3 {
 		all = append(all, s.write(t, topic, plain, corpus(i*wave, wave))...)
 	}
-	if slices.ContainsFunc(s.stored(t, topic), func(r *kgo.Record) bool { return r.Attrs.CompressionType() != zstd.kind }) {
-		t.Fatalf("%s is not stored as zstd", topic)
+	for _, r := range s.stored(t, topic) {
+		if r.Attrs.CompressionType() != zstd.kind {
+			t.Fatalf("offset %d of %s/%d is not stored as zstd", r.Offset, topic, r.Partition)
+		}
 	}
 	return all
 }

@@ -154,17 +154,31 @@ func (s *stage) leaders(t *testing.T, node int, topic string) (leaders []int32, 
 	return leaders, nil
 }
 
+// batched gets a token for each record that a client has put into a batch.
+type batched chan struct{}
+
+func (b batched) OnProduceRecordPartitioned(*kgo.Record, int32) { b <- struct{}{} }
+
 // write appends records, in as few batches as can be, and gives them with their offsets.
 func (s *stage) write(t *testing.T, topic string, in codec, all []*kgo.Record) []record {
 	t.Helper()
+	inBatch := make(batched, len(all))
 	client := s.witness(t, kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(in.codec),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing())
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing(), kgo.WithHooks(inBatch))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	first := kgo.AbortingFirstErrPromise(client)
 	for _, r := range all {
 		client.Produce(ctx, r, first.Promise())
+	}
+	// The batches are filled once the metadata has come. A flush under way would cut them anywhere,
+	// and one of a single record may be too small to be compressed.
+	for range all {
+		select {
+		case <-inBatch:
+		case <-ctx.Done():
+		}
 	}
 	check(t, client.Flush(ctx))
 	check(t, first.Err())
