@@ -95,6 +95,19 @@ func TestCompactionOfTombstones(t *testing.T) {
 	b.leaves(3, 7)
 }
 
+// TestCompactionKeepsTheMonotonicAge: a clock that is put right afterwards lets nothing expire.
+func TestCompactionKeepsTheMonotonicAge(t *testing.T) {
+	const month = 30 * 24 * time.Hour
+	b := newTable(t, crashfs.New(1))
+	b.options.Elapsed = func() int64 { return 0 }
+	b.seal("a=1", "a=2")
+	b.leaves(1)
+	b.with.Now = b.with.Now.Add(month)
+	if start, _ := b.Expired(Retention{month / 2, -1}, b.with.Now, b.Applied()); start != 0 {
+		t.Errorf("all before offset %d has expired", start)
+	}
+}
+
 func TestCompactionKeepsLastBatchOfProducer(t *testing.T) {
 	b := newTable(t, crashfs.New(1))
 	b.write(segment.BuildOptions{}, "z=1")
