@@ -2,9 +2,9 @@ package server
 
 import (
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -280,14 +280,14 @@ func TestExtremeTimes(t *testing.T) {
 
 // A filter for a topic finds who has altered it.
 func TestAlterationsAreLoggedWithTheirTopic(t *testing.T) {
-	n := newTestNode(t, 1, nil)
-	n.topic(t, "t", 1, nil)
-	var logged strings.Builder
-	n.logger = slog.New(slog.NewTextHandler(&logged, nil))
-	n.call(t, editRequest("t", "retention.ms=5"))
-	n.call(t, editRequest("", "log.retention.ms=5"))
-	lines := strings.Split(logged.String(), "\n")
-	if len(lines) != 3 || !strings.Contains(lines[0], " topic=t ") || strings.Contains(lines[1], " topic=") {
-		t.Errorf("the log has:\n%s", &logged)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipedNode(t, 1024, nil)
+		n.topic(t, "t", 1, nil)
+		c := n.connect()
+		c.request(t, editRequest("t", "retention.ms=5"))
+		c.request(t, editRequest("", "log.retention.ms=5"))
+		if n.said("altered configurations") != 2 || n.said(" topic=") != 1 || n.said(" topic=t ") != 1 {
+			t.Errorf("the log has:\n%s", &n.lines)
+		}
+	})
 }
