@@ -285,17 +285,12 @@ func (h *Host) saidLost(group transport.GroupID, replica raft.ServerID) bool {
 	return err == nil && said.Lost == replica && said.Missing
 }
 
-// lostHere names this node's replica of a group if it is lost with its records. Segments without
-// a manifest may be the last copy of some.
+// lostHere names this node's replica of a group if it is lost.
 func (h *Host) lostHere(group transport.GroupID) raft.ServerID {
 	h.mu.RLock()
 	f := h.failed[group]
 	h.mu.RUnlock()
-	a, assigned := h.assignmentOf(group)
-	if !assigned || !errors.Is(f.err, ErrLostReplica) {
-		return ""
-	}
-	if empty, _ := log.HalfMade(h.config.FS, h.dir(a)); !empty {
+	if _, assigned := h.assignmentOf(group); !assigned || !errors.Is(f.err, ErrLostReplica) {
 		return ""
 	}
 	return transport.ServerID(h.node.ID(), f.incarnation)

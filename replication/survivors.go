@@ -204,16 +204,17 @@ func (h *Host) replicaState(group transport.GroupID) ReplicaState {
 	}
 	p, ok := h.Partition(group.Topic, group.Partition)
 	if !ok {
-		s.Failure, s.Lost = cmp.Or(s.Failure, "it does not run"), h.lostHere(group)
+		s.Failure = cmp.Or(s.Failure, "it does not run")
 		topic, exists := h.meta.View().Topic(group.Topic)
 		if !exists {
 			return s
 		}
 		dir := h.dir(assignment{topic: topic, partition: group.Partition})
-		if s.Missing = !h.hasFolder(dir); s.Missing {
-			if empty, _ := log.HalfMade(h.config.FS, dir); !empty { // a recovery would pass it over
-				s.Failure = "its segments have no manifest, and count only after millrace debug repair"
-			}
+		s.Missing = !h.hasFolder(dir)
+		if empty, _ := log.HalfMade(h.config.FS, dir); empty {
+			s.Lost = h.lostHere(group)
+		} else if s.Missing { // they may be the last copy of a record, and a recovery would pass them over
+			s.Failure = "its segments have no manifest, and count only after millrace debug repair"
 		}
 		return s
 	}
