@@ -226,7 +226,7 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 	if p.body.Acks == 0 {
 		var err error
 		for _, item := range p.items {
-			if item.failure != nil || failedAlready(item.proposal) {
+			if _, failed := item.known(); item.failure != nil || failed {
 				err = errAcksZero
 			} else {
 				p.node.meters.produced(item.topic, &item.header)
@@ -253,29 +253,25 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 	return p.response(r), nil
 }
 
-// failedAlready reports whether a proposal is known to have failed, as one is at once on a full disk.
-func failedAlready(p proposal) bool {
+// known is the outcome of the item's proposal, without waiting: neither while there is none. On a
+// full disk it fails at once.
+func (item *produceItem) known() (committed, failed bool) {
+	if item.proposal == nil {
+		return false, false
+	}
 	select {
-	case <-p.Done():
-		_, err := p.Result()
-		return err != nil
+	case <-item.proposal.Done():
+		_, err := item.proposal.Result()
+		return err == nil, err != nil
 	default:
-		return false
+		return false, false
 	}
 }
 
 // acknowledged reports whether finish would answer without waiting.
 func (p *producing) acknowledged() bool {
 	for _, item := range p.items {
-		if item.proposal == nil {
-			return false
-		}
-		select {
-		case <-item.proposal.Done():
-		default:
-			return false
-		}
-		if _, err := item.proposal.Result(); err != nil {
+		if committed, _ := item.known(); !committed {
 			return false
 		}
 	}
