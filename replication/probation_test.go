@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -215,6 +216,15 @@ func TestAllOnProbation(t *testing.T) {
 	})
 }
 
+// tear cuts a node's power and spoils the last frame of partition 0: it starts on soft probation.
+func tear(t *testing.T, n *hostNode, topic *metadata.Topic) {
+	t.Helper()
+	end := partitionOn(t, n, topic).Log().Size()
+	n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+	n.stop()
+	must(t, n.fs.FlipBit(n.folder(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
+}
+
 // TestProbationBesideALostReplica: one replica is sound, one on probation and one lost. The
 // last is replaced only under a leader, and there is none without the vote of the second. But
 // where the lost one still has its log, which may be the longest, an operator decides.
@@ -227,12 +237,11 @@ func TestProbationBesideALostReplica(t *testing.T) {
 				c.produceMany(topic, 0, 10)
 				c.equal(topic, 0, 10, 1, 2, 3)
 				sound, doubtful, loser := c.nodes[0], c.nodes[1], c.nodes[2]
-				end := partitionOn(t, doubtful, topic).Log().Size()
-				for _, n := range []*hostNode{doubtful, loser, sound} {
+				tear(t, doubtful, topic)
+				for _, n := range []*hostNode{loser, sound} {
 					n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
 					n.stop()
 				}
-				must(t, doubtful.fs.FlipBit(doubtful.folder(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
 				if loser.takeAway(topic, what); what == "disk" {
 					loser.fs = crashfs.New(4)
 				}
@@ -269,12 +278,9 @@ func TestProbationBesideALostManifest(t *testing.T) {
 		behind, doubtful, loser := c.nodes[0], c.nodes[1], c.nodes[2]
 		behind.stop()
 		c.produceMany(topic, 10, 11)
-		end := partitionOn(t, doubtful, topic).Log().Size()
-		for _, n := range []*hostNode{doubtful, loser} {
-			n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
-			n.stop()
-		}
-		must(t, doubtful.fs.FlipBit(doubtful.folder(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
+		tear(t, doubtful, topic)
+		loser.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+		loser.stop()
 		manifest := loser.folder(topic, 0) + "/manifest"
 		must(t, loser.fs.Rename(manifest, "/manifest"))
 		for _, n := range c.nodes {
@@ -302,16 +308,10 @@ func TestProbationOfTwoBesideALostReplica(t *testing.T) {
 		c.produceMany(topic, 0, 10)
 		c.equal(topic, 0, 10, 1, 2, 3, 4, 5)
 		behind, first, second, loser := c.nodes[0], c.nodes[1], c.nodes[2], c.nodes[3]
-		tear := func(n *hostNode) {
-			end := partitionOn(t, n, topic).Log().Size()
-			n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
-			n.stop()
-			must(t, n.fs.FlipBit(n.folder(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
-		}
 		behind.stop()
-		tear(first)
+		tear(t, first, topic)
 		c.produceMany(topic, 10, 11)
-		tear(second)
+		tear(t, second, topic)
 		loser.stop()
 		loser.takeAway(topic, "folder")
 		c.nodes[4].stop()

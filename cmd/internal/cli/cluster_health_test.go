@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/millrace/millrace/server"
 )
@@ -16,11 +15,7 @@ func TestLookingAtBrokersCountsNoError(t *testing.T) {
 	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), NodeID: 1, KafkaAddr: free, RPCAddr: free, HTTPAddr: free})
 	check(t, err)
 	defer func() { check(t, broker.Close()) }()
-	select {
-	case <-broker.Ready():
-	case <-time.After(time.Minute):
-		t.Fatal("the broker is not ready")
-	}
+	awaitReady(t, broker)
 	for _, command := range []string{"health", "brokers"} {
 		run(t, "", "cluster", command, "-b", broker.KafkaAddr(), "--timeout", "1m")
 	}

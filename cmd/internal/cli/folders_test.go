@@ -50,6 +50,15 @@ func unpacked(t *testing.T, archive string) string {
 // commands runs a command line that must succeed, and is its output.
 type commands func(stdin string, args ...string) string
 
+func awaitReady(t *testing.T, broker *server.Broker) {
+	t.Helper()
+	select {
+	case <-broker.Ready():
+	case <-time.After(time.Minute):
+		t.Fatal("the broker is not ready")
+	}
+}
+
 // withBroker runs a broker on a data folder while use runs.
 func withBroker(t *testing.T, dir string, use func(commands)) {
 	t.Helper()
@@ -60,11 +69,7 @@ func withBroker(t *testing.T, dir string, use func(commands)) {
 	})
 	check(t, err)
 	defer func() { check(t, broker.Close()) }()
-	select {
-	case <-broker.Ready():
-	case <-time.After(time.Minute):
-		t.Fatal("the broker is not ready")
-	}
+	awaitReady(t, broker)
 	use(func(stdin string, args ...string) string {
 		t.Helper()
 		return must(t, stdin, append(args, "-b", broker.KafkaAddr(), "--timeout", "1m")...)
