@@ -122,7 +122,7 @@ func TestFaultySettings(t *testing.T) {
 // environment nor the file answers for them.
 func TestQuestionsAreNoSettings(t *testing.T) {
 	environ := []string{"MILLRACE_VERSION=0.1", "MILLRACE_HELP=always"}
-	for _, args := range [][]string{nil, {"version"}, {"topic"}} {
+	for _, args := range [][]string{{}, {"version"}, {"topic"}} { // not nil, for which cobra takes os.Args
 		if o := runIn(t, t.Context(), environ, "", args...); o.code != 0 || o.err != "" {
 			t.Errorf("millrace %s: exit %d\n%s", strings.Join(args, " "), o.code, o.err)
 		}
