@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -59,37 +60,39 @@ func TestBalanceAfterRestart(t *testing.T) {
 
 // TestAstray: what is moved back, and what is left where it is.
 func TestAstray(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.create("orders", 10) // of which the first is preferred to lead 0, 3, 6 and 9
-	for p := range int32(10) {
-		c.inSync(topic, p)
-		eventually(t, "the preferred leader", func() bool { return c.nodes[0].move(topic, p, metadata.NodeID(1+p%3)) == nil })
-	}
-	second := c.nodes[1].host
-	astray := func() int { return len(second.astray(second.meta.View())) }
-	none := func() bool { return astray() == 0 }
-	eventually(t, "every partition to be led by its preferred replica", none)
-	eventually(t, "the second to lead", func() bool { return c.nodes[1].move(topic, 0, 2) == nil })
-	c.inSync(topic, 0)
-	for percentage, want := range map[int]int{0: 1, 24: 1, 25: 0, 100: 0} { // one of four is missed
-		second.config.Balance.Percentage = percentage
-		eventually(t, fmt.Sprintf("%d to be moved with %d%% allowed", want, percentage), func() bool { return astray() == want })
-	}
-	second.config.Balance.Percentage = 0
-	eventually(t, "the third to leave alone what is not its own", func() bool { return len(c.nodes[2].host.astray(second.meta.View())) == 0 })
-	c.nodes[0].deaf(transport.MethodRaftHandOver) // takes nothing over
-	eventually(t, "the second to lead another", func() bool { return c.nodes[1].move(topic, 3, 2) == nil })
-	c.inSync(topic, 3)
-	eventually(t, "two to be moved", func() bool { return astray() == 2 })
-	second.balance()
-	if count := c.nodes[1].logs.count("leadership does not go back"); count > 1 {
-		t.Errorf("%d leaderships were offered to a broker that takes none", count)
-	}
-	c.nodes[0].stop()
-	eventually(t, "the first to be down", func() bool { return !second.Up(1) })
-	if !none() {
-		t.Error("partitions are to be led by a broker that is down")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.create("orders", 10) // of which the first is preferred to lead 0, 3, 6 and 9
+		for p := range int32(10) {
+			c.inSync(topic, p)
+			eventually(t, "the preferred leader", func() bool { return c.nodes[0].move(topic, p, metadata.NodeID(1+p%3)) == nil })
+		}
+		second := c.nodes[1].host
+		astray := func() int { return len(second.astray(second.meta.View())) }
+		none := func() bool { return astray() == 0 }
+		eventually(t, "every partition to be led by its preferred replica", none)
+		eventually(t, "the second to lead", func() bool { return c.nodes[1].move(topic, 0, 2) == nil })
+		c.inSync(topic, 0)
+		for percentage, want := range map[int]int{0: 1, 24: 1, 25: 0, 100: 0} { // one of four is missed
+			second.config.Balance.Percentage = percentage
+			eventually(t, fmt.Sprintf("%d to be moved with %d%% allowed", want, percentage), func() bool { return astray() == want })
+		}
+		second.config.Balance.Percentage = 0
+		eventually(t, "the third to leave alone what is not its own", func() bool { return len(c.nodes[2].host.astray(second.meta.View())) == 0 })
+		c.nodes[0].deaf(transport.MethodRaftHandOver) // takes nothing over
+		eventually(t, "the second to lead another", func() bool { return c.nodes[1].move(topic, 3, 2) == nil })
+		c.inSync(topic, 3)
+		eventually(t, "two to be moved", func() bool { return astray() == 2 })
+		second.balance()
+		if count := c.nodes[1].logs.count("leadership does not go back"); count > 1 {
+			t.Errorf("%d leaderships were offered to a broker that takes none", count)
+		}
+		c.nodes[0].stop()
+		eventually(t, "the first to be down", func() bool { return !second.Up(1) })
+		if !none() {
+			t.Error("partitions are to be led by a broker that is down")
+		}
+	})
 }
 
 // TestUnfitting: one partition that cannot go back does not keep the others from it.

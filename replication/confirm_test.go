@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/replication/transport/transporttest"
@@ -43,7 +44,7 @@ func (n *trioNode) electAnother(t *testing.T) (next *trioNode) {
 // TestLeaderConfirms: one that leads is believed, as often as it is asked; one that was
 // away, and not replaced, as soon as it is back.
 func TestLeaderConfirms(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		n := g.leader()
 		for range 10 {
@@ -67,7 +68,7 @@ func TestLeaderConfirms(t *testing.T) {
 func TestReplacedLeaderIsNotConfirmed(t *testing.T) {
 	for name, reset := range map[string]bool{"silent": false, "reset": true} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				g := newTimedTrio(t, longTimings)
 				old := g.leader()
 				must(t, old.append(1))
@@ -111,7 +112,7 @@ func TestReplacedLeaderIsNotConfirmed(t *testing.T) {
 // sent meanwhile in its buffers when it goes on: answers to heartbeats from before, which
 // vouch for a leadership that has ended since. Here they are late in the network instead.
 func TestPausedLeaderIsNotConfirmed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		old := g.leader()
 		must(t, old.append(1))
@@ -141,7 +142,7 @@ func TestPausedLeaderIsNotConfirmed(t *testing.T) {
 // TestConfirmAsksForReadyLeaders: others are refused at once, also one that raft elected
 // and whose log may not show yet what its predecessor acknowledged.
 func TestConfirmAsksForReadyLeaders(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		n := g.leader()
 		ready := n.role()

@@ -165,33 +165,35 @@ func TestCrashInSettingAside(t *testing.T) {
 // says so to others; it must not be gone after a power cut. The entry is larger than
 // a sector, or the next one would bring it onto the disk by chance.
 func TestMetadataOutlivesAFailedSync(t *testing.T) {
-	net := newMetaNet(t)
-	n := net.founders(1)[0].start()
-	net.settled()
-	own := metadata.Replica{Node: n.id, Incarnation: 7, NodeIncarnation: n.node.Incarnation()}
-	topic := &metadata.CreateTopic{Name: "t", ID: segment.NewTopicID(), Configs: map[string]string{"long": strings.Repeat("x", 20_000)},
-		Partitions: []metadata.Partition{{Replicas: []metadata.Replica{own}}}}
-	n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model"})
-	ctx, cancel := context.WithCancel(t.Context())
-	created := make(chan error, 1)
-	go func() {
-		_, _, err := n.group.Change(ctx, topic)
-		created <- err
-	}()
-	eventually(t, "the node to stop", func() bool { return n.fatalError() != nil })
-	if cancel(); <-created == nil {
-		t.Fatal("the topic was created though the sync of its entry failed")
-	}
-	n.stop().start()
-	n.serves()
-	if _, ok := n.group.View().TopicNamed("t"); !ok {
-		t.Fatal("the entry was not counted, and this test shows nothing")
-	}
-	n.kill().start()
-	n.serves()
-	if _, ok := n.group.View().TopicNamed("t"); !ok {
-		t.Error("a topic that clients could see is gone")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		n := net.founders(1)[0].start()
+		net.settled()
+		own := metadata.Replica{Node: n.id, Incarnation: 7, NodeIncarnation: n.node.Incarnation()}
+		topic := &metadata.CreateTopic{Name: "t", ID: segment.NewTopicID(), Configs: map[string]string{"long": strings.Repeat("x", 20_000)},
+			Partitions: []metadata.Partition{{Replicas: []metadata.Replica{own}}}}
+		n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model"})
+		ctx, cancel := context.WithCancel(t.Context())
+		created := make(chan error, 1)
+		go func() {
+			_, _, err := n.group.Change(ctx, topic)
+			created <- err
+		}()
+		eventually(t, "the node to stop", func() bool { return n.fatalError() != nil })
+		if cancel(); <-created == nil {
+			t.Fatal("the topic was created though the sync of its entry failed")
+		}
+		n.stop().start()
+		n.serves()
+		if _, ok := n.group.View().TopicNamed("t"); !ok {
+			t.Fatal("the entry was not counted, and this test shows nothing")
+		}
+		n.kill().start()
+		n.serves()
+		if _, ok := n.group.View().TopicNamed("t"); !ok {
+			t.Error("a topic that clients could see is gone")
+		}
+	})
 }
 
 // TestNamesOfTheRealStores: the library writes to the machine's own disk, so a file of the same

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport/transporttest"
@@ -24,33 +25,35 @@ func (n *hostNode) die() {
 // TestDetectorReplacesADeadBroker: the groups that it led, the metadata group among
 // them, go on without it long before raft's own time-outs.
 func TestDetectorReplacesADeadBroker(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.create("events", 6)
-	c.ready()
-	controller, ok := c.nodes[0].host.Meta().Leader()
-	if !ok {
-		t.Fatal("no metadata leader")
-	}
-	dead := c.nodes[controller-1]
-	eventually(t, "a partition that it leads too", func() bool {
-		_ = c.leader(topic, 0).Transfer(t.Context(), dead.id, func(metadata.NodeID) bool { return true })
-		return c.ledBy(topic, 0) == dead.id
-	})
-	dead.die()
-	for p := range int32(6) {
-		eventually(t, "a leader among those that live", func() bool {
-			by := c.ledBy(topic, p)
-			return by != NoLeader && by != dead.id
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.create("events", 6)
+		c.ready()
+		controller, ok := c.nodes[0].host.Meta().Leader()
+		if !ok {
+			t.Fatal("no metadata leader")
+		}
+		dead := c.nodes[controller-1]
+		eventually(t, "a partition that it leads too", func() bool {
+			_ = c.leader(topic, 0).Transfer(t.Context(), dead.id, func(metadata.NodeID) bool { return true })
+			return c.ledBy(topic, 0) == dead.id
 		})
-	}
-	for _, n := range c.nodes {
-		if n != dead {
-			eventually(t, "another metadata leader", func() bool {
-				leader, ok := n.host.Meta().Leader()
-				return ok && leader != dead.id
+		dead.die()
+		for p := range int32(6) {
+			eventually(t, "a leader among those that live", func() bool {
+				by := c.ledBy(topic, p)
+				return by != NoLeader && by != dead.id
 			})
 		}
-	}
+		for _, n := range c.nodes {
+			if n != dead {
+				eventually(t, "another metadata leader", func() bool {
+					leader, ok := n.host.Meta().Leader()
+					return ok && leader != dead.id
+				})
+			}
+		}
+	})
 }
 
 // ledBy is the leader of a partition in the eyes of all running nodes but itself, of

@@ -515,34 +515,36 @@ func TestAVoterCountsOnce(t *testing.T) {
 // TestOnlyVotersStand: a replica on probation, or without a vote, neither campaigns
 // nor agrees.
 func TestOnlyVotersStand(t *testing.T) {
-	g := newTrio(t)
-	replica := g.leader()
-	stands := func() bool {
-		_, ok := replica.partition.standing()
-		return ok
-	}
-	if !stands() {
-		t.Fatal("a leader has no vote")
-	}
-	facade := replica.partition.current().facade
-	facade.WithholdVotes(true)
-	if stands() {
-		t.Error("it stands on probation")
-	}
-	facade.WithholdVotes(false)
-	if !stands() {
-		t.Error("it does not stand off probation")
-	}
-	eventually(t, "a follower without a vote", func() bool { // the leader may change
-		leader := g.leader()
-		for _, n := range g.nodes {
-			if n != leader {
-				replica = n
-			}
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrio(t)
+		replica := g.leader()
+		stands := func() bool {
+			_, ok := replica.partition.standing()
+			return ok
 		}
-		return leader.partition.current().raft.DemoteVoter(g.replicaID(replica), 0, testWait).Error() == nil
+		if !stands() {
+			t.Fatal("a leader has no vote")
+		}
+		facade := replica.partition.current().facade
+		facade.WithholdVotes(true)
+		if stands() {
+			t.Error("it stands on probation")
+		}
+		facade.WithholdVotes(false)
+		if !stands() {
+			t.Error("it does not stand off probation")
+		}
+		eventually(t, "a follower without a vote", func() bool { // the leader may change
+			leader := g.leader()
+			for _, n := range g.nodes {
+				if n != leader {
+					replica = n
+				}
+			}
+			return leader.partition.current().raft.DemoteVoter(g.replicaID(replica), 0, testWait).Error() == nil
+		})
+		eventually(t, "it knows that it has no vote", func() bool { return !stands() })
 	})
-	eventually(t, "it knows that it has no vote", func() bool { return !stands() })
 }
 
 // TestTimeOutBeforeTheVerdict: raft's own time-outs ended the leader's term in the

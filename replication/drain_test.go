@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -111,92 +112,98 @@ func (c *hosts) leadsOnly(topic *metadata.Topic, node metadata.NodeID) {
 
 // TestStopHandsOverToWhoIsNotDrained: and to a drained broker only if there is no other.
 func TestStopHandsOverToWhoIsNotDrained(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.create("orders", 1)
-	c.inSync(topic, 0)
-	eventually(t, "the first to lead", func() bool { return c.nodes[1].move(topic, 0, 1) == nil })
-	c.change(&metadata.DrainBroker{Node: 2, Drained: true}) // the next in order
-	hand := func(from *hostNode, to metadata.NodeID) {
-		t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.create("orders", 1)
 		c.inSync(topic, 0)
-		p, _ := from.host.Partition(topic.ID, 0)
-		eventually(t, "the hand-over", func() bool { return from.host.HandOver(t.Context(), p) == nil })
-		eventually(t, "the next leader", func() bool {
-			info, known := from.host.Leader(topic.ID, 0)
-			return known && info.Node == to
+		eventually(t, "the first to lead", func() bool { return c.nodes[1].move(topic, 0, 1) == nil })
+		c.change(&metadata.DrainBroker{Node: 2, Drained: true}) // the next in order
+		hand := func(from *hostNode, to metadata.NodeID) {
+			t.Helper()
+			c.inSync(topic, 0)
+			p, _ := from.host.Partition(topic.ID, 0)
+			eventually(t, "the hand-over", func() bool { return from.host.HandOver(t.Context(), p) == nil })
+			eventually(t, "the next leader", func() bool {
+				info, known := from.host.Leader(topic.ID, 0)
+				return known && info.Node == to
+			})
+		}
+		hand(c.nodes[0], 3)
+		c.nodes[0].stop()
+		eventually(t, "the first to be down", func() bool { return !c.nodes[2].host.Up(1) })
+		p, _ := c.nodes[2].host.Partition(topic.ID, 0)
+		term := p.Leadership().Term
+		eventually(t, "the hand-over to the drained broker", func() bool { return c.nodes[2].host.HandOver(t.Context(), p) == nil })
+		eventually(t, "another term", func() bool {
+			info, known := c.nodes[1].host.Leader(topic.ID, 0)
+			return known && info.Term > term
 		})
-	}
-	hand(c.nodes[0], 3)
-	c.nodes[0].stop()
-	eventually(t, "the first to be down", func() bool { return !c.nodes[2].host.Up(1) })
-	p, _ := c.nodes[2].host.Partition(topic.ID, 0)
-	term := p.Leadership().Term
-	eventually(t, "the hand-over to the drained broker", func() bool { return c.nodes[2].host.HandOver(t.Context(), p) == nil })
-	eventually(t, "another term", func() bool {
-		info, known := c.nodes[1].host.Leader(topic.ID, 0)
-		return known && info.Term > term
 	})
 }
 
 // TestUnregisteredBroker: it leaves the metadata group, with a vote and while it is
 // down; its disk joins again as a new broker, and never runs as the old one.
 func TestUnregisteredBroker(t *testing.T) {
-	net := newMetaNet(t)
-	nodes := net.founders(3)
-	for _, n := range nodes {
-		n.start()
-	}
-	net.settled()
-	gone := nodes[2]
-	old := gone.node.Incarnation()
-	gone.stop()
-	eventually(t, "the broker to be forgotten", func() bool {
-		_, err := nodes[0].change(&metadata.UnregisterBroker{Node: 3, Incarnation: old})
-		return err == nil
-	})
-	eventually(t, "two voters", func() bool {
-		voters, others := nodes[0].voters()
-		return len(voters) == 2 && len(others) == 0
-	})
-	for _, n := range nodes[:2] {
-		eventually(t, "nobody to dial it", func() bool {
-			_, dialled := n.group.config.Mux.Status(gone.id)
-			return !dialled
-		})
-	}
-	gone.logs = &logBuffer{}
-	gone.start()
-	net.settled()
-	before := transport.ServerID(3, uint64(old))
-	if gone.node.Incarnation() == old || gone.ranAs(before) {
-		t.Errorf("it was incarnation %s again", old)
-	}
-	voters, _ := nodes[0].voters()
-	for _, id := range voters {
-		if id == raft.ServerID(before) {
-			t.Errorf("voters are %v", voters)
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founders(3)
+		for _, n := range nodes {
+			n.start()
 		}
-	}
-	net.sameState()
+		net.settled()
+		gone := nodes[2]
+		old := gone.node.Incarnation()
+		gone.stop()
+		eventually(t, "the broker to be forgotten", func() bool {
+			_, err := nodes[0].change(&metadata.UnregisterBroker{Node: 3, Incarnation: old})
+			return err == nil
+		})
+		eventually(t, "two voters", func() bool {
+			voters, others := nodes[0].voters()
+			return len(voters) == 2 && len(others) == 0
+		})
+		for _, n := range nodes[:2] {
+			eventually(t, "nobody to dial it", func() bool {
+				_, dialled := n.group.config.Mux.Status(gone.id)
+				return !dialled
+			})
+		}
+		gone.logs = &logBuffer{}
+		gone.start()
+		net.settled()
+		before := transport.ServerID(3, uint64(old))
+		if gone.node.Incarnation() == old || gone.ranAs(before) {
+			t.Errorf("it was incarnation %s again", old)
+		}
+		voters, _ := nodes[0].voters()
+		for _, id := range voters {
+			if id == raft.ServerID(before) {
+				t.Errorf("voters are %v", voters)
+			}
+		}
+		net.sameState()
+	})
 }
 
 // TestUnregisteredBrokerIsNotMissed: nobody dials it, writes to it or asks about it any more,
 // nor does a broker that was down when it was unregistered.
 func TestUnregisteredBrokerIsNotMissed(t *testing.T) {
-	c := newHosts(t, 5)
-	gone, away := c.nodes[4], c.nodes[3]
-	incarnation := gone.host.Incarnation()
-	gone.stop()
-	away.stop()
-	c.change(&metadata.UnregisterBroker{Node: gone.id, Incarnation: incarnation})
-	away.start()
-	for _, n := range c.nodes[:4] {
-		eventually(t, "the broker to be forgotten", func() bool {
-			_, dialled := n.host.mux.Status(gone.id)
-			d := n.host.detector
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			return !dialled && n.host.linkTo(gone.id) == nil && d.inquiries[gone.id] == nil
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		gone, away := c.nodes[4], c.nodes[3]
+		incarnation := gone.host.Incarnation()
+		gone.stop()
+		away.stop()
+		c.change(&metadata.UnregisterBroker{Node: gone.id, Incarnation: incarnation})
+		away.start()
+		for _, n := range c.nodes[:4] {
+			eventually(t, "the broker to be forgotten", func() bool {
+				_, dialled := n.host.mux.Status(gone.id)
+				d := n.host.detector
+				d.mu.Lock()
+				defer d.mu.Unlock()
+				return !dialled && n.host.linkTo(gone.id) == nil && d.inquiries[gone.id] == nil
+			})
+		}
+	})
 }

@@ -252,86 +252,90 @@ func TestLongest(t *testing.T) {
 // TestDurabilityOfATopic: each node follows the topic's configuration, both ways; and the
 // only replica of a partition, which nobody can bring up to date, comes back by itself.
 func TestDurabilityOfATopic(t *testing.T) {
-	c := newHosts(t, 1)
-	n := c.nodes[0]
-	n.stop()
-	c.policy = func(topic *metadata.Topic) Policy {
-		policy := Policy{SegmentBytes: 1 << 20}
-		if topic.Configs["millrace.durability"] == "replicated" {
-			policy.FlushInterval = time.Hour
-		}
-		return policy
-	}
-	n.start()
-	c.ready()
-	topic := c.create("orders", 1)
-	alter := func(value string) {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
-		_, _, err := n.host.Meta().Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": value}})
-		must(t, err)
-	}
-	restart := func() map[segment.Offset]uint64 {
-		t.Helper()
-		n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		n := c.nodes[0]
 		n.stop()
+		c.policy = func(topic *metadata.Topic) Policy {
+			policy := Policy{SegmentBytes: 1 << 20}
+			if topic.Configs["millrace.durability"] == "replicated" {
+				policy.FlushInterval = time.Hour
+			}
+			return policy
+		}
 		n.start()
-		p := c.leader(topic, 0)
-		eventually(t, "the end of the probation", func() bool { return p.probation.doubt() == 0 })
-		return values(t, p.Log())
-	}
-	c.produce(topic, 0, 1)
-	alter("replicated")
-	eventually(t, "an append that is not synced", func() bool {
-		trace := n.fs.Trace()
-		c.produce(topic, 0, 2)
-		trace.Stop()
-		return trace.Count(crashfs.OpSync, ".log") == 0
+		c.ready()
+		topic := c.create("orders", 1)
+		alter := func(value string) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), testWait)
+			defer cancel()
+			_, _, err := n.host.Meta().Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": value}})
+			must(t, err)
+		}
+		restart := func() map[segment.Offset]uint64 {
+			t.Helper()
+			n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+			n.stop()
+			n.start()
+			p := c.leader(topic, 0)
+			eventually(t, "the end of the probation", func() bool { return p.probation.doubt() == 0 })
+			return values(t, p.Log())
+		}
+		c.produce(topic, 0, 1)
+		alter("replicated")
+		eventually(t, "an append that is not synced", func() bool {
+			trace := n.fs.Trace()
+			c.produce(topic, 0, 2)
+			trace.Stop()
+			return trace.Count(crashfs.OpSync, ".log") == 0
+		})
+		if found := restart(); found[0] != 1 || !n.logs.has("may be lost") {
+			t.Errorf("after a power cut: %v", found)
+		}
+		c.produce(topic, 0, 3)
+		alter("fsync")
+		var last segment.Offset
+		eventually(t, "an append that is synced", func() bool {
+			trace := n.fs.Trace()
+			last = c.produce(topic, 0, 4)
+			trace.Stop()
+			return trace.Count(crashfs.OpSync, ".log") > 0
+		})
+		if found := restart(); len(found) != int(last)+1 || found[last] != 4 {
+			t.Errorf("%d records after a power cut, acknowledged up to %d", len(found), last)
+		}
 	})
-	if found := restart(); found[0] != 1 || !n.logs.has("may be lost") {
-		t.Errorf("after a power cut: %v", found)
-	}
-	c.produce(topic, 0, 3)
-	alter("fsync")
-	var last segment.Offset
-	eventually(t, "an append that is synced", func() bool {
-		trace := n.fs.Trace()
-		last = c.produce(topic, 0, 4)
-		trace.Stop()
-		return trace.Count(crashfs.OpSync, ".log") > 0
-	})
-	if found := restart(); len(found) != int(last)+1 || found[last] != 4 {
-		t.Errorf("%d records after a power cut, acknowledged up to %d", len(found), last)
-	}
 }
 
 // TestFlushOfALostReplica: a flush that fails because somebody removed the folder ends the
 // replica, not the broker.
 func TestFlushOfALostReplica(t *testing.T) {
-	c := newHosts(t, 1)
-	n := c.nodes[0]
-	n.stop()
-	c.policy = func(topic *metadata.Topic) Policy {
-		policy := Policy{SegmentBytes: 1 << 20}
-		if topic.Configs["millrace.durability"] != "fsync" {
-			policy.FlushInterval = time.Hour
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		n := c.nodes[0]
+		n.stop()
+		c.policy = func(topic *metadata.Topic) Policy {
+			policy := Policy{SegmentBytes: 1 << 20}
+			if topic.Configs["millrace.durability"] != "fsync" {
+				policy.FlushInterval = time.Hour
+			}
+			return policy
 		}
-		return policy
-	}
-	n.start()
-	c.ready()
-	topic := c.create("orders", 1)
-	c.produce(topic, 0, 1)
-	must(t, n.fs.RemoveAll(n.folder(topic, 0)))
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	_, _, err := n.host.Meta().Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": "fsync"}})
-	must(t, err)
-	eventually(t, "the end of the replica", func() bool { return n.host.ReplicaFailed(topic.ID, 0) != nil })
-	if n.logs.has("storage failed") {
-		t.Error("the broker stops for a folder that was removed")
-	}
+		n.start()
+		c.ready()
+		topic := c.create("orders", 1)
+		c.produce(topic, 0, 1)
+		must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		_, _, err := n.host.Meta().Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": "fsync"}})
+		must(t, err)
+		eventually(t, "the end of the replica", func() bool { return n.host.ReplicaFailed(topic.ID, 0) != nil })
+		if n.logs.has("storage failed") {
+			t.Error("the broker stops for a folder that was removed")
+		}
+	})
 }
 
 // ends ends a node's process: with the power of its machine, or alone.

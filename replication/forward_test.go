@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -14,7 +15,9 @@ import (
 // TestMetaChangeIsOfItsSender: the leader takes a forwarded change only of the node
 // that it is from, as its handshake says; else one node could end another's session
 // or have its replicas forgotten.
-func TestMetaChangeIsOfItsSender(t *testing.T) {
+func TestMetaChangeIsOfItsSender(t *testing.T) { synctest.Test(t, testMetaChangeIsOfItsSender) }
+
+func testMetaChangeIsOfItsSender(t *testing.T) {
 	net := newMetaNet(t)
 	net.timings.Heartbeat = longTimings.Heartbeat // the leader stays
 	for _, n := range net.founders(3) {
@@ -55,24 +58,21 @@ func TestMetaChangeIsOfItsSender(t *testing.T) {
 		{"another's registration", metadata.Origin{}, foreign, "registers node"},
 		{"its registration with another disk", metadata.Origin{}, &wrongDisk, "registers node"},
 	} {
-		t.Run(row.name, func(t *testing.T) {
-			command, err := metadata.EncodeCommand(row.origin, row.cmd)
-			must(t, err)
-			ctx, cancel := context.WithTimeout(t.Context(), testWait)
-			defer cancel()
-			before := leader.group.View()
-			_, err = sender.mux.Call(ctx, leader.id, transport.Control, transport.MethodMetaChange, command)
-			if row.want == "" {
-				must(t, err)
-				return
-			}
-			var remote *transport.RemoteError
-			if !errors.As(err, &remote) || remote.Code != transport.CodeBadRequest || !strings.Contains(remote.Message, row.want) {
-				t.Errorf("refused with %v, want %q", err, row.want)
-			}
-			if leader.group.View() != before {
-				t.Error("the state has changed")
-			}
-		})
+		command, err := metadata.EncodeCommand(row.origin, row.cmd)
+		must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		before := leader.group.View()
+		_, err = sender.mux.Call(ctx, leader.id, transport.Control, transport.MethodMetaChange, command)
+		cancel()
+		var remote *transport.RemoteError
+		switch {
+		case row.want == "" && err == nil:
+		case row.want == "":
+			t.Errorf("%s: %v", row.name, err)
+		case !errors.As(err, &remote) || remote.Code != transport.CodeBadRequest || !strings.Contains(remote.Message, row.want):
+			t.Errorf("%s: refused with %v, want %q", row.name, err, row.want)
+		case leader.group.View() != before:
+			t.Errorf("%s: the state has changed", row.name)
+		}
 	}
 }

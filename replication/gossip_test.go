@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -12,58 +13,62 @@ import (
 // TestNodeSpeaksForItselfAlone: a report in another node's name would send clients
 // where nobody leads, until that term has passed.
 func TestNodeSpeaksForItselfAlone(t *testing.T) {
-	c := newHosts(t, 2)
-	topic := c.create("orders", 1)
-	c.produce(topic, 0, 1)
-	group := transport.GroupID{Topic: topic.ID}
-	from, to := c.nodes[0].host, c.nodes[1].host
-	before, _ := to.leaders.get(group)
-	term := before.Term + 100
-	for name, wrong := range map[string]leaderReport{
-		"names a third":             {group, LeaderInfo{Node: 3, Term: term}, 1},
-		"names nobody's successors": {group, LeaderInfo{Node: NoLeader, Term: term, InSync: []metadata.NodeID{1}}, 1},
-	} {
-		right := leaderReport{transport.GroupID{Topic: topic.ID, Partition: 9}, LeaderInfo{Node: 1, Term: 1}, 1}
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		_, err := from.mux.Call(ctx, 2, transport.Control, transport.MethodGossip, encodeReports([]leaderReport{right, wrong}))
-		cancel()
-		var remote *transport.RemoteError
-		if !errors.As(err, &remote) || remote.Code != transport.CodeBadRequest {
-			t.Errorf("%s: %v, want a refusal", name, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 2)
+		topic := c.create("orders", 1)
+		c.produce(topic, 0, 1)
+		group := transport.GroupID{Topic: topic.ID}
+		from, to := c.nodes[0].host, c.nodes[1].host
+		before, _ := to.leaders.get(group)
+		term := before.Term + 100
+		for name, wrong := range map[string]leaderReport{
+			"names a third":             {group, LeaderInfo{Node: 3, Term: term}, 1},
+			"names nobody's successors": {group, LeaderInfo{Node: NoLeader, Term: term, InSync: []metadata.NodeID{1}}, 1},
+		} {
+			right := leaderReport{transport.GroupID{Topic: topic.ID, Partition: 9}, LeaderInfo{Node: 1, Term: 1}, 1}
+			ctx, cancel := context.WithTimeout(t.Context(), testWait)
+			_, err := from.mux.Call(ctx, 2, transport.Control, transport.MethodGossip, encodeReports([]leaderReport{right, wrong}))
+			cancel()
+			var remote *transport.RemoteError
+			if !errors.As(err, &remote) || remote.Code != transport.CodeBadRequest {
+				t.Errorf("%s: %v, want a refusal", name, err)
+			}
+			if info, _ := to.leaders.get(group); info.Term >= term {
+				t.Errorf("%s: learned %+v", name, info)
+			}
+			if _, known := to.leaders.get(right.group); known {
+				t.Errorf("%s: learned the rest of a message that was refused", name)
+			}
 		}
-		if info, _ := to.leaders.get(group); info.Term >= term {
-			t.Errorf("%s: learned %+v", name, info)
-		}
-		if _, known := to.leaders.get(right.group); known {
-			t.Errorf("%s: learned the rest of a message that was refused", name)
-		}
-	}
+	})
 }
 
 // TestOldGossipWakesNobody: who waits for a leader hears of what is new, and not of what a
 // peer says once more, as after each of its returns.
 func TestOldGossipWakesNobody(t *testing.T) {
-	c := newHosts(t, 2)
-	from, to := c.nodes[0].host, c.nodes[1].host
-	changed := make(chan struct{}, 1)
-	defer to.WatchLeaders(changed)()
-	said := encodeReports([]leaderReport{{transport.GroupID{Partition: 9}, LeaderInfo{Node: 1, Term: 1}, 1}})
-	woken := func() bool {
-		select {
-		case <-changed: // of something else, before
-		default:
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 2)
+		from, to := c.nodes[0].host, c.nodes[1].host
+		changed := make(chan struct{}, 1)
+		defer to.WatchLeaders(changed)()
+		said := encodeReports([]leaderReport{{transport.GroupID{Partition: 9}, LeaderInfo{Node: 1, Term: 1}, 1}})
+		woken := func() bool {
+			select {
+			case <-changed: // of something else, before
+			default:
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), testWait)
+			defer cancel()
+			if _, err := from.mux.Call(ctx, 2, transport.Control, transport.MethodGossip, said); err != nil {
+				t.Fatal(err)
+			}
+			return len(changed) > 0
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
-		if _, err := from.mux.Call(ctx, 2, transport.Control, transport.MethodGossip, said); err != nil {
-			t.Fatal(err)
+		if !woken() {
+			t.Error("news wake nobody")
 		}
-		return len(changed) > 0
-	}
-	if !woken() {
-		t.Error("news wake nobody")
-	}
-	eventually(t, "old news to wake nobody", func() bool { return !woken() }) // the hosts have others
+		eventually(t, "old news to wake nobody", func() bool { return !woken() }) // the hosts have others
+	})
 }
 
 // TestRoleIsAnnouncedAsItIs: the leadership is lost while another goroutine, which saw
@@ -143,23 +148,25 @@ func TestEarlierLeadershipIsTakenBack(t *testing.T) {
 // TestLeadersOfDeletedTopicsAreForgotten: by brokers without a replica, too, and what is on
 // its way is not learned once more.
 func TestLeadersOfDeletedTopicsAreForgotten(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 1, 2)
-	c.produce(topic, 0, 1)
-	group := transport.GroupID{Topic: topic.ID}
-	from, to := c.nodes[0].host, c.nodes[2].host
-	knows := func() bool { _, known := to.leaders.get(group); return known }
-	eventually(t, "the leader to be known everywhere", knows)
-	c.nodes[1].stop() // so that the deletion goes on
-	c.remove(topic)
-	eventually(t, "it to be forgotten", func() bool { return !knows() })
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	late := encodeReports([]leaderReport{{group, LeaderInfo{Node: NoLeader, Term: 99}, 1}})
-	if _, err := from.mux.Call(ctx, 3, transport.Control, transport.MethodGossip, late); err != nil {
-		t.Fatal(err)
-	}
-	if knows() {
-		t.Error("it learned who led a deleted topic")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1, 2)
+		c.produce(topic, 0, 1)
+		group := transport.GroupID{Topic: topic.ID}
+		from, to := c.nodes[0].host, c.nodes[2].host
+		knows := func() bool { _, known := to.leaders.get(group); return known }
+		eventually(t, "the leader to be known everywhere", knows)
+		c.nodes[1].stop() // so that the deletion goes on
+		c.remove(topic)
+		eventually(t, "it to be forgotten", func() bool { return !knows() })
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		late := encodeReports([]leaderReport{{group, LeaderInfo{Node: NoLeader, Term: 99}, 1}})
+		if _, err := from.mux.Call(ctx, 3, transport.Control, transport.MethodGossip, late); err != nil {
+			t.Fatal(err)
+		}
+		if knows() {
+			t.Error("it learned who led a deleted topic")
+		}
+	})
 }

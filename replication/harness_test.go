@@ -33,17 +33,23 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// eventually polls until done says so.
+// pollInterval is no round number, so that a look does not fall on a timer of the product.
+const pollInterval = 2*time.Millisecond + 7*time.Nanosecond
+
+// eventually polls until done says so. It waits before the first look, too: in a synctest
+// bubble time passes only when every goroutine is blocked, so each look sees a state that has
+// come to rest, and what the test does next overtakes no message that is under way.
+//
+// A test of a cluster belongs in a bubble, where no pause of the machine is taken for the death
+// of a leader. Real time is for those in which time would stand still: under a workload that
+// never rests, or while a goroutine waits for a mutex.
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(testWait)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !done() {
+	for <-time.After(time.Nanosecond); !done(); <-time.After(pollInterval) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
-		<-tick.C
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // is appended behind that, by this leader if it still is one. Before, the successor would
 // lack it, and lose the election.
 func TestProposalsAreHeld(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		leader := g.leader()
 		must(t, leader.append(1))
@@ -51,70 +51,74 @@ func TestProposalsAreHeld(t *testing.T) {
 // group do not change: the successor would miss the entry that says so, and lose the
 // election.
 func TestMembersAreHeldToo(t *testing.T) {
-	c := newHosts(t, 1)
-	topic := c.create("orders", 1)
-	c.produce(topic, 0, 1)
-	h, p := c.nodes[0].host, c.leader(topic, 0)
-	in := p.current()
-	before := p.Log().ConfigurationIndex()
-	add := func() error {
-		return h.takeStep(assignment{topic: topic}, p, in, replicaStep{stepAdd, transport.ServerID(9, 9)}, before)
-	}
-	must(t, p.holdQueue(t.Context())) // as Transfer does
-	if err := add(); err == nil || p.Log().ConfigurationIndex() != before {
-		t.Errorf("a member was added during a transfer (%v)", err)
-	}
-	p.letQueueGo()
-	must(t, add())
-	if p.Log().ConfigurationIndex() == before {
-		t.Error("no member was added behind it")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		topic := c.create("orders", 1)
+		c.produce(topic, 0, 1)
+		h, p := c.nodes[0].host, c.leader(topic, 0)
+		in := p.current()
+		before := p.Log().ConfigurationIndex()
+		add := func() error {
+			return h.takeStep(assignment{topic: topic}, p, in, replicaStep{stepAdd, transport.ServerID(9, 9)}, before)
+		}
+		must(t, p.holdQueue(t.Context())) // as Transfer does
+		if err := add(); err == nil || p.Log().ConfigurationIndex() != before {
+			t.Errorf("a member was added during a transfer (%v)", err)
+		}
+		p.letQueueGo()
+		must(t, add())
+		if p.Log().ConfigurationIndex() == before {
+			t.Error("no member was added behind it")
+		}
+	})
 }
 
 // TestMetaMembersAreHeldToo: the same in the metadata group, whose leader would give a
 // follower that has lost its vote another one at once.
 func TestMetaMembersAreHeldToo(t *testing.T) {
-	net := newMetaNet(t)
-	net.timings.Heartbeat = longTimings.Heartbeat // another leader would not be held
-	nodes := net.founders(3)
-	for _, n := range nodes {
-		n.start()
-	}
-	net.settled()
-	var m *MetaGroup
-	eventually(t, "a leader", func() bool {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		net.timings.Heartbeat = longTimings.Heartbeat // another leader would not be held
+		nodes := net.founders(3)
 		for _, n := range nodes {
-			if n.group.leads() {
-				m = n.group
+			n.start()
+		}
+		net.settled()
+		var m *MetaGroup
+		eventually(t, "a leader", func() bool {
+			for _, n := range nodes {
+				if n.group.leads() {
+					m = n.group
+				}
+			}
+			return m != nil
+		})
+		in := m.current()
+		voters := func() int { return len(voterIDs(in.raft.GetConfiguration().Configuration().Servers)) }
+		eventually(t, "three voters", func() bool { return voters() == 3 })
+		m.holding.Store(true)
+		for _, s := range in.raft.GetConfiguration().Configuration().Servers {
+			if s.ID != in.id {
+				must(t, in.raft.DemoteVoter(s.ID, 0, testWait).Error())
+				break
 			}
 		}
-		return m != nil
+		for end := time.Now().Add(3 * leaderInterval); time.Now().Before(end); {
+			if voters() != 2 {
+				t.Fatal("a vote was given while the leadership is handed over")
+			}
+			pause()
+		}
+		m.holding.Store(false)
+		eventually(t, "the vote", func() bool { return voters() == 3 || in.raft.State() != raft.Leader })
 	})
-	in := m.current()
-	voters := func() int { return len(voterIDs(in.raft.GetConfiguration().Configuration().Servers)) }
-	eventually(t, "three voters", func() bool { return voters() == 3 })
-	m.holding.Store(true)
-	for _, s := range in.raft.GetConfiguration().Configuration().Servers {
-		if s.ID != in.id {
-			must(t, in.raft.DemoteVoter(s.ID, 0, testWait).Error())
-			break
-		}
-	}
-	for end := time.Now().Add(3 * leaderInterval); time.Now().Before(end); {
-		if voters() != 2 {
-			t.Fatal("a vote was given while the leadership is handed over")
-		}
-		pause()
-	}
-	m.holding.Store(false)
-	eventually(t, "the vote", func() bool { return voters() == 3 || in.raft.State() != raft.Leader })
 }
 
 // TestPeersHearOfTheNextInstance (DESIGN 4.3 i): a follower had no space for a moment. What
 // its leader holds for it comes as soon as its next instance runs, which says so, and not
 // when the leader looks again by itself.
 func TestPeersHearOfTheNextInstance(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		leader := g.leader()
 		must(t, leader.append(1))

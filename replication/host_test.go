@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -274,68 +275,74 @@ func (c *hosts) astray(topic *metadata.Topic) (led []string) {
 }
 
 func TestTopicIsServedByAllItsReplicas(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.create("orders", 3)
-	for p := range int32(3) {
-		c.produce(topic, p, uint64(p))
-	}
-	c.preferredLead(topic)
-	for _, n := range c.nodes {
-		eventually(t, "gossip of all leaders", func() bool {
-			for p := range int32(3) {
-				info, ok := n.host.Leader(topic.ID, p)
-				if !ok || len(info.InSync) != 3 {
-					return false
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.create("orders", 3)
+		for p := range int32(3) {
+			c.produce(topic, p, uint64(p))
+		}
+		c.preferredLead(topic)
+		for _, n := range c.nodes {
+			eventually(t, "gossip of all leaders", func() bool {
+				for p := range int32(3) {
+					info, ok := n.host.Leader(topic.ID, p)
+					if !ok || len(info.InSync) != 3 {
+						return false
+					}
 				}
-			}
-			return true
-		})
-	}
+				return true
+			})
+		}
+	})
 }
 
 func TestWholeClusterRestartKeepsEverything(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.create("orders", 1)
-	for v := range uint64(20) {
-		c.produce(topic, 0, v)
-	}
-	for range 3 {
-		for _, n := range c.nodes {
-			n.fs.Crash(crashfs.CrashOptions{})
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.create("orders", 1)
+		for v := range uint64(20) {
+			c.produce(topic, 0, v)
 		}
-		for _, n := range c.nodes {
-			n.stop()
+		for range 3 {
+			for _, n := range c.nodes {
+				n.fs.Crash(crashfs.CrashOptions{})
+			}
+			for _, n := range c.nodes {
+				n.stop()
+			}
+			for _, n := range c.nodes {
+				n.start()
+			}
+			c.ready()
+			c.equal(topic, 0, 20, 1, 2, 3)
 		}
-		for _, n := range c.nodes {
-			n.start()
-		}
-		c.ready()
-		c.equal(topic, 0, 20, 1, 2, 3)
-	}
+	})
 }
 
 func TestUnknownFolderIsKept(t *testing.T) {
-	c := newHosts(t, 1)
-	topic := c.create("orders", 1)
-	c.produce(topic, 0, 1)
-	n := c.nodes[0]
-	n.stop()
-	stranger := "/data/topics/orders/7-" + segment.NewTopicID().String()
-	must(t, n.fs.MkdirAll(stranger))
-	must(t, vfs.WriteFile(n.fs, stranger+"/manifest", []byte("somebody's data")))
-	must(t, n.fs.MkdirAll("/data/topics/orders/8-"+segment.NewTopicID().String()))
-	n.start()
-	c.ready()
-	kept, err := n.fs.List("/data/quarantine")
-	must(t, err)
-	if len(kept) != 2 || !strings.HasPrefix(kept[0], "orders-7-") || !strings.HasPrefix(kept[1], "orders-8-") {
-		t.Errorf("quarantine holds %v, want the unknown folders", kept)
-	}
-	eventually(t, "a word of what was set aside", func() bool { return n.logs.has("set aside") }) // it may be ready before
-	if n.logs.count("set aside") != 1 || !n.logs.has("folders=2") || !n.logs.has("in=/data/quarantine") {
-		t.Error("what is set aside is not said in one line")
-	}
-	c.produce(topic, 0, 2)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		topic := c.create("orders", 1)
+		c.produce(topic, 0, 1)
+		n := c.nodes[0]
+		n.stop()
+		stranger := "/data/topics/orders/7-" + segment.NewTopicID().String()
+		must(t, n.fs.MkdirAll(stranger))
+		must(t, vfs.WriteFile(n.fs, stranger+"/manifest", []byte("somebody's data")))
+		must(t, n.fs.MkdirAll("/data/topics/orders/8-"+segment.NewTopicID().String()))
+		n.start()
+		c.ready()
+		kept, err := n.fs.List("/data/quarantine")
+		must(t, err)
+		if len(kept) != 2 || !strings.HasPrefix(kept[0], "orders-7-") || !strings.HasPrefix(kept[1], "orders-8-") {
+			t.Errorf("quarantine holds %v, want the unknown folders", kept)
+		}
+		eventually(t, "a word of what was set aside", func() bool { return n.logs.has("set aside") }) // it may be ready before
+		if n.logs.count("set aside") != 1 || !n.logs.has("folders=2") || !n.logs.has("in=/data/quarantine") {
+			t.Error("what is set aside is not said in one line")
+		}
+		c.produce(topic, 0, 2)
+	})
 }
 
 // TestHalfMadeReplicaIsMadeAnew: the power goes between the replica's folder and
@@ -343,22 +350,24 @@ func TestUnknownFolderIsKept(t *testing.T) {
 func TestHalfMadeReplicaIsMadeAnew(t *testing.T) {
 	for _, step := range []string{"votes.log", "node.json", "manifest", "checkpoint"} {
 		t.Run(step, func(t *testing.T) {
-			c := newHosts(t, 3)
-			n := c.nodes[2]
-			var cut atomic.Bool
-			n.fs.Inject(crashfs.Fault{Op: crashfs.OpChange, PathContains: step, Do: func() {
-				n.fs.Crash(crashfs.CrashOptions{})
-				cut.Store(true)
-			}})
-			topic := c.create("orders", 1)
-			c.produce(topic, 0, 1)
-			eventually(t, "the power cut", cut.Load)
-			n.stop()
-			n.start()
-			c.ready()
-			if err := n.host.ReplicaFailed(topic.ID, 0); err != nil {
-				t.Errorf("after a crash at %s the replica is out of its group: %v", step, err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				n := c.nodes[2]
+				var cut atomic.Bool
+				n.fs.Inject(crashfs.Fault{Op: crashfs.OpChange, PathContains: step, Do: func() {
+					n.fs.Crash(crashfs.CrashOptions{})
+					cut.Store(true)
+				}})
+				topic := c.create("orders", 1)
+				c.produce(topic, 0, 1)
+				eventually(t, "the power cut", cut.Load)
+				n.stop()
+				n.start()
+				c.ready()
+				if err := n.host.ReplicaFailed(topic.ID, 0); err != nil {
+					t.Errorf("after a crash at %s the replica is out of its group: %v", step, err)
+				}
+			})
 		})
 	}
 }
@@ -374,124 +383,132 @@ func TestCrashWhileManyAreMade(t *testing.T) {
 		"the votes name some":  {Op: crashfs.OpSync, PathContains: "votes.log", Nth: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newHosts(t, 3)
-			n, cut := c.nodes[2], make(chan struct{})
-			at.Do = func() {
-				n.fs.Crash(crashfs.CrashOptions{})
-				close(cut)
-			}
-			n.fs.Inject(at)
-			topic := c.create("orders", partitions)
-			select {
-			case <-cut:
-			case <-time.After(testWait):
-				t.Fatal("it did not come so far")
-			}
-			n.stop()
-			n.start()
-			c.ready()
-			for p := range int32(partitions) {
-				c.produce(topic, p, 1)
-				if err := n.host.ReplicaFailed(topic.ID, p); err != nil {
-					t.Errorf("partition %d is out of its group: %v", p, err)
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				n, cut := c.nodes[2], make(chan struct{})
+				at.Do = func() {
+					n.fs.Crash(crashfs.CrashOptions{})
+					close(cut)
 				}
-			}
-			if names, err := n.fs.List("/data/quarantine"); err == nil && len(names) > 0 {
-				t.Errorf("quarantine holds %v, of which nobody relied on anything", names)
-			}
+				n.fs.Inject(at)
+				topic := c.create("orders", partitions)
+				select {
+				case <-cut:
+				case <-time.After(testWait):
+					t.Fatal("it did not come so far")
+				}
+				n.stop()
+				n.start()
+				c.ready()
+				for p := range int32(partitions) {
+					c.produce(topic, p, 1)
+					if err := n.host.ReplicaFailed(topic.ID, p); err != nil {
+						t.Errorf("partition %d is out of its group: %v", p, err)
+					}
+				}
+				if names, err := n.fs.List("/data/quarantine"); err == nil && len(names) > 0 {
+					t.Errorf("quarantine holds %v, of which nobody relied on anything", names)
+				}
+			})
 		})
 	}
 }
 
 func TestDeletedTopicLeavesNothing(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.create("orders", 2)
-	c.produce(topic, 0, 1)
-	away := c.nodes[2]
-	away.stop()
-	c.remove(topic)
-	again := c.create("orders", 1)
-	if again.StartTerm <= uint64(topic.StartTerm) {
-		t.Errorf("the new topic starts at term %d, the old one began at %d", again.StartTerm, topic.StartTerm)
-	}
-	c.produce(again, 0, 2)
-	away.start()
-	c.ready()
-	for _, n := range c.nodes {
-		eventually(t, "the old folders to go", func() bool {
-			_, err := n.fs.Stat(n.folder(topic, 0))
-			return err != nil
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.create("orders", 2)
+		c.produce(topic, 0, 1)
+		away := c.nodes[2]
+		away.stop()
+		c.remove(topic)
+		again := c.create("orders", 1)
+		if again.StartTerm <= uint64(topic.StartTerm) {
+			t.Errorf("the new topic starts at term %d, the old one began at %d", again.StartTerm, topic.StartTerm)
+		}
+		c.produce(again, 0, 2)
+		away.start()
+		c.ready()
+		for _, n := range c.nodes {
+			eventually(t, "the old folders to go", func() bool {
+				_, err := n.fs.Stat(n.folder(topic, 0))
+				return err != nil
+			})
+		}
+		eventually(t, "the delete record to go", func() bool {
+			_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
+			return !there
 		})
-	}
-	eventually(t, "the delete record to go", func() bool {
-		_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
-		return !there
+		if got := values(t, c.leader(again, 0).Log()); len(got) != 1 || got[0] != 2 {
+			t.Errorf("the new topic holds %v, want value 2 alone", got)
+		}
 	})
-	if got := values(t, c.leader(again, 0).Log()); len(got) != 1 || got[0] != 2 {
-		t.Errorf("the new topic holds %v, want value 2 alone", got)
-	}
 }
 
 // TestNoCleanStopAfterAFailure: a graceful stop that is faster than the end of the
 // process, after a sync of the metadata store failed. Taken for clean, the next start
 // would believe what it finds in the page cache.
 func TestNoCleanStopAfterAFailure(t *testing.T) {
-	c := newHosts(t, 1)
-	n := c.nodes[0]
-	c.ready()
-	n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "/metadata"})
-	ctx, cancel := context.WithCancel(t.Context())
-	changed := make(chan struct{})
-	go func() {
-		defer close(changed)
-		_, _, _ = n.host.Meta().Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 10})
-	}()
-	eventually(t, "the failure to be told", func() bool { return n.host.unsound.Load() })
-	cancel()
-	<-changed
-	_ = n.host.Shutdown(t.Context())
-	n.host = nil
-	node, err := openNode(n.fs.Mount(), "/data", 1, "boot")
-	must(t, err)
-	if node.CleanStop() {
-		t.Error("the stop counts as clean")
-	}
-	must(t, node.Close())
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		n := c.nodes[0]
+		c.ready()
+		n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "/metadata"})
+		ctx, cancel := context.WithCancel(t.Context())
+		changed := make(chan struct{})
+		go func() {
+			defer close(changed)
+			_, _, _ = n.host.Meta().Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 10})
+		}()
+		eventually(t, "the failure to be told", func() bool { return n.host.unsound.Load() })
+		cancel()
+		<-changed
+		_ = n.host.Shutdown(t.Context())
+		n.host = nil
+		node, err := openNode(n.fs.Mount(), "/data", 1, "boot")
+		must(t, err)
+		if node.CleanStop() {
+			t.Error("the stop counts as clean")
+		}
+		must(t, node.Close())
+	})
 }
 
 // TestCleanStopMarkComesLast: what is written behind the mark and lost in a power cut,
 // or fails there, would be taken for what a graceful stop had on the disk.
 func TestCleanStopMarkComesLast(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.create("orders", 1)
-	c.produce(topic, 0, 1)
-	for _, n := range c.nodes {
-		n.hasReplica(topic, 0)
-	}
-	var leader *hostNode
-	eventually(t, "a leader of the metadata group", func() bool {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.create("orders", 1)
+		c.produce(topic, 0, 1)
 		for _, n := range c.nodes {
-			if id, ok := n.host.Meta().Leader(); ok {
-				leader = c.nodes[id-1]
+			n.hasReplica(topic, 0)
+		}
+		var leader *hostNode
+		eventually(t, "a leader of the metadata group", func() bool {
+			for _, n := range c.nodes {
+				if id, ok := n.host.Meta().Leader(); ok {
+					leader = c.nodes[id-1]
+				}
+			}
+			return leader != nil
+		})
+		c.ready()
+		trace := leader.fs.Trace() // the one that writes most: it hands the group's leadership over
+		must(t, leader.host.Shutdown(t.Context()))
+		leader.host = nil
+		var after []string // what became durable behind the last writing of node.json
+		marked := false
+		for _, e := range trace.Stop() {
+			switch node := strings.Contains(e.Path, "node.json") || e.Path == "/data"; {
+			case e.Op == crashfs.OpRename && node:
+				marked, after = true, nil
+			case !node && (e.Op == crashfs.OpWrite || e.Op == crashfs.OpSync || e.Op == crashfs.OpSyncDir || e.Op == crashfs.OpRename):
+				after = append(after, fmt.Sprint(e.Op, " ", e.Path))
 			}
 		}
-		return leader != nil
-	})
-	c.ready()
-	trace := leader.fs.Trace() // the one that writes most: it hands the group's leadership over
-	must(t, leader.host.Shutdown(t.Context()))
-	leader.host = nil
-	var after []string // what became durable behind the last writing of node.json
-	marked := false
-	for _, e := range trace.Stop() {
-		switch node := strings.Contains(e.Path, "node.json") || e.Path == "/data"; {
-		case e.Op == crashfs.OpRename && node:
-			marked, after = true, nil
-		case !node && (e.Op == crashfs.OpWrite || e.Op == crashfs.OpSync || e.Op == crashfs.OpSyncDir || e.Op == crashfs.OpRename):
-			after = append(after, fmt.Sprint(e.Op, " ", e.Path))
+		if !marked || len(after) > 0 {
+			t.Errorf("mark written: %v, and behind it: %q", marked, after)
 		}
-	}
-	if !marked || len(after) > 0 {
-		t.Errorf("mark written: %v, and behind it: %q", marked, after)
-	}
+	})
 }

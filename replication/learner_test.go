@@ -2,6 +2,7 @@ package replication
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -9,23 +10,25 @@ import (
 // TestTrimWaitsForLearners (DESIGN 4.5): a member without a vote needs every entry as well.
 // If files went without it, it would be copied again and again, and never be in step.
 func TestTrimWaitsForLearners(t *testing.T) {
-	g := newTimedTrio(t, steadyTimings)
-	must(t, g.leader().append(1))
-	g.inStep()
-	learner := transport.ServerID(9, 9)
-	eventually(t, "the learner to hold everything back", func() bool {
-		n := g.ready()
-		if n == nil {
-			return false
-		}
-		p := n.partition
-		if through, _ := p.acknowledged(p.Leadership().Term); through == 0 {
-			return false // its followers have not spoken yet
-		}
-		must(t, p.changeMembers(p.current(), replicaStep{stepAdd, learner}, p.Log().ConfigurationIndex()))
-		if through, slowest := p.acknowledged(p.Leadership().Term); through != 0 || slowest != learner {
-			t.Errorf("files may go through entry %d, which %s has acknowledged", through, slowest)
-		}
-		return true
+	synctest.Test(t, func(t *testing.T) {
+		g := newTimedTrio(t, steadyTimings)
+		must(t, g.leader().append(1))
+		g.inStep()
+		learner := transport.ServerID(9, 9)
+		eventually(t, "the learner to hold everything back", func() bool {
+			n := g.ready()
+			if n == nil {
+				return false
+			}
+			p := n.partition
+			if through, _ := p.acknowledged(p.Leadership().Term); through == 0 {
+				return false // its followers have not spoken yet
+			}
+			must(t, p.changeMembers(p.current(), replicaStep{stepAdd, learner}, p.Log().ConfigurationIndex()))
+			if through, slowest := p.acknowledged(p.Leadership().Term); through != 0 || slowest != learner {
+				t.Errorf("files may go through entry %d, which %s has acknowledged", through, slowest)
+			}
+			return true
+		})
 	})
 }

@@ -58,29 +58,31 @@ func nodeOf(p *Partition) metadata.NodeID {
 // of the metadata so far says that its replica has left. It is removed only once this start
 // knows what the metadata's leader knows.
 func TestLeftReplicaStaysUntilTheNodeCaughtUp(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produceMany(topic, 0, 5)
-	n := c.nodes[2]
-	n.hasReplica(topic, 0)
-	n.stop()
-	var hear []func()
-	for _, peer := range c.nodes[:2] {
-		hear = append(hear, peer.deaf(transport.MethodReadIndex))
-	}
-	n.start()
-	n.hasReplica(topic, 0)
-	c.reassign(topic, 1, 2)
-	eventually(t, "the node to hear that its replica has left", func() bool {
-		now, ok := n.host.Meta().View().Topic(topic.ID)
-		return ok && now.Partitions[0].IsSettled() && len(now.Partitions[0].Replicas) == 2
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 5)
+		n := c.nodes[2]
+		n.hasReplica(topic, 0)
+		n.stop()
+		var hear []func()
+		for _, peer := range c.nodes[:2] {
+			hear = append(hear, peer.deaf(transport.MethodReadIndex))
+		}
+		n.start()
+		n.hasReplica(topic, 0)
+		c.reassign(topic, 1, 2)
+		eventually(t, "the node to hear that its replica has left", func() bool {
+			now, ok := n.host.Meta().View().Topic(topic.ID)
+			return ok && now.Partitions[0].IsSettled() && len(now.Partitions[0].Replicas) == 2
+		})
+		n.reconciled()
+		if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil {
+			t.Errorf("its folder is gone before the node caught up: %v", err)
+		}
+		for _, h := range hear {
+			h()
+		}
+		c.settledOn(topic, 1, 2)
 	})
-	n.reconciled()
-	if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil {
-		t.Errorf("its folder is gone before the node caught up: %v", err)
-	}
-	for _, h := range hear {
-		h()
-	}
-	c.settledOn(topic, 1, 2)
 }

@@ -18,18 +18,20 @@ import (
 
 // TestLeftReplicaThatCannotBeRemoved: it is tried again.
 func TestLeftReplicaThatCannotBeRemoved(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produceMany(topic, 0, 5)
-	n := c.nodes[2]
-	fault := n.fs.Inject(crashfs.Fault{Op: crashfs.OpRemove, PathContains: "/topics/orders", Err: fs.ErrPermission, Repeat: true})
-	c.reassign(topic, 1, 2)
-	eventually(t, "the replica to be closed", func() bool {
-		_, runs := n.host.Partition(topic.ID, 0)
-		return !runs
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 5)
+		n := c.nodes[2]
+		fault := n.fs.Inject(crashfs.Fault{Op: crashfs.OpRemove, PathContains: "/topics/orders", Err: fs.ErrPermission, Repeat: true})
+		c.reassign(topic, 1, 2)
+		eventually(t, "the replica to be closed", func() bool {
+			_, runs := n.host.Partition(topic.ID, 0)
+			return !runs
+		})
+		fault.Remove()
+		c.settledOn(topic, 1, 2)
 	})
-	fault.Remove()
-	c.settledOn(topic, 1, 2)
 }
 
 // TestReplicaLeftWhileItsBrokerWasDown: its folder is deleted when the group says that it is no

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -89,40 +90,42 @@ func (n *hostNode) takeAway(topic *metadata.Topic, what string) {
 func TestLostReplicaIsReplaced(t *testing.T) {
 	for _, what := range []string{"folder", "votes", "folder and votes"} {
 		t.Run(what, func(t *testing.T) {
-			c := newHosts(t, 3)
-			topic := c.createOn("orders", 1, 2, 3)
-			c.produceMany(topic, 0, 10)
-			behind, loser := c.nodes[2], c.nodes[1]
-			behind.hasReplica(topic, 0)
-			behind.stop()
-			c.produceMany(topic, 10, 20) // on two nodes
-			old := c.incarnation(topic, loser.id)
-			loser.stop()
-			loser.takeAway(topic, what)
-			loser.start()
-			loser.failedWith(topic, 0, ErrLostReplica)
-			eventually(t, "the leader to stand down: it has no majority", func() bool {
-				p, ok := c.nodes[0].host.Partition(topic.ID, 0)
-				return ok && !p.Leadership().Leader
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				topic := c.createOn("orders", 1, 2, 3)
+				c.produceMany(topic, 0, 10)
+				behind, loser := c.nodes[2], c.nodes[1]
+				behind.hasReplica(topic, 0)
+				behind.stop()
+				c.produceMany(topic, 10, 20) // on two nodes
+				old := c.incarnation(topic, loser.id)
+				loser.stop()
+				loser.takeAway(topic, what)
+				loser.start()
+				loser.failedWith(topic, 0, ErrLostReplica)
+				eventually(t, "the leader to stand down: it has no majority", func() bool {
+					p, ok := c.nodes[0].host.Partition(topic.ID, 0)
+					return ok && !p.Leadership().Leader
+				})
+				if c.incarnation(topic, loser.id) != old || loser.quarantined() != 0 {
+					t.Error("it was replaced while the others had no leader")
+				}
+				behind.start()
+				c.produceMany(topic, 20, 30)
+				c.settledOn(topic, 1, 2, 3)
+				if c.incarnation(topic, loser.id) == old {
+					t.Error("it is who it was")
+				}
+				c.equal(topic, 0, 30, 1, 2, 3)
+				if kept := loser.quarantined(); (kept == 1) != (what == "votes") {
+					t.Errorf("%d folders are kept", kept)
+				}
+				c.nodes[0].stop() // the new one counts
+				c.produceMany(topic, 30, 35)
+				c.nodes[0].start()
+				c.ready()
+				c.equal(topic, 0, 35, 1, 2, 3)
 			})
-			if c.incarnation(topic, loser.id) != old || loser.quarantined() != 0 {
-				t.Error("it was replaced while the others had no leader")
-			}
-			behind.start()
-			c.produceMany(topic, 20, 30)
-			c.settledOn(topic, 1, 2, 3)
-			if c.incarnation(topic, loser.id) == old {
-				t.Error("it is who it was")
-			}
-			c.equal(topic, 0, 30, 1, 2, 3)
-			if kept := loser.quarantined(); (kept == 1) != (what == "votes") {
-				t.Errorf("%d folders are kept", kept)
-			}
-			c.nodes[0].stop() // the new one counts
-			c.produceMany(topic, 30, 35)
-			c.nodes[0].start()
-			c.ready()
-			c.equal(topic, 0, 35, 1, 2, 3)
 		})
 	}
 }
@@ -132,40 +135,42 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 func TestReplicaLostWhileItRuns(t *testing.T) {
 	for _, what := range []string{"folder", "votes", "folder and votes"} {
 		t.Run(what, func(t *testing.T) {
-			c := newQuickHosts(t, 3)
-			topic := c.createOn("orders", 1, 2, 3)
-			c.produceMany(topic, 0, 10)
-			behind, loser := c.nodes[2], c.nodes[1]
-			behind.hasReplica(topic, 0)
-			behind.stop()
-			c.produceMany(topic, 10, 20)
-			old := c.incarnation(topic, loser.id)
-			loser.takeAway(topic, what)
-			if strings.Contains(what, "votes") {
-				eventually(t, "the votes to be there again", func() bool { return loser.logs.has("written anew") })
-			}
-			if strings.Contains(what, "folder") {
-				loser.failedWith(topic, 0, ErrLostReplica)
-				if c.incarnation(topic, loser.id) != old {
-					t.Error("it was replaced while the others had no leader")
+			synctest.Test(t, func(t *testing.T) {
+				c := newQuickHosts(t, 3)
+				topic := c.createOn("orders", 1, 2, 3)
+				c.produceMany(topic, 0, 10)
+				behind, loser := c.nodes[2], c.nodes[1]
+				behind.hasReplica(topic, 0)
+				behind.stop()
+				c.produceMany(topic, 10, 20)
+				old := c.incarnation(topic, loser.id)
+				loser.takeAway(topic, what)
+				if strings.Contains(what, "votes") {
+					eventually(t, "the votes to be there again", func() bool { return loser.logs.has("written anew") })
 				}
-				behind.start()
-			}
-			c.produceMany(topic, 20, 30) // two are up
-			if behind.host == nil {
-				behind.start()
-			}
-			c.settledOn(topic, 1, 2, 3)
-			if same := c.incarnation(topic, loser.id) == old; same != (what == "votes") {
-				t.Errorf("it is who it was: %v", same)
-			}
-			loser.fs.Crash(crashfs.CrashOptions{})
-			loser.stop()
-			loser.start()
-			c.ready()
-			c.produceMany(topic, 30, 35)
-			c.settledOn(topic, 1, 2, 3)
-			c.equal(topic, 0, 35, 1, 2, 3)
+				if strings.Contains(what, "folder") {
+					loser.failedWith(topic, 0, ErrLostReplica)
+					if c.incarnation(topic, loser.id) != old {
+						t.Error("it was replaced while the others had no leader")
+					}
+					behind.start()
+				}
+				c.produceMany(topic, 20, 30) // two are up
+				if behind.host == nil {
+					behind.start()
+				}
+				c.settledOn(topic, 1, 2, 3)
+				if same := c.incarnation(topic, loser.id) == old; same != (what == "votes") {
+					t.Errorf("it is who it was: %v", same)
+				}
+				loser.fs.Crash(crashfs.CrashOptions{})
+				loser.stop()
+				loser.start()
+				c.ready()
+				c.produceMany(topic, 30, 35)
+				c.settledOn(topic, 1, 2, 3)
+				c.equal(topic, 0, 35, 1, 2, 3)
+			})
 		})
 	}
 }
@@ -176,54 +181,56 @@ func TestReplicaLostWhileItRuns(t *testing.T) {
 func TestReplacedDiskTakesItsReplicasBack(t *testing.T) {
 	for _, what := range []string{"an empty disk", "an older copy"} {
 		t.Run(what, func(t *testing.T) {
-			c := newHosts(t, 3)
-			n := c.nodes[1]
-			topics := []*metadata.Topic{c.create("orders", 3), c.create("bills", 2)}
-			produce := func(from, to uint64) {
-				for _, topic := range topics {
-					for p := range topic.Partitions {
-						for v := from; v < to; v++ {
-							c.produce(topic, int32(p), v)
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				n := c.nodes[1]
+				topics := []*metadata.Topic{c.create("orders", 3), c.create("bills", 2)}
+				produce := func(from, to uint64) {
+					for _, topic := range topics {
+						for p := range topic.Partitions {
+							for v := from; v < to; v++ {
+								c.produce(topic, int32(p), v)
+							}
 						}
 					}
 				}
-			}
-			produce(0, 5)
-			for _, topic := range topics {
-				for p := range topic.Partitions {
-					n.hasReplica(topic, int32(p))
+				produce(0, 5)
+				for _, topic := range topics {
+					for p := range topic.Partitions {
+						n.hasReplica(topic, int32(p))
+					}
 				}
-			}
-			before, replica := n.host.Incarnation(), c.incarnation(topics[0], n.id)
-			n.stop()
-			disk := crashfs.New(99)
-			if what == "an older copy" {
-				copyDisk(t, disk, n.fs, "/data")
-			}
-			n.start()
-			c.ready()
-			produce(5, 10) // acknowledged by what is about to vanish
-			n.stop()
-			n.fs = disk
-			n.start()
-			c.ready()
-			if n.host.Incarnation() == before {
-				t.Fatal("it kept its incarnation")
-			}
-			eventually(t, "another replica", func() bool { return c.incarnation(topics[0], n.id) != replica })
-			produce(10, 15)
-			for _, topic := range topics {
-				c.settledOn(topic, nodesOf(topic.Partitions[0].Replicas)...)
-				for p := range topic.Partitions {
-					c.equal(topic, int32(p), 15, 1, 2, 3)
+				before, replica := n.host.Incarnation(), c.incarnation(topics[0], n.id)
+				n.stop()
+				disk := crashfs.New(99)
+				if what == "an older copy" {
+					copyDisk(t, disk, n.fs, "/data")
 				}
-			}
-			if kept := n.quarantined(); (kept == 5) != (what == "an older copy") {
-				t.Errorf("%d folders are kept", kept)
-			}
-			if failed := n.host.failedReplicas(); len(failed) != 0 {
-				t.Errorf("still out of their groups: %v", failed)
-			}
+				n.start()
+				c.ready()
+				produce(5, 10) // acknowledged by what is about to vanish
+				n.stop()
+				n.fs = disk
+				n.start()
+				c.ready()
+				if n.host.Incarnation() == before {
+					t.Fatal("it kept its incarnation")
+				}
+				eventually(t, "another replica", func() bool { return c.incarnation(topics[0], n.id) != replica })
+				produce(10, 15)
+				for _, topic := range topics {
+					c.settledOn(topic, nodesOf(topic.Partitions[0].Replicas)...)
+					for p := range topic.Partitions {
+						c.equal(topic, int32(p), 15, 1, 2, 3)
+					}
+				}
+				if kept := n.quarantined(); (kept == 5) != (what == "an older copy") {
+					t.Errorf("%d folders are kept", kept)
+				}
+				if failed := n.host.failedReplicas(); len(failed) != 0 {
+					t.Errorf("still out of their groups: %v", failed)
+				}
+			})
 		})
 	}
 }
@@ -251,27 +258,29 @@ func copyDisk(t *testing.T, to, from *crashfs.FS, dir string) {
 // TestOnlyReplicaIsLost: there is nobody to learn from. What is left is not touched, and it
 // is said what that means, once.
 func TestOnlyReplicaIsLost(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 2)
-	c.produceMany(topic, 0, 5)
-	other := c.createOn("bills", 1, 2, 3)
-	c.produceMany(other, 0, 5)
-	n := c.nodes[1]
-	old := c.incarnation(topic, 2)
-	n.stop()
-	must(t, n.fs.Remove("/data/votes.log"))
-	n.start()
-	c.ready()
-	c.settledOn(other, 1, 2, 3)
-	c.produceMany(other, 5, 10)
-	c.equal(other, 0, 10, 1, 2, 3) // by then the first would have been replaced too
-	n.failedWith(topic, 0, ErrLostReplica)
-	if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil || c.incarnation(topic, 2) != old {
-		t.Errorf("the last copy was touched: %v", err)
-	}
-	if n.logs.count("it was the only one") != 1 {
-		t.Errorf("it was said %d times", n.logs.count("it was the only one"))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 2)
+		c.produceMany(topic, 0, 5)
+		other := c.createOn("bills", 1, 2, 3)
+		c.produceMany(other, 0, 5)
+		n := c.nodes[1]
+		old := c.incarnation(topic, 2)
+		n.stop()
+		must(t, n.fs.Remove("/data/votes.log"))
+		n.start()
+		c.ready()
+		c.settledOn(other, 1, 2, 3)
+		c.produceMany(other, 5, 10)
+		c.equal(other, 0, 10, 1, 2, 3) // by then the first would have been replaced too
+		n.failedWith(topic, 0, ErrLostReplica)
+		if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil || c.incarnation(topic, 2) != old {
+			t.Errorf("the last copy was touched: %v", err)
+		}
+		if n.logs.count("it was the only one") != 1 {
+			t.Errorf("it was said %d times", n.logs.count("it was the only one"))
+		}
+	})
 }
 
 // TestReplacementSurvivesCrashes: the power of the node goes at each step of being given a
@@ -288,36 +297,38 @@ func TestReplacementSurvivesCrashes(t *testing.T) {
 		"the metadata index was raised": {Op: crashfs.OpRename, PathContains: "node.json"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newHosts(t, 3)
-			topic := c.createOn("orders", 1, 2, 3)
-			c.produceMany(topic, 0, 10)
-			n := c.nodes[1]
-			n.hasReplica(topic, 0)
-			c.nodes[2].stop()
-			c.produceMany(topic, 10, 15)
-			n.stop()
-			must(t, n.fs.Remove("/data/votes.log"))
-			n.start()
-			n.failedWith(topic, 0, ErrLostReplica)
-			must(t, n.host.WaitReady(t.Context())) // the group has no leader for long
-			cut := make(chan struct{})
-			at.Do = func() {
-				n.fs.Crash(crashfs.CrashOptions{})
-				close(cut)
-			}
-			n.fs.Inject(at)
-			c.nodes[2].start() // now there is a leader
-			select {
-			case <-cut:
-			case <-time.After(testWait):
-				t.Fatal("it did not come so far")
-			}
-			n.stop()
-			c.produceMany(topic, 15, 20)
-			n.start()
-			c.ready()
-			c.settledOn(topic, 1, 2, 3)
-			c.equal(topic, 0, 20, 1, 2, 3)
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				topic := c.createOn("orders", 1, 2, 3)
+				c.produceMany(topic, 0, 10)
+				n := c.nodes[1]
+				n.hasReplica(topic, 0)
+				c.nodes[2].stop()
+				c.produceMany(topic, 10, 15)
+				n.stop()
+				must(t, n.fs.Remove("/data/votes.log"))
+				n.start()
+				n.failedWith(topic, 0, ErrLostReplica)
+				must(t, n.host.WaitReady(t.Context())) // the group has no leader for long
+				cut := make(chan struct{})
+				at.Do = func() {
+					n.fs.Crash(crashfs.CrashOptions{})
+					close(cut)
+				}
+				n.fs.Inject(at)
+				c.nodes[2].start() // now there is a leader
+				select {
+				case <-cut:
+				case <-time.After(testWait):
+					t.Fatal("it did not come so far")
+				}
+				n.stop()
+				c.produceMany(topic, 15, 20)
+				n.start()
+				c.ready()
+				c.settledOn(topic, 1, 2, 3)
+				c.equal(topic, 0, 20, 1, 2, 3)
+			})
 		})
 	}
 }

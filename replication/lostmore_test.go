@@ -5,6 +5,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -49,61 +50,65 @@ func TestLostWhileItLeads(t *testing.T) {
 // moment ago, nor the new one, which cannot be made yet, is in sync; and the group keeps
 // its voters meanwhile.
 func TestNewReplicaCountsForNothing(t *testing.T) {
-	c := newQuickHosts(t, 3)
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produceMany(topic, 0, 10)
-	var n *hostNode
-	for _, follower := range c.nodes {
-		follower.hasReplica(topic, 0)
-		if p, _ := follower.host.Partition(topic.ID, 0); !p.Leadership().Leader {
-			n = follower
+	synctest.Test(t, func(t *testing.T) {
+		c := newQuickHosts(t, 3)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		var n *hostNode
+		for _, follower := range c.nodes {
+			follower.hasReplica(topic, 0)
+			if p, _ := follower.host.Partition(topic.ID, 0); !p.Leadership().Leader {
+				n = follower
+			}
 		}
-	}
-	old := c.incarnation(topic, n.id)
-	full := n.fs.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: "/topics/orders", Err: vfs.ErrNoSpace, Repeat: true})
-	must(t, n.fs.RemoveAll(n.folder(topic, 0)))
-	eventually(t, "another replica", func() bool { return c.incarnation(topic, n.id) != old })
-	eventually(t, "the leader to know of it", func() bool {
+		old := c.incarnation(topic, n.id)
+		full := n.fs.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: "/topics/orders", Err: vfs.ErrNoSpace, Repeat: true})
+		must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+		eventually(t, "another replica", func() bool { return c.incarnation(topic, n.id) != old })
+		eventually(t, "the leader to know of it", func() bool {
+			p := c.leader(topic, 0)
+			on, _ := p.replicaOn(n.id)
+			return on.Incarnation == c.incarnation(topic, n.id)
+		})
 		p := c.leader(topic, 0)
-		on, _ := p.replicaOn(n.id)
-		return on.Incarnation == c.incarnation(topic, n.id)
+		if in := p.inSync(func(metadata.NodeID) bool { return true }); slices.Contains(in, n.id) {
+			t.Errorf("in sync: %v, node %d lost its replica", in, n.id)
+		}
+		c.produceMany(topic, 10, 20)
+		if servers := c.leader(topic, 0).current().raft.GetConfiguration().Configuration().Servers; len(voterIDs(servers)) != 3 {
+			t.Errorf("the group is %v before the new replica holds anything", servers)
+		}
+		full.Remove()
+		c.settledOn(topic, 1, 2, 3)
+		c.equal(topic, 0, 20, 1, 2, 3)
 	})
-	p := c.leader(topic, 0)
-	if in := p.inSync(func(metadata.NodeID) bool { return true }); slices.Contains(in, n.id) {
-		t.Errorf("in sync: %v, node %d lost its replica", in, n.id)
-	}
-	c.produceMany(topic, 10, 20)
-	if servers := c.leader(topic, 0).current().raft.GetConfiguration().Configuration().Servers; len(voterIDs(servers)) != 3 {
-		t.Errorf("the group is %v before the new replica holds anything", servers)
-	}
-	full.Remove()
-	c.settledOn(topic, 1, 2, 3)
-	c.equal(topic, 0, 20, 1, 2, 3)
 }
 
 // TestAnotherDiesWhileOneIsReplaced (M6): the new replica is being taught when one of the
 // two that know everything dies; later the other one does.
 func TestAnotherDiesWhileOneIsReplaced(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 1, 2, 3)
-	next := uint64(0)
-	produce := func() { c.produceMany(topic, next, next+10); next += 10 }
-	produce()
-	for _, victim := range []int{0, 2} {
-		n := c.nodes[1]
-		n.hasReplica(topic, 0)
-		old := c.incarnation(topic, 2)
-		n.stop()
-		must(t, n.fs.RemoveAll(n.folder(topic, 0)))
-		n.start()
-		eventually(t, "another replica", func() bool { return c.incarnation(topic, 2) != old })
-		c.nodes[victim].fs.Crash(crashfs.CrashOptions{})
-		c.nodes[victim].stop()
-		c.nodes[victim].start()
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1, 2, 3)
+		next := uint64(0)
+		produce := func() { c.produceMany(topic, next, next+10); next += 10 }
 		produce()
-		c.settledOn(topic, 1, 2, 3)
-		c.equal(topic, 0, next, 1, 2, 3)
-	}
+		for _, victim := range []int{0, 2} {
+			n := c.nodes[1]
+			n.hasReplica(topic, 0)
+			old := c.incarnation(topic, 2)
+			n.stop()
+			must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+			n.start()
+			eventually(t, "another replica", func() bool { return c.incarnation(topic, 2) != old })
+			c.nodes[victim].fs.Crash(crashfs.CrashOptions{})
+			c.nodes[victim].stop()
+			c.nodes[victim].start()
+			produce()
+			c.settledOn(topic, 1, 2, 3)
+			c.equal(topic, 0, next, 1, 2, 3)
+		}
+	})
 }
 
 // TestLostWhileMoved: a partition is moved while one of the replicas that stay, and one of
@@ -111,23 +116,25 @@ func TestAnotherDiesWhileOneIsReplaced(t *testing.T) {
 func TestLostWhileMoved(t *testing.T) {
 	for _, lost := range []metadata.NodeID{1, 2} {
 		t.Run(fmt.Sprintf("node %d", lost), func(t *testing.T) {
-			c := newHosts(t, 4)
-			topic := c.createOn("orders", 1, 2, 3)
-			c.produceMany(topic, 0, 10)
-			n := c.nodes[lost-1]
-			n.hasReplica(topic, 0)
-			c.nodes[3].stop() // it is to get a replica, so that nobody leaves yet
-			c.reassign(topic, 4, 2, 3)
-			n.stop()
-			must(t, n.fs.RemoveAll(n.folder(topic, 0)))
-			n.start()
-			c.produceMany(topic, 10, 20)
-			c.nodes[3].start()
-			c.ready()
-			c.settledOn(topic, 4, 2, 3)
-			c.produceMany(topic, 20, 30)
-			c.equal(topic, 0, 30, 2, 3, 4)
-			eventually(t, "nothing to be out of its group", func() bool { return len(n.host.failedReplicas()) == 0 })
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 4)
+				topic := c.createOn("orders", 1, 2, 3)
+				c.produceMany(topic, 0, 10)
+				n := c.nodes[lost-1]
+				n.hasReplica(topic, 0)
+				c.nodes[3].stop() // it is to get a replica, so that nobody leaves yet
+				c.reassign(topic, 4, 2, 3)
+				n.stop()
+				must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+				n.start()
+				c.produceMany(topic, 10, 20)
+				c.nodes[3].start()
+				c.ready()
+				c.settledOn(topic, 4, 2, 3)
+				c.produceMany(topic, 20, 30)
+				c.equal(topic, 0, 30, 2, 3, 4)
+				eventually(t, "nothing to be out of its group", func() bool { return len(n.host.failedReplicas()) == 0 })
+			})
 		})
 	}
 }
@@ -137,28 +144,30 @@ func TestLostWhileMoved(t *testing.T) {
 func TestLostReplicaOfADeletedTopic(t *testing.T) {
 	for _, what := range []string{"folder", "votes"} {
 		t.Run(what, func(t *testing.T) {
-			c := newHosts(t, 3)
-			topic := c.createOn("orders", 2) // never replaced
-			c.produceMany(topic, 0, 5)
-			n := c.nodes[1]
-			n.stop()
-			n.takeAway(topic, what)
-			n.start()
-			n.failedWith(topic, 0, ErrLostReplica)
-			c.remove(topic)
-			eventually(t, "the delete record to go", func() bool {
-				_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
-				return !there
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				topic := c.createOn("orders", 2) // never replaced
+				c.produceMany(topic, 0, 5)
+				n := c.nodes[1]
+				n.stop()
+				n.takeAway(topic, what)
+				n.start()
+				n.failedWith(topic, 0, ErrLostReplica)
+				c.remove(topic)
+				eventually(t, "the delete record to go", func() bool {
+					_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
+					return !there
+				})
+				eventually(t, "the replica to be forgotten", func() bool {
+					return len(n.host.failedReplicas()) == 0 && len(n.host.votes.Groups()) == 0
+				})
+				again := c.createOn("orders", 1, 2, 3)
+				c.produceMany(again, 0, 5)
+				c.equal(again, 0, 5, 1, 2, 3)
+				if _, err := n.fs.Stat(n.folder(topic, 0)); err == nil {
+					t.Error("its folder is there")
+				}
 			})
-			eventually(t, "the replica to be forgotten", func() bool {
-				return len(n.host.failedReplicas()) == 0 && len(n.host.votes.Groups()) == 0
-			})
-			again := c.createOn("orders", 1, 2, 3)
-			c.produceMany(again, 0, 5)
-			c.equal(again, 0, 5, 1, 2, 3)
-			if _, err := n.fs.Stat(n.folder(topic, 0)); err == nil {
-				t.Error("its folder is there")
-			}
 		})
 	}
 }
@@ -166,19 +175,21 @@ func TestLostReplicaOfADeletedTopic(t *testing.T) {
 // TestReplacedThoughItRuns: the metadata has the last word. A replica that runs and has
 // nothing wrong with it stops when another one takes its place.
 func TestReplacedThoughItRuns(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produceMany(topic, 0, 10)
-	n := c.nodes[1]
-	n.hasReplica(topic, 0)
-	c.change(&metadata.ReplaceReplicas{Node: 2, NodeIncarnation: n.host.Incarnation(), Lost: []metadata.LostReplica{
-		{Topic: topic.ID, Incarnation: c.incarnation(topic, 2), Successor: 0x77}}})
-	c.produceMany(topic, 10, 20)
-	c.settledOn(topic, 1, 2, 3)
-	c.equal(topic, 0, 20, 1, 2, 3)
-	if c.incarnation(topic, 2) != 0x77 || n.quarantined() != 1 {
-		t.Errorf("node 2 has %x, and %d folders are kept", c.incarnation(topic, 2), n.quarantined())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		n := c.nodes[1]
+		n.hasReplica(topic, 0)
+		c.change(&metadata.ReplaceReplicas{Node: 2, NodeIncarnation: n.host.Incarnation(), Lost: []metadata.LostReplica{
+			{Topic: topic.ID, Incarnation: c.incarnation(topic, 2), Successor: 0x77}}})
+		c.produceMany(topic, 10, 20)
+		c.settledOn(topic, 1, 2, 3)
+		c.equal(topic, 0, 20, 1, 2, 3)
+		if c.incarnation(topic, 2) != 0x77 || n.quarantined() != 1 {
+			t.Errorf("node 2 has %x, and %d folders are kept", c.incarnation(topic, 2), n.quarantined())
+		}
+	})
 }
 
 // TestEveryReplicaHasItsTurn: no folder is forgotten, and no look is for many of them.
@@ -212,62 +223,66 @@ func TestEveryReplicaHasItsTurn(t *testing.T) {
 // TestWhatIsInTheWay: a new replica's place may hold what a crash left half made of it, which
 // goes, or something else, which is kept.
 func TestWhatIsInTheWay(t *testing.T) {
-	c := newHosts(t, 1)
-	n := c.nodes[0]
-	topic := c.createOn("orders", 1)
-	c.produceMany(topic, 0, 1)
-	own, _ := topic.Partitions[0].On(1)
-	manifest, err := vfs.ReadFile(n.fs, n.folder(topic, 0)+"/manifest", 1<<20)
-	must(t, err)
-	other := own
-	other.Incarnation++
-	data := append(make([]byte, 30), 1)
-	for name, row := range map[string]struct {
-		files   map[string][]byte
-		replica metadata.Replica
-		kept    int
-	}{
-		"nothing":                      {nil, own, 0},
-		"a folder":                     {map[string][]byte{}, own, 0},
-		"no manifest, an empty log":    {map[string][]byte{"/00000000000000000000.log": make([]byte, 4096)}, own, 0},
-		"no manifest, and records":     {map[string][]byte{"/00000000000000000000.log": data}, own, 1},
-		"this very replica":            {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": nil}, own, 0},
-		"this very replica, damaged":   {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": data}, own, 1},
-		"another replica":              {map[string][]byte{"/manifest": manifest}, other, 1},
-		"a manifest that nobody reads": {map[string][]byte{"/manifest": data}, own, 1},
-	} {
-		before := n.quarantined()
-		place := assignment{topic: &metadata.Topic{Name: "orders", ID: topic.ID}, partition: 7, replica: row.replica}
-		folder := n.folder(topic, 7)
-		if row.files != nil {
-			must(t, n.fs.MkdirAll(folder))
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		n := c.nodes[0]
+		topic := c.createOn("orders", 1)
+		c.produceMany(topic, 0, 1)
+		own, _ := topic.Partitions[0].On(1)
+		manifest, err := vfs.ReadFile(n.fs, n.folder(topic, 0)+"/manifest", 1<<20)
+		must(t, err)
+		other := own
+		other.Incarnation++
+		data := append(make([]byte, 30), 1)
+		for name, row := range map[string]struct {
+			files   map[string][]byte
+			replica metadata.Replica
+			kept    int
+		}{
+			"nothing":                      {nil, own, 0},
+			"a folder":                     {map[string][]byte{}, own, 0},
+			"no manifest, an empty log":    {map[string][]byte{"/00000000000000000000.log": make([]byte, 4096)}, own, 0},
+			"no manifest, and records":     {map[string][]byte{"/00000000000000000000.log": data}, own, 1},
+			"this very replica":            {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": nil}, own, 0},
+			"this very replica, damaged":   {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": data}, own, 1},
+			"another replica":              {map[string][]byte{"/manifest": manifest}, other, 1},
+			"a manifest that nobody reads": {map[string][]byte{"/manifest": data}, own, 1},
+		} {
+			before := n.quarantined()
+			place := assignment{topic: &metadata.Topic{Name: "orders", ID: topic.ID}, partition: 7, replica: row.replica}
+			folder := n.folder(topic, 7)
+			if row.files != nil {
+				must(t, n.fs.MkdirAll(folder))
+			}
+			for file, content := range row.files {
+				must(t, vfs.WriteFile(n.fs, folder+file, content))
+			}
+			must(t, n.host.clearPlace(place))
+			if _, err := n.fs.Stat(folder); err == nil {
+				t.Errorf("%s: it is still there", name)
+			}
+			if kept := n.quarantined() - before; kept != row.kept {
+				t.Errorf("%s: %d folders are kept, want %d", name, kept, row.kept)
+			}
 		}
-		for file, content := range row.files {
-			must(t, vfs.WriteFile(n.fs, folder+file, content))
-		}
-		must(t, n.host.clearPlace(place))
-		if _, err := n.fs.Stat(folder); err == nil {
-			t.Errorf("%s: it is still there", name)
-		}
-		if kept := n.quarantined() - before; kept != row.kept {
-			t.Errorf("%s: %d folders are kept, want %d", name, kept, row.kept)
-		}
-	}
+	})
 }
 
 // TestUnreadableFolderIsKept: a folder without a manifest has a segment that the disk cannot
 // read. That is no empty one.
 func TestUnreadableFolderIsKept(t *testing.T) {
-	c := newHosts(t, 1)
-	n := c.nodes[0]
-	topic := c.createOn("orders", 1)
-	place := assignment{topic: &metadata.Topic{Name: "orders", ID: topic.ID}, partition: 7}
-	folder := n.folder(topic, 7)
-	must(t, n.fs.MkdirAll(folder))
-	must(t, vfs.WriteFile(n.fs, folder+"/00000000000000000000.log", append(make([]byte, 30), 1)))
-	n.fs.Inject(crashfs.Fault{Op: crashfs.OpRead, PathContains: "/7-", Err: syscall.EIO, Repeat: true})
-	must(t, n.host.clearPlace(place))
-	if n.quarantined() != 1 {
-		t.Error("it was removed")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		n := c.nodes[0]
+		topic := c.createOn("orders", 1)
+		place := assignment{topic: &metadata.Topic{Name: "orders", ID: topic.ID}, partition: 7}
+		folder := n.folder(topic, 7)
+		must(t, n.fs.MkdirAll(folder))
+		must(t, vfs.WriteFile(n.fs, folder+"/00000000000000000000.log", append(make([]byte, 30), 1)))
+		n.fs.Inject(crashfs.Fault{Op: crashfs.OpRead, PathContains: "/7-", Err: syscall.EIO, Repeat: true})
+		must(t, n.host.clearPlace(place))
+		if n.quarantined() != 1 {
+			t.Error("it was removed")
+		}
+	})
 }

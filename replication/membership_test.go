@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -177,34 +178,36 @@ func (c *hosts) holds(topic *metadata.Topic, node metadata.NodeID, count uint64)
 // that leave. Everything acknowledged is on the new ones, and nothing on the old ones; it
 // goes on after all of them have started again.
 func TestMovePartition(t *testing.T) {
-	c := newHosts(t, 5)
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produce(topic, 0, 0)
-	for v := range uint64(50) {
-		c.produce(topic, 0, v+1)
-	}
-	c.reassign(topic, 4, 5, 3)
-	c.produceMany(topic, 51, 60)
-	c.settledOn(topic, 4, 5, 3)
-	c.produceMany(topic, 60, 70)
-	for _, node := range []metadata.NodeID{3, 4, 5} {
-		c.holds(topic, node, 70)
-	}
-	for _, n := range c.nodes {
-		n.stop()
-	}
-	for _, n := range c.nodes {
-		n.start()
-	}
-	c.ready()
-	c.produceMany(topic, 70, 75)
-	c.settledOn(topic, 4, 5, 3)
-	c.reassign(topic, 1, 2, 3) // a node that had it before gets it again, as another replica
-	c.settledOn(topic, 1, 2, 3)
-	c.produceMany(topic, 75, 80)
-	for _, node := range []metadata.NodeID{1, 2, 3} {
-		c.holds(topic, node, 80)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 5)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produce(topic, 0, 0)
+		for v := range uint64(50) {
+			c.produce(topic, 0, v+1)
+		}
+		c.reassign(topic, 4, 5, 3)
+		c.produceMany(topic, 51, 60)
+		c.settledOn(topic, 4, 5, 3)
+		c.produceMany(topic, 60, 70)
+		for _, node := range []metadata.NodeID{3, 4, 5} {
+			c.holds(topic, node, 70)
+		}
+		for _, n := range c.nodes {
+			n.stop()
+		}
+		for _, n := range c.nodes {
+			n.start()
+		}
+		c.ready()
+		c.produceMany(topic, 70, 75)
+		c.settledOn(topic, 4, 5, 3)
+		c.reassign(topic, 1, 2, 3) // a node that had it before gets it again, as another replica
+		c.settledOn(topic, 1, 2, 3)
+		c.produceMany(topic, 75, 80)
+		for _, node := range []metadata.NodeID{1, 2, 3} {
+			c.holds(topic, node, 80)
+		}
+	})
 }
 
 // produceMany appends values [from, to), each at its own offset.
@@ -220,138 +223,150 @@ func (c *hosts) produceMany(topic *metadata.Topic, from, to uint64) {
 // TestRaiseReplicationFactor: a partition of one replica gets three, and outlives its
 // first broker.
 func TestRaiseReplicationFactor(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 1)
-	c.produceMany(topic, 0, 20)
-	c.reassign(topic, 1, 2, 3)
-	c.settledOn(topic, 1, 2, 3)
-	for _, node := range []metadata.NodeID{2, 3} {
-		c.holds(topic, node, 20)
-	}
-	c.nodes[0].stop()
-	c.produceMany(topic, 20, 25)
-	c.nodes[0].start()
-	c.ready()
-	c.reassign(topic, 2)
-	c.settledOn(topic, 2)
-	c.produceMany(topic, 25, 30)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1)
+		c.produceMany(topic, 0, 20)
+		c.reassign(topic, 1, 2, 3)
+		c.settledOn(topic, 1, 2, 3)
+		for _, node := range []metadata.NodeID{2, 3} {
+			c.holds(topic, node, 20)
+		}
+		c.nodes[0].stop()
+		c.produceMany(topic, 20, 25)
+		c.nodes[0].start()
+		c.ready()
+		c.reassign(topic, 2)
+		c.settledOn(topic, 2)
+		c.produceMany(topic, 25, 30)
+	})
 }
 
 // TestMoveWaitsAndIsCancelled: while the new replica's node is down nobody leaves, and the
 // move can be taken back.
 func TestMoveWaitsAndIsCancelled(t *testing.T) {
-	c := newHosts(t, 4)
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produceMany(topic, 0, 10)
-	c.nodes[3].stop()
-	c.reassign(topic, 2, 3, 4)
-	c.produceMany(topic, 10, 20)
-	for _, n := range c.nodes[:3] {
-		p, ok := n.host.Partition(topic.ID, 0)
-		if !ok || len(p.current().raft.GetConfiguration().Configuration().Servers) != 3 {
-			t.Errorf("node %d: the group has changed while the new node is down", n.id)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 4)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		c.nodes[3].stop()
+		c.reassign(topic, 2, 3, 4)
+		c.produceMany(topic, 10, 20)
+		for _, n := range c.nodes[:3] {
+			p, ok := n.host.Partition(topic.ID, 0)
+			if !ok || len(p.current().raft.GetConfiguration().Configuration().Servers) != 3 {
+				t.Errorf("node %d: the group has changed while the new node is down", n.id)
+			}
 		}
-	}
-	c.reassign(topic)
-	c.settledOn(topic, 2, 3, 1)
-	c.nodes[3].start()
-	c.ready()
-	c.settledOn(topic, 2, 3, 1)
-	c.produceMany(topic, 20, 30)
+		c.reassign(topic)
+		c.settledOn(topic, 2, 3, 1)
+		c.nodes[3].start()
+		c.ready()
+		c.settledOn(topic, 2, 3, 1)
+		c.produceMany(topic, 20, 30)
+	})
 }
 
 // TestMoveSurvivesCrashes: every node crashes once while partitions move, the last thing
 // it wrote without a sync lost; nothing acknowledged is.
 func TestMoveSurvivesCrashes(t *testing.T) {
-	c := newHosts(t, 4)
-	topic := c.createOn("orders", 1, 2, 3)
-	next := uint64(0)
-	produce := func() { c.produceMany(topic, next, next+5); next += 5 }
-	produce()
-	for i, victim := range c.nodes {
-		target := []metadata.NodeID{2, 3, 4}
-		if i%2 == 1 {
-			target = []metadata.NodeID{1, 2, 3}
-		}
-		c.reassign(topic, target...)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 4)
+		topic := c.createOn("orders", 1, 2, 3)
+		next := uint64(0)
+		produce := func() { c.produceMany(topic, next, next+5); next += 5 }
 		produce()
-		victim.fs.Crash(crashfs.CrashOptions{})
-		victim.stop()
-		produce()
-		victim.start()
-		c.ready()
-		c.settledOn(topic, target...)
-		for _, node := range target {
-			c.holds(topic, node, next)
+		for i, victim := range c.nodes {
+			target := []metadata.NodeID{2, 3, 4}
+			if i%2 == 1 {
+				target = []metadata.NodeID{1, 2, 3}
+			}
+			c.reassign(topic, target...)
+			produce()
+			victim.fs.Crash(crashfs.CrashOptions{})
+			victim.stop()
+			produce()
+			victim.start()
+			c.ready()
+			c.settledOn(topic, target...)
+			for _, node := range target {
+				c.holds(topic, node, next)
+			}
 		}
-	}
+	})
 }
 
 // TestMoveOfATrimmedLog: a new replica of a log of which the beginning is gone is seeded.
 func TestMoveOfATrimmedLog(t *testing.T) {
-	c := newHosts(t, 4)
-	c.policy = func(*metadata.Topic) Policy {
-		return Policy{SegmentBytes: 4 << 10, Delete: true, Retention: log.Retention{Age: -1, Bytes: 8 << 10}}
-	}
-	c.retentionInterval, c.retentionWait = 10*time.Millisecond, 50*time.Millisecond
-	for _, n := range c.nodes {
-		n.stop()
-		n.start()
-	}
-	c.ready()
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produceMany(topic, 0, 300)
-	eventually(t, "the log to be trimmed", func() bool { return c.leader(topic, 0).Log().FirstIndex() > 100 })
-	c.reassign(topic, 4, 2, 3)
-	c.settledOn(topic, 4, 2, 3)
-	c.holds(topic, 4, 300)
-	if p, _ := c.nodes[3].host.Partition(topic.ID, 0); p.Log().FirstIndex() <= 100 {
-		t.Errorf("the new replica's log begins at %d", p.Log().FirstIndex())
-	}
-	c.produceMany(topic, 300, 310)
-	c.nodes[3].stop()
-	c.nodes[3].start()
-	c.ready()
-	c.holds(topic, 4, 310)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 4)
+		c.policy = func(*metadata.Topic) Policy {
+			return Policy{SegmentBytes: 4 << 10, Delete: true, Retention: log.Retention{Age: -1, Bytes: 8 << 10}}
+		}
+		c.retentionInterval, c.retentionWait = 10*time.Millisecond, 50*time.Millisecond
+		for _, n := range c.nodes {
+			n.stop()
+			n.start()
+		}
+		c.ready()
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 300)
+		eventually(t, "the log to be trimmed", func() bool { return c.leader(topic, 0).Log().FirstIndex() > 100 })
+		c.reassign(topic, 4, 2, 3)
+		c.settledOn(topic, 4, 2, 3)
+		c.holds(topic, 4, 300)
+		if p, _ := c.nodes[3].host.Partition(topic.ID, 0); p.Log().FirstIndex() <= 100 {
+			t.Errorf("the new replica's log begins at %d", p.Log().FirstIndex())
+		}
+		c.produceMany(topic, 300, 310)
+		c.nodes[3].stop()
+		c.nodes[3].start()
+		c.ready()
+		c.holds(topic, 4, 310)
+	})
 }
 
 // TestMovedAwayIsStillKnown: a node that has removed its replica still tells who leads the
 // partition. Its leader may have said so before the removal, and does not say it again.
 func TestMovedAwayIsStillKnown(t *testing.T) {
-	c := newHosts(t, 2)
-	topic := c.createOn("t", 1)
-	c.produce(topic, 0, 1)
-	c.reassign(topic, 2)
-	c.settledOn(topic, 2)
-	first := c.nodes[0].host
-	knows := func() bool {
-		info, known := first.Leader(topic.ID, 0)
-		return known && info.Node == 2
-	}
-	eventually(t, "the first to know the leader", knows)
-	first.forget(transport.GroupID{Topic: topic.ID}) // as the removal of the folder does
-	if !knows() {
-		t.Error("it has forgotten the leader")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 2)
+		topic := c.createOn("t", 1)
+		c.produce(topic, 0, 1)
+		c.reassign(topic, 2)
+		c.settledOn(topic, 2)
+		first := c.nodes[0].host
+		knows := func() bool {
+			info, known := first.Leader(topic.ID, 0)
+			return known && info.Node == 2
+		}
+		eventually(t, "the first to know the leader", knows)
+		first.forget(transport.GroupID{Topic: topic.ID}) // as the removal of the folder does
+		if !knows() {
+			t.Error("it has forgotten the leader")
+		}
+	})
 }
 
 // TestVoteForANewcomer: a replica that was away while another took a place in its group does not
 // know that one, and must vote for it all the same when the third is gone.
 func TestVoteForANewcomer(t *testing.T) {
-	c := newHosts(t, 4)
-	topic := c.createOn("orders", 1, 2, 3)
-	c.produceMany(topic, 0, 5)
-	for _, n := range c.nodes[:3] {
-		c.holds(topic, n.id, 5)
-	}
-	c.nodes[0].stop()
-	c.produceMany(topic, 5, 10)
-	c.reassign(topic, 1, 3, 4)
-	c.settledOn(topic, 1, 3, 4)
-	c.produceMany(topic, 10, 15)
-	c.holds(topic, 4, 15)
-	c.nodes[2].stop()
-	c.nodes[0].start()
-	c.produceMany(topic, 15, 20)
-	c.equal(topic, 0, 20, 1, 4)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 4)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 5)
+		for _, n := range c.nodes[:3] {
+			c.holds(topic, n.id, 5)
+		}
+		c.nodes[0].stop()
+		c.produceMany(topic, 5, 10)
+		c.reassign(topic, 1, 3, 4)
+		c.settledOn(topic, 1, 3, 4)
+		c.produceMany(topic, 10, 15)
+		c.holds(topic, 4, 15)
+		c.nodes[2].stop()
+		c.nodes[0].start()
+		c.produceMany(topic, 15, 20)
+		c.equal(topic, 0, 20, 1, 4)
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -198,24 +199,26 @@ func TestFailStop(t *testing.T) {
 // TestMetaStoreFailureStopsTheNode: the node stops, without a panic, and its
 // voice in the group is silenced.
 func TestMetaStoreFailureStopsTheNode(t *testing.T) {
-	net := newMetaNet(t)
-	nodes := net.founders(3)
-	for _, n := range nodes {
-		n.start()
-	}
-	net.settled()
-	victim := net.leader()
-	broken := errors.New("input/output error")
-	victim.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Err: broken})
-	for _, n := range nodes {
-		if n != victim {
-			n.create(fmt.Sprint("t", n.id))
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founders(3)
+		for _, n := range nodes {
+			n.start()
 		}
-	}
-	eventually(t, "the node to stop", func() bool { return errors.Is(victim.fatalError(), broken) })
-	victim.kill().start()
-	net.settled()
-	net.sameState()
+		net.settled()
+		victim := net.leader()
+		broken := errors.New("input/output error")
+		victim.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Err: broken})
+		for _, n := range nodes {
+			if n != victim {
+				n.create(fmt.Sprint("t", n.id))
+			}
+		}
+		eventually(t, "the node to stop", func() bool { return errors.Is(victim.fatalError(), broken) })
+		victim.kill().start()
+		net.settled()
+		net.sameState()
+	})
 }
 
 // TestMetaGroupOnRealFiles runs a single node on raft-boltdb and the machine's own

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -55,7 +56,7 @@ func (net *metaNet) replacedIn(old *metaNode) (next *metaNode, took time.Duratio
 // TestMetaLeaderWithHungDiskIsReplaced (D15): by heartbeats alone it would lead for
 // ever, and no change of the metadata would be made in the whole cluster.
 func TestMetaLeaderWithHungDiskIsReplaced(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		net, old, others := longMetaTrio(t)
 		term := old.group.current().raft.CurrentTerm()
 		release, began := old.hang(), time.Now()
@@ -108,7 +109,7 @@ func TestMetaLeaderWithHungDiskIsReplaced(t *testing.T) {
 // TestHungMetaLeaderWaitsForVoters: while no majority of the others is there, nobody
 // could lead instead. It gives up when they are.
 func TestHungMetaLeaderWaitsForVoters(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		net, old, others := longMetaTrio(t)
 		host := func(n *metaNode) string { return transporttest.Host(n.address) }
 		net.network.Isolate(host(others[1]), host(old), host(others[0]))
@@ -132,7 +133,7 @@ func TestHungMetaLeaderWaitsForVoters(t *testing.T) {
 
 // TestMetaSuccessors: when the first voter that is asked fails, the next one is.
 func TestMetaSuccessors(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		net, old, others := longMetaTrio(t)
 		in := old.group.current()
 		eventually(t, "both followers to have acknowledged everything", func() bool {
@@ -164,7 +165,7 @@ func TestMetaSuccessors(t *testing.T) {
 
 // TestHungMetaStore: both calls that store entries are watched, whatever the files.
 func TestHungMetaStore(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		hung := 0
 		s := &failStop{MetaStores: slowStores{}, watch: newStoreWatch(nil, func() uint64 { return 0 }, func() { hung++ })}
 		must(t, s.StoreLog(&raft.Log{}))

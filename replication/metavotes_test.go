@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -149,79 +150,83 @@ func (net *metaNet) votesAre(what string, wanted func([]metadata.NodeID) bool) {
 // catalogue, its metadata). At two, and before the last but one is stopped, the cluster
 // goes on without the other.
 func TestMetaGrowsAndShrinks(t *testing.T) {
-	net := newMetaNet(t)
-	first := net.add(1).start()
-	first.serves()
-	first.create("one")
-	second := net.add(2, first.address).start()
-	second.serves()
-	net.votes(1)
-	second.stop()
-	first.create("without-the-second")
-	second.start()
-	third := net.add(3, second.address).start() // it knows the follower alone
-	third.serves()
-	net.votes(1, 2, 3)
-	first.kill()
-	second.create("without-the-first")
-	first.start()
-	first.serves()
-	leave := func(gone, rest *metaNode) {
-		t.Helper()
-		_, err := rest.change(&metadata.DrainBroker{Node: gone.id, Drained: true})
-		must(t, err)
-		if len(rest.group.current().raft.GetConfiguration().Configuration().Servers) == 2 {
-			net.votes(rest.id)
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		first := net.add(1).start()
+		first.serves()
+		first.create("one")
+		second := net.add(2, first.address).start()
+		second.serves()
+		net.votes(1)
+		second.stop()
+		first.create("without-the-second")
+		second.start()
+		third := net.add(3, second.address).start() // it knows the follower alone
+		third.serves()
+		net.votes(1, 2, 3)
+		first.kill()
+		second.create("without-the-first")
+		first.start()
+		first.serves()
+		leave := func(gone, rest *metaNode) {
+			t.Helper()
+			_, err := rest.change(&metadata.DrainBroker{Node: gone.id, Drained: true})
+			must(t, err)
+			if len(rest.group.current().raft.GetConfiguration().Configuration().Servers) == 2 {
+				net.votes(rest.id)
+			}
+			incarnation := gone.node.Incarnation()
+			gone.stop()
+			_, err = rest.change(&metadata.UnregisterBroker{Node: gone.id, Incarnation: incarnation})
+			must(t, err)
 		}
-		incarnation := gone.node.Incarnation()
-		gone.stop()
-		_, err = rest.change(&metadata.UnregisterBroker{Node: gone.id, Incarnation: incarnation})
-		must(t, err)
-	}
-	// The topics were made with replicas on their creators.
-	third.serves() // it may not have heard of the last one yet
-	for _, name := range []string{"one", "without-the-second", "without-the-first"} {
-		topic, _ := third.group.View().TopicNamed(name)
-		_, err := third.change(&metadata.DeleteTopic{ID: topic.ID})
-		must(t, err)
-	}
-	leave(first, third)
-	net.votes(2, 3)
-	leave(second, third)
-	net.votes(3)
-	third.create("alone")
+		// The topics were made with replicas on their creators.
+		third.serves() // it may not have heard of the last one yet
+		for _, name := range []string{"one", "without-the-second", "without-the-first"} {
+			topic, _ := third.group.View().TopicNamed(name)
+			_, err := third.change(&metadata.DeleteTopic{ID: topic.ID})
+			must(t, err)
+		}
+		leave(first, third)
+		net.votes(2, 3)
+		leave(second, third)
+		net.votes(3)
+		third.create("alone")
+	})
 }
 
 // TestMetaVoteOfTheDead: with five voters and a sixth member, one voter dies for good.
 // Its vote goes to the other, so that two more may die. Who is slow on a busy machine may
 // lose its vote too: nothing is said of who the voters are.
 func TestMetaVoteOfTheDead(t *testing.T) {
-	net := newMetaNet(t)
-	net.patience = time.Second
-	nodes := net.founders(5)
-	for _, n := range nodes {
-		n.start()
-	}
-	nodes = append(nodes, net.add(6, nodes[0].address).start())
-	for _, n := range nodes {
-		n.serves()
-	}
-	var voters []metadata.NodeID
-	five := func(got []metadata.NodeID) bool { voters = got; return len(got) == maxVoters }
-	net.votesAre("five voters", five)
-	dead := voters[4]
-	nodes[dead-1].kill()
-	net.votesAre("five that live", func(got []metadata.NodeID) bool { return five(got) && !slices.Contains(got, dead) })
-	nodes[voters[0]-1].kill()
-	nodes[voters[1]-1].kill()
-	nodes[voters[2]-1].create("still")
-	for _, n := range nodes {
-		if n.group == nil {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		net.patience = time.Second
+		nodes := net.founders(5)
+		for _, n := range nodes {
 			n.start()
 		}
-		n.serves()
-	}
-	net.sameState()
+		nodes = append(nodes, net.add(6, nodes[0].address).start())
+		for _, n := range nodes {
+			n.serves()
+		}
+		var voters []metadata.NodeID
+		five := func(got []metadata.NodeID) bool { voters = got; return len(got) == maxVoters }
+		net.votesAre("five voters", five)
+		dead := voters[4]
+		nodes[dead-1].kill()
+		net.votesAre("five that live", func(got []metadata.NodeID) bool { return five(got) && !slices.Contains(got, dead) })
+		nodes[voters[0]-1].kill()
+		nodes[voters[1]-1].kill()
+		nodes[voters[2]-1].create("still")
+		for _, n := range nodes {
+			if n.group == nil {
+				n.start()
+			}
+			n.serves()
+		}
+		net.sameState()
+	})
 }
 
 // TestMetaDrainedLeaderOfTwo: of two voters the one that leads is drained, while the cluster
@@ -256,21 +261,23 @@ func TestMetaDrainedLeaderOfTwo(t *testing.T) {
 // TestMetaHoldsChanges: while a leader hands over, no change enters its log, or the
 // successor would miss it and lose the election; it is made by whoever leads after that.
 func TestMetaHoldsChanges(t *testing.T) {
-	n := newMetaNet(t).add(1).start()
-	n.serves()
-	n.group.holding.Store(true)
-	done := make(chan error, 1)
-	last := n.group.current().raft.LastIndex()
-	go func() {
-		_, err := n.change(&metadata.AllocateProducerIDs{Node: 1, Count: 10})
-		done <- err
-	}()
-	for range 50 {
-		pause()
-	}
-	if now := n.group.current().raft.LastIndex(); now != last {
-		t.Errorf("the log has grown from %d to %d", last, now)
-	}
-	n.group.holding.Store(false)
-	must(t, <-done)
+	synctest.Test(t, func(t *testing.T) {
+		n := newMetaNet(t).add(1).start()
+		n.serves()
+		n.group.holding.Store(true)
+		done := make(chan error, 1)
+		last := n.group.current().raft.LastIndex()
+		go func() {
+			_, err := n.change(&metadata.AllocateProducerIDs{Node: 1, Count: 10})
+			done <- err
+		}()
+		for range 50 {
+			pause()
+		}
+		if now := n.group.current().raft.LastIndex(); now != last {
+			t.Errorf("the log has grown from %d to %d", last, now)
+		}
+		n.group.holding.Store(false)
+		must(t, <-done)
+	})
 }

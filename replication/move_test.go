@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -122,76 +123,80 @@ func TestMoveLeader(t *testing.T) {
 // TestMoveLeaderRefused: what cannot take over is not tried, or the leader goes on
 // (M8 of the fault catalogue).
 func TestMoveLeaderRefused(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.create("orders", 1)
-	c.inSync(topic, 0)
-	eventually(t, "the first to lead", func() bool { return c.nodes[1].move(topic, 0, 1) == nil })
-	c.inSync(topic, 0)
-	value := uint64(0)
-	refused := func(what string, wanted ...error) {
-		t.Helper()
-		for _, asked := range c.nodes[:2] { // the leader itself, and another
-			eventually(t, "the refusal of "+what, func() bool { // a busy machine may hold an election in between
-				err := asked.move(topic, 0, 3)
-				if err == nil {
-					t.Fatalf("%s leads at the request of node %d", what, asked.id)
-				}
-				return len(wanted) == 0 || slices.ContainsFunc(wanted, func(want error) bool { return errors.Is(err, want) })
-			})
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.create("orders", 1)
+		c.inSync(topic, 0)
+		eventually(t, "the first to lead", func() bool { return c.nodes[1].move(topic, 0, 1) == nil })
+		c.inSync(topic, 0)
+		value := uint64(0)
+		refused := func(what string, wanted ...error) {
+			t.Helper()
+			for _, asked := range c.nodes[:2] { // the leader itself, and another
+				eventually(t, "the refusal of "+what, func() bool { // a busy machine may hold an election in between
+					err := asked.move(topic, 0, 3)
+					if err == nil {
+						t.Fatalf("%s leads at the request of node %d", what, asked.id)
+					}
+					return len(wanted) == 0 || slices.ContainsFunc(wanted, func(want error) bool { return errors.Is(err, want) })
+				})
+			}
+			c.produce(topic, 0, value)
+			value++
 		}
+		if err := c.nodes[1].move(topic, 0, 7); !errors.Is(err, ErrNotInSync) {
+			t.Errorf("a node without a replica: %v", err)
+		}
+		release := make(chan struct{})
+		free := sync.OnceFunc(func() { close(release) })
+		defer free() // or a failed test waits for its disk
+		c.nodes[2].fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "/orders/", Repeat: true, Do: func() { <-release }})
 		c.produce(topic, 0, value)
 		value++
-	}
-	if err := c.nodes[1].move(topic, 0, 7); !errors.Is(err, ErrNotInSync) {
-		t.Errorf("a node without a replica: %v", err)
-	}
-	release := make(chan struct{})
-	free := sync.OnceFunc(func() { close(release) })
-	defer free() // or a failed test waits for its disk
-	c.nodes[2].fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "/orders/", Repeat: true, Do: func() { <-release }})
-	c.produce(topic, 0, value)
-	value++
-	refused("a replica that is behind", ErrNoSuccessor, ErrNotInSync) // the latter if its connection was new
-	free()
-	third, _ := c.nodes[2].host.Partition(topic.ID, 0)
-	eventually(t, "the third to catch up", func() bool { return third.Log().HighWatermark() == segment.Offset(value) })
-	c.nodes[2].deaf(transport.MethodRaftHandOver) // never hears it again
-	refused("a replica that does not campaign")
-	c.nodes[2].stop()
-	eventually(t, "the third to be gone", func() bool { return !c.nodes[0].host.Up(3) && !c.nodes[1].host.Up(3) })
-	refused("a node that is down", ErrNotInSync)
-	for _, n := range c.nodes[:2] {
-		if err := n.host.MoveLeader(t.Context(), segment.NewTopicID(), 0, 1); !errors.Is(err, ErrNoLeader) {
-			t.Errorf("an unknown partition: %v", err)
+		refused("a replica that is behind", ErrNoSuccessor, ErrNotInSync) // the latter if its connection was new
+		free()
+		third, _ := c.nodes[2].host.Partition(topic.ID, 0)
+		eventually(t, "the third to catch up", func() bool { return third.Log().HighWatermark() == segment.Offset(value) })
+		c.nodes[2].deaf(transport.MethodRaftHandOver) // never hears it again
+		refused("a replica that does not campaign")
+		c.nodes[2].stop()
+		eventually(t, "the third to be gone", func() bool { return !c.nodes[0].host.Up(3) && !c.nodes[1].host.Up(3) })
+		refused("a node that is down", ErrNotInSync)
+		for _, n := range c.nodes[:2] {
+			if err := n.host.MoveLeader(t.Context(), segment.NewTopicID(), 0, 1); !errors.Is(err, ErrNoLeader) {
+				t.Errorf("an unknown partition: %v", err)
+			}
 		}
-	}
+	})
 }
 
 // TestMoveOneAtATime: while a node hands one leadership over, others wait their turn.
 func TestMoveOneAtATime(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.create("orders", 1)
-	c.inSync(topic, 0)
-	for _, asked := range c.nodes[:2] {
-		eventually(t, "an attempt without an election of its own", func() bool {
-			eventually(t, "the first to lead", func() bool { return c.nodes[1].move(topic, 0, 1) == nil })
-			c.inSync(topic, 0)
-			before := asked.host.LastTerm(topic.ID, 0)
-			c.nodes[0].host.moving <- struct{}{} // another one is on its way
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-			err := asked.host.MoveLeader(ctx, topic.ID, 0, 2)
-			cancel()
-			<-c.nodes[0].host.moving
-			if asked.host.LastTerm(topic.ID, 0) != before {
-				return false // on a busy machine: the move may have been of another leader
-			}
-			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("asked of node %d: %v", asked.id, err)
-			}
-			return true
-		})
-	}
-	eventually(t, "the second to lead", func() bool { return c.nodes[0].move(topic, 0, 2) == nil })
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.create("orders", 1)
+		c.inSync(topic, 0)
+		for _, asked := range c.nodes[:2] {
+			eventually(t, "an attempt without an election of its own", func() bool {
+				eventually(t, "the first to lead", func() bool { return c.nodes[1].move(topic, 0, 1) == nil })
+				c.inSync(topic, 0)
+				before := asked.host.LastTerm(topic.ID, 0)
+				c.nodes[0].host.moving <- struct{}{} // another one is on its way
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				err := asked.host.MoveLeader(ctx, topic.ID, 0, 2)
+				cancel()
+				<-c.nodes[0].host.moving
+				if asked.host.LastTerm(topic.ID, 0) != before {
+					return false // on a busy machine: the move may have been of another leader
+				}
+				if !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("asked of node %d: %v", asked.id, err)
+				}
+				return true
+			})
+		}
+		eventually(t, "the second to lead", func() bool { return c.nodes[0].move(topic, 0, 2) == nil })
+	})
 }
 
 func TestMoveFormat(t *testing.T) {

@@ -3,6 +3,7 @@ package replication
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
@@ -30,14 +31,16 @@ func TestFolderAndVotesNameTheReplica(t *testing.T) {
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			c := newHosts(t, 1)
-			topic := c.create("orders", 1)
-			c.produce(topic, 0, 1)
-			n := c.nodes[0]
-			n.stop()
-			must(t, exchange(n, topic))
-			n.start()
-			n.failedWith(topic, 0, ErrLostReplica)
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 1)
+				topic := c.create("orders", 1)
+				c.produce(topic, 0, 1)
+				n := c.nodes[0]
+				n.stop()
+				must(t, exchange(n, topic))
+				n.start()
+				n.failedWith(topic, 0, ErrLostReplica)
+			})
 		})
 	}
 }
@@ -46,23 +49,25 @@ func TestFolderAndVotesNameTheReplica(t *testing.T) {
 // that this replica exists, hangs on its way to the disk. A vote or an acknowledgement given
 // before would be forgotten with a crash: the replica would be made anew.
 func TestNothingIsSaidBeforeTheReplicaIsRecorded(t *testing.T) {
-	c := newHosts(t, 3)
-	n, release := c.nodes[2], make(chan struct{})
-	goOn := sync.OnceFunc(func() { close(release) })
-	t.Cleanup(goOn)
-	stall := n.fs.Inject(crashfs.Fault{Op: crashfs.OpRename, PathContains: "node.json", Repeat: true, Stall: release})
-	topic := c.create("orders", 1)
-	eventually(t, "the index on its way", func() bool { return stall.Fired() > 0 })
-	c.produce(topic, 0, 1) // the others go on
-	group := transport.GroupID{Topic: topic.ID}
-	eventually(t, "folder and votes of the replica", func() bool { _, made := n.host.votes.Incarnation(group); return made })
-	if _, runs := n.host.Partition(topic.ID, 0); runs {
-		t.Error("the replica runs before it is recorded that it exists")
-	}
-	if candidate, err := n.host.votes.Group(group).Get([]byte("LastVoteCand")); err == nil {
-		t.Errorf("it has voted for %s", candidate)
-	}
-	stall.Remove()
-	goOn()
-	n.hasReplica(topic, 0)
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		n, release := c.nodes[2], make(chan struct{})
+		goOn := sync.OnceFunc(func() { close(release) })
+		t.Cleanup(goOn)
+		stall := n.fs.Inject(crashfs.Fault{Op: crashfs.OpRename, PathContains: "node.json", Repeat: true, Stall: release})
+		topic := c.create("orders", 1)
+		eventually(t, "the index on its way", func() bool { return stall.Fired() > 0 })
+		c.produce(topic, 0, 1) // the others go on
+		group := transport.GroupID{Topic: topic.ID}
+		eventually(t, "folder and votes of the replica", func() bool { _, made := n.host.votes.Incarnation(group); return made })
+		if _, runs := n.host.Partition(topic.ID, 0); runs {
+			t.Error("the replica runs before it is recorded that it exists")
+		}
+		if candidate, err := n.host.votes.Group(group).Get([]byte("LastVoteCand")); err == nil {
+			t.Errorf("it has voted for %s", candidate)
+		}
+		stall.Remove()
+		goOn()
+		n.hasReplica(topic, 0)
+	})
 }

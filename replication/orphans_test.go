@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -193,70 +194,74 @@ func TestCandidateLeftAlone(t *testing.T) {
 // TestLostElectionIsRepeated: the votes for a candidate were lost, and its term deposed
 // the leader. No node is down, and raft's time-outs are far away.
 func TestLostElectionIsRepeated(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.create("events", 1)
-	c.ready()
-	for range 3 { // one may be seen to by what replicas say when they start
-		led, candidate := c.leader(topic, 0), (*Partition)(nil)
-		term := led.Leadership().Term
-		var others []*transport.Facade
-		for _, n := range c.nodes {
-			p, ok := n.host.Partition(topic.ID, 0)
-			if !ok {
-				t.Fatal("no replica")
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.create("events", 1)
+		c.ready()
+		for range 3 { // one may be seen to by what replicas say when they start
+			led, candidate := c.leader(topic, 0), (*Partition)(nil)
+			term := led.Leadership().Term
+			var others []*transport.Facade
+			for _, n := range c.nodes {
+				p, ok := n.host.Partition(topic.ID, 0)
+				if !ok {
+					t.Fatal("no replica")
+				}
+				if p != led && candidate == nil {
+					candidate = p
+					continue
+				}
+				others = append(others, p.current().facade)
 			}
-			if p != led && candidate == nil {
-				candidate = p
-				continue
+			for _, f := range others {
+				f.WithholdVotes(true)
 			}
-			others = append(others, p.current().facade)
+			must(t, candidate.current().facade.Campaign(t.Context()))
+			eventually(t, "the leader is deposed", func() bool { return !led.Leadership().Leader })
+			for _, f := range others {
+				f.WithholdVotes(false)
+			}
+			eventually(t, "another leader", func() bool {
+				info, ok := c.nodes[0].host.Leader(topic.ID, 0)
+				return ok && info.Node != NoLeader && info.Term > term
+			})
 		}
-		for _, f := range others {
-			f.WithholdVotes(true)
-		}
-		must(t, candidate.current().facade.Campaign(t.Context()))
-		eventually(t, "the leader is deposed", func() bool { return !led.Leadership().Leader })
-		for _, f := range others {
-			f.WithholdVotes(false)
-		}
-		eventually(t, "another leader", func() bool {
-			info, ok := c.nodes[0].host.Leader(topic.ID, 0)
-			return ok && info.Node != NoLeader && info.Term > term
-		})
-	}
+	})
 }
 
 // TestLeaderIsBackAtOnce: the process of a broker ended and was started before anybody
 // missed it, or all of them were. What it led has a leader again.
 func TestLeaderIsBackAtOnce(t *testing.T) {
-	for _, all := range []bool{false, true} {
-		c := newHostsWith(t, 3, patientTimings)
-		topic := c.create("events", 3)
-		c.ready()
-		terms := map[int32]segment.Term{}
-		for p := range int32(3) {
-			terms[p] = c.leader(topic, p).Leadership().Term
-		}
-		for _, n := range c.nodes {
-			if all {
+	synctest.Test(t, func(t *testing.T) {
+		for _, all := range []bool{false, true} {
+			c := newHostsWith(t, 3, patientTimings)
+			topic := c.create("events", 3)
+			c.ready()
+			terms := map[int32]segment.Term{}
+			for p := range int32(3) {
+				terms[p] = c.leader(topic, p).Leadership().Term
+			}
+			for _, n := range c.nodes {
+				if all {
+					n.stop()
+				}
+			}
+			for _, n := range c.nodes {
 				n.stop()
+				n.start()
+				if !all {
+					c.ready()
+				}
+			}
+			c.ready()
+			for p := range int32(3) {
+				eventually(t, "a leader of a later term", func() bool {
+					info, ok := c.nodes[0].host.Leader(topic.ID, p)
+					return ok && info.Node != NoLeader && info.Term > terms[p]
+				})
 			}
 		}
-		for _, n := range c.nodes {
-			n.stop()
-			n.start()
-			if !all {
-				c.ready()
-			}
-		}
-		c.ready()
-		for p := range int32(3) {
-			eventually(t, "a leader of a later term", func() bool {
-				info, ok := c.nodes[0].host.Leader(topic.ID, p)
-				return ok && info.Node != NoLeader && info.Term > terms[p]
-			})
-		}
-	}
+	})
 }
 
 // TestSlowDisksHaveTheirTime: who stands in the way of every election that takes longer
@@ -276,22 +281,24 @@ func TestSlowDisksHaveTheirTime(t *testing.T) {
 // TestLeaderThatWasNeverReady: its disk hangs from its first entry on, and nobody hears the
 // request to take over. The others learn that it leads no more.
 func TestLeaderThatWasNeverReady(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.create("events", 1)
-	c.inSync(topic, 0)
-	before := c.leader(topic, 0).Leadership().Term
-	next := c.nodes[c.ledBy(topic, 0)%3]
-	for _, n := range c.nodes {
-		n.host.mux.Handle(transport.MethodRaftHandOver, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
-	}
-	release := stall(t, next.fs, "/topics/")
-	p := partitionOn(t, next, topic)
-	must(t, p.current().facade.Campaign(t.Context()))
-	eventually(t, "a leader whose disk does not hang", func() bool {
-		elected := segment.Term(p.ledIn.Load())
-		return elected > before && c.leader(topic, 0).Leadership().Term > elected
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.create("events", 1)
+		c.inSync(topic, 0)
+		before := c.leader(topic, 0).Leadership().Term
+		next := c.nodes[c.ledBy(topic, 0)%3]
+		for _, n := range c.nodes {
+			n.host.mux.Handle(transport.MethodRaftHandOver, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
+		}
+		release := stall(t, next.fs, "/topics/")
+		p := partitionOn(t, next, topic)
+		must(t, p.current().facade.Campaign(t.Context()))
+		eventually(t, "a leader whose disk does not hang", func() bool {
+			elected := segment.Term(p.ledIn.Load())
+			return elected > before && c.leader(topic, 0).Leadership().Term > elected
+		})
+		release()
 	})
-	release()
 }
 
 // TestTurnsAfterLongWithoutAMajority: to have asked in vain says nothing of how long an election

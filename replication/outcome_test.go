@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -61,14 +62,16 @@ func TestOnlyWhatWasNeverAppendedIsRefusedForGood(t *testing.T) {
 // TestLostLeadershipIsUnknown: the leader's entry reaches the followers, their
 // answers do not reach the leader, and the next leader commits it.
 func TestLostLeadershipIsUnknown(t *testing.T) {
-	g := newTrio(t)
-	eventually(t, "an entry that the next leader has", func() bool {
-		read := loseLeadership(g)
-		g.network.RestoreAll()
-		g.inStep()
-		// It has none if the leader still waited for a lost answer to an earlier request: one at
-		// a time is under way, and the entry was never sent.
-		return len(read) == 1 && read[0] == 77
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrio(t)
+		eventually(t, "an entry that the next leader has", func() bool {
+			read := loseLeadership(g)
+			g.network.RestoreAll()
+			g.inStep()
+			// It has none if the leader still waited for a lost answer to an earlier request: one at
+			// a time is under way, and the entry was never sent.
+			return len(read) == 1 && read[0] == 77
+		})
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,10 +31,12 @@ func TestProduceReplicates(t *testing.T) {
 // TestNewGroupElectsItsPreferredReplica: no time-out is waited for, and ties go
 // to the first replica.
 func TestNewGroupElectsItsPreferredReplica(t *testing.T) {
-	g := newTrio(t)
-	if n := g.leader(); n.id != 1 {
-		t.Errorf("node %d leads a new group; the preferred replica is on node 1", n.id)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrio(t)
+		if n := g.leader(); n.id != 1 {
+			t.Errorf("node %d leads a new group; the preferred replica is on node 1", n.id)
+		}
+	})
 }
 
 // TestTransfersUnderLoad: raft refuses one Apply during a transfer and accepts a
@@ -169,84 +172,90 @@ func TestFollowerReturns(t *testing.T) {
 
 // TestGuardOfATerm: what a coordinator decided in one term is refused in the next.
 func TestGuardOfATerm(t *testing.T) {
-	g := newTimedTrio(t, steadyTimings)
-	n := g.leader()
-	term := n.role().Term
-	ctx, cancel := context.WithTimeout(context.Background(), testWait)
-	defer cancel()
-	if _, err := await(ctx, n.partition.Propose(ctx, batch(-1, -1, -1, 1), Guard{Term: term})); err != nil {
-		t.Errorf("proposal of the leader's own term: %v", err)
-	}
-	_, err := await(ctx, n.partition.Propose(ctx, batch(-1, -1, -1, 2), Guard{Term: term - 1}))
-	var void *VoidError
-	if !errors.As(err, &void) || void.Void.Code != segment.VoidStaleTerm {
-		t.Errorf("proposal of an older term: %v, want a void for the stale term", err)
-	}
-	if got := values(t, n.partition.Log()); len(got) != 1 || got[0] != 1 {
-		t.Errorf("the log holds %v, want only value 1 at offset 0", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		g := newTimedTrio(t, steadyTimings)
+		n := g.leader()
+		term := n.role().Term
+		ctx, cancel := context.WithTimeout(context.Background(), testWait)
+		defer cancel()
+		if _, err := await(ctx, n.partition.Propose(ctx, batch(-1, -1, -1, 1), Guard{Term: term})); err != nil {
+			t.Errorf("proposal of the leader's own term: %v", err)
+		}
+		_, err := await(ctx, n.partition.Propose(ctx, batch(-1, -1, -1, 2), Guard{Term: term - 1}))
+		var void *VoidError
+		if !errors.As(err, &void) || void.Void.Code != segment.VoidStaleTerm {
+			t.Errorf("proposal of an older term: %v, want a void for the stale term", err)
+		}
+		if got := values(t, n.partition.Log()); len(got) != 1 || got[0] != 1 {
+			t.Errorf("the log holds %v, want only value 1 at offset 0", got)
+		}
+	})
 }
 
 // TestDuplicateIsAnsweredAfterItsOriginal: the duplicate's answer names the first
 // copy's offset, and comes through a void that commits after it.
 func TestDuplicateIsAnsweredAfterItsOriginal(t *testing.T) {
-	g := newTimedTrio(t, steadyTimings)
-	n := g.leader()
-	ctx, cancel := context.WithTimeout(context.Background(), testWait)
-	defer cancel()
-	first := n.partition.Propose(ctx, batch(7, 0, 0, 1), Guard{})
-	second := n.partition.Propose(ctx, batch(7, 0, 0, 1), Guard{})
-	gap := n.partition.Propose(ctx, batch(7, 0, 5, 2), Guard{})
-	r2, err := await(ctx, second)
-	must(t, err)
-	select {
-	case <-first.Done():
-	default:
-		t.Error("the duplicate was answered before its original")
-	}
-	r1, err := await(ctx, first)
-	must(t, err)
-	if r1.Base != r2.Base || r1.Duplicate || !r2.Duplicate {
-		t.Errorf("original %+v, duplicate %+v", r1, r2)
-	}
-	_, err = await(ctx, gap)
-	var void *VoidError
-	if !errors.As(err, &void) || void.Void.Code != segment.VoidOutOfOrderSequence {
-		t.Errorf("sequence gap: %v, want a void", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		g := newTimedTrio(t, steadyTimings)
+		n := g.leader()
+		ctx, cancel := context.WithTimeout(context.Background(), testWait)
+		defer cancel()
+		first := n.partition.Propose(ctx, batch(7, 0, 0, 1), Guard{})
+		second := n.partition.Propose(ctx, batch(7, 0, 0, 1), Guard{})
+		gap := n.partition.Propose(ctx, batch(7, 0, 5, 2), Guard{})
+		r2, err := await(ctx, second)
+		must(t, err)
+		select {
+		case <-first.Done():
+		default:
+			t.Error("the duplicate was answered before its original")
+		}
+		r1, err := await(ctx, first)
+		must(t, err)
+		if r1.Base != r2.Base || r1.Duplicate || !r2.Duplicate {
+			t.Errorf("original %+v, duplicate %+v", r1, r2)
+		}
+		_, err = await(ctx, gap)
+		var void *VoidError
+		if !errors.As(err, &void) || void.Void.Code != segment.VoidOutOfOrderSequence {
+			t.Errorf("sequence gap: %v, want a void", err)
+		}
+	})
 }
 
 // TestReadyOnlyAfterTheNoOp: a new leader that cannot commit its no-op does not
 // know what was acknowledged before it, and must not answer reads.
 func TestReadyOnlyAfterTheNoOp(t *testing.T) {
-	g := newTrio(t)
-	old := g.leader()
-	next := g.nodes[int(old.id)%3]
-	release := make(chan struct{})
-	goOn := sync.OnceFunc(func() { close(release) })
-	t.Cleanup(goOn) // before the nodes stop, which waits for their writes
-	var stalls []*crashfs.Injected
-	for _, n := range g.nodes {
-		if n != next { // votes go to another file, entries wait
-			stalls = append(stalls, n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Repeat: true, Stall: release}))
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrio(t)
+		old := g.leader()
+		next := g.nodes[int(old.id)%3]
+		release := make(chan struct{})
+		goOn := sync.OnceFunc(func() { close(release) })
+		t.Cleanup(goOn) // before the nodes stop, which waits for their writes
+		var stalls []*crashfs.Injected
+		for _, n := range g.nodes {
+			if n != next { // votes go to another file, entries wait
+				stalls = append(stalls, n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Repeat: true, Stall: release}))
+			}
 		}
-	}
-	before := old.role().Term
-	eventually(t, "another leader", func() bool {
-		if in := next.partition.current(); in != nil {
-			_ = in.facade.Campaign(t.Context())
+		before := old.role().Term
+		eventually(t, "another leader", func() bool {
+			if in := next.partition.current(); in != nil {
+				_ = in.facade.Campaign(t.Context())
+			}
+			return next.role().Leader
+		})
+		for range 50 {
+			if l := next.role(); l.Ready {
+				t.Fatalf("ready in term %d (before: %d), though nothing of it can be committed", l.Term, before)
+			}
+			pause()
 		}
-		return next.role().Leader
+		for _, s := range stalls {
+			s.Remove()
+		}
+		goOn()
+		g.leader()
 	})
-	for range 50 {
-		if l := next.role(); l.Ready {
-			t.Fatalf("ready in term %d (before: %d), though nothing of it can be committed", l.Term, before)
-		}
-		pause()
-	}
-	for _, s := range stalls {
-		s.Remove()
-	}
-	goOn()
-	g.leader()
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -13,39 +14,41 @@ import (
 // TestQuorum: every node tells the same of the metadata group, also of a member that
 // has stopped.
 func TestQuorum(t *testing.T) {
-	net := newMetaNet(t)
-	nodes := net.founders(3)
-	for _, n := range nodes {
-		n.start()
-	}
-	net.settled()
-	nodes[0].create("a") // so that there is something to hold
-	began := time.Now()
-	for _, n := range nodes {
-		var q Quorum
-		eventually(t, "all to hold everything", func() bool {
-			var err error
-			q, err = n.group.Quorum(t.Context())
-			must(t, err)
-			held := 0
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founders(3)
+		for _, n := range nodes {
+			n.start()
+		}
+		net.settled()
+		nodes[0].create("a") // so that there is something to hold
+		began := time.Now()
+		for _, n := range nodes {
+			var q Quorum
+			eventually(t, "all to hold everything", func() bool {
+				var err error
+				q, err = n.group.Quorum(t.Context())
+				must(t, err)
+				held := 0
+				for _, m := range q.Members {
+					if m.Last == q.Commit {
+						held++
+					}
+				}
+				return held == 3
+			})
+			leader, known := n.group.Leader()
+			if !known || q.Leader != leader || q.Term == 0 || q.Commit == 0 || len(q.Members) != 3 {
+				t.Fatalf("node %d, of leader %d: %+v", n.id, leader, q)
+			}
 			for _, m := range q.Members {
-				if m.Last == q.Commit {
-					held++
+				own := m.Node == q.Leader
+				if !m.Voter || m.Incarnation == 0 || m.CaughtUpAt.Before(began.Add(-time.Hour)) || m.HeardAt.IsZero() != own {
+					t.Errorf("node %d says: %+v", n.id, m)
 				}
 			}
-			return held == 3
-		})
-		leader, known := n.group.Leader()
-		if !known || q.Leader != leader || q.Term == 0 || q.Commit == 0 || len(q.Members) != 3 {
-			t.Fatalf("node %d, of leader %d: %+v", n.id, leader, q)
 		}
-		for _, m := range q.Members {
-			own := m.Node == q.Leader
-			if !m.Voter || m.Incarnation == 0 || m.CaughtUpAt.Before(began.Add(-time.Hour)) || m.HeardAt.IsZero() != own {
-				t.Errorf("node %d says: %+v", n.id, m)
-			}
-		}
-	}
+	})
 }
 
 var goldenQuorum = Quorum{Leader: 2, Term: 7, Commit: 300, Members: []QuorumMember{

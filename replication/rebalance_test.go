@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -28,63 +29,67 @@ func (c *hosts) join() *hostNode {
 // internal topic gets three replicas and each new broker its share, by themselves;
 // everything acknowledged stays, also when the leader dies.
 func TestGrowFromOne(t *testing.T) {
-	c := newHosts(t, 1)
-	c.nodes[0].stop()
-	c.rebalance = Rebalance{Fill: true, InternalFactor: 3, Quiet: 200 * time.Millisecond, Bytes: 1}
-	c.nodes[0].start()
-	c.ready()
-	internal := c.createOn("__internal", 1)
-	var topics []*metadata.Topic
-	for i := range 8 {
-		topics = append(topics, c.createOn(fmt.Sprint("t", i), 1))
-		c.produce(topics[i], 0, 0)
-	}
-	count := uint64(0)
-	produce := func() { c.produce(internal, 0, count); count++ }
-	for range 3 {
-		produce()
-		c.join()
-	}
-	eventually(t, "the internal topic to have three replicas, and all brokers their share", func() bool {
-		produce()
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		c.nodes[0].stop()
+		c.rebalance = Rebalance{Fill: true, InternalFactor: 3, Quiet: 200 * time.Millisecond, Bytes: 1}
+		c.nodes[0].start()
+		c.ready()
+		internal := c.createOn("__internal", 1)
+		var topics []*metadata.Topic
+		for i := range 8 {
+			topics = append(topics, c.createOn(fmt.Sprint("t", i), 1))
+			c.produce(topics[i], 0, 0)
+		}
+		count := uint64(0)
+		produce := func() { c.produce(internal, 0, count); count++ }
+		for range 3 {
+			produce()
+			c.join()
+		}
+		eventually(t, "the internal topic to have three replicas, and all brokers their share", func() bool {
+			produce()
+			view := c.nodes[0].host.Meta().View()
+			now, _ := view.Topic(internal.ID)
+			filled := !slices.ContainsFunc(slices.Collect(view.Brokers()), func(b *metadata.Broker) bool { return !b.Filled })
+			return len(now.Partitions[0].Replicas) == 3 && now.Partitions[0].IsSettled() && filled
+		})
 		view := c.nodes[0].host.Meta().View()
+		for node, count := range view.ReplicaCounts() {
+			if count < 2 || count > 4 { // 11 replicas
+				t.Errorf("broker %d has %d replicas", node, count)
+			}
+		}
+		for _, topic := range topics {
+			if p := c.leader(topic, 0); p.Log().HighWatermark() != 1 {
+				t.Errorf("%s ends at %d", topic.Name, p.Log().HighWatermark())
+			}
+		}
 		now, _ := view.Topic(internal.ID)
-		filled := !slices.ContainsFunc(slices.Collect(view.Brokers()), func(b *metadata.Broker) bool { return !b.Filled })
-		return len(now.Partitions[0].Replicas) == 3 && now.Partitions[0].IsSettled() && filled
+		c.nodes[now.Partitions[0].Replicas[0].Node-1].stop()
+		produce()
+		there := slices.Sorted(maps.Values(values(t, c.leader(internal, 0).Log())))
+		if there = slices.Compact(there); uint64(len(there)) != count {
+			t.Errorf("%d values were acknowledged, %d are there", count, len(there))
+		}
 	})
-	view := c.nodes[0].host.Meta().View()
-	for node, count := range view.ReplicaCounts() {
-		if count < 2 || count > 4 { // 11 replicas
-			t.Errorf("broker %d has %d replicas", node, count)
-		}
-	}
-	for _, topic := range topics {
-		if p := c.leader(topic, 0); p.Log().HighWatermark() != 1 {
-			t.Errorf("%s ends at %d", topic.Name, p.Log().HighWatermark())
-		}
-	}
-	now, _ := view.Topic(internal.ID)
-	c.nodes[now.Partitions[0].Replicas[0].Node-1].stop()
-	produce()
-	there := slices.Sorted(maps.Values(values(t, c.leader(internal, 0).Log())))
-	if there = slices.Compact(there); uint64(len(there)) != count {
-		t.Errorf("%d values were acknowledged, %d are there", count, len(there))
-	}
 }
 
 // TestSizeOfALog: any node learns it, and what it does not learn counts as was said.
 func TestSizeOfALog(t *testing.T) {
-	c := newHosts(t, 2)
-	topic := c.createOn("t", 2)
-	c.produce(topic, 0, 1)
-	want := c.leader(topic, 0).Log().Size()
-	for _, n := range c.nodes {
-		eventually(t, "the size", func() bool { return n.host.sizeOf(t.Context(), transport.GroupID{Topic: topic.ID}, 77) == want })
-	}
-	if got := c.nodes[0].host.sizeOf(t.Context(), transport.GroupID{Topic: segment.NewTopicID()}, 77); got != 77 {
-		t.Errorf("the log of a topic that is not there has %d bytes", got)
-	}
-	if _, err := decodeGroup(make([]byte, groupSize-1)); err == nil {
-		t.Error("a short request was read")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 2)
+		topic := c.createOn("t", 2)
+		c.produce(topic, 0, 1)
+		want := c.leader(topic, 0).Log().Size()
+		for _, n := range c.nodes {
+			eventually(t, "the size", func() bool { return n.host.sizeOf(t.Context(), transport.GroupID{Topic: topic.ID}, 77) == want })
+		}
+		if got := c.nodes[0].host.sizeOf(t.Context(), transport.GroupID{Topic: segment.NewTopicID()}, 77); got != 77 {
+			t.Errorf("the log of a topic that is not there has %d bytes", got)
+		}
+		if _, err := decodeGroup(make([]byte, groupSize-1)); err == nil {
+			t.Error("a short request was read")
+		}
+	})
 }

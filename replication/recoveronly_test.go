@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -12,45 +13,49 @@ import (
 // The other brokers still take its broker for the leader, since they heard of no other; that
 // broker knows better, and the partition can go on.
 func TestRecoverOnlyReplica(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 2)
-	c.produceMany(topic, 0, 20)
-	only, other := c.nodes[1], c.nodes[0]
-	eventually(t, "another broker to know the leader", func() bool {
-		info, known := other.host.Leader(topic.ID, 0)
-		return known && info.Node == 2
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 2)
+		c.produceMany(topic, 0, 20)
+		only, other := c.nodes[1], c.nodes[0]
+		eventually(t, "another broker to know the leader", func() bool {
+			info, known := other.host.Leader(topic.ID, 0)
+			return known && info.Node == 2
+		})
+		only.stop()
+		must(t, only.fs.Remove("/data/votes.log"))
+		only.start()
+		only.failedWith(topic, 0, ErrLostReplica)
+		if info := c.recovered(other, topic, NoLeader); info.Node != 2 {
+			t.Errorf("broker %d leads", info.Node)
+		}
+		c.holds(topic, metadata.NodeID(2), 20)
+		c.produceMany(topic, 20, 25)
 	})
-	only.stop()
-	must(t, only.fs.Remove("/data/votes.log"))
-	only.start()
-	only.failedWith(topic, 0, ErrLostReplica)
-	if info := c.recovered(other, topic, NoLeader); info.Node != 2 {
-		t.Errorf("broker %d leads", info.Node)
-	}
-	c.holds(topic, metadata.NodeID(2), 20)
-	c.produceMany(topic, 20, 25)
 }
 
 // TestNothingToRecover: the only replica has lost its folder. That is said at once, whoever is
 // asked, and no recovery begins that could not end.
 func TestNothingToRecover(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.createOn("orders", 2)
-	c.produceMany(topic, 0, 5)
-	only := c.nodes[1]
-	only.stop()
-	must(t, only.fs.RemoveAll(only.folder(topic, 0)))
-	only.start()
-	only.failedWith(topic, 0, ErrLostReplica)
-	for _, n := range c.nodes {
-		eventually(t, "the refusal", func() bool {
-			_, err := c.recover(n, topic, NoLeader)
-			return errors.Is(err, ErrNoSurvivor)
-		})
-	}
-	if now, _ := only.host.Meta().View().Topic(topic.ID); now.Partitions[0].IsRecovering() {
-		t.Error("a recovery has begun")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 2)
+		c.produceMany(topic, 0, 5)
+		only := c.nodes[1]
+		only.stop()
+		must(t, only.fs.RemoveAll(only.folder(topic, 0)))
+		only.start()
+		only.failedWith(topic, 0, ErrLostReplica)
+		for _, n := range c.nodes {
+			eventually(t, "the refusal", func() bool {
+				_, err := c.recover(n, topic, NoLeader)
+				return errors.Is(err, ErrNoSurvivor)
+			})
+		}
+		if now, _ := only.host.Meta().View().Topic(topic.ID); now.Partitions[0].IsRecovering() {
+			t.Error("a recovery has begun")
+		}
+	})
 }
 
 // TestRecoverFromLostReplica: who names the wrong broker is told which one has a log, and not

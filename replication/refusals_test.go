@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -112,26 +113,28 @@ func TestCallersRefusalCounts(t *testing.T) {
 // TestProposalToAFollowerIsARefusal: a partition that begins to lead between two
 // batches of a new producer must not take the second for the first.
 func TestProposalToAFollowerIsARefusal(t *testing.T) {
-	g := newTimedTrio(t, steadyTimings)
-	p := g.leader().partition
-	lead := p.leadership.Load()
-	p.leadership.Store(&Leadership{})
-	propose := func(sequence int32) error {
-		ctx, cancel := context.WithTimeout(t.Context(), testWait)
-		defer cancel()
-		_, err := await(ctx, p.Propose(ctx, batch(7, 0, sequence, value(7, sequence)), Guard{}))
-		return err
-	}
-	if err := propose(0); !errors.Is(err, ErrNotLeader) {
-		t.Fatalf("proposed to a follower: %v", err)
-	}
-	p.leadership.Store(lead)
-	var void *VoidError
-	if err := propose(1); !errors.As(err, &void) || void.Void.Code != segment.VoidNotLeader {
-		t.Fatalf("the second batch: %v", err)
-	}
-	must(t, propose(0))
-	must(t, propose(1))
+	synctest.Test(t, func(t *testing.T) {
+		g := newTimedTrio(t, steadyTimings)
+		p := g.leader().partition
+		lead := p.leadership.Load()
+		p.leadership.Store(&Leadership{})
+		propose := func(sequence int32) error {
+			ctx, cancel := context.WithTimeout(t.Context(), testWait)
+			defer cancel()
+			_, err := await(ctx, p.Propose(ctx, batch(7, 0, sequence, value(7, sequence)), Guard{}))
+			return err
+		}
+		if err := propose(0); !errors.Is(err, ErrNotLeader) {
+			t.Fatalf("proposed to a follower: %v", err)
+		}
+		p.leadership.Store(lead)
+		var void *VoidError
+		if err := propose(1); !errors.As(err, &void) || void.Void.Code != segment.VoidNotLeader {
+			t.Fatalf("the second batch: %v", err)
+		}
+		must(t, propose(0))
+		must(t, propose(1))
+	})
 }
 
 func TestRefusalOrder(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 // elects its first leader at once, though all do it at the same time, and keeps it for
 // ten minutes in which it is written to.
 func TestSlowSyncsCauseNoElections(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 3, Timings{})
 		for _, n := range c.nodes {
 			n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, Repeat: true, Do: func() { time.Sleep(200 * time.Millisecond) }})
@@ -65,7 +65,7 @@ func (c *hosts) terms(topic *metadata.Topic) (terms []uint64) {
 // TestNewGroupElectsOnce: the preferred replica leads after one election, though its broker is
 // late with making it, and the votes take longer than anybody waits for a peer's word.
 func TestNewGroupElectsOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 3, Timings{})
 		for _, n := range c.nodes {
 			fault := crashfs.Fault{Op: crashfs.OpSync, PathContains: "votes", Repeat: true, Do: func() { time.Sleep(200 * time.Millisecond) }}

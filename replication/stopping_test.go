@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -32,28 +33,30 @@ func (n *hostNode) handOver(topic *metadata.Topic) {
 // nothing in that moment, neither by the balance of another broker nor by one that stops
 // at the same time.
 func TestStoppingBrokerTakesNoLeadership(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.create("orders", 3)
-	for p := range int32(3) {
-		c.inSync(topic, p)
-	}
-	first, second := c.nodes[0], c.nodes[1]
-	first.handOver(topic)
-	eventually(t, "the refusal", func() bool { // a busy machine may hold an election in between
-		err := second.move(topic, 0, first.id)
-		// Nil also from a node that has not heard yet who leads since the hand-over.
-		if err == nil && c.ledBy(topic, 0) == first.id {
-			t.Fatal("a broker that stops took a leadership over")
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.create("orders", 3)
+		for p := range int32(3) {
+			c.inSync(topic, p)
 		}
-		return errors.Is(err, ErrStopping)
+		first, second := c.nodes[0], c.nodes[1]
+		first.handOver(topic)
+		eventually(t, "the refusal", func() bool { // a busy machine may hold an election in between
+			err := second.move(topic, 0, first.id)
+			// Nil also from a node that has not heard yet who leads since the hand-over.
+			if err == nil && c.ledBy(topic, 0) == first.id {
+				t.Fatal("a broker that stops took a leadership over")
+			}
+			return errors.Is(err, ErrStopping)
+		})
+		for p := range int32(3) {
+			c.produce(topic, p, 0)
+		}
+		second.handOver(topic) // the first comes before the third in the order of a partition
+		for p := range int32(3) {
+			eventually(t, "the third to lead", func() bool { return c.ledBy(topic, p) == 3 })
+		}
 	})
-	for p := range int32(3) {
-		c.produce(topic, p, 0)
-	}
-	second.handOver(topic) // the first comes before the third in the order of a partition
-	for p := range int32(3) {
-		eventually(t, "the third to lead", func() bool { return c.ledBy(topic, p) == 3 })
-	}
 }
 
 // TestRetiredReplicaStandsForNoElection: the term would stay on its disk, above that of
@@ -69,27 +72,29 @@ func TestRetiredReplicaStandsForNoElection(t *testing.T) {
 // TestRetiredReplicaIsTheLastChoice: it agrees that a leader is missed, and nobody waits for
 // it to stand.
 func TestRetiredReplicaIsTheLastChoice(t *testing.T) {
-	c := newHosts(t, 3)
-	topic := c.create("orders", 1)
-	c.inSync(topic, 0)
-	var choices []transport.Agreement
-	var voters []raft.ServerID
-	for i, n := range c.nodes {
-		p := partitionOn(t, n, topic)
-		if i == 0 { // the preferred
-			p.retire()
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.create("orders", 1)
+		c.inSync(topic, 0)
+		var choices []transport.Agreement
+		var voters []raft.ServerID
+		for i, n := range c.nodes {
+			p := partitionOn(t, n, topic)
+			if i == 0 { // the preferred
+				p.retire()
+			}
+			st, ok := p.standing()
+			if !ok {
+				t.Fatalf("the replica on node %d does not agree", n.id)
+			}
+			voters = st.voters
+			choices = append(choices, transport.Agreement{Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex})
 		}
-		st, ok := p.standing()
-		if !ok {
-			t.Fatalf("the replica on node %d does not agree", n.id)
+		retired := suspected{standing: standing{voters: voters}, choices: choices}
+		if rank, majority := retired.rank(); rank != 2 || !majority {
+			t.Errorf("it is choice %d of 0 to 2, by a majority: %v", rank, majority)
 		}
-		voters = st.voters
-		choices = append(choices, transport.Agreement{Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex})
-	}
-	retired := suspected{standing: standing{voters: voters}, choices: choices}
-	if rank, majority := retired.rank(); rank != 2 || !majority {
-		t.Errorf("it is choice %d of 0 to 2, by a majority: %v", rank, majority)
-	}
+	})
 }
 
 // TestHandOversTakeTurns: each partition is without a leader for its own election, and a

@@ -54,16 +54,10 @@ func (n *trioNode) append(v uint64) error {
 	return err
 }
 
-// bubble runs a test in virtual time.
-func bubble(t *testing.T, test func(t *testing.T)) {
-	t.Helper()
-	synctest.Test(t, test)
-}
-
 // TestLeaderWithHungDiskIsReplaced (D15): its process is alive, its connections
 // answer pings, and raft's heartbeats would go on for ever.
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		old := g.leader()
 		must(t, old.append(1))
@@ -123,7 +117,7 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 // TestHeartbeatsOfHungLeaderAreWithheld: nobody hears the request to campaign, and the
 // followers find out by themselves.
 func TestHeartbeatsOfHungLeaderAreWithheld(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTrio(t)
 		old := g.leader()
 		for _, n := range g.others(old) {
@@ -143,7 +137,7 @@ func TestHeartbeatsOfHungLeaderAreWithheld(t *testing.T) {
 
 // TestFirstSuccessorFails: the follower that holds most cannot be made to campaign.
 func TestFirstSuccessorFails(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		old := g.leader()
 		must(t, old.append(1))
@@ -183,7 +177,7 @@ func TestLongestFirst(t *testing.T) {
 // TestHungDiskComesBackBeforeTheElection: nobody was elected meanwhile. The term that
 // was given up is over all the same, and the group goes on in a later one.
 func TestHungDiskComesBackBeforeTheElection(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		old := g.leader()
 		term := old.role().Term
@@ -213,7 +207,7 @@ func TestHungDiskComesBackBeforeTheElection(t *testing.T) {
 // TestHungDiskComesBackBehindTheElection: by the time the second follower is asked to
 // campaign, the first leads, and this replica follows it.
 func TestHungDiskComesBackBehindTheElection(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		old := g.leader()
 		must(t, old.append(1))
@@ -242,7 +236,7 @@ func TestHungDiskComesBackBehindTheElection(t *testing.T) {
 
 // TestNobodyElseToLead: giving up would leave the group without any leader.
 func TestNobodyElseToLead(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		old := g.leader()
 		must(t, old.append(1))
@@ -272,7 +266,7 @@ func TestNobodyElseToLead(t *testing.T) {
 // TestFollowerWithHungDisk (D16): the writers go on, and it catches up when the disk
 // is back, with the same leader.
 func TestFollowerWithHungDisk(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
 		leader := g.leader()
 		term := leader.role().Term
@@ -301,7 +295,7 @@ func TestFollowerWithHungDisk(t *testing.T) {
 // TestSlowDiskDoesNotHang: a StoreLogs that writes and syncs again and again may take
 // as long as it likes.
 func TestSlowDiskDoesNotHang(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var steps uint64
 		var hung []time.Time
 		w := newStoreWatch(nil, func() uint64 { return steps }, func() { hung = append(hung, time.Now()) })
@@ -337,7 +331,7 @@ func TestSlowDiskDoesNotHang(t *testing.T) {
 // TestHungDiskIsNamedOnce: many groups hang with their disk. The log names the folder,
 // since when, and the end, once each.
 func TestHungDiskIsNamedOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var logs logBuffer
 		d := &diskState{folder: "/data/topics", logger: slog.New(slog.NewTextHandler(&logs, nil))}
 		var steps atomic.Uint64
@@ -381,7 +375,7 @@ func TestHungDiskIsNamedOnce(t *testing.T) {
 // TestStoppedProcessDoesNotTakeItsDiskForHung: what was under way when a process was
 // stopped, or lost the processor to others, could not return meanwhile.
 func TestStoppedProcessDoesNotTakeItsDiskForHung(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		stuck := 0
 		w := newStoreWatch(nil, func() uint64 { return 1 }, func() { stuck++ })
 		w.begin()

@@ -92,47 +92,51 @@ func TestTransferBehindAHungDisk(t *testing.T) {
 // TestTransferToNobodyIsRefusedAtOnce: a single node must not take longer to stop
 // for each partition that it cannot hand over.
 func TestTransferToNobodyIsRefusedAtOnce(t *testing.T) {
-	g := newTrio(t)
-	p := g.leader().partition
-	down := func(metadata.NodeID) bool { return false }
-	quickest := time.Hour
-	for range 5 { // the machine may be busy once
-		began := time.Now()
-		if err := p.Transfer(t.Context(), NoLeader, down); !errors.Is(err, ErrNoSuccessor) {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrio(t)
+		p := g.leader().partition
+		down := func(metadata.NodeID) bool { return false }
+		quickest := time.Hour
+		for range 5 { // the machine may be busy once
+			began := time.Now()
+			if err := p.Transfer(t.Context(), NoLeader, down); !errors.Is(err, ErrNoSuccessor) {
+				t.Fatal(err)
+			}
+			quickest = min(quickest, time.Since(began))
 		}
-		quickest = min(quickest, time.Since(began))
-	}
-	if quickest >= transferCatchUp {
-		t.Errorf("it takes %v to find nobody", quickest)
-	}
+		if quickest >= transferCatchUp {
+			t.Errorf("it takes %v to find nobody", quickest)
+		}
+	})
 }
 
 // TestFullDiskLeadsNothing: a leader without space has another replica elected at once, and
 // writes go on while its disk is full.
 func TestFullDiskLeadsNothing(t *testing.T) {
-	c := newHostsWith(t, 3, patientTimings)
-	topic := c.create("events", 1)
-	c.produceMany(topic, 0, 20)
-	node := c.ledBy(topic, 0)
-	n := c.nodes[node-1]
-	c.inSync(topic, 0) // and connected: nobody could lead instead
-	in := partitionOn(t, n, topic).current()
-	full := n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Err: vfs.ErrNoSpace, Repeat: true})
-	if _, err := await(t.Context(), c.leader(topic, 0).Propose(t.Context(), batch(-1, -1, -1, 20), Guard{})); err == nil {
-		t.Error("acknowledged without space")
-	}
-	eventually(t, "another leader", func() bool {
-		now := c.ledBy(topic, 0)
-		return now != node && now != NoLeader
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, patientTimings)
+		topic := c.create("events", 1)
+		c.produceMany(topic, 0, 20)
+		node := c.ledBy(topic, 0)
+		n := c.nodes[node-1]
+		c.inSync(topic, 0) // and connected: nobody could lead instead
+		in := partitionOn(t, n, topic).current()
+		full := n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Err: vfs.ErrNoSpace, Repeat: true})
+		if _, err := await(t.Context(), c.leader(topic, 0).Propose(t.Context(), batch(-1, -1, -1, 20), Guard{})); err == nil {
+			t.Error("acknowledged without space")
+		}
+		eventually(t, "another leader", func() bool {
+			now := c.ledBy(topic, 0)
+			return now != node && now != NoLeader
+		})
+		if in.failure.Load() == nil || in.succession == nil {
+			t.Error("the leader did not look for a successor")
+		}
+		if n.logs.has("to campaign: " + transport.ErrGroupClosed.Error()) {
+			t.Error("the leader could not ask for an election")
+		}
+		c.produce(topic, 0, 21)
+		full.Remove()
+		c.inSync(topic, 0)
 	})
-	if in.failure.Load() == nil || in.succession == nil {
-		t.Error("the leader did not look for a successor")
-	}
-	if n.logs.has("to campaign: " + transport.ErrGroupClosed.Error()) {
-		t.Error("the leader could not ask for an election")
-	}
-	c.produce(topic, 0, 21)
-	full.Remove()
-	c.inSync(topic, 0)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/log"
@@ -188,93 +189,97 @@ func TestTrimPowerCutOfAll(t *testing.T) {
 // TestTrimWaitsForMembers: records go at once, their files only when every member of
 // the group has acknowledged them to this leader; then a later check lets them go.
 func TestTrimWaitsForMembers(t *testing.T) {
-	g := newTrioWith(t, 4<<10, steadyTimings)
-	leader := g.leader()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	produce := func(p *Partition) {
-		t.Helper()
-		for v := range uint64(100) {
-			if _, err := await(ctx, p.Propose(ctx, batch(-1, -1, -1, v), Guard{})); err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrioWith(t, 4<<10, steadyTimings)
+		leader := g.leader()
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		produce := func(p *Partition) {
+			t.Helper()
+			for v := range uint64(100) {
+				if _, err := await(ctx, p.Propose(ctx, batch(-1, -1, -1, v), Guard{})); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	p := leader.partition
-	produce(p)
-	away := g.nodes[int(leader.id)%3]
-	g.inStep()
-	held := segment.Index(0)
-	eventually(t, "every member to be known", func() bool {
-		held, _ = p.acknowledged(p.Leadership().Term)
-		return held >= 100
-	})
-	away.stop()
-	produce(p)
-	if through, slowest := p.acknowledged(p.Leadership().Term); through > held+2 || slowest != g.replicaID(away) {
-		t.Errorf("acknowledged through %d by %s, all held %d", through, slowest, held)
-	}
-	if through, _ := p.acknowledged(p.Leadership().Term - 1); through != 0 {
-		t.Errorf("acknowledged through %d in a term that is over", through)
-	}
-	start, err := p.Trim(ctx, 200)
-	if err != nil || start != 200 {
-		t.Fatalf("log start %d, %v", start, err)
-	}
-	g.reclaim()
-	if first := p.Log().FirstIndex(); first == 1 || first > held+3 {
-		t.Errorf("first index %d, all members held %d", first, held)
-	}
-	var waits heldBack
-	policy := Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}
-	produce(p)
-	for range 2 {
-		p.retain(policy, time.Now().Add(time.Hour), &waits)
-	}
-	if waits.partitions != 1 || waits.members[g.replicaID(away)] != 1 {
-		t.Errorf("held back: %+v", waits)
-	}
-	if p.Log().StartOffset() != 200 {
-		t.Errorf("records expired that a member has not acknowledged: log start %d", p.Log().StartOffset())
-	}
-	away.start()
-	eventually(t, "what all members hold now to go", func() bool {
-		n := g.ready()
-		if n == nil {
-			return false
+		p := leader.partition
+		produce(p)
+		away := g.nodes[int(leader.id)%3]
+		g.inStep()
+		held := segment.Index(0)
+		eventually(t, "every member to be known", func() bool {
+			held, _ = p.acknowledged(p.Leadership().Term)
+			return held >= 100
+		})
+		away.stop()
+		produce(p)
+		if through, slowest := p.acknowledged(p.Leadership().Term); through > held+2 || slowest != g.replicaID(away) {
+			t.Errorf("acknowledged through %d by %s, all held %d", through, slowest, held)
 		}
-		n.partition.retain(policy, time.Now().Add(time.Hour), &waits)
+		if through, _ := p.acknowledged(p.Leadership().Term - 1); through != 0 {
+			t.Errorf("acknowledged through %d in a term that is over", through)
+		}
+		start, err := p.Trim(ctx, 200)
+		if err != nil || start != 200 {
+			t.Fatalf("log start %d, %v", start, err)
+		}
 		g.reclaim()
-		for _, p := range g.running() {
-			if p.Log().StartOffset() < 300 || p.Log().FirstIndex() < 300 {
+		if first := p.Log().FirstIndex(); first == 1 || first > held+3 {
+			t.Errorf("first index %d, all members held %d", first, held)
+		}
+		var waits heldBack
+		policy := Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}
+		produce(p)
+		for range 2 {
+			p.retain(policy, time.Now().Add(time.Hour), &waits)
+		}
+		if waits.partitions != 1 || waits.members[g.replicaID(away)] != 1 {
+			t.Errorf("held back: %+v", waits)
+		}
+		if p.Log().StartOffset() != 200 {
+			t.Errorf("records expired that a member has not acknowledged: log start %d", p.Log().StartOffset())
+		}
+		away.start()
+		eventually(t, "what all members hold now to go", func() bool {
+			n := g.ready()
+			if n == nil {
 				return false
 			}
-		}
-		return true
+			n.partition.retain(policy, time.Now().Add(time.Hour), &waits)
+			g.reclaim()
+			for _, p := range g.running() {
+				if p.Log().StartOffset() < 300 || p.Log().FirstIndex() < 300 {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }
 
 // TestTrimOfAnEarlierTerm is refused where it would be appended.
 func TestTrimOfAnEarlierTerm(t *testing.T) {
-	g := newTrio(t)
-	p := g.leader().partition
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	if _, err := await(ctx, p.Propose(ctx, batch(-1, -1, -1, 1), Guard{})); err != nil {
-		t.Fatal(err)
-	}
-	var void *VoidError
-	_, err := await(ctx, p.proposeTrim(ctx, p.Leadership().Term-1, segment.Trim{Start: 1, Through: 1}))
-	if !errors.As(err, &void) || void.Void.Code != segment.VoidStaleTerm || p.Log().StartOffset() != 0 {
-		t.Errorf("%v, log start %d", err, p.Log().StartOffset())
-	}
-	for _, n := range g.nodes {
-		if !n.role().Leader {
-			if _, err := n.partition.Trim(ctx, 1); !errors.Is(err, ErrNotLeader) {
-				t.Errorf("a follower trims: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrio(t)
+		p := g.leader().partition
+		ctx, cancel := context.WithTimeout(t.Context(), testWait)
+		defer cancel()
+		if _, err := await(ctx, p.Propose(ctx, batch(-1, -1, -1, 1), Guard{})); err != nil {
+			t.Fatal(err)
+		}
+		var void *VoidError
+		_, err := await(ctx, p.proposeTrim(ctx, p.Leadership().Term-1, segment.Trim{Start: 1, Through: 1}))
+		if !errors.As(err, &void) || void.Void.Code != segment.VoidStaleTerm || p.Log().StartOffset() != 0 {
+			t.Errorf("%v, log start %d", err, p.Log().StartOffset())
+		}
+		for _, n := range g.nodes {
+			if !n.role().Leader {
+				if _, err := n.partition.Trim(ctx, 1); !errors.Is(err, ErrNotLeader) {
+					t.Errorf("a follower trims: %v", err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestClockWatch: the clock is believed unless it moved by more than an hour against
@@ -323,84 +328,90 @@ func keptForADay(t *testing.T) (*Host, *Partition) {
 
 // TestRetentionRestsAfterAJump of the wall clock, for an hour.
 func TestRetentionRestsAfterAJump(t *testing.T) {
-	host, p := keptForADay(t)
-	wall, since := time.Now(), time.Duration(0)
-	r := newRetainer(host)
-	r.clock = newClockWatch(func() (time.Time, time.Duration) { return wall, since }, time.Time{})
-	r.check()
-	wall = wall.Add(1000 * time.Hour)
-	r.check()
-	wall, since = wall.Add(59*time.Minute), since+59*time.Minute
-	r.check()
-	if p.trimming.Load() != nil || p.Log().StartOffset() != 0 {
-		t.Error("records expired though the clock jumped")
-	}
-	wall, since = wall.Add(time.Minute), since+time.Minute
-	r.check()
-	eventually(t, "the record to expire an hour later", func() bool { return p.Log().StartOffset() == 1 })
+	synctest.Test(t, func(t *testing.T) {
+		host, p := keptForADay(t)
+		wall, since := time.Now(), time.Duration(0)
+		r := newRetainer(host)
+		r.clock = newClockWatch(func() (time.Time, time.Duration) { return wall, since }, time.Time{})
+		r.check()
+		wall = wall.Add(1000 * time.Hour)
+		r.check()
+		wall, since = wall.Add(59*time.Minute), since+59*time.Minute
+		r.check()
+		if p.trimming.Load() != nil || p.Log().StartOffset() != 0 {
+			t.Error("records expired though the clock jumped")
+		}
+		wall, since = wall.Add(time.Minute), since+time.Minute
+		r.check()
+		eventually(t, "the record to expire an hour later", func() bool { return p.Log().StartOffset() == 1 })
+	})
 }
 
 // TestRetentionRestsAfterALongAbsence, which a machine that boots with a clock far ahead seems
 // to have had.
 func TestRetentionRestsAfterALongAbsence(t *testing.T) {
-	host, p := keptForADay(t)
-	wall, since := time.Now().Add(1000*time.Hour), time.Duration(0)
-	r := newRetainer(host)
-	clock := func() (time.Time, time.Duration) { return wall, since }
-	r.clock = newClockWatch(clock, time.Now())
-	r.check()
-	wall, since = wall.Add(30*time.Minute), since+30*time.Minute
-	r.clock = newClockWatch(clock, host.node.Clock()) // started again: that proves nothing
-	if !host.node.Clock().IsZero() {
-		t.Error("a clock is believed that jumped")
-	}
-	r.clock = newClockWatch(clock, time.Now())
-	for range 2 {
+	synctest.Test(t, func(t *testing.T) {
+		host, p := keptForADay(t)
+		wall, since := time.Now().Add(1000*time.Hour), time.Duration(0)
+		r := newRetainer(host)
+		clock := func() (time.Time, time.Duration) { return wall, since }
+		r.clock = newClockWatch(clock, time.Now())
 		r.check()
-		if p.trimming.Load() != nil || p.Log().StartOffset() != 0 {
-			t.Fatalf("a record expired %v after the start", since)
+		wall, since = wall.Add(30*time.Minute), since+30*time.Minute
+		r.clock = newClockWatch(clock, host.node.Clock()) // started again: that proves nothing
+		if !host.node.Clock().IsZero() {
+			t.Error("a clock is believed that jumped")
 		}
-		wall, since = wall.Add(59*time.Minute), since+59*time.Minute
-	}
-	r.check()
-	eventually(t, "the record to expire an hour later", func() bool { return p.Log().StartOffset() == 1 })
+		r.clock = newClockWatch(clock, time.Now())
+		for range 2 {
+			r.check()
+			if p.trimming.Load() != nil || p.Log().StartOffset() != 0 {
+				t.Fatalf("a record expired %v after the start", since)
+			}
+			wall, since = wall.Add(59*time.Minute), since+59*time.Minute
+		}
+		r.check()
+		eventually(t, "the record to expire an hour later", func() bool { return p.Log().StartOffset() == 1 })
+	})
 }
 
 // TestRetentionOfANode: what expired goes on all replicas of a topic, not from an
 // internal one, and not from one that keeps everything.
 func TestRetentionOfANode(t *testing.T) {
-	c := newHosts(t, 3)
-	for _, n := range c.nodes {
-		n.stop()
-	}
-	c.retentionInterval = 10 * time.Millisecond
-	c.policy = func(topic *metadata.Topic) Policy {
-		return Policy{SegmentBytes: 1 << 20, Delete: topic.Name != "kept", Retention: log.Retention{Age: 0, Bytes: -1}}
-	}
-	for _, n := range c.nodes {
-		n.start()
-	}
-	c.ready()
-	short, kept, internal := c.create("short", 1), c.create("kept", 1), c.create("__internal", 1)
-	for v := range uint64(20) {
-		c.produce(kept, 0, v)
-		c.produce(internal, 0, v)
-		c.produce(short, 0, v)
-	}
-	eventually(t, "records to expire on all replicas", func() bool {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
 		for _, n := range c.nodes {
-			p, ok := n.host.Partition(short.ID, 0)
-			if !ok || p.Log().StartOffset() < 20 || p.Log().FirstIndex() < 20 {
-				return false
+			n.stop()
+		}
+		c.retentionInterval = 10 * time.Millisecond
+		c.policy = func(topic *metadata.Topic) Policy {
+			return Policy{SegmentBytes: 1 << 20, Delete: topic.Name != "kept", Retention: log.Retention{Age: 0, Bytes: -1}}
+		}
+		for _, n := range c.nodes {
+			n.start()
+		}
+		c.ready()
+		short, kept, internal := c.create("short", 1), c.create("kept", 1), c.create("__internal", 1)
+		for v := range uint64(20) {
+			c.produce(kept, 0, v)
+			c.produce(internal, 0, v)
+			c.produce(short, 0, v)
+		}
+		eventually(t, "records to expire on all replicas", func() bool {
+			for _, n := range c.nodes {
+				p, ok := n.host.Partition(short.ID, 0)
+				if !ok || p.Log().StartOffset() < 20 || p.Log().FirstIndex() < 20 {
+					return false
+				}
+			}
+			return true
+		})
+		for _, n := range c.nodes {
+			for _, topic := range []*metadata.Topic{kept, internal} {
+				if p, ok := n.host.Partition(topic.ID, 0); !ok || p.Log().StartOffset() != 0 {
+					t.Errorf("node %d: topic %s was trimmed", n.id, topic.Name)
+				}
 			}
 		}
-		return true
 	})
-	for _, n := range c.nodes {
-		for _, topic := range []*metadata.Topic{kept, internal} {
-			if p, ok := n.host.Partition(topic.ID, 0); !ok || p.Log().StartOffset() != 0 {
-				t.Errorf("node %d: topic %s was trimmed", n.id, topic.Name)
-			}
-		}
-	}
 }
