@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/term"
 
 	"github.com/millrace/millrace/client"
@@ -296,12 +297,20 @@ func isTyped(err error) bool {
 func (a *app) request(ctx context.Context, f func(context.Context, *client.Client) error) error {
 	limited, done := a.limit(ctx)
 	defer done()
-	c, err := a.open(limited)
+	c, err := a.open(limited, client.WithKgo(kgo.RetryBackoffFn(questionPause)))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	return f(limited, c)
+}
+
+// questionPause is the wait before a question is asked again, after so many failures. A cluster
+// without a majority goes on naming its dead brokers, and with one of three left the client may
+// choose a dead one five times in a row: its own pauses, from 250 ms on, then take eight seconds.
+func questionPause(failures int) time.Duration {
+	const first, doublings = 10 * time.Millisecond, 8
+	return first << min(max(failures-1, 0), doublings)
 }
 
 // confirm asks whether to do what was just shown. Without a terminal nobody can

@@ -52,3 +52,18 @@ func TestOneOfThreeLeft(t *testing.T) {
 		}
 	}
 }
+
+// TestQuestionPause: dead brokers are passed over at once, and the twenty tries of the client
+// last as long as it goes on trying, which is 30 seconds.
+func TestQuestionPause(t *testing.T) {
+	var waited time.Duration
+	for failures := 1; failures <= 20; failures++ {
+		waited += questionPause(failures)
+		if failures == 5 && waited > 500*time.Millisecond {
+			t.Errorf("five dead brokers take %s", waited)
+		}
+	}
+	if waited < 30*time.Second {
+		t.Errorf("the tries are used up after %s", waited)
+	}
+}
