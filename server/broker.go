@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -187,6 +188,9 @@ func (b *Broker) assemble(settings *brokerSettings, s *sockets) {
 	b.node = newNode(hostCluster{b.host}, settings, b.config.Logger)
 	b.node.advertised, b.node.rack = b.config.Advertise, b.config.Rack
 	b.node.listen, b.node.dataDir = s.kafka.Addr().String(), b.config.DataDir
+	if absolute, err := filepath.Abs(b.config.DataDir); err == nil { // clients do not know the working directory
+		b.node.dataDir = absolute
+	}
 	b.node.stopping, b.node.draining = b.stopping, b.draining
 	b.node.meters = b.meters // the host has begun to count
 	b.node.groups = newGroupService(b.node)

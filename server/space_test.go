@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -54,5 +55,20 @@ func TestSpaceIsTold(t *testing.T) {
 				t.Errorf("/metrics lacks %q", line)
 			}
 		}
+	}
+}
+
+// TestLogDirIsAbsolute: as in Kafka, whose tools hand the path back in reassignments.
+func TestLogDirIsAbsolute(t *testing.T) {
+	config := testConfig(t)
+	t.Chdir(t.TempDir())
+	config.DataDir = "data"
+	client := newClient(t, []string{openBroker(t, config).KafkaAddr()})
+	answer, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(t.Context(), client.Broker(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if dir := answer.Dirs[0].Dir; !filepath.IsAbs(dir) || filepath.Base(dir) != "data" {
+		t.Errorf("the folder is %s", dir)
 	}
 }
