@@ -11,7 +11,7 @@
 //	refusals.go future.go              a batch on its way into the log, and the checks where its order is known
 //	logstore.go snapshotstore.go
 //	fsm.go frames.go stablestore.go    the log, the checkpoint, the state machine and the votes as raft sees them
-//	trim.go retention.go               moving the log start, and what has expired
+//	trim.go reclaimed.go retention.go  moving the log start, and what has expired
 //	cleaner.go                         compaction, its horizon, and why no deleted key comes back
 //	probation.go                       a replica that may have lost the end of its log
 //	flush.go                           logs that are synced after the acknowledgement

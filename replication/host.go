@@ -285,6 +285,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	h.mux.Handle(transport.MethodSpaceLevel, h.space.handleLevel)
 	h.mux.Handle(transport.MethodLogStart, h.handleLogStart)
 	h.mux.Handle(transport.MethodBacklogs, h.handleBacklogs)
+	h.mux.Handle(transport.MethodReclaimed, h.handleReclaimed)
 	h.copying = newCopying(defaultCopyRate)
 	giveSeeds(h.mux.Handle, h.copying.out, func(group transport.GroupID) *Partition {
 		p, _ := h.Partition(group.Topic, group.Partition)

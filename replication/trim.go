@@ -18,7 +18,7 @@ import (
 // by segment, as far as every member of the group has acknowledged them to this leader
 // in its term, so that no follower that is there ever asks for an entry that is gone;
 // what has to stay for one that is away goes with a later trim (see retainer). The files
-// that may go are gone on this node when it returns; followers remove theirs as they apply it.
+// that may go are gone when it returns, on this node and on the followers in sync (reclaimed.go).
 //
 // The errors are those of a proposal; ctx ending is ErrUnknownOutcome.
 func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Offset, error) {
@@ -27,7 +27,7 @@ func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Off
 		return 0, ErrNotLeader
 	}
 	if p.Log().StartOffset() >= start {
-		return p.Log().StartOffset(), p.awaitReclaimed(ctx)
+		return p.Log().StartOffset(), p.awaitReclaimed(ctx, role.Term, start)
 	}
 	// A follower that is a moment behind is not to keep the files until retention looks again.
 	var through segment.Index
@@ -46,7 +46,7 @@ func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Off
 	}
 	_, err := proposal.Result()
 	if err == nil {
-		err = p.awaitReclaimed(ctx)
+		err = p.awaitReclaimed(ctx, role.Term, start)
 	}
 	return p.Log().StartOffset(), err
 }
@@ -57,18 +57,6 @@ const (
 	// trimPoll is the pause between two looks of Trim at what it waits for.
 	trimPoll = 5 * time.Millisecond
 )
-
-// awaitReclaimed waits until the node's retainer has removed what was trimmed.
-func (p *Partition) awaitReclaimed(ctx context.Context) error {
-	if p.tidy == nil || p.Log().Reclaimed() {
-		return nil
-	}
-	p.tidy(p) // an earlier try may have failed
-	if err := pollUntil(ctx, func() bool { return p.Log().Reclaimed() }); err != nil {
-		return fmt.Errorf("%w: the log start has moved, and the files are not removed yet: %w", ErrUnknownOutcome, err)
-	}
-	return nil
-}
 
 // pollUntil returns nil as soon as done is true, or the error of ctx.
 func pollUntil(ctx context.Context, done func() bool) error {

@@ -102,6 +102,8 @@ const (
 	MethodLogStart Method = 41
 	// MethodBacklogs asks the leader of partitions what lies behind positions of consumers.
 	MethodBacklogs Method = 48
+	// MethodReclaimed asks a follower whether it has removed the files below a log start.
+	MethodReclaimed Method = 49
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -111,7 +113,7 @@ var methodNames = [...]string{
 	MethodRaftTimeoutNow: "RaftTimeoutNow", MethodRaftSnapshot: "RaftSnapshot", MethodGroupUp: "GroupUp",
 	MethodGossip: "Gossip", MethodGossipPull: "GossipPull", MethodForward: "Forward",
 	MethodMoveLeader: "MoveLeader", MethodQuorum: "Quorum", MethodSuspect: "Suspect",
-	MethodSpaceLevel: "SpaceLevel", MethodLogStart: "LogStart", MethodBacklogs: "Backlogs",
+	MethodSpaceLevel: "SpaceLevel", MethodLogStart: "LogStart", MethodBacklogs: "Backlogs", MethodReclaimed: "Reclaimed",
 	MethodSeedDescribe: "SeedDescribe", MethodSeedRead: "SeedRead",
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodFrames: "Frames", MethodVouch: "Vouch",
