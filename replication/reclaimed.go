@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -60,7 +61,9 @@ func (p *Partition) stillHolds(ctx context.Context, node metadata.NodeID, start 
 	question := binary.BigEndian.AppendUint64(encodeGroup(p.group), uint64(start))
 	answer, err := p.network.Call(asking, node, transport.Control, transport.MethodReclaimed, question)
 	if err != nil {
-		return ctx.Err() != nil // then it is the caller who gives up, and nothing is known
+		// Without an answer nothing is known, and one that stays silent leaves the in-sync set.
+		// A refusal is final: a broker of an earlier build does not know the question.
+		return !errors.As(err, new(*transport.RemoteError))
 	}
 	return !slices.Equal(answer, []byte{1})
 }

@@ -80,7 +80,7 @@ func TestTrimWaitsForNobodyWhoIsAway(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newTrimmable(t)
 				leave(c)
-				must(t, c.trim(gossipTimeout+time.Second))
+				must(t, c.trim(transport.InSyncLag/2))
 				c.network.RestoreAll()
 			})
 		})
@@ -113,6 +113,24 @@ func TestQuestionsAboutTrims(t *testing.T) {
 			if whole := size == len(unknown); whole && string(answer) != "\x01" || !whole && !errors.As(err, &refused) {
 				t.Errorf("%d bytes: %x, %v", size, answer, err)
 			}
+		}
+	})
+}
+
+// TestTrimAsksAgainWhoDoesNotAnswer: a question without an answer says nothing about the files
+// of a follower that stays in sync. A broker of an earlier build will never answer it.
+func TestTrimAsksAgainWhoDoesNotAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTrimmable(t)
+		n := c.nodes[2]
+		c.slowToRemove(n, 4*gossipTimeout)
+		n.host.mux.Handle(transport.MethodReclaimed, func(*transport.Request) {
+			n.host.mux.Handle(transport.MethodReclaimed, n.host.handleReclaimed)
+		})
+		c.nodes[1].host.mux.Handle(transport.MethodReclaimed, nil)
+		must(t, c.trim(testWait))
+		if c.holds(n) {
+			t.Error("the trim is done, and a follower in sync has the file")
 		}
 	})
 }
