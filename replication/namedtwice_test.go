@@ -54,6 +54,9 @@ func TestNothingIsSaidBeforeTheReplicaIsRecorded(t *testing.T) {
 		n, release := c.nodes[2], make(chan struct{})
 		goOn := sync.OnceFunc(func() { close(release) })
 		t.Cleanup(goOn)
+		// The peers' addresses may still be on their way into node.json. Were that write the one to
+		// stall, the index would wait for its mutex, and virtual time would stand still for ever.
+		synctest.Wait()
 		stall := n.fs.Inject(crashfs.Fault{Op: crashfs.OpRename, PathContains: "node.json", Repeat: true, Stall: release})
 		topic := c.create("orders", 1)
 		eventually(t, "the index on its way", func() bool { return stall.Fired() > 0 })
