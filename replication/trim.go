@@ -18,7 +18,8 @@ import (
 // by segment, as far as every member of the group has acknowledged them to this leader
 // in its term, so that no follower that is there ever asks for an entry that is gone;
 // what has to stay for one that is away goes with a later trim (see retainer). The files
-// that may go are gone when it returns, on this node and on the followers in sync (reclaimed.go).
+// that may go are gone when it returns, on this node and on the followers in sync whose disks are
+// not full (reclaimed.go).
 //
 // The errors are those of a proposal; ctx ending is ErrUnknownOutcome.
 func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Offset, error) {

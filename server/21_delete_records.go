@@ -17,7 +17,7 @@ import (
 // The records below an offset are gone for readers when the answer comes: the new log
 // start is an entry of the partition's log, committed like a record. The answer's low
 // watermark is that start. The replicas in sync have removed the segments below it by then, but for
-// those that a replica which is away still needs.
+// those that a replica which is away still needs; a follower whose disk is full is not waited for.
 
 // highWatermarkOffset as the offset stands for the high watermark.
 const highWatermarkOffset = -1
