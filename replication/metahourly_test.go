@@ -14,6 +14,7 @@ import (
 func TestStartCounterRisesHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
+		net.timings = longTimings // an hour of quick ones takes the processor many seconds
 		n := net.add(1).start()
 		defer n.stop()
 		n.serves()
@@ -34,6 +35,7 @@ func TestStartCounterRisesHourly(t *testing.T) {
 func TestMetaFullDiskKeepsNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
+		net.timings = longTimings // an hour of quick ones takes the processor many seconds
 		n := net.add(1).start()
 		defer n.stop()
 		n.serves()
@@ -78,7 +80,7 @@ func TestVotersAreReadFromAFullDisk(t *testing.T) {
 // by a peer that knows too little, and then wait for hours. It must stay below the true disk.
 func TestStartThatIsNotRegisteredDoesNotRise(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newHosts(t, 3)
+		c := newHostsWith(t, 3, longTimings)
 		for _, n := range c.nodes {
 			n.stop()
 		}
