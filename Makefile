@@ -8,7 +8,7 @@ STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race demo cluster cluster-down cluster-clean idle starts soak chaos catchup simulate planted storage-torture ratios proof strace-proof interop fuzz lint
+.PHONY: help build test race shaken demo cluster cluster-down cluster-clean idle starts soak chaos catchup simulate planted storage-torture ratios proof strace-proof interop fuzz lint
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -25,6 +25,9 @@ PACKAGES ?= ./...
 race: export CGO_ENABLED = 1
 race: ## run all tests under the race detector (needs a C compiler)
 	$(GO) test -count=1 -race -exec "'$(CURDIR)/testdata/scripts/race-exec'" -parallel 2 -timeout 30m $(GOTESTFLAGS) $(PACKAGES)
+
+shaken: ## look for flaky tests: run PACKAGES while goroutines are held up at random
+	@GO=$(GO) testdata/scripts/shaken -count=1 -timeout 60m $(GOTESTFLAGS) $(PACKAGES)
 
 demo: build ## 3 brokers, 50,000 real events, a killed leader, nothing lost
 	@$(GO) build -trimpath -o bin/demo ./cmd/demo
