@@ -292,7 +292,7 @@ func (p *Partition) changeMembers(in *instance, step replicaStep, previous segme
 	case stepRemove:
 		in.raft.RemoveServer(step.id, uint64(previous), memberEnqueue)
 	}
-	return poll(ctx, func() bool { return p.Log().ConfigurationIndex() != previous })
+	return poll(ctx, transferPoll, func() bool { return p.Log().ConfigurationIndex() != previous })
 }
 
 // The steps toward what is wanted.

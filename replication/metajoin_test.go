@@ -28,7 +28,7 @@ func TestMetaJoinThroughAFollower(t *testing.T) {
 		newcomer.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Nth: 2, Do: func() { // raft starts
 			ctx, cancel := context.WithTimeout(context.Background(), testWait)
 			defer cancel()
-			met := poll(ctx, func() bool { return leader.mux.Up(newcomer.id) }) == nil
+			met := poll(ctx, transferPoll, func() bool { return leader.mux.Up(newcomer.id) }) == nil
 			for range 50 { // it introduces itself, and is answered
 				pause()
 			}

@@ -335,7 +335,7 @@ func (m *MetaGroup) handOver() {
 	defer cancel()
 	m.holding.Store(true)
 	defer m.holding.Store(false)
-	if err := poll(ctx, func() bool { return m.changing.Load() == 0 }); err != nil {
+	if err := poll(ctx, transferPoll, func() bool { return m.changing.Load() == 0 }); err != nil {
 		m.logger.Debug("metadata leadership stays: changes are under way", "err", err)
 		return
 	}
@@ -344,12 +344,12 @@ func (m *MetaGroup) handOver() {
 		if s.ID == in.id || s.Suffrage != raft.Voter || !m.answers(s.ID) {
 			continue
 		}
-		err := poll(ctx, func() bool { return in.facade.Matches(term)[s.ID].Index >= last })
+		err := poll(ctx, transferPoll, func() bool { return in.facade.Matches(term)[s.ID].Index >= last })
 		if err == nil {
 			err = in.facade.RequestCampaign(ctx, s.ID, term)
 		}
 		if err == nil {
-			err = poll(ctx, func() bool { return in.raft.State() != raft.Leader })
+			err = poll(ctx, transferPoll, func() bool { return in.raft.State() != raft.Leader })
 		}
 		if err == nil {
 			return

@@ -32,7 +32,7 @@ func (p *Partition) awaitReclaimed(ctx context.Context, term segment.Term, start
 	if !p.Log().Reclaimed() {
 		p.tidy(p) // an earlier try may have failed
 	}
-	if err := pollUntil(ctx, func() bool { return p.Log().Reclaimed() }); err != nil {
+	if err := poll(ctx, trimPoll, func() bool { return p.Log().Reclaimed() }); err != nil {
 		return fmt.Errorf("%w: the log start has moved, and the files are not removed yet: %w", ErrUnknownOutcome, err)
 	}
 	for _, node := range p.inSync(p.up) {

@@ -100,7 +100,7 @@ func awaitDeposed(ctx context.Context, request func(context.Context) error, lead
 	if errors.As(err, &refused) || errors.Is(err, transport.ErrPeerDown) {
 		return err
 	}
-	if unmoved := poll(ctx, func() bool { return !leads() }); unmoved != nil {
+	if unmoved := poll(ctx, transferPoll, func() bool { return !leads() }); unmoved != nil {
 		return cmp.Or(err, unmoved)
 	}
 	return nil
@@ -115,7 +115,7 @@ func (p *Partition) awaitSuccessor(ctx context.Context, in *instance, to metadat
 	ctx, cancel := context.WithTimeout(ctx, transferCatchUp)
 	defer cancel()
 	var target raft.ServerID
-	err := poll(ctx, func() bool {
+	err := poll(ctx, transferPoll, func() bool {
 		if in.pending.Load() > 0 {
 			return false
 		}
@@ -151,9 +151,9 @@ func (p *Partition) inStep(in *instance, to metadata.NodeID, up func(metadata.No
 	return ""
 }
 
-// poll asks until the answer is yes or ctx ends.
-func poll(ctx context.Context, done func() bool) error {
-	tick := time.NewTicker(transferPoll)
+// poll asks at an interval until the answer is yes or ctx ends.
+func poll(ctx context.Context, interval time.Duration, done func() bool) error {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for !done() {
 		select {

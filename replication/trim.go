@@ -35,7 +35,7 @@ func (p *Partition) Trim(ctx context.Context, start segment.Offset) (segment.Off
 	applied := p.Log().Applied()
 	moment, cancel := context.WithTimeout(ctx, trimPatience)
 	defer cancel()
-	_ = pollUntil(moment, func() bool { // without it, less is freed
+	_ = poll(moment, trimPoll, func() bool { // without it, less is freed
 		through, _ = p.acknowledged(role.Term)
 		return through >= applied
 	})
@@ -58,18 +58,6 @@ const (
 	// trimPoll is the pause between two looks of Trim at what it waits for.
 	trimPoll = 5 * time.Millisecond
 )
-
-// pollUntil returns nil as soon as done is true, or the error of ctx.
-func pollUntil(ctx context.Context, done func() bool) error {
-	for !done() {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(trimPoll):
-		}
-	}
-	return nil
-}
 
 // proposeTrim puts a trim into the queue, to be appended in this term or not at all: in
 // a later one, what was acknowledged before may be news to nobody and still not be what

@@ -210,7 +210,7 @@ func idle(t *testing.T, n *trioNode, p *Partition) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testWait)
 	defer cancel()
-	if poll(ctx, done) != nil {
+	if poll(ctx, transferPoll, done) != nil {
 		t.Errorf("node %d: %d bytes of the queue and %d proposals are left behind", n.id, bytes, open)
 	}
 }
