@@ -146,11 +146,7 @@ func TestStopHandsOverToWhoIsNotDrained(t *testing.T) {
 func TestUnregisteredBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		gone := nodes[2]
 		old := gone.node.Incarnation()
 		gone.stop()

@@ -20,10 +20,7 @@ func TestMetaChangeIsOfItsSender(t *testing.T) { synctest.Test(t, testMetaChange
 func testMetaChangeIsOfItsSender(t *testing.T) {
 	net := newMetaNet(t)
 	net.timings.Heartbeat = longTimings.Heartbeat // the leader stays
-	for _, n := range net.founders(3) {
-		n.start()
-	}
-	net.settled()
+	net.founded(3)
 	leader := net.leader()
 	var sender, third *metaNode
 	for _, n := range net.nodes {

@@ -272,11 +272,7 @@ func TestOneWipedFounderJoinsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, victim := range []int{0, 2} {
 			net := newMetaNet(t)
-			nodes := net.founders(3)
-			for _, n := range nodes {
-				n.start()
-			}
-			net.settled()
+			nodes := net.founded(3)
 			nodes[1].create("kept")
 			cluster, before := nodes[victim].node.ClusterID(), nodes[victim].group.serverID()
 			nodes[victim].stop().wipe()
@@ -303,11 +299,7 @@ func TestOneWipedFounderJoinsAgain(t *testing.T) {
 func TestTwoWipedFoundersFoundNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		cluster := nodes[2].node.ClusterID()
 		for _, n := range nodes {
 			n.stop()
@@ -338,11 +330,7 @@ func TestTwoWipedFoundersFoundNothing(t *testing.T) {
 func TestSecondBrokerWithOneID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		owner := nodes[1].node.Incarnation()
 		twin := &metaNode{net: net, id: 2, address: "twin:1", list: nodes[0].list, logs: &logBuffer{}}
 		twin.wipe()
@@ -376,11 +364,7 @@ func TestBrokerOfAnotherCluster(t *testing.T) {
 		alone.serves()
 		cluster := alone.node.ClusterID()
 		alone.stop()
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		alone.list = nodes[0].list
 		alone.start().serves()
 		if alone.node.ClusterID() != cluster || nodes[0].group.View().BrokerCount() != 3 {
@@ -435,11 +419,7 @@ func TestAnotherClusterIsSaidOnce(t *testing.T) {
 func TestComesBackElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		before := nodes[1].node.Incarnation()
 		nodes[0].stop() // so that node 2 is needed for a quorum, though node 3 cannot dial it
 		nodes[1].stop()
@@ -461,11 +441,7 @@ func TestComesBackElsewhere(t *testing.T) {
 func TestFourthBrokerJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		net.founded(3)
 		fourth := net.add(4, "host2:1") // its own address need not be in the list
 		fourth.start()
 		net.settled()

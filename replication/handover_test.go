@@ -15,11 +15,7 @@ import (
 func TestMetaStoppingNodeStandsForNoElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		first := nodes[0]
 		for _, other := range nodes[1:] {
 			net.network.Isolate(transporttest.Host(first.address), transporttest.Host(other.address))

@@ -79,11 +79,7 @@ func TestMetaMembersAreHeldToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
 		net.timings.Heartbeat = longTimings.Heartbeat // another leader would not be held
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		var m *MetaGroup
 		eventually(t, "a leader", func() bool {
 			for _, n := range nodes {

@@ -26,11 +26,7 @@ func metaTrio(t *testing.T) (net *metaNet, leader *metaNode, others []*metaNode)
 
 func (net *metaNet) trio() (_ *metaNet, leader *metaNode, others []*metaNode) {
 	net.Helper()
-	nodes := net.founders(3)
-	for _, n := range nodes {
-		n.start()
-	}
-	net.settled()
+	nodes := net.founded(3)
 	leader = net.leader()
 	for _, n := range nodes {
 		if n != leader {

@@ -71,11 +71,7 @@ func TestMetaTrioFoundsAndRestarts(t *testing.T) {
 func TestMetaFiveVotersOthersFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(7)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(7)
 		voters, others := net.leader().voters()
 		if len(voters) != 5 || len(others) != 2 {
 			t.Fatalf("%d voters, %d others", len(voters), len(others))
@@ -91,11 +87,7 @@ func TestMetaFiveVotersOthersFollow(t *testing.T) {
 // under them: each change takes effect once, and what was acknowledged stays.
 func TestMetaLeaderKills(t *testing.T) {
 	net := newMetaNet(t)
-	nodes := net.founders(3)
-	for _, n := range nodes {
-		n.start()
-	}
-	net.settled()
+	nodes := net.founded(3)
 	var mu sync.Mutex
 	blocks := map[int64]bool{}
 	for round := range 3 {
@@ -140,11 +132,7 @@ func TestMetaLeaderKills(t *testing.T) {
 func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		leader := net.leader()
 		var other *metaNode
 		for _, n := range nodes {
@@ -175,11 +163,7 @@ func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
 func TestMetaRefusalIsTyped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		nodes[1].create("a")
 		for _, n := range nodes {
 			_, err := n.change(&metadata.CreateTopic{Name: "a", ID: [16]byte{9}})
@@ -194,11 +178,7 @@ func TestMetaRefusalIsTyped(t *testing.T) {
 func TestMetaChangeWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		nodes[1].stop()
 		nodes[2].stop()
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
@@ -218,11 +198,7 @@ func TestMetaChangeWithoutQuorum(t *testing.T) {
 func TestMetaSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		nodes[2].stop()
 		for range 100 {
 			if _, err := nodes[0].change(&metadata.AllocateProducerIDs{Node: 1, Count: 1}); err != nil {
@@ -284,11 +260,7 @@ func TestMetaWatch(t *testing.T) {
 func TestMetaSaysThatTheLeaderIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		nodes[0].kill()
 		nodes[1].kill()
 		eventually(t, "a line about the quorum", func() bool {

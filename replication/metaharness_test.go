@@ -114,6 +114,17 @@ func (net *metaNet) founders(count int) []*metaNode {
 	return nodes
 }
 
+// founded starts such nodes, and waits until their cluster has settled.
+func (net *metaNet) founded(count int) []*metaNode {
+	net.Helper()
+	nodes := net.founders(count)
+	for _, n := range nodes {
+		n.start()
+	}
+	net.settled()
+	return nodes
+}
+
 func metaAddress(id metadata.NodeID) string { return fmt.Sprintf("host%d:1", id) }
 
 // wipe gives the node an empty disk.

@@ -91,11 +91,7 @@ func TestMetaDiskOfAnotherBecomesAnother(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				net := newMetaNet(t)
-				nodes := net.founders(3)
-				for _, n := range nodes {
-					n.start()
-				}
-				net.settled()
+				nodes := net.founded(3)
 				n := nodes[1]
 				before := n.node.Incarnation()
 				n.stop()

@@ -16,11 +16,7 @@ import (
 func TestMetaJoinThroughAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		leader := net.leader()
 		follower := nodes[int(leader.id)%3]
 		newcomer := net.add(4, follower.address)

@@ -105,11 +105,7 @@ func (n *hostNode) incarnation() metadata.Incarnation {
 func TestRecoverMetadataEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		topic := nodes[0].create("orders")
 		for _, n := range nodes {
 			n.stop()
@@ -189,11 +185,7 @@ func TestMetadataIsNotForgotten(t *testing.T) {
 func TestRecoverMetadataWithAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(5)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(5)
 		second := nodes[1]
 		own := second.node.Incarnation()
 		second.stop()

@@ -201,11 +201,7 @@ func TestFailStop(t *testing.T) {
 func TestMetaStoreFailureStopsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		victim := net.leader()
 		broken := errors.New("input/output error")
 		victim.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Err: broken})

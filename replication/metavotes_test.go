@@ -233,11 +233,7 @@ func TestMetaVoteOfTheDead(t *testing.T) {
 // is changed all the time. It gives leadership and vote away all the same.
 func TestMetaDrainedLeaderOfTwo(t *testing.T) {
 	net := newMetaNet(t)
-	nodes := net.founders(2)
-	for _, n := range nodes {
-		n.start()
-	}
-	net.settled()
+	nodes := net.founded(2)
 	leader := net.leader()
 	other := nodes[2-leader.id]
 	ctx, cancel := context.WithCancel(t.Context())

@@ -15,11 +15,7 @@ import (
 func TestRolledBackDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		victim := nodes[2]
 		before := victim.group.serverID()
 		old := victim.stop().fs.Clone(77)
@@ -49,11 +45,7 @@ func TestRolledBackDisk(t *testing.T) {
 func TestEveryAnswerIsHeardBeforeTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		victim := nodes[2]
 		before := victim.group.serverID()
 		old := victim.stop().fs.Clone(77)
@@ -77,11 +69,7 @@ func TestEveryAnswerIsHeardBeforeTheStart(t *testing.T) {
 func TestSavedRegistrationCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(2)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(2)
 		other, _ := nodes[0].group.View().Broker(nodes[1].id)
 		saved := []peerEntry{{Node: other.Node, Incarnation: other.Incarnation, Address: other.RPCAddress, Starts: other.Start + 5}}
 		eventually(t, "what was saved", func() bool { // a change of the view saves what that has
@@ -97,11 +85,7 @@ func TestSavedRegistrationCounts(t *testing.T) {
 func TestOldDiskIsRefusedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		victim := nodes[2]
 		old := victim.stop().fs.Clone(77)
 		victim.wipe()
@@ -153,11 +137,7 @@ func TestRefusalOfAFormerIncarnation(t *testing.T) {
 func TestLostMetadataFolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		for _, victim := range nodes[:2] {
 			before := victim.group.serverID()
 			victim.stop()

@@ -16,11 +16,7 @@ import (
 func TestQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		nodes[0].create("a") // so that there is something to hold
 		began := time.Now()
 		for _, n := range nodes {

@@ -13,11 +13,7 @@ import (
 func TestSavedPeersOutliveAnOlderSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		nodes[0].create("orders")
 		net.sameState()
 		for _, n := range nodes {

@@ -52,11 +52,7 @@ func TestNoChangeBeforeTheFirstCommit(t *testing.T) {
 func TestMetaSnapshotDuringAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newMetaNet(t)
-		nodes := net.founders(3)
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
+		nodes := net.founded(3)
 		leader := net.leader()
 		leader.create("orders")
 		others := slices.DeleteFunc(nodes, func(n *metaNode) bool { return n == leader })
@@ -107,11 +103,7 @@ func TestMetaRestoreFails(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				net := newMetaNet(t)
-				nodes := net.founders(3)
-				for _, n := range nodes {
-					n.start()
-				}
-				net.settled()
+				nodes := net.founded(3)
 				n, incarnation := nodes[2], nodes[2].node.Incarnation()
 				if !own {
 					n.stop()
