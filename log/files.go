@@ -64,7 +64,7 @@ type part struct {
 
 	// opening keeps two readers from opening the same files, and one from opening
 	// them while they are removed.
-	opening sync.Mutex
+	opening diskLock
 	// handle is the open segment, gone says that it was trimmed; both are guarded by
 	// FileCache.mu.
 	handle *handle

@@ -38,21 +38,21 @@ type Log struct {
 	given    atomic.Pointer[time.Time] // see LastSeedRead
 
 	// append is held while the end of the files changes.
-	append sync.Mutex
+	append diskLock
 	tail   tail
 
 	// checkpointing is held while a checkpoint is written.
-	checkpointing sync.Mutex
+	checkpointing diskLock
 	// checkpointDamaged has the next one written though nothing was applied; guarded by checkpointing.
 	checkpointDamaged bool
 
 	// reclaiming is held while Reclaim or Compact works; stopping asks it to end early.
-	reclaiming sync.Mutex
+	reclaiming diskLock
 	stopping   atomic.Bool
 	// marked says that the manifest on the disk may name a swap that is over; under reclaiming.
 	marked bool
 	// listing is held while the manifest is written, and guards listed.
-	listing sync.Mutex
+	listing diskLock
 	listed  listed
 
 	// walking remembers where the last lookup on the disk ended.

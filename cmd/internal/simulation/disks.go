@@ -8,7 +8,7 @@ import (
 )
 
 // slowSyncs makes every sync of the segments of one node take so long, until the
-// returned function is called. Only of these: a goroutine that waits for a mutex keeps
+// returned function is called. Only of these: a goroutine that waits for a sync.Mutex keeps
 // the virtual clock from going on, and an index holds one over its syncs, as does the
 // model of the metadata store.
 func (n *node) slowSyncs(d time.Duration) (remove func()) {
