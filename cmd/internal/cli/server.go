@@ -72,6 +72,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 		return usagef("--data-dir is empty").withHint("name the folder of all data, such as --data-dir ./millrace-data")
 	}
 	limitHeapGrowth()
+	relaxTimers()
 	failed := make(chan error, 1)
 	o.config.Settings = o.settings.values
 	o.config.Version = Version()
