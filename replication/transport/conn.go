@@ -46,6 +46,7 @@ type conn struct {
 	stalled atomic.Bool           // the reader waits for memory, so silence means nothing
 	pulse   atomic.Pointer[pulse] // of the node, if the connection counts for it
 
+	pinged      atomic.Bool // the peer has sent a ping since ours was last due
 	pingPending atomic.Bool // a ping waits for the writer
 	pingID      atomic.Uint64
 	pingSent    atomic.Int64 // when ping pingID was queued, since mux.epoch
@@ -239,6 +240,7 @@ func (c *conn) read() {
 func (c *conn) receive(r *bufio.Reader, h frameHeader) error {
 	switch {
 	case h.kind == framePing:
+		c.pinged.Store(true)
 		c.out.pong(h.id)
 		return nil
 	case h.kind == framePong:
@@ -335,9 +337,11 @@ func (c *conn) reply(id uint64, cost int64, bodies [][]byte, err error) {
 	}
 }
 
-// ping queues a ping unless the last one still waits for the writer.
+// ping queues a ping unless the last one still waits for the writer. The side that has accepted
+// sends none while it answers those of the other, which hears it so: they are half of what an idle
+// broker does. It begins when they stay away, or when its reader waits for memory.
 func (c *conn) ping() {
-	if c.pingPending.Swap(true) {
+	if c.pinged.Swap(false) && !c.dialed || c.pingPending.Swap(true) {
 		return
 	}
 	id := c.pingID.Add(1)

@@ -102,6 +102,35 @@ func TestPingsOfAPeerThatNeverReads(t *testing.T) {
 	})
 }
 
+// TestWhoIsPingedOnlyAnswers: and is heard all the same when the pings stay away.
+func TestWhoIsPingedOnlyAnswers(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		network := transporttest.New()
+		startNode(t, network, Identity{Node: 1, Incarnation: 11}, nil)
+		nc := intrude(t, network, "stranger", Control, Identity{Node: 2, Incarnation: 22})
+		head := make([]byte, frameHeaderSize)
+		next := func(want frameType) {
+			t.Helper()
+			if _, err := io.ReadFull(nc, head); err != nil {
+				t.Fatal(err)
+			}
+			if h, err := decodeFrameHeader(head, 0); err != nil || h.kind != want {
+				t.Fatalf("got %+v (%v), want type %d", h, err, want)
+			}
+		}
+		pass(pingInterval / 2)
+		for range 10 {
+			nc.Write(appendFrameHeader(nil, frameHeader{kind: framePing, id: 1}))
+			next(framePong)
+			pass(pingInterval)
+		}
+		began := time.Now()
+		if next(framePing); time.Since(began) > pingInterval {
+			t.Errorf("silent for %v more", time.Since(began))
+		}
+	})
+}
+
 // TestCallsToAPeerThatNeverReads: calls that gave up leave frames behind, and the
 // bound counts what a small one costs.
 func TestCallsToAPeerThatNeverReads(t *testing.T) {

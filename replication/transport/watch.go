@@ -10,7 +10,7 @@ import (
 
 // Times of the watch over connections.
 const (
-	// pingInterval is how often each side of a control connection sends a ping,
+	// pingInterval is how often each side of a control connection sends a ping or answers one,
 	// and how often silence is looked for.
 	pingInterval = 100 * time.Millisecond
 	// silenceLimit is how long a peer may be silent on a control connection
