@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -46,6 +48,7 @@ type producing struct {
 	at    time.Time
 	size  int // of the request
 	items []*produceItem
+	grown atomic.Int64 // the bytes that it holds of memory.growth
 
 	pooled *pooledFrame // the request's frame, if that is to be used again
 	convoy *convoy
@@ -63,6 +66,8 @@ type produceItem struct {
 	header   segment.Header
 	appended int64 // LogAppendTime in milliseconds, -1 without
 	start    segment.Offset
+	// postponed is by how many bytes it grows when it is recoded, if there was no memory for that.
+	postponed int64
 
 	partition partition
 	term      segment.Term // in which this broker leads it
@@ -104,13 +109,22 @@ func (p *producing) prepare(ctx context.Context) {
 
 // propose queues a batch that was prepared. It is the last use of its bytes in the request's frame.
 func (p *producing) propose(ctx context.Context, item *produceItem) {
+	if p.body.Acks == 0 {
+		ctx = p.node.draining // a full queue is waited for also when the client has hung up
+	}
+	if item.postponed > 0 {
+		p.proposeGrown(ctx, item)
+		return
+	}
+	p.enqueue(ctx, item)
+}
+
+// enqueue gives a batch to its partition, unless it was refused.
+func (p *producing) enqueue(ctx context.Context, item *produceItem) {
 	if item.failure != nil {
 		// Now, not when it is answered: the next request queues before that.
 		p.remember(item)
 		return
-	}
-	if p.body.Acks == 0 {
-		ctx = p.node.draining // a full queue is waited for also when the client has hung up
 	}
 	refused := p.node.refusals.before(p.key(item), item.header)
 	item.proposal = item.partition.Propose(ctx, item.frame, replication.Guard{Refused: refused})
@@ -150,9 +164,10 @@ func (p *producing) find(item *produceItem, named map[seat]bool) {
 	}
 	named[s] = true
 	settings := p.node.topics.get(item.topic)
-	if need := settings.minInSync; p.body.Acks == -1 && need > len(item.topic.Partitions[item.number].Replicas)/2+1 &&
-		l.Ready && item.partition.InSync() < need {
-		item.failure = fail(kerr.NotEnoughReplicas, "fewer replicas are in sync than min.insync.replicas asks for")
+	need, replicas := settings.minInSync, len(item.topic.Partitions[item.number].Replicas)
+	if p.body.Acks == -1 && need > replicas/2+1 && l.Ready && item.partition.InSync() < need {
+		item.failure = fail(kerr.NotEnoughReplicas, fmt.Sprintf("min.insync.replicas is %d; the partition has %d replicas, %d in sync",
+			need, replicas, item.partition.InSync()))
 	}
 }
 
@@ -204,7 +219,7 @@ func (p *producing) prepareItem(ctx context.Context, item *produceItem) {
 	defer func() { <-p.node.processor }()
 	batch, f := prepareBatch(item.frame, p.node.topics.get(item.topic), p.node.now())
 	item.header, item.record = batch.header, batch.record
-	if item.failure = f; f != nil {
+	if item.failure = f; f != nil || !item.keepsGrowth(int64(len(batch.frame)-len(item.frame))) {
 		return
 	}
 	item.frame, item.appended = batch.frame, batch.appended
@@ -220,6 +235,7 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 	turn := time.Now()
 	<-p.convoy.queued
 	defer r.client.produce.unanswered.Add(-1)
+	defer p.releaseGrowth()
 	if p.convoy.panic != nil {
 		panic(p.convoy.panic) // on the goroutine of the connection, which closes it
 	}

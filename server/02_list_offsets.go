@@ -29,6 +29,10 @@ const (
 	earliestPendingOffset = -6
 )
 
+// searchSlots bounds the searches by time that are under way on a node. Each holds a batch and a
+// decoder, megabytes for a request of some bytes, and thousands of connections may ask at once.
+const searchSlots = 8
+
 // timestampSince is the version that brought each of them.
 var timestampSince = map[int64]int16{latestOffset: 0, earliestOffset: 0, maxTimestampOffset: 7, earliestLocalOffset: 8,
 	latestTieredOffset: 9, earliestPendingOffset: 11}
@@ -59,7 +63,7 @@ func handleListOffsets(ctx context.Context, n *node, r *request) (kmsg.Response,
 				sp.ErrorCode = kerr.InvalidRequest.Code
 				continue
 			}
-			c, failure := listOffset(n, body.Version, t.Topic, &want.Partitions[j], sp)
+			c, failure := listOffset(ctx, n, body.Version, t.Topic, &want.Partitions[j], sp)
 			if failure != nil {
 				sp.ErrorCode = failure.code
 				continue
@@ -79,7 +83,7 @@ func noOffset(sp *kmsg.ListOffsetsResponseTopicPartition, number int32) {
 }
 
 // listOffset answers for one partition, if the reading it returns is confirmed.
-func listOffset(n *node, version int16, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (reading, *failure) {
+func listOffset(ctx context.Context, n *node, version int16, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (reading, *failure) {
 	if since, known := timestampSince[want.Timestamp]; want.Timestamp < 0 && (!known || version < since) {
 		return reading{}, fail(kerr.UnsupportedVersion, "")
 	}
@@ -97,7 +101,7 @@ func listOffset(n *node, version int16, topic string, want *kmsg.ListOffsetsRequ
 	if !l.Ready {
 		return reading{}, fail(kerr.OffsetNotAvailable, "")
 	}
-	offset, timestamp, failure := findOffset(p.Log(), want.Timestamp)
+	offset, timestamp, failure := n.findOffset(ctx, p.Log(), want.Timestamp)
 	if failure != nil {
 		return reading{}, failure
 	}
@@ -116,24 +120,28 @@ func listOffset(n *node, version int16, topic string, want *kmsg.ListOffsetsRequ
 }
 
 // findOffset finds the offset that a timestamp asks for; -1, -1 if there is none.
-func findOffset(records partitionLog, timestamp int64) (segment.Offset, int64, *failure) {
-	watermark := records.HighWatermark()
-	var offset segment.Offset
-	var found int64
-	var ok bool
-	var err error
+func (n *node) findOffset(ctx context.Context, records partitionLog, timestamp int64) (segment.Offset, int64, *failure) {
 	switch timestamp {
 	case latestOffset:
-		return watermark, -1, nil
+		return records.HighWatermark(), -1, nil
 	case earliestOffset, earliestLocalOffset:
 		return records.StartOffset(), -1, nil // nothing is tiered: all is local
 	case latestTieredOffset, earliestPendingOffset:
 		return -1, -1, nil
-	case maxTimestampOffset:
-		offset, found, ok, err = records.MaxTimestamp(watermark)
-	default:
-		offset, found, ok, err = records.OffsetForTime(timestamp, watermark)
 	}
+	select {
+	case n.searches <- struct{}{}:
+		defer func() { <-n.searches }()
+	case <-ctx.Done():
+		return -1, -1, fail(kerr.RequestTimedOut, "")
+	}
+	search := records.MaxTimestamp
+	if timestamp != maxTimestampOffset {
+		search = func(limit segment.Offset) (segment.Offset, int64, bool, error) {
+			return records.OffsetForTime(timestamp, limit)
+		}
+	}
+	offset, found, ok, err := search(records.HighWatermark())
 	if err != nil {
 		return -1, -1, readFailure(err)
 	}

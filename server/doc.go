@@ -32,7 +32,7 @@
 //   - frame.go, scan.go, shapes.go   what comes in, before it is decoded
 //   - answer.go, sendfile_*.go       what goes out; segment files by sendfile
 //   - fetch_encode.go, fetch_session.go, inflate.go   the parts of Fetch
-//   - batch.go, convoy.go, framepool.go, refusals.go   the parts of Produce
+//   - batch.go, convoy.go, framepool.go, growth.go, refusals.go   the parts of Produce
 //   - vacancies.go, farewell.go      clients of a leader that is gone, or going
 //   - creation.go            new topics, asked for or automatic
 //   - recover.go             a partition that has lost the majority of its replicas

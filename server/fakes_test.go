@@ -351,6 +351,8 @@ type fakeLog struct {
 	size     int64
 	readErr  error
 	watchers map[chan<- struct{}]struct{}
+	// searching, unless nil, is called by each search by time before it looks.
+	searching func()
 }
 
 func newFakeLog() *fakeLog { return &fakeLog{watchers: map[chan<- struct{}]struct{}{}} }
@@ -453,6 +455,9 @@ func (l *fakeLog) Subscribe(ch chan<- struct{}) func() {
 }
 
 func (l *fakeLog) OffsetForTime(ts int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
+	if l.searching != nil {
+		l.searching()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, frame := range l.frames {

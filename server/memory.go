@@ -67,8 +67,8 @@ const (
 	standings
 )
 
-// sixteenths divides the memory.
-var sixteenths = [purposes][standings]int64{forRecords: {6, 2}, forQuestions: {2, 1}, forAnswers: {3, 2}}
+// sixteenths divides the memory; the last one is memory.growth.
+var sixteenths = [purposes][standings]int64{forRecords: {5, 2}, forQuestions: {2, 1}, forAnswers: {3, 2}}
 
 // memory is what the connections of a node may hold together.
 type memory struct {
@@ -77,11 +77,12 @@ type memory struct {
 	// segment open; at this price answers cannot keep more open than the node may.
 	pin       int64
 	turnstile budget // see turn
+	growth    budget // of batches that are recoded, see growth.go
 }
 
 // newMemory divides size bytes, for a node that may keep so many sealed segments open.
 func newMemory(size int64, segments int) *memory {
-	m := &memory{turnstile: budget{size: 8, trial: true}}
+	m := &memory{turnstile: budget{size: 8, trial: true}, growth: budget{size: size / 16}}
 	for p, shares := range sixteenths {
 		for s, share := range shares {
 			m.budgets[p][s].size, m.budgets[p][s].trial = size/16*share, s == onTrial
@@ -99,7 +100,7 @@ func (m *memory) inUse() (sum int64) {
 			sum += m.budgets[p][s].inUse()
 		}
 	}
-	return sum
+	return sum + m.growth.inUse()
 }
 
 // account is what one connection has moved and what it holds, in bytes. The zero value

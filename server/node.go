@@ -44,6 +44,7 @@ type node struct {
 	memory    *memory // of requests and answers
 	sendSlots chan struct{}
 	processor chan struct{} // slots for checking and compressing batches
+	searches  chan struct{} // slots for searches by time
 	frames    framePool
 	topics    *topicCache
 	refusals  *refusals
@@ -74,6 +75,7 @@ func newNode(c cluster, settings *brokerSettings, logger *slog.Logger) *node {
 		memory:    newMemory(settings.requestMemory, openSegments(fileLimit())),
 		sendSlots: make(chan struct{}, sendfileSlots),
 		processor: make(chan struct{}, runtime.GOMAXPROCS(0)),
+		searches:  make(chan struct{}, searchSlots),
 		live:      &liveSettings{node: c.Node(), started: settings},
 		sessions:  newSessionCache(settings.sessionSlots),
 		leaders:   newPulse(),

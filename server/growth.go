@@ -1,0 +1,57 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// A topic whose compression.type is uncompressed, or a weaker codec than its producer's, makes
+// batches larger than the requests for which memory was taken: a kilobyte can become a megabyte.
+// What they grow by has a budget of its own, and is known only when the work is done.
+//
+// A batch keeps its new form while that budget has room to spare. Else it must not wait there and
+// then: those that hold the budget may stand behind it in the order of its connection. It throws
+// the new form away and makes it again when its turn has come, out of the last quarter of the
+// budget, whose holders wait for nothing but their own outcome.
+
+// keepsGrowth reports whether there is memory for a batch that has grown by so many bytes.
+// If not, the item is left for proposeGrown.
+func (item *produceItem) keepsGrowth(bytes int64) bool {
+	if bytes <= 0 || item.postponed > 0 { // proposeGrown has taken it
+		return true
+	}
+	if !item.of.node.memory.growth.trySpare(bytes) {
+		item.postponed = bytes
+		return false
+	}
+	item.of.grown.Add(bytes)
+	return true
+}
+
+// proposeGrown prepares a batch that was postponed, and queues it, as soon as there is memory.
+func (p *producing) proposeGrown(ctx context.Context, item *produceItem) {
+	growth := &p.node.memory.growth
+	bytes := min(item.postponed, growth.size/4)
+	if err := growth.take(ctx, bytes, 0, func(bool, time.Duration) error { return nil }); err != nil {
+		item.failure = fail(kerr.NotLeaderForPartition, "")
+	} else {
+		defer growth.give(bytes)
+		p.prepareItem(ctx, item)
+	}
+	if p.enqueue(ctx, item); item.proposal != nil {
+		select {
+		case <-item.proposal.Done():
+		case <-ctx.Done():
+		}
+	}
+	item.frame = nil // the request may wait for long yet, and no budget counts this any more
+}
+
+// releaseGrowth is called when the request has ended.
+func (p *producing) releaseGrowth() {
+	if bytes := p.grown.Swap(0); bytes > 0 {
+		p.node.memory.growth.give(bytes)
+	}
+}
