@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/replication"
 )
 
 // A topic whose compression.type is uncompressed, or a weaker codec than its producer's, makes
@@ -41,12 +43,36 @@ func (p *producing) proposeGrown(ctx context.Context, item *produceItem) {
 		p.prepareItem(ctx, item)
 	}
 	if p.enqueue(ctx, item); item.proposal != nil {
-		select {
-		case <-item.proposal.Done():
-		case <-ctx.Done():
-		}
+		item.proposal = awaitReceipt(ctx, item.proposal)
 	}
 	item.frame = nil // the request may wait for long yet, and no budget counts this any more
+}
+
+// receipt stands for a proposal, without keeping its batch in memory as that does. The zero
+// value is never done.
+type receipt struct {
+	done   <-chan struct{}
+	result replication.Result
+	err    error
+}
+
+// Done implements proposal.
+func (r receipt) Done() <-chan struct{} { return r.done }
+
+// Result implements proposal.
+func (r receipt) Result() (replication.Result, error) { return r.result, r.err }
+
+// awaitReceipt waits for the outcome of a proposal, which stays unknown if ctx ends first.
+func awaitReceipt(ctx context.Context, p proposal) (r receipt) {
+	select {
+	case <-p.Done():
+	case <-ctx.Done():
+	}
+	if closed(p.Done()) {
+		r.done = p.Done()
+		r.result, r.err = p.Result()
+	}
+	return r
 }
 
 // releaseGrowth is called when the request has ended.

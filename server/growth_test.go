@@ -2,11 +2,13 @@ package server
 
 import (
 	"bytes"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -81,6 +83,30 @@ func TestBatchesThatGrowStayInTheBudget(t *testing.T) {
 		}
 		if len(partition.frames) != producers*requests {
 			t.Errorf("%d batches were stored", len(partition.frames))
+		}
+	})
+}
+
+// A proposal keeps its batch, and one request may name thousands of partitions.
+func TestPostponedBatchIsLetGoWithItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, partition := newRecodingNode(t)
+		n.memory.growth.charge(growthBudget / 4 * 3) // none to spare
+		defer n.memory.growth.give(growthBudget / 4 * 3)
+		proposed := make(chan weak.Pointer[fakeProposal], 2)
+		partition.decide(func(_ []byte, result *fakeProposal) bool {
+			proposed <- weak.Make(result)
+			return false
+		})
+		w := n.connect()
+		defer w.close()
+		w.send(t, packedRequest(t, 0)) // its answer is not read, so that the next request stays
+		w.send(t, packedRequest(t, 1))
+		<-proposed
+		second := <-proposed
+		synctest.Wait()
+		if runtime.GC(); second.Value() != nil {
+			t.Error("a batch that no budget counts is kept until its request is answered")
 		}
 	})
 }
