@@ -250,8 +250,7 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 		}
 		return nil, err
 	}
-	wait := min(max(time.Duration(p.body.TimeoutMillis)*time.Millisecond, time.Second), maxProduceWait)
-	timer := time.NewTimer(wait - p.node.now().Sub(p.at))
+	timer := time.NewTimer(p.timeLeft())
 	defer timer.Stop()
 	for _, item := range p.items {
 		if item.proposal == nil {
@@ -267,6 +266,12 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 	}
 	r.followed = p.next != nil && p.next.acknowledged()
 	return p.response(r), nil
+}
+
+// timeLeft is how long outcomes may still be waited for.
+func (p *producing) timeLeft() time.Duration {
+	wait := min(max(time.Duration(p.body.TimeoutMillis)*time.Millisecond, time.Second), maxProduceWait)
+	return wait - p.node.now().Sub(p.at)
 }
 
 // known is the outcome of the item's proposal, without waiting: neither while there is none. On a

@@ -34,10 +34,15 @@ func (item *produceItem) keepsGrowth(bytes int64) bool {
 
 // proposeGrown prepares a batch that was postponed, and queues it, as soon as there is memory.
 func (p *producing) proposeGrown(ctx context.Context, item *produceItem) {
+	if p.body.Acks != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, p.timeLeft())
+		defer cancel()
+	}
 	growth := &p.node.memory.growth
 	bytes := min(item.postponed, growth.size/4)
-	if err := growth.take(ctx, bytes, 0, func(bool, time.Duration) error { return nil }); err != nil {
-		item.failure = fail(kerr.NotLeaderForPartition, "")
+	if ctx.Err() != nil || growth.take(ctx, bytes, 0, func(bool, time.Duration) error { return nil }) != nil {
+		item.failure = fail(kerr.RequestTimedOut, "no memory in time to recode the batch (millrace.request.memory.bytes)")
 	} else {
 		defer growth.give(bytes)
 		p.prepareItem(ctx, item)

@@ -111,6 +111,27 @@ func TestPostponedBatchIsLetGoWithItsMemory(t *testing.T) {
 	})
 }
 
+// So a partition that commits nothing does not keep the budget from all others.
+func TestPostponedBatchesTimeOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, partition := newRecodingNode(t)
+		partition.decide(func([]byte, *fakeProposal) bool { return true }) // never committed
+		var all sync.WaitGroup
+		defer all.Wait()
+		for range 10 {
+			w, request := n.connect(), packedRequest(t, 0)
+			all.Go(func() {
+				defer w.close()
+				w.Write(frame(1, request))
+				w.SetReadDeadline(time.Now().Add(time.Duration(request.TimeoutMillis+1) * time.Millisecond))
+				if _, err := w.Read(make([]byte, 1)); err != nil {
+					t.Errorf("no answer in time: %v", err)
+				}
+			})
+		}
+	})
+}
+
 // The node's cleanup finds memory that was not given back.
 func TestProducersHangUpWhileTheirBatchesWaitToGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
