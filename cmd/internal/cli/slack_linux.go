@@ -20,10 +20,18 @@ const (
 	systemTimerSlack = 50 * time.Microsecond
 )
 
+// minPendingSignals is the lowest ulimit -i at which the slack is set. The runtime tells each thread
+// by a queued signal, and waits for ever, with the world stopped, if the system refuses one.
+const minPendingSignals = 256
+
 // relaxTimers applies timerSlack to all threads, which later ones inherit, unless the process was
 // started with a slack of its own (systemd's TimerSlackNSec). Where the system refuses, or the
 // program was linked with C, the broker only costs more.
 func relaxTimers() {
+	var pending unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_SIGPENDING, &pending) != nil || pending.Cur < minPendingSignals {
+		return
+	}
 	if now, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && time.Duration(now) == systemTimerSlack {
 		_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -22,4 +23,25 @@ func TestTimerSlack(t *testing.T) {
 		}
 	}
 	onAllThreads(unix.PR_SET_TIMERSLACK, systemTimerSlack)
+}
+
+func TestTimersStayWhereSignalsAreScarce(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_SIGPENDING, &limit); err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Setrlimit(unix.RLIMIT_SIGPENDING, &limit)
+	scarce := unix.Rlimit{Cur: min(minPendingSignals-1, limit.Max), Max: limit.Max}
+	if err := unix.Setrlimit(unix.RLIMIT_SIGPENDING, &scarce); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(systemTimerSlack), 0, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	relaxTimers()
+	if now, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); time.Duration(now) != systemTimerSlack {
+		t.Errorf("the slack is %v (%v)", time.Duration(now), err)
+	}
 }
