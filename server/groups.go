@@ -71,6 +71,7 @@ func newGroupService(n *node) groupService {
 		InitialRebalanceDelay: delay,
 		MinSessionTimeout:     ms("group.min.session.timeout.ms"),
 		MaxSessionTimeout:     ms("group.max.session.timeout.ms"),
+		MaxMemberBytes:        s.number("millrace.group.memory.bytes"),
 		MaxGroupSize:          int(s.number("group.max.size")),
 		MaxMetadataBytes:      int(s.number("offset.metadata.max.bytes")),
 		Retention:             time.Duration(max(s.number("offsets.retention.minutes"), 0)) * time.Minute,

@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -80,6 +81,8 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 		code = codeGroupMaxSize
 	case !g.canOffer(j.protocolType, j.protocols):
 		code = codeInconsistent
+	case !g.affordsJoin(j):
+		code = codeNotAvailable
 	case r.MemberID == "":
 		g.joinNew(j)
 	default:
@@ -99,7 +102,7 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (joinRequest, int16) {
 	j := joinRequest{
 		memberID: r.MemberID, instance: r.InstanceID, protocolType: r.ProtocolType, reason: r.Reason,
-		client:  ClientInfo{ID: client.ID[:min(len(client.ID), maxName)], Host: client.Host[:min(len(client.Host), maxName)]},
+		client:  ClientInfo{ID: strings.Clone(client.ID[:min(len(client.ID), maxName)]), Host: client.Host[:min(len(client.Host), maxName)]},
 		session: time.Duration(r.SessionTimeoutMillis) * time.Millisecond,
 		needID:  r.Version >= 4 && r.InstanceID == nil,
 		canSkip: r.Version >= 9,
@@ -202,6 +205,7 @@ func (g *group) joinAgain(j joinRequest) {
 func (g *group) update(m *member, j joinRequest) {
 	m.protocols, m.session, m.rebalance = j.protocols, j.session, j.rebalance
 	m.clientID, m.host = j.client.ID, j.client.Host
+	g.recount(m)
 }
 
 func (g *group) addMember(j joinRequest, id string) {

@@ -63,9 +63,13 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResu
 	case Preparing:
 		return codeRebalance
 	case Completing:
+		assigns := g.isLeader(m) && !g.storing
+		if size := assignedBytes(r.GroupAssignment); assigns && !g.affords(size, size/len(g.members), true) {
+			return codeNotAvailable
+		}
 		m.awaitSync(answer)
 		delete(g.pendingSync, m.id)
-		if g.isLeader(m) && !g.storing {
+		if assigns {
 			g.storeAssignment(r.GroupAssignment)
 		}
 	case Stable:
@@ -76,6 +80,14 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResu
 		return codeUnknownMember
 	}
 	return codeNone
+}
+
+// assignedBytes is the size of all assignments together.
+func assignedBytes(assigned []kmsg.SyncGroupRequestGroupAssignment) (n int) {
+	for _, a := range assigned {
+		n += len(a.MemberAssignment)
+	}
+	return n
 }
 
 func (g *group) assignmentOf(m *member) syncResult {
@@ -105,7 +117,7 @@ func (g *group) storeAssignment(assigned []kmsg.SyncGroupRequestGroupAssignment)
 		}
 		g.setState(Stable)
 		for _, m := range g.ordered() {
-			m.assignment = assignments[m.id]
+			g.assign(m, assignments[m.id])
 			if m.sync != nil {
 				g.touch(m)
 				m.answerSync(g.assignmentOf(m))

@@ -66,6 +66,9 @@ type Config struct {
 	// MaxGroupSize is the largest number of members of a group (group.max.size).
 	// Default math.MaxInt32.
 	MaxGroupSize int
+	// MaxMemberBytes bounds the memory of the members of all groups together, with their
+	// subscriptions and assignments (millrace.group.memory.bytes). Default 256 MiB.
+	MaxMemberBytes int64
 	// MaxMetadataBytes bounds the text stored with a committed position
 	// (offset.metadata.max.bytes). Default 4096, at most 32767.
 	MaxMetadataBytes int
@@ -117,6 +120,7 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.MaxSessionTimeout, 30*time.Minute)
 	orDefault(&c.NewMemberTimeout, 5*time.Minute)
 	orDefault(&c.MaxGroupSize, math.MaxInt32)
+	orDefault(&c.MaxMemberBytes, 256<<20)
 	orDefault(&c.MaxMetadataBytes, 4096)
 	c.MaxMetadataBytes = min(c.MaxMetadataBytes, maxStringSize)
 	orDefault(&c.MaxAppendBytes, 1<<20-16<<10)

@@ -18,6 +18,8 @@ type Coordinator struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup // the goroutines of the shards
 
+	footprints footprints
+
 	mu struct {
 		sync.Mutex
 		shards map[int32]*shard

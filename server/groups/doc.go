@@ -15,7 +15,7 @@
 // The last record of a key counts. A rebalance under way, sessions and what waits
 // for an answer are in memory only: a new leader takes over the last generation
 // with its members, whose sessions begin anew, so a group that was stable goes on
-// without a rebalance.
+// without a rebalance. footprint.go bounds the memory of members.
 //
 //	Coordinator   partition -> shard, dispatch of requests, one heap of timers
 //	  shard       one partition led in one term: loading, active, deposed or closed

@@ -172,6 +172,7 @@ func (g *group) abandon(code int16) {
 	}
 	for _, m := range g.ordered() {
 		g.stopTimer(&m.timer)
+		g.count(m, 0)
 		g.answerJoin(m, joinResult{code: code, memberID: m.id, generation: -1})
 		m.answerSync(syncResult{code: code})
 	}

@@ -28,6 +28,7 @@ type member struct {
 	protocols []protocol // in the order of preference
 
 	assignment []byte
+	counted    int  // its bytes in Coordinator.footprints
 	isNew      bool // its first rebalance is not over: it sends no heartbeats yet
 	deadline   time.Time
 	timer      *timer // fires at or before deadline
@@ -116,6 +117,7 @@ func (g *group) insert(m *member) {
 	g.joined++
 	m.number = g.joined
 	g.members[m.id] = m
+	g.count(m, g.footprint(m))
 	if m.instance != nil {
 		g.static[*m.instance] = m.id
 	}
@@ -128,6 +130,7 @@ func (g *group) remove(m *member, code int16) {
 	g.answerJoin(m, joinResult{code: code, memberID: m.id, generation: -1})
 	m.answerSync(syncResult{code: code})
 	delete(g.members, m.id)
+	g.count(m, 0)
 	delete(g.pendingSync, m.id)
 	if m.instance != nil && g.static[*m.instance] == m.id {
 		delete(g.static, *m.instance)
@@ -155,6 +158,7 @@ func (g *group) leave(m *member, reason string) {
 // addPending remembers a member id that was given out but has not joined with it.
 // It holds up a rebalance for at most its session time-out.
 func (g *group) addPending(id string, session time.Duration) {
+	g.s.c.footprints.bytes.Add(int64(g.pendingFootprint()))
 	g.pending[id] = g.s.c.timers.start(session, func(t *timer) {
 		g.s.mu.Lock()
 		defer g.s.mu.Unlock()
@@ -167,8 +171,11 @@ func (g *group) addPending(id string, session time.Duration) {
 }
 
 func (g *group) removePending(id string) {
-	g.s.c.timers.cancel(g.pending[id])
-	delete(g.pending, id)
+	if t, pending := g.pending[id]; pending {
+		g.s.c.timers.cancel(t)
+		delete(g.pending, id)
+		g.s.c.footprints.bytes.Add(-int64(g.pendingFootprint()))
+	}
 }
 
 // touch begins the member's session anew. A timer that fires too early looks at

@@ -170,7 +170,7 @@ func (g *group) completeJoin() {
 	g.protocol = g.vote()
 	g.setState(Completing)
 	for _, m := range g.ordered() {
-		m.assignment = nil
+		g.assign(m, nil)
 		g.answerJoin(m, g.generationFor(m, g.isLeader(m)))
 		m.isNew = false
 		g.touch(m)
@@ -253,7 +253,7 @@ func (g *group) awaitSyncs() {
 // failSyncs forgets the assignments of a generation that does not come about.
 func (g *group) failSyncs(code int16) {
 	for _, m := range g.ordered() {
-		m.assignment = nil
+		g.assign(m, nil)
 		if m.sync != nil {
 			g.touch(m) // its session may have run out while it waited
 			m.answerSync(syncResult{code: code})

@@ -127,6 +127,9 @@ func (d *driver) close() {
 	if err := d.c.Close(); err != nil {
 		d.t.Error(err)
 	}
+	if left := d.c.footprints.bytes.Load(); left != 0 {
+		d.t.Errorf("%d bytes of members are still counted", left)
+	}
 }
 
 func (d *driver) print(format string, args ...any) {
