@@ -64,7 +64,7 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResu
 		return codeRebalance
 	case Completing:
 		assigns := g.isLeader(m) && !g.storing
-		if size := assignedBytes(r.GroupAssignment); assigns && !g.affords(size, size/len(g.members), true) {
+		if more := assignedBytes(r.GroupAssignment) - g.assigned; assigns && !g.affords(more, more/len(g.members), true) {
 			return codeNotAvailable
 		}
 		m.awaitSync(answer)
@@ -117,7 +117,7 @@ func (g *group) storeAssignment(assigned []kmsg.SyncGroupRequestGroupAssignment)
 		}
 		g.setState(Stable)
 		for _, m := range g.ordered() {
-			g.assign(m, assignments[m.id])
+			m.assignment = assignments[m.id]
 			if m.sync != nil {
 				g.touch(m)
 				m.answerSync(g.assignmentOf(m))
@@ -127,5 +127,7 @@ func (g *group) storeAssignment(assigned []kmsg.SyncGroupRequestGroupAssignment)
 	g.storing = true
 	if err := g.store(func(m *member) []byte { return assignments[m.id] }, done); err != nil {
 		done(err)
+		return
 	}
+	g.countAssigned(assignedBytes(assigned))
 }

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 )
@@ -22,7 +23,7 @@ const (
 	memberOverhead = 1 << 10
 	// protocolOverhead is the same for each protocol that it offers.
 	protocolOverhead = 64
-	// smallFootprint is the size up to which a member or an assignment is small, in bytes.
+	// smallFootprint is the size up to which a member, or what its assignment grows by, is small, in bytes.
 	smallFootprint = 16 << 10
 )
 
@@ -34,7 +35,7 @@ type footprints struct {
 
 // footprint is what a member of the group takes, in bytes.
 func (g *group) footprint(m *member) int {
-	n := g.pendingFootprint() + len(m.id) + len(text(m.instance)) + len(m.clientID) + len(m.host) + len(m.assignment)
+	n := g.pendingFootprint() + len(m.id) + len(text(m.instance)) + len(m.clientID) + len(m.host)
 	for _, p := range m.protocols {
 		n += protocolOverhead + len(p.name) + len(p.metadata)
 	}
@@ -57,10 +58,11 @@ func (g *group) recount(m *member) {
 	}
 }
 
-// assign gives a member its assignment, or with nil takes it away.
-func (g *group) assign(m *member, assignment []byte) {
-	m.assignment = assignment
-	g.recount(m)
+// countAssigned notes what the assignments of all members take from now on. That holds until the
+// next are made or the group is empty: a rebalance must not lose the room that it needs to end.
+func (g *group) countAssigned(bytes int) {
+	g.s.c.footprints.bytes.Add(int64(bytes - g.assigned))
+	g.assigned = bytes
 }
 
 // affordsJoin reports whether there is memory for a join.
@@ -71,10 +73,13 @@ func (g *group) affordsJoin(j joinRequest) bool {
 	}
 	joined, before := member{instance: j.instance, clientID: j.client.ID, host: j.client.Host, protocols: j.protocols}, 0
 	if m != nil {
-		joined.id, joined.assignment, before = m.id, m.assignment, m.counted
+		joined.id, before = m.id, m.counted
+	}
+	if m == nil {
+		joined.id = newMemberID(cmp.Or(text(j.instance), j.client.ID)) // as long as the one that it gets
 	}
 	size := g.footprint(&joined)
-	return g.affords(size-before, size-len(joined.assignment), m != nil)
+	return g.affords(size-before, size, m != nil)
 }
 
 // affords reports whether members may take so many bytes more, for something of a size. Shards

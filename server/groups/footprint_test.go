@@ -94,3 +94,18 @@ func TestAssignmentsCountAlsoWhenLoaded(t *testing.T) {
 		}
 	})
 }
+
+func TestGroupGetsItsLargeAssignmentAgainBesideACrowd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		working := c.joinWith(3, "working", "", 100)
+		c.assign("working", working, 100_000)
+		c.fill(3, 1000, 3)
+		for _, size := range []int{100_000, 100_100} {
+			working = c.joinWith(3, "working", working.MemberID, 100)
+			if code := c.assign("working", working, size); code != codeNone {
+				t.Errorf("an assignment of %d bytes has code %d", size, code)
+			}
+		}
+	})
+}

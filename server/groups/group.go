@@ -60,6 +60,7 @@ type group struct {
 	syncTimer   *timer // ends Completing for members that do not sync
 	pendingSync map[string]struct{}
 	storing     bool // the leader's assignment is on its way to the log
+	assigned    int  // the bytes of its last assignment in Coordinator.footprints
 
 	offsets  map[topicPartition]position // durable, and so visible
 	inFlight map[topicPartition]flight   // queued commits
@@ -120,6 +121,7 @@ func (g *group) restoreMember(v *kmsg.GroupMetadataValueMember) {
 		m.rebalance = m.session
 	}
 	g.insert(m)
+	g.countAssigned(g.assigned + len(m.assignment))
 	g.touch(m)
 }
 
@@ -167,6 +169,7 @@ func (g *group) vacant() bool {
 func (g *group) abandon(code int16) {
 	g.stopTimer(&g.joinTimer)
 	g.stopTimer(&g.syncTimer)
+	g.countAssigned(0)
 	for id := range g.pending {
 		g.removePending(id)
 	}

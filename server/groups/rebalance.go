@@ -170,7 +170,7 @@ func (g *group) completeJoin() {
 	g.protocol = g.vote()
 	g.setState(Completing)
 	for _, m := range g.ordered() {
-		g.assign(m, nil)
+		m.assignment = nil
 		g.answerJoin(m, g.generationFor(m, g.isLeader(m)))
 		m.isNew = false
 		g.touch(m)
@@ -186,6 +186,7 @@ func (g *group) completeJoin() {
 // waits for them until their sessions end, which harms nobody.
 func (g *group) becomeEmpty() {
 	g.protocol, g.leader = "", ""
+	g.countAssigned(0)
 	g.setState(Empty)
 	g.s.log.Info("group is empty", "group", g.id, "generation", g.generation)
 	if err := g.store(func(*member) []byte { return nil }, func(error) {}); err != nil {
@@ -253,7 +254,7 @@ func (g *group) awaitSyncs() {
 // failSyncs forgets the assignments of a generation that does not come about.
 func (g *group) failSyncs(code int16) {
 	for _, m := range g.ordered() {
-		g.assign(m, nil)
+		m.assignment = nil
 		if m.sync != nil {
 			g.touch(m) // its session may have run out while it waited
 			m.answerSync(syncResult{code: code})
