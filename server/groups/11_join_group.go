@@ -82,6 +82,7 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 	case !g.canOffer(j.protocolType, j.protocols):
 		code = codeInconsistent
 	case !g.affordsJoin(j):
+		g.removePending(r.MemberID)
 		code = codeNotAvailable
 	case r.MemberID == "":
 		g.joinNew(j)

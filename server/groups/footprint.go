@@ -74,6 +74,8 @@ func (g *group) affordsJoin(j joinRequest) bool {
 	joined, before := member{instance: j.instance, clientID: j.client.ID, host: j.client.Host, protocols: j.protocols}, 0
 	if m != nil {
 		joined.id, before = m.id, m.counted
+	} else if _, pending := g.pending[j.memberID]; pending {
+		before = g.pendingFootprint()
 	}
 	if m == nil {
 		joined.id = newMemberID(cmp.Or(text(j.instance), j.client.ID)) // as long as the one that it gets

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -106,6 +107,34 @@ func TestGroupGetsItsLargeAssignmentAgainBesideACrowd(t *testing.T) {
 			if code := c.assign("working", working, size); code != codeNone {
 				t.Errorf("an assignment of %d bytes has code %d", size, code)
 			}
+		}
+	})
+}
+
+func TestIdThatWasGivenOutDoesNotCountTwice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		size := int(c.cfg.MaxMemberBytes/2) - memberOverhead*3/2
+		id := c.joinWith(4, "g", "", size).MemberID
+		if got := c.joinWith(4, "g", id, size); id == "" || got.ErrorCode != codeNone {
+			t.Errorf("the join with the id %q has code %d", id, got.ErrorCode)
+		}
+	})
+}
+
+func TestRefusedNewcomerHoldsUpNoRebalance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		working := c.joinWith(3, "working", "", 100)
+		c.assign("working", working, 100)
+		id := c.joinWith(4, "working", "", 10_000).MemberID
+		c.fill(3, 1000, 3)
+		if got := c.joinWith(4, "working", id, 10_000); got.ErrorCode != codeNotAvailable {
+			t.Fatalf("the newcomer has code %d", got.ErrorCode)
+		}
+		began := time.Now()
+		if got := c.joinWith(3, "working", working.MemberID, 100); got.ErrorCode != codeNone || time.Since(began) > 0 {
+			t.Errorf("the rebalance ends after %v with code %d", time.Since(began), got.ErrorCode)
 		}
 	})
 }
