@@ -2,6 +2,7 @@ package server
 
 import (
 	"container/list"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"sync"
@@ -48,6 +49,7 @@ type storedSession struct {
 	used  time.Time
 	order *list.List // of *fetchPartition, in the order in which they are served
 	keys  map[sessionKey]*list.Element
+	gone  int // how many were deleted from keys since that was made
 }
 
 type sessionKey struct {
@@ -121,6 +123,9 @@ func (c *sessionCache) resume(body *kmsg.FetchRequest, now time.Time) (fetchSess
 		for _, number := range t.Partitions {
 			c.forgetLocked(s, sessionKey{topicRef{t.Topic, t.TopicID}, number})
 		}
+	}
+	if s.gone > len(s.keys) { // a map keeps the room of what is deleted, and nothing counts that
+		s.keys, s.gone = maps.Collect(maps.All(s.keys)), 0
 	}
 	if c.lent+len(s.keys) > maxSessionPartitions {
 		c.removeLocked(s.id)
@@ -216,6 +221,7 @@ func (c *sessionCache) forgetLocked(s *storedSession, key sessionKey) {
 	if place, ok := s.keys[key]; ok {
 		s.order.Remove(place)
 		delete(s.keys, key)
+		s.gone++
 		c.partitions--
 	}
 }

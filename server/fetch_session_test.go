@@ -1,6 +1,7 @@
 package server
 
 import (
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -97,4 +98,33 @@ func TestUnreadAnswersOfOneSession(t *testing.T) {
 			t.Errorf("%d partitions were never given back", n.sessions.lent-others)
 		}
 	})
+}
+
+// Partitions that are forgotten count for nothing, so every session could keep room for all there may be.
+func TestSessionsLetGoOfForgottenPartitions(t *testing.T) {
+	const sessions, partitions = 10, 50_000
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	numbers := make([]int32, partitions)
+	for i := range numbers {
+		numbers[i] = int32(i)
+	}
+	cache, before := newSessionCache(sessions), heap()
+	for range sessions {
+		opened, _ := cache.open(&kmsg.FetchRequest{Version: 12, SessionEpoch: fetchInitial}, time.Now())
+		request := fetchRequest(12, fetchTopicOf("t", [16]byte{}, numbers...))
+		request.SessionID, request.SessionEpoch = opened.id, 1
+		request.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: numbers[1:]}}
+		if s, code := cache.open(request, time.Now()); code != 0 || len(s.wanted) != 1 {
+			t.Fatalf("code %d, %d partitions", code, len(s.wanted))
+		}
+	}
+	if kept := heap() - before; kept > 8<<20 {
+		t.Errorf("%d partitions keep %d bytes", cache.partitions, kept)
+	}
+	runtime.KeepAlive(cache)
 }
