@@ -2,6 +2,7 @@ package main
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"testing"
 	"testing/fstest"
@@ -74,6 +75,20 @@ func TestMinima(t *testing.T) {
 	for _, counts := range []map[string]int{nil, {"roll": 9}, {"roll": 10, "new": 1}} {
 		if judgeCases(counts, least) == nil {
 			t.Errorf("%v passes", counts)
+		}
+	}
+}
+
+// The campaign would say so too, after seven minutes.
+func TestSystemCallsAreInTheSource(t *testing.T) {
+	src, err := readSource(os.DirFS("../.."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sites := findSites(src, nil)
+	for _, name := range systemCalls {
+		if sites[name] == nil {
+			t.Errorf("%s is listed as a system call, and is no site", name)
 		}
 	}
 }

@@ -35,8 +35,10 @@ func blockingCall(number, fd uintptr) syscall.Errno {
 	return errno
 }
 
-// blocking makes the system call of a number one for withDescriptor.
-func blocking(number uintptr) func(fd int) error {
+// blocking are the syncs of package unix, as blockingCall makes them.
+var blocking = struct{ Fdatasync, Syncfs func(fd int) error }{blockingOf(unix.SYS_FDATASYNC), blockingOf(unix.SYS_SYNCFS)}
+
+func blockingOf(number uintptr) func(fd int) error {
 	return func(fd int) error {
 		if errno := blockingCall(number, uintptr(fd)); errno != 0 {
 			return errno
@@ -44,8 +46,3 @@ func blocking(number uintptr) func(fd int) error {
 		return nil
 	}
 }
-
-var (
-	fdatasync = blocking(unix.SYS_FDATASYNC)
-	syncfs    = blocking(unix.SYS_SYNCFS)
-)

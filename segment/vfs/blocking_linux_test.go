@@ -12,7 +12,7 @@ import (
 )
 
 func TestBlockingCallsTellTheirErrors(t *testing.T) {
-	for name, call := range map[string]func(int) error{"fdatasync": fdatasync, "syncfs": syncfs} {
+	for name, call := range map[string]func(int) error{"fdatasync": blocking.Fdatasync, "syncfs": blocking.Syncfs} {
 		if err := call(-1); !errors.Is(err, unix.EBADF) {
 			t.Errorf("%s without a descriptor: %v", name, err)
 		}

@@ -14,7 +14,7 @@ const maxVectors = 1024
 // syncData is fdatasync: data and length, without the write of the modification
 // time that fsync adds to every round.
 func syncData(file *os.File) error {
-	return withDescriptor(file, "fdatasync", fdatasync)
+	return withDescriptor(file, "fdatasync", blocking.Fdatasync)
 }
 
 // preallocate reserves blocks with fallocate, so that a later write cannot fail

@@ -56,7 +56,7 @@ func kernelVersion() (major, minor int) {
 }
 
 // Sync is syncfs; see Volume.
-func (v *osVolume) Sync() error { return withDescriptor(v.dir, "syncfs", syncfs) }
+func (v *osVolume) Sync() error { return withDescriptor(v.dir, "syncfs", blocking.Syncfs) }
 
 // Holds compares the devices; see Volume.
 func (v *osVolume) Holds(name string) bool {
