@@ -34,11 +34,12 @@ func (item *produceItem) keepsGrowth(bytes int64) bool {
 
 // proposeGrown prepares a batch that was postponed, and queues it, as soon as there is memory.
 func (p *producing) proposeGrown(ctx context.Context, item *produceItem) {
-	if p.body.Acks != 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, p.timeLeft())
-		defer cancel()
+	left := p.timeLeft()
+	if p.body.Acks == 0 { // its client has no time-out, and may be gone
+		left = memoryTimeout
 	}
+	ctx, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
 	growth := &p.node.memory.growth
 	bytes := min(item.postponed, growth.size/4)
 	if ctx.Err() != nil || growth.take(ctx, bytes, 0, func(bool, time.Duration) error { return nil }) != nil {

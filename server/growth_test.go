@@ -132,6 +132,22 @@ func TestPostponedBatchesTimeOut(t *testing.T) {
 	})
 }
 
+func TestPostponedBatchThatNobodyWaitsForGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, partition := newRecodingNode(t)
+		n.memory.growth.charge(growthBudget / 4 * 3) // none to spare
+		partition.decide(func([]byte, *fakeProposal) bool { return true })
+		w, request := n.connect(), packedRequest(t, 0)
+		request.Acks = 0
+		w.send(t, request)
+		w.close()
+		elapse(memoryTimeout + time.Second)
+		if n.memory.growth.give(growthBudget / 4 * 3); n.memory.growth.inUse() != 0 {
+			t.Errorf("%d bytes are held", n.memory.growth.inUse())
+		}
+	})
+}
+
 // The node's cleanup finds memory that was not given back.
 func TestProducersHangUpWhileTheirBatchesWaitToGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
