@@ -83,8 +83,11 @@ func handleFetch(ctx context.Context, n *node, r *request) (*answer, error) {
 		session.done()
 		return nil, err
 	}
-	left := time.Duration(body.MaxWaitMillis)*time.Millisecond - n.now().Sub(r.at)
-	if f.failed && (f.bytes == 0 || n.leaving()) && n.awaitSuccessors(ctx, f.vacant(), left, nil) { // else records must not wait
+	left := func() time.Duration { return time.Duration(body.MaxWaitMillis)*time.Millisecond - n.now().Sub(r.at) }
+	if f.failed && n.leaving() && len(f.vacant()) > 0 {
+		f.awaitHandOver(ctx, left())
+	}
+	if f.failed && (f.bytes == 0 || n.leaving()) && n.awaitSuccessors(ctx, f.vacant(), left(), nil) { // else records must not wait
 		f.release()
 		f.collect(ctx)
 	}

@@ -15,6 +15,10 @@ import (
 // Its partitions go one after the other, so that a request often finds one still here and
 // another between two leaders. Even an acknowledgement then waits the few milliseconds until
 // the answer can name the next: without, a producer pauses that partition for seconds.
+//
+// A fetch that has to send its client on waits a moment for its other partitions to go too. At each
+// such answer franz-go gives up its fetches at all brokers, and counts that as a failure of each;
+// after three in a row, a connection that it has just closed itself costs it a pause of a second.
 
 const (
 	// farewellQuiet is how long nobody may have come before the broker goes.
@@ -22,6 +26,8 @@ const (
 	// farewellPause is added when somebody was sent on: clients pause for up to 300 ms after a
 	// refusal before they ask for their other partitions.
 	farewellPause = 200 * time.Millisecond
+	// farewellTogether is that moment: where leadership cannot move, records must not wait long.
+	farewellTogether = 200 * time.Millisecond
 	// farewellLimit bounds it all: there are clients that understand no such answer.
 	farewellLimit = time.Second
 	farewellPoll  = 10 * time.Millisecond
@@ -53,4 +59,18 @@ func (b *Broker) farewell(ctx context.Context) {
 func (n *node) sentOnLately() bool {
 	last := n.sentOn.Load()
 	return last != nil && time.Since(*last) < farewellQuiet+farewellPause
+}
+
+// awaitHandOver waits until none of a fetch's partitions is led here any more, and collects anew.
+func (f *fetching) awaitHandOver(ctx context.Context, atMost time.Duration) {
+	waiting, cancel := context.WithTimeout(ctx, min(atMost, farewellTogether))
+	defer cancel()
+	f.release()
+	for waiting.Err() == nil && len(f.logs()) > 0 {
+		select {
+		case <-time.After(farewellPoll):
+		case <-waiting.Done():
+		}
+	}
+	f.collect(ctx)
 }

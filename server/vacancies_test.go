@@ -305,3 +305,31 @@ func TestStoppingBrokerHoldsFetches(t *testing.T) {
 		})
 	}
 }
+
+// TestStoppingBrokerSendsAConsumerOnOnce: for all its partitions, unless one of them stays.
+func TestStoppingBrokerSendsAConsumerOnOnce(t *testing.T) {
+	for goes, want := range map[time.Duration]time.Duration{4*farewellPoll + 1: 5 * farewellPoll, time.Minute: farewellTogether} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newQuietNode(t)
+			topic := n.vacate(t, 2, 0)
+			handOver := func(number int32) {
+				n.partition("t", number).leadership.Store(&replication.Leadership{})
+				n.lead("t", number, replication.LeaderInfo{Node: 2, Term: 6})
+			}
+			stopping, stop := context.WithCancel(t.Context())
+			n.stopping = stopping
+			stop()
+			handOver(0)
+			defer time.AfterFunc(goes, func() { handOver(1) }).Stop()
+			req := fetchRequest(12, fetchTopicOf("t", topic.ID, 0, 1))
+			req.MaxWaitMillis = 5000
+			begin := time.Now()
+			if _, err := handleFetch(t.Context(), n.node, &request{client: &client{}, at: begin, body: req}); err != nil {
+				t.Error(err)
+			}
+			if took := time.Since(begin); took != want {
+				t.Errorf("the second goes after %s: answered after %s, not %s", goes, took, want)
+			}
+		})
+	}
+}
