@@ -10,7 +10,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -256,6 +258,26 @@ func TestAdministrationOfASingleNode(t *testing.T) {
 	}
 }
 
+// portsGiven counts the ports that lastingAddress has tried.
+var portsGiven atomic.Int64
+
+// lastingAddress is one that is still free when its broker starts again. Its port is below those
+// that the system gives to other sockets, and below those of localcluster and millracetest.
+func lastingAddress(t *testing.T) string {
+	t.Helper()
+	const lowest, count = 14_000, 6000
+	for range count {
+		// Test processes that run side by side begin at different places.
+		address := fmt.Sprint("127.0.0.1:", lowest+(int64(os.Getpid())*601+portsGiven.Add(1))%count)
+		if l, err := net.Listen("tcp", address); err == nil {
+			l.Close()
+			return address
+		}
+	}
+	t.Fatal("no port is free")
+	return ""
+}
+
 // openThree founds a cluster of three brokers, with ids 1 to 3. Each keeps its
 // addresses in its configuration, for another start.
 func openThree(t *testing.T) (configs []Config, brokers []*Broker, addrs []string) {
@@ -266,27 +288,18 @@ func openThree(t *testing.T) (configs []Config, brokers []*Broker, addrs []strin
 // openThreeWith is openThree with broker configurations.
 func openThreeWith(t *testing.T, settings map[string]string) (configs []Config, brokers []*Broker, addrs []string) {
 	t.Helper()
-	rpc, held := make([]string, 3), make([]net.Listener, 3)
-	for i := range rpc {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		rpc[i], held[i] = l.Addr().String(), l // nobody can take it before its broker starts
-	}
+	rpc := []string{lastingAddress(t), lastingAddress(t), lastingAddress(t)}
 	configs, brokers, addrs = make([]Config, 3), make([]*Broker, 3), make([]string, 3)
 	for i := range configs {
 		configs[i] = testConfig(t)
 		configs[i].NodeID, configs[i].RPCAddr, configs[i].Join = int32(i+1), rpc[i], rpc
-		configs[i].Settings = settings
-		held[i].Close()
+		configs[i].KafkaAddr, configs[i].Settings = lastingAddress(t), settings
 		var err error
 		if brokers[i], err = Open(t.Context(), configs[i]); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { brokers[i].Kill() })
 		addrs[i] = brokers[i].KafkaAddr()
-		configs[i].KafkaAddr = addrs[i]
 	}
 	for _, b := range brokers {
 		awaitReady(t, b)
