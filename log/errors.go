@@ -61,7 +61,8 @@ type CorruptionError struct {
 	File string
 	// Position is where in the file, in bytes; -1 for the file as a whole.
 	Position int64
-	// Class is that of DESIGN 3: ClassCorrupt, since torn ends are cut.
+	// Class is that of docs/internals/crash-safety.md#recovery: ClassCorrupt, since torn ends are
+	// cut.
 	Class segment.Class
 	// Detail is what is wrong, for people.
 	Detail string

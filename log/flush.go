@@ -99,9 +99,9 @@ type deferral struct {
 	appends atomic.Uint64
 }
 
-// flushPatience is how long a flush may be late before appends wait for the disk once
-// more. Else a disk that hangs, or is too slow, would have ever more to lose, and nobody
-// would notice: it is the wait of an append that makes a leader give up (DESIGN 4.3 c).
+// flushPatience is how long a flush may be late before appends wait for the disk once more. Else a
+// disk that hangs, or is too slow, would have ever more to lose, and nobody would notice: it is the
+// wait of an append that makes a leader give up (docs/internals/failover.md#hung-disks).
 const flushPatience = time.Second
 
 // SetFlushInterval changes Options.FlushInterval of a log that is used. It returns at

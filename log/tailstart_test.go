@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestStartReadsTheTailAlone (DESIGN 4.1): a start does not take longer for what is retained.
-// After a clean stop no frame of a sealed segment is read; after a crash none of those that
-// are behind the last checkpoint, which every closed segment makes due.
+// TestStartReadsTheTailAlone (docs/internals/raft.md#adapters): a start does not take longer for
+// what is retained. After a clean stop no frame of a sealed segment is read; after a crash none of
+// those that are behind the last checkpoint, which every closed segment makes due.
 func TestStartReadsTheTailAlone(t *testing.T) {
 	for name, crash := range map[string]bool{"clean stop": false, "crash": true} {
 		t.Run(name, func(t *testing.T) {
@@ -49,8 +49,9 @@ func TestStartReadsTheTailAlone(t *testing.T) {
 	}
 }
 
-// TestCheckpointsBoundTheTail (DESIGN 4.1): a segment may be a gigabyte, so that its end
-// comes too seldom: what was applied since the last checkpoint is bounded by its bytes.
+// TestCheckpointsBoundTheTail (docs/internals/raft.md#adapters): a segment may be a gigabyte, so
+// that its end comes too seldom: what was applied since the last checkpoint is bounded by its
+// bytes.
 func TestCheckpointsBoundTheTail(t *testing.T) {
 	o := smallOptions(crashfs.New(1).Mount())
 	o.SegmentBytes = 1 << 20

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestRaftIsOfferedNothingElse (DESIGN 4.1): raft asks a log store what more it can do. Of
-// a monotonic one it removes everything after a snapshot, and from one that keeps the
+// TestRaftIsOfferedNothingElse (docs/internals/raft.md#adapters): raft asks a log store what more
+// it can do. Of a monotonic one it removes everything after a snapshot, and from one that keeps the
 // commit index it starts without the configurations before that, or not at all.
 func TestRaftIsOfferedNothingElse(t *testing.T) {
 	var store any = &logStore{}
@@ -23,8 +23,8 @@ func TestRaftIsOfferedNothingElse(t *testing.T) {
 	}
 }
 
-// TestEmptyLogStandsOnItsBase (DESIGN 4.1): with nothing behind the entry before the first,
-// raft must go on from there, and is told the term of that entry and of no other.
+// TestEmptyLogStandsOnItsBase (docs/internals/raft.md#adapters): with nothing behind the entry
+// before the first, raft must go on from there, and is told the term of that entry and of no other.
 func TestEmptyLogStandsOnItsBase(t *testing.T) {
 	l, err := log.Create(log.Options{FS: crashfs.New(1), Dir: "/replica", Identity: log.Identity{Cluster: "c", Incarnation: 1},
 		Base: log.Base{Index: 40, Term: 3, Offset: 17}})

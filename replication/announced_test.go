@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestOnlyReadyLeadersAreAnnounced (DESIGN 5): clients that are sent to a leader which does
-// not know yet what was acknowledged before it would be refused there.
+// TestOnlyReadyLeadersAreAnnounced (docs/internals/metadata.md): clients that are sent to a leader
+// which does not know yet what was acknowledged before it would be refused there.
 func TestOnlyReadyLeadersAreAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
@@ -32,8 +32,8 @@ func TestOnlyReadyLeadersAreAnnounced(t *testing.T) {
 	})
 }
 
-// TestRestartedBrokerHearsOfAllLeaders (DESIGN 5): also of partitions of which it has no
-// replica, and whose leaders have no news.
+// TestRestartedBrokerHearsOfAllLeaders (docs/internals/metadata.md): also of partitions of which it
+// has no replica, and whose leaders have no news.
 func TestRestartedBrokerHearsOfAllLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -51,8 +51,9 @@ func TestRestartedBrokerHearsOfAllLeaders(t *testing.T) {
 	})
 }
 
-// TestRecreatedTopicGoesOnInLaterTerms (DESIGN 5): a client without topic ids takes a leader
-// epoch below the one that it knows for old news, and stays with a leader that is none.
+// TestRecreatedTopicGoesOnInLaterTerms (docs/internals/metadata.md): a client without topic ids
+// takes a leader epoch below the one that it knows for old news, and stays with a leader that is
+// none.
 func TestRecreatedTopicGoesOnInLaterTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)

@@ -96,16 +96,15 @@
 // says so, which asks the group: a majority of the voters, this one included, must
 // accept a heartbeat of the leader's term that was sent after Confirm was called.
 //
-// That suffices. Let a later leader, of term U, have acknowledged something before the
-// client asked. Its election took a majority of voters that were in term U or a later
-// one by then, and no voter ever goes back: the term is durable before a vote is given,
-// and a replica that lost it is another voter (DESIGN 4.4). The two majorities share a
-// voter. If that is another node, it was asked after it came to be in term U, and
-// refuses; if it is this one, it has left its term, which is looked at last. And what
-// this leader itself acknowledged before the client asked was applied before, so that
-// the answer has it. Changes of membership alter nothing, by Raft's own argument: two
-// configurations that follow each other have no disjoint majorities, and the second
-// is used before a third is begun.
+// That suffices. Let a later leader, of term U, have acknowledged something before the client
+// asked. Its election took a majority of voters that were in term U or a later one by then, and no
+// voter ever goes back: the term is durable before a vote is given, and a replica that lost it is
+// another voter (docs/internals/repair.md#replica-identity). The two majorities share a voter. If
+// that is another node, it was asked after it came to be in term U, and refuses; if it is this one,
+// it has left its term, which is looked at last. And what this leader itself acknowledged before
+// the client asked was applied before, so that the answer has it. Changes of membership alter
+// nothing, by Raft's own argument: two configurations that follow each other have no disjoint
+// majorities, and the second is used before a third is begun.
 //
 // It asks no clock. A lease would need that nobody is elected while it runs, and the
 // failure detector means to elect at once: within milliseconds of a reset and a

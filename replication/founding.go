@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// Founding (DESIGN 5 and 10). A node with an empty disk asks every address of its
-// list, its own included, again and again:
+// Founding (docs/internals/metadata.md#bootstrap). A node with an empty disk asks every address of
+// its list, its own included, again and again:
 //
 //   - somebody belongs to a cluster: it joins that one, and never founds another;
 //   - every address answers, all are empty, with distinct ids and the same list:

@@ -14,12 +14,11 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// "Group up" (DESIGN 4.3 i). After each start of its instance a replica tells
-// its peers that it is there, how far its log goes, and whether it knows a
-// leader. Two things follow: calls that a leader's transport held for it go on
-// at once, and when a majority is up and nobody knows a leader (a new group, a
-// restarted cluster) the longest log campaigns, ties in replica order, without
-// waiting for raft's election time-out.
+// "Group up" (docs/internals/failover.md#group-up). After each start of its instance a replica
+// tells its peers that it is there, how far its log goes, and whether it knows a leader. Two things
+// follow: calls that a leader's transport held for it go on at once, and when a majority is up and
+// nobody knows a leader (a new group, a restarted cluster) the longest log campaigns, ties in
+// replica order, without waiting for raft's election time-out.
 
 // upPeers is what a partition's peers last said of themselves, for as long as
 // they are connected. It is a list because it is short, and there is one for each

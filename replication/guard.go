@@ -10,12 +10,11 @@ import (
 // the same append included, and returns the frame to store: the batch stamped
 // with its offset and term, or a void that says why it was refused.
 //
-// Here and nowhere before, because a check before Apply says nothing about the
-// position that the entry gets: raft refuses one Apply during a leadership
-// transfer and accepts a later one of the same term, and commits proposals that
-// were queued in one term in the next (DESIGN 4.2). A void is replicated and
-// applied like any entry, so no duplicate is acknowledged, and no error is
-// definite, before its reason is.
+// Here and nowhere before, because a check before Apply says nothing about the position that the
+// entry gets: raft refuses one Apply during a leadership transfer and accepts a later one of the
+// same term, and commits proposals that were queued in one term in the next
+// (docs/internals/raft.md#checks-at-append). A void is replicated and applied like any entry, so no
+// duplicate is acknowledged, and no error is definite, before its reason is.
 func judge(batch *log.Append, table *proposalTable, p *Proposal, term segment.Term) []byte {
 	next := batch.NextOffset()
 	if p.guard.Term != 0 && p.guard.Term != term {

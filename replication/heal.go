@@ -19,7 +19,8 @@ import (
 )
 
 // Whoever finds a replica's files damaged (a fetch, replication, seeding, compaction, the start,
-// the scrubber) tells the node's one healer, which tries, in this order (DESIGN 4.4, 8):
+// the scrubber) tells the node's one healer, which tries, in this order
+// (docs/internals/repair.md#corrupt-files):
 //
 //  1. To heal it in place, with frames from the other replicas (log.Log.Heal, log.Unopened). What
 //     it gets back is what it had, so it stays the voter it was. Until then it takes part as

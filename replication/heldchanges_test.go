@@ -13,9 +13,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestProposalsAreHeld (DESIGN 4.3 e): what comes in while the successor is asked to campaign
-// is appended behind that, by this leader if it still is one. Before, the successor would
-// lack it, and lose the election.
+// TestProposalsAreHeld (docs/internals/failover.md#forced-elections): what comes in while the
+// successor is asked to campaign is appended behind that, by this leader if it still is one.
+// Before, the successor would lack it, and lose the election.
 func TestProposalsAreHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)
@@ -47,9 +47,9 @@ func TestProposalsAreHeld(t *testing.T) {
 	})
 }
 
-// TestMembersAreHeldToo (DESIGN 4.3 e): while a leadership is handed over the members of the
-// group do not change: the successor would miss the entry that says so, and lose the
-// election.
+// TestMembersAreHeldToo (docs/internals/failover.md#forced-elections): while a leadership is handed
+// over the members of the group do not change: the successor would miss the entry that says so, and
+// lose the election.
 func TestMembersAreHeldToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
@@ -110,9 +110,9 @@ func TestMetaMembersAreHeldToo(t *testing.T) {
 	})
 }
 
-// TestPeersHearOfTheNextInstance (DESIGN 4.3 i): a follower had no space for a moment. What
-// its leader holds for it comes as soon as its next instance runs, which says so, and not
-// when the leader looks again by itself.
+// TestPeersHearOfTheNextInstance (docs/internals/failover.md#group-up): a follower had no space for
+// a moment. What its leader holds for it comes as soon as its next instance runs, which says so,
+// and not when the leader looks again by itself.
 func TestPeersHearOfTheNextInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, longTimings)

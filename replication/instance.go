@@ -67,8 +67,8 @@ func (t Timings) or(d Timings) Timings {
 // StoreLogs, holds at most; the transport bounds them by bytes too.
 const maxAppendEntries = 256
 
-// raftConfig are the settings that the adapters rely on (DESIGN 4.1): raft never
-// takes a snapshot, never trims, and starts from the checkpoint.
+// raftConfig are the settings that the adapters rely on (docs/internals/raft.md#adapters): raft
+// never takes a snapshot, never trims, and starts from the checkpoint.
 func raftConfig(id raft.ServerID, t Timings, logger hclog.Logger) *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = id

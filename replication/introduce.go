@@ -178,9 +178,9 @@ func (in *metaInstance) look() {
 	poke(in.poke)
 }
 
-// sayUp tells the others that this replica runs, which ends the waiting of calls
-// that their transports hold for it, and lets the longest log campaign as soon as
-// a majority is up and nobody knows a leader (DESIGN 4.3 i).
+// sayUp tells the others that this replica runs, which ends the waiting of calls that their
+// transports hold for it, and lets the longest log campaign as soon as a majority is up and nobody
+// knows a leader (docs/internals/failover.md#group-up).
 func (m *MetaGroup) sayUp(in *metaInstance) {
 	changed := make(chan struct{}, 1)
 	defer m.Watch(changed)()

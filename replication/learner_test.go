@@ -7,8 +7,9 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestTrimWaitsForLearners (DESIGN 4.5): a member without a vote needs every entry as well.
-// If files went without it, it would be copied again and again, and never be in step.
+// TestTrimWaitsForLearners (docs/internals/raft.md#retention): a member without a vote needs every
+// entry as well. If files went without it, it would be copied again and again, and never be in
+// step.
 func TestTrimWaitsForLearners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTrio(t, steadyTimings)

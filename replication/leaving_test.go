@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestNobodyLeavesBeforeThatIsCommitted (DESIGN 4.5): the leader has written that a replica
-// leaves, and the other one that stays cannot. Until a majority has it, the next leader may
-// know nothing of it, and count on the replica: it must not be deleted.
+// TestNobodyLeavesBeforeThatIsCommitted (docs/internals/raft.md#deleting-a-replica): the leader has
+// written that a replica leaves, and the other one that stays cannot. Until a majority has it, the
+// next leader may know nothing of it, and count on the replica: it must not be deleted.
 func TestNobodyLeavesBeforeThatIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 3, longTimings)
@@ -54,9 +54,9 @@ func nodeOf(p *Partition) metadata.NodeID {
 	return NoLeader
 }
 
-// TestLeftReplicaStaysUntilTheNodeCaughtUp (DESIGN 4.5): what a broker that starts has heard
-// of the metadata so far says that its replica has left. It is removed only once this start
-// knows what the metadata's leader knows.
+// TestLeftReplicaStaysUntilTheNodeCaughtUp (docs/internals/raft.md#deleting-a-replica): what a
+// broker that starts has heard of the metadata so far says that its replica has left. It is removed
+// only once this start knows what the metadata's leader knows.
 func TestLeftReplicaStaysUntilTheNodeCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 3, patientTimings)

@@ -16,13 +16,13 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A replica is deleted once its removal from the group's configuration is committed (DESIGN
-// 4.5). While its broker runs the metadata says so: it names the replica as leaving until then.
-// A broker that was down finds the folder of a replica that the metadata does not name at all.
-// That proves nothing: the metadata may have forgotten who has it, where an operator has
-// recovered them. So the folder stays in its place, and the group's leader is asked who the
-// members are, with a majority behind it. If this replica is none of them, the others hold
-// all that was ever acknowledged, and it goes.
+// A replica is deleted once its removal from the group's configuration is committed
+// (docs/internals/raft.md#deleting-a-replica). While its broker runs the metadata says so: it names
+// the replica as leaving until then. A broker that was down finds the folder of a replica that the
+// metadata does not name at all. That proves nothing: the metadata may have forgotten who has it,
+// where an operator has recovered them. So the folder stays in its place, and the group's leader is
+// asked who the members are, with a majority behind it. If this replica is none of them, the others
+// hold all that was ever acknowledged, and it goes.
 //
 // Where an operator has recovered the partition that does not follow: the log that went on may
 // lack what this one has. Such a folder is set aside, as any other that nobody knows.

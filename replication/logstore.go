@@ -19,7 +19,7 @@ import (
 // (raft.go:1564), so nothing it says may count until it was started anew.
 var errPoisoned = errors.New("the raft instance stopped after a failed append")
 
-// logStore is a partition's log as raft sees it (DESIGN 4.1). StoreLogs and
+// logStore is a partition's log as raft sees it (docs/internals/raft.md#adapters). StoreLogs and
 // DeleteRange are called by raft's main goroutine only; the rest from anywhere.
 type logStore struct {
 	log       *log.Log

@@ -21,9 +21,9 @@ import (
 )
 
 // A replica that lost its folder, its votes or its disk has forgotten what it voted for or
-// acknowledged, and never speaks again (DESIGN 4.4). To its group it is a voter that
-// crashed and stays away, which Raft is made for. Another one takes its place, in these
-// steps; whatever crashes between two of them, the next start goes on:
+// acknowledged, and never speaks again (docs/internals/repair.md#replica-identity). To its group it
+// is a voter that crashed and stays away, which Raft is made for. Another one takes its place, in
+// these steps; whatever crashes between two of them, the next start goes on:
 //
 //  1. This node finds it lost: when it would open it, or when its manifest is gone under
 //     the running process. Then it is closed first, so that nothing is acknowledged by it

@@ -32,10 +32,10 @@ import (
 // is not wanted: each leader also looks, now and then, whether its groups are what they should
 // be where nothing is being changed, and puts them right by the same steps.
 //
-// A step after which the voters that are connected and hold everything were no majority
-// is not taken (DESIGN 4.4). A lost replica (lost.go) is neither: it leaves first, since
-// with it and its successor the group would have a voter more and none to spare. That costs
-// nothing: a majority of those that are left is as many as were needed before, or fewer.
+// A step after which the voters that are connected and hold everything were no majority is not
+// taken (docs/internals/metadata.md#reassignment). A lost replica (lost.go) is neither: it leaves
+// first, since with it and its successor the group would have a voter more and none to spare. That
+// costs nothing: a majority of those that are left is as many as were needed before, or fewer.
 
 const (
 	// memberInterval is how often a leader looks at partitions that are being changed.

@@ -286,7 +286,7 @@ func (m *MetaGroup) stopInstance() error {
 	return in.stop()
 }
 
-// stop ends the instance in the order of DESIGN 4.3 (g).
+// stop ends the instance in the order of docs/internals/transport.md#shutdown.
 func (in *metaInstance) stop() error {
 	in.gate.Lock()
 	in.closing = true

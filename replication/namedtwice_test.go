@@ -12,9 +12,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestFolderAndVotesNameTheReplica (DESIGN 4.4): both are there and whole, and one is of
-// another replica, put back by somebody from before or after. What this one voted for or
-// acknowledged is not known then, and it must not speak.
+// TestFolderAndVotesNameTheReplica (docs/internals/repair.md#replica-identity): both are there and
+// whole, and one is of another replica, put back by somebody from before or after. What this one
+// voted for or acknowledged is not known then, and it must not speak.
 func TestFolderAndVotesNameTheReplica(t *testing.T) {
 	const other = 77
 	for what, exchange := range map[string]func(n *hostNode, topic *metadata.Topic) error{
@@ -45,9 +45,9 @@ func TestFolderAndVotesNameTheReplica(t *testing.T) {
 	}
 }
 
-// TestNothingIsSaidBeforeTheReplicaIsRecorded (DESIGN 4.4): the metadata index M, which says
-// that this replica exists, hangs on its way to the disk. A vote or an acknowledgement given
-// before would be forgotten with a crash: the replica would be made anew.
+// TestNothingIsSaidBeforeTheReplicaIsRecorded (docs/internals/repair.md#replica-identity): the
+// metadata index M, which says that this replica exists, hangs on its way to the disk. A vote or an
+// acknowledgement given before would be forgotten with a crash: the replica would be made anew.
 func TestNothingIsSaidBeforeTheReplicaIsRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)

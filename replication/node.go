@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// The identity of a data folder (DESIGN 2):
+// The identity of a data folder (docs/internals/storage-format.md#the-data-folder):
 //
 //	DATA/FORMAT     a newer one is refused before anything is touched, see folderformat.go
 //	DATA/LOCK       locked while a process uses the folder
@@ -277,9 +277,9 @@ func (n *Node) SameBoot() bool { return n.sameBoot }
 // gracefully and had everything on disk.
 func (n *Node) CleanStop() bool { return n.cleanStop }
 
-// MetadataIndex is M of DESIGN 4.4: at or below it, every replica that the
-// metadata gave this node was made, so one that is missing is lost. Excepted are
-// the topics that MayMake still allows.
+// MetadataIndex is M of docs/internals/repair.md#replica-identity: at or below it, every replica
+// that the metadata gave this node was made, so one that is missing is lost. Excepted are the
+// topics that MayMake still allows.
 func (n *Node) MetadataIndex() uint64 { return n.read().MetadataIndex }
 
 // MayMake reports whether replicas of the topic created at a metadata index were

@@ -26,7 +26,7 @@ import (
 //	  "member": true,                     DATA/metadata is of this incarnation and cluster
 //	  "boot": "f0a1...",                  boot id of the machine at the last start
 //	  "clean": false,                     the last stop was graceful
-//	  "metadata_index": 12,               M of DESIGN 4.4
+//	  "metadata_index": 12,               see Node.MetadataIndex
 //	  "unmade": [7],                      topics at or below M, by index, that could not be made; absent if none
 //	  "starts": 3,                        start counter
 //	  "start_unused": true,               it was never offered to the cluster; absent if it may have been

@@ -18,12 +18,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Probation (DESIGN 4.4). Entries may be missing at the end of this replica's log that
-// it acknowledged, and that were committed because of it. Its vote could then elect a
-// leader without them. There are two kinds:
+// Probation (docs/internals/repair.md#probation). Entries may be missing at the end of this
+// replica's log that it acknowledged, and that were committed because of it. Its vote could then
+// elect a leader without them. There are two kinds:
 //
 //   - soft: the end was cut where a torn write, which nobody was promised, and a rotten
-//     disk cannot be told apart (DESIGN 3, class b). Most likely nothing is missing.
+//     disk cannot be told apart (segment/classify.go). Most likely nothing is missing.
 //   - hard: the machine went down while appends were not synced
 //     (millrace.durability=replicated), or the log is shorter than it is known to have been
 //     (ends.go, log.Unopened). The end is surely lost.

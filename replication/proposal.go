@@ -27,8 +27,8 @@ var (
 	ErrClosed = errors.New("the partition is closed")
 )
 
-// VoidError is a definite refusal decided at the end of the log, where the order
-// is known: a void took the batch's place in the log (DESIGN 4.2).
+// VoidError is a definite refusal decided at the end of the log, where the order is known: a void
+// took the batch's place in the log (docs/internals/raft.md#checks-at-append).
 type VoidError struct {
 	// Void says why the batch was refused.
 	Void segment.Void

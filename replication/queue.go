@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// maxQueuedBytes bounds what a partition has accepted and not yet appended. It
-// bounds a StoreLogs too, and with it the last write round of a segment
-// (DESIGN 3 and 4.2); one larger batch is admitted alone.
+// maxQueuedBytes bounds what a partition has accepted and not yet appended. It bounds a StoreLogs
+// too, and with it the last write round of a segment (docs/internals/raft.md#checks-at-append); one
+// larger batch is admitted alone.
 const maxQueuedBytes = 8 << 20
 
 // queue holds a partition's proposals in the order in which they were offered:

@@ -21,10 +21,10 @@ import (
 
 // Errors that keep a replica out of its group. Nothing is deleted for them.
 var (
-	// ErrLostReplica: the metadata says that this node has the replica, and the
-	// folder or the vote record is not there, or belongs to another incarnation.
-	// Such a replica forgot what it acknowledged or voted for, and must not speak
-	// for its old self (DESIGN 4.4). Another one takes its place, see lost.go.
+	// ErrLostReplica: the metadata says that this node has the replica, and the folder or the vote
+	// record is not there, or belongs to another incarnation. Such a replica forgot what it
+	// acknowledged or voted for, and must not speak for its old self
+	// (docs/internals/repair.md#replica-identity). Another one takes its place, see lost.go.
 	ErrLostReplica = errors.New("the replica's folder or vote record is lost")
 	// ErrVotesInDoubt: the end of the file of votes was cut at a place where a vote
 	// may have been that somebody was promised (see votes.File). The replica might vote
@@ -180,12 +180,12 @@ func (h *Host) follow(view *metadata.View, topics []*metadata.Topic) error {
 	return retry
 }
 
-// registered reports whether this very process is known to the metadata group. Before
-// that no replica may speak: the disk may be an old copy that has forgotten votes and
-// acknowledgements, which only the registered start counter tells (DESIGN 5). That this
-// start is registered does not suffice: the process that ran after the copy was made may
-// have been the one. A disk that turns out to be another one while its replicas
-// run ends the process, because they spoke for the old one.
+// registered reports whether this very process is known to the metadata group. Before that no
+// replica may speak: the disk may be an old copy that has forgotten votes and acknowledgements,
+// which only the registered start counter tells (docs/internals/metadata.md). That this start is
+// registered does not suffice: the process that ran after the copy was made may have been the one.
+// A disk that turns out to be another one while its replicas run ends the process, because they
+// spoke for the old one.
 func (h *Host) registered(view *metadata.View) (bool, error) {
 	own := h.node.Incarnation()
 	if h.speaking != 0 && h.speaking != own {

@@ -16,9 +16,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Seeding brings a replica back into step that is below its leader's log: the entries
-// that it needs were trimmed or compacted (DESIGN 4.5). Why nothing is lost and nothing made
-// up, step by step:
+// Seeding brings a replica back into step that is below its leader's log: the entries that it needs
+// were trimmed or compacted (docs/internals/raft.md#snapshot-transfer). Why nothing is lost and
+// nothing made up, step by step:
 //
 //   - S is the end of a sealed segment that is applied at the leader, so committed. A log
 //     that holds entry S with S's term holds what the group committed up to S (the log

@@ -16,7 +16,7 @@ import (
 // its content.
 var errNoSnapshots = errors.New("a partition has no raft snapshots")
 
-// snapshotStore is two things to raft (DESIGN 4.1).
+// snapshotStore is two things to raft (docs/internals/raft.md#adapters).
 //
 // While NewRaft runs, List is what is applied, the partition's checkpoint in a new
 // process, so that raft starts there instead of reading the whole log. Raft that began

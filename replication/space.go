@@ -9,9 +9,10 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A volume that fills up (DESIGN 8, faults D3 to D5). Whatever frees space needs some first: a
-// trim is an entry, a checkpoint and a manifest, and the deletion of a topic is an entry of
-// the metadata. So writers are stopped one kind after the other, by what is free:
+// A volume that fills up (docs/internals/repair.md#full-disks, faults D3 to D5). Whatever frees
+// space needs some first: a trim is an entry, a checkpoint and a manifest, and the deletion of a
+// topic is an entry of the metadata. So writers are stopped one kind after the other, by what is
+// free:
 //
 //	reserve + 2 margins  copies (seeds, compaction, repairs) and preallocation end here
 //	reserve + 1 margin   low: records of producers are refused, leaderships are handed over

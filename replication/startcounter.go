@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// The start counter is what an old copy of a disk is recognised by (DESIGN 5, faults D14). It
-// is raised on the disk before it is registered, so an honest disk begins above all that the
-// cluster has seen, and a copy does not.
+// The start counter is what an old copy of a disk is recognised by (docs/internals/metadata.md,
+// faults D14). It is raised on the disk before it is registered, so an honest disk begins above all
+// that the cluster has seen, and a copy does not.
 //
 // A copy must not get there by itself, as it would by starts that fail, or by hours in which it
 // reaches nobody. So a member's number is unused until it has passed askBeforeStart and is about

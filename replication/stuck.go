@@ -13,12 +13,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A disk that hangs (DESIGN 4.3 c, faults D15). Raft stores entries on its main
-// goroutine, so a leader whose disk hangs in there neither commits nor steps down;
-// its heartbeats go on from other goroutines, and without what is in this file
-// nobody else would ever be elected (raftprobes P10). A follower needs none of it:
-// heartbeats reach raft through the goroutine that waits for the disk, so it is
-// silent, votes for nobody, and takes what it was sent when the disk is back (D16).
+// A disk that hangs (docs/internals/failover.md#hung-disks, faults D15). Raft stores entries on its
+// main goroutine, so a leader whose disk hangs in there neither commits nor steps down; its
+// heartbeats go on from other goroutines, and without what is in this file nobody else would ever
+// be elected (raftprobes P10). A follower needs none of it: heartbeats reach raft through the
+// goroutine that waits for the disk, so it is silent, votes for nobody, and takes what it was sent
+// when the disk is back (D16).
 
 const (
 	// stuckLimit is how long a StoreLogs may make no progress.

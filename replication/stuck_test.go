@@ -22,7 +22,7 @@ import (
 // stuckReplaced is how soon a leader with a hung disk must be replaced (issue 4, item 3).
 const stuckReplaced = 3 * time.Second
 
-// longTimings leave elections to those that are asked for (DESIGN 4.3 b).
+// longTimings leave elections to those that are asked for (docs/internals/transport.md#heartbeats).
 var longTimings = Timings{Heartbeat: 5 * time.Second, Commit: 2 * time.Second}
 
 // hang makes every write and sync of a node's partitions hang until release.

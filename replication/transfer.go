@@ -25,11 +25,11 @@ const (
 	transferPoll = 2 * time.Millisecond
 )
 
-// Transfer moves the leadership to the replica on the given node, or to the one
-// that is furthest if to is NoLeader. It does not use raft's own transfer, which
-// refuses every Apply for up to an election time-out (DESIGN 4.3 e): the queue
-// is held, the successor catches up and is told to campaign, and the queue goes
-// on if it did not win. On nil this replica no longer leads.
+// Transfer moves the leadership to the replica on the given node, or to the one that is furthest if
+// to is NoLeader. It does not use raft's own transfer, which refuses every Apply for up to an
+// election time-out (docs/internals/failover.md#forced-elections): the queue is held, the successor
+// catches up and is told to campaign, and the queue goes on if it did not win. On nil this replica
+// no longer leads.
 func (p *Partition) Transfer(ctx context.Context, to metadata.NodeID, up func(metadata.NodeID) bool) error {
 	in := p.current()
 	if in == nil || !p.Leadership().Leader {

@@ -19,9 +19,9 @@ const (
 	minHole = 12
 )
 
-// classify judges the bytes from at, where no good frame begins, to filled, behind
-// which there are only zeros (DESIGN 3, Recovery). At is behind everything that is
-// proven synced.
+// classify judges the bytes from at, where no good frame begins, to filled, behind which there are
+// only zeros (docs/internals/crash-safety.md#recovery). At is behind everything that is proven
+// synced.
 //
 // Assumption: a disk does not turn synced sectors into zeros. It may write the
 // sectors of a round in any order, and so a round without some of its sectors, or

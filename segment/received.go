@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Received is how far the frames of a sealed segment have come that is copied from
-// another replica (DESIGN 4.5): the frames before End were read, and are good.
+// Received is how far the frames of a sealed segment have come that is copied from another replica
+// (docs/internals/raft.md#snapshot-transfer): the frames before End were read, and are good.
 type Received struct {
 	// End is the place behind the last good frame.
 	End Cursor

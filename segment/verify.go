@@ -11,10 +11,10 @@ import (
 const (
 	// pieceSize is the unit in which a segment's checksums are checked.
 	pieceSize = 1 << 20
-	// checkLasts is how long a check counts: no batch is sent that was bad on the
-	// disk that long ago. It is long enough for the consumers at the end of a log to share one
-	// check, and so short that they are sent the very pages that were checked. DESIGN 3 allows an
-	// hour, in which those leave the cache, and a consumer would get a bad batch again and again.
+	// checkLasts is how long a check counts: no batch is sent that was bad on the disk that long
+	// ago. It is long enough for the consumers at the end of a log to share one check, and so short
+	// that they are sent the very pages that were checked. After a longer time those pages may have
+	// left the cache, and a consumer would get a bad batch again and again.
 	checkLasts = 2 * time.Second
 )
 

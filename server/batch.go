@@ -18,9 +18,9 @@ type prepared struct {
 	record   int   // with a failure: the record that is wrong, -1
 }
 
-// prepareBatch checks a batch of a client as DESIGN 6 says, and brings it into
-// the form in which it is stored: the append time, if the topic wants it, and
-// the codec. It does not keep or change more of the frame than that.
+// prepareBatch checks a batch of a client as docs/internals/request-handling.md says, and brings it
+// into the form in which it is stored: the append time, if the topic wants it, and the codec. It
+// does not keep or change more of the frame than that.
 func prepareBatch(frame []byte, s *topicSettings, now time.Time) (prepared, *failure) {
 	limits := s.limits
 	limits.Now = now

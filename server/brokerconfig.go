@@ -13,10 +13,9 @@ import (
 	"github.com/millrace/millrace/replication"
 )
 
-// brokerKeys are the configuration keys of a broker that -c sets, with Kafka's
-// names, units and defaults, except where DESIGN 7 differs; and, marked fixed,
-// those that only describe how the broker runs,
-// or shared, those that the cluster keeps.
+// brokerKeys are the configuration keys of a broker that -c sets, with Kafka's names, units and
+// defaults, except where docs/coming-from-kafka.md says otherwise; and, marked fixed, those that
+// only describe how the broker runs, or shared, those that the cluster keeps.
 var brokerKeys = []configKey{
 	{name: "advertised.listeners", kind: kmsg.ConfigTypeString, fixed: true, doc: "Where clients reach this broker; set by --advertise."},
 	{name: "auto.create.topics.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether a topic is created when a client that allows it asks for its metadata."},

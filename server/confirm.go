@@ -10,12 +10,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// What only a leader knows (the end of the log, where an epoch ended, the positions
-// of a group) is taken from memory, where it may have been overtaken: this broker is
-// cut off, or its process was paused, and another leads since (DESIGN 4.3 k). Every
-// answer of that kind is taken first and confirmed then, by a round trip to a majority
-// of the group. Two kinds need none: an acknowledgement takes a majority by itself,
-// and records below the high watermark are committed, whoever leads.
+// What only a leader knows (the end of the log, where an epoch ended, the positions of a group) is
+// taken from memory, where it may have been overtaken: this broker is cut off, or its process was
+// paused, and another leads since (docs/internals/failover.md#leader-confirmation). Every answer of
+// that kind is taken first and confirmed then, by a round trip to a majority of the group. Two
+// kinds need none: an acknowledgement takes a majority by itself, and records below the high
+// watermark are committed, whoever leads.
 
 const (
 	// confirmWait bounds how long a request waits for a majority to confirm that this

@@ -2,8 +2,9 @@ package server
 
 import "testing"
 
-// TestSmallBatchLetsGoOfItsRequest (DESIGN 4.1): the log keeps recent batches in memory, and
-// counts their own bytes. One that is a small part of its request must not keep all of it.
+// TestSmallBatchLetsGoOfItsRequest (docs/internals/raft.md#adapters): the log keeps recent batches
+// in memory, and counts their own bytes. One that is a small part of its request must not keep all
+// of it.
 func TestSmallBatchLetsGoOfItsRequest(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.topic(t, "t", 1, map[string]string{"millrace.compression": "none"})

@@ -1,6 +1,6 @@
-// Package seeding copies the sealed segments of a partition's log from one broker to
-// another (DESIGN 4.5), on the connection that transport keeps apart for it. What is
-// copied, and how it is checked and made a log, is package log's: Seed, SeedSource,
+// Package seeding copies the sealed segments of a partition's log from one broker to another
+// (docs/internals/raft.md#snapshot-transfer), on the connection that transport keeps apart for it.
+// What is copied, and how it is checked and made a log, is package log's: Seed, SeedSource,
 // Staging.
 //
 //	wire.go    the two requests: describe a seed, read a part of a file of it

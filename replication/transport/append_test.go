@@ -152,8 +152,8 @@ func TestNoPipeline(t *testing.T) {
 	}
 }
 
-// TestHeartbeatsTakeTheMainQueue (DESIGN 4.3 b): the handler that raft offers is
-// never called.
+// TestHeartbeatsTakeTheMainQueue (docs/internals/transport.md#heartbeats): the handler that raft
+// offers is never called.
 func TestHeartbeatsTakeTheMainQueue(t *testing.T) {
 	network := newFakeNetwork(t)
 	leader := newEndpoint(t, network, 1, FacadeConfig{})
@@ -179,9 +179,9 @@ func TestHeartbeatsTakeTheMainQueue(t *testing.T) {
 	}
 }
 
-// TestCallEndsWithLeadership (DESIGN 4.3 h): a call that a follower does not
-// answer, and one that is held, end when this instance no longer leads, whether
-// or not it leads again in a later term.
+// TestCallEndsWithLeadership (docs/internals/transport.md#held-calls): a call that a follower does
+// not answer, and one that is held, end when this instance no longer leads, whether or not it leads
+// again in a later term.
 func TestCallEndsWithLeadership(t *testing.T) {
 	for name, later := range map[string]func(*fakeRaft){
 		"follower":             func(r *fakeRaft) { r.state = raft.Follower },

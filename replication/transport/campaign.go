@@ -23,11 +23,10 @@ var (
 	ErrStaleTerm = errors.New("the request to campaign was overtaken")
 )
 
-// Campaign makes this replica stand for election now, without the pre-vote and
-// without waiting for a time-out (DESIGN 4.3 e): it injects raft's TimeoutNow. A
-// leader stays what it is, and nil is returned; a replica without a vote, or one
-// whose votes are withheld, does not campaign. It returns once raft has begun,
-// not once it has won.
+// Campaign makes this replica stand for election now, without the pre-vote and without waiting for
+// a time-out (docs/internals/failover.md#forced-elections): it injects raft's TimeoutNow. A leader
+// stays what it is, and nil is returned; a replica without a vote, or one whose votes are withheld,
+// does not campaign. It returns once raft has begun, not once it has won.
 //
 // The role is looked at before, and raft may change it in between; a leader that
 // was elected in that moment is deposed, which costs an election and no record.
@@ -123,10 +122,9 @@ func (f *Facade) recall(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// WithholdVotes puts the group's votes on or off probation (DESIGN 4.4): while
-// on, this replica neither gives nor asks for votes and pre-votes, and is not
-// made to campaign. A group whose only voter it is elects it all the same, since
-// it asks nobody.
+// WithholdVotes puts the group's votes on or off probation (docs/internals/repair.md#probation):
+// while on, this replica neither gives nor asks for votes and pre-votes, and is not made to
+// campaign. A group whose only voter it is elects it all the same, since it asks nobody.
 func (f *Facade) WithholdVotes(on bool) {
 	if on {
 		f.ballot.Store(&ballot{})

@@ -30,7 +30,7 @@ func injected(t *testing.T, instance *fakeRaft) (commands []any, err error) {
 	return commands, err
 }
 
-// TestCampaign (DESIGN 4.3 e): what each role is given.
+// TestCampaign (docs/internals/failover.md#forced-elections): what each role is given.
 func TestCampaign(t *testing.T) {
 	header := raft.RPCHeader{ProtocolVersion: 3}
 	timeoutNow := &raft.TimeoutNowRequest{RPCHeader: header}

@@ -31,9 +31,9 @@ type confirming struct {
 // in its term by then, and one of those would have refused. It waits until ctx ends,
 // and fails at once when too many voters are away or refuse.
 //
-// Raft's own VerifyLeader would not do: it also counts a late answer to a heartbeat
-// that was sent before it was asked, and after a pause of this process all answers
-// are late (DESIGN 4.3 k).
+// Raft's own VerifyLeader would not do: it also counts a late answer to a heartbeat that was sent
+// before it was asked, and after a pause of this process all answers are late
+// (docs/internals/failover.md#leader-confirmation).
 func (f *Facade) Confirm(ctx context.Context, term segment.Term) error {
 	arrived := f.confirming.begun.Load()
 	select {

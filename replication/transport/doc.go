@@ -69,13 +69,12 @@
 //
 // # The facades
 //
-// A Facade (facade.go) is raft's transport for one group, with what DESIGN 4.3
-// asks for: entries read from the log as it is on disk, clamped commit indexes,
-// held calls, matches in the leader's own term, and followers that are far behind kept out of
-// the way of the others (catchup.go). The Router (router.go) gives
-// requests to the facade of their group. The heartbeats of many groups to a node travel
-// in one message (heartbeats.go), since they are what idle groups cost: a follower that has
-// nothing to learn is asked nothing else (idle.go), and a leader without followers does not
-// wait for raft to notice (stepdown.go). A replica that was away votes for those that came into
-// its group meanwhile (newcomer.go).
+// A Facade (facade.go) is raft's transport for one group, with what docs/internals/transport.md
+// asks for: entries read from the log as it is on disk, clamped commit indexes, held calls, matches
+// in the leader's own term, and followers that are far behind kept out of the way of the others
+// (catchup.go). The Router (router.go) gives requests to the facade of their group. The heartbeats
+// of many groups to a node travel in one message (heartbeats.go), since they are what idle groups
+// cost: a follower that has nothing to learn is asked nothing else (idle.go), and a leader without
+// followers does not wait for raft to notice (stepdown.go). A replica that was away votes for those
+// that came into its group meanwhile (newcomer.go).
 package transport

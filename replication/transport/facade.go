@@ -32,8 +32,8 @@ type Network interface {
 	Silence(node metadata.NodeID) time.Duration
 }
 
-// Source reads the frames of a partition's log for replication. Raft's own
-// entries come without their bytes (DESIGN 4.1).
+// Source reads the frames of a partition's log for replication. Raft's own entries come without
+// their bytes (docs/internals/raft.md#adapters).
 type Source interface {
 	// ReadEntries returns the frames of up to count entries from first on, back to
 	// back, whole, of at most maxBytes together unless the first alone is larger;
@@ -168,15 +168,15 @@ var (
 	// ErrVotesWithheld is a vote, asked for or asked of us, or a campaign, while
 	// the replica is on probation.
 	ErrVotesWithheld = errors.New("votes are withheld while the replica is on probation")
-	// ErrSnapshotRefused is an InstallSnapshot with content for a partition: replicas
-	// are seeded, and not made of raft's snapshots, see DESIGN 4.5.
+	// ErrSnapshotRefused is an InstallSnapshot with content for a partition: replicas are seeded,
+	// and not made of raft's snapshots, see docs/internals/raft.md#snapshot-transfer.
 	ErrSnapshotRefused = errors.New("a partition takes no raft snapshots")
 )
 
-// Facade is the raft.Transport of one raft instance of one group, over the mux
-// that all groups of the node share. It is used by one instance and closed with
-// it; the next instance gets a new one. What it does beyond carrying requests,
-// each because stock raft alone would lose something (letters as in DESIGN 4.3):
+// Facade is the raft.Transport of one raft instance of one group, over the mux that all groups of
+// the node share. It is used by one instance and closed with it; the next instance gets a new one.
+// What it does beyond carrying requests, each because stock raft alone would lose something
+// (letters as in docs/internals/transport.md):
 //
 //	sending     reads the frames of a partition itself, and cuts a request to 1 MiB
 //	            in place                                               append.go

@@ -256,9 +256,9 @@ func (f *Facade) deliverVote(ctx context.Context, from *raft.RequestVoteRequest,
 	return answer, err
 }
 
-// receiveSnapshot is a leader's InstallSnapshot. Raft's own way to install one
-// must never run on a partition: it cuts and counts what it should not (DESIGN
-// 4.5, hashicorp/raft #697).
+// receiveSnapshot is a leader's InstallSnapshot. Raft's own way to install one must never run on a
+// partition: it cuts and counts what it should not (docs/internals/raft.md#snapshot-transfer,
+// hashicorp/raft #697).
 func (f *Facade) receiveSnapshot(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
 	args, data, err := decodeSnapshot(r, sender)
 	if err != nil {

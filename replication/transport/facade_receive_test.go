@@ -21,8 +21,8 @@ func code(err error) Code {
 	return 0
 }
 
-// TestDivergentSuffixIsNotApplied (DESIGN 4.3 a): a follower with entries of an
-// old leader behind the point that a new leader has proved must not apply them,
+// TestDivergentSuffixIsNotApplied (docs/internals/transport.md#commit-index): a follower with
+// entries of an old leader behind the point that a new leader has proved must not apply them,
 // though the commit index is beyond. Raft alone applies them (raft.go:1591).
 func TestDivergentSuffixIsNotApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -113,7 +113,8 @@ func TestRefusedRequestProvesNoCommit(t *testing.T) {
 	}
 }
 
-// TestHint (DESIGN 4.3 j): a refusal tells the leader up to where the logs agree.
+// TestHint (docs/internals/transport.md#log-hints): a refusal tells the leader up to where the logs
+// agree.
 func TestHint(t *testing.T) {
 	for _, test := range []struct {
 		name                                string
@@ -232,8 +233,8 @@ func TestUnknownGroup(t *testing.T) {
 	}
 }
 
-// TestOtherIncarnation (DESIGN 4.4): a request for the replica that lost its disk
-// is not answered by the one that took its place.
+// TestOtherIncarnation (docs/internals/repair.md#replica-identity): a request for the replica that
+// lost its disk is not answered by the one that took its place.
 func TestOtherIncarnation(t *testing.T) {
 	network := newFakeNetwork(t)
 	a := newEndpoint(t, network, 1, FacadeConfig{})
@@ -268,8 +269,8 @@ func TestSenderMustBeItsNode(t *testing.T) {
 	}
 }
 
-// TestVotesWithheld (DESIGN 4.4): a replica on probation neither gives nor asks
-// for votes, and is not made to campaign.
+// TestVotesWithheld (docs/internals/repair.md#replica-identity): a replica on probation neither
+// gives nor asks for votes, and is not made to campaign.
 func TestVotesWithheld(t *testing.T) {
 	network := newFakeNetwork(t)
 	a := newEndpoint(t, network, 1, FacadeConfig{})
@@ -409,8 +410,8 @@ func TestPreVoteErrorIsNoVote(t *testing.T) {
 	}
 }
 
-// TestVotesFailAtOnce (DESIGN 4.3 h): nobody waits for the vote of a dead peer;
-// one that does not answer is given up.
+// TestVotesFailAtOnce (docs/internals/transport.md#held-calls): nobody waits for the vote of a dead
+// peer; one that does not answer is given up.
 func TestVotesFailAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)

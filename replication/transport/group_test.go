@@ -51,7 +51,7 @@ type group struct {
 // from elsewhere.
 const commitTimeout = 30 * time.Second
 
-// raftSettings are those of DESIGN 4.1.
+// raftSettings are those of docs/internals/raft.md#adapters.
 func raftSettings(id raft.ServerID) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = id

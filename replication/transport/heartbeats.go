@@ -12,10 +12,10 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// An idle group costs its heartbeats and nothing else. So they are rarer than raft would have
-// them, and those of many groups to a peer travel in one message (DESIGN 4.3 b): each by
-// itself would cost both sides a goroutine, a place in the tables of calls, and most of a
-// system call.
+// An idle group costs its heartbeats and nothing else. So they are rarer than raft would have them,
+// and those of many groups to a peer travel in one message
+// (docs/internals/transport.md#heartbeats): each by itself would cost both sides a goroutine, a
+// place in the tables of calls, and most of a system call.
 //
 //	raft's heartbeat goroutines ──> Heartbeats ── one message a tick ──> Router ──> each facade's raft
 //

@@ -81,8 +81,8 @@ func TestOldAnnouncement(t *testing.T) {
 	})
 }
 
-// TestHeldUntilPeerLeaves (DESIGN 4.3 h): raft cannot end the replication to a
-// removed member while that sits in a call.
+// TestHeldUntilPeerLeaves (docs/internals/transport.md#held-calls): raft cannot end the replication
+// to a removed member while that sits in a call.
 func TestHeldUntilPeerLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)

@@ -37,11 +37,11 @@ var ErrServerID = errors.New("transport: server id is not NODE/INCARNATION")
 // and sixteen hexadecimal digits, and some room.
 const maxServerID = 64
 
-// ServerID is raft's ServerID and, byte for byte, its ServerAddress of one
-// replica: "node/incarnation", as in "3/00c0ffee00c0ffee". A replica that lost
-// its disk has another incarnation, hence is another server: it can neither vote
-// nor acknowledge as the one that forgot (DESIGN 4.4). Network addresses are in
-// the metadata only; the mux finds the node by its number.
+// ServerID is raft's ServerID and, byte for byte, its ServerAddress of one replica:
+// "node/incarnation", as in "3/00c0ffee00c0ffee". A replica that lost its disk has another
+// incarnation, hence is another server: it can neither vote nor acknowledge as the one that forgot
+// (docs/internals/repair.md#replica-identity). Network addresses are in the metadata only; the mux
+// finds the node by its number.
 func ServerID(node metadata.NodeID, incarnation uint64) raft.ServerID {
 	return raft.ServerID(fmt.Sprintf("%d/%016x", node, incarnation))
 }

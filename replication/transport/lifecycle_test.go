@@ -33,8 +33,8 @@ func countRequests(n *fakeNetwork, method Method, to metadata.NodeID) func() int
 	}
 }
 
-// TestCloseEndsCalls (DESIGN 4.3 g): closing fails what this group has under way,
-// outstanding, held and incoming, and nothing of another group; again does no harm.
+// TestCloseEndsCalls (docs/internals/transport.md#shutdown): closing fails what this group has
+// under way, outstanding, held and incoming, and nothing of another group; again does no harm.
 func TestCloseEndsCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)

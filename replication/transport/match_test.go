@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TestMatches (DESIGN 4.3 d): what followers acknowledge is remembered by leader
-// term, and forgotten with the leadership.
+// TestMatches (docs/internals/transport.md#match-index): what followers acknowledge is remembered
+// by leader term, and forgotten with the leadership.
 func TestMatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		told := 0

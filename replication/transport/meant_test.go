@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// TestConnectionsAreSeparate (DESIGN 4.3): what elects and keeps a leader never stands
-// behind entries, nor these behind the files of segments.
+// TestConnectionsAreSeparate (docs/internals/transport.md): what elects and keeps a leader never
+// stands behind entries, nor these behind the files of segments.
 func TestConnectionsAreSeparate(t *testing.T) {
 	network, log := newFakeNetwork(t), filled(t, 1, 3)
 	leader := newEndpoint(t, network, 1, FacadeConfig{Source: log})
@@ -70,10 +70,11 @@ func TestConnectionsAreSeparate(t *testing.T) {
 	}
 }
 
-// TestHeartbeatsReachWhoIsMeant (DESIGN 4.4): an answer to a heartbeat counts as a voter's
-// word that it still follows. So none may come from another replica than the one that is
-// asked, nor for a leader in whose name another node speaks; and what says more than that
-// somebody leads does not come this way, past the checks of entries and commit indexes.
+// TestHeartbeatsReachWhoIsMeant (docs/internals/repair.md#replica-identity): an answer to a
+// heartbeat counts as a voter's word that it still follows. So none may come from another replica
+// than the one that is asked, nor for a leader in whose name another node speaks; and what says
+// more than that somebody leads does not come this way, past the checks of entries and commit
+// indexes.
 func TestHeartbeatsReachWhoIsMeant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBeating(t, 1)

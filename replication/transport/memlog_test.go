@@ -18,8 +18,8 @@ type memEntry struct {
 	frame []byte
 }
 
-// memLog is a partition's log in memory: frames only, entries without bytes in
-// GetLog, as the real one (DESIGN 4.1).
+// memLog is a partition's log in memory: frames only, entries without bytes in GetLog, as the real
+// one (docs/internals/raft.md#adapters).
 type memLog struct {
 	mu      sync.Mutex
 	entries []memEntry

@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// nudgeDelay is how long a moved commit index waits for an AppendEntries that
-// carries it anyway, before it is sent by itself: below the 5 ms of DESIGN 4.3
-// (b), and long enough that under load nearly every one is carried.
+// nudgeDelay is how long a moved commit index waits for an AppendEntries that carries it anyway,
+// before it is sent by itself: below the 5 ms of docs/internals/transport.md#heartbeats, and long
+// enough that under load nearly every one is carried.
 const nudgeDelay = 2 * time.Millisecond
 
 // A partition that is written to every few milliseconds would send a nudge behind each

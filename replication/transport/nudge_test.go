@@ -76,8 +76,8 @@ func nudgeOf(commit uint64) raft.AppendEntriesRequest {
 	return raft.AppendEntriesRequest{RPCHeader: rpcHeader(id), Leader: []byte(id), Term: 5, PrevLogEntry: 3, PrevLogTerm: 4, LeaderCommitIndex: commit}
 }
 
-// TestNudge (DESIGN 4.3 b): an idle follower hears of a commit within 5 ms, once,
-// and of no more than it has acknowledged.
+// TestNudge (docs/internals/transport.md#heartbeats): an idle follower hears of a commit within 5
+// ms, once, and of no more than it has acknowledged.
 func TestNudge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, instance, r := nudged(t)
@@ -102,8 +102,8 @@ func TestNudge(t *testing.T) {
 	})
 }
 
-// TestNudgeOrder (DESIGN 4.3 b): a commit index that was learned after the
-// leadership of term 5 ended is not sent in term 5, whatever moment it comes at.
+// TestNudgeOrder (docs/internals/transport.md#heartbeats): a commit index that was learned after
+// the leadership of term 5 ended is not sent in term 5, whatever moment it comes at.
 func TestNudgeOrder(t *testing.T) {
 	deposed := func(r *fakeRaft) { r.state, r.term, r.commit = raft.Follower, 6, 3 }
 	for name, at := range map[string]func(*fakeRaft){

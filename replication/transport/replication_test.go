@@ -54,9 +54,9 @@ func (g *group) leader() *member {
 	return nil
 }
 
-// TestHeldWhilePeerIsDown (DESIGN 4.3 h): a follower whose node was away for
-// minutes gets its entries at once when it is back. Raft by itself would sleep up
-// to 10.24 s after that many failures.
+// TestHeldWhilePeerIsDown (docs/internals/transport.md#held-calls): a follower whose node was away
+// for minutes gets its entries at once when it is back. Raft by itself would sleep up to 10.24 s
+// after that many failures.
 func TestHeldWhilePeerIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t)

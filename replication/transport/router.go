@@ -15,8 +15,8 @@ import (
 // ErrGroupRegistered is a second facade for a group whose first is not closed.
 var ErrGroupRegistered = errors.New("the raft group is registered already")
 
-// GroupUp is what a replica says to its peers after each start of its raft
-// instance (DESIGN 4.3 i). It wakes their held calls, and lets the replicas of a
+// GroupUp is what a replica says to its peers after each start of its raft instance
+// (docs/internals/failover.md#group-up). It wakes their held calls, and lets the replicas of a
 // group without a leader agree on who campaigns.
 type GroupUp struct {
 	// Group is the group whose instance has started.
@@ -31,8 +31,9 @@ type GroupUp struct {
 	Term segment.Term
 	// Leader is the leader it knows, empty for none.
 	Leader raft.ServerID
-	// Probation is 0, or says that the replica is on probation (DESIGN 4.4): it may
-	// lack what it acknowledged to leaders of this term and before.
+	// Probation is 0, or says that the replica is on probation
+	// (docs/internals/repair.md#probation): it may lack what it acknowledged to leaders of this
+	// term and before.
 	Probation segment.Term
 	// Withholds: it gives no votes.
 	Withholds bool
@@ -182,8 +183,8 @@ func (r *Router) route(req *Request) ([]byte, error) {
 		return nil, unknownGroup(e.group)
 	}
 	if e.target != f.config.LocalID {
-		// A replica that lost its disk is another server. It must not vote, or
-		// acknowledge, as the one that is meant (DESIGN 4.4).
+		// A replica that lost its disk is another server. It must not vote, or acknowledge, as the
+		// one that is meant (docs/internals/repair.md#replica-identity).
 		return nil, &RemoteError{Code: CodeOtherReplica, Message: fmt.Sprintf("group %s has replica %s here, not %s", e.group, f.config.LocalID, e.target)}
 	}
 	return f.serve(req.Context(), req.Method, e.sender, message)

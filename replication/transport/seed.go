@@ -11,11 +11,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A leader's raft falls back to an InstallSnapshot when a follower needs an entry that
-// was trimmed, and a facade asks for the same where a follower holds nothing yet. For a partition that carries nothing but an index, S: the follower gets
-// the segments up to S over other requests (package seeding), and answers when it has
-// them. Raft of the follower never sees it: its own way to install cuts and counts what
-// it should not (DESIGN 4.5, hashicorp/raft #697).
+// A leader's raft falls back to an InstallSnapshot when a follower needs an entry that was trimmed,
+// and a facade asks for the same where a follower holds nothing yet. For a partition that carries
+// nothing but an index, S: the follower gets the segments up to S over other requests (package
+// seeding), and answers when it has them. Raft of the follower never sees it: its own way to
+// install cuts and counts what it should not (docs/internals/raft.md#snapshot-transfer,
+// hashicorp/raft #697).
 
 // SeedRequest is what a leader asks of a follower.
 type SeedRequest struct {

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Suspicion is a group whose leader a node takes for dead. Peers are asked about
-// it before anybody campaigns (MethodSuspect, DESIGN 4.3 f), which stands for the
+// Suspicion is a group whose leader a node takes for dead. Peers are asked about it before anybody
+// campaigns (MethodSuspect, docs/internals/failover.md#failure-detection), which stands for the
 // pre-vote that a campaign at will leaves out.
 type Suspicion struct {
 	// Group is the group.

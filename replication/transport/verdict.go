@@ -10,9 +10,9 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// Verdict is what a mux has seen of another node's process (DESIGN 4.3 f). It is
-// one node's view: a link may be broken and the node be well, so that nobody may
-// be deposed for it before others were asked.
+// Verdict is what a mux has seen of another node's process
+// (docs/internals/failover.md#failure-detection). It is one node's view: a link may be broken and
+// the node be well, so that nobody may be deposed for it before others were asked.
 type Verdict uint8
 
 const (

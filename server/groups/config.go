@@ -37,10 +37,10 @@ type Config struct {
 	// CatchUp returns nil once Topics knows every acknowledged change of the metadata, and an
 	// error if that takes long. It is called without locks. Nil: it always does.
 	CatchUp func(ctx context.Context) error
-	// Confirm, when set, is asked before committed positions are answered: it
-	// returns nil only if this node surely still leads the partition in term
-	// (DESIGN 4.3 k). Without it, a leader that was deposed while paused can answer
-	// an old position until it hears of its successor.
+	// Confirm, when set, is asked before committed positions are answered: it returns nil only if
+	// this node surely still leads the partition in term
+	// (docs/internals/failover.md#leader-confirmation). Without it, a leader that was deposed while
+	// paused can answer an old position until it hears of its successor.
 	Confirm func(ctx context.Context, partition int32, term segment.Term) error
 	// NextConnection is the ClientInfo.Connection that the next client connection will
 	// get. With both, a commit that arrives long after it was sent takes no position

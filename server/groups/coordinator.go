@@ -53,10 +53,10 @@ func New(cfg Config) *Coordinator {
 	return c
 }
 
-// Lead says that this node is the ready leader of a partition in term (DESIGN 6:
-// its no-op is applied). The state is loaded in the background; until then
-// requests are answered COORDINATOR_LOAD_IN_PROGRESS. A term that is not above
-// the one already led changes nothing.
+// Lead says that this node is the ready leader of a partition in term
+// (docs/internals/request-handling.md: its no-op is applied). The state is loaded in the
+// background; until then requests are answered COORDINATOR_LOAD_IN_PROGRESS. A term that is not
+// above the one already led changes nothing.
 func (c *Coordinator) Lead(partition int32, term segment.Term) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,11 +11,10 @@ import (
 // package needs it. It is called by one goroutine a partition, never for two
 // writes of one partition and term at the same time.
 type Store interface {
-	// Append writes the records as one batch behind everything appended before.
-	// It returns nil once the batch is durable on a majority and a Load of the
-	// same term would deliver it. The batch must be refused when the term of the
-	// partition is no longer the given one at the moment it takes its place in
-	// the log (the guard of DESIGN 4.2).
+	// Append writes the records as one batch behind everything appended before. It returns nil once
+	// the batch is durable on a majority and a Load of the same term would deliver it. The batch
+	// must be refused when the term of the partition is no longer the given one at the moment it
+	// takes its place in the log (the guard of docs/internals/raft.md#checks-at-append).
 	//
 	// Errors: ErrNotCoordinator and ErrRefused promise that the batch is not in
 	// the log and never will be. Every other error, ErrUnknownOutcome among them,
