@@ -1,0 +1,88 @@
+package manual
+
+import (
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// resolve returns the file, relative to root, and the anchor that a link of the page names. The
+// file is empty for a link to another site.
+func (p *page) resolve(link string) (file, anchor string, err error) {
+	u, err := url.Parse(link)
+	switch {
+	case err != nil || u.Scheme != "":
+		return "", "", err
+	case u.Path == "":
+		return p.path, u.Fragment, nil
+	}
+	return path.Join(path.Dir(p.path), u.Path), u.Fragment, nil
+}
+
+// follow reports why a link of the page leads nowhere.
+func (p *page) follow(link string) error {
+	file, anchor, err := p.resolve(link)
+	if file == "" {
+		return err
+	}
+	if anchor == "" {
+		_, err := fs.Stat(os.DirFS(root), file)
+		return err
+	}
+	source, err := fs.ReadFile(os.DirFS(root), file)
+	if err == nil && !parsePage(file, source).anchors[anchor] {
+		return fmt.Errorf("%s has no heading #%s", file, anchor)
+	}
+	return err
+}
+
+func TestLinks(t *testing.T) {
+	eachPage(t, func(t *testing.T, p *page) {
+		for _, link := range p.links {
+			if err := p.follow(link); err != nil {
+				t.Errorf("%s: link to %s: %v", p.path, link, err)
+			}
+		}
+	})
+}
+
+func TestBrokenLinksAreFound(t *testing.T) {
+	p := &page{path: "docs/limits.md"}
+	for link, works := range map[string]bool{
+		"../README.md": true, "../README.md#millrace": true, "operations/": true, "https://example.com/a#b": true,
+		"README.md": false, "../README.md#absent": false, "#absent": false, "../../README.md": false,
+	} {
+		if err := p.follow(link); (err == nil) != works {
+			t.Errorf("%s: got %v, want it to work: %t", link, err, works)
+		}
+	}
+}
+
+func TestReadmeIsShort(t *testing.T) {
+	if n := strings.Count(readPage(t, "README.md").source, "\n"); n > 150 {
+		t.Errorf("README.md has %d lines, more than 150: move details to a page under docs/", n)
+	}
+}
+
+// A link to a page's directory counts, so that the README need not list all internals.
+func TestReadmeLinksEveryPage(t *testing.T) {
+	readme := readPage(t, "README.md")
+	linked := []string{readme.path}
+	for _, link := range readme.links {
+		file, _, err := readme.resolve(link)
+		check(t, err)
+		if file != "docs" {
+			linked = append(linked, file)
+		}
+	}
+	for _, p := range readPages(t) {
+		if !slices.Contains(linked, p.path) && !slices.Contains(linked, path.Dir(p.path)) {
+			t.Errorf("README.md does not link %s", p.path)
+		}
+	}
+}
