@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,7 +23,7 @@ const (
 	groupCoordinator       = 0
 	transactionCoordinator = 1
 	// maxCoordinatorKey bounds the name of a group, as its records do.
-	maxCoordinatorKey = 4096
+	maxCoordinatorKey = math.MaxInt16
 )
 
 // noTransactions refuses a transactional producer. The code that goes with it is

@@ -21,6 +21,9 @@ const (
 	// loadInflated bounds a batch of a coordinator's log once inflated; our own
 	// are never compressed.
 	loadInflated = 100 << 20
+	// maxGroupWrite bounds one write of a coordinator: a group's state, or one commit. It leaves
+	// room below maxBatchBytes. The topic's max.message.bytes applies to producers only.
+	maxGroupWrite = 48 << 20
 )
 
 // groupService connects the group coordinators with the connections on one side
@@ -44,6 +47,10 @@ func newGroupService(n *node) groupService {
 	delay := ms("group.initial.rebalance.delay.ms")
 	if delay == 0 {
 		delay = -1 // 0 would be the default
+	}
+	metadataBytes := int(s.number("offset.metadata.max.bytes"))
+	if metadataBytes == 0 {
+		metadataBytes = -1 // likewise
 	}
 	return groupService{stopping: n.stopping, coordinator: groups.New(groups.Config{
 		Store: offsetsStore{n},
@@ -73,7 +80,11 @@ func newGroupService(n *node) groupService {
 		MaxSessionTimeout:     ms("group.max.session.timeout.ms"),
 		MaxMemberBytes:        s.number("millrace.group.memory.bytes"),
 		MaxGroupSize:          int(s.number("group.max.size")),
-		MaxMetadataBytes:      int(s.number("offset.metadata.max.bytes")),
+		MaxGroups:             int(s.number("millrace.max.groups")),
+		MaxCommittedOffsets:   int(s.number("millrace.max.committed.offsets")),
+		MaxGroupStateBytes:    int(s.number("millrace.group.state.max.bytes")),
+		MaxMetadataBytes:      metadataBytes,
+		MaxAppendBytes:        maxGroupWrite,
 		Retention:             time.Duration(max(s.number("offsets.retention.minutes"), 0)) * time.Minute,
 	})}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"unicode/utf16"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -18,6 +19,7 @@ import (
 //     none is given)
 //   - v6 adds the leader epoch
 //   - v7 adds the instance id (KIP-345)
+//   - v9 responds GROUP_ID_NOT_FOUND, not ILLEGAL_GENERATION, for an unknown group
 //   - v10 names topics by id (KIP-848), so that no position in a deleted topic
 //     is taken for one in its namesake
 
@@ -57,13 +59,15 @@ func (c *Coordinator) offsetCommit(ctx context.Context, r *kmsg.OffsetCommitRequ
 		}
 	}
 	for _, item := range commits {
-		*item.code = code
+		if *item.code == codeNone {
+			*item.code = code
+		}
 	}
 	return resp
 }
 
-// checkCommits lays out the response and returns what can be committed. A
-// negative position is refused: read back, it would mean that there is none.
+// checkCommits lays out the response and returns the commits for partitions that exist. Any offset
+// is valid, as in Kafka: kafkajs commits -2 and -1 to mean the start and the end of the log.
 func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInfo) (*kmsg.OffsetCommitResponse, []commit) {
 	resp := r.ResponseKind().(*kmsg.OffsetCommitResponse)
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(r.Topics))
@@ -86,10 +90,6 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 				result.ErrorCode = codeUnknownTopicID
 			case !ok || p.Partition < 0 || p.Partition >= topic.Partitions:
 				result.ErrorCode = codeUnknownTopic
-			case len(text(p.Metadata)) > c.cfg.MaxMetadataBytes:
-				result.ErrorCode = codeMetadataTooLarge
-			case p.Offset < 0:
-				result.ErrorCode = codeInvalidRequest
 			default:
 				commits = append(commits, commit{
 					target: topicPartition{topic.Name, p.Partition}, code: &result.ErrorCode,
@@ -115,9 +115,9 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 		return code
 	}
 	defer s.mu.Unlock()
-	g := s.group(r.Group, r.Generation < 0)
-	if g == nil {
-		return codeIllegalGeneration
+	g, code := s.groupForCommit(r)
+	if code != codeNone {
+		return code
 	}
 	defer s.dropIfVacant(g)
 	if code := g.checkCommit(r); code != codeNone {
@@ -126,43 +126,117 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 	if !caughtUp && slices.ContainsFunc(commits, func(item commit) bool { return g.ahead(item.target, item.created) }) {
 		return codeBehind
 	}
-	if g.late(commits) {
+	if commits = c.rejectLongMetadata(commits); g.late(commits) {
 		s.log.Info("a commit would take a position back and may be late: its client is to send it again", "group", g.id, "client", client.Host)
 		if client.Renew != nil {
 			client.Renew()
 		}
 		return codeNotCoordinator
 	}
-	records := make([]segment.Record, len(commits))
-	for i, item := range commits {
-		records[i] = offsetRecord(g.id, item.target, item.position)
-	}
-	err := s.enqueue(records, func(err error) {
-		for _, item := range commits {
-			g.end(item.target, item.position, err)
+	return g.queueCommits(commits, answer)
+}
+
+// groupForCommit returns the group of a request. A commit without a generation creates it.
+func (s *shard) groupForCommit(r *kmsg.OffsetCommitRequest) (*group, int16) {
+	if r.Generation < 0 {
+		if g := s.admitGroup(r.Group); g != nil {
+			return g, codeNone
 		}
-		s.dropIfVacant(g)
-		answer <- err
-	})
-	if err != nil {
-		return writeCode(err, codeInvalidCommitSize)
+		return nil, codePolicyViolation
 	}
+	switch g := s.group(r.Group, false); {
+	case g != nil:
+		return g, codeNone
+	case r.Version >= 9:
+		return nil, codeGroupNotFound
+	default:
+		return nil, codeIllegalGeneration
+	}
+}
+
+// rejectLongMetadata returns the commits whose metadata is within the limit, and sets the code of
+// the others.
+func (c *Coordinator) rejectLongMetadata(commits []commit) []commit {
+	kept := make([]commit, 0, len(commits))
 	for _, item := range commits {
-		g.begin(item.target, item.position)
+		if len(item.metadata) > maxStringSize || utf16Length(item.metadata) > c.cfg.MaxMetadataBytes {
+			*item.code = codeMetadataTooLarge
+			continue
+		}
+		kept = append(kept, item)
 	}
+	return kept
+}
+
+// utf16Length is the length of a string in Java.
+func utf16Length(s string) (n int) {
+	for _, r := range s {
+		n += utf16.RuneLen(r)
+	}
+	return n
+}
+
+// queueCommits queues the commits as one write, except those past Config.MaxCommittedOffsets, whose
+// code it sets. If it returns codeNone, answer will get the write's result.
+func (g *group) queueCommits(commits []commit, answer chan<- error) int16 {
+	s, cfg, size := g.s, &g.s.c.cfg, 0
+	for _, item := range commits {
+		size += offsetRecordSize(g.id, item.target, item.position)
+	}
+	if size > cfg.MaxAppendBytes {
+		s.warn(g.id, "rejected a commit that is too large: commit fewer partitions at a time",
+			"partitions", len(commits), "bytes", size, "limit", cfg.MaxAppendBytes)
+		return codeInvalidCommitSize
+	}
+	if s.queueFull() {
+		return writeCode(errQueueFull, codeInvalidCommitSize)
+	}
+	admitted := commits[:0]
+	for _, item := range commits {
+		if !g.admitOffset(item.target) {
+			*item.code = codePolicyViolation
+			size -= offsetRecordSize(g.id, item.target, item.position)
+			continue
+		}
+		g.begin(item.target, item.position)
+		admitted = append(admitted, item)
+	}
+	if rejected := len(commits) - len(admitted); rejected > 0 {
+		s.warn(g.id, "rejected the first commit for a partition: this broker keeps too many committed "+
+			"offsets; delete unused groups or raise millrace.max.committed.offsets",
+			"partitions", rejected, "offsets", s.c.offsetCount.Load(), "limit", cfg.MaxCommittedOffsets)
+	}
+	if len(admitted) == 0 {
+		answer <- nil
+		return codeNone
+	}
+	s.enqueue(&write{
+		size: size,
+		records: func() []segment.Record {
+			records := make([]segment.Record, len(admitted))
+			for i, item := range admitted {
+				records[i] = offsetRecord(g.id, item.target, item.position)
+			}
+			return records
+		},
+		done: func(err error) {
+			for _, item := range admitted {
+				g.end(item.target, item.position, err)
+			}
+			s.dropIfVacant(g)
+			answer <- err
+		},
+	})
 	return codeNone
 }
 
-// checkCommit lets a member of the current generation commit, and a consumer
-// outside of any group as long as the group has no members.
+// checkCommit lets a member of the current generation commit. While the group has no members it
+// also lets a client without a generation commit, whatever member or instance id that names.
 func (g *group) checkCommit(r *kmsg.OffsetCommitRequest) int16 {
 	if g.deleting {
 		return codeNotAvailable
 	}
-	if r.Generation < 0 && r.MemberID == "" && r.InstanceID == nil {
-		if g.state != Empty {
-			return codeUnknownMember
-		}
+	if r.Generation < 0 && g.state == Empty {
 		return codeNone
 	}
 	m, code := g.checkGeneration(r.MemberID, r.InstanceID, r.Generation)

@@ -18,17 +18,9 @@ import (
 
 func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.OffsetFetchResponse)
+	var repeated repeats
 	if r.Version >= 8 {
-		seen := map[string]bool{}
-		for i := range r.Groups {
-			asked := &r.Groups[i]
-			answer := kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: codeInvalidRequest}
-			if !seen[asked.Group] { // or a few bytes could ask for all its positions again and again
-				answer = c.fetchGroup(ctx, r, asked, false)
-			}
-			seen[asked.Group] = true
-			resp.Groups = append(resp.Groups, answer)
-		}
+		resp.Groups = c.fetchGroups(ctx, r, &repeated)
 		return resp
 	}
 	asked := kmsg.OffsetFetchRequestGroup{Group: r.Group}
@@ -38,11 +30,11 @@ func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchReques
 	for _, t := range r.Topics {
 		asked.Topics = append(asked.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
-	got := c.fetchGroup(ctx, r, &asked, false)
+	got := c.fetchGroup(ctx, r, &asked, &repeated, false)
 	resp.ErrorCode = got.ErrorCode
 	if r.Version < 2 && got.ErrorCode != codeNone {
 		// No place for the group's error: every partition says it.
-		got.Topics = fetchTopics(asked.Topics, func(_ *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
+		got.Topics = fetchTopics(asked.Topics, &repeated, func(_ *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
 			p.ErrorCode = got.ErrorCode
 		})
 	}
@@ -58,26 +50,59 @@ func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchReques
 	return resp
 }
 
-// fetchTopics lays out a position "none" for everything asked for, once, and lets fill
-// improve it.
-func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, fill func(*kmsg.OffsetFetchRequestGroupTopic, *kmsg.OffsetFetchResponseGroupTopicPartition)) []kmsg.OffsetFetchResponseGroupTopic {
+// fetchGroups responds for each group of a request. A group that is named again gets
+// INVALID_REQUEST once the response has repeated too much.
+func (c *Coordinator) fetchGroups(ctx context.Context, r *kmsg.OffsetFetchRequest, repeated *repeats) []kmsg.OffsetFetchResponseGroup {
+	groups := make([]kmsg.OffsetFetchResponseGroup, len(r.Groups))
+	seen, exhausted := map[string]bool{}, false
+	for i := range r.Groups {
+		asked := &r.Groups[i]
+		again := seen[asked.Group]
+		seen[asked.Group] = true
+		if !again || !exhausted {
+			groups[i] = c.fetchGroup(ctx, r, asked, repeated, false)
+		}
+		if again && (exhausted || !repeated.allow(fetchedSize(&groups[i]))) {
+			groups[i] = kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: codeInvalidRequest}
+			exhausted = true
+		}
+	}
+	return groups
+}
+
+// fetchedSize is what a group's part of the response counts as in repeats. The minimum is high
+// because each part costs a confirmation of the leadership.
+func fetchedSize(g *kmsg.OffsetFetchResponseGroup) int {
+	n := entryBytes + len(g.Group)
+	for _, t := range g.Topics {
+		n += entryBytes + len(t.Topic)
+		for _, p := range t.Partitions {
+			n += entryBytes + len(text(p.Metadata))
+		}
+	}
+	return max(n, repeatBytes/256)
+}
+
+// fetchTopics lays out "no committed offset" for every partition asked for, and lets fill improve
+// it. It leaves out a partition that is named again once the response has repeated too much.
+func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, repeated *repeats, fill func(*kmsg.OffsetFetchRequestGroupTopic, *kmsg.OffsetFetchResponseGroupTopicPartition)) []kmsg.OffsetFetchResponseGroupTopic {
 	topics := make([]kmsg.OffsetFetchResponseGroupTopic, 0, len(asked))
 	type place struct {
 		topicPartition
 		id [16]byte
 	}
-	seen := map[place]bool{}
+	sizes := map[place]int{}
 	for _, t := range asked {
 		out := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, partition := range t.Partitions {
 			at := place{topicPartition{t.Topic, partition}, t.TopicID}
-			if seen[at] {
+			if size, again := sizes[at]; again && !repeated.allow(size) {
 				continue
 			}
-			seen[at] = true
 			none := ""
 			p := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: &none}
 			fill(&t, &p)
+			sizes[at] = entryBytes + len(text(p.Metadata))
 			out.Partitions = append(out.Partitions, p)
 		}
 		topics = append(topics, out)
@@ -86,8 +111,8 @@ func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, fill func(*kmsg.Offs
 }
 
 // fetchGroup answers for one group: its durable positions, or an error. Position
-// -1 is answered only by a loaded coordinator in whose log there is none.
-func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, caughtUp bool) kmsg.OffsetFetchResponseGroup {
+// -1 is answered only by a loaded coordinator in whose log there is none, or -1 itself.
+func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, repeated *repeats, caughtUp bool) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.OffsetFetchResponseGroup{Group: asked.Group, Topics: []kmsg.OffsetFetchResponseGroupTopic{}}
 	if len(asked.Group) > maxGroupID {
 		resp.ErrorCode = codeInvalidGroup
@@ -107,7 +132,7 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 		topics = g.allTopics(byID)
 	}
 	behind := false
-	resp.Topics = fetchTopics(topics, func(t *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
+	resp.Topics = fetchTopics(topics, repeated, func(t *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
 		if byID {
 			behind = g.fetchByID(t.TopicID, r.RequireStable, caughtUp, p) || behind
 		} else {
@@ -116,7 +141,7 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 	})
 	s.mu.Unlock()
 	if behind && c.cfg.CatchUp(ctx) == nil {
-		return c.fetchGroup(ctx, r, asked, true)
+		return c.fetchGroup(ctx, r, asked, repeated, true)
 	}
 	if err := c.cfg.Confirm(ctx, s.partition, s.term); err != nil {
 		resp.Topics, resp.ErrorCode = resp.Topics[:0], codeNotCoordinator
@@ -166,6 +191,8 @@ func (g *group) fetch(target topicPartition, stable bool, out *kmsg.OffsetFetchR
 		out.ErrorCode = codeUnstableOffset
 	case !ok || g.replaced(target, p):
 	case p.damaged:
+		g.s.warn(g.id, "the record of a committed offset cannot be read: commit the offset again, "+
+			"or delete it", "offset_topic", target.topic, "offset_partition", target.partition)
 		out.ErrorCode = codeUnknownServer
 	default:
 		out.Offset, out.LeaderEpoch, out.Metadata = int64(p.offset), p.epoch, &p.metadata

@@ -37,6 +37,9 @@ type joinRequest struct {
 func (c *Coordinator) joinGroup(ctx context.Context, r *kmsg.JoinGroupRequest, client ClientInfo) kmsg.Response {
 	answer := make(chan joinResult, 1)
 	c.beginJoin(r, client, answer)
+	if client.Copied != nil {
+		client.Copied()
+	}
 	var result joinResult
 	select {
 	case result = <-answer:
@@ -70,15 +73,20 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 		return
 	}
 	defer s.mu.Unlock()
-	g := s.group(r.Group, r.MemberID == "")
+	g := s.group(r.Group, false)
+	if r.MemberID == "" {
+		g = s.admitGroup(r.Group)
+	}
 	switch {
+	case g == nil && r.MemberID == "":
+		code = codePolicyViolation
 	case g == nil:
 		code = codeUnknownMember
 	case g.deleting:
 		code = codeNotAvailable
 	case !g.hasRoomFor(r.MemberID):
 		g.removePending(r.MemberID)
-		code = codeGroupMaxSize
+		answer <- joinResult{code: codeGroupMaxSize, generation: -1} // Kafka takes the member id back
 	case !g.canOffer(j.protocolType, j.protocols):
 		code = codeInconsistent
 	case !g.affordsJoin(j):
@@ -118,8 +126,6 @@ func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (jo
 	case j.session < c.cfg.MinSessionTimeout || j.session > c.cfg.MaxSessionTimeout:
 		return j, codeInvalidSession
 	case len(r.MemberID) > maxName || len(text(r.InstanceID)) > maxName || len(r.ProtocolType) > maxName:
-		return j, codeInvalidRequest
-	case len(r.Protocols) > maxProtocols:
 		return j, codeInvalidRequest
 	}
 	for _, p := range r.Protocols {

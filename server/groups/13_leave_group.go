@@ -37,26 +37,35 @@ func (c *Coordinator) leaveMembers(id string, members []kmsg.LeaveGroupRequestMe
 	defer s.mu.Unlock()
 	g := s.group(id, false)
 	results := make([]kmsg.LeaveGroupResponseMember, 0, len(members))
+	var reason string // of the rebalance; empty while no member has left
 	for _, leaving := range members {
 		result := kmsg.LeaveGroupResponseMember{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID}
 		result.ErrorCode = codeUnknownMember
 		if g != nil {
-			result.ErrorCode = g.leaveOne(leaving.MemberID, leaving.InstanceID, leaving.Reason)
+			before := len(g.members)
+			result.ErrorCode = g.leaveOne(leaving.MemberID, leaving.InstanceID)
+			if len(g.members) < before {
+				reason = because("a member left", leaving.Reason)
+			}
 		}
 		results = append(results, result)
 	}
 	if g != nil {
+		// Only after the last: no generation may begin with a member that this request removes.
+		if reason != "" {
+			g.maybePrepareRebalance(reason)
+		}
+		g.maybeCompleteJoin()
 		s.dropIfVacant(g)
 	}
 	return results, codeNone
 }
 
 // leaveOne takes a member out by its id, or by its instance id alone, as an
-// administrator does who does not know the other.
-func (g *group) leaveOne(id string, instance, reason *string) int16 {
+// administrator does who does not know the other. It does not rebalance.
+func (g *group) leaveOne(id string, instance *string) int16 {
 	if _, pending := g.pending[id]; pending {
 		g.removePending(id)
-		g.maybeCompleteJoin()
 		return codeNone
 	}
 	if id == "" && instance != nil {
@@ -67,6 +76,6 @@ func (g *group) leaveOne(id string, instance, reason *string) int16 {
 		return code
 	}
 	g.s.log.Info("member left", "group", g.id, "member", m.id)
-	g.leave(m, because("a member left", reason))
+	g.remove(m, codeUnknownMember)
 	return codeNone
 }

@@ -29,7 +29,9 @@ func (c *Coordinator) syncGroup(ctx context.Context, r *kmsg.SyncGroupRequest) k
 	if resp.MemberAssignment == nil {
 		resp.MemberAssignment = []byte{}
 	}
-	resp.ProtocolType, resp.Protocol = nullable(result.protocolType), nullable(result.protocol)
+	if result.code == codeNone {
+		resp.ProtocolType, resp.Protocol = &result.protocolType, &result.protocol
+	}
 	return resp
 }
 

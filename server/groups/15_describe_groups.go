@@ -14,14 +14,29 @@ import (
 
 func (c *Coordinator) describeGroups(r *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.DescribeGroupsResponse)
-	seen := map[string]bool{}
+	type entry struct{ index, size int }
+	seen := map[string]entry{}
+	var repeated repeats
 	for _, id := range r.Groups {
-		if !seen[id] { // or a few bytes could ask for all its assignments again and again
-			resp.Groups = append(resp.Groups, c.describeGroup(id, r.Version))
+		if first, again := seen[id]; !again {
+			g := c.describeGroup(id, r.Version)
+			seen[id] = entry{len(resp.Groups), describedSize(&g)}
+			resp.Groups = append(resp.Groups, g)
+		} else if repeated.allow(first.size) {
+			resp.Groups = append(resp.Groups, resp.Groups[first.index])
 		}
-		seen[id] = true
 	}
 	return resp
+}
+
+// describedSize is what a group's part of the response counts as in repeats.
+func describedSize(g *kmsg.DescribeGroupsResponseGroup) int {
+	n := entryBytes + len(g.Group) + len(g.ProtocolType) + len(g.Protocol)
+	for _, m := range g.Members {
+		n += entryBytes + len(m.MemberID) + len(text(m.InstanceID)) + len(m.ClientID) + len(m.ClientHost)
+		n += len(m.ProtocolMetadata) + len(m.MemberAssignment)
+	}
+	return n
 }
 
 func (c *Coordinator) describeGroup(id string, version int16) kmsg.DescribeGroupsResponseGroup {

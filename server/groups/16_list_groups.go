@@ -19,8 +19,15 @@ const groupType = "classic"
 
 func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.ListGroupsResponse)
+	listed := map[State]bool{}
+	for _, state := range []State{Empty, Preparing, Completing, Stable} {
+		listed[state] = passes(r.StatesFilter, string(state), strings.TrimSpace)
+	}
+	if !passes(r.TypesFilter, groupType, strings.ToLower) {
+		clear(listed)
+	}
 	for _, s := range c.all() {
-		groups, code := s.list(r)
+		groups, code := s.list(listed)
 		resp.Groups = append(resp.Groups, groups...)
 		resp.ErrorCode = cmp.Or(resp.ErrorCode, code)
 	}
@@ -28,9 +35,9 @@ func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 	return resp
 }
 
-// list is the groups of one partition that pass the filters. One that is loading
+// list is the groups of one partition in the listed states. One that is loading
 // makes the answer an error: a list with groups missing is worse than none.
-func (s *shard) list(r *kmsg.ListGroupsRequest) ([]kmsg.ListGroupsResponseGroup, int16) {
+func (s *shard) list(listed map[State]bool) ([]kmsg.ListGroupsResponseGroup, int16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch s.state {
@@ -41,7 +48,7 @@ func (s *shard) list(r *kmsg.ListGroupsRequest) ([]kmsg.ListGroupsResponseGroup,
 	}
 	var out []kmsg.ListGroupsResponseGroup
 	for _, g := range s.groups {
-		if !passes(r.StatesFilter, string(g.state)) || !passes(r.TypesFilter, groupType) {
+		if !listed[g.state] {
 			continue
 		}
 		out = append(out, kmsg.ListGroupsResponseGroup{
@@ -51,7 +58,9 @@ func (s *shard) list(r *kmsg.ListGroupsRequest) ([]kmsg.ListGroupsResponseGroup,
 	return out, codeNone
 }
 
-// passes holds a value against a filter; an empty one lets everything through.
-func passes(filter []string, value string) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
+// passes holds a value against a filter; an empty one lets everything through. Kafka ignores case
+// in both filters, but spaces only around states.
+func passes(filter []string, value string, normalize func(string) string) bool {
+	matches := func(s string) bool { return strings.EqualFold(normalize(s), value) }
+	return len(filter) == 0 || slices.ContainsFunc(filter, matches)
 }

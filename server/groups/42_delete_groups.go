@@ -10,11 +10,14 @@ import (
 
 func (c *Coordinator) deleteGroups(ctx context.Context, r *kmsg.DeleteGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.DeleteGroupsResponse)
-	answers := make([]chan error, len(r.Groups))
-	for i, id := range r.Groups {
-		answers[i] = make(chan error, 1)
+	answers := make(map[string]chan error, len(r.Groups))
+	for _, id := range r.Groups {
+		if answers[id] != nil { // Kafka responds once for a group that is named twice
+			continue
+		}
+		answers[id] = make(chan error, 1)
 		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{
-			Group: id, ErrorCode: c.beginDelete(id, answers[i]),
+			Group: id, ErrorCode: c.beginDelete(id, answers[id]),
 		})
 	}
 	for i := range resp.Groups {
@@ -23,7 +26,7 @@ func (c *Coordinator) deleteGroups(ctx context.Context, r *kmsg.DeleteGroupsRequ
 			continue
 		}
 		select {
-		case err := <-answers[i]:
+		case err := <-answers[out.Group]:
 			out.ErrorCode = writeCode(err, codeUnknownServer)
 		case <-ctx.Done():
 			out.ErrorCode = codeNotAvailable
@@ -48,7 +51,7 @@ func (c *Coordinator) beginDelete(id string, answer chan<- error) int16 {
 		return codeGroupNotFound
 	case g.deleting:
 		return codeNotAvailable
-	case g.state != Empty || len(g.pending) > 0:
+	case g.state != Empty:
 		return codeNonEmptyGroup
 	}
 	g.erase(func(err error) { answer <- err })

@@ -2,6 +2,7 @@ package groups
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -54,11 +55,12 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, answer chan
 		return resp
 	}
 	var targets []topicPartition
+	subscribed, known := g.subscribed()
 	for i := range r.Topics {
 		out := kmsg.OffsetDeleteResponseTopic{Topic: r.Topics[i].Topic}
 		for _, p := range r.Topics[i].Partitions {
 			target := topicPartition{out.Topic, p.Partition}
-			code, exists := g.deletable(target)
+			code, exists := g.deletable(target, g.state != Empty && (!known || subscribed[target.topic]))
 			if exists && code == codeNone {
 				targets = append(targets, target)
 			}
@@ -70,21 +72,20 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, answer chan
 		answer <- nil
 		return resp
 	}
-	g.tombstone(targets, false, func(err error) { answer <- err })
+	slices.SortFunc(targets, compareTargets)
+	g.tombstone(slices.Compact(targets), false, func(err error) { answer <- err })
 	return resp
 }
 
 // deletable says whether a position may be removed, and whether there is one.
-func (g *group) deletable(target topicPartition) (code int16, exists bool) {
-	_, exists = g.offsets[target]
-	exists = exists || g.inFlight[target].commits > 0
-	if g.state != Empty {
-		if topics, known := g.subscribed(); !known || topics[target.topic] {
-			return codeGroupSubscribed, exists
-		}
-	}
-	if t, ok := g.s.c.cfg.Topics(target.topic); !exists && (!ok || target.partition < 0 || target.partition >= t.Partitions) {
+func (g *group) deletable(target topicPartition, subscribed bool) (code int16, exists bool) {
+	exists = g.hasOffset(target)
+	t, ok := g.s.c.cfg.Topics(target.topic)
+	switch {
+	case !exists && (!ok || target.partition < 0 || target.partition >= t.Partitions):
 		return codeUnknownTopic, false
+	case subscribed:
+		return codeGroupSubscribed, exists
 	}
 	return codeNone, exists
 }

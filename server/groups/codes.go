@@ -32,6 +32,7 @@ var (
 	codeFencedInstance    = kerr.FencedInstanceID.Code
 	codeGroupSubscribed   = kerr.GroupSubscribedToTopic.Code
 	codeUnstableOffset    = kerr.UnstableOffsetCommit.Code
+	codePolicyViolation   = kerr.PolicyViolation.Code
 	errQueueFull          = errors.New("groups: too many writes are waiting")
 	errTooLarge           = errors.New("groups: a write is over the largest append")
 )

@@ -6,36 +6,35 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
+// sharedBatchBytes is the size up to which writes share a batch. A larger write has its own.
+const sharedBatchBytes = 1 << 20
+
 // write is what one request adds to the log: all of it in one batch, or nothing.
 type write struct {
-	records []segment.Record
-	size    int
+	// records builds the records when it is the write's turn. It is called without the lock.
+	records func() []segment.Record
+	size    int // their bytes in a batch, at most
 	// done is called once, with the shard's lock held, in the order of the queue;
 	// nil: durable. It must not block.
 	done func(error)
 }
 
-// enqueue adds a write behind all others and returns nil, after which done will
-// be called; or it says why not and done is not called. The shard must be active
-// and its lock held.
-func (s *shard) enqueue(records []segment.Record, done func(error)) error {
-	w := &write{records: records, done: done}
-	for _, r := range records {
-		w.size += recordSize(r)
-	}
-	if w.size > s.c.cfg.MaxAppendBytes {
-		return errTooLarge
-	}
-	if s.queued+w.size > s.c.cfg.MaxQueuedBytes {
-		return errQueueFull
-	}
+// batchBytes is the size up to which the shard fills a batch.
+func (s *shard) batchBytes() int { return min(s.c.cfg.MaxAppendBytes, sharedBatchBytes) }
+
+// queueFull reports whether to reject new writes. Their size does not matter: a large write would
+// otherwise never find room between small ones.
+func (s *shard) queueFull() bool { return s.queued >= s.c.cfg.MaxQueuedBytes }
+
+// enqueue adds a write after all others. The shard must be active and its lock held, and the
+// caller has checked queueFull and Config.MaxAppendBytes.
+func (s *shard) enqueue(w *write) {
 	s.queue = append(s.queue, w)
 	s.queued += w.size
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
-	return nil
 }
 
 // writeQueue appends what is queued, as much as fits in one Append at a time:
@@ -54,7 +53,7 @@ func (s *shard) writeQueue() bool {
 		}
 		var records []segment.Record
 		for _, w := range batch {
-			records = append(records, w.records...)
+			records = append(records, w.records()...)
 		}
 		if s.finish(batch, s.append(records)) {
 			continue
@@ -63,12 +62,12 @@ func (s *shard) writeQueue() bool {
 	}
 }
 
-// takeBatch removes the head of the queue, at most MaxAppendBytes.
+// takeBatch removes the head of the queue, one write or at most batchBytes.
 func (s *shard) takeBatch() []*write {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n, size := 0, 0
-	for n < len(s.queue) && (n == 0 || size+s.queue[n].size <= s.c.cfg.MaxAppendBytes) {
+	for n < len(s.queue) && (n == 0 || size+s.queue[n].size <= s.batchBytes()) {
 		size += s.queue[n].size
 		n++
 	}

@@ -9,16 +9,15 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Limits on names. Kafka's records hold their length in 16 bits; requests of the
-// flexible versions can carry longer ones.
+// Limits on names. Kafka's records hold a length in 16 bits, and Kafka accepts no longer string,
+// although requests of the flexible versions can carry one.
 const (
-	maxGroupID    = 4096 // bytes of a group id
-	maxName       = 4096 // bytes of an instance id, protocol name or type, or host
-	maxClientID   = 255  // bytes of a client id that become part of a member id
-	maxTopicName  = 249  // Kafka's own limit
-	maxReason     = 255  // bytes of a reason that are logged
-	maxProtocols  = 256  // protocols offered by one member
 	maxStringSize = math.MaxInt16
+	maxGroupID    = maxStringSize // bytes of a group id
+	maxName       = maxStringSize // bytes of an instance id, protocol name or type, or host
+	maxClientID   = 255           // bytes of a client id that become part of a member id
+	maxTopicName  = 249           // Kafka's own limit
+	maxReason     = 255           // bytes of a reason that are logged
 )
 
 // Config is what a Coordinator is made with. It is copied and not changed later.
@@ -69,13 +68,21 @@ type Config struct {
 	// MaxMemberBytes bounds the memory of the members of all groups together, with their
 	// subscriptions and assignments (millrace.group.memory.bytes). Default 256 MiB.
 	MaxMemberBytes int64
-	// MaxMetadataBytes bounds the text stored with a committed position
-	// (offset.metadata.max.bytes). Default 4096, at most 32767.
+	// MaxGroups bounds the number of groups (millrace.max.groups), and MaxCommittedOffsets that of
+	// their committed offsets (millrace.max.committed.offsets). Default: no limit.
+	MaxGroups, MaxCommittedOffsets int
+	// MaxGroupStateBytes bounds the record that holds a group's members, with their subscriptions
+	// and assignments (millrace.group.state.max.bytes). Default and maximum: MaxAppendBytes.
+	MaxGroupStateBytes int
+	// MaxMetadataBytes bounds the text stored with a committed offset (offset.metadata.max.bytes).
+	// Like Kafka, the coordinator counts UTF-16 code units. 0 is 4096; negative allows no text.
+	// No text may have more than 32767 bytes.
 	MaxMetadataBytes int
-	// MaxAppendBytes bounds the records of one Append; it must stay below the
-	// topic's max.message.bytes. Default 1 MiB less 16 KiB.
+	// MaxAppendBytes bounds the records of one Append, and so those of one commit. The Store must
+	// accept a batch of that size. Default 1 MiB less 16 KiB.
 	MaxAppendBytes int
-	// MaxQueuedBytes bounds what waits for an Append, a partition. Default 32 MiB.
+	// MaxQueuedBytes is how much may wait for an Append in one partition before further writes are
+	// rejected. Default 32 MiB.
 	MaxQueuedBytes int
 	// AppendTimeout is how long one Append may take before its outcome counts as
 	// unknown. Default 10 s.
@@ -122,8 +129,12 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.MaxGroupSize, math.MaxInt32)
 	orDefault(&c.MaxMemberBytes, 256<<20)
 	orDefault(&c.MaxMetadataBytes, 4096)
-	c.MaxMetadataBytes = min(c.MaxMetadataBytes, maxStringSize)
+	c.MaxMetadataBytes = max(c.MaxMetadataBytes, 0)
+	orDefault(&c.MaxGroups, math.MaxInt)
+	orDefault(&c.MaxCommittedOffsets, math.MaxInt)
 	orDefault(&c.MaxAppendBytes, 1<<20-16<<10)
+	orDefault(&c.MaxGroupStateBytes, c.MaxAppendBytes)
+	c.MaxGroupStateBytes = min(c.MaxGroupStateBytes, c.MaxAppendBytes)
 	orDefault(&c.MaxQueuedBytes, 32<<20)
 	orDefault(&c.AppendTimeout, 10*time.Second)
 	orDefault(&c.RetryDelay, 100*time.Millisecond)

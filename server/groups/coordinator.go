@@ -18,7 +18,9 @@ type Coordinator struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup // the goroutines of the shards
 
-	footprints footprints
+	footprints              footprints
+	groupCount, offsetCount counter
+	warnings                warnings
 
 	mu struct {
 		sync.Mutex
@@ -40,6 +42,10 @@ type ClientInfo struct {
 	// Renew, when set, makes the client connect anew: its connection ends once all that
 	// was read from it is answered.
 	Renew func()
+	// Copied, when set, is called before a JoinGroup request waits for other members. The
+	// coordinator has then copied the request's protocols and counts them in Config.MaxMemberBytes,
+	// so the caller may free them.
+	Copied func()
 }
 
 // New makes a coordinator that leads nothing yet. Config.Store and
@@ -49,6 +55,7 @@ func New(cfg Config) *Coordinator {
 	c := &Coordinator{cfg: cfg, timers: newTimers(cfg.Now)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.mu.shards = make(map[int32]*shard)
+	c.warnings.byMessage = make(map[string]*warning)
 	c.scheduleSweep()
 	return c
 }

@@ -123,7 +123,6 @@ func TestLongNames(t *testing.T) {
 	instance.InstanceID = &long
 	protocolType := joinRequestOf("g", "", "range")
 	protocolType.ProtocolType = long
-	manyProtocols := joinRequestOf("g", "", make([]string, 300)...)
 	topic := commitRequest("g", 1, 0)
 	topic.Topics[0].Topic = long
 	metadata := commitRequest("g", 1, 0)
@@ -144,7 +143,6 @@ func TestLongNames(t *testing.T) {
 		{"instance id", instance, codeInvalidRequest},
 		{"protocol type", protocolType, codeInvalidRequest},
 		{"protocol", joinRequestOf("g", "", long), codeInvalidRequest},
-		{"300 protocols", manyProtocols, codeInvalidRequest},
 		{"group of a commit", commitRequest(long, 1, 0), codeInvalidGroup},
 		{"topic of a commit", topic, codeUnknownTopic},
 		{"metadata of a commit", metadata, codeMetadataTooLarge},

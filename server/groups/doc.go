@@ -15,7 +15,8 @@
 // The last record of a key counts. A rebalance under way, sessions and what waits
 // for an answer are in memory only: a new leader takes over the last generation
 // with its members, whose sessions begin anew, so a group that was stable goes on
-// without a rebalance. footprint.go bounds the memory of members.
+// without a rebalance. footprint.go bounds the memory of members, limits.go the
+// number of groups and committed offsets.
 //
 //	Coordinator   partition -> shard, dispatch of requests, one heap of timers
 //	  shard       one partition led in one term: loading, active, deposed or closed
@@ -64,7 +65,8 @@
 //
 // A position that is not in memory is answered as -1 ("none") only by an active
 // shard. A position whose record cannot be read is answered with an error, not as
-// none: a consumer would start over. A negative position is not taken.
+// none: a consumer would start over. A negative offset that a client commits is
+// stored and returned like any other.
 //
 // Beside Kafka's key and value, the record of a position has a header with the
 // metadata index at which its topic was created. A topic that is deleted and

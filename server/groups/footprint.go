@@ -3,7 +3,6 @@ package groups
 import (
 	"cmp"
 	"sync/atomic"
-	"time"
 )
 
 // What a member says when it joins, and what it is assigned, stays in memory for as long as its
@@ -28,10 +27,7 @@ const (
 )
 
 // footprints is the memory of all members of a coordinator.
-type footprints struct {
-	bytes     atomic.Int64
-	nextWarns atomic.Int64 // when a refusal is logged again, in Unix seconds
-}
+type footprints struct{ bytes atomic.Int64 }
 
 // footprint is what a member of the group takes, in bytes.
 func (g *group) footprint(m *member) int {
@@ -98,10 +94,7 @@ func (g *group) affords(more, size int, known bool) bool {
 	if more <= 0 || used+int64(more) <= limit {
 		return true
 	}
-	now, due := c.cfg.Now(), c.footprints.nextWarns.Load()
-	if now.Unix() >= due && c.footprints.nextWarns.CompareAndSwap(due, now.Add(time.Minute).Unix()) {
-		g.s.log.Warn("members of groups are refused: there is no memory for more (millrace.group.memory.bytes)",
-			"group", g.id, "bytes", size, "used", used)
-	}
+	g.s.warn(g.id, "members of groups are refused: there is no memory for more (millrace.group.memory.bytes)",
+		"bytes", size, "used", used)
 	return false
 }

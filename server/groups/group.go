@@ -63,8 +63,11 @@ type group struct {
 	assigned    int  // the bytes of its last assignment in Coordinator.footprints
 
 	offsets  map[topicPartition]position // durable, and so visible
-	inFlight map[topicPartition]flight   // queued commits
+	inFlight map[topicPartition]flight   // queued commits; nil when there are none
 	deleting bool                        // tombstones for all of it are queued
+
+	offsetCount int // its share of Coordinator.offsetCount
+	abandoned   bool
 }
 
 // flight counts the commits of one position that are not durable yet.
@@ -79,7 +82,7 @@ func newGroup(s *shard, id string) *group {
 		s: s, id: id, state: Empty, since: s.c.cfg.Now(),
 		members: make(map[string]*member), static: make(map[string]string), pending: make(map[string]*timer),
 		pendingSync: make(map[string]struct{}),
-		offsets:     make(map[topicPartition]position), inFlight: make(map[topicPartition]flight),
+		offsets:     make(map[topicPartition]position),
 	}
 }
 
@@ -142,11 +145,25 @@ func (g *group) value(assign func(*member) []byte) kmsg.GroupMetadataValue {
 	return v
 }
 
-// store queues the group's metadata.
+// store queues the group's metadata and returns nil, after which done will be called; or it says
+// why not. A group without members is stored whatever the limit is.
 func (g *group) store(assign func(*member) []byte, done func(error)) error {
-	v := g.value(assign)
-	r := segment.Record{Timestamp: g.s.c.cfg.Now().UnixMilli(), Key: groupKey(g.id), Value: v.AppendTo(nil)}
-	return g.s.enqueue([]segment.Record{r}, done)
+	v, key, cfg := g.value(assign), groupKey(g.id), &g.s.c.cfg
+	size := recordOverhead + len(key) + groupValueSize(&v)
+	if size > cfg.MaxGroupStateBytes && len(g.members) > 0 {
+		g.s.warn(g.id, "a group cannot form: its subscriptions and assignments exceed "+
+			"millrace.group.state.max.bytes", "bytes", size, "limit", cfg.MaxGroupStateBytes,
+			"members", len(g.members))
+		return errTooLarge
+	}
+	if g.s.queueFull() {
+		return errQueueFull
+	}
+	now := cfg.Now().UnixMilli()
+	g.s.enqueue(&write{size: size, done: done, records: func() []segment.Record {
+		return []segment.Record{{Timestamp: now, Key: key, Value: v.AppendTo(make([]byte, 0, size))}}
+	}})
+	return nil
 }
 
 func (g *group) setState(s State) {
@@ -167,6 +184,9 @@ func (g *group) vacant() bool {
 // abandon answers everything that waits with code and stops all timers: the group
 // is not used any more.
 func (g *group) abandon(code int16) {
+	g.s.c.groupCount.Add(-1)
+	g.countOffsets(-g.offsetCount)
+	g.abandoned = true
 	g.stopTimer(&g.joinTimer)
 	g.stopTimer(&g.syncTimer)
 	g.countAssigned(0)
@@ -187,11 +207,14 @@ func (g *group) stopTimer(t **timer) {
 }
 
 // subscribed is the set of topics that members of a consumer group have asked
-// for. known is false when it cannot be told.
+// for, in the chosen protocol once there is one. known is false when it cannot be told.
 func (g *group) subscribed() (topics map[string]bool, known bool) {
 	topics = make(map[string]bool)
 	for _, m := range g.members {
 		for _, p := range m.protocols {
+			if g.state != Preparing && p.name != g.protocol {
+				continue
+			}
 			names, ok := subscription(p.metadata)
 			if !ok {
 				return nil, false

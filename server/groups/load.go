@@ -114,7 +114,9 @@ func (s *shard) install(img *image) {
 			p.connection = next // see late.go
 			offsets[target] = p
 		}
-		s.group(id, true).offsets = offsets
+		g := s.group(id, true)
+		g.offsets = offsets
+		g.countOffsets(len(offsets))
 	}
 	for id, v := range img.groups {
 		s.group(id, true).restore(v)

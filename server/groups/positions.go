@@ -3,7 +3,6 @@ package groups
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -17,7 +16,8 @@ type Position struct {
 	// Topic and Partition are what it is for.
 	Topic     string
 	Partition int32
-	// Offset is the next one to read.
+	// Offset is the next one to read. A client may commit a negative one, which most clients read
+	// as "no committed offset".
 	Offset segment.Offset
 	// LeaderEpoch is that of the record before it, -1 if the client did not say.
 	LeaderEpoch int32
@@ -96,6 +96,9 @@ func (g *group) begin(target topicPartition, p position) {
 	f := g.inFlight[target]
 	f.commits++
 	f.created, f.last = max(f.created, p.created), p
+	if g.inFlight == nil {
+		g.inFlight = make(map[topicPartition]flight)
+	}
 	g.inFlight[target] = f
 }
 
@@ -106,67 +109,89 @@ func (g *group) end(target topicPartition, p position, err error) {
 	} else {
 		delete(g.inFlight, target)
 	}
+	if len(g.inFlight) == 0 {
+		g.inFlight = nil // a map keeps its memory, and most groups are idle
+	}
 	if err == nil {
 		g.offsets[target] = p
+	} else if !g.hasOffset(target) {
+		g.countOffsets(-1)
 	}
 }
 
-// tombstone queues tombstones for positions, and for the group's metadata if
-// whole is set, in as many writes as it takes. Each part is removed from memory
-// once durable. done is called once, with the first error.
+// dropOffset removes a committed offset whose tombstone is durable.
+func (g *group) dropOffset(target topicPartition) {
+	if _, ok := g.offsets[target]; !ok {
+		return
+	}
+	delete(g.offsets, target)
+	if !g.hasOffset(target) {
+		g.countOffsets(-1)
+	}
+}
+
+// tombstone queues tombstones for committed offsets, and for the group's metadata if whole is set;
+// there must be at least one of either. It queues all of them or none, however many writes that
+// takes. Each part is removed from memory once durable. done is called once, with the first error.
 func (g *group) tombstone(targets []topicPartition, whole bool, done func(error)) {
+	if g.s.queueFull() {
+		done(errQueueFull)
+		return
+	}
 	now := g.s.c.cfg.Now()
-	limit := g.s.c.cfg.MaxAppendBytes / 2
 	var first error
-	part := func(records []segment.Record, gone []topicPartition, last bool) error {
-		return g.s.enqueue(records, func(err error) {
-			first = cmp.Or(first, err)
-			for _, target := range gone {
-				if err == nil {
-					delete(g.offsets, target)
+	for more := true; more; {
+		n, size := 0, 0
+		for ; n < len(targets) && size <= g.s.batchBytes()/2; n++ {
+			size += tombstoneSize(g.id, targets[n])
+		}
+		part, last := targets[:n], n == len(targets)
+		targets, more = targets[n:], !last
+		if last && whole {
+			size += recordOverhead + len(groupKey(g.id))
+		}
+		g.s.enqueue(&write{
+			size:    size,
+			records: func() []segment.Record { return tombstones(g.id, part, last && whole, now) },
+			done: func(err error) {
+				if first = cmp.Or(first, err); err == nil {
+					for _, target := range part {
+						g.dropOffset(target)
+					}
 				}
-			}
-			if last {
-				done(first)
-			}
+				if last {
+					done(first)
+				}
+			},
 		})
 	}
-	var records []segment.Record
-	size, from := 0, 0
-	for i, target := range targets {
-		records = append(records, offsetTombstone(g.id, target, now))
-		size += recordSize(records[len(records)-1])
-		if size < limit {
-			continue
-		}
-		if err := part(records, targets[from:i+1], false); err != nil {
-			done(err)
-			return
-		}
-		records, size, from = nil, 0, i+1
+}
+
+// tombstones builds the records of one write of group.tombstone.
+func tombstones(group string, targets []topicPartition, whole bool, now time.Time) []segment.Record {
+	records := make([]segment.Record, 0, len(targets)+1)
+	for _, target := range targets {
+		records = append(records, offsetTombstone(group, target, now))
 	}
 	if whole {
-		records = append(records, groupTombstone(g.id, now))
+		records = append(records, groupTombstone(group, now))
 	}
-	if len(records) == 0 { // the last part was full to the brim
-		records = append(records, barrierRecord(now))
-	}
-	if err := part(records, targets[from:], true); err != nil {
-		done(err)
-	}
+	return records
 }
 
 // everything is all that the group has or will have in the log: also commits that
 // are queued, which become visible before any tombstone queued now.
-func (g *group) everything() []topicPartition {
-	all := make(map[topicPartition]bool, len(g.offsets)+len(g.inFlight))
+func (g *group) everything(yield func(topicPartition) bool) {
 	for target := range g.offsets {
-		all[target] = true
+		if !yield(target) {
+			return
+		}
 	}
 	for target := range g.inFlight {
-		all[target] = true
+		if _, durable := g.offsets[target]; !durable && !yield(target) {
+			return
+		}
 	}
-	return slices.SortedFunc(maps.Keys(all), compareTargets)
 }
 
 // topicDeleted removes the positions of a deleted topic, after the load if one is
@@ -187,7 +212,7 @@ func (s *shard) forgetDeleted() {
 	s.deleted = make(map[string]uint64)
 	for _, g := range s.groups {
 		var targets []topicPartition
-		for _, target := range g.everything() {
+		for target := range g.everything {
 			p, created := g.offsets[target], g.inFlight[target].created
 			limit, ok := deleted[target.topic]
 			gone := ok && max(p.created, created) <= limit
@@ -198,6 +223,7 @@ func (s *shard) forgetDeleted() {
 		if len(targets) == 0 || g.deleting {
 			continue
 		}
+		slices.SortFunc(targets, compareTargets)
 		g.tombstone(targets, false, func(err error) {
 			if err == nil {
 				return

@@ -88,9 +88,6 @@ func decodePosition(r segment.Record) (position, error) {
 	if err := v.ReadFrom(r.Value); err != nil {
 		return position{}, fmt.Errorf("%w: offset value: %w", errRecord, err)
 	}
-	if v.Offset < 0 {
-		return position{}, fmt.Errorf("%w: offset value: position %d", errRecord, v.Offset)
-	}
 	p := position{offset: segment.Offset(v.Offset), epoch: -1, metadata: v.Metadata, at: time.UnixMilli(v.CommitTimestamp)}
 	if v.Version >= 3 {
 		p.epoch = v.LeaderEpoch
@@ -233,11 +230,27 @@ func barrierRecord(now time.Time) segment.Record {
 	return offsetTombstone("", topicPartition{}, now)
 }
 
-// recordSize bounds the bytes of a record in a batch from above.
-func recordSize(r segment.Record) int {
-	n := recordOverhead + len(r.Key) + len(r.Value)
-	for _, h := range r.Headers {
-		n += 8 + len(h.Key) + len(h.Value)
+// The next three functions bound the bytes of a record in a batch from above, without building it:
+// a write is checked and queued by its size alone.
+
+// tombstoneSize is the size of an offsetTombstone.
+func tombstoneSize(group string, target topicPartition) int {
+	return recordOverhead + 2 + 2 + len(group) + 2 + len(target.topic) + 4
+}
+
+// offsetRecordSize is the size of an offsetRecord.
+func offsetRecordSize(group string, target topicPartition, p position) int {
+	const header = 8 + len(topicHeaderKey) + topicHeaderSize
+	return tombstoneSize(group, target) + 2 + 8 + 4 + 2 + len(p.metadata) + 8 + header
+}
+
+// groupValueSize is the encoded length of a group value of version 3.
+func groupValueSize(v *kmsg.GroupMetadataValue) int {
+	n := 2 + 2 + len(v.ProtocolType) + 4 + 2 + len(text(v.Protocol)) + 2 + len(text(v.Leader)) + 8 + 4
+	for i := range v.Members {
+		m := &v.Members[i]
+		n += 4*2 + len(m.MemberID) + len(text(m.InstanceID)) + len(m.ClientID) + len(m.ClientHost)
+		n += 4*4 + len(m.Subscription) + len(m.Assignment)
 	}
 	return n
 }

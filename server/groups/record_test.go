@@ -146,7 +146,6 @@ func TestBadRecords(t *testing.T) {
 		{"offset value of a later version", offset, with(offsetBytes, 0, 0, 4)},
 		{"offset value of a negative version", offset, with(offsetBytes, 0, 0xff, 0xff)},
 		{"offset value cut short", offset, offsetBytes[:len(offsetBytes)-1]},
-		{"negative position", offset, with(offsetBytes, 2, 0x80)},
 		{"metadata longer than the value", offset, with(offsetBytes, 14, 0x7f, 0xff)},
 		{"group value cut short", meta, groupBytes[:len(groupBytes)-1]},
 		{"group value that ends before its members", meta, groupBytes[:countAt]},

@@ -130,6 +130,7 @@ func (d *driver) close() {
 	if left := d.c.footprints.bytes.Load(); left != 0 {
 		d.t.Errorf("%d bytes of members are still counted", left)
 	}
+	checkCounts(d.t, d.c, "Close")
 }
 
 func (d *driver) print(format string, args ...any) {
@@ -159,6 +160,7 @@ func (d *driver) step(line string) []string {
 	}
 	d.run(words[0], a)
 	synctest.Wait()
+	checkCounts(d.t, d.c, line)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	lines := d.lines
@@ -224,6 +226,8 @@ func (d *driver) config(a args) {
 	d.cfg.InitialRebalanceDelay = ms("delay", "0s")
 	d.cfg.Retention = ms("retention", "0s")
 	d.cfg.MaxAppendBytes = a.int("append", 0)
+	d.cfg.MaxGroups, d.cfg.MaxCommittedOffsets = a.int("groups", 0), a.int("offsets", 0)
+	d.cfg.MaxMetadataBytes = a.int("metadata", 0)
 	d.c = New(d.cfg)
 }
 

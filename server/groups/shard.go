@@ -151,12 +151,14 @@ func (s *shard) dropLocked(err error, code int16) {
 	s.groups = make(map[string]*group)
 }
 
-// group returns a group, made empty if create is set and there is none.
+// group returns a group, made empty if create is set and there is none. Only loading creates
+// groups this way, regardless of their number; requests use admitGroup.
 func (s *shard) group(id string, create bool) *group {
 	g := s.groups[id]
 	if g == nil && create {
 		g = newGroup(s, id)
 		s.groups[id] = g
+		s.c.groupCount.Add(1)
 	}
 	return g
 }

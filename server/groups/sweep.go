@@ -1,6 +1,9 @@
 package groups
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // scheduleSweep begins the endless row of sweeps; Close ends it.
 func (c *Coordinator) scheduleSweep() {
@@ -57,8 +60,8 @@ func (g *group) expired(now time.Time) []topicPartition {
 		return nil
 	}
 	var expired []topicPartition
-	for _, target := range g.targets() {
-		at := g.offsets[target].at
+	for target, p := range g.offsets {
+		at := p.at
 		if since.After(at) {
 			at = since
 		}
@@ -66,6 +69,7 @@ func (g *group) expired(now time.Time) []topicPartition {
 			expired = append(expired, target)
 		}
 	}
+	slices.SortFunc(expired, compareTargets)
 	return expired
 }
 
@@ -73,7 +77,7 @@ func (g *group) expired(now time.Time) []topicPartition {
 // durable no join or commit is let in, which the tombstones would bury.
 func (g *group) erase(done func(error)) {
 	g.deleting = true
-	g.tombstone(g.everything(), true, func(err error) {
+	g.tombstone(slices.SortedFunc(g.everything, compareTargets), true, func(err error) {
 		g.deleting = false
 		if err == nil && g.s.groups[g.id] == g {
 			g.abandon(codeUnknownMember)

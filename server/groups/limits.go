@@ -1,0 +1,122 @@
+package groups
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A coordinator limits how many groups and committed offsets it keeps, over all its partitions.
+// Only what would add to a count is rejected, with POLICY_VIOLATION, which clients report instead
+// of retrying it. What is loaded from the log is counted and never rejected, so a count exceeds its
+// limit after the limit was lowered or the broker took over partitions.
+
+// counter counts groups or committed offsets.
+type counter struct{ atomic.Int64 }
+
+// tryAdd counts one more, unless that would exceed limit.
+func (c *counter) tryAdd(limit int) bool {
+	for n := c.Load(); n < int64(limit); n = c.Load() {
+		if c.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+	return false
+}
+
+// admitGroup returns a group, which it creates if needed. It returns nil at Config.MaxGroups.
+func (s *shard) admitGroup(id string) *group {
+	if g := s.groups[id]; g != nil {
+		return g
+	}
+	if !s.c.groupCount.tryAdd(s.c.cfg.MaxGroups) {
+		s.warn(id, "rejected a new group: this broker coordinates too many; "+
+			"delete unused groups or raise millrace.max.groups",
+			"groups", s.c.groupCount.Load(), "limit", s.c.cfg.MaxGroups)
+		return nil
+	}
+	s.groups[id] = newGroup(s, id)
+	return s.groups[id]
+}
+
+// hasOffset reports whether the group has a committed offset for a partition, durable or in flight.
+// Those are the offsets that count towards Config.MaxCommittedOffsets.
+func (g *group) hasOffset(target topicPartition) bool {
+	_, durable := g.offsets[target]
+	return durable || g.inFlight[target].commits > 0
+}
+
+// admitOffset reports whether the group may commit for a partition, and counts a first commit.
+// The caller must then call begin.
+func (g *group) admitOffset(target topicPartition) bool {
+	if g.hasOffset(target) {
+		return true
+	}
+	if !g.s.c.offsetCount.tryAdd(g.s.c.cfg.MaxCommittedOffsets) {
+		return false
+	}
+	g.offsetCount++
+	return true
+}
+
+// countOffsets changes the number of the group's committed offsets. A write can end after its
+// group was abandoned, whose offsets are not counted any more.
+func (g *group) countOffsets(delta int) {
+	if !g.abandoned {
+		g.offsetCount += delta
+		g.s.c.offsetCount.Add(int64(delta))
+	}
+}
+
+// In each warningPeriod a message is logged once for a group, and for at most warningGroups groups.
+const (
+	warningPeriod = time.Minute
+	warningGroups = 10
+)
+
+// warnings limits the rate of log lines that clients can cause as often as they like.
+type warnings struct {
+	mu        sync.Mutex
+	byMessage map[string]*warning
+}
+
+// warning is the state of one message.
+type warning struct {
+	since   time.Time
+	groups  map[string]bool // logged in this period
+	leftOut int             // lines since the last one that was logged
+}
+
+// allow reports whether to log a line, and how many were left out before it.
+func (w *warnings) allow(message, group string, now time.Time) (leftOut int, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	state := w.byMessage[message]
+	if state == nil {
+		state = &warning{since: now, groups: map[string]bool{}}
+		w.byMessage[message] = state
+	}
+	if now.Sub(state.since) >= warningPeriod {
+		state.since = now
+		clear(state.groups)
+	}
+	if state.groups[group] || len(state.groups) >= warningGroups {
+		state.leftOut++
+		return 0, false
+	}
+	state.groups[group] = true
+	leftOut, state.leftOut = state.leftOut, 0
+	return leftOut, true
+}
+
+// warn logs a constant message about a group, at a limited rate.
+func (s *shard) warn(group, message string, args ...any) {
+	leftOut, ok := s.c.warnings.allow(message, group, s.c.cfg.Now())
+	if !ok {
+		return
+	}
+	if leftOut > 0 {
+		args = append(args, "lines_left_out", leftOut)
+	}
+	s.log.Warn(message, append([]any{"group", group}, args...)...)
+}
