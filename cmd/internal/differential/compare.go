@@ -1,0 +1,186 @@
+package differential
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A Step is a field on the way into a response, with the key of the entry if the field is a list.
+type Step struct{ Field, Key string }
+
+// A Difference is one field in which two responses differ.
+type Difference struct {
+	API             kmsg.Key
+	Path            []Step
+	Kafka, Millrace string
+}
+
+// Field is the path as the table of accepted differences spells it.
+func (d Difference) Field() string {
+	var parts []string
+	for _, step := range d.Path {
+		if step.Key != "" {
+			step.Field += "[" + shorten(step.Key) + "]"
+		}
+		parts = append(parts, step.Field)
+	}
+	return strings.Join(parts, ".")
+}
+
+func (d Difference) String() string {
+	return fmt.Sprintf("%s: Kafka %s, Millrace %s", d.Field(), shorten(d.Kafka), shorten(d.Millrace))
+}
+
+// keyPhrases are the parts of Kafka's error messages that scripts and tools look for. Where
+// Kafka's message has one, Millrace's must have it too.
+var keyPhrases = []string{
+	"already exists",
+}
+
+// keyFields identify an entry of a list.
+var keyFields = []string{
+	"ResourceName", "Topic", "Partition", "Name", "Key", "Group", "InstanceID", "ApiKey", "NodeID", "BaseOffset",
+}
+
+// orderedLists are the lists whose order has a meaning. Their entries are paired by position.
+var orderedLists = []string{"ConfigSynonyms", "Records", "Headers"}
+
+// A Comparer compares the responses of one conversation with both brokers.
+type Comparer struct {
+	IDs
+	// Foreign reports whether an entry with that key belongs to another conversation, and is to be
+	// left out. It may be nil.
+	Foreign func(key string) bool
+
+	api   kmsg.Key
+	found []Difference
+}
+
+// Compare lists the differences between two responses to one request. A nil response stands for
+// a closed connection.
+func (c *Comparer) Compare(api kmsg.Key, kafka, millrace kmsg.Response) []Difference {
+	c.api, c.found = api, nil
+	outcome := map[bool]string{true: "closed", false: "open"}
+	if kafka == nil || millrace == nil {
+		c.report([]Step{{Field: "connection"}}, outcome[kafka == nil], outcome[millrace == nil])
+	} else {
+		c.structs(nil, place{}, reflect.ValueOf(kafka).Elem(), reflect.ValueOf(millrace).Elem())
+	}
+	return c.found
+}
+
+func (c *Comparer) report(path []Step, kafka, millrace string) {
+	if kafka != millrace {
+		c.found = append(c.found, Difference{c.api, slices.Clone(path), kafka, millrace})
+	}
+}
+
+func (c *Comparer) structs(path []Step, at place, k, m reflect.Value) {
+	if code := k.FieldByName("ErrorCode"); code.IsValid() && !code.Equal(m.FieldByName("ErrorCode")) {
+		c.report(append(path, Step{Field: "ErrorCode"}), codeName(code), codeName(m.FieldByName("ErrorCode")))
+		return
+	}
+	at = at.enter(k)
+	for f, value := range k.Fields() {
+		if f.IsExported() {
+			c.values(append(path, Step{Field: f.Name}), at, value, m.FieldByIndex(f.Index))
+		}
+	}
+}
+
+func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
+	field := path[len(path)-1].Field
+	switch kind := idKind(field, k); {
+	case field == "ErrorMessage":
+		for _, phrase := range keyPhrases {
+			if strings.Contains(text(k), phrase) && !strings.Contains(text(m), phrase) {
+				c.report(path, phrase, text(m))
+			}
+		}
+	case field == "UnknownTags":
+		kafka, millrace := k.Interface().(kmsg.Tags), m.Interface().(kmsg.Tags)
+		c.report(path, strconv.Itoa(kafka.Len()), strconv.Itoa(millrace.Len()))
+	case field == "RecordBatches" && k.IsNil() == m.IsNil():
+		c.lists(path, at, reflect.ValueOf(decodeBatches(k.Bytes())), reflect.ValueOf(decodeBatches(m.Bytes())))
+	case k.Kind() == reflect.Pointer && !k.IsNil() && !m.IsNil():
+		c.values(path, at, k.Elem(), m.Elem())
+	case kind != "" && k.Kind() != reflect.Pointer:
+		if !c.same(kind, k, m) {
+			c.report(path, text(k), text(m)+map[bool]string{true: " (another)"}[k.Equal(m)])
+		}
+	case isEpoch(c.api, field) && k.Int() >= 0 && m.Int() >= 0:
+		c.report(path, text(k), strconv.FormatInt(m.Int()-int64(c.epochs[at]), 10))
+	case k.Kind() == reflect.Struct:
+		c.structs(path, at, k, m)
+	case k.Kind() == reflect.Slice && k.Type().Elem().Kind() == reflect.Struct && k.Len()+m.Len() > 0:
+		c.lists(path, at, k, m)
+	default:
+		c.report(path, text(k), text(m))
+	}
+}
+
+// lists pairs the entries of two lists by their keys, and those with equal keys in their order.
+func (c *Comparer) lists(path []Step, at place, k, m reflect.Value) {
+	last := &path[len(path)-1]
+	keysOf := func(list reflect.Value, known map[id]any, isKafka bool) (keys []string) {
+		for i := range list.Len() {
+			if slices.Contains(orderedLists, last.Field) {
+				keys = append(keys, strconv.Itoa(i))
+			} else {
+				keys = append(keys, entryKey(list.Index(i), known, isKafka))
+			}
+		}
+		return keys
+	}
+	kafkaKeys, millraceKeys := keysOf(k, c.toMillrace, true), keysOf(m, c.toKafka, false)
+	unpaired := map[string][]int{}
+	for i, key := range millraceKeys {
+		unpaired[key] = append(unpaired[key], i)
+	}
+	for i, key := range kafkaKeys {
+		switch last.Key = key; {
+		case c.Foreign != nil && c.Foreign(key):
+		case len(unpaired[key]) == 0:
+			c.report(path, "present", "absent")
+		default:
+			c.structs(path, at, k.Index(i), m.Index(unpaired[key][0]))
+			unpaired[key] = unpaired[key][1:]
+		}
+	}
+	for _, key := range millraceKeys {
+		if last.Key = key; len(unpaired[key]) > 0 && (c.Foreign == nil || !c.Foreign(key)) {
+			c.report(path, "absent", "present")
+			unpaired[key] = unpaired[key][1:]
+		}
+	}
+}
+
+// entryKey is the key of an entry: its names, or else its id in Kafka's terms. An id that is not
+// paired yet is no part of it.
+func entryKey(entry reflect.Value, known map[id]any, isKafka bool) string {
+	var parts []string
+	for _, name := range keyFields {
+		f := reflect.Indirect(entry.FieldByName(name))
+		if name == "BaseOffset" && len(parts) > 0 || name == "NodeID" && entry.FieldByName("Key").IsValid() {
+			continue // a result, in an entry that has a key already
+		}
+		if f.IsValid() && text(f) != `""` {
+			parts = append(parts, text(f))
+		}
+	}
+	for _, name := range []string{"TopicID", "MemberID"} {
+		if f := entry.FieldByName(name); f.IsValid() && len(parts) == 0 {
+			if paired, ok := known[id{name, f.Interface()}]; ok && isKafka {
+				return text(f)
+			} else if ok {
+				return text(reflect.ValueOf(paired))
+			}
+		}
+	}
+	return strings.Join(parts, " ")
+}

@@ -1,0 +1,215 @@
+//go:build differential
+
+package differential
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server"
+)
+
+var (
+	kafkaFlag       = flag.String("kafka", "", "use the Kafka that -serve started at this address")
+	serveFlag       = flag.Bool("serve", false, "only start Kafka, print its address and wait for Ctrl-C")
+	seedsFlag       = flag.Int("seeds", 0, "run at least this many seeds of each random test")
+	seedFlag        = flag.Uint64("seed", 0, "run only this seed of each random test")
+	traceFlag       = flag.Bool("trace", false, "print every request and both responses")
+	differencesFlag = flag.String("differences", "", "a further file with a table of accepted differences")
+)
+
+// brokerSettings are given to both brokers. Retention and compaction are kept from running, since
+// they would remove records at different moments.
+var brokerSettings = map[string]string{
+	"offsets.topic.replication.factor": "1",
+	"offsets.topic.num.partitions":     "3",
+	"group.initial.rebalance.delay.ms": "0",
+	"log.retention.check.interval.ms":  "86400000",
+	"log.cleaner.backoff.ms":           "86400000",
+}
+
+// conditions recognize the requests that a row of the table means by the words under "When".
+// A file adds its own with condition.
+var conditions = map[string]func(kmsg.Request) bool{}
+
+// condition registers a condition on requests of one type: var _ = condition("...", func...).
+func condition[R kmsg.Request](words string, holds func(R) bool) bool {
+	others := conditions[words]
+	conditions[words] = func(req kmsg.Request) bool {
+		r, ok := req.(R)
+		return ok && holds(r) || others != nil && others(req)
+	}
+	return true
+}
+
+// run is what all scenes share. The first group of fields is set before the tests begin.
+var run = struct {
+	kafka, millrace string               // addresses
+	versions        map[kmsg.Key][]int16 // that both brokers serve
+	accepted        []*Accepted
+
+	mu       sync.Mutex
+	matched  map[*Accepted]bool
+	sent     map[apiVersion]bool
+	reported map[string]bool // kinds of differences that were printed in full
+}{matched: map[*Accepted]bool{}, sent: map[apiVersion]bool{}, reported: map[string]bool{}}
+
+type apiVersion struct {
+	api     kmsg.Key
+	version int16
+}
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if err := runTests(m); err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+}
+
+func runTests(m *testing.M) error {
+	if err := readAccepted(); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "differential")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	ctx := context.Background()
+	if run.kafka = *kafkaFlag; run.kafka == "" {
+		var stop func()
+		if run.kafka, stop, err = startKafka(ctx, dir); err != nil {
+			return err
+		}
+		defer stop()
+	}
+	if *serveFlag {
+		ctx, cancel := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+		defer cancel()
+		fmt.Printf("Kafka %s is ready, with its log in %s: -kafka %s\n", kafkaVersion, dir, run.kafka)
+		<-ctx.Done()
+		return nil
+	}
+	broker, err := server.Open(ctx, server.Config{DataDir: filepath.Join(dir, "millrace"), NodeID: 1,
+		KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none", Settings: brokerSettings})
+	if err != nil {
+		return err
+	}
+	defer broker.Close()
+	select {
+	case <-broker.Ready():
+	case <-broker.Stopped():
+		return errors.New("the Millrace broker stopped before it was ready")
+	}
+	run.millrace = broker.KafkaAddr()
+	if err := prepareBrokers(); err != nil {
+		return err
+	}
+	if m.Run() != 0 {
+		return errors.New("the brokers differ")
+	}
+	if flag.Lookup("test.run").Value.String()+flag.Lookup("test.skip").Value.String() != "" || *seedFlag != 0 {
+		return nil
+	}
+	return checkCoverage()
+}
+
+func readAccepted() error {
+	for _, name := range []string{"../../../docs/coming-from-kafka.md", *differencesFlag} {
+		if name == "" {
+			continue
+		}
+		page, err := os.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		rows, err := ParseAccepted(filepath.Base(name), string(page))
+		if err != nil {
+			return err
+		}
+		run.accepted = append(run.accepted, rows...)
+	}
+	return nil
+}
+
+// prepareBrokers learns the versions that both brokers serve, and has both create
+// __consumer_offsets, so that no scene depends on whether another ran before it.
+func prepareBrokers() error {
+	var lists [2]map[kmsg.Key]kmsg.ApiVersionsResponseApiKey
+	for i, address := range []string{run.kafka, run.millrace} {
+		c := &conn{address: address}
+		defer c.close()
+		resp, err := c.call(kmsg.NewPtrApiVersionsRequest())
+		if err != nil {
+			return err
+		}
+		lists[i] = map[kmsg.Key]kmsg.ApiVersionsResponseApiKey{}
+		for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
+			lists[i][kmsg.Key(k.ApiKey)] = k
+		}
+		if err := awaitCoordinators(c); err != nil {
+			return err
+		}
+	}
+	run.versions = map[kmsg.Key][]int16{}
+	for key, millrace := range lists[1] {
+		kafka, ok := lists[0][key]
+		if !ok {
+			return fmt.Errorf("only Millrace advertises %s", APIName(key))
+		}
+		for v := max(kafka.MinVersion, millrace.MinVersion); v <= min(kafka.MaxVersion, millrace.MaxVersion); v++ {
+			run.versions[key] = append(run.versions[key], v)
+		}
+	}
+	return nil
+}
+
+// awaitCoordinators returns when every partition of __consumer_offsets is loaded.
+func awaitCoordinators(c *conn) error {
+	for _, group := range []string{"a", "b", "c"} { // their hashes are consecutive
+		err := poll("a group coordinator at "+c.address, func() (bool, error) {
+			if _, err := c.call(&kmsg.FindCoordinatorRequest{CoordinatorKey: group}); err != nil {
+				return false, err
+			}
+			resp, err := c.call(&kmsg.OffsetFetchRequest{Version: 2, Group: group})
+			return err == nil && resp.(*kmsg.OffsetFetchResponse).ErrorCode == 0, err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkCoverage finds the rows that no test needed and the versions that none sent.
+func checkCoverage() error {
+	var faults []error
+	for _, row := range run.accepted {
+		if !run.matched[row] {
+			faults = append(faults, fmt.Errorf("%s: this difference never showed; remove the row or add a test", row.Source))
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(run.versions)) {
+		unsent := slices.DeleteFunc(versions(key), func(v int16) bool { return run.sent[apiVersion{key, v}] })
+		if len(unsent) > 0 {
+			faults = append(faults, fmt.Errorf("no test sent %s in the versions %v", APIName(key), unsent))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// versions lists the versions of an API that both brokers advertise, the oldest first.
+func versions(key kmsg.Key) []int16 { return slices.Clone(run.versions[key]) }
