@@ -5,15 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Record is one record: Topic, Key, Value, Headers and, if wanted, Timestamp are
-// set before it is produced; Partition and Offset are known afterwards. A nil
-// key or value is null, which is not the same as an empty one.
+// Record is one record: Topic, Key, Value, Headers and, if wanted, Timestamp are set before it is
+// produced; Partition and Offset are known afterwards. A nil key or value is null, which is not the
+// same as an empty one. A Partition that is set beforehand is ignored, with a warning, unless the
+// client has franz-go's ManualPartitioner.
 type Record = kgo.Record
 
 // Header is a header of a record.
@@ -33,6 +35,20 @@ type Client struct {
 	kgo      *kgo.Client
 	config   config
 	refusals *refusals // of the producer
+	sender   *sender
+	warner   *warner
+
+	// What the options of WithKgo have made of the producer.
+	linger             time.Duration
+	ownPartitioner     bool
+	defaultTopic       string
+	defaultTopicAlways bool
+
+	kgoShared  atomic.Bool // the program has called Kgo
+	callbackMu sync.Mutex  // held while a callback of ProduceAsync runs
+	// recordMu guards the fields that the client reads and sets in a caller's record, which the
+	// caller may be producing again while an earlier outcome arrives.
+	recordMu sync.Mutex
 
 	pings sync.WaitGroup // calls of kgo.Ping, also those that were given up
 
@@ -45,31 +61,58 @@ type Client struct {
 	subscriptions map[*Subscription]struct{} // open ones; closed with the client
 }
 
-// Open connects to a cluster by the addresses ("host:port", the port is
-// 9092 if left out) of some of its brokers; the others are learnt from these. It returns once a broker has
-// answered. When none does within 5 seconds (or ctx's earlier deadline) the
-// error is an [*UnreachableError]; faulty options are reported all at once.
+// Open connects to a cluster by the addresses of some of its brokers; the others are learnt from
+// these. An address is "host:port", where the port is 9092 if left out. It may begin with
+// "kafka://" or "PLAINTEXT://", and one string may hold several, separated by commas.
+//
+// Open returns once a broker has answered. When none does within 5 seconds (or ctx's earlier
+// deadline) the error is an [*UnreachableError]; faulty options are reported all at once.
 func Open(ctx context.Context, addresses []string, options ...Option) (*Client, error) {
 	cfg := defaultConfig()
 	cfg.addresses = addresses
 	for _, o := range options {
-		o.apply(&cfg)
+		if o != nil {
+			o.apply(&cfg)
+		}
 	}
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	refused := newRefusals()
-	low, err := kgo.NewClient(append([]kgo.Opt{kgo.WithLogger(refused)}, cfg.producerOptions()...)...)
-	if err != nil {
+	c := &Client{
+		config: cfg, refusals: newRefusals(), sender: newSender(), warner: &warner{logger: cfg.logger},
+		closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{},
+	}
+	cfg.warn(c.warner)
+	if err := c.openProducer(); err != nil {
 		return nil, fmt.Errorf("client options: %w", err)
 	}
-	c := &Client{kgo: low, config: cfg, refusals: refused, closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{}}
 	if err := c.Ping(ctx); err != nil {
-		low.Close() // ends a ping that still waits
+		c.kgo.Close() // ends a ping that still waits
 		c.pings.Wait()
 		return nil, err
 	}
 	return c, nil
+}
+
+// openProducer makes the franz-go client that produces and administers.
+func (c *Client) openProducer() (err error) {
+	// This is franz-go's default, passed to see afterwards whether the program replaced it.
+	partitioner := kgo.UniformBytesPartitioner(64<<10, true, true, nil)
+	own := append(c.sender.options(), kgo.WithLogger(c.refusals), kgo.RecordPartitioner(partitioner))
+	if c.kgo, err = kgo.NewClient(append(own, c.config.producerOptions()...)...); err != nil {
+		return err
+	}
+	c.linger = c.kgo.OptValue(kgo.ProducerLinger).(time.Duration)
+	c.ownPartitioner = c.kgo.OptValue(kgo.RecordPartitioner) != partitioner
+	c.defaultTopic = c.kgo.OptValue(kgo.DefaultProduceTopic).(string)
+	c.defaultTopicAlways = c.kgo.OptValue(kgo.DefaultProduceTopicAlways) == true
+	c.sender.lookup = c.maxMessageBytes
+	c.sender.openLarge = func() (*kgo.Client, error) {
+		requestBytes := c.kgo.OptValue(kgo.BrokerMaxWriteBytes).(int32)
+		return kgo.NewClient(append([]kgo.Opt{kgo.WithLogger(c.refusals)}, c.config.largeRecordOptions(requestBytes)...)...)
+	}
+	c.sender.start(c.kgo)
+	return nil
 }
 
 // Ping asks for an answer from any broker, within 5 seconds or ctx's earlier
@@ -106,8 +149,13 @@ func (c *Client) ping(ctx context.Context) error {
 	}
 }
 
-// Kgo is the franz-go client that produces, for what this package leaves out.
-func (c *Client) Kgo() *kgo.Client { return c.kgo }
+// Kgo is the franz-go client that produces, for what this package leaves out. Records of more than
+// 1 MB, or more than their topic's max.message.bytes, go through a second franz-go client:
+// [Client.Flush] waits for both.
+func (c *Client) Kgo() *kgo.Client {
+	c.kgoShared.Store(true)
+	return c.kgo
+}
 
 // Admin administers topics with this client's connections.
 func (c *Client) Admin() *Admin { return &Admin{client: c, kadm: kadm.NewClient(c.kgo)} }
@@ -126,6 +174,7 @@ func (c *Client) Close() error {
 		return c.closeErr
 	}
 	c.closed = true
+	c.sender.stopAccepting()
 	open := make([]*Subscription, 0, len(c.subscriptions))
 	for s := range c.subscriptions {
 		open = append(open, s)
@@ -141,13 +190,14 @@ func (c *Client) Close() error {
 	closing.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), c.closeTimeout)
 	defer cancel()
-	if err := c.kgo.Flush(ctx); err != nil {
-		errs = append(errs, fmt.Errorf("close: %d records were not acknowledged, %w: %w", c.kgo.BufferedProduceRecords(), ErrOutcomeUnknown, err))
+	if err := c.flush(ctx); err != nil {
+		left := max(c.sender.unfinished(), c.kgo.BufferedProduceRecords())
+		errs = append(errs, fmt.Errorf("close: %d records were not acknowledged, %w: %w", left, ErrOutcomeUnknown, err))
 	}
-	c.kgo.Close() // fails what is left, in another goroutine
-	told, stop := context.WithTimeout(context.Background(), c.closeTimeout)
+	c.sender.close()
+	told, stop := context.WithTimeout(context.Background(), max(c.closeTimeout, closeTimeout))
 	defer stop()
-	c.kgo.Flush(told)
+	c.flush(told) // the callbacks of what was left; the error above has reported those records
 	c.pings.Wait()
 	c.closeErr = errors.Join(errs...)
 	return c.closeErr

@@ -138,10 +138,10 @@ func (a *Admin) DescribeConfigs(ctx context.Context, r Resource) ([]Config, erro
 	return configs, nil
 }
 
-// describeConfigs asks once.
-func (a *Admin) describeConfigs(ctx context.Context, r Resource) ([]Config, error) {
+// describeConfigs asks once, for these keys or for all if none are given.
+func (a *Admin) describeConfigs(ctx context.Context, r Resource, keys ...string) ([]Config, error) {
 	request := kmsg.DescribeConfigsRequest{IncludeSynonyms: true, IncludeDocumentation: true,
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: r.kind, ResourceName: r.name}}}
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: r.kind, ResourceName: r.name, ConfigNames: keys}}}
 	answer, err := request.RequestWith(ctx, a.client.kgo)
 	if err != nil {
 		return nil, Typed(err)
@@ -184,6 +184,11 @@ func (a *Admin) alterConfigs(ctx context.Context, r Resource, changes []ConfigCh
 	}
 	request := kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validate, Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
 	answer, err := request.RequestWith(ctx, a.client.kgo)
+	if r.kind == kmsg.ConfigResourceTypeTopic { // max.message.bytes may have changed
+		a.client.sender.invalidate(r.name)
+	} else {
+		a.client.sender.invalidateAll()
+	}
 	switch {
 	case err != nil:
 	case len(answer.Resources) != 1:

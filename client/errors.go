@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -36,7 +37,8 @@ var (
 	// ErrOffsetOutOfRange: the offset is below the start or above the end of
 	// the log.
 	ErrOffsetOutOfRange = errors.New("offset out of range")
-	// ErrRecordTooLarge: larger than the topic's max.message.bytes.
+	// ErrRecordTooLarge: larger than the topic's max.message.bytes, or than the 64 MiB that the
+	// client buffers.
 	ErrRecordTooLarge = errors.New("record is too large")
 	// ErrLostPartitions: a commit came too late: the partition belongs to
 	// another member now.
@@ -180,6 +182,9 @@ func Hint(err error) string {
 	if errors.As(err, &unreachable) {
 		return "is the cluster running and the address right? start one with: millrace server"
 	}
+	if errors.As(err, new(bufferError)) {
+		return "send smaller records"
+	}
 	var answered *KafkaError
 	if errors.As(err, &answered) {
 		return kinds[answered.Code].hint
@@ -187,11 +192,22 @@ func Hint(err error) string {
 	return ""
 }
 
-// Retryable reports whether the same call may succeed later without anything
-// being changed: the cluster was unreachable, a leader was being elected, too
-// few replicas were up. One that matches [ErrOutcomeUnknown] is not: producing the
-// record again may write it twice.
+// Retryable reports whether the same call may succeed later without anything being changed: the
+// cluster was unreachable, a leader was being elected, too few replicas were up.
+//
+// An error that matches [ErrOutcomeUnknown] is not retryable: producing the record again may write
+// it twice. Nor is [ErrUnknownTopic], since the client has already waited for a topic that was just
+// created. A [*ProduceError] is retryable if all its failures are; produce only those records again.
 func Retryable(err error) bool {
+	var several *ProduceError
+	if errors.As(err, &several) && slices.ContainsFunc(several.Failed, func(f Failure) bool { return !Retryable(f.Err) }) {
+		return false
+	}
+	return transient(err) && !errors.Is(err, ErrUnknownTopic)
+}
+
+// transient is Retryable by the rules of the protocol, where an unknown topic may be a new one.
+func transient(err error) bool {
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, ErrClosed) || errors.Is(err, ErrOutcomeUnknown) {
 		return false
 	}

@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"strings"
+	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -46,7 +46,7 @@ const metadataMinAge = 250 * time.Millisecond
 const fetchMaxWait = 500 * time.Millisecond
 
 // bufferedBytes bounds the keys, values and headers that wait to be sent or
-// acknowledged. franz-go bounds their number alone: 10,000 large records would take
+// acknowledged. franz-go bounds their number alone: 50,000 large records would take
 // all memory.
 const bufferedBytes = 64 << 20
 
@@ -57,6 +57,8 @@ type config struct {
 	codec     Codec
 	linger    time.Duration
 	tls       *tls.Config
+	nilTLS    bool // WithTLS was given nil
+	logger    *slog.Logger
 	extra     []kgo.Opt
 }
 
@@ -72,30 +74,37 @@ func WithClientID(id string) Option { return optionFunc(func(c *config) { c.clie
 // compression.type.
 func WithCompression(codec Codec) Option { return optionFunc(func(c *config) { c.codec = codec }) }
 
-// WithLinger sets how long a record may wait for others to share its batch;
-// default 5 ms. More gives larger batches and latency. Kafka property: linger.ms.
+// WithLinger sets how long a record of [Client.ProduceAsync] may wait for others to share its
+// batch; default 5 ms. More gives larger batches and latency. [Client.Produce] and [Client.Flush]
+// do not wait for it. Kafka property: linger.ms.
 func WithLinger(d time.Duration) Option { return optionFunc(func(c *config) { c.linger = d }) }
 
 // WithTLS makes all connections use TLS; default none.
-func WithTLS(t *tls.Config) Option { return optionFunc(func(c *config) { c.tls = t.Clone() }) }
+func WithTLS(t *tls.Config) Option {
+	return optionFunc(func(c *config) { c.tls, c.nilTLS = t.Clone(), t == nil })
+}
+
+// WithLogger sets where the client logs warnings: about options and fields that have no effect, and
+// about failures that no call reports. It logs nothing else. The default, also for nil, is
+// [slog.Default]; a logger with [slog.DiscardHandler] turns the warnings off.
+func WithLogger(l *slog.Logger) Option { return optionFunc(func(c *config) { c.logger = l }) }
 
 // WithKgo passes options to franz-go, after and so over those of this package.
 // It is the way to everything that has no option here; mind that it can also
-// take the safe defaults away.
+// take the safe defaults away. With kgo.ProducerBatchMaxBytes or a transactional id
+// the client does not follow the max.message.bytes of topics.
 func WithKgo(options ...kgo.Opt) Option {
 	return optionFunc(func(c *config) { c.extra = append(c.extra, options...) })
 }
 
-// validate reports every fault of the configuration at once.
+// validate reports every fault of the configuration at once, and leaves one host:port in each
+// element of addresses.
 func (c *config) validate() error {
 	var faults []error
 	if len(c.addresses) == 0 {
 		faults = append(faults, errors.New("no broker address"))
-	}
-	for _, a := range c.addresses {
-		if a == "" || strings.ContainsAny(a, " \t\n/") {
-			faults = append(faults, fmt.Errorf("broker address %q is not host:port", a))
-		}
+	} else {
+		c.addresses, faults = parseAddresses(c.addresses, c.tls != nil)
 	}
 	if _, ok := c.codec.kgo(); !ok {
 		faults = append(faults, fmt.Errorf("unknown codec %q: use none, gzip, snappy, lz4 or zstd", string(c.codec)))
@@ -107,6 +116,24 @@ func (c *config) validate() error {
 		return nil
 	}
 	return fmt.Errorf("client options: %w", errors.Join(faults...))
+}
+
+// warn logs what is valid but probably not meant.
+func (c *config) warn(w *warner) {
+	for _, address := range c.addresses {
+		if oddAddress(address) {
+			w.warn("a broker address is not host:port; separate several addresses with commas", "address", address)
+		}
+	}
+	if c.nilTLS {
+		w.warn("WithTLS(nil) leaves TLS off; for TLS with the system's certificates pass &tls.Config{}")
+	}
+	if c.clientID == "" {
+		w.warn(`WithClientID("") leaves the client without a name`)
+	}
+	if c.linger > 0 && c.linger < time.Microsecond {
+		w.warn("WithLinger takes a time.Duration, which counts nanoseconds; multiply by time.Millisecond", "linger", c.linger)
+	}
 }
 
 func (c Codec) kgo() (kgo.CompressionCodec, bool) {
@@ -152,4 +179,18 @@ func (c *config) producerOptions() []kgo.Opt {
 		kgo.ProducerLinger(c.linger),
 		kgo.MaxBufferedBytes(bufferedBytes),
 	), c.extra...)
+}
+
+// largeRecordOptions are those of the second producer (see sizelimit.go). Its batches and its
+// buffer are bounded by the sender, and it must not join a group that the program's options name.
+func (c *config) largeRecordOptions(requestBytes int32) []kgo.Opt {
+	var opts []kgo.Opt
+	for _, o := range c.producerOptions() {
+		switch o.(type) {
+		case kgo.ConsumerOpt, kgo.GroupOpt:
+		default:
+			opts = append(opts, o)
+		}
+	}
+	return append(opts, kgo.ProducerBatchMaxBytes(requestBytes), kgo.MaxBufferedBytes(0))
 }

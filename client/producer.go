@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -45,17 +46,27 @@ func (e *ProduceError) Unwrap() []error {
 	return reasons
 }
 
-// Produce sends the records and waits until all are acknowledged: durable on a
-// majority of their partition's replicas, with Partition, Offset and Timestamp
-// set. Records that were not make it return a [*ProduceError].
+// lingerGrace is how long a Produce of one record waits before it ends the linger of all
+// partitions. franz-go starts a partition's linger again when it cannot send at once.
+const lingerGrace = 20 * time.Millisecond
+
+var errNilRecord = errors.New("the record is nil")
+
+// Produce sends the records and waits until all are acknowledged: durable on a majority of their
+// partition's replicas, with Partition, Offset and Timestamp set. Records that were not make it
+// return a [*ProduceError]. It does not wait for the linger, and takes along the records of
+// [Client.ProduceAsync] that linger in the same partition (in any, if the call has several records).
 //
-// A network error, a lost leader or a restarting broker is retried until ctx
-// ends, without writing anything twice. When ctx ends, Produce returns. A record
-// that was sent by then and has no answer cannot be taken back: its error matches
-// [ErrOutcomeUnknown] besides ctx's, it may have been written or may be yet, and
-// producing it again may write it twice. Its Key, Value and Headers must not be
-// changed until [Client.Flush] has returned nil or the client is closed.
+// A network error, a lost leader or a restarting broker is retried until ctx ends, without writing
+// anything twice. When ctx ends, Produce returns. A record that was sent by then and has no
+// response cannot be taken back: its error matches [ErrOutcomeUnknown] besides ctx's, it may have
+// been written or may be yet, and producing it again may write it twice.
+//
+// The records and their buffers may be reused as soon as Produce has returned.
 func (c *Client) Produce(ctx context.Context, records ...*Record) error {
+	if ctx == nil {
+		ctx = context.Background()
+	}
 	if c.isClosed() {
 		return allFailed(records, ErrClosed)
 	}
@@ -64,26 +75,33 @@ func (c *Client) Produce(ctx context.Context, records ...*Record) error {
 	}
 	begin := time.Now()
 	answers := make(chan answer, len(records)) // room for all: a late one waits for nobody
+	lingering := false
 	for i, r := range records {
-		// A copy is sent: what becomes of it after ctx has ended would otherwise
-		// be written into a record that the caller has back.
-		sent := *r
-		c.kgo.Produce(ctx, &sent, func(r *Record, err error) { answers <- answer{i, r, err} })
-	}
-	reasons := make([]error, len(records))
-	for i, a := range await(ctx, answers, len(records)) {
-		if a == nil {
-			reasons[i] = c.failure(fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err()), records[i].Topic, -1, begin)
+		if r == nil {
+			answers <- answer{i, nil, errNilRecord}
 			continue
 		}
-		own := records[i].Context // the copy has that of this call
-		*records[i] = *a.record
-		records[i].Context = own
-		reasons[i] = c.failure(a.err, records[i].Topic, records[i].Partition, begin)
+		if err := ctx.Err(); err != nil {
+			answers <- answer{i, nil, err}
+			continue
+		}
+		o := c.prepare(ctx, r)
+		o.done = func(err error) { answers <- answer{i, o, err} }
+		if len(records) == 1 && c.sender.sendNow(o) {
+			continue
+		}
+		if lingering = true; !c.sender.send(o) {
+			answers <- answer{i, nil, ErrClosed}
+		}
+	}
+	if lingering {
+		defer c.sender.stopLinger()()
+	} else if c.linger > lingerGrace {
+		defer c.stopLingerAfter(lingerGrace)()
 	}
 	var failed []Failure
-	for i, err := range reasons {
-		if err != nil {
+	for i, a := range await(ctx, answers, len(records)) {
+		if err := c.outcome(ctx, records[i], a, begin); err != nil {
 			failed = append(failed, Failure{Record: records[i], Err: err})
 		}
 	}
@@ -93,10 +111,71 @@ func (c *Client) Produce(ctx context.Context, records ...*Record) error {
 	return &ProduceError{Failed: failed, Sent: len(records)}
 }
 
+// stopLingerAfter ends the linger of all partitions from d on, until resume is called.
+func (c *Client) stopLingerAfter(d time.Duration) (resume func()) {
+	resumed := make(chan struct{})
+	timer := time.AfterFunc(d, func() {
+		defer c.sender.stopLinger()()
+		<-resumed
+	})
+	return func() {
+		timer.Stop()
+		close(resumed)
+	}
+}
+
+// prepare makes the copy of a record that is sent, and warns of fields that will not be honoured.
+func (c *Client) prepare(ctx context.Context, r *Record) *outgoing {
+	c.recordMu.Lock()
+	given := *r
+	c.recordMu.Unlock()
+	o := newOutgoing(ctx, &given, c.sender.maxBytes)
+	if c.usesDefaultTopic(&given) {
+		o.sent.Topic = c.defaultTopic
+	}
+	if !c.ownPartitioner {
+		o.sent.Partition = -1 // until one is chosen
+		// A record that was read or produced has a partition without asking for it.
+		if given.Partition > 0 && given.Offset == 0 && given.LeaderEpoch == 0 && given.ProducerID == 0 {
+			c.warner.warnAboutTopic("Record.Partition is ignored: the key chooses the partition; to choose it yourself, open the client "+
+				"with WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))", o.sent.Topic, "partition", given.Partition)
+		}
+	}
+	// franz-go converts by way of nanoseconds.
+	if seconds := o.sent.Timestamp.Unix(); seconds > math.MaxInt64/int64(time.Second) || seconds < math.MinInt64/int64(time.Second) {
+		c.warner.warnAboutTopic("Record.Timestamp is not between the years 1678 and 2262, so another one is sent; "+
+			"were milliseconds taken for seconds?", o.sent.Topic, "year", o.sent.Timestamp.Year())
+	}
+	return o
+}
+
+func (c *Client) usesDefaultTopic(r *Record) bool {
+	return c.defaultTopicAlways || c.defaultTopic != "" && r.Topic == ""
+}
+
+// report writes the outcome into the caller's record.
+func (c *Client) report(ctx context.Context, o *outgoing, r *Record) {
+	c.recordMu.Lock()
+	defer c.recordMu.Unlock()
+	o.report(ctx, r, c.usesDefaultTopic(r))
+}
+
+// outcome fills in a record of Produce and returns its error. a is nil if ctx ended first.
+func (c *Client) outcome(ctx context.Context, r *Record, a *answer, begin time.Time) error {
+	switch {
+	case a == nil:
+		return c.failure(fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err()), r.Topic, -1, begin)
+	case a.record == nil:
+		return a.err
+	}
+	c.report(context.Background(), a.record, r)
+	return c.failure(a.err, a.record.sent.Topic, a.record.sent.Partition, begin)
+}
+
 // answer is what became of a record.
 type answer struct {
 	index  int
-	record *Record
+	record *outgoing // nil if the sender never accepted it
 	err    error
 }
 
@@ -150,38 +229,65 @@ func (c *Client) failure(err error, topic string, partition int32, begin time.Ti
 	return err
 }
 
-// ProduceAsync sends a record and returns once it is buffered, which waits only
-// when 10,000 records or 64 MiB of them are under way. done, which may be nil, is
-// called when the record is acknowledged or has failed, for one partition in the
-// order of the records, on a goroutine that all callbacks share: it must not block.
-// The record must not be changed before.
+// ProduceAsync sends a copy of a record and returns once that is buffered, so the record's buffers
+// may be reused at once. It waits only while 50,000 records or 64 MiB of them have no outcome, and
+// for at most 250 ms to look up the size limit of a topic that the client has not used before.
 //
-// When ctx ends, a record that was not sent yet fails with ctx's error. One that was
-// sent waits for its answer however long that takes, since whether it was written is
-// not known before; done is called at the latest by [Client.Close], then with an
-// error that matches [ErrOutcomeUnknown]. On a client that is closed already done is
-// called before ProduceAsync returns, with [ErrClosed].
+// done is called when the record is acknowledged or has failed, with the same record and its
+// Partition, Offset and Timestamp set; until then those fields belong to the client. Callbacks run
+// one at a time, for the acknowledged records of a partition in their order, and must not block. If
+// done is nil, a failure is logged as a warning (see [WithLogger]).
+//
+// When ctx ends, a record that was not sent yet fails with ctx's error. One that was sent waits
+// for its response however long that takes, since whether it was written is not known before; done
+// is called at the latest by [Client.Close], then with an error that matches [ErrOutcomeUnknown].
+// On a client that is closed already done is called before ProduceAsync returns, with [ErrClosed].
 func (c *Client) ProduceAsync(ctx context.Context, record *Record, done func(*Record, error)) {
-	if done == nil {
-		done = func(*Record, error) {}
+	if ctx == nil {
+		ctx = context.Background()
 	}
-	if c.isClosed() {
-		done(record, ErrClosed)
+	if record == nil {
+		c.notify(done, nil, "", errNilRecord)
 		return
 	}
-	begin := time.Now()
-	c.kgo.Produce(ctx, record, func(r *Record, err error) { done(r, c.failure(err, r.Topic, r.Partition, begin)) })
+	o := c.prepare(ctx, record)
+	o.done = func(err error) {
+		c.report(o.sent.Context, o, record)
+		err = c.failure(err, o.sent.Topic, o.sent.Partition, o.begin)
+		c.callbackMu.Lock()
+		defer c.callbackMu.Unlock()
+		c.notify(done, record, o.sent.Topic, err)
+	}
+	if !c.sender.send(o) {
+		c.notify(done, record, o.sent.Topic, ErrClosed)
+	}
 }
 
-// Flush waits until every record given so far is acknowledged or has failed, and
-// its callback has returned. Its only error is ctx's: then records are still under
-// way, and those that were sent have an unknown outcome (see [ErrOutcomeUnknown]).
+// notify calls the callback of ProduceAsync. Without one it logs a failure.
+func (c *Client) notify(done func(*Record, error), r *Record, topic string, err error) {
+	if done != nil {
+		done(r, err)
+	} else if err != nil {
+		c.warner.warnAboutTopic("a record was not acknowledged, and ProduceAsync has no callback to report that to", topic, "err", err)
+	}
+}
+
+// Flush waits until every record given so far is acknowledged or has failed, and its callback has
+// returned. Failures of records go to their callbacks: the only error of Flush is ctx's. Then
+// records are still in flight, and their outcome is unknown (see [ErrOutcomeUnknown]). Flush must
+// not be called in a callback, for which it waits.
 func (c *Client) Flush(ctx context.Context) error {
-	if err := c.kgo.Flush(ctx); err != nil {
-		if errors.Is(err, kgo.ErrClientClosed) {
-			return ErrClosed
-		}
+	if err := c.flush(ctx); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
 	return nil
+}
+
+// flush also waits for the records that the program may have produced through Kgo. Only then is
+// franz-go's Flush awaited, because it also waits for all records that are given meanwhile.
+func (c *Client) flush(ctx context.Context) error {
+	if err := c.sender.flush(ctx); err != nil || !c.kgoShared.Load() || c.kgo.BufferedProduceRecords() == 0 {
+		return err
+	}
+	return c.kgo.Flush(ctx)
 }

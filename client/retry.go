@@ -26,7 +26,7 @@ func retry[T any](ctx context.Context, ask func(context.Context) (T, error)) (T,
 	begin, pause := time.Now(), firstPause
 	for {
 		answer, err := ask(ctx)
-		if err == nil || !Retryable(err) || errors.Is(err, ErrUnknownTopic) && time.Since(begin) > spreadLimit {
+		if err == nil || !transient(err) || errors.Is(err, ErrUnknownTopic) && time.Since(begin) > spreadLimit {
 			return answer, err
 		}
 		select {

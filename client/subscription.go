@@ -222,7 +222,7 @@ func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, e
 // passing reports whether the group will be joined again without anybody doing
 // anything: a coordinator moved, or the member was thrown out after a pause.
 func passing(err error) bool {
-	return errors.As(err, new(*kgo.ErrGroupSession)) && (Retryable(err) || errors.Is(err, ErrLostPartitions))
+	return errors.As(err, new(*kgo.ErrGroupSession)) && (transient(err) || errors.Is(err, ErrLostPartitions))
 }
 
 // hand gives the next pending record to the body and, if the body asks for

@@ -57,6 +57,11 @@ type options struct {
 	logger   *slog.Logger
 }
 
+// defaultSettings spare a test the waits that serve only a cluster in production.
+func defaultSettings() map[string]string {
+	return map[string]string{"group.initial.rebalance.delay.ms": "0"}
+}
+
 // Nodes is how many brokers there are; default 1. Their ids are 1 to n.
 func Nodes(n int) Option { return optionFunc(func(o *options) { o.nodes = n }) }
 
@@ -91,7 +96,7 @@ type node struct {
 // Start starts brokers and returns when all can serve. They end with the test.
 func Start(t testing.TB, opts ...Option) *Cluster {
 	t.Helper()
-	o := options{nodes: 1, settings: map[string]string{}}
+	o := options{nodes: 1, settings: defaultSettings()}
 	for _, opt := range opts {
 		opt.apply(&o)
 	}

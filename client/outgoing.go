@@ -1,0 +1,130 @@
+package client
+
+import (
+	"context"
+	"math/bits"
+	"time"
+)
+
+// batchHeaderBytes is the size of a record batch without its records.
+const batchHeaderBytes = 61
+
+// outgoing is a record from the call that produces it until its outcome is known.
+type outgoing struct {
+	ctx   context.Context // of the call
+	begin time.Time
+
+	// sent is what franz-go gets. It shares no memory with the caller's record, so nothing that
+	// the caller does to that record or its buffers changes what is written.
+	sent  Record
+	bytes int64 // of key, value and headers
+	size  int64 // of an uncompressed batch that holds only this record
+
+	ownContext bool // the caller's record has a Context that the caller set
+	produced   producedContext
+
+	done func(error)
+
+	// The sender sets these when it accepts the record.
+	topic      *topicQueue
+	generation *generation
+}
+
+// producedContext becomes the Context of a produced record that had none. When the record is
+// produced again, it tells what the client filled in from what the caller set: otherwise the
+// context of the first call would cancel the second, and the first timestamp would stay for ever.
+type producedContext struct {
+	context.Context
+	timestamp time.Time // zero if the caller chose the timestamp
+}
+
+// newOutgoing takes a shallow copy of the caller's record. It copies key, value and headers
+// unless they have more than maxBytes: such a record is rejected unread.
+func newOutgoing(ctx context.Context, r *Record, maxBytes int64) *outgoing {
+	o := &outgoing{ctx: ctx, begin: time.Now(), sent: *r}
+	sent := &o.sent
+	if earlier, ok := sent.Context.(*producedContext); ok {
+		sent.Context = nil
+		if sent.Timestamp.Equal(earlier.timestamp) {
+			sent.Timestamp = time.Time{}
+		}
+	}
+	if o.ownContext = sent.Context != nil; !o.ownContext {
+		sent.Context = ctx
+	}
+	if sent.Timestamp.IsZero() {
+		sent.Timestamp = o.begin.Truncate(time.Millisecond)
+		o.produced.timestamp = sent.Timestamp
+	}
+	o.bytes, o.size = measure(sent)
+	if o.bytes <= maxBytes {
+		copyBuffers(sent, o.bytes)
+	}
+	return o
+}
+
+// report writes the outcome into the caller's record. A record without a Context of its own gets
+// one that wraps ctx.
+func (o *outgoing) report(ctx context.Context, r *Record, defaultTopic bool) {
+	sent := &o.sent
+	if defaultTopic {
+		r.Topic = sent.Topic
+	}
+	if sent.Partition >= 0 {
+		r.Partition = sent.Partition
+	}
+	r.Offset, r.LeaderEpoch, r.Timestamp = sent.Offset, sent.LeaderEpoch, sent.Timestamp
+	r.ProducerID, r.ProducerEpoch, r.Attrs = sent.ProducerID, sent.ProducerEpoch, sent.Attrs
+	if !o.ownContext {
+		o.produced.Context = ctx
+		r.Context = &o.produced
+	}
+	// The record now keeps o alive, but must not keep the copies alive.
+	sent.Key, sent.Value, sent.Headers = nil, nil, nil
+}
+
+// wasProduced reports whether the record's position is the result of producing it.
+func wasProduced(r *Record) bool { return r.LeaderEpoch == -1 && !r.Timestamp.IsZero() }
+
+// copyBuffers moves key, value and headers, which have n bytes, to one new allocation. Null stays
+// null and empty stays empty.
+func copyBuffers(r *Record, n int64) {
+	buffer := make([]byte, 0, n)
+	clone := func(b []byte) []byte {
+		if b == nil {
+			return nil
+		}
+		start := len(buffer)
+		buffer = append(buffer, b...)
+		return buffer[start:len(buffer):len(buffer)]
+	}
+	r.Key, r.Value = clone(r.Key), clone(r.Value)
+	if r.Headers == nil {
+		return
+	}
+	headers := make([]Header, len(r.Headers))
+	for i, h := range r.Headers {
+		headers[i] = Header{Key: h.Key, Value: clone(h.Value)}
+	}
+	r.Headers = headers
+}
+
+// measure returns the bytes of the record's key, value and headers, and the size of an
+// uncompressed batch that holds only this record.
+func measure(r *Record) (bytes, size int64) {
+	body := 3 + varintBytes(int64(len(r.Headers))) // attributes, timestamp delta, offset delta
+	field := func(n int) {
+		bytes += int64(n)
+		body += varintBytes(int64(n)) + int64(n)
+	}
+	field(len(r.Key))
+	field(len(r.Value))
+	for _, h := range r.Headers {
+		field(len(h.Key))
+		field(len(h.Value))
+	}
+	return bytes, batchHeaderBytes + varintBytes(body) + body
+}
+
+// varintBytes is the length of the zigzag varint of n, which is not negative.
+func varintBytes(n int64) int64 { return int64(bits.Len64(uint64(n))/7 + 1) }

@@ -1,0 +1,315 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+)
+
+// warnings collects what a client logs.
+type warnings struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (w *warnings) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.text.Write(p)
+}
+
+func (w *warnings) option() client.Option {
+	return client.WithLogger(slog.New(slog.NewTextHandler(w, nil)))
+}
+
+// want checks that one warning with these words was logged since the last call; none for "".
+func (w *warnings) want(t *testing.T, words string) {
+	t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	got := w.text.String()
+	w.text.Reset()
+	if words == "" && got != "" || words != "" && (!strings.Contains(got, words) || strings.Count(got, "\n") != 1) {
+		t.Errorf("warnings are %q, want %q", got, words)
+	}
+}
+
+// TestFlushWaitsForEveryCallback holds a callback back: a Flush that does not count the record
+// returns nil instead of running into its deadline.
+func TestFlushWaitsForEveryCallback(t *testing.T) {
+	c := open(t)
+	topic := newTopic(t, c, 1)
+	for name, record := range map[string]*client.Record{
+		"acknowledged":           {Topic: topic},
+		"larger than the buffer": {Topic: topic, Value: make([]byte, 65<<20)},
+		"larger than the limit":  {Topic: topic, Value: make([]byte, 2<<20)},
+		"without a topic":        {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			entered, release := make(chan struct{}), make(chan struct{})
+			var result error
+			c.ProduceAsync(limited(t), record, func(_ *client.Record, err error) {
+				close(entered)
+				<-release
+				result = err
+			})
+			<-entered
+			short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			defer cancel()
+			if err := c.Flush(short); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("Flush during the callback: %v", err)
+			}
+			close(release)
+			if err := c.Flush(limited(t)); err != nil || (result == nil) != (name == "acknowledged") {
+				t.Errorf("Flush: %v; the record: %v", err, result)
+			}
+		})
+	}
+}
+
+func TestCloseWaitsForRejectedRecords(t *testing.T) {
+	c := open(t)
+	var result error
+	c.ProduceAsync(limited(t), &client.Record{Topic: "t", Value: make([]byte, 65<<20)}, func(_ *client.Record, err error) { result = err })
+	if err := c.Close(); err != nil || !errors.Is(result, client.ErrRecordTooLarge) || client.Hint(result) != "send smaller records" {
+		t.Errorf("Close: %v; the record: %v, with the hint %q", err, result, client.Hint(result))
+	}
+}
+
+// TestFlushIgnoresLaterRecords keeps a record in flight at all times.
+func TestFlushIgnoresLaterRecords(t *testing.T) {
+	c := open(t)
+	topic, ctx := newTopic(t, c, 1), limited(t)
+	var again func(*client.Record, error)
+	again = func(_ *client.Record, err error) {
+		if err == nil {
+			c.ProduceAsync(ctx, &client.Record{Topic: topic}, again)
+		}
+	}
+	again(nil, nil)
+	if err := c.Flush(ctx); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestFlushWaitsForRecordsOfKgo(t *testing.T) {
+	c := open(t, client.WithLinger(time.Minute))
+	result := errors.New("not called")
+	c.Kgo().Produce(limited(t), &client.Record{Topic: newTopic(t, c, 1)}, func(_ *client.Record, err error) { result = err })
+	if err := c.Flush(limited(t)); err != nil || result != nil {
+		t.Errorf("Flush: %v; the record: %v", err, result)
+	}
+}
+
+// batchCounter counts the batches that brokers acknowledged.
+type batchCounter struct{ n atomic.Int64 }
+
+func (b *batchCounter) OnProduceBatchWritten(kgo.BrokerMetadata, string, int32, kgo.ProduceBatchMetrics) {
+	b.n.Add(1)
+}
+
+// TestProduceDoesNotLinger uses a linger that outlasts the test's context.
+func TestProduceDoesNotLinger(t *testing.T) {
+	c := open(t, client.WithLinger(time.Minute))
+	topic := newTopic(t, c, 3)
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
+	defer cancel()
+	var callers sync.WaitGroup
+	for caller := range 4 {
+		callers.Go(func() {
+			for i := range 6 {
+				records := []*client.Record{{Topic: topic, Key: fmt.Append(nil, i)}}
+				if caller == 0 && i == 5 { // several batches for one partition
+					records = append(records, &client.Record{Topic: topic, Key: []byte("k"), Value: make([]byte, 600_000)},
+						&client.Record{Topic: topic, Key: []byte("k"), Value: make([]byte, 600_000)})
+				}
+				if err := c.Produce(ctx, records...); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	callers.Wait()
+}
+
+func TestProduceAsyncLingers(t *testing.T) {
+	batches := &batchCounter{}
+	c := open(t, client.WithLinger(time.Minute), client.WithKgo(kgo.WithHooks(batches)))
+	mustProduceAll(t, c, newTopic(t, c, 1), smallValues(500)...)
+	if n := batches.n.Load(); n > 1 {
+		t.Errorf("%d batches, want one", n)
+	}
+}
+
+func TestReusingBuffers(t *testing.T) {
+	c := open(t)
+	topic, ctx := newTopic(t, c, 1), limited(t)
+	buffer := make([]byte, 1)
+	record := &client.Record{Topic: topic, Key: buffer, Value: buffer, Headers: []client.Header{{Key: "h", Value: buffer}}}
+	for i := range 100 {
+		buffer[0] = byte(i)
+		c.ProduceAsync(ctx, record, nil)
+	}
+	if err := c.Flush(ctx); err != nil {
+		t.Fatal(err)
+	}
+	read := 0
+	for r, err := range subscribe(t, c, client.Topics(topic), client.Until(client.End())).Records(ctx) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := byte(read); r.Key[0] != want || r.Value[0] != want || r.Headers[0].Value[0] != want {
+			t.Fatalf("record %d is %v", read, r)
+		}
+		read++
+	}
+	if read != 100 {
+		t.Errorf("read %d records", read)
+	}
+}
+
+// TestReusingARecord: neither the context nor the timestamp of the first call sticks to the record.
+func TestReusingARecord(t *testing.T) {
+	c := open(t)
+	record := &client.Record{Topic: newTopic(t, c, 1)}
+	first, cancel := context.WithCancel(t.Context())
+	c.ProduceAsync(first, record, nil)
+	if err := c.Flush(limited(t)); err != nil {
+		t.Fatal(err)
+	}
+	cancel()
+	earlier := record.Timestamp
+	for time.Now().UnixMilli() == earlier.UnixMilli() {
+	}
+	if err := c.Produce(limited(t), record); err != nil || record.Offset != 1 || !record.Timestamp.After(earlier) {
+		t.Fatalf("offset %d at %v after %v: %v", record.Offset, record.Timestamp, earlier, err)
+	}
+	chosen := record.Timestamp.Add(-time.Hour)
+	record.Timestamp = chosen
+	for range 2 {
+		if err := c.Produce(limited(t), record); err != nil || !record.Timestamp.Equal(chosen) {
+			t.Fatalf("timestamp %v, want %v: %v", record.Timestamp, chosen, err)
+		}
+	}
+}
+
+func TestProducerWarnings(t *testing.T) {
+	var w warnings
+	c := open(t, w.option())
+	topic, ctx := newTopic(t, c, 8), limited(t)
+	produce := func(c *client.Client, r *client.Record) {
+		t.Helper()
+		if err := c.Produce(ctx, r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	reused := &client.Record{Topic: topic}
+	for i := range 4 {
+		reused.Key = fmt.Append(nil, i)
+		produce(c, reused)
+	}
+	for r, err := range subscribe(t, c, client.Topics(topic), client.Until(client.End())).Records(ctx) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		produce(c, r)
+	}
+	manual := &client.Record{Topic: topic, Partition: 5}
+	if produce(open(t, w.option(), client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))), manual); manual.Partition != 5 {
+		t.Errorf("partition %d", manual.Partition)
+	}
+	w.want(t, "")
+	for range 2 {
+		produce(c, &client.Record{Topic: topic, Partition: 5})
+	}
+	w.want(t, "Record.Partition is ignored")
+	c.Produce(ctx, &client.Record{Topic: topic, Timestamp: time.Unix(1_700_000_000_000, 0)})
+	w.want(t, "Record.Timestamp")
+	c.ProduceAsync(ctx, &client.Record{Topic: topic, Value: make([]byte, 2<<20)}, nil)
+	if err := c.Flush(ctx); err != nil {
+		t.Fatal(err)
+	}
+	w.want(t, "MESSAGE_TOO_LARGE")
+}
+
+func TestNilRecord(t *testing.T) {
+	c := open(t)
+	var failed *client.ProduceError
+	if err := c.Produce(limited(t), nil, &client.Record{Topic: newTopic(t, c, 1)}); !errors.As(err, &failed) || len(failed.Failed) != 1 {
+		t.Errorf("error is %v", err)
+	}
+}
+
+func TestDefaultTopicOfKgo(t *testing.T) {
+	topic := limitedTopic(t, open(t), 3<<20)
+	c := open(t, client.WithKgo(kgo.DefaultProduceTopic(topic)))
+	record := &client.Record{Value: make([]byte, 2<<20)}
+	if err := c.Produce(limited(t), record); err != nil || record.Topic != topic {
+		t.Errorf("topic %q: %v", record.Topic, err)
+	}
+}
+
+// BenchmarkProduce alternates Produce with franz-go's ProduceSync, and reports the ratio of their
+// times.
+func BenchmarkProduce(b *testing.B) {
+	c, topic := openForBenchmark(b)
+	var ours, theirs time.Duration
+	for b.Loop() {
+		begin := time.Now()
+		err := c.Produce(b.Context(), &client.Record{Topic: topic, Value: []byte("x")})
+		middle := time.Now()
+		if err := errors.Join(err, c.Kgo().ProduceSync(b.Context(), &client.Record{Topic: topic, Value: []byte("x")}).FirstErr()); err != nil {
+			b.Fatal(err)
+		}
+		ours, theirs = ours+middle.Sub(begin), theirs+time.Since(middle)
+	}
+	b.ReportMetric(float64(ours)/float64(theirs), "Produce/ProduceSync")
+}
+
+// BenchmarkProduceAsync alternates bursts of ProduceAsync and of franz-go's Produce, and reports
+// the ratio of their times.
+func BenchmarkProduceAsync(b *testing.B) {
+	c, topic := openForBenchmark(b)
+	value := noise(100)
+	burst := func(produce func(context.Context, *client.Record, func(*client.Record, error))) time.Duration {
+		begin := time.Now()
+		for range 100_000 {
+			produce(b.Context(), &client.Record{Topic: topic, Value: value}, nil)
+		}
+		if err := c.Flush(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+		return time.Since(begin)
+	}
+	var ours, theirs time.Duration
+	for b.Loop() {
+		ours, theirs = ours+burst(c.ProduceAsync), theirs+burst(c.Kgo().Produce)
+	}
+	b.ReportMetric(float64(ours)/float64(theirs), "ProduceAsync/Produce")
+}
+
+func openForBenchmark(b *testing.B) (*client.Client, string) {
+	c, err := client.Open(b.Context(), addresses)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { c.Close() })
+	if _, _, err := c.Admin().Ensure(b.Context(), client.TopicSpec{Name: b.Name(), Partitions: 1}); err != nil {
+		b.Fatal(err)
+	}
+	if err := c.Produce(b.Context(), &client.Record{Topic: b.Name()}); err != nil {
+		b.Fatal(err)
+	}
+	return c, b.Name()
+}

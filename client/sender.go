@@ -1,0 +1,351 @@
+package client
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// firstLookupWait bounds how long the first record for a topic holds up its caller while the
+// topic's size limit is looked up. Within that time the record reaches the client of Client.Kgo
+// before the call returns, so a program may flush it there.
+const firstLookupWait = 250 * time.Millisecond
+
+// sender hands records to franz-go and knows which of them have no outcome yet. franz-go's own
+// count leaves out the records that it rejects before buffering them, and those that wait in a
+// topicQueue.
+type sender struct {
+	main *kgo.Client
+	// These are set by start and not changed afterwards.
+	followLimits bool // false if the program set a batch size or a transactional id
+	maxRecords   int64
+	maxBytes     int64
+
+	lookup     func(ctx context.Context, topic string) (int64, error) // max.message.bytes
+	openLarge  func() (*kgo.Client, error)
+	largeMu    sync.Mutex
+	large      *kgo.Client // nil until a record needs it
+	closeLarge func()
+
+	// buffering maps the *Record of each sendNow to a channel, which is closed when franz-go has
+	// put the record into a batch.
+	buffering sync.Map
+
+	// flusher is not nil while a caller waits for records; a signal makes it flush again.
+	flusher atomic.Pointer[flusher]
+
+	mu          sync.Mutex // never held during a call of franz-go, which calls back
+	closed      bool
+	topics      map[string]*topicQueue
+	generations []*generation // oldest first; new records join the last
+	records     int64         // queued or in franz-go
+	bytes       int64         // of those records
+	room        chan struct{} // if not nil, closed when the next record has its outcome
+	waiters     int           // callers for which the flusher runs
+}
+
+// generation counts the records without an outcome that were accepted between two flushes.
+type generation struct {
+	records int64
+	done    chan struct{} // closed when this generation and all older ones are empty
+}
+
+type flusher struct {
+	again chan struct{}
+	stop  context.CancelFunc
+}
+
+func newSender() *sender {
+	return &sender{topics: map[string]*topicQueue{}, generations: []*generation{{done: make(chan struct{})}}}
+}
+
+// options connect the main franz-go client to the sender. The program's options follow them.
+func (s *sender) options() []kgo.Opt {
+	return []kgo.Opt{kgo.ProducerBatchMaxBytesFn(s.batchBytes), kgo.WithHooks(s)}
+}
+
+// start reads what the program's options have made of the main client.
+func (s *sender) start(main *kgo.Client) {
+	s.main = main
+	s.maxRecords = main.OptValue(kgo.MaxBufferedRecords).(int64)
+	if s.maxBytes = main.OptValue(kgo.MaxBufferedBytes).(int64); s.maxBytes == 0 {
+		s.maxBytes = math.MaxInt64
+	}
+	// franz-go has asked batchBytes about the empty name unless an option replaced it. A second
+	// client with the same transactional id would fence the first.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, asked := s.topics[""]
+	s.followLimits = asked && main.OptValues(kgo.TransactionalID)[1] != true
+}
+
+// send accepts a record, whose done is then called exactly once, or returns false if the sender
+// is closed. It waits while the buffer is full.
+func (s *sender) send(o *outgoing) bool {
+	s.mu.Lock()
+	if !s.acceptLocked(o) {
+		s.mu.Unlock()
+		return false
+	}
+	if !s.directLocked(o.topic, o) {
+		s.enqueueAndUnlock(o)
+		return true
+	}
+	s.countLocked(o)
+	o.topic.inFlight++
+	s.mu.Unlock()
+	s.produce(s.main, o)
+	return true
+}
+
+// sendNow is send that ends the linger of the record's partition and of no other. It returns
+// false, having done nothing, if the record has to take the way of send. It returns true when the
+// record has its place in the order of its partition.
+func (s *sender) sendNow(o *outgoing) bool {
+	s.mu.Lock()
+	// Before the first acknowledgement franz-go may not know the partitions.
+	if t := s.topics[o.sent.Topic]; t == nil || !t.acknowledged || !s.directLocked(t, o) || !s.acceptLocked(o) {
+		s.mu.Unlock()
+		return false
+	}
+	s.countLocked(o)
+	o.topic.inFlight++
+	s.mu.Unlock()
+
+	// Only ProduceSync ends the linger of one partition, but it outlasts the context.
+	buffered := make(chan struct{})
+	s.buffering.Store(&o.sent, buffered)
+	go func() {
+		err := s.main.ProduceSync(o.ctx, &o.sent).FirstErr()
+		s.signalBuffered(&o.sent)
+		s.finish(o, err, true)
+	}()
+	select {
+	case <-buffered:
+	case <-o.ctx.Done():
+		select {
+		case <-buffered:
+		case <-time.After(time.Second): // the program has purged the topic from franz-go
+		}
+	}
+	return true
+}
+
+// OnProduceRecordPartitioned implements kgo.HookProduceRecordPartitioned.
+func (s *sender) OnProduceRecordPartitioned(r *Record, _ int32) { s.signalBuffered(r) }
+
+func (s *sender) signalBuffered(r *Record) {
+	if buffered, ok := s.buffering.LoadAndDelete(r); ok {
+		close(buffered.(chan struct{}))
+	}
+}
+
+// acceptLocked makes later flushes wait for the record.
+func (s *sender) acceptLocked(o *outgoing) bool {
+	if s.closed {
+		return false
+	}
+	o.topic = s.topicLocked(o.sent.Topic)
+	o.generation = s.generations[len(s.generations)-1]
+	o.generation.records++
+	return true
+}
+
+func (s *sender) countLocked(o *outgoing) {
+	s.records++
+	s.bytes += o.bytes
+}
+
+// enqueueAndUnlock puts the record into the queue of its topic once the buffer has room for it.
+func (s *sender) enqueueAndUnlock(o *outgoing) {
+	err := s.awaitRoomLocked(o)
+	s.countLocked(o)
+	t := o.topic
+	t.queue = append(t.queue, queued{o, err})
+	if t.draining {
+		s.mu.Unlock()
+		return
+	}
+	t.draining = true
+	first := t.checked.IsZero()
+	s.mu.Unlock()
+	drained := make(chan struct{})
+	go func() {
+		defer close(drained)
+		s.drain(t)
+	}()
+	if first && o.size <= defaultBatchBytes {
+		select {
+		case <-drained:
+		case <-o.ctx.Done():
+		case <-time.After(firstLookupWait):
+		}
+	}
+}
+
+// awaitRoomLocked releases the lock while it waits. An error means that the record must not be
+// sent; its copies are dropped, so that it takes no room.
+func (s *sender) awaitRoomLocked(o *outgoing) (err error) {
+	if o.bytes > s.maxBytes {
+		err = tooLargeForBuffer(o, s.maxBytes)
+	}
+	for err == nil && (s.records >= s.maxRecords || s.bytes > s.maxBytes-o.bytes) {
+		if s.room == nil {
+			s.room = make(chan struct{})
+		}
+		room := s.room
+		s.mu.Unlock()
+		stop := s.stopLinger()
+		select {
+		case <-room:
+		case <-o.ctx.Done():
+			err = o.ctx.Err()
+		case <-s.main.Context().Done():
+			err = kgo.ErrClientClosed
+		}
+		stop()
+		s.mu.Lock()
+	}
+	if err != nil {
+		o.sent.Key, o.sent.Value, o.sent.Headers, o.bytes = nil, nil, nil, 0
+	}
+	return err
+}
+
+// produce hands a record that is counted as in flight to a franz-go client.
+func (s *sender) produce(to *kgo.Client, o *outgoing) {
+	to.Produce(o.ctx, &o.sent, func(_ *Record, err error) { s.finish(o, err, true) })
+	if f := s.flusher.Load(); f != nil {
+		select {
+		case f.again <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// reject fails a record that franz-go never got, and marks it as franz-go would.
+func (s *sender) reject(o *outgoing, err error) {
+	o.sent.Offset, o.sent.LeaderEpoch, o.sent.ProducerID, o.sent.ProducerEpoch = -1, -1, -1, -1
+	s.finish(o, err, false)
+}
+
+// finish reports the outcome of a record, and only then lets flushes pass it.
+func (s *sender) finish(o *outgoing, err error, inFlight bool) {
+	t := o.topic
+	if inFlight && err != nil && changesLimit(err) {
+		s.invalidate(t.name) // before the caller hears of it and tries again
+	}
+	done := o.done
+	o.done = nil
+	done(err)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.records--
+	s.bytes -= o.bytes
+	if s.room != nil {
+		close(s.room)
+		s.room = nil
+	}
+	if inFlight {
+		t.acknowledged = t.acknowledged || err == nil
+		if t.inFlight--; t.inFlight == 0 && t.idle != nil {
+			close(t.idle)
+			t.idle = nil
+		}
+	}
+	o.generation.records--
+	s.retireLocked()
+}
+
+// retireLocked ends the wait for each generation that has no records left, oldest first.
+func (s *sender) retireLocked() {
+	for len(s.generations) > 1 && s.generations[0].records == 0 {
+		close(s.generations[0].done)
+		s.generations = s.generations[1:]
+	}
+}
+
+// flush waits until done has returned for every record accepted so far.
+func (s *sender) flush(ctx context.Context) error {
+	s.mu.Lock()
+	n := len(s.generations)
+	if s.generations[n-1].records > 0 {
+		s.generations = append(s.generations, &generation{done: make(chan struct{})})
+		n++
+	}
+	if n == 1 {
+		s.mu.Unlock()
+		return nil
+	}
+	done := s.generations[n-2].done
+	s.mu.Unlock()
+	defer s.stopLinger()()
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// stopLinger makes the main client send without lingering until resume is called.
+func (s *sender) stopLinger() (resume func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiters++; s.waiters == 1 {
+		ctx, stop := context.WithCancel(context.Background())
+		f := &flusher{again: make(chan struct{}, 1), stop: stop}
+		s.flusher.Store(f)
+		go func() {
+			for s.main.Flush(ctx) == nil {
+				select {
+				case <-f.again:
+				case <-ctx.Done():
+					return
+				}
+			}
+		}()
+	} else {
+		select {
+		case s.flusher.Load().again <- struct{}{}:
+		default:
+		}
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.waiters--; s.waiters == 0 {
+			s.flusher.Swap(nil).stop()
+		}
+	}
+}
+
+// unfinished counts the records that have no outcome yet.
+func (s *sender) unfinished() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.records
+}
+
+// stopAccepting makes send return false from now on.
+func (s *sender) stopAccepting() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+}
+
+// close closes the franz-go clients, which fail the remaining records on other goroutines.
+func (s *sender) close() {
+	s.main.Close()
+	s.largeMu.Lock()
+	closeLarge := s.closeLarge
+	s.largeMu.Unlock()
+	if closeLarge != nil {
+		closeLarge()
+	}
+}
