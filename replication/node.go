@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// The identity of a data folder (docs/internals/storage-format.md#the-data-folder):
+// The identity of a data folder (docs/internals/storage-format.md#the-data-directory):
 //
 //	DATA/FORMAT     a newer one is refused before anything is touched, see folderformat.go
 //	DATA/LOCK       locked while a process uses the folder

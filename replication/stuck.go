@@ -16,7 +16,7 @@ import (
 // A disk that hangs (docs/internals/failover.md#hung-disks, faults D15). Raft stores entries on its
 // main goroutine, so a leader whose disk hangs in there neither commits nor steps down; its
 // heartbeats go on from other goroutines, and without what is in this file nobody else would ever
-// be elected (raftprobes P10). A follower needs none of it: heartbeats reach raft through the
+// be elected. A follower needs none of it: heartbeats reach raft through the
 // goroutine that waits for the disk, so it is silent, votes for nobody, and takes what it was sent
 // when the disk is back (D16).
 

@@ -18,10 +18,9 @@ func (f *Facade) Leading() (term segment.Term, leads bool) {
 
 // Resign ends everything that this instance says as the leader of a term, for good: heartbeats and
 // entries, under way and to come, fail with ErrNotLeading. Raft itself cannot step down while its
-// main goroutine waits for the disk, but its heartbeats go on from other goroutines (measured,
-// raftprobes P10), and would keep the followers from electing anybody
-// (docs/internals/failover.md#hung-disks). What peers ask of the instance still reaches it, and
-// RequestCampaign still goes out. It does not wait.
+// main goroutine waits for the disk, but its heartbeats go on from other goroutines, and would
+// keep the followers from electing anybody (docs/internals/failover.md#hung-disks). What peers ask
+// of the instance still reaches it, and RequestCampaign still goes out. It does not wait.
 //
 // When raft goes on it learns of the next leader, or finds that its lease is over;
 // in a later term it may lead again.
