@@ -164,8 +164,12 @@ func (p *producing) find(item *produceItem, named map[seat]bool) {
 	}
 	named[s] = true
 	settings := p.node.topics.get(item.topic)
-	need, replicas := settings.minInSync, len(item.topic.Partitions[item.number].Replicas)
-	if p.body.Acks == -1 && need > replicas/2+1 && l.Ready && item.partition.InSync() < need {
+	assigned := &item.topic.Partitions[item.number]
+	replicas := len(assigned.Replicas)
+	if p.body.Acks != -1 || settings.minInSync <= replicas/2+1 || !l.Ready {
+		return // Raft asks for a majority by itself
+	}
+	if need := minInSyncOf(settings.minInSync, assigned.Needed()); need > replicas/2+1 && item.partition.InSync() < need {
 		item.failure = fail(kerr.NotEnoughReplicas, fmt.Sprintf("min.insync.replicas is %d; the partition has %d replicas, %d in sync",
 			need, replicas, item.partition.InSync()))
 	}

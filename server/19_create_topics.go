@@ -16,8 +16,7 @@ import (
 //
 // Any broker takes the request: the change goes to the metadata leader. The
 // answer comes when the topic has leaders, or the time is over; the topic exists
-// either way. Its settings in the answer are the effective ones: a client sees there
-// that a min.insync.replicas below the majority has none.
+// either way.
 
 // maxChangeWait bounds how long a client may let a change of the metadata wait.
 const maxChangeWait = 2 * time.Minute
@@ -78,18 +77,7 @@ func createTopic(ctx context.Context, n *node, body *kmsg.CreateTopicsRequest, w
 		return answer
 	}
 	answer.NumPartitions, answer.ReplicationFactor = int32(len(partitions)), int16(replicasOf(partitions))
-	for i := range topicKeys {
-		key := &topicKeys[i]
-		s := shown(key, configs, replicasOf(partitions), n.current())
-		if set, ok := configs[key.name]; ok && set != s.value {
-			n.logger.Warn("a topic's setting has no effect, since it is below the majority of its replicas",
-				"topic", want.Topic, "key", key.name, "set", set, "effective", s.value)
-		}
-		c := kmsg.NewCreateTopicsResponseTopicConfig()
-		c.Name, c.Value, c.Source = key.name, &s.value, int8(s.source)
-		c.ReadOnly = whyReadOnly(internalTopic(want.Topic), key.name) != ""
-		answer.Configs = append(answer.Configs, c)
-	}
+	answer.Configs = createdConfigs(want.Topic, configs, n.current())
 	return answer
 }
 
@@ -108,13 +96,7 @@ func specOf(want *kmsg.CreateTopicsRequestTopic) (*topicSpec, *failure) {
 		if c.Value == nil {
 			return nil, fail(kerr.InvalidConfig, fmt.Sprintf("%s has no value", c.Name))
 		}
-		if _, twice := spec.configs[c.Name]; twice {
-			return nil, fail(kerr.InvalidConfig, fmt.Sprintf("%s is given twice", c.Name))
-		}
-		spec.configs[c.Name] = *c.Value
-		if key, known := findKey(topicKeys, c.Name); known {
-			spec.configs[c.Name] = key.normal(*c.Value)
-		}
+		spec.configs[c.Name] = trimValue(*c.Value) // of two the last one counts, as in Kafka
 	}
 	if len(want.ReplicaAssignment) == 0 {
 		return spec, nil

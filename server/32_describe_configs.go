@@ -21,7 +21,7 @@ const (
 )
 
 // DescribeConfigs (key 32). Version 1 brings sources and synonyms, 3 types and
-// documentation, 4 flexible encoding. Topics and brokers are described; a
+// documentation, 4 flexible encoding. Topics, brokers and loggers are described; a
 // broker's own configuration is known to itself only, but for the keys that the
 // cluster keeps: asked for by name, those of any broker are told. As in Kafka, a broker
 // without a name has what was altered for all brokers, and nothing else.
@@ -71,31 +71,85 @@ func (n *node) recentView(ctx context.Context) *metadata.View {
 type describedKey = kmsg.DescribeConfigsResponseResourceConfig
 
 // describeResource lists all keys of a resource.
-func describeResource(n *node, view *metadata.View, c *client, want *kmsg.DescribeConfigsRequestResource) (all []describedKey, _ *failure) {
-	switch {
-	case want.ResourceType == kmsg.ConfigResourceTypeTopic:
+func describeResource(n *node, view *metadata.View, c *client, want *kmsg.DescribeConfigsRequestResource) ([]describedKey, *failure) {
+	switch want.ResourceType {
+	case kmsg.ConfigResourceTypeTopic:
 		t, failure := n.configuredTopic(view, want.ResourceName)
 		if failure != nil {
 			return nil, failure
 		}
-		broker := n.live.at(view)
-		for i := range topicKeys {
-			key := &topicKeys[i]
-			all = append(all, describeKey(key, shown(key, t.Configs, replicasOf(t.Partitions), broker), whyReadOnly(t.Internal, key.name) != ""))
+		return describeTopicConfigs(t, n.live.at(view)), nil
+	case kmsg.ConfigResourceTypeBroker:
+		if want.ResourceName == "" {
+			return describeBrokerDefaults(view), nil
 		}
-		return all, nil
-	case want.ResourceType != kmsg.ConfigResourceTypeBroker:
-		return nil, withoutConfigs()
-	case want.ResourceName != "":
 		return describeBroker(n, view, c, want)
+	case kmsg.ConfigResourceTypeBrokerLogger:
+		return n.describeLoggers(want.ResourceName)
 	}
+	return nil, checkKeyless(configResource{want.ResourceType, want.ResourceName})
+}
+
+// effectivePrefix begins the name of the synonym that tells a topic's value in force, where that
+// is not the value that was set. Tools copy keys from topic to topic, but never synonyms.
+const effectivePrefix = "millrace.effective."
+
+// describeTopicConfigs lists the keys of a topic. Each reads as it was set; if another value is in
+// force, the documentation and a last synonym say so.
+func describeTopicConfigs(t *metadata.Topic, broker *brokerSettings) (all []describedKey) {
+	for i := range topicKeys {
+		key := &topicKeys[i]
+		s := effective(key, t.Configs, broker)
+		if key.hidden && s.source == kmsg.ConfigSourceDefaultConfig {
+			continue
+		}
+		inForce, differs := key.capped(s.value)
+		if key.name == minInSyncKey && len(t.Partitions) > 0 {
+			set := int(inForce)
+			if t.Internal { // the coordinators append without that check
+				set = 1
+			}
+			inForce = int64(minInSyncOf(set, t.Partitions[0].Needed()))
+			differs = inForce != key.uncapped(s.value)
+		}
+		doc := key.documentation()
+		if t.Internal && !slices.Contains(internalKeys, key.name) && !key.ignored() {
+			doc += " An internal topic does not follow this key."
+		}
+		if differs {
+			s.chain = append(s.chain, link{effectivePrefix + key.name, strconv.FormatInt(inForce, 10), kmsg.ConfigSourceDefaultConfig})
+			doc = fmt.Sprintf("In force for this topic: %d. %s", inForce, doc)
+		}
+		described := describeKey(key, s, whyReadOnly(t.Internal, key.name) != "")
+		described.Documentation = &doc
+		all = append(all, described)
+	}
+	return all
+}
+
+// createdConfigs lists the keys of a new topic for the response to CreateTopics, which has the
+// topic's own values as they were typed.
+func createdConfigs(name string, configs map[string]string, broker *brokerSettings) (all []kmsg.CreateTopicsResponseTopicConfig) {
+	for _, d := range describeTopicConfigs(&metadata.Topic{Configs: configs, Internal: internalTopic(name)}, broker) {
+		c := kmsg.NewCreateTopicsResponseTopicConfig()
+		c.Name, c.Value, c.Source, c.ReadOnly = d.Name, d.Value, int8(d.Source), d.ReadOnly
+		if typed, ok := configs[d.Name]; ok {
+			c.Value = &typed
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// describeBrokerDefaults lists what was altered for all brokers; as in Kafka, as it was typed.
+func describeBrokerDefaults(view *metadata.View) (all []describedKey) {
 	altered := view.BrokerConfigs(metadata.EveryBroker)
-	for i := range brokerKeys {
-		if value, ok := altered[brokerKeys[i].name]; ok {
-			all = append(all, describeKey(&brokerKeys[i], settingOf(link{brokerKeys[i].name, value, kmsg.ConfigSourceDynamicDefaultBrokerConfig}), false))
+	for _, name := range sortedKeys(altered) {
+		if key, ok := findKey(brokerKeys, name); ok {
+			all = append(all, describeKey(key, settingOf(link{name, altered[name], kmsg.ConfigSourceDynamicDefaultBrokerConfig}), false))
 		}
 	}
-	return all, nil
+	return all
 }
 
 // describeBroker lists the keys of this broker, or those of another that are shared.
@@ -104,23 +158,29 @@ func describeBroker(n *node, view *metadata.View, c *client, want *kmsg.Describe
 		key, ok := findKey(brokerKeys, name)
 		return !ok || !key.shared
 	}
-	self := want.ResourceName == strconv.Itoa(int(n.cluster.Node()))
+	self := n.isSelf(want.ResourceName)
 	if !self && (len(want.ConfigNames) == 0 || slices.ContainsFunc(want.ConfigNames, private)) {
-		return nil, fail(kerr.InvalidRequest, fmt.Sprintf("this is broker %d: ask broker %.80s itself", n.cluster.Node(), want.ResourceName))
+		return nil, n.askItself(want.ResourceName)
 	}
 	id, failure := registeredBroker(view, want.ResourceName)
 	if failure != nil {
 		return nil, failure
 	}
-	settings := n.settings.with(view.BrokerConfigs(id), view.BrokerConfigs(metadata.EveryBroker))
+	started := n.settings
+	if !self {
+		started = &brokerSettings{} // how another broker was started is not known here
+	}
+	settings := started.with(ownConfigs(view, id), view.BrokerConfigs(metadata.EveryBroker))
 	for i := range brokerKeys {
 		key := &brokerKeys[i]
 		if !self && !key.shared {
 			continue
 		}
 		s := settings.resolve(key)
-		switch {
-		case key.fixed:
+		switch unset := s.source == kmsg.ConfigSourceDefaultConfig; {
+		case key.hidden && unset:
+			continue
+		case key.fixed && unset && n.fixed(key.name, c) != "":
 			s = settingOf(link{key.name, n.fixed(key.name, c), kmsg.ConfigSourceStaticBrokerConfig})
 		case key.name == drainedKey && view.Drained(id):
 			s = settingOf(link{key.name, "true", kmsg.ConfigSourceDynamicBrokerConfig}, s.chain[0])
@@ -130,16 +190,30 @@ func describeBroker(n *node, view *metadata.View, c *client, want *kmsg.Describe
 	return all, nil
 }
 
+// isSelf reports whether the name of a resource is this broker's id.
+func (n *node) isSelf(name string) bool {
+	id, err := strconv.ParseInt(name, 10, 32)
+	return err == nil && metadata.NodeID(id) == n.cluster.Node()
+}
+
+// askItself rejects a request for what only another broker knows.
+func (n *node) askItself(name string) *failure {
+	if _, err := strconv.ParseUint(name, 10, 31); err != nil {
+		return noBrokerID(name)
+	}
+	return fail(kerr.InvalidRequest, fmt.Sprintf("this is broker %d: ask broker %.80s itself", n.cluster.Node(), name))
+}
+
 // settingOf is the setting that the first of these links gives.
 func settingOf(chain ...link) setting { return setting{chain[0].value, chain[0].source, chain} }
 
 func describeKey(key *configKey, s setting, readOnly bool) describedKey {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
-	c.Name, c.Source, c.ReadOnly = key.name, s.source, readOnly
-	if !key.null(s.value) {
+	c.Name, c.Source, c.ReadOnly, c.IsSensitive = key.name, s.source, readOnly, key.kind == typePassword
+	if s.source != kmsg.ConfigSourceDefaultConfig || !key.noDefault() {
 		c.Value = &s.value
 	}
-	c.ConfigType, c.Documentation = key.kind, &key.doc
+	c.ConfigType, c.Documentation = key.kind, new(key.documentation())
 	for i := range s.chain {
 		synonym := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
 		synonym.Name, synonym.Value, synonym.Source = s.chain[i].name, &s.chain[i].value, s.chain[i].source
@@ -148,14 +222,14 @@ func describeKey(key *configKey, s setting, readOnly bool) describedKey {
 	return c
 }
 
-// fixed is the value of a key that only describes how the broker runs.
+// fixed is the value of a key that stands for a field of Config.
 func (n *node) fixed(name string, c *client) string {
 	switch name {
 	case "node.id", "broker.id":
 		return strconv.Itoa(int(n.cluster.Node()))
 	case "broker.rack":
 		return n.rack
-	case "log.dirs":
+	case "log.dirs", "log.dir":
 		return n.dataDir
 	case "listeners":
 		return "PLAINTEXT://" + n.listen

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,13 +19,14 @@ const LowSpaceTag = RecoverTag + 16
 const UnhealedTag = LowSpaceTag + 1
 
 // DescribeLogDirs (key 35). Version 2 is flexible, 3 adds an error code of the
-// whole, 4 the size of the volume. A broker has one directory, its data folder,
-// and answers for the replicas on itself; what is copied for one counts.
+// whole, 4 the size of the volume, 5 whether the directory is cordoned, which that of a drained
+// broker is. A broker has one directory, its data folder, and answers for the replicas on itself;
+// what is copied for one counts.
 func handleDescribeLogDirs(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DescribeLogDirsRequest)
 	view := n.cluster.View()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir = n.dataDir
+	dir.Dir, dir.IsCordoned = n.dataDir, view.Drained(n.cluster.Node())
 	space := n.cluster.DiskSpace()
 	dir.TotalBytes, dir.UsableBytes = space.Total, space.Free
 	if space.Low {
@@ -39,9 +41,14 @@ func handleDescribeLogDirs(ctx context.Context, n *node, r *request) (kmsg.Respo
 			dir.Topics = appendLogs(dir.Topics, n, t, nil)
 		}
 	}
-	for i := range body.Topics {
-		if t, ok := view.TopicNamed(body.Topics[i].Topic); ok && len(body.Topics[i].Partitions) > 0 {
-			dir.Topics = appendLogs(dir.Topics, n, t, body.Topics[i].Partitions)
+	wanted := map[string][]int32{} // a request may repeat topics and partitions
+	for _, t := range body.Topics {
+		wanted[t.Topic] = append(wanted[t.Topic], t.Partitions...)
+	}
+	for _, name := range sortedKeys(wanted) {
+		if t, ok := view.TopicNamed(name); ok && len(wanted[name]) > 0 {
+			slices.Sort(wanted[name])
+			dir.Topics = appendLogs(dir.Topics, n, t, slices.Compact(wanted[name]))
 		}
 	}
 	body.UnknownTags.Each(func(tag uint32, _ []byte) {

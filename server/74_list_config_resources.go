@@ -10,7 +10,8 @@ import (
 )
 
 // ListConfigResources (key 74, KIP-1142). Version 0 lists subscriptions to client metrics, of
-// which there are none. Version 1 lists the types asked for, or all: here topics and brokers.
+// which there are none. Version 1 lists the types asked for, or all: here topics, brokers and
+// their loggers.
 func handleListConfigResources(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.ListConfigResourcesRequest)
 	resp := kmsg.NewPtrListConfigResourcesResponse()
@@ -31,9 +32,11 @@ func handleListConfigResources(ctx context.Context, n *node, r *request) (kmsg.R
 		resp.ConfigResources = append(resp.ConfigResources, kmsg.ListConfigResourcesResponseConfigResource{Type: kind, Name: name})
 	}
 	view := n.recentView(ctx)
-	if kind := int8(kmsg.ConfigResourceTypeBroker); wanted(kind) {
+	for _, kind := range []int8{int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeBrokerLogger)} {
 		for b := range view.Brokers() {
-			add(kind, strconv.Itoa(int(b.Node)))
+			if wanted(kind) {
+				add(kind, strconv.Itoa(int(b.Node)))
+			}
 		}
 	}
 	if kind := int8(kmsg.ConfigResourceTypeTopic); wanted(kind) {

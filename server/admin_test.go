@@ -104,7 +104,7 @@ func TestCreateTopics(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			got := n.call(t, row.req).(*kmsg.CreateTopicsResponse).Topics[0]
 			if row.want == nil {
-				if got.ErrorCode != 0 || got.TopicID == [16]byte{} || len(got.Configs) != len(topicKeys) {
+				if got.ErrorCode != 0 || got.TopicID == [16]byte{} || len(got.Configs) != describedCount(topicKeys) {
 					t.Fatalf("%+v", got)
 				}
 				return
@@ -493,7 +493,7 @@ func TestDescribeConfigs(t *testing.T) {
 		req.Resources = append(req.Resources, r)
 		return n.call(t, req).(*kmsg.DescribeConfigsResponse).Resources[0]
 	}
-	if got := ask(kmsg.ConfigResourceTypeTopic, "t"); got.ErrorCode != 0 || len(got.Configs) != len(topicKeys) {
+	if got := ask(kmsg.ConfigResourceTypeTopic, "t"); got.ErrorCode != 0 || len(got.Configs) != describedCount(topicKeys) {
 		t.Fatalf("%d keys, code %d", len(got.Configs), got.ErrorCode)
 	}
 	own := ask(kmsg.ConfigResourceTypeTopic, "t", "segment.bytes").Configs[0]
@@ -519,7 +519,9 @@ func TestDescribeConfigs(t *testing.T) {
 	}{
 		{kmsg.ConfigResourceTypeTopic, "nope", kerr.UnknownTopicOrPartition.Code},
 		{kmsg.ConfigResourceTypeBroker, "2", kerr.InvalidRequest.Code},
-		{kmsg.ConfigResourceTypeGroupConfig, "g", kerr.InvalidRequest.Code},
+		{kmsg.ConfigResourceTypeGroupConfig, "g", 0},
+		{kmsg.ConfigResourceTypeGroupConfig, "", kerr.InvalidRequest.Code},
+		{kmsg.ConfigResourceTypeUnknown, "g", kerr.InvalidRequest.Code},
 	} {
 		if got := ask(row.kind, row.name); got.ErrorCode != row.want {
 			t.Errorf("%v %q: code %d", row.kind, row.name, got.ErrorCode)
@@ -589,11 +591,11 @@ func TestEveryVersionIsAnswered(t *testing.T) {
 }
 
 func TestBrokerSettings(t *testing.T) {
-	_, err := newBrokerSettings(map[string]string{"num.partitons": "3", "log.retention.hours": "soon", "node.id": "4", "max.connections": "-3"})
+	_, err := newBrokerSettings(map[string]string{"num.partitons": "3", "log.retention.hours": "soon", "millrace.drained": "true", "max.connections": "-3"})
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, want := range []string{`did you mean "num.partitions"?`, "log.retention.hours", "node.id cannot be set", "max.connections"} {
+	for _, want := range []string{`did you mean "num.partitions"?`, "log.retention.hours", "millrace.drained cannot be set", "max.connections"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not in: %v", want, err)
 		}

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,12 +24,8 @@ const (
 	// alterCatchUpWait bounds the wait for current metadata. These requests carry no time-out, and
 	// what a client has given up must not be begun minutes later.
 	alterCatchUpWait = 5 * time.Second
-	// drainedKey says whether a broker is drained. It is a mark of the broker, and no
-	// configuration that all could have.
-	drainedKey = "millrace.drained"
-	// leastConnections is what an admin client needs. A lower limit in the metadata, which is
-	// stronger than -c, could never be taken back.
-	leastConnections = 2
+	// typingMistake is how many edits away from a key an unknown name counts as its misspelling.
+	typingMistake = 2
 )
 
 // configResource is something that has configurations; a broker without a name is all brokers.
@@ -59,14 +54,19 @@ func (n *node) alterConfigs(ctx context.Context, c *client, all []alteration, va
 	for _, a := range all {
 		times[a.configResource]++
 	}
-	behind := n.catchUp(ctx, alterCatchUpWait)
+	// Loggers need no metadata: an operator asks for more detail when there is no quorum, too.
+	behind := sync.OnceValue(func() *failure { return n.catchUp(ctx, alterCatchUpWait) })
 	failures := make([]*failure, len(all))
 	for i, a := range all {
 		switch {
 		case times[a.configResource] > 1:
 			failures[i] = fail(kerr.InvalidRequest, "the request names the resource more than once")
-		case behind != nil:
-			failures[i] = behind
+		case a.malformed() != nil:
+			failures[i] = a.malformed()
+		case a.kind == kmsg.ConfigResourceTypeBrokerLogger:
+			failures[i] = n.alterLoggers(c, a, validate)
+		case behind() != nil:
+			failures[i] = behind()
 		case validate:
 			_, failures[i] = n.planAlteration(c, a)
 		default:
@@ -74,6 +74,26 @@ func (n *node) alterConfigs(ctx context.Context, c *client, all []alteration, va
 		}
 	}
 	return failures
+}
+
+// malformed checks what must hold for the edits of every type of resource.
+func (a alteration) malformed() *failure {
+	if len(a.edits) > metadata.MaxConfigs {
+		return fail(kerr.InvalidRequest, fmt.Sprintf("%d keys for one resource; at most %d are possible", len(a.edits), metadata.MaxConfigs))
+	}
+	named := map[string]bool{}
+	for _, e := range a.edits {
+		switch {
+		case named[e.Name]:
+			return fail(kerr.InvalidRequest, fmt.Sprintf("%.128s is named more than once", e.Name))
+		case e.Op < kmsg.IncrementalAlterConfigOpSet || e.Op > kmsg.IncrementalAlterConfigOpSubtract:
+			return fail(kerr.InvalidRequest, fmt.Sprintf("%.128s: operation %d is none of set, delete, append and subtract", e.Name, e.Op))
+		case e.Value == nil && e.Op != kmsg.IncrementalAlterConfigOpDelete:
+			return fail(kerr.InvalidRequest, fmt.Sprintf("%.128s has no value", e.Name))
+		}
+		named[e.Name] = true
+	}
+	return nil
 }
 
 // catchUp waits until this broker knows every change of the metadata that was acknowledged.
@@ -89,20 +109,12 @@ func (n *node) catchUp(ctx context.Context, limit time.Duration) *failure {
 // alter makes one alteration. Each time it begins again, another one has succeeded.
 func (n *node) alter(ctx context.Context, c *client, a alteration) *failure {
 	for {
-		cmd, failure := n.planAlteration(c, a)
-		if cmd == nil {
+		commands, failure := n.planAlteration(c, a)
+		if failure != nil {
 			return failure
 		}
-		_, err := n.cluster.Change(ctx, cmd)
+		err := n.applyAlteration(ctx, c, a, commands)
 		if err == nil {
-			if r, ok := cmd.(*metadata.ReplaceConfigs); ok {
-				logger := n.logger
-				if a.kind == kmsg.ConfigResourceTypeTopic {
-					logger = logger.With("topic", a.name)
-				}
-				logger.Info("altered configurations", "resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name),
-					"before", r.Seen, "after", r.Configs, "client", c.remote)
-			}
 			return nil
 		}
 		if refused, ok := errors.AsType[*metadata.Refusal](err); !ok || refused.Code != metadata.ConfigsChanged {
@@ -114,32 +126,58 @@ func (n *node) alter(ctx context.Context, c *client, a alteration) *failure {
 	}
 }
 
-// absentKeys are keys of Kafka's that do not exist here, and that its tools delete together with
-// others: kafka-reassign-partitions when it takes its throttles back, MirrorMaker for all that a
-// topic has by default. To delete one does nothing; to set one is refused as any unknown key is.
-var absentKeys = map[kmsg.ConfigResourceType][]string{
-	kmsg.ConfigResourceTypeBroker: {"replica.alter.log.dirs.io.max.bytes.per.second"},
-	kmsg.ConfigResourceTypeTopic: {"local.retention.bytes", "local.retention.ms", "message.downconversion.enable", "message.format.version",
-		"message.timestamp.difference.max.ms", "remote.copy.lag.bytes", "remote.copy.lag.ms", "remote.log.copy.disable",
-		"remote.log.delete.on.disable", "remote.storage.enable"},
+// applyAlteration makes the changes in order, and logs who asked for them.
+func (n *node) applyAlteration(ctx context.Context, c *client, a alteration, commands []metadata.Command) error {
+	for _, cmd := range commands {
+		if _, err := n.cluster.Change(ctx, cmd); err != nil {
+			return err
+		}
+		if r, ok := cmd.(*metadata.ReplaceConfigs); ok {
+			logger := n.logger
+			if a.kind == kmsg.ConfigResourceTypeTopic {
+				logger = logger.With("topic", a.name)
+			}
+			logger.Info("altered configurations", "resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name),
+				"before", r.Seen, "after", r.Configs, "client", c.remote)
+		}
+	}
+	return nil
 }
 
-// planAlteration checks an alteration and makes its command; none if nothing would change.
-func (n *node) planAlteration(c *client, a alteration) (metadata.Command, *failure) {
-	a.edits = slices.DeleteFunc(slices.Clone(a.edits), func(e configEdit) bool {
-		return e.Op == kmsg.IncrementalAlterConfigOpDelete && slices.Contains(absentKeys[a.kind], e.Name)
-	})
+// planAlteration checks an alteration and makes its commands; none if nothing would change.
+func (n *node) planAlteration(c *client, a alteration) ([]metadata.Command, *failure) {
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return n.planTopicConfigs(n.cluster.View(), a)
 	case kmsg.ConfigResourceTypeBroker:
 		return n.planBrokerConfigs(n.cluster.View(), c, a)
 	}
-	return nil, withoutConfigs()
+	if failure := checkKeyless(a.configResource); failure != nil {
+		return nil, failure
+	}
+	for _, e := range a.edits {
+		if e.Op != kmsg.IncrementalAlterConfigOpDelete {
+			return nil, fail(kerr.InvalidConfig, fmt.Sprintf("%.128s cannot be set: %s", e.Name, keyless[a.kind]))
+		}
+	}
+	return nil, nil
 }
 
-func withoutConfigs() *failure {
-	return fail(kerr.InvalidRequest, "only topics and brokers have configurations in this version")
+// keyless are the types of resources that have no keys here, and why.
+var keyless = map[kmsg.ConfigResourceType]string{
+	kmsg.ConfigResourceTypeGroupConfig:   "Kafka's group keys are for consumer (KIP-848), share and streams groups, and Millrace has only classic groups",
+	kmsg.ConfigResourceTypeClientMetrics: "Millrace does not collect the metrics of clients",
+}
+
+// checkKeyless checks a resource that is no topic, broker or logger.
+func checkKeyless(r configResource) *failure {
+	switch {
+	case keyless[r.kind] == "":
+		return fail(kerr.InvalidRequest, fmt.Sprintf("%d is no type of resource that has configurations", r.kind))
+	case r.name == "":
+		return fail(kerr.InvalidRequest, "the resource has no name")
+	}
+	return nil
 }
 
 // configuredTopic finds the topic that a resource names.
@@ -150,7 +188,10 @@ func (n *node) configuredTopic(view *metadata.View, name string) (*metadata.Topi
 	return n.topic(view, topicRef{name: name})
 }
 
-func (n *node) planTopicConfigs(view *metadata.View, a alteration) (metadata.Command, *failure) {
+func (n *node) planTopicConfigs(view *metadata.View, a alteration) ([]metadata.Command, *failure) {
+	if a.name == "" {
+		return nil, fail(kerr.InvalidRequest, "the topic has no name; the defaults of topics are keys of the brokers")
+	}
 	t, failure := n.configuredTopic(view, a.name)
 	if failure != nil {
 		return nil, failure
@@ -168,7 +209,7 @@ func (n *node) planTopicConfigs(view *metadata.View, a alteration) (metadata.Com
 	for _, e := range a.edits { // tools send back what they have read: that is no change
 		_, had := t.Configs[e.Name]
 		value, has := configs[e.Name]
-		if why := whyReadOnly(t.Internal, e.Name); why != "" && (has && value != inForce(e.Name) || had && !has) {
+		if why := whyReadOnly(t.Internal, e.Name); why != "" && (has && !sameValue(e.Name, value, inForce(e.Name)) || had && !has) {
 			return nil, fail(kerr.InvalidConfig, e.Name+" is read-only: "+why)
 		}
 	}
@@ -178,18 +219,25 @@ func (n *node) planTopicConfigs(view *metadata.View, a alteration) (metadata.Com
 	if err := checkLags(configs, broker); err != nil {
 		return nil, fail(kerr.InvalidConfig, err.Error())
 	}
-	return &metadata.ReplaceConfigs{Topic: t.ID, Seen: t.Configs, Configs: configs}, nil
+	return []metadata.Command{&metadata.ReplaceConfigs{Topic: t.ID, Seen: t.Configs, Configs: configs}}, nil
 }
 
-// internalKeys can be altered on internal topics; Kafka's tool for moves sets the last two.
+// sameValue reports whether a value of a known topic key is a spelling of the canonical one.
+func sameValue(name, value, canonical string) bool {
+	key, _ := findKey(topicKeys, name)
+	return key.canonical(value) == canonical
+}
+
+// internalKeys are the keys that internal topics follow. The others can be altered too, as in
+// Kafka, and have no effect there.
 var internalKeys = []string{"segment.bytes", "segment.ms", "segment.jitter.ms", "delete.retention.ms", "min.cleanable.dirty.ratio",
-	"min.compaction.lag.ms", "max.compaction.lag.ms", "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"}
+	"min.compaction.lag.ms", "max.compaction.lag.ms", "millrace.fetch.inflate"}
 
 // whyReadOnly says why a key of a topic cannot be altered; nothing if it can.
 func whyReadOnly(internal bool, name string) string {
 	switch {
-	case internal && !slices.Contains(internalKeys, name):
-		return "of the system's own topics only the size and age of segments and the pace of compaction can be altered"
+	case internal && name == "cleanup.policy":
+		return "internal topics are always compacted, and nothing expires from them"
 	case name == "millrace.durability":
 		// Each replica would follow when it hears of it. One that lags in the metadata would go on
 		// acknowledging without a sync, after fsync was promised.
@@ -198,104 +246,27 @@ func whyReadOnly(internal bool, name string) string {
 	return ""
 }
 
-func (n *node) planBrokerConfigs(view *metadata.View, c *client, a alteration) (metadata.Command, *failure) {
-	id, drains := metadata.EveryBroker, slices.ContainsFunc(a.edits, func(e configEdit) bool { return e.Name == drainedKey })
-	if a.name == "" && drains {
-		return nil, fail(kerr.InvalidRequest, drainedKey+" belongs to one broker, and no broker id is given")
-	}
-	if a.name != "" {
-		var failure *failure
-		if id, failure = registeredBroker(view, a.name); failure != nil {
-			return nil, failure
-		}
-	}
-	seen, configs := view.BrokerConfigs(id), map[string]string{}
-	if !a.whole {
-		maps.Copy(configs, seen)
-	}
-	var below map[string]string
-	if id != metadata.EveryBroker {
-		below = view.BrokerConfigs(metadata.EveryBroker)
-	}
-	if failure := a.edit(configs, brokerKeys, n.settings.with(seen, below).text); failure != nil {
-		return nil, failure
-	}
-	for _, e := range a.edits {
-		if failure := checkDynamic(c, e.Name, configs[e.Name]); failure != nil {
-			return nil, failure
-		}
-	}
-	drained := configs[drainedKey] == "true"
-	delete(configs, drainedKey)
-	switch same := maps.Equal(configs, seen); {
-	case same && drains:
-		return &metadata.DrainBroker{Node: id, Drained: drained}, nil
-	case same:
-		return nil, nil
-	case drains && drained != view.Drained(id): // two commands, of which only one might be made
-		return nil, fail(kerr.InvalidRequest, drainedKey+" cannot be altered together with other keys")
-	}
-	if err := checkLags(nil, n.settings.with(configs, below)); err != nil {
-		return nil, fail(kerr.InvalidConfig, "the defaults in log.cleaner.*: "+err.Error())
-	}
-	return &metadata.ReplaceConfigs{Node: id, Seen: seen, Configs: configs}, nil
-}
-
-// checkDynamic refuses what a broker may only be started with.
-func checkDynamic(c *client, name, value string) *failure {
-	if key, _ := findKey(brokerKeys, name); !key.alterable() {
-		instead := "start it with another value"
-		if topicKey, place := defaultOf(name); place > 0 {
-			instead = "alter " + topicKey.broker[0].key + ", which is stronger"
-		}
-		return fail(kerr.InvalidRequest, name+" is read-only while a broker runs; "+instead)
-	}
-	if limit, err := strconv.Atoi(value); err == nil && limit < leastConnections && (name == "max.connections" || name == "max.connections.per.ip") {
-		return fail(kerr.InvalidConfig, fmt.Sprintf("%s=%d: want at least %d, or nobody could connect to take it back", name, limit, leastConnections))
-	}
-	if name == overridesKey {
-		limits, _ := parseOverrides(value)
-		if limit, named := limits[c.host()]; named && limit < leastConnections {
-			return fail(kerr.InvalidConfig, fmt.Sprintf("%s: want at least %d for %s, or you could not connect to take it back", name, leastConnections, c.host()))
-		}
-	}
-	return nil
-}
-
-// registeredBroker reads the name of a broker resource, which is its id.
-func registeredBroker(view *metadata.View, name string) (metadata.NodeID, *failure) {
-	id, err := strconv.ParseInt(name, 10, 32)
-	if err != nil || id < 0 {
-		return 0, fail(kerr.InvalidRequest, fmt.Sprintf("%.80q is no broker id: want the number of one broker", name))
-	}
-	if _, ok := view.Broker(metadata.NodeID(id)); !ok {
-		return 0, fail(kerr.BrokerIDNotRegistered, fmt.Sprintf("no broker %d is registered", id))
-	}
-	return metadata.NodeID(id), nil
-}
-
 // edit applies the edits to configs. A list is edited from the value in force, where Kafka takes
 // the built-in default: appending must not bring back a "delete" that the cluster has switched off.
 func (a alteration) edit(configs map[string]string, keys []configKey, inForce func(name string) string) *failure {
-	for i, e := range a.edits {
+	for _, e := range a.edits {
 		key, known := findKey(keys, e.Name)
-		switch {
-		case !known:
-			return fail(kerr.InvalidConfig, unknownKey(keys, strings.ToLower(a.kind.String()), e.Name).Error())
-		case slices.ContainsFunc(a.edits[:i], func(o configEdit) bool { return o.Name == e.Name }):
-			return fail(kerr.InvalidRequest, e.Name+" is named more than once")
-		case e.Op < kmsg.IncrementalAlterConfigOpSet || e.Op > kmsg.IncrementalAlterConfigOpSubtract:
-			return fail(kerr.InvalidRequest, fmt.Sprintf("%s: operation %d is none of set, delete, append and subtract", e.Name, e.Op))
-		case e.Op == kmsg.IncrementalAlterConfigOpDelete:
+		switch remove := e.Op == kmsg.IncrementalAlterConfigOpDelete; {
+		// Tools delete keys of other versions of Kafka, MirrorMaker all that a topic has by default.
+		// A misspelt key is rejected, or the value that was meant would stay in force unnoticed.
+		case remove && (known || nearestKey(keys, e.Name, typingMistake) == ""):
 			delete(configs, e.Name)
 			continue
-		case e.Value == nil:
-			return fail(kerr.InvalidRequest, e.Name+" has no value")
-		case e.Op != kmsg.IncrementalAlterConfigOpSet && key.kind != kmsg.ConfigTypeList:
+		case !known:
+			return fail(kerr.InvalidConfig, unknownKey(keys, strings.ToLower(a.kind.String()), e.Name).Error())
+		case e.Op != kmsg.IncrementalAlterConfigOpSet && key.kind != typeList:
 			return fail(kerr.InvalidConfig, e.Name+" is no list: it can be set and deleted")
 		}
-		value := key.normal(*e.Value)
-		err := key.check(value)
+		value := trimValue(*e.Value)
+		var err error
+		if e.Op == kmsg.IncrementalAlterConfigOpSet || len(key.oneOf) > 0 {
+			err = key.check(value) // to subtract a misspelt "delete" must not leave it in force
+		}
 		if err == nil && e.Op != kmsg.IncrementalAlterConfigOpSet {
 			value = editList(inForce(e.Name), value, e.Op == kmsg.IncrementalAlterConfigOpAppend)
 			err = key.check(value)

@@ -59,7 +59,7 @@ var table = [...]api{
 	{key: 23, name: "OffsetForLeaderEpoch", min: 2, max: 4, shape: offsetForLeaderEpochShape, handle: handleOffsetForLeaderEpoch},
 	{key: 32, name: "DescribeConfigs", min: 1, max: 4, shape: describeConfigsShape, handle: handleDescribeConfigs},
 	{key: 33, name: "AlterConfigs", min: 0, max: 2, shape: alterConfigsShape, handle: handleAlterConfigs},
-	{key: 35, name: "DescribeLogDirs", min: 1, max: 4, shape: describeLogDirsShape, handle: handleDescribeLogDirs},
+	{key: 35, name: "DescribeLogDirs", min: 1, max: 5, shape: describeLogDirsShape, handle: handleDescribeLogDirs},
 	{key: 37, name: "CreatePartitions", min: 0, max: 3, shape: createPartitionsShape, handle: handleCreatePartitions},
 	{key: 42, name: "DeleteGroups", min: 0, max: 2, shape: deleteGroupsShape, handle: handleDeleteGroups},
 	{key: 43, name: "ElectLeaders", min: 0, max: 2, shape: electLeadersShape, handle: handleElectLeaders},

@@ -74,9 +74,10 @@ type Info struct {
 func Open(ctx context.Context, config Config) (*Broker, error) {
 	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: newMeters(table[:]),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
+	config, keysErr := config.withSettings()
 	b.config = config.withDefaults()
 	settings, err := b.config.validate()
-	if err != nil {
+	if err = errors.Join(keysErr, err); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	sockets, err := listen(&b.config)

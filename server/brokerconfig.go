@@ -3,107 +3,112 @@ package server
 import (
 	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"math"
 	"slices"
-	"strconv"
+	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
 )
 
-// brokerKeys are the configuration keys of a broker that -c sets, with Kafka's names, units and
-// defaults, except where docs/coming-from-kafka.md says otherwise; and, marked fixed, those that
-// only describe how the broker runs, or shared, those that the cluster keeps.
-var brokerKeys = []configKey{
-	{name: "advertised.listeners", kind: kmsg.ConfigTypeString, fixed: true, doc: "Where clients reach this broker; set by --advertise."},
-	{name: "auto.create.topics.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether a topic is created when a client that allows it asks for its metadata."},
-	{name: "auto.leader.rebalance.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether leadership goes back to preferred replicas by itself, one partition after the other."},
-	{name: "broker.id", kind: kmsg.ConfigTypeInt, fixed: true, low: -1, doc: "As node.id, for older tools."},
-	{name: "broker.rack", kind: kmsg.ConfigTypeString, fixed: true, doc: "The rack of this broker, its failure domain; set by --rack."},
-	{name: "compression.gzip.level", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: 9, notZero: true, doc: "Default of the topic key of this name."},
-	{name: "compression.lz4.level", kind: kmsg.ConfigTypeInt, value: "9", low: 1, high: 17, doc: "Default of the topic key of this name."},
-	{name: "compression.type", kind: kmsg.ConfigTypeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"}, doc: "Default of the topic key."},
-	{name: "compression.zstd.level", kind: kmsg.ConfigTypeInt, value: "3", low: -131072, high: 22, doc: "Default of the topic key of this name."},
-	{name: "connections.max.idle.ms", kind: kmsg.ConfigTypeLong, value: "600000", low: -1, doc: "How long a connection may be idle, in milliseconds; -1: for ever."},
-	{name: "default.replication.factor", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: math.MaxInt16, doc: "Replicas of a topic that is created without a number; -1: three, or as many as there are brokers."},
-	{name: "delete.topic.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether topics can be deleted."},
-	{name: "fetch.max.bytes", kind: kmsg.ConfigTypeInt, value: "57671680", low: 1024, doc: "The most bytes one fetch is answered with, whatever it asks for."},
-	{name: followerRateKey, kind: kmsg.ConfigTypeLong, shared: true, low: minCopyRate, doc: "How many bytes a second a broker takes as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
-	{name: "group.consumer.heartbeat.interval.ms", kind: kmsg.ConfigTypeInt, value: "5000", low: 1, doc: "Heartbeat interval of consumer groups of the KIP-848 protocol."},
-	{name: "group.consumer.session.timeout.ms", kind: kmsg.ConfigTypeInt, value: "45000", low: 1, doc: "Session time-out of consumer groups of the KIP-848 protocol."},
-	{name: "group.initial.rebalance.delay.ms", kind: kmsg.ConfigTypeInt, value: "3000", doc: "How long a new group waits for more members before its first assignment, in milliseconds."},
-	{name: "group.max.session.timeout.ms", kind: kmsg.ConfigTypeInt, value: "1800000", low: 1, doc: "The longest session time-out a group member may ask for, in milliseconds."},
-	{name: "group.max.size", kind: kmsg.ConfigTypeInt, value: maxInt, low: 1, doc: "The most members of a group."},
-	{name: "group.min.session.timeout.ms", kind: kmsg.ConfigTypeInt, value: "6000", low: 1, doc: "The shortest session time-out a group member may ask for, in milliseconds."},
-	{name: "leader.imbalance.check.interval.seconds", kind: kmsg.ConfigTypeLong, value: "300", low: 1, high: math.MaxInt32, doc: "How often this broker looks for leaderships to hand back to preferred replicas."},
-	{name: "leader.imbalance.per.broker.percentage", kind: kmsg.ConfigTypeInt, value: "10", low: 0, high: 100, doc: "How much of what a broker should lead may be led by others before anything is handed back to it."},
-	{name: leaderRateKey, kind: kmsg.ConfigTypeLong, shared: true, low: minCopyRate, doc: "How many bytes a second a broker gives to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
-	{name: "listeners", kind: kmsg.ConfigTypeString, fixed: true, doc: "Where this broker listens; set by --kafka-addr."},
-	{name: "log.cleaner.backoff.ms", kind: kmsg.ConfigTypeLong, value: "15000", dynamic: true, doc: "The pause between two looks for logs to compact, in milliseconds."},
-	{name: "log.cleaner.dedupe.buffer.size", kind: kmsg.ConfigTypeLong, value: "134217728", low: 1 << 10, high: math.MaxInt32, dynamic: true, doc: "The most memory for keys while a log is compacted, in bytes: 34,952 keys a MiB. More keys take more passes."},
-	{name: "log.cleaner.delete.retention.ms", kind: kmsg.ConfigTypeLong, value: "86400000", doc: "Default of the topic key delete.retention.ms."},
-	{name: "log.cleaner.io.max.bytes.per.second", kind: kmsg.ConfigTypeLong, value: "134217728", low: 1 << 10, dynamic: true, doc: "How many bytes a second compaction reads and writes, together."},
-	{name: "log.cleaner.max.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, doc: "Default of the topic key max.compaction.lag.ms."},
-	{name: "log.cleaner.min.cleanable.ratio", kind: kmsg.ConfigTypeDouble, value: "0.5", high: 1, doc: "Default of the topic key min.cleanable.dirty.ratio."},
-	{name: "log.cleaner.min.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: "0", doc: "Default of the topic key min.compaction.lag.ms."},
-	{name: "log.cleanup.policy", kind: kmsg.ConfigTypeList, value: "delete", oneOf: []string{"delete", "compact"}, doc: "Default of the topic key cleanup.policy."},
-	{name: "log.dirs", kind: kmsg.ConfigTypeString, fixed: true, doc: "The data folder; set by --data-dir."},
-	{name: "log.flush.interval.messages", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, doc: "Has no effect: every acknowledged record is synced."},
-	{name: "log.flush.interval.ms", kind: kmsg.ConfigTypeLong, value: maxLong, doc: "The default of flush.ms, which counts for topics of millrace.durability=replicated."},
-	{name: "log.message.timestamp.after.max.ms", kind: kmsg.ConfigTypeLong, value: "3600000", doc: "Default of the topic key message.timestamp.after.max.ms."},
-	{name: "log.message.timestamp.before.max.ms", kind: kmsg.ConfigTypeLong, value: maxLong, doc: "Default of the topic key message.timestamp.before.max.ms."},
-	{name: "log.message.timestamp.type", kind: kmsg.ConfigTypeString, value: "CreateTime", oneOf: []string{"CreateTime", "LogAppendTime"}, doc: "Default of the topic key message.timestamp.type."},
-	{name: "log.retention.bytes", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, doc: "Default of the topic key retention.bytes."},
-	{name: "log.retention.check.interval.ms", kind: kmsg.ConfigTypeLong, value: "300000", low: 1, doc: "How often is looked for segments that have expired, in milliseconds."},
-	{name: "log.retention.hours", kind: kmsg.ConfigTypeInt, value: "168", low: -1, doc: "Default of the topic key retention.ms, in hours."},
-	{name: "log.retention.minutes", kind: kmsg.ConfigTypeInt, value: "", low: -1, doc: "Default of the topic key retention.ms, in minutes."},
-	{name: "log.retention.ms", kind: kmsg.ConfigTypeLong, value: "", low: -1, doc: "Default of the topic key retention.ms."},
-	{name: "log.roll.hours", kind: kmsg.ConfigTypeInt, value: "168", low: 1, doc: "Default of the topic key segment.ms, in hours."},
-	{name: "log.roll.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", doc: "Default of the topic key segment.jitter.ms."},
-	{name: "log.roll.ms", kind: kmsg.ConfigTypeLong, value: "", low: 1, doc: "Default of the topic key segment.ms."},
-	{name: "log.segment.bytes", kind: kmsg.ConfigTypeInt, value: "1073741824", low: 1 << 20, doc: "Default of the topic key segment.bytes."},
-	{name: creationRateKey, kind: kmsg.ConfigTypeInt, value: "1000", low: 1, dynamic: true, doc: "The most new client connections in a second; more wait. Kafka has no limit by default."},
-	{name: "max.connections", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time."},
-	{name: "max.connections.per.ip", kind: kmsg.ConfigTypeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time from one address."},
-	{name: overridesKey, kind: kmsg.ConfigTypeString, dynamic: true, doc: "Other limits than max.connections.per.ip for some IP addresses, such as 10.0.0.7:200,[::1]:0."},
-	{name: "max.incremental.fetch.session.cache.slots", kind: kmsg.ConfigTypeInt, value: "1000", doc: "The most incremental fetch sessions kept."},
-	{name: "max.request.partition.size.limit", kind: kmsg.ConfigTypeInt, value: "2000", low: 1, doc: "The most partitions in one answer of DescribeTopicPartitions."},
-	{name: "message.max.bytes", kind: kmsg.ConfigTypeInt, value: "1048588", low: 61, high: maxBatchBytes, doc: "Default of the topic key max.message.bytes."},
-	{name: "millrace.batch.inflated.max.bytes", kind: kmsg.ConfigTypeLong, value: "104857600", low: 1 << 10, high: 1 << 31, doc: "Default of the topic key of this name."},
-	{name: "millrace.cleaner.horizon.interval.ms", kind: kmsg.ConfigTypeLong, value: "60000", low: 1, doc: "The least time between two entries by which a leader lets compaction go ahead, in milliseconds; for half of it a log that was copied from is left alone. Lower it in tests."},
-	{name: "millrace.compression", kind: kmsg.ConfigTypeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, doc: "Default of the topic key of this name."},
-	{name: "millrace.disk.reserve", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, doc: "How many bytes of the data volume are kept free, 1 MiB at least: producers are refused before, while reads, deletions and consumer groups go on. -1: 5 GiB or 5% of the volume, whichever is smaller; 0: none."},
-	{name: "millrace.drained", kind: kmsg.ConfigTypeBoolean, value: "false", shared: true, doc: "Whether this broker is drained: it gets no new replica, and no leadership that another broker can have. Kept in the cluster's metadata; altered with cluster drain and undrain, or IncrementalAlterConfigs."},
-	{name: "millrace.fetch.inflate", kind: kmsg.ConfigTypeString, value: "auto", oneOf: []string{"auto", "always", "never"}, doc: "Default of the topic key of this name."},
-	{name: "millrace.fetch.partition.max.bytes", kind: kmsg.ConfigTypeInt, value: "2097152", low: 1024, dynamic: true, doc: "The most bytes of one partition in an answer, beyond the consumer's fetch.min.bytes; it does not hold a larger batch back. Consumers inflate an answer whole, and are slower with larger ones; raise it for those far away."},
-	{name: "millrace.group.memory.bytes", kind: kmsg.ConfigTypeLong, value: "268435456", low: 1 << 20, doc: "The memory that the members of all groups that a broker coordinates may hold together, with their subscriptions and assignments, in bytes. Members above 16 KiB are refused when half of it is in use, new ones at three quarters; their clients try again."},
-	{name: "millrace.group.state.max.bytes", kind: kmsg.ConfigTypeInt, value: "50331648", low: 1 << 10, high: 48 << 20, doc: "The largest stored state of one group, with the subscriptions and assignments of all its members, in bytes. Past it, SyncGroup fails with UNKNOWN_SERVER_ERROR, as in Kafka, and the log names the group. message.max.bytes does not apply."},
-	{name: "millrace.max.committed.offsets", kind: kmsg.ConfigTypeInt, value: "10000000", low: 1, doc: "The most committed offsets, one for each group and partition, that a broker keeps as coordinator. Past it, the first commit for a partition is rejected with POLICY_VIOLATION."},
-	{name: "millrace.max.groups", kind: kmsg.ConfigTypeInt, value: "1000000", low: 1, doc: "The most groups that a broker coordinates. Past it, new groups are rejected with POLICY_VIOLATION."},
-	{name: "millrace.max.partitions", kind: kmsg.ConfigTypeInt, value: "100000", low: 1, dynamic: true, doc: "The most partitions of all topics in the cluster together. Past it, new topics and partitions are rejected."},
-	{name: "millrace.max.topics", kind: kmsg.ConfigTypeInt, value: "50000", low: 1, dynamic: true, doc: "The most topics in the cluster. Past it, new topics are rejected."},
-	{name: "millrace.produce.linger.max.ms", kind: kmsg.ConfigTypeInt, value: "20", high: 100, dynamic: true, doc: "How long small batches of a producer with several requests in flight and their answers may be held back, so that more records share a sync, in milliseconds. Never more than eight times what a write takes; 0: the lowest latency on an idle machine, for more processor time."},
-	{name: "millrace.rebalance.bytes", kind: kmsg.ConfigTypeLong, value: "1073741824", low: 1, doc: "How much data is copied at a time for what millrace.rebalance.enable does, in bytes; a larger partition is moved alone."},
-	{name: "millrace.rebalance.enable", kind: kmsg.ConfigTypeBoolean, value: "true", doc: "Whether replicas move by themselves: internal topics get more replicas when there are more brokers, and a broker that was added gets its share, once. What holds is the setting of the broker that leads the cluster's metadata: set it on all."},
-	{name: "millrace.rebalance.quiet.ms", kind: kmsg.ConfigTypeLong, value: "30000", low: 1, doc: "How long all brokers must have been up, all replicas in sync and no partition on the move before a replica moves by itself, in milliseconds. Internal topics get more replicas at once."},
-	{name: "millrace.rebalance.replace.after.ms", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, doc: "How long a broker must be down until its replicas are made anew on the others by themselves, in milliseconds; -1: never, that is decided with cluster decommission."},
-	{name: "millrace.request.memory.bytes", kind: kmsg.ConfigTypeLong, value: "268435456", low: 1 << 20, doc: "The memory that requests and answers under way may hold together, in bytes: half of it for Produce, 3/16 for other requests, 5/16 for answers. Connections wait when their part is used up; one thing at a time may be larger than its part. Never less than socket.request.max.bytes."},
-	{name: "millrace.requests.in.flight", kind: kmsg.ConfigTypeInt, value: "64", low: 1, high: 10_000, doc: "Requests of one connection that may wait for their answers before the broker stops reading from it."},
-	{name: "millrace.retention.wait.ms", kind: kmsg.ConfigTypeLong, value: "3600000", low: 1000, doc: "How long retention and DeleteRecords keep files for a replica that is away, in milliseconds. One that comes back later gets a copy of the segments instead of the entries that it missed."},
-	{name: maxNamesKey, kind: kmsg.ConfigTypeInt, value: "2000", low: 0, doc: "How many topics, and how many groups, have series of their own in /metrics; lag is told for five times as many pairs of them."},
-	{name: "millrace.scrub.interval.ms", kind: kmsg.ConfigTypeLong, value: "604800000", low: 0, doc: "How often the broker reads all files of its replicas to find and heal damage, in milliseconds; 0: never."},
-	{name: "millrace.scrub.rate", kind: kmsg.ConfigTypeLong, value: "8388608", low: 1024, doc: "How fast it reads them at most, in bytes a second. The default is enough for 4 TB a week."},
-	{name: "millrace.seeding.rate", kind: kmsg.ConfigTypeLong, value: "67108864", low: minCopyRate, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: all that this broker gives, and all that it takes, each. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
-	{name: "min.insync.replicas", kind: kmsg.ConfigTypeInt, value: "1", low: 1, doc: "Default of the topic key of this name; never less than the majority of a topic's replicas, whatever is set here."},
-	{name: "node.id", kind: kmsg.ConfigTypeInt, fixed: true, doc: "The id of this broker; set by --node-id."},
-	{name: "num.partitions", kind: kmsg.ConfigTypeInt, value: "1", low: 1, high: maxPartitions, doc: "Partitions of a topic that is created without a number."},
-	{name: "offset.metadata.max.bytes", kind: kmsg.ConfigTypeInt, value: "4096", doc: "The longest text that may be stored with a committed position."},
-	{name: "offsets.retention.minutes", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, doc: "How long the positions of a group without members are kept, in minutes; -1: as long as its topics exist."},
-	{name: "offsets.topic.num.partitions", kind: kmsg.ConfigTypeInt, value: "16", low: 1, high: maxPartitions, doc: "Partitions of __consumer_offsets."},
-	{name: "offsets.topic.replication.factor", kind: kmsg.ConfigTypeShort, value: "-1", low: -1, doc: "Replicas of __consumer_offsets; -1: as default.replication.factor."},
-	{name: "socket.request.max.bytes", kind: kmsg.ConfigTypeInt, value: "104857600", low: 1 << 10, high: 1 << 30, doc: "The largest request accepted, in bytes; one that carries no records may have 8 MiB at most."},
+// brokerKeys are the configuration keys of a broker: all of Kafka 4.3, and those of our own, which
+// carry the prefix millrace.
+var brokerKeys = sortedTable(effectiveBrokerKeys, startupKeys, ignoredBrokerKeys, rejectedBrokerKeys)
+
+// effectiveBrokerKeys have Kafka's names, units and defaults, except where
+// docs/coming-from-kafka.md says otherwise.
+var effectiveBrokerKeys = []configKey{
+	{name: "auto.create.topics.enable", kind: typeBoolean, value: "true", doc: "Whether a topic is created when a client that allows it asks for its metadata."},
+	{name: "auto.leader.rebalance.enable", kind: typeBoolean, value: "true", doc: "Whether leadership goes back to preferred replicas by itself, one partition after the other."},
+	{name: "compression.gzip.level", kind: typeInt, value: "-1", low: -1, high: 9, notZero: true, doc: "Default of the topic key of this name."},
+	{name: "compression.lz4.level", kind: typeInt, value: "9", low: 1, high: 17, doc: "Default of the topic key of this name."},
+	{name: "compression.type", kind: typeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"}, doc: "Default of the topic key."},
+	{name: "compression.zstd.level", kind: typeInt, value: "3", low: -131072, high: 22, doc: "Default of the topic key of this name."},
+	{name: "connections.max.idle.ms", kind: typeLong, value: "600000", low: anyNumber, doc: "How long a connection may be idle, in milliseconds; 0 or less: for ever."},
+	{name: cordonedKey, kind: typeList, shared: true, doc: "Set to * or the data folder while the broker runs, it drains the broker, as millrace.drained does."},
+	{name: "default.replication.factor", kind: typeInt, value: "-1", low: anyNumber, least: capAt(-1), most: capAt(math.MaxInt16), doc: "Replicas of a topic that is created without a number; -1: three, or as many as there are brokers."},
+	{name: "delete.topic.enable", kind: typeBoolean, value: "true", doc: "Whether topics can be deleted."},
+	{name: "fetch.max.bytes", kind: typeInt, value: "57671680", low: 1024, doc: "The most bytes one fetch is answered with, whatever it asks for."},
+	{name: followerRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker takes as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
+	{name: "group.initial.rebalance.delay.ms", kind: typeInt, value: "3000", low: anyNumber, least: capAt(0), doc: "How long a new group waits for more members before its first assignment, in milliseconds."},
+	{name: "group.max.session.timeout.ms", kind: typeInt, value: "1800000", low: anyNumber, least: capAt(1), doc: "The longest session time-out a group member may ask for, in milliseconds."},
+	{name: "group.max.size", kind: typeInt, value: maxInt, low: 1, doc: "The most members of a group."},
+	{name: "group.min.session.timeout.ms", kind: typeInt, value: "6000", low: anyNumber, least: capAt(1), doc: "The shortest session time-out a group member may ask for, in milliseconds."},
+	{name: "leader.imbalance.check.interval.seconds", kind: typeLong, value: "300", low: 1, most: capAt(math.MaxInt32), doc: "How often this broker looks for leaderships to hand back to preferred replicas."},
+	{name: "leader.imbalance.per.broker.percentage", kind: typeInt, value: "10", low: 0, high: 100, doc: "How much of what a broker should lead may be led by others before anything is handed back to it."},
+	{name: leaderRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker gives to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
+	{name: "log.cleaner.backoff.ms", kind: typeLong, value: "15000", dynamic: true, doc: "The pause between two looks for logs to compact, in milliseconds."},
+	{name: "log.cleaner.dedupe.buffer.size", kind: typeLong, value: "134217728", low: anyNumber, least: capAt(1 << 10), most: capAt(math.MaxInt32), dynamic: true, doc: "The most memory for keys while a log is compacted, in bytes: 34,952 keys a MiB. More keys take more passes."},
+	{name: "log.cleaner.delete.retention.ms", kind: typeLong, value: "86400000", doc: "Default of the topic key delete.retention.ms."},
+	{name: "log.cleaner.enable", kind: typeBoolean, value: "true", doc: "Whether this broker compacts topics. Internal topics are always compacted."},
+	{name: "log.cleaner.io.max.bytes.per.second", kind: typeDouble, value: "1.34217728E8", low: anyNumber, least: capAt(1 << 10), dynamic: true, doc: "How many bytes a second compaction reads and writes, together."},
+	{name: "log.cleaner.max.compaction.lag.ms", kind: typeLong, value: maxLong, low: 1, doc: "Default of the topic key max.compaction.lag.ms."},
+	{name: "log.cleaner.min.cleanable.ratio", kind: typeDouble, value: "0.5", high: 1, doc: "Default of the topic key min.cleanable.dirty.ratio."},
+	{name: "log.cleaner.min.compaction.lag.ms", kind: typeLong, value: "0", doc: "Default of the topic key min.compaction.lag.ms."},
+	{name: "log.cleaner.threads", kind: typeInt, value: "1", most: capAt(1), dynamic: true, doc: "How many logs a broker compacts at a time; 0 is as log.cleaner.enable=false."},
+	{name: "log.cleanup.policy", kind: typeList, value: "delete", oneOf: []string{"delete", "compact"}, doc: "Default of the topic key cleanup.policy."},
+	{name: "log.flush.interval.messages", kind: typeLong, value: maxLong, low: 1, doc: "Has no effect: every acknowledged record is synced."},
+	{name: "log.flush.interval.ms", kind: typeLong, low: anyNumber, least: capAt(0), doc: "Default of the topic key flush.ms, which counts for topics of millrace.durability=replicated."},
+	{name: "log.flush.scheduler.interval.ms", kind: typeLong, value: maxLong, low: anyNumber, least: capAt(0), doc: "Default of the topic key flush.ms, unless log.flush.interval.ms is set."},
+	{name: "log.message.timestamp.after.max.ms", kind: typeLong, value: "3600000", doc: "Default of the topic key message.timestamp.after.max.ms."},
+	{name: "log.message.timestamp.before.max.ms", kind: typeLong, value: maxLong, doc: "Default of the topic key message.timestamp.before.max.ms."},
+	{name: "log.message.timestamp.type", kind: typeString, value: "CreateTime", oneOf: []string{"CreateTime", "LogAppendTime"}, doc: "Default of the topic key message.timestamp.type."},
+	{name: "log.retention.bytes", kind: typeLong, value: "-1", low: anyNumber, doc: "Default of the topic key retention.bytes."},
+	{name: "log.retention.check.interval.ms", kind: typeLong, value: "300000", low: 1, doc: "How often is looked for segments that have expired, in milliseconds."},
+	{name: "log.retention.hours", kind: typeInt, value: "168", low: anyNumber, least: capAt(-1), doc: "Default of the topic key retention.ms, in hours."},
+	{name: "log.retention.minutes", kind: typeInt, value: "", low: anyNumber, least: capAt(-1), doc: "Default of the topic key retention.ms, in minutes."},
+	{name: "log.retention.ms", kind: typeLong, value: "", low: anyNumber, least: capAt(-1), doc: "Default of the topic key retention.ms."},
+	{name: "log.roll.hours", kind: typeInt, value: "168", low: 1, doc: "Default of the topic key segment.ms, in hours."},
+	{name: "log.roll.jitter.hours", kind: typeInt, value: "0", doc: "Default of the topic key segment.jitter.ms, in hours."},
+	{name: "log.roll.jitter.ms", kind: typeLong, doc: "Default of the topic key segment.jitter.ms."},
+	{name: "log.roll.ms", kind: typeLong, value: "", low: 1, doc: "Default of the topic key segment.ms."},
+	{name: "log.segment.bytes", kind: typeInt, value: "1073741824", low: 1 << 20, doc: "Default of the topic key segment.bytes."},
+	{name: creationRateKey, kind: typeInt, value: "1000", least: capAt(1), dynamic: true, doc: "The most new client connections in a second; more wait. Kafka has no limit by default."},
+	{name: "max.connections", kind: typeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time."},
+	{name: "max.connections.per.ip", kind: typeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time from one address."},
+	{name: overridesKey, kind: typeString, validate: checkOverrides, dynamic: true, doc: "Other limits than max.connections.per.ip for some IP addresses, such as 10.0.0.7:200,[::1]:0."},
+	{name: "max.incremental.fetch.session.cache.slots", kind: typeInt, value: "1000", doc: "The most incremental fetch sessions kept."},
+	{name: "max.request.partition.size.limit", kind: typeInt, value: "2000", low: 1, doc: "The most partitions in one answer of DescribeTopicPartitions."},
+	{name: "message.max.bytes", kind: typeInt, value: "1048588", most: capAt(maxBatchBytes), doc: "Default of the topic key max.message.bytes."},
+	{name: "millrace.batch.inflated.max.bytes", kind: typeLong, value: "104857600", low: 1 << 10, high: 1 << 31, doc: "Default of the topic key of this name."},
+	{name: "millrace.cleaner.horizon.interval.ms", kind: typeLong, value: "60000", low: 1, doc: "The least time between two entries by which a leader lets compaction go ahead, in milliseconds; for half of it a log that was copied from is left alone. Lower it in tests."},
+	{name: "millrace.compression", kind: typeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, doc: "Default of the topic key of this name."},
+	{name: "millrace.disk.reserve", kind: typeLong, value: "-1", low: -1, doc: "How many bytes of the data volume are kept free, 1 MiB at least: producers are refused before, while reads, deletions and consumer groups go on. -1: 5 GiB or 5% of the volume, whichever is smaller; 0: none."},
+	{name: "millrace.drained", kind: typeBoolean, value: "false", shared: true, doc: "Whether this broker is drained: it gets no new replica, and no leadership that another broker can have. Kept in the cluster's metadata; altered with cluster drain and undrain, or IncrementalAlterConfigs."},
+	{name: "millrace.fetch.inflate", kind: typeString, value: "auto", oneOf: []string{"auto", "always", "never"}, doc: "Default of the topic key of this name."},
+	{name: "millrace.fetch.partition.max.bytes", kind: typeInt, value: "2097152", low: 1024, dynamic: true, doc: "The most bytes of one partition in an answer, beyond the consumer's fetch.min.bytes; it does not hold a larger batch back. Consumers inflate an answer whole, and are slower with larger ones; raise it for those far away."},
+	{name: "millrace.group.memory.bytes", kind: typeLong, value: "268435456", low: 1 << 20, doc: "The memory that the members of all groups that a broker coordinates may hold together, with their subscriptions and assignments, in bytes. Members above 16 KiB are refused when half of it is in use, new ones at three quarters; their clients try again."},
+	{name: "millrace.group.state.max.bytes", kind: typeInt, value: "50331648", low: 1 << 10, high: 48 << 20, doc: "The largest stored state of one group, with the subscriptions and assignments of all its members, in bytes. Past it, SyncGroup fails with UNKNOWN_SERVER_ERROR, as in Kafka, and the log names the group. message.max.bytes does not apply."},
+	{name: "millrace.max.committed.offsets", kind: typeInt, value: "10000000", low: 1, doc: "The most committed offsets, one for each group and partition, that a broker keeps as coordinator. Past it, the first commit for a partition is rejected with POLICY_VIOLATION."},
+	{name: "millrace.max.groups", kind: typeInt, value: "1000000", low: 1, doc: "The most groups that a broker coordinates. Past it, new groups are rejected with POLICY_VIOLATION."},
+	{name: "millrace.max.partitions", kind: typeInt, value: "100000", low: 1, dynamic: true, doc: "The most partitions of all topics in the cluster together. Past it, new topics and partitions are rejected."},
+	{name: "millrace.max.topics", kind: typeInt, value: "50000", low: 1, dynamic: true, doc: "The most topics in the cluster. Past it, new topics are rejected."},
+	{name: "millrace.produce.linger.max.ms", kind: typeInt, value: "20", high: 100, dynamic: true, doc: "How long small batches of a producer with several requests in flight and their answers may be held back, so that more records share a sync, in milliseconds. Never more than eight times what a write takes; 0: the lowest latency on an idle machine, for more processor time."},
+	{name: "millrace.rebalance.bytes", kind: typeLong, value: "1073741824", low: 1, doc: "How much data is copied at a time for what millrace.rebalance.enable does, in bytes; a larger partition is moved alone."},
+	{name: "millrace.rebalance.enable", kind: typeBoolean, value: "true", doc: "Whether replicas move by themselves: internal topics get more replicas when there are more brokers, and a broker that was added gets its share, once. What holds is the setting of the broker that leads the cluster's metadata: set it on all."},
+	{name: "millrace.rebalance.quiet.ms", kind: typeLong, value: "30000", low: 1, doc: "How long all brokers must have been up, all replicas in sync and no partition on the move before a replica moves by itself, in milliseconds. Internal topics get more replicas at once."},
+	{name: "millrace.rebalance.replace.after.ms", kind: typeLong, value: "-1", low: -1, doc: "How long a broker must be down until its replicas are made anew on the others by themselves, in milliseconds; -1: never, that is decided with cluster decommission."},
+	{name: "millrace.request.memory.bytes", kind: typeLong, value: "268435456", low: 1 << 20, doc: "The memory that requests and answers under way may hold together, in bytes: half of it for Produce, 3/16 for other requests, 5/16 for answers. Connections wait when their part is used up; one thing at a time may be larger than its part. Never less than socket.request.max.bytes."},
+	{name: "millrace.requests.in.flight", kind: typeInt, value: "64", low: 1, high: 10_000, doc: "Requests of one connection that may wait for their answers before the broker stops reading from it."},
+	{name: "millrace.retention.wait.ms", kind: typeLong, value: "3600000", low: 1000, doc: "How long retention and DeleteRecords keep files for a replica that is away, in milliseconds. One that comes back later gets a copy of the segments instead of the entries that it missed."},
+	{name: maxNamesKey, kind: typeInt, value: "2000", low: 0, doc: "How many topics, and how many groups, have series of their own in /metrics; lag is told for five times as many pairs of them."},
+	{name: "millrace.scrub.interval.ms", kind: typeLong, value: "604800000", low: 0, doc: "How often the broker reads all files of its replicas to find and heal damage, in milliseconds; 0: never."},
+	{name: "millrace.scrub.rate", kind: typeLong, value: "8388608", low: 1024, doc: "How fast it reads them at most, in bytes a second. The default is enough for 4 TB a week."},
+	{name: "millrace.seeding.rate", kind: typeLong, value: "67108864", low: minCopyRate, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: all that this broker gives, and all that it takes, each. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
+	{name: "min.insync.replicas", kind: typeInt, value: "1", low: 1, doc: "Default of the topic key of this name."},
+	{name: "num.partitions", kind: typeInt, value: "1", low: 1, most: capAt(maxPartitions), doc: "Partitions of a topic that is created without a number."},
+	{name: "offset.metadata.max.bytes", kind: typeInt, value: "4096", low: anyNumber, least: capAt(1), most: capAt(math.MaxInt16), doc: "The longest text that may be stored with a committed offset."},
+	{name: "offsets.retention.minutes", kind: typeInt, value: "-1", low: -1, most: capAt(100 * 365 * 24 * 60), doc: "How long the committed offsets of a group without members are kept, in minutes; -1: as long as its topics exist."},
+	{name: "offsets.topic.num.partitions", kind: typeInt, value: "16", low: 1, most: capAt(maxPartitions), doc: "Partitions of __consumer_offsets."},
+	{name: "offsets.topic.replication.factor", kind: typeShort, value: "-1", low: -1, doc: "Replicas of __consumer_offsets; -1: as default.replication.factor."},
+	{name: "socket.request.max.bytes", kind: typeInt, value: "104857600", low: 1, least: capAt(1 << 10), most: capAt(1 << 30), doc: "The largest request accepted, in bytes; one that carries no records may have 8 MiB at most."},
+}
+
+func checkOverrides(value string) error {
+	_, err := parseOverrides(value)
+	return err
 }
 
 // brokerSettings is a broker's configuration at one time. It never changes: see liveSettings.
@@ -141,13 +146,15 @@ type brokerSettings struct {
 // newBrokerSettings checks what was set, and reports all faults at once.
 func newBrokerSettings(set map[string]string) (*brokerSettings, error) {
 	var faults []error
+	set = maps.Clone(set)
 	for _, name := range sortedKeys(set) {
+		set[name] = trimValue(set[name])
 		key, ok := findKey(brokerKeys, name)
 		switch {
 		case !ok:
 			faults = append(faults, unknownKey(brokerKeys, "broker", name))
-		case key.fixed || key.shared:
-			faults = append(faults, errors.New(name+" cannot be set here: "+key.doc))
+		case name == drainedKey && key.canonical(set[name]) != key.value, name == cordonedKey && set[name] != "":
+			faults = append(faults, errors.New(name+" cannot be set here: the cluster keeps it; when the broker runs, use: millrace cluster drain"))
 		default:
 			if err := key.check(set[name]); err != nil {
 				faults = append(faults, err)
@@ -163,6 +170,18 @@ func newBrokerSettings(set map[string]string) (*brokerSettings, error) {
 	}
 	s.parse()
 	return s, nil
+}
+
+// logIneffective logs each setting of the start that has no effect, or is capped.
+func (s *brokerSettings) logIneffective(logger *slog.Logger) {
+	for _, name := range sortedKeys(s.set) {
+		key, _ := findKey(brokerKeys, name)
+		if key.ignored() {
+			logger.Warn("a setting has no effect", "config", name, "reason", strings.TrimPrefix(key.doc, noEffect))
+		} else if inForce, differs := key.capped(s.set[name]); differs {
+			logger.Warn("a setting is capped", "config", name, "set", s.set[name], "in_force", inForce)
+		}
+	}
 }
 
 // parse fills the fields from values that were checked.
@@ -215,24 +234,21 @@ func (s *brokerSettings) internalFactor() int {
 	return defaultFactor
 }
 
-// text is the value of a key, set or default.
+// text is the value of a key, set or default, in its canonical spelling.
 func (s *brokerSettings) text(name string) string {
+	key, _ := findKey(brokerKeys, name)
 	for _, values := range []map[string]string{s.own, s.all, s.set} {
 		if value, ok := values[name]; ok {
-			return value
+			return key.canonical(value)
 		}
 	}
-	key, _ := findKey(brokerKeys, name)
 	return key.value
 }
 
-// number is the value of a numeric key; empty is 0.
+// number is the value in force of a numeric key; 0 if it has none.
 func (s *brokerSettings) number(name string) int64 {
-	n, err := strconv.ParseInt(s.text(name), 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
+	key, _ := findKey(brokerKeys, name)
+	return key.number(s.text(name))
 }
 
 // longestPause is as good as for ever, and can still be added to and multiplied.

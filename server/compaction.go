@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -28,7 +29,8 @@ const (
 // Internal topics always are.
 func compactionOf(topic *metadata.Topic, broker *brokerSettings, policy replication.Policy) *log.Compaction {
 	get := func(name string) string { return topicValue(name, topic.Configs, broker) } // checked: it can be parsed
-	if !topic.Internal && !slices.Contains(splitList(get("cleanup.policy")), "compact") {
+	enabled := broker.text("log.cleaner.enable") == "true" && broker.number("log.cleaner.threads") > 0
+	if !topic.Internal && (!enabled || !slices.Contains(splitList(get("cleanup.policy")), "compact")) {
 		return nil
 	}
 	duration := func(name string) time.Duration {
@@ -37,6 +39,9 @@ func compactionOf(topic *metadata.Topic, broker *brokerSettings, policy replicat
 	}
 	c := &log.Compaction{MinLag: duration("min.compaction.lag.ms"), DeleteRetention: duration("delete.retention.ms"), MergeBytes: policy.SegmentBytes}
 	c.DirtyRatio, _ = strconv.ParseFloat(get("min.cleanable.dirty.ratio"), 64)
+	if math.IsNaN(c.DirtyRatio) { // Kafka accepts it, and no share is ever above it
+		c.DirtyRatio = 1
+	}
 	if lag := duration("max.compaction.lag.ms"); lag < forEver*time.Millisecond {
 		c.MaxLag = max(lag, c.MinLag) // a default may have changed since checkLags: records stay
 	}

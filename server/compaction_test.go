@@ -98,7 +98,7 @@ func TestCompactionKeysThatAreRefused(t *testing.T) {
 		{map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "10"}, false},
 		{map[string]string{"min.compaction.lag.ms": "10", "max.compaction.lag.ms": "9"}, true},
 		{map[string]string{"max.compaction.lag.ms": "999"}, true},
-		{map[string]string{"min.cleanable.dirty.ratio": "NaN"}, true},
+		{map[string]string{"min.cleanable.dirty.ratio": "Infinity"}, true},
 	} {
 		_, failure := n.plan(n.cluster.View(), &topicSpec{name: "t", partitions: 1, factor: 1, configs: tt.configs})
 		if (failure != nil) != tt.refused || tt.refused && failure.code != kerr.InvalidConfig.Code {

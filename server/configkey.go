@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -21,14 +23,27 @@ type configKey struct {
 	doc   string
 	// oneOf lists the values of a string, or of the items of a list.
 	oneOf []string
-	// low and high bound a number; both zero: the type's own bounds.
+	// low and high bound the numbers that are accepted; a high of 0 is the type's own bound.
 	low, high int64
 	// notZero takes 0 out of those bounds.
 	notZero bool
+	// least and most cap the number in force. Values beyond them are accepted, because Kafka
+	// accepts them, and read back as they were set.
+	least, most *int64
+	// validate checks a value that has a syntax of its own.
+	validate func(value string) error
+	// unsupported is the reason why only the default, or an empty value, is accepted.
+	unsupported string
+	// nullable marks a string or list whose default is null, and not empty.
+	nullable bool
+	// repeats marks a list that keeps repeated and empty items.
+	repeats bool
+	// hidden marks a key that is described only when it is set, as Kafka's internal keys are.
+	hidden bool
 	// broker names the broker keys that set the default of a topic key, strongest
 	// first.
 	broker []synonym
-	// fixed marks a key that describes how this broker runs and is set otherwise.
+	// fixed marks a key that stands for a field of Config: see Config.withSettings.
 	fixed bool
 	// shared marks a broker key that is kept in the cluster's metadata: every broker
 	// knows its value for each broker, and any can alter it.
@@ -37,6 +52,25 @@ type configKey struct {
 	dynamic bool
 }
 
+// The types of keys.
+const (
+	typeBoolean  = kmsg.ConfigTypeBoolean
+	typeString   = kmsg.ConfigTypeString
+	typeShort    = kmsg.ConfigTypeShort
+	typeInt      = kmsg.ConfigTypeInt
+	typeLong     = kmsg.ConfigTypeLong
+	typeDouble   = kmsg.ConfigTypeDouble
+	typeList     = kmsg.ConfigTypeList
+	typeClass    = kmsg.ConfigTypeClass
+	typePassword = kmsg.ConfigTypePassword
+)
+
+// anyNumber as a key's low accepts every negative number of its type.
+const anyNumber = math.MinInt64
+
+// capAt is a key's least or most.
+func capAt(n int64) *int64 { return &n }
+
 // alterable reports whether a broker key can be altered while brokers run. The defaults of topics
 // all can; as in Kafka, under their strongest name only.
 func (k *configKey) alterable() bool {
@@ -44,9 +78,24 @@ func (k *configKey) alterable() bool {
 	return k.dynamic || k.shared || place == 0
 }
 
-// null reports a number that is not set, which clients are told as null.
-func (k *configKey) null(value string) bool {
-	return value == "" && k.kind != kmsg.ConfigTypeString && k.kind != kmsg.ConfigTypeList
+// noDefault reports a key that clients are told as null while it is not set.
+func (k *configKey) noDefault() bool {
+	return k.value == "" && (k.nullable || k.kind != typeString && k.kind != typeList)
+}
+
+// ignored reports a key that is accepted and has no effect.
+func (k *configKey) ignored() bool { return strings.HasPrefix(k.doc, noEffect) }
+
+// documentation is what clients are told of a key: its meaning and its caps.
+func (k *configKey) documentation() string {
+	doc := k.doc
+	if k.least != nil {
+		doc += fmt.Sprintf(" A value below %d counts as %[1]d.", *k.least)
+	}
+	if k.most != nil {
+		doc += fmt.Sprintf(" A value above %d counts as %[1]d.", *k.most)
+	}
+	return doc
 }
 
 // synonym is a broker key that gives a topic key its default.
@@ -61,36 +110,33 @@ const (
 	maxInt  = "2147483647"
 )
 
-// normal is a client's value as it is kept. Kafka ignores spaces around it, and takes Python's "True".
-func (k *configKey) normal(value string) string {
-	if k.kind == kmsg.ConfigTypeBoolean {
-		value = strings.ToLower(value)
-	}
-	return strings.TrimSpace(value)
-}
-
 // check reports what is wrong with a value, in words for the user.
 func (k *configKey) check(value string) error {
 	if len(value) > math.MaxInt16 { // older versions of DescribeConfigs could not carry it
 		return fmt.Errorf("%s has a value of %d bytes: want at most %d", k.name, len(value), math.MaxInt16)
 	}
-	if k.name == overridesKey {
-		_, err := parseOverrides(value)
-		return err
+	if k.unsupported != "" {
+		return k.checkUnsupported(value)
+	}
+	if k.validate != nil {
+		return k.validate(value)
 	}
 	switch k.kind {
-	case kmsg.ConfigTypeBoolean:
-		if value != "true" && value != "false" {
+	case typeBoolean:
+		if lower := strings.ToLower(value); lower != "true" && lower != "false" {
 			return fmt.Errorf("%s=%.80q: want true or false", k.name, value)
 		}
-	case kmsg.ConfigTypeInt, kmsg.ConfigTypeLong, kmsg.ConfigTypeShort:
+	case typeInt, typeLong, typeShort:
 		return k.checkNumber(value)
-	case kmsg.ConfigTypeDouble:
-		f, err := strconv.ParseFloat(value, 64)
-		if err != nil || math.IsNaN(f) || f < float64(k.low) || k.high > 0 && f > float64(k.high) {
+	case typeDouble:
+		f, ok := parseDouble(value)
+		if !ok {
+			return fmt.Errorf("%s=%.80q: want a number", k.name, value)
+		}
+		if k.high > 0 && (f < float64(k.low) || f > float64(k.high)) {
 			return fmt.Errorf("%s=%.80q: want a number from %d to %d", k.name, value, k.low, k.high)
 		}
-	case kmsg.ConfigTypeList:
+	case typeList:
 		for _, item := range splitList(value) {
 			if len(k.oneOf) > 0 && !slices.Contains(k.oneOf, item) {
 				return fmt.Errorf("%s=%.80q: want a list of %s", k.name, value, strings.Join(k.oneOf, ", "))
@@ -102,6 +148,18 @@ func (k *configKey) check(value string) error {
 		}
 	}
 	return nil
+}
+
+// checkUnsupported accepts only the values that ask for nothing. Its errors leave the value out,
+// which may be a secret.
+func (k *configKey) checkUnsupported(value string) error {
+	if k.kind != typePassword && (strings.EqualFold(k.canonical(value), k.value) || value == "" && k.kind != typeBoolean) {
+		return nil
+	}
+	if k.value == "" {
+		return fmt.Errorf("%s cannot be set: %s; leave it out", k.name, k.unsupported)
+	}
+	return fmt.Errorf("%s can only be %s: %s; leave it out", k.name, k.value, k.unsupported)
 }
 
 func (k *configKey) checkNumber(value string) error {
@@ -119,60 +177,71 @@ func (k *configKey) checkNumber(value string) error {
 	return nil
 }
 
+// bounds are the lowest and the highest whole number that the key accepts.
 func (k *configKey) bounds() (low, high int64) {
-	low, high = k.low, k.high
-	if high != 0 {
-		return low, high
-	}
+	high = math.MaxInt64
 	switch k.kind {
-	case kmsg.ConfigTypeShort:
-		return low, math.MaxInt16
-	case kmsg.ConfigTypeInt:
-		return low, math.MaxInt32
-	default:
-		return low, math.MaxInt64
+	case typeShort:
+		high = math.MaxInt16
+	case typeInt:
+		high = math.MaxInt32
 	}
+	return max(k.low, -high-1), cmp.Or(k.high, high)
 }
 
-// splitList splits a list value; empty text is the empty list.
-func splitList(value string) []string {
-	var items []string
-	for item := range strings.SplitSeq(value, ",") {
-		if item = strings.TrimSpace(item); item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
+// sortedTable joins keys into a table, which findKey needs sorted by name.
+func sortedTable(parts ...[]configKey) []configKey {
+	keys := slices.Concat(parts...)
+	slices.SortFunc(keys, func(a, b configKey) int { return strings.Compare(a.name, b.name) })
+	return keys
 }
 
 // findKey returns the key of that name.
 func findKey(keys []configKey, name string) (*configKey, bool) {
-	for i := range keys {
-		if keys[i].name == name {
-			return &keys[i], true
-		}
+	i, found := sort.Find(len(keys), func(i int) int { return strings.Compare(name, keys[i].name) })
+	if !found {
+		return nil, false
 	}
-	return nil, false
+	return &keys[i], true
 }
+
+// listenerPrefix begins the name of a broker key that Kafka applies to one listener.
+const listenerPrefix = "listener.name."
 
 // unknownKey is the error for a name that is no key, with the nearest one.
 func unknownKey(keys []configKey, what, name string) error {
-	best, distance := "", 1+min(len(name), longestKey)/3
+	if rest, ok := strings.CutPrefix(name, listenerPrefix); ok && what == "broker" {
+		_, base, _ := strings.Cut(rest, ".")
+		if key, ok := findKey(keys, base); ok && key.unsupported == "" {
+			return fmt.Errorf("%.160q cannot be set: a broker has one listener; set %s", name, base)
+		}
+		return fmt.Errorf("%.160q cannot be set: %s; leave it out", name, lacksSecurity)
+	}
+	if best := nearestKey(keys, name, 1+min(len(name), longestKey)/3); best != "" {
+		return fmt.Errorf("unknown %s configuration %q; did you mean %q?", what, name, best)
+	}
+	return fmt.Errorf("unknown %s configuration %.80q", what, name)
+}
+
+// nearestKey is the key that an unknown name may stand for, at most that many edits away; empty
+// if there is none.
+func nearestKey(keys []configKey, name string, distance int) (best string) {
+	// Topics and brokers have other names for the same thing.
+	if key, _ := defaultOf(name); key != nil {
+		return key.name
+	}
+	if key, ok := findKey(topicKeys, name); ok && len(key.broker) > 0 {
+		return key.broker[0].key
+	}
 	for i := range keys {
+		if gap := len(name) - len(keys[i].name); max(gap, -gap) > distance {
+			continue
+		}
 		if d := editDistance(name, keys[i].name); d <= distance {
 			best, distance = keys[i].name, d
 		}
 	}
-	// Topics and brokers have other names for the same thing.
-	if key, _ := defaultOf(name); key != nil {
-		best = key.name
-	} else if key, ok := findKey(topicKeys, name); ok && len(key.broker) > 0 {
-		best = key.broker[0].key
-	}
-	if best == "" {
-		return fmt.Errorf("unknown %s configuration %.80q", what, name)
-	}
-	return fmt.Errorf("unknown %s configuration %q; did you mean %q?", what, name, best)
+	return best
 }
 
 // longestKey is a length that no key reaches; longer text is similar to none.

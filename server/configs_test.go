@@ -105,6 +105,13 @@ func TestConfigPrecedence(t *testing.T) {
 
 // TestDefaultsAgree: both tables say the same of a key and its default.
 func TestDefaultsAgree(t *testing.T) {
+	accepted := func(k *configKey) string {
+		low := k.low
+		if k.least != nil {
+			low = *k.least
+		}
+		return fmt.Sprint(k.kind, low, k.high, k.oneOf, k.ignored(), k.number(maxInt))
+	}
 	for i, key := range topicKeys {
 		if got := effective(&topicKeys[i], nil, &brokerSettings{}).value; got != key.value {
 			t.Errorf("%s is %s, by the broker's key %s", key.name, key.value, got)
@@ -112,7 +119,7 @@ func TestDefaultsAgree(t *testing.T) {
 		if len(key.broker) == 0 {
 			continue
 		}
-		if b, _ := findKey(brokerKeys, key.broker[0].key); fmt.Sprint(b.kind, b.low, b.high, b.oneOf) != fmt.Sprint(key.kind, key.low, key.high, key.oneOf) {
+		if b, _ := findKey(brokerKeys, key.broker[0].key); accepted(b) != accepted(&key) {
 			t.Errorf("%s and %s take different values", key.name, b.name)
 		}
 	}
@@ -151,7 +158,10 @@ func TestAlterationsThatChangeNothing(t *testing.T) {
 		{"t", "millrace.durability=fsync", "INVALID_CONFIG", "read-only"},
 		{"t", "millrace.durability", "INVALID_CONFIG", "read-only"},
 		{"t", "max.compaction.lag.ms=9", "INVALID_CONFIG", "at least min.compaction.lag.ms"},
-		{"t", "max.message.bytes=62914561", "INVALID_CONFIG", "to 62914560"},
+		{"t", "max.message.bytes=2147483648", "INVALID_CONFIG", "to 2147483647"},
+		{"t", "retension.ms", "INVALID_CONFIG", `did you mean "retention.ms"?`},
+		{"t", "message.format.version remote.copy.lag.ms", "OK", ""},
+		{"1", "num.partitions zookeeper.connect", "OK", ""},
 		{"t", "compression.gzip.level=0", "INVALID_CONFIG", "other than 0"},
 		{"t", "cleanup.policy-=delet", "INVALID_CONFIG", "a list of delete, compact"},
 		{"t", "leader.replication.throttled.replicas=" + strings.Repeat("x", 40_000), "INVALID_CONFIG", "40000 bytes"},
@@ -205,7 +215,7 @@ func TestAlterConfigsReplacesAll(t *testing.T) {
 			{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"}}}
 		for _, want := range []string{"map[millrace.durability:replicated segment.ms:1] map[log.roll.ms:1] true", "map[millrace.durability:replicated retention.ms:2] map[] true"} {
 			got := n.call(t, req).(*kmsg.AlterConfigsResponse).Resources
-			if got[0].ErrorCode != kerr.InvalidRequest.Code || got[1].ErrorCode != 0 || got[2].ErrorCode != 0 {
+			if got[0].ErrorCode != 0 || got[1].ErrorCode != 0 || got[2].ErrorCode != 0 {
 				t.Errorf("version %d: %+v", version, got)
 			}
 			view := n.cluster.View()
@@ -225,7 +235,7 @@ func TestListConfigResources(t *testing.T) {
 		version int16
 		types   []int8
 		want    string
-	}{{0, nil, "0"}, {1, nil, "0 4:1 4:2 2:t"}, {1, []int8{2, 2}, "0 2:t"}, {1, []int8{4, 8, 16, 32}, "0 4:1 4:2"}, {1, []int8{2, 3}, "35"}} {
+	}{{0, nil, "0"}, {1, nil, "0 4:1 4:2 8:1 8:2 2:t"}, {1, []int8{2, 2}, "0 2:t"}, {1, []int8{4, 8, 16, 32}, "0 4:1 4:2 8:1 8:2"}, {1, []int8{2, 3}, "35"}} {
 		resp := n.call(t, &kmsg.ListConfigResourcesRequest{Version: row.version, ResourceTypes: row.types}).(*kmsg.ListConfigResourcesResponse)
 		got := fmt.Sprint(resp.ErrorCode)
 		for _, r := range resp.ConfigResources {
@@ -243,7 +253,7 @@ func TestDescriptionsAreBounded(t *testing.T) {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1", ConfigNames: []string{}})
 	}
 	got := newTestNode(t, 1, nil).call(t, req).(*kmsg.DescribeConfigsResponse).Resources
-	if last := got[maxDescriptions]; len(got[0].Configs) != len(brokerKeys) || len(last.Configs) > 0 || last.ErrorCode != kerr.InvalidRequest.Code {
+	if last := got[maxDescriptions]; len(got[0].Configs) != describedCount(brokerKeys) || len(last.Configs) > 0 || last.ErrorCode != kerr.InvalidRequest.Code {
 		t.Errorf("%d keys first, then %d with code %d", len(got[0].Configs), len(last.Configs), last.ErrorCode)
 	}
 }

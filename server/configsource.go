@@ -40,7 +40,7 @@ func (s *brokerSettings) chain(synonyms []synonym) (chain []link) {
 	add(s.all, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	add(s.set, kmsg.ConfigSourceStaticBrokerConfig)
 	for _, synonym := range synonyms {
-		if key, _ := findKey(brokerKeys, synonym.key); !key.null(key.value) {
+		if key, _ := findKey(brokerKeys, synonym.key); !key.noDefault() {
 			chain = append(chain, link{key.name, key.value, kmsg.ConfigSourceDefaultConfig})
 		}
 	}
@@ -55,7 +55,7 @@ func (s *brokerSettings) resolve(key *configKey) setting {
 	}
 	chain := s.chain(synonyms)
 	if i := slices.IndexFunc(chain, func(l link) bool { return l.name == key.name }); i >= 0 {
-		return setting{chain[i].value, chain[i].source, chain}
+		return setting{key.canonical(chain[i].value), chain[i].source, chain}
 	}
 	return setting{source: kmsg.ConfigSourceDefaultConfig, chain: chain}
 }
@@ -74,13 +74,16 @@ func defaultOf(name string) (*configKey, int) {
 // effective resolves a topic key: the topic's own value, else the broker's.
 func effective(key *configKey, configs map[string]string, broker *brokerSettings) setting {
 	s := setting{chain: broker.chain(key.broker)}
-	if len(s.chain) == 0 {
+	if len(s.chain) == 0 && !key.noDefault() {
 		s.chain = []link{{key.name, key.value, kmsg.ConfigSourceDefaultConfig}}
 	}
 	if value, ok := configs[key.name]; ok {
-		s.chain = slices.Insert(s.chain, 0, link{key.name, value, kmsg.ConfigSourceDynamicTopicConfig})
+		s.chain = slices.Insert(s.chain, 0, link{key.name, key.canonical(value), kmsg.ConfigSourceDynamicTopicConfig})
 	}
-	s.value, s.source = s.chain[0].value, s.chain[0].source
+	if len(s.chain) == 0 {
+		return setting{source: kmsg.ConfigSourceDefaultConfig}
+	}
+	s.value, s.source = key.canonical(s.chain[0].value), s.chain[0].source
 	for _, synonym := range key.broker {
 		if synonym.key == s.chain[0].name {
 			s.value = synonym.convert(s.value)
@@ -93,33 +96,14 @@ func effective(key *configKey, configs map[string]string, broker *brokerSettings
 // replicas.
 const minInSyncKey = "min.insync.replicas"
 
-// shown resolves a topic key as it holds for a topic with that many replicas: fewer
-// than the majority of them never hold an acknowledged record, so a lower
-// min.insync.replicas has no effect. That of a broker is then named behind the
-// majority. That of the topic stays the source, so that tools which compare find
-// their key, and stays first in the chain as it was set; only the value differs.
-func shown(key *configKey, configs map[string]string, replicas int, broker *brokerSettings) setting {
-	s := effective(key, configs, broker)
-	if key.name != minInSyncKey {
-		return s
-	}
-	majority, last := replicas/2+1, len(s.chain)-1
-	s.chain[last].value = strconv.Itoa(majority)
-	if n, err := strconv.Atoi(s.value); last == 0 || err != nil || n < majority {
-		if s.source == kmsg.ConfigSourceDynamicTopicConfig {
-			s.value = s.chain[last].value
-			return s
-		}
-		s.chain = append([]link{s.chain[last]}, s.chain[:last]...)
-	}
-	s.value, s.source = s.chain[0].value, s.chain[0].source
-	return s
-}
-
-// convert turns a broker key's value into the topic key's unit.
+// convert turns a broker key's value into the topic key's unit. A negative time becomes the
+// broker key's least.
 func (s synonym) convert(value string) string {
 	n, err := strconv.ParseInt(value, 10, 64)
-	if s.times == 0 || err != nil || n < 0 {
+	if key, _ := findKey(brokerKeys, s.key); err == nil && n < 0 {
+		return strconv.FormatInt(key.number(value), 10)
+	}
+	if s.times == 0 || err != nil {
 		return value
 	}
 	if n > math.MaxInt64/s.times {

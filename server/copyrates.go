@@ -22,9 +22,12 @@ const (
 // takes for its own: what the cluster says of it, else what it was started with.
 func (s *brokerSettings) copyRates(node metadata.NodeID, view *metadata.View) (give, take int64) {
 	rate := func(key string) int64 {
-		value, _, _ := view.BrokerConfig(node, key)
-		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n >= minCopyRate {
-			return n
+		value, _, altered := view.BrokerConfig(node, key)
+		if !altered {
+			value = s.set[key]
+		}
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
+			return max(n, minCopyRate)
 		}
 		return s.seedRate
 	}

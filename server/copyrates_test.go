@@ -1,7 +1,6 @@
 package server
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,10 +52,13 @@ func TestCopyRates(t *testing.T) {
 			t.Errorf("%q %v: broker 2 is told to have %q of %v", step.broker, step.pairs, value, source)
 		}
 	}
-	if got, says := n.altered(t, alterRequest("", leaderRateKey, "1000")); got != "INVALID_CONFIG" || !strings.Contains(says, "from 65536") {
-		t.Errorf("too slow: %s (%s)", got, says)
+	if got, says := n.altered(t, alterRequest("", followerRateKey, "0")); got != "OK" {
+		t.Errorf("a rate below the least: %s (%s)", got, says)
 	}
-	if _, err := newBrokerSettings(map[string]string{leaderRateKey: "1000000"}); err == nil || !strings.Contains(err.Error(), "cannot be set here") {
-		t.Errorf("-c sets it: %v", err)
+	if settings, err = newBrokerSettings(map[string]string{leaderRateKey: "2000000", followerRateKey: "2000000"}); err != nil {
+		t.Fatal(err)
+	}
+	if give, take := settings.copyRates(1, n.cluster.View()); give != 2000000 || take != minCopyRate {
+		t.Errorf("with rates from -c, and an altered one of 0, broker 1 gives %d and takes %d", give, take)
 	}
 }

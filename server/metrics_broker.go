@@ -32,7 +32,7 @@ func (b *Broker) clusterMetrics(s *sample) {
 			case leader.Node == own:
 				led++
 				underReplicated += oneIf(len(leader.InSync) < p.Needed())
-				underMin += oneIf(len(leader.InSync) < max(n.topics.get(t).minInSync, p.Needed()/2+1))
+				underMin += oneIf(len(leader.InSync) < minInSyncOf(n.topics.get(t).minInSync, p.Needed()))
 			}
 		}
 	}

@@ -28,6 +28,7 @@ type node struct {
 	settings *brokerSettings // as started; dynamic keys are read from current
 	live     *liveSettings
 	logger   *slog.Logger
+	levels   *logLevels // of logger
 	now      func() time.Time
 	random   func(n int) int
 	// advertised is what clients are told as this broker's address; empty: the
@@ -86,6 +87,8 @@ func newNode(c cluster, settings *brokerSettings, logger *slog.Logger) *node {
 	n.refusals = newRefusals(func() time.Time { return n.now() })
 	n.topics = newTopicCache(n.current)
 	n.ids = newProducerIDs(c)
+	n.levels = levelsOf(logger)
+	settings.logIneffective(logger)
 	return n
 }
 

@@ -5,8 +5,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -15,51 +13,57 @@ import (
 
 // topicKeys are the configuration keys of a topic: Kafka's names, units and
 // defaults, and those of our own, which carry the prefix millrace.
-var topicKeys = []configKey{
-	{name: "cleanup.policy", kind: kmsg.ConfigTypeList, value: "delete", oneOf: []string{"delete", "compact"},
+var topicKeys = sortedTable([]configKey{
+	{name: "cleanup.policy", kind: typeList, value: "delete", oneOf: []string{"delete", "compact"},
 		broker: []synonym{{key: "log.cleanup.policy"}},
 		doc:    "What happens to old records: delete removes whole segments by time or size, compact keeps the last record of each key; both, or empty for neither. Records of a compacted topic must have keys."},
-	{name: "compression.gzip.level", kind: kmsg.ConfigTypeInt, value: "-1", low: -1, high: 9, notZero: true, broker: []synonym{{key: "compression.gzip.level"}}, doc: "Level for compression.type=gzip: 1 to 9, or -1 for the usual one. A batch that arrives in gzip is kept."},
-	{name: "compression.lz4.level", kind: kmsg.ConfigTypeInt, value: "9", low: 1, high: 17, broker: []synonym{{key: "compression.lz4.level"}}, doc: "Level for compression.type=lz4: as in Kafka, 9 is the fast compressor, all others are slower and smaller. A batch that arrives in lz4 is kept."},
-	{name: "compression.type", kind: kmsg.ConfigTypeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"},
+	{name: "compression.gzip.level", kind: typeInt, value: "-1", low: -1, high: 9, notZero: true, broker: []synonym{{key: "compression.gzip.level"}}, doc: "Level for compression.type=gzip: 1 to 9, or -1 for the usual one. A batch that arrives in gzip is kept."},
+	{name: "compression.lz4.level", kind: typeInt, value: "9", low: 1, high: 17, broker: []synonym{{key: "compression.lz4.level"}}, doc: "Level for compression.type=lz4: as in Kafka, 9 is the fast compressor, all others are slower and smaller. A batch that arrives in lz4 is kept."},
+	{name: "compression.type", kind: typeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"},
 		broker: []synonym{{key: "compression.type"}},
 		doc:    "The codec in which every batch is stored. producer keeps the codec of the producer; what it sends uncompressed is subject to millrace.compression."},
-	{name: "compression.zstd.level", kind: kmsg.ConfigTypeInt, value: "3", low: -131072, high: 22, broker: []synonym{{key: "compression.zstd.level"}}, doc: "Level for compression.type=zstd, in four steps: below 3, from 3, from 6, from 10. A batch that arrives in zstd is kept; millrace.compression has no level."},
-	{name: "delete.retention.ms", kind: kmsg.ConfigTypeLong, value: "86400000", broker: []synonym{{key: "log.cleaner.delete.retention.ms"}}, doc: "How long a tombstone of a compacted topic is kept, in milliseconds."},
-	{name: "file.delete.delay.ms", kind: kmsg.ConfigTypeLong, value: "60000", doc: "Has no effect: a removed segment file goes at once, and those who read it keep it until they are done."},
-	{name: "flush.messages", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.flush.interval.messages"}}, doc: "Has no effect: with millrace.durability=fsync every acknowledged record is synced, otherwise flush.ms counts."},
-	{name: "flush.ms", kind: kmsg.ConfigTypeLong, value: maxLong, broker: []synonym{{key: "log.flush.interval.ms"}}, doc: "With millrace.durability=replicated, how long after its acknowledgement a record is synced, in milliseconds; unless set, 1000. Has no effect with millrace.durability=fsync."},
-	{name: "follower.replication.throttled.replicas", kind: kmsg.ConfigTypeList, value: "", doc: "Has no effect: all replicas that are new or far behind are throttled."},
-	{name: "index.interval.bytes", kind: kmsg.ConfigTypeInt, value: "4096", doc: "Has no effect: an index entry covers at most 4 KiB of data."},
-	{name: "leader.replication.throttled.replicas", kind: kmsg.ConfigTypeList, value: "", doc: "Has no effect: all replicas that are new or far behind are throttled."},
-	{name: "max.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.cleaner.max.compaction.lag.ms"}}, doc: "The age in milliseconds at which a record makes compaction due, also in the segment being written; at least min.compaction.lag.ms."},
-	{name: "max.message.bytes", kind: kmsg.ConfigTypeInt, value: "1048588", low: segment.HeaderSize, high: maxBatchBytes, broker: []synonym{{key: "message.max.bytes"}},
+	{name: "compression.zstd.level", kind: typeInt, value: "3", low: -131072, high: 22, broker: []synonym{{key: "compression.zstd.level"}}, doc: "Level for compression.type=zstd, in four steps: below 3, from 3, from 6, from 10. A batch that arrives in zstd is kept; millrace.compression has no level."},
+	{name: "delete.retention.ms", kind: typeLong, value: "86400000", broker: []synonym{{key: "log.cleaner.delete.retention.ms"}}, doc: "How long a tombstone of a compacted topic is kept, in milliseconds."},
+	{name: "file.delete.delay.ms", kind: typeLong, value: "60000", broker: []synonym{{key: "log.segment.delete.delay.ms"}}, doc: "Has no effect: a removed segment file goes at once, and those who read it keep it until they are done."},
+	{name: "flush.messages", kind: typeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.flush.interval.messages"}}, doc: "Has no effect: with millrace.durability=fsync every acknowledged record is synced, otherwise flush.ms counts."},
+	{name: "flush.ms", kind: typeLong, value: maxLong, broker: []synonym{{key: "log.flush.interval.ms"}, {key: "log.flush.scheduler.interval.ms"}}, doc: "With millrace.durability=replicated, how long after its acknowledgement a record is synced, in milliseconds; unless set, 1000. Has no effect with millrace.durability=fsync."},
+	{name: "follower.replication.throttled.replicas", kind: typeList, repeats: true, doc: "Has no effect: all replicas that are new or far behind are throttled."},
+	{name: "index.interval.bytes", kind: typeInt, value: "4096", broker: []synonym{{key: "log.index.interval.bytes"}}, doc: "Has no effect: an index entry covers at most 4 KiB of data."},
+	{name: "internal.segment.bytes", kind: typeInt, low: anyNumber, hidden: true, doc: "Has no effect: segment.bytes counts."},
+	{name: "leader.replication.throttled.replicas", kind: typeList, repeats: true, doc: "Has no effect: all replicas that are new or far behind are throttled."},
+	{name: "local.retention.bytes", kind: typeLong, value: "-2", low: -2, broker: []synonym{{key: "log.local.retention.bytes"}}, doc: noEffect + lacksTieredStorage + "."},
+	{name: "local.retention.ms", kind: typeLong, value: "-2", low: -2, broker: []synonym{{key: "log.local.retention.ms"}}, doc: noEffect + lacksTieredStorage + "."},
+	{name: "max.compaction.lag.ms", kind: typeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.cleaner.max.compaction.lag.ms"}}, doc: "The age in milliseconds at which a record makes compaction due, also in the segment being written; at least min.compaction.lag.ms."},
+	{name: "max.message.bytes", kind: typeInt, value: "1048588", most: capAt(maxBatchBytes), broker: []synonym{{key: "message.max.bytes"}},
 		doc: "The largest record batch accepted, in bytes, as sent and as stored."},
-	{name: "message.timestamp.after.max.ms", kind: kmsg.ConfigTypeLong, value: "3600000", broker: []synonym{{key: "log.message.timestamp.after.max.ms"}}, doc: "How far a record's timestamp may lie in the future, in milliseconds."},
-	{name: "message.timestamp.before.max.ms", kind: kmsg.ConfigTypeLong, value: maxLong, broker: []synonym{{key: "log.message.timestamp.before.max.ms"}}, doc: "How far a record's timestamp may lie in the past, in milliseconds."},
-	{name: "message.timestamp.type", kind: kmsg.ConfigTypeString, value: "CreateTime", oneOf: []string{"CreateTime", "LogAppendTime"}, broker: []synonym{{key: "log.message.timestamp.type"}}, doc: "Whether a record carries the producer's time or the leader's."},
-	{name: "millrace.batch.inflated.max.bytes", kind: kmsg.ConfigTypeLong, value: "104857600", low: 1 << 10, high: 1 << 31, broker: []synonym{{key: "millrace.batch.inflated.max.bytes"}}, doc: "The largest size of a batch once decompressed, in bytes; larger ones are refused."},
-	{name: "millrace.compression", kind: kmsg.ConfigTypeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, broker: []synonym{{key: "millrace.compression"}},
+	{name: "message.timestamp.after.max.ms", kind: typeLong, value: "3600000", broker: []synonym{{key: "log.message.timestamp.after.max.ms"}}, doc: "How far a record's timestamp may lie in the future, in milliseconds."},
+	{name: "message.timestamp.before.max.ms", kind: typeLong, value: maxLong, broker: []synonym{{key: "log.message.timestamp.before.max.ms"}}, doc: "How far a record's timestamp may lie in the past, in milliseconds."},
+	{name: "message.timestamp.type", kind: typeString, value: "CreateTime", oneOf: []string{"CreateTime", "LogAppendTime"}, broker: []synonym{{key: "log.message.timestamp.type"}}, doc: "Whether a record carries the producer's time or the leader's."},
+	{name: "millrace.batch.inflated.max.bytes", kind: typeLong, value: "104857600", low: 1 << 10, high: 1 << 31, broker: []synonym{{key: "millrace.batch.inflated.max.bytes"}}, doc: "The largest size of a batch once decompressed, in bytes; larger ones are refused."},
+	{name: "millrace.compression", kind: typeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, broker: []synonym{{key: "millrace.compression"}},
 		doc: "The codec for batches that arrive uncompressed; applied where it makes them smaller."},
-	{name: "millrace.durability", kind: kmsg.ConfigTypeString, value: "fsync", oneOf: []string{"fsync", "replicated"}, doc: "What an acknowledged record survives. fsync: power loss of every node at once. replicated: crash of all processes, and power loss of a minority; synced every flush.ms. Chosen when the topic is created; internal topics are always fsync."},
-	{name: "millrace.fetch.inflate", kind: kmsg.ConfigTypeString, value: "auto", oneOf: []string{"auto", "always", "never"}, broker: []synonym{{key: "millrace.fetch.inflate"}},
+	{name: "millrace.durability", kind: typeString, value: "fsync", oneOf: []string{"fsync", "replicated"}, doc: "What an acknowledged record survives. fsync: power loss of every node at once. replicated: crash of all processes, and power loss of a minority; synced every flush.ms. Chosen when the topic is created; internal topics are always fsync."},
+	{name: "millrace.fetch.inflate", kind: typeString, value: "auto", oneOf: []string{"auto", "always", "never"}, broker: []synonym{{key: "millrace.fetch.inflate"}},
 		doc: "Whether batches are sent uncompressed: auto does so for clients that are not known to read every codec."},
-	{name: "min.cleanable.dirty.ratio", kind: kmsg.ConfigTypeDouble, value: "0.5", low: 0, high: 1, broker: []synonym{{key: "log.cleaner.min.cleanable.ratio"}}, doc: "The share of uncompacted data at which compaction starts."},
-	{name: "min.compaction.lag.ms", kind: kmsg.ConfigTypeLong, value: "0", broker: []synonym{{key: "log.cleaner.min.compaction.lag.ms"}}, doc: "The shortest time a record stays uncompacted, in milliseconds."},
-	{name: "min.insync.replicas", kind: kmsg.ConfigTypeInt, value: "1", low: 1, broker: []synonym{{key: "min.insync.replicas"}},
-		doc: "Replicas that must be in sync for a write with acks=all to be taken; it is acknowledged once a majority has it on disk. The default is the majority of the topic's replicas; a lower value has no effect, and the majority is shown instead of it."},
-	{name: "preallocate", kind: kmsg.ConfigTypeBoolean, value: "false", doc: "Has no effect: segments grow in preallocated steps with the traffic."},
-	{name: "retention.bytes", kind: kmsg.ConfigTypeLong, value: "-1", low: -1, broker: []synonym{{key: "log.retention.bytes"}}, doc: "The size of a partition above which old segments are removed; -1: no limit."},
-	{name: "retention.ms", kind: kmsg.ConfigTypeLong, value: "604800000", low: -1, broker: []synonym{{key: "log.retention.ms"}, {key: "log.retention.minutes", times: 60_000}, {key: "log.retention.hours", times: 3_600_000}}, doc: "The age in milliseconds above which segments are removed; -1: no limit."},
-	{name: "segment.bytes", kind: kmsg.ConfigTypeInt, value: "1073741824", low: 1 << 20, broker: []synonym{{key: "log.segment.bytes"}}, doc: "The size at which a new segment file is begun."},
-	{name: "segment.index.bytes", kind: kmsg.ConfigTypeInt, value: "10485760", low: 4, doc: "Has no effect: indexes grow with their segment."},
-	{name: "segment.jitter.ms", kind: kmsg.ConfigTypeLong, value: "0", broker: []synonym{{key: "log.roll.jitter.ms"}}, doc: "The most milliseconds that are taken off segment.ms at random, so that partitions do not all roll at once."},
-	{name: "segment.ms", kind: kmsg.ConfigTypeLong, value: "604800000", low: 1, broker: []synonym{{key: "log.roll.ms"}, {key: "log.roll.hours", times: 3_600_000}}, doc: "The age in milliseconds at which a new segment file is begun."},
-	{name: "unclean.leader.election.enable", kind: kmsg.ConfigTypeBoolean, value: "false", oneOf: nil, doc: "Has no effect: a replica that misses acknowledged records is never elected."},
-}
+	{name: "min.cleanable.dirty.ratio", kind: typeDouble, value: "0.5", low: 0, high: 1, broker: []synonym{{key: "log.cleaner.min.cleanable.ratio"}}, doc: "The share of uncompacted data at which compaction starts."},
+	{name: "min.compaction.lag.ms", kind: typeLong, value: "0", broker: []synonym{{key: "log.cleaner.min.compaction.lag.ms"}}, doc: "The shortest time a record stays uncompacted, in milliseconds."},
+	{name: "min.insync.replicas", kind: typeInt, value: "1", low: 1, broker: []synonym{{key: "min.insync.replicas"}},
+		doc: "Replicas that must be in sync for a write with acks=all to be accepted; it is acknowledged once a majority has it. A value below the majority of the topic's replicas counts as the majority, one above their number as that number."},
+	{name: "preallocate", kind: typeBoolean, value: "false", broker: []synonym{{key: "log.preallocate"}}, doc: "Has no effect: segments grow in preallocated steps with the traffic."},
+	{name: "remote.log.copy.disable", kind: typeBoolean, value: "false", doc: noEffect + lacksTieredStorage + "."},
+	{name: "remote.log.delete.on.disable", kind: typeBoolean, value: "false", doc: noEffect + lacksTieredStorage + "."},
+	{name: "remote.storage.enable", kind: typeBoolean, value: "false", unsupported: lacksTieredStorage, doc: "Accepts only its default: " + lacksTieredStorage + "."},
+	{name: "retention.bytes", kind: typeLong, value: "-1", low: anyNumber, broker: []synonym{{key: "log.retention.bytes"}}, doc: "The size of a partition above which old segments are removed; negative: no limit."},
+	{name: "retention.ms", kind: typeLong, value: "604800000", low: -1, broker: []synonym{{key: "log.retention.ms"}, {key: "log.retention.minutes", times: 60_000}, {key: "log.retention.hours", times: 3_600_000}}, doc: "The age in milliseconds above which segments are removed; -1: no limit."},
+	{name: "segment.bytes", kind: typeInt, value: "1073741824", low: 1 << 20, broker: []synonym{{key: "log.segment.bytes"}}, doc: "The size at which a new segment file is begun."},
+	{name: "segment.index.bytes", kind: typeInt, value: "10485760", low: 4, broker: []synonym{{key: "log.index.size.max.bytes"}}, doc: "Has no effect: indexes grow with their segment."},
+	{name: "segment.jitter.ms", kind: typeLong, value: "0", broker: []synonym{{key: "log.roll.jitter.ms"}, {key: "log.roll.jitter.hours", times: 3_600_000}}, doc: "The most milliseconds that are taken off segment.ms at random, so that partitions do not all roll at once."},
+	{name: "segment.ms", kind: typeLong, value: "604800000", low: 1, broker: []synonym{{key: "log.roll.ms"}, {key: "log.roll.hours", times: 3_600_000}}, doc: "The age in milliseconds at which a new segment file is begun."},
+	{name: "unclean.leader.election.enable", kind: typeBoolean, value: "false", broker: []synonym{{key: "unclean.leader.election.enable"}}, doc: "Has no effect: a replica that misses acknowledged records is never elected."},
+})
 
-// maxBatchBytes is the largest max.message.bytes: a batch must fit a request and
-// a frame of the replication protocol.
+// maxBatchBytes caps max.message.bytes: a batch must fit a request and a frame
+// of the replication protocol.
 const maxBatchBytes = 60 << 20
 
 // checkTopicConfig checks one key of a topic's configuration.
@@ -82,6 +86,10 @@ type topicSettings struct {
 	minInSync     int
 	inflatedBytes int64
 }
+
+// minInSyncOf is the min.insync.replicas in force for a partition with that many replicas. Raft
+// commits nothing without a majority, and Kafka never asks for more replicas than there are.
+func minInSyncOf(set, replicas int) int { return min(max(set, replicas/2+1), replicas) }
 
 // policyOf is a topic's configuration as its logs need it. Nothing expires from an
 // internal topic: what it holds is in force until something newer replaces it.
@@ -139,7 +147,7 @@ func topicValue(name string, configs map[string]string, broker *brokerSettings) 
 	if key.check(value) != nil {
 		return key.value
 	}
-	return value
+	return key.canonical(value)
 }
 
 // codecNames maps the names of configurations to codecs.
@@ -171,7 +179,7 @@ func settingsOf(configs map[string]string, internal bool, broker *brokerSettings
 		s.stored, s.atRest = "producer", segment.CodecNone
 	}
 	s.limits = segment.Limits{
-		MaxBatchBytes:    int(number("max.message.bytes")),
+		MaxBatchBytes:    int(min(max(number("max.message.bytes"), 1), maxBatchBytes)), // 0 would be no limit
 		MaxInflatedBytes: s.inflatedBytes,
 		Before:           milliseconds(number("message.timestamp.before.max.ms")),
 		After:            milliseconds(number("message.timestamp.after.max.ms")),

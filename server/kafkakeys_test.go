@@ -1,0 +1,297 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// describedCount is how many keys of a table are described while none is set.
+func describedCount(keys []configKey) (n int) {
+	for i := range keys {
+		if !keys[i].hidden {
+			n++
+		}
+	}
+	return n
+}
+
+// described returns all keys of a resource by name.
+func (n *testNode) described(t *testing.T, kind kmsg.ConfigResourceType, name string) map[string]describedKey {
+	t.Helper()
+	req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: true, IncludeDocumentation: true,
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}}
+	got, keys := n.call(t, req).(*kmsg.DescribeConfigsResponse).Resources[0], map[string]describedKey{}
+	if got.ErrorCode != 0 {
+		t.Fatalf("describe %v %q: %s", kind, name, strOf(got.ErrorMessage))
+	}
+	for _, c := range got.Configs {
+		keys[c.Name] = c
+	}
+	return keys
+}
+
+// A tool that sends back all it has read succeeds, whichever way it sends it.
+func TestDescribedValuesAreAccepted(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.node.dataDir, n.node.listen = "/data", n.addr
+	n.topic(t, "t", 1, nil)
+	var pairs, edits []string
+	for name, c := range n.described(t, kmsg.ConfigResourceTypeTopic, "t") {
+		pairs, edits = append(pairs, name, *c.Value), append(edits, name+"="+*c.Value)
+	}
+	if got := n.call(t, createRequest("copy", 1, 1, pairs...)).(*kmsg.CreateTopicsResponse).Topics[0]; got.ErrorCode != 0 {
+		t.Errorf("create: %s", strOf(got.ErrorMessage))
+	}
+	if got, says := n.altered(t, editRequest("t", edits...)); got != "OK" {
+		t.Errorf("alter the topic: %s", says)
+	}
+	edits, settings := nil, map[string]string{}
+	for name, c := range n.described(t, kmsg.ConfigResourceTypeBroker, "1") {
+		if c.Value == nil {
+			continue
+		}
+		if settings[name] = *c.Value; !c.ReadOnly {
+			edits = append(edits, name+"="+*c.Value)
+		}
+	}
+	if got, says := n.altered(t, editRequest("1", edits...)); got != "OK" || len(edits) < 80 {
+		t.Errorf("alter %d keys of the broker: %s", len(edits), says)
+	}
+	if _, err := newBrokerSettings(settings); err != nil || len(settings) < 300 {
+		t.Errorf("start with %d keys: %v", len(settings), err)
+	}
+	if _, err := (Config{Settings: settings}).withSettings(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestValuesReadBackAsInKafka(t *testing.T) {
+	n := newTestNode(t, 1, map[string]string{"auto.create.topics.enable": " False ", "num.io.threads": "+016"})
+	n.topic(t, "t", 1, nil)
+	n.topic(t, offsetsTopic, 1, map[string]string{"cleanup.policy": "compact"})
+	w := dial(t, n.addr)
+	defer w.close()
+	if got := w.config(t, "1", "num.io.threads"); n.settings.autoCreate || !strings.HasPrefix(got, "16@static") {
+		t.Errorf("creation on demand is %v, num.io.threads %s", n.settings.autoCreate, got)
+	}
+	for _, row := range [][3]string{
+		{"t", "remote.storage.enable=FALSE", "false"},
+		{"t", "local.retention.ms=-2", "-2"},
+		{"t", "max.message.bytes=104857600", "104857600"},
+		{"t", "retention.bytes=-7", "-7"},
+		{"t", "segment.ms=\t007\x00", "7"},
+		{"t", "min.cleanable.dirty.ratio=1", "1.0"},
+		{"t", "min.cleanable.dirty.ratio=.250f", "0.25"},
+		{"t", "min.cleanable.dirty.ratio=0.0001", "1.0E-4"},
+		{"t", "min.cleanable.dirty.ratio=NaN", "NaN"},
+		{"t", "cleanup.policy=compact , delete,compact", "compact,delete"},
+		{"t", "leader.replication.throttled.replicas=0:1, ,0:1", "0:1,,0:1"},
+		{"t", "internal.segment.bytes=100", "100"},
+		{offsetsTopic, "max.message.bytes=5000000", "5000000"},
+		{"1", "log.cleaner.threads=2", "2"},
+		{"1", "log.cleaner.io.max.bytes.per.second=52428800", "5.24288E7"},
+		{"1", "log.cleaner.io.max.bytes.per.second=1e999", "Infinity"},
+		{"1", "log.retention.ms=-5", "-5"},
+		{"", "log.preallocate=True", "True"},
+	} {
+		w.mustEdit(t, row[0], row[1])
+		key, _, _ := strings.Cut(row[1], "=")
+		if got, _, _ := strings.Cut(w.config(t, row[0], key), "@"); got != row[2] {
+			t.Errorf("%q reads back as %q, want %q", row[1], got, row[2])
+		}
+	}
+	for key, want := range map[string]string{"retention.ms": "-1@broker", "preallocate": "true@cluster"} {
+		if got := w.config(t, "t", key); !strings.HasPrefix(got, want) {
+			t.Errorf("the topic's %s is %s, want %s", key, got, want)
+		}
+	}
+	created := n.call(t, createRequest("twice", 1, 1, "retention.ms", "1", "retention.ms", "2")).(*kmsg.CreateTopicsResponse)
+	if got := w.config(t, "twice", "retention.ms"); !strings.HasPrefix(got, "2@topic") {
+		t.Errorf("a key that is given twice is %q: %s", got, strOf(created.Topics[0].ErrorMessage))
+	}
+}
+
+func TestCapsAreInForce(t *testing.T) {
+	s, err := newBrokerSettings(map[string]string{"message.max.bytes": maxInt, "socket.request.max.bytes": maxInt,
+		"log.cleaner.io.max.bytes.per.second": "1.7976931348623157E308", "log.cleaner.dedupe.buffer.size": "-1", creationRateKey: "0",
+		"log.retention.hours": "-3", "default.replication.factor": "65537", "offsets.retention.minutes": maxInt, "log.roll.jitter.hours": "1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	policy := policyOf(&metadata.Topic{}, s)
+	got := fmt.Sprint(settingsOf(nil, false, s).limits.MaxBatchBytes, s.requestMaxBytes, s.cleaner().Rate, s.cleaner().MapBytes, s.creationRate,
+		policy.Retention.Age, policy.SegmentJitter, s.replication, time.Duration(s.number("offsets.retention.minutes"))*time.Minute)
+	if want := "62914560 1073741824 " + maxLong + " 1024 1 -1ns 1h0m0s 32767 876000h0m0s"; got != want {
+		t.Errorf("in force are\n%s, want\n%s", got, want)
+	}
+	n := newTestNode(t, 3, nil)
+	n.topic(t, "none", 1, map[string]string{"max.message.bytes": "0"})
+	if got := n.produceOne(t, produceRequest("none", 0, batchOf(1))); got.ErrorCode != kerr.MessageTooLarge.Code {
+		t.Errorf("max.message.bytes=0: code %d", got.ErrorCode)
+	}
+	n.topic(t, "laptop", 1, map[string]string{minInSyncKey: "2"})
+	n.topic(t, "all", 1, map[string]string{minInSyncKey: "5"}, 1, 2, 3)
+	for _, row := range []struct {
+		topic  string
+		inSync int32
+		want   int16
+	}{{"laptop", 1, 0}, {"all", 3, 0}, {"all", 2, kerr.NotEnoughReplicas.Code}} {
+		n.cluster.partition(row.topic, 0).inSync.Store(row.inSync)
+		if got := n.produceOne(t, produceRequest(row.topic, 0, batchOf(1))); got.ErrorCode != row.want {
+			t.Errorf("%+v: code %d, %s", row, got.ErrorCode, strOf(got.ErrorMessage))
+		}
+	}
+}
+
+// To ignore these would remove records that the operator wants kept.
+func TestCompactionCanBeTurnedOff(t *testing.T) {
+	compacted := map[string]string{"cleanup.policy": "compact"}
+	for setting, want := range map[[2]string]bool{{"log.cleaner.enable", "false"}: false, {"log.cleaner.threads", "0"}: false, {"log.cleaner.threads", "4"}: true} {
+		s, err := newBrokerSettings(map[string]string{setting[0]: setting[1]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := policyOf(&metadata.Topic{Configs: compacted}, s).Compaction != nil; got != want {
+			t.Errorf("%v: compaction is %v", setting, got)
+		}
+		if policyOf(&metadata.Topic{Configs: compacted, Internal: true}, s).Compaction == nil {
+			t.Errorf("%v: an internal topic is not compacted", setting)
+		}
+	}
+}
+
+func TestPromisesAreRejectedAndSecretsNotEchoed(t *testing.T) {
+	const secret = "hunter2"
+	names := []string{"listener.name.ssl.ssl.key.password", "listener.name.sasl_ssl.plain.sasl.jaas.config"}
+	for _, key := range rejectedBrokerKeys {
+		names = append(names, key.name)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipedNode(t, 1024, nil)
+		c, index := n.connect(), n.cluster.View().Index()
+		for _, name := range names {
+			_, err := newBrokerSettings(map[string]string{name: secret})
+			got := c.request(t, editRequest("1", name+"="+secret)).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
+			for _, says := range []string{fmt.Sprint(err), strOf(got.ErrorMessage)} {
+				if strings.Contains(says, secret) || !strings.Contains(says, name) || !strings.Contains(says, "Millrace ") {
+					t.Errorf("%s: %s", name, says)
+				}
+			}
+		}
+		if n.said(secret) > 0 || n.cluster.View().Index() != index {
+			t.Errorf("something was stored, or logged:\n%s", &n.lines)
+		}
+	})
+	if err := checkTopicConfig("remote.storage.enable", "true"); err == nil || !strings.Contains(err.Error(), "no tiered storage") {
+		t.Errorf("remote.storage.enable=true: %v", err)
+	}
+}
+
+func TestIneffectiveSettingsAreLoggedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipedNode(t, 1024, map[string]string{"num.io.threads": "16", "message.max.bytes": "104857600", "num.partitions": "3"})
+		n.connect().request(t, editRequest("1", "log.roll.ms=5"))
+		if n.said(`no effect" config=num.io.threads`) != 1 || n.said("in_force=62914560") != 1 || n.said("config=") != 2 {
+			t.Errorf("the log has:\n%s", &n.lines)
+		}
+	})
+}
+
+// Kafka's way to admit only some addresses works for a client that is among them.
+func TestOnlyListedAddressesConnect(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	for _, step := range [][2]string{
+		{"max.connections.per.ip=0", "INVALID_CONFIG"},
+		{"max.connections.per.ip=0 " + overridesKey + "=127.0.0.1:50", "OK"},
+		{overridesKey, "INVALID_CONFIG"},
+		{"max.connections.per.ip " + overridesKey, "OK"},
+	} {
+		if got, says := n.altered(t, editRequest("", strings.Fields(step[0])...)); got != step[1] {
+			t.Errorf("%s: %s (%s)", step[0], got, says)
+		}
+	}
+}
+
+func TestCordonDrains(t *testing.T) {
+	n := newTestNode(t, 2, nil)
+	n.node.dataDir = "/data"
+	for _, step := range [][4]string{
+		{"1", cordonedKey + "=/data/", "OK", "/data/ true"},
+		{"1", "log.roll.ms=5", "OK", "/data/ true"},
+		{"1", cordonedKey, "OK", " false"},
+		{"1", cordonedKey + "+=*", "OK", "* true"},
+		{"1", drainedKey, "OK", " false"},
+		{"1", drainedKey + "=True", "OK", " true"},
+		{"1", cordonedKey + "=", "OK", " true"}, // it takes back only its own mark
+		{"1", cordonedKey + "=/other", "INVALID_REQUEST", " true"},
+		{"", cordonedKey + "=*", "INVALID_REQUEST", " true"},
+	} {
+		got, says := n.altered(t, editRequest(step[0], step[1]))
+		state := fmt.Sprint(*n.described(t, kmsg.ConfigResourceTypeBroker, "1")[cordonedKey].Value, " ", n.cluster.View().Drained(1))
+		if got != step[2] || state != step[3] {
+			t.Errorf("%v: %s (%s), then %q", step, got, says, state)
+		}
+	}
+}
+
+func TestStartupKeys(t *testing.T) {
+	const both = "controller.listener.names=CONTROLLER listeners=PLAINTEXT://:9192,CONTROLLER://:9193 "
+	for _, row := range []struct {
+		config         Config
+		settings, want string
+	}{
+		{Config{NodeID: 1}, both + "node.id=7 log.dirs=/d broker.rack=a advertised.listeners=PLAINTEXT://h:1,CONTROLLER://h:2 process.roles=broker,controller",
+			"7 /d :9192 h:1 a"},
+		{Config{DataDir: "./millrace-data"}, "log.dir=/d broker.id=3", "3 /d"},
+		{Config{NodeID: 2, DataDir: "/d"}, "node.id=2 broker.id=-1 log.dirs=/d log.dir=/e", "2 /d"},
+		{Config{}, "listeners=in://:1,out://:2 inter.broker.listener.name=IN listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT", "0  :2"},
+		{Config{Join: []string{"a:1"}}, "process.roles=broker controller.quorum.voters=1@a:1,2@b:1", "0"},
+		{Config{NodeID: 2}, "node.id=3", "node.id is 3, but --node-id is 2"},
+		{Config{}, "node.id=0 broker.id=3", "broker.id is 3, but node.id is 0"},
+		{Config{DataDir: "/d"}, "log.dirs=/e", `but --data-dir is "/d"`},
+		{Config{}, "log.dirs=/d,/e", "2 folders"},
+		{Config{}, "listeners=SSL://:9093", "no TLS"},
+		{Config{}, both + "listener.security.protocol.map=CONTROLLER:SSL", "no TLS"},
+		{Config{}, "listeners=A://:1", "A is not in listener.security.protocol.map"},
+		{Config{}, "listeners=PLAINTEXT://:1,B://:2 listener.security.protocol.map=B:PLAINTEXT", "keep one"},
+		{Config{}, "listeners=localhost:9092", "want NAME://host:port"},
+		{Config{}, "controller.quorum.voters=1@a:1,2@b:1", "--join"},
+		{Config{}, "process.roles=broker", "--join"},
+		{Config{}, "process.roles=controller", "has no broker"},
+	} {
+		row.config.Settings = map[string]string{}
+		for _, pair := range strings.Fields(row.settings) {
+			key, value, _ := strings.Cut(pair, "=")
+			row.config.Settings[key] = value
+		}
+		c, err := row.config.withSettings()
+		got := strings.TrimSpace(fmt.Sprintln(c.NodeID, c.DataDir, c.KafkaAddr, c.Advertise, c.Rack))
+		if err == nil && got != row.want || err != nil && (!strings.Contains(err.Error(), row.want) || row.want == "0") {
+			t.Errorf("%s: %q, %v; want %s", row.settings, got, err, row.want)
+		}
+	}
+}
+
+func TestGroupsAndClientMetricsHaveNoKeys(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	for _, kind := range []kmsg.ConfigResourceType{kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeClientMetrics} {
+		if got := n.described(t, kind, "g"); len(got) > 0 {
+			t.Errorf("%v has %v", kind, got)
+		}
+		for edit, want := range map[string]string{"interval.ms": "OK", "interval.ms=500": "INVALID_CONFIG"} {
+			req := editRequest("g", edit)
+			req.Resources[0].ResourceType = kind
+			if got, says := n.altered(t, req); got != want {
+				t.Errorf("%v %s: %s (%s)", kind, edit, got, says)
+			}
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package server
+
+import "slices"
+
+// rejected says why keys accept no value but their default.
+func rejected(why string, keys []configKey) []configKey {
+	for i := range keys {
+		keys[i].unsupported, keys[i].doc = why, "Accepts only its default: "+why+"."
+	}
+	return keys
+}
+
+// rejectedBrokerKeys are the broker keys of Kafka 4.3 that turn on what Millrace does not do. An
+// operator who sets one relies on it, so the broker accepts only values that ask for nothing.
+var rejectedBrokerKeys = slices.Concat(
+	rejected(lacksSecurity, []configKey{
+		{name: "authorizer.class.name", kind: typeString},
+		{name: "delegation.token.secret.key", kind: typePassword},
+		{name: "principal.builder.class", kind: typeClass, value: "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", dynamic: true},
+		{name: "sasl.client.callback.handler.class", kind: typeClass},
+		{name: "sasl.enabled.mechanisms", kind: typeList, value: "GSSAPI", dynamic: true},
+		{name: "sasl.jaas.config", kind: typePassword, dynamic: true},
+		{name: "sasl.kerberos.kinit.cmd", kind: typeString, value: "/usr/bin/kinit", dynamic: true},
+		{name: "sasl.kerberos.principal.to.local.rules", kind: typeList, value: "DEFAULT", dynamic: true},
+		{name: "sasl.kerberos.service.name", kind: typeString, nullable: true, dynamic: true},
+		{name: "sasl.login.callback.handler.class", kind: typeClass},
+		{name: "sasl.login.class", kind: typeClass},
+		{name: "sasl.mechanism.controller.protocol", kind: typeString, value: "GSSAPI"},
+		{name: "sasl.mechanism.inter.broker.protocol", kind: typeString, value: "GSSAPI", dynamic: true},
+		{name: "sasl.oauthbearer.assertion.algorithm", kind: typeString, value: "RS256"},
+		{name: "sasl.oauthbearer.assertion.claim.aud", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.assertion.claim.iss", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.assertion.claim.sub", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.assertion.file", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.assertion.private.key.file", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.assertion.private.key.passphrase", kind: typePassword},
+		{name: "sasl.oauthbearer.assertion.template.file", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.client.credentials.client.id", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.client.credentials.client.secret", kind: typePassword},
+		{name: "sasl.oauthbearer.expected.audience", kind: typeList},
+		{name: "sasl.oauthbearer.expected.issuer", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.jwks.endpoint.url", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.jwt.retriever.class", kind: typeClass, value: "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever"},
+		{name: "sasl.oauthbearer.jwt.validator.class", kind: typeClass, value: "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"},
+		{name: "sasl.oauthbearer.scope", kind: typeString, nullable: true},
+		{name: "sasl.oauthbearer.scope.claim.name", kind: typeString, value: "scope"},
+		{name: "sasl.oauthbearer.sub.claim.name", kind: typeString, value: "sub"},
+		{name: "sasl.oauthbearer.token.endpoint.url", kind: typeString, nullable: true},
+		{name: "sasl.server.callback.handler.class", kind: typeClass},
+		{name: "security.inter.broker.protocol", kind: typeString, value: "PLAINTEXT"},
+		{name: "security.providers", kind: typeString, nullable: true},
+		{name: "ssl.cipher.suites", kind: typeList, dynamic: true},
+		{name: "ssl.client.auth", kind: typeString, value: "none", dynamic: true},
+		{name: "ssl.enabled.protocols", kind: typeList, value: "TLSv1.2,TLSv1.3", dynamic: true},
+		{name: "ssl.endpoint.identification.algorithm", kind: typeString, value: "https", dynamic: true},
+		{name: "ssl.engine.factory.class", kind: typeClass, dynamic: true},
+		{name: "ssl.key.password", kind: typePassword, dynamic: true},
+		{name: "ssl.keymanager.algorithm", kind: typeString, value: "SunX509", dynamic: true},
+		{name: "ssl.keystore.certificate.chain", kind: typePassword, dynamic: true},
+		{name: "ssl.keystore.key", kind: typePassword, dynamic: true},
+		{name: "ssl.keystore.location", kind: typeString, nullable: true, dynamic: true},
+		{name: "ssl.keystore.password", kind: typePassword, dynamic: true},
+		{name: "ssl.keystore.type", kind: typeString, value: "JKS", dynamic: true},
+		{name: "ssl.principal.mapping.rules", kind: typeString, value: "DEFAULT"},
+		{name: "ssl.protocol", kind: typeString, value: "TLSv1.3", dynamic: true},
+		{name: "ssl.provider", kind: typeString, nullable: true, dynamic: true},
+		{name: "ssl.secure.random.implementation", kind: typeString, nullable: true, dynamic: true},
+		{name: "ssl.trustmanager.algorithm", kind: typeString, value: "PKIX", dynamic: true},
+		{name: "ssl.truststore.certificates", kind: typePassword, dynamic: true},
+		{name: "ssl.truststore.location", kind: typeString, nullable: true, dynamic: true},
+		{name: "ssl.truststore.password", kind: typePassword, dynamic: true},
+		{name: "ssl.truststore.type", kind: typeString, value: "JKS", dynamic: true},
+	}),
+	rejected("Millrace loads no Java classes, so the policy, quota or provider would not be applied", []configKey{
+		{name: "alter.config.policy.class.name", kind: typeClass},
+		{name: "client.quota.callback.class", kind: typeClass},
+		{name: "config.providers", kind: typeList, dynamic: true},
+		{name: "create.topic.policy.class.name", kind: typeClass},
+	}),
+	rejected("Millrace loads no Java classes; it serves its metrics at /metrics", []configKey{
+		{name: "kafka.metrics.reporters", kind: typeList},
+		{name: "metric.reporters", kind: typeList, value: "org.apache.kafka.common.metrics.JmxReporter", dynamic: true},
+	}),
+	rejected(lacksTieredStorage, []configKey{
+		{name: "remote.log.storage.system.enable", kind: typeBoolean, value: "false"},
+	}),
+	rejected(lacksTransactions, []configKey{
+		{name: "transaction.two.phase.commit.enable", kind: typeBoolean, value: "false"},
+	}),
+)
