@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,7 +90,9 @@ func (a *Admin) Create(ctx context.Context, spec TopicSpec) error {
 	if a.client.isClosed() {
 		return fmt.Errorf("create topic: %w", ErrClosed)
 	}
-	partitions, replicas := int32(spec.Partitions), int16(spec.Replicas)
+	// A number that the request cannot hold must not wrap around to one that the broker accepts.
+	partitions := int32(min(max(spec.Partitions, math.MinInt32), math.MaxInt32))
+	replicas := int16(min(max(spec.Replicas, math.MinInt16), math.MaxInt16))
 	if spec.Partitions == 0 {
 		partitions = -1
 	}
@@ -255,6 +258,8 @@ func (a *Admin) Delete(ctx context.Context, names ...string) error {
 	for _, deleted := range answer.Sorted() {
 		if deleted.Err != nil {
 			faults = append(faults, fmt.Errorf("delete topic: %w", withMessage(deleted.Err, deleted.ErrMessage, deleted.Topic)))
+		} else {
+			a.client.sender.forget(deleted.Topic)
 		}
 	}
 	return errors.Join(faults...)

@@ -107,6 +107,9 @@ func TestProduceToAnUnknownTopic(t *testing.T) {
 	if !errors.Is(err, client.ErrUnknownTopic) {
 		t.Fatalf("error is %v", err)
 	}
+	if client.Retryable(err) || err.Error() != `produce: topic "nowhere" does not exist (UNKNOWN_TOPIC_OR_PARTITION)` {
+		t.Errorf("retryable is %v for: %v", client.Retryable(err), err)
+	}
 	var failed *client.ProduceError
 	if !errors.As(err, &failed) || len(failed.Failed) != 1 || failed.Sent != 1 {
 		t.Errorf("error is %#v", err)

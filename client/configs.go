@@ -251,5 +251,8 @@ func (a *Admin) grow(ctx context.Context, topic string, partitions int, validate
 	case answer.Err != nil:
 		return fmt.Errorf("add partitions: %w", withMessage(answer.Err, answer.ErrMessage, topic))
 	}
+	if !validate {
+		a.client.kgo.ForceMetadataRefresh() // so that this client produces to the new partitions
+	}
 	return nil
 }

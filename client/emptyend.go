@@ -46,7 +46,7 @@ func (s *Subscription) watchEmptyEnds(ctx context.Context) {
 				continue
 			}
 			if last := s.emptyEnd(ctx, tp, at); last != nil {
-				s.Finish(last)
+				s.mark(last)
 				s.horizon.advance(last)
 			}
 		}
@@ -79,4 +79,29 @@ func (s *Subscription) emptyEnd(ctx context.Context, tp topicPartition, from int
 		from = next
 	}
 	return &Record{Topic: tp.topic, Partition: tp.partition, LeaderEpoch: batch.PartitionLeaderEpoch, Offset: end - 1}
+}
+
+// watchDeletedEnds finishes the partitions in which retention has deleted everything before the
+// horizon. No record would come to tell the loop that it has passed the end.
+func (s *Subscription) watchDeletedEnds(ctx context.Context, every time.Duration) {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if s.Buffered() > 0 || s.kgo.BufferedFetchRecords() > 0 {
+			continue
+		}
+		// What cannot be asked now is asked at the next tick.
+		starts, _ := kadm.NewClient(s.kgo).ListStartOffsets(ctx, s.config.topics...)
+		starts.Each(func(start kadm.ListedOffset) {
+			tp := topicPartition{start.Topic, start.Partition}
+			if _, reading := s.horizon.position(tp); reading && start.Err == nil && start.Offset >= s.horizon.ends[tp] {
+				s.horizon.advance(&Record{Topic: tp.topic, Partition: tp.partition, Offset: s.horizon.ends[tp] - 1})
+			}
+		})
+	}
 }

@@ -18,6 +18,9 @@ func (s *Subscription) NarrowTo(partition int32, every time.Duration) {
 	s.kgo.RemoveConsumePartitions(gone)
 }
 
+// LookEvery sets how often a loop looks for added partitions and deleted records.
+func (s *Subscription) LookEvery(d time.Duration) { s.growthInterval = d }
+
 // CloseWithin sets what bounds the last flush of Close.
 func (c *Client) CloseWithin(d time.Duration) { c.closeTimeout = d }
 

@@ -1,10 +1,13 @@
 package client
 
 import (
+	"maps"
 	"math"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestOptionsAreChecked(t *testing.T) {
@@ -147,5 +150,23 @@ func TestResolveIsBounded(t *testing.T) {
 		if err != nil || got[tp] != test.want {
 			t.Errorf("%+v is %v, %v; want %d", test.position, got, err, test.want)
 		}
+	}
+}
+
+// TestGroupStart: where a member with From(End()) starts in each kind of partition.
+func TestGroupStart(t *testing.T) {
+	const committed, ended, leaderless, added = 0, 1, 2, 3
+	start := groupStart{time: time.UnixMilli(1000), ends: map[topicPartition]int64{{"t", committed}: 9, {"t", ended}: 7, {"t", leaderless}: latestOffset}}
+	o := kgo.NewOffset()
+	assigned := map[int32]kgo.Offset{committed: o.At(4), ended: o.AtEnd(), leaderless: o.AtEnd(), added: o.AtEnd()}
+	commits := map[int32]int64{}
+	for _, r := range start.apply(map[string]map[int32]kgo.Offset{"t": assigned}) {
+		commits[r.Partition] = r.Offset + 1
+	}
+	if want := (map[int32]kgo.Offset{committed: o.At(4), ended: o.At(7), leaderless: o.AfterMilli(1000), added: o.AtStart()}); !maps.Equal(assigned, want) {
+		t.Errorf("it starts at %v, want %v", assigned, want)
+	}
+	if want := (map[int32]int64{ended: 7, added: 0}); !maps.Equal(commits, want) {
+		t.Errorf("it commits %v, want %v", commits, want)
 	}
 }

@@ -83,8 +83,10 @@ func (o *outgoing) report(ctx context.Context, r *Record, defaultTopic bool) {
 	sent.Key, sent.Value, sent.Headers = nil, nil, nil
 }
 
-// wasProduced reports whether the record's position is the result of producing it.
-func wasProduced(r *Record) bool { return r.LeaderEpoch == -1 && !r.Timestamp.IsZero() }
+// wasProduced reports whether the record bears the marks that report leaves on it.
+func wasProduced(r *Record) bool {
+	return r.LeaderEpoch == -1 && r.Context != nil && !r.Timestamp.IsZero()
+}
 
 // copyBuffers moves key, value and headers, which have n bytes, to one new allocation. Null stays
 // null and empty stays empty.

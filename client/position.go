@@ -47,6 +47,24 @@ func AfterStart(n int64) Position { return Position{delta: n} }
 // BeforeEnd is n records before the end: the last n of each partition.
 func BeforeEnd(n int64) Position { return Position{origin: atEnd, delta: -n} }
 
+// clockSkew is how far a time may lie in the future and still be taken for the present.
+const clockSkew = time.Second
+
+// mistake describes why the position is probably not what the program meant, or is empty.
+func (p Position) mistake() string {
+	switch {
+	case p.origin == atOffset && p.delta < 0:
+		return "At with a negative offset is the start; use Start, End or BeforeEnd"
+	case p.origin == atStart && p.delta < 0:
+		return "AfterStart with a negative number is the start"
+	case p.origin == atEnd && p.delta > 0:
+		return "BeforeEnd with a negative number is the end; the last n records are BeforeEnd(n)"
+	case p.origin == atTime && p.delta > time.Now().Add(clockSkew).UnixMilli():
+		return "a Time in the future is not waited for: it is the present end, unless a record has such a timestamp"
+	}
+	return ""
+}
+
 // topicPartition names a partition.
 type topicPartition struct {
 	topic     string
@@ -96,7 +114,8 @@ func resolve(ctx context.Context, adm *kadm.Client, p Position, within map[topic
 	if p.origin == atTime {
 		var err error
 		times, err = retry(ctx, func(ctx context.Context) (map[topicPartition]int64, error) {
-			return of.listed(adm.ListOffsetsAfterMilli(fresh(ctx), p.delta, of.topics...))
+			// In the protocol a negative time names the start, the end or the newest record.
+			return of.listed(adm.ListOffsetsAfterMilli(fresh(ctx), max(p.delta, 0), of.topics...))
 		})
 		if err != nil {
 			return nil, err
@@ -182,6 +201,9 @@ func listedPartition(l kadm.ListedOffset) int32 {
 func (c *Client) Offsets(ctx context.Context, topic string, p Position, partitions ...int32) (map[int32]int64, error) {
 	if c.isClosed() {
 		return nil, fmt.Errorf("list offsets: %w", ErrClosed)
+	}
+	if mistake := p.mistake(); mistake != "" {
+		c.warner.warnRarely("Offsets: "+mistake, "topic", topic)
 	}
 	adm, of := kadm.NewClient(c.kgo), selection{[]string{topic}, partitions}
 	within, err := listBounds(ctx, adm, of)

@@ -137,14 +137,14 @@ func (c *Client) prepare(ctx context.Context, r *Record) *outgoing {
 		o.sent.Partition = -1 // until one is chosen
 		// A record that was read or produced has a partition without asking for it.
 		if given.Partition > 0 && given.Offset == 0 && given.LeaderEpoch == 0 && given.ProducerID == 0 {
-			c.warner.warnAboutTopic("Record.Partition is ignored: the key chooses the partition; to choose it yourself, open the client "+
-				"with WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))", o.sent.Topic, "partition", given.Partition)
+			c.warner.warnRarely("Record.Partition is ignored: the key chooses the partition; to choose it yourself, open the client "+
+				"with WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))", "topic", o.sent.Topic, "partition", given.Partition)
 		}
 	}
 	// franz-go converts by way of nanoseconds.
 	if seconds := o.sent.Timestamp.Unix(); seconds > math.MaxInt64/int64(time.Second) || seconds < math.MinInt64/int64(time.Second) {
-		c.warner.warnAboutTopic("Record.Timestamp is not between the years 1678 and 2262, so another one is sent; "+
-			"were milliseconds taken for seconds?", o.sent.Topic, "year", o.sent.Timestamp.Year())
+		c.warner.warnRarely("Record.Timestamp is not between the years 1678 and 2262, so another one is sent; "+
+			"were milliseconds taken for seconds?", "topic", o.sent.Topic, "year", o.sent.Timestamp.Year())
 	}
 	return o
 }
@@ -268,7 +268,7 @@ func (c *Client) notify(done func(*Record, error), r *Record, topic string, err 
 	if done != nil {
 		done(r, err)
 	} else if err != nil {
-		c.warner.warnAboutTopic("a record was not acknowledged, and ProduceAsync has no callback to report that to", topic, "err", err)
+		c.warner.warnRarely("a record was not acknowledged, and ProduceAsync has no callback to report that to", "topic", topic, "err", err)
 	}
 }
 

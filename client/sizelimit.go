@@ -115,6 +115,27 @@ func (s *sender) invalidateAll() {
 	}
 }
 
+// forget lets the client produce to a new topic with the name of a deleted one. franz-go would keep
+// asking for the id of the deleted topic.
+func (s *sender) forget(topic string) {
+	s.mu.Lock()
+	t := s.topics[topic]
+	s.mu.Unlock()
+	if t == nil {
+		return
+	}
+	s.main.PurgeTopicsFromProducing(topic)
+	s.largeMu.Lock()
+	large := s.large
+	s.largeMu.Unlock()
+	if large != nil {
+		large.PurgeTopicsFromProducing(topic)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.stale, t.fixed, t.acknowledged = true, false, false
+}
+
 // changesLimit reports whether a failure suggests that the known limit is not the topic's.
 func changesLimit(err error) bool {
 	return errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)

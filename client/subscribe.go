@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -12,118 +10,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// SubscribeOption says what a subscription reads, and how.
-type SubscribeOption interface{ applySubscribe(*subscribeConfig) }
-
-type subscribeFunc func(*subscribeConfig)
-
-func (f subscribeFunc) applySubscribe(c *subscribeConfig) { f(c) }
-
-type subscribeConfig struct {
-	topics      []string
-	partitions  []int32
-	group       string
-	from        Position
-	until       *Position
-	commitEvery time.Duration // 0: only by Commit
-	committed   bool
-	extra       []kgo.Opt
-}
-
-// manualInterval never comes. Committing only by hand uses the same marks as
-// committing by time does, so that both take the same path.
-const manualInterval = time.Duration(math.MaxInt64)
-
-// Topics names what is read; at least one is needed, and each must exist.
-func Topics(names ...string) SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.topics = append(c.topics, names...) })
-}
-
-// Partitions limits the subscription to these partitions of every topic; default
-// all, also those added later. It cannot be used in a group.
-func Partitions(partitions ...int32) SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.partitions = append(c.partitions, partitions...) })
-}
-
-// Group makes the subscription a member of a consumer group: the partitions are
-// shared among its members, and finished positions are committed. Kafka
-// property: group.id.
-func Group(name string) SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.group = name })
-}
-
-// From sets where to begin; default [Start]. It is resolved when Subscribe is
-// called, so with [End] every record produced after Subscribe has returned is
-// read. In a group it counts for partitions without a committed position only,
-// and must be Start or End. Kafka property: auto.offset.reset.
-func From(p Position) SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.from = p })
-}
-
-// Until makes the loop end by itself at this position, resolved when Subscribe
-// is called; default never. With [End] it ends once it has read what was there.
-// In a group each member ends when the partitions it has are read up to there; one
-// that has none ends when the group has committed everything up to there, so not
-// before the others commit.
-func Until(p Position) SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.until = &p })
-}
-
-// CommitEvery sets how often finished positions are committed; default 5 s.
-// Shorter means fewer redeliveries after a crash. Kafka property:
-// auto.commit.interval.ms.
-func CommitEvery(d time.Duration) SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.commitEvery = d })
-}
-
-// CommitManually turns off every commit but those of [Subscription.Commit].
-func CommitManually() SubscribeOption { return CommitEvery(0) }
-
-// ReadUncommitted also gives records of transactions that are not ended or were
-// aborted; default is committed ones only. Kafka property: isolation.level.
-func ReadUncommitted() SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.committed = false })
-}
-
-// SubscribeKgo passes options to the franz-go client of the subscription, over
-// those of this package.
-func SubscribeKgo(options ...kgo.Opt) SubscribeOption {
-	return subscribeFunc(func(c *subscribeConfig) { c.extra = append(c.extra, options...) })
-}
-
-func (c *subscribeConfig) validate() error {
-	var faults []error
-	if len(c.topics) == 0 {
-		faults = append(faults, errors.New("no topic: use Topics"))
-	}
-	if c.group != "" && len(c.partitions) > 0 {
-		faults = append(faults, errors.New("Partitions cannot be used with Group: the group assigns them"))
-	}
-	if c.group != "" && c.from != Start() && c.from != End() {
-		faults = append(faults, errors.New("in a group, From must be Start or End"))
-	}
-	if c.commitEvery < 0 || c.commitEvery > 0 && c.commitEvery < 100*time.Millisecond {
-		faults = append(faults, errors.New("CommitEvery is less than 100ms"))
-	}
-	if len(faults) == 0 {
-		return nil
-	}
-	return fmt.Errorf("subscribe: %w", errors.Join(faults...))
-}
-
 // Subscribe begins to read topics. A topic or partition that does not exist is an
 // error that matches [ErrUnknownTopic]. The subscription has connections of its
 // own; close it when its loop is done, at the latest the client's Close does.
 func (c *Client) Subscribe(ctx context.Context, options ...SubscribeOption) (*Subscription, error) {
 	cfg := subscribeConfig{commitEvery: 5 * time.Second, committed: true}
 	for _, o := range options {
-		o.applySubscribe(&cfg)
+		if o != nil {
+			o.applySubscribe(&cfg)
+		}
 	}
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	if c.isClosed() {
 		return nil, ErrClosed
+	}
+	for _, mistake := range cfg.mistakes() {
+		c.warner.warn(mistake, "topics", cfg.topics, "group", cfg.group)
 	}
 	s := newSubscription(c, cfg)
 	opts := append(c.config.base(), kgo.WithContext(s.life))
@@ -138,6 +42,7 @@ func (c *Client) Subscribe(ctx context.Context, options ...SubscribeOption) (*Su
 	if s.kgo, err = kgo.NewClient(opts...); err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
+	close(s.opened)
 	if !c.register(s) {
 		s.kgo.Close()
 		return nil, ErrClosed
@@ -150,7 +55,14 @@ func (c *Client) Subscribe(ctx context.Context, options ...SubscribeOption) (*Su
 func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription) ([]kgo.Opt, error) {
 	adm, of := kadm.NewClient(c.kgo), selection{cfg.topics, cfg.partitions}
 	if cfg.group != "" && cfg.until == nil { // a partition without a leader keeps no member away
-		return cfg.groupOptions(s, nil), exist(ctx, adm, cfg.topics)
+		topics, err := describeTopics(ctx, adm, cfg.topics)
+		if err != nil {
+			return nil, err
+		}
+		if cfg.from == End() {
+			s.startAt(ctx, adm, listGroupStart(ctx, adm, topics))
+		}
+		return cfg.groupOptions(s, nil), nil
 	}
 	within, err := listBounds(ctx, adm, of)
 	if err != nil {
@@ -177,6 +89,9 @@ func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription
 		opts = append(opts, kgo.WithHooks(&s.emptied))
 	}
 	if cfg.group != "" {
+		if cfg.from == End() {
+			s.startAt(ctx, adm, &groupStart{ends: s.horizon.begins})
+		}
 		return append(opts, cfg.groupOptions(s, within)...), nil
 	}
 	from, err := resolve(ctx, adm, cfg.from, within, of)
@@ -187,14 +102,35 @@ func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription
 		s.owned[tp] = struct{}{}
 	}
 	if s.horizon != nil {
+		if backwards(from, s.horizon.ends) {
+			c.warner.warn("From lies after Until, so nothing is read", "topics", cfg.topics)
+		}
 		s.horizon.assign(from)
 	}
 	return append(opts, kgo.ConsumePartitions(kgoOffsets(from))), nil
 }
 
-// exist fails if one of the topics is not there.
-func exist(ctx context.Context, adm *kadm.Client, topics []string) error {
-	_, err := retry(ctx, func(ctx context.Context) (kadm.TopicDetails, error) {
+// backwards reports whether no partition has anything to read, and one begins after its end.
+func backwards(from, until map[topicPartition]int64) (after bool) {
+	for tp, begin := range from {
+		if begin < until[tp] {
+			return false
+		}
+		after = after || begin > until[tp]
+	}
+	return after
+}
+
+// startAt sets where a member with From(End()) starts.
+func (s *Subscription) startAt(ctx context.Context, adm *kadm.Client, start *groupStart) {
+	if s.start = start; s.config.commitEvery > 0 {
+		start.commit(ctx, adm, s.config.group)
+	}
+}
+
+// describeTopics fails if one of the topics is not there.
+func describeTopics(ctx context.Context, adm *kadm.Client, topics []string) (kadm.TopicDetails, error) {
+	return retry(ctx, func(ctx context.Context) (kadm.TopicDetails, error) {
 		details, err := adm.ListTopics(fresh(ctx), topics...)
 		if err != nil {
 			return nil, convert(err, "", -1)
@@ -206,7 +142,6 @@ func exist(ctx context.Context, adm *kadm.Client, topics []string) error {
 		}
 		return details, nil
 	})
-	return err
 }
 
 // selected leaves what the options ask for; what does not exist is an error.
@@ -244,34 +179,42 @@ func (c *subscribeConfig) groupOptions(s *Subscription, within map[topicPartitio
 		kgo.ConsumerGroup(c.group),
 		kgo.ConsumeTopics(c.topics...),
 		kgo.ConsumeResetOffset(reset),
+		kgo.MetadataMaxAge(growthInterval), // the group's leader finds added partitions there
 		kgo.BlockRebalanceOnPoll(),
 		kgo.AutoCommitMarks(),
 		kgo.AutoCommitInterval(interval),
 		kgo.AutoCommitCallback(func(_ *kgo.Client, asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
-			s.noteCommit(commitError(asked, answer, err))
+			s.autoCommitted(commitError(asked, answer, err))
 		}),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) { s.assigned(added) }),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, gone map[string][]int32) { s.revoked(ctx, gone) }),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, gone map[string][]int32) { s.lost(gone) }),
 	}
-	if s.horizon != nil {
-		opts = append(opts, kgo.AdjustFetchOffsetsFn(func(_ context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	return append(opts, kgo.AdjustFetchOffsetsFn(func(ctx context.Context, assigned map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+		if s.start != nil {
+			if starts := s.start.apply(assigned); len(starts) > 0 && c.commitEvery > 0 {
+				<-s.opened
+				limited, cancel := context.WithTimeout(ctx, coordinatorWait)
+				defer cancel()
+				s.autoCommitted(Typed(s.kgo.CommitRecords(limited, starts...)))
+			}
+		}
+		if s.horizon != nil {
 			s.horizon.assign(startingAt(assigned, within, c.from))
-			return assigned, nil
-		}))
-	}
-	return opts
+		}
+		return assigned, nil
+	}))
 }
 
 // startingAt tells where a member begins in the partitions it was given: at the
-// committed position, or where From says.
+// committed offset, or where From says if there is none or retention has passed it.
 func startingAt(assigned map[string]map[int32]kgo.Offset, within map[topicPartition]bounds, from Position) map[topicPartition]int64 {
 	at := map[topicPartition]int64{}
 	for topic, partitions := range assigned {
 		for partition, offset := range partitions {
 			tp := topicPartition{topic, partition}
 			position := offset.EpochOffset().Offset
-			if position < 0 {
+			if position < within[tp].start {
 				position = within[tp].start
 				if from == End() {
 					position = within[tp].end

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // pollRecords bounds how many records the loop holds. They stay valid over a
@@ -21,7 +20,7 @@ import (
 const pollRecords = 1000
 
 // growthInterval is the pause between two looks for new partitions.
-const growthInterval = 30 * time.Second
+const growthInterval = 5 * time.Second
 
 // groupInterval is the pause between two looks of a member without partitions at
 // what the others have committed.
@@ -36,6 +35,9 @@ type Subscription struct {
 	config  subscribeConfig
 	horizon *horizon // nil: the loop has no end of its own
 	emptied emptyBatches
+	start   *groupStart // nil unless it is a member with From(End())
+	// current is the position of the record that the loop's body has. Only the loop uses it.
+	current Record
 
 	growthInterval time.Duration
 	closeTimeout   time.Duration
@@ -45,6 +47,7 @@ type Subscription struct {
 	// changes hands in the middle of a turn, and what the turn finished is in
 	// the commit that the callback makes.
 	turn    chan struct{}
+	opened  chan struct{}   // closed when kgo is set, which may be after its first callback
 	closing chan struct{}   // closed by Close: callbacks no longer wait for the loop
 	life    context.Context // of all requests; ended by Close, at the latest when its time is over
 	end     context.CancelFunc
@@ -55,8 +58,11 @@ type Subscription struct {
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read
 	pending   []*Record                   // taken from a poll, not yet handed to the loop
+	delivered deliveries                  // empty without a group
 	commitErr error                       // of the last commit; nil when it succeeded
 	closeErr  error                       // valid once ended is closed
+
+	leftUncommitted bool // finished records were not committed; valid once ended is closed
 }
 
 func newSubscription(c *Client, cfg subscribeConfig) *Subscription {
@@ -67,6 +73,7 @@ func newSubscription(c *Client, cfg subscribeConfig) *Subscription {
 		growthInterval: growthInterval,
 		closeTimeout:   closeTimeout,
 		turn:           make(chan struct{}, 1),
+		opened:         make(chan struct{}),
 		closing:        make(chan struct{}),
 		ended:          make(chan struct{}),
 		owned:          map[topicPartition]struct{}{},
@@ -81,13 +88,16 @@ func newSubscription(c *Client, cfg subscribeConfig) *Subscription {
 // it finished is committed (in a group, unless [CommitManually]) and the
 // subscription is closed; [Subscription.Close] then gives the error of that
 // commit.
+//
+// Each record belongs to the program, which may keep, change or produce it: the subscription goes
+// by where the record was read.
 func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
 		if !s.ranged.CompareAndSwap(false, true) {
 			yield(nil, errors.New("a subscription can be ranged over once"))
 			return
 		}
-		defer s.Close()
+		defer s.closeAfterLoop()
 		polling, cancel := context.WithCancel(ctx)
 		var waker sync.WaitGroup
 		defer waker.Wait()
@@ -95,6 +105,7 @@ func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 		if s.horizon != nil {
 			waker.Go(func() { cancelWhenDone(polling, cancel, s.horizon.done) })
 			waker.Go(func() { s.watchEmptyEnds(polling) })
+			waker.Go(func() { s.watchDeletedEnds(polling, s.growthInterval) })
 			if s.config.group != "" {
 				waker.Go(func() { s.watchGroup(polling) })
 			}
@@ -110,6 +121,23 @@ func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 				return
 			}
 		}
+	}
+}
+
+// closeAfterLoop closes the subscription. The program need not call Close again to hear of a
+// failed commit, so that is logged.
+func (s *Subscription) closeAfterLoop() {
+	if closed := s.isClosing(); s.Close() != nil && !closed && s.leftUncommitted && s.config.commitEvery > 0 {
+		s.warnUncommitted(s.Close())
+	}
+}
+
+func (s *Subscription) isClosing() bool {
+	select {
+	case <-s.closing:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -193,6 +221,9 @@ func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, e
 	fetches := s.kgo.PollRecords(polling, pollRecords)
 	s.mu.Lock()
 	s.pending = fetches.Records()
+	if s.config.group != "" {
+		s.delivered.add(s.pending)
+	}
 	s.mu.Unlock()
 	s.kgo.AllowRebalance()
 
@@ -235,7 +266,11 @@ func (s *Subscription) hand(ctx context.Context, yield func(*Record, error) bool
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
 	case <-s.closing:
-		yield(nil, ErrClosed)
+	}
+	if s.isClosing() {
+		if !s.finished() {
+			yield(nil, ErrClosed)
+		}
 		return false, false
 	}
 	s.mu.Lock()
@@ -250,17 +285,18 @@ func (s *Subscription) hand(ctx context.Context, yield func(*Record, error) bool
 
 	if s.horizon != nil && s.horizon.beyond(record) {
 		if last, gone := s.horizon.skipped(record); gone {
-			s.Finish(last)
+			s.mark(last)
 			s.horizon.advance(last)
 		}
 		return true, true
 	}
+	s.current = positionOf(record).record() // the body may change the record
 	if !record.Attrs.IsControl() && !yield(record, nil) {
 		return false, false
 	}
-	s.Finish(record)
+	s.mark(&s.current)
 	if s.horizon != nil {
-		s.horizon.advance(record)
+		s.horizon.advance(&s.current)
 	}
 	return true, true
 }
@@ -276,62 +312,6 @@ func (s *Subscription) finished() bool {
 	default:
 		return false
 	}
-}
-
-// Finish marks a record, and all before it in its partition, as finished: the
-// next commit includes it. The loop does it by itself when a turn ends; call it
-// before leaving a loop by break if the record was dealt with. Without a group
-// it does nothing, nor for a partition that belongs to another member by now:
-// its position must not be set back.
-func (s *Subscription) Finish(record *Record) {
-	if s.owns(record) {
-		s.kgo.MarkCommitRecords(record)
-	}
-}
-
-func (s *Subscription) owns(r *Record) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, ok := s.owned[topicPartition{r.Topic, r.Partition}]
-	return ok
-}
-
-// Commit commits the given records (and with each all before it in its
-// partition), or everything finished if there are none, and waits for the
-// answer. An error that matches [ErrLostPartitions] means that another member
-// reads the partition now and will read the records again.
-func (s *Subscription) Commit(ctx context.Context, records ...*Record) error {
-	if s.config.group == "" {
-		return errors.New("commit: the subscription is not in a group")
-	}
-	for _, r := range records {
-		if !s.owns(r) {
-			return fmt.Errorf("commit: topic %q partition %d: %w", r.Topic, r.Partition, ErrLostPartitions)
-		}
-	}
-	err := s.commit(ctx, records...)
-	if err != nil {
-		return fmt.Errorf("commit: %w", err)
-	}
-	return nil
-}
-
-func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
-	var err error
-	if len(records) > 0 {
-		err = s.kgo.CommitRecords(ctx, records...)
-	} else {
-		err = s.kgo.CommitMarkedOffsets(ctx)
-	}
-	err = convert(err, "", -1)
-	s.noteCommit(err)
-	return err
-}
-
-func (s *Subscription) noteCommit(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.commitErr = err
 }
 
 // Assigned are the partitions that the member has now, by topic, sorted; without
@@ -373,6 +353,7 @@ func (s *Subscription) Close() error {
 		if s.config.group != "" && s.config.commitEvery > 0 {
 			s.commit(ctx)
 		}
+		uncommitted := len(s.kgo.MarkedOffsets()) > 0
 		// Both calls wait for the leave, which ends with the life; a wait that was
 		// given up would leave the goroutine of franz-go behind that does it.
 		leaveErr := s.kgo.LeaveGroupContext(context.WithoutCancel(ctx))
@@ -383,6 +364,8 @@ func (s *Subscription) Close() error {
 		s.client.forget(s)
 		s.mu.Lock()
 		s.closeErr = s.commitErr
+		// Leaving the group tries the automatic commit once more.
+		s.leftUncommitted = s.config.commitEvery == 0 && uncommitted || s.config.commitEvery > 0 && s.commitErr != nil
 		if s.closeErr == nil && leaveErr != nil && !errors.Is(leaveErr, kerr.UnknownMemberID) {
 			s.closeErr = fmt.Errorf("leave group: %w", convert(leaveErr, "", -1))
 		}
@@ -417,7 +400,10 @@ func (s *Subscription) revoked(ctx context.Context, gone map[string][]int32) {
 	case <-s.closing:
 	}
 	if s.config.commitEvery > 0 {
-		s.commit(ctx)
+		<-s.opened
+		if err := s.commit(ctx); err != nil && len(gone) > 0 && !s.isClosing() {
+			s.warnUncommitted(err)
+		}
 	}
 	s.drop(gone)
 }
@@ -428,6 +414,9 @@ func (s *Subscription) lost(gone map[string][]int32) {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
 	case <-s.closing:
+	}
+	if len(gone) > 0 && !s.isClosing() {
+		s.client.warner.warnRarely("the member was removed from its group; records since the last commit will be read again", "group", s.config.group)
 	}
 	s.drop(gone)
 }
@@ -448,26 +437,6 @@ func (s *Subscription) drop(gone map[string][]int32) {
 	if s.horizon != nil {
 		s.horizon.revoke(gone)
 	}
-}
-
-// commitError is the first error in an answer to a commit.
-func commitError(asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) error {
-	if err != nil || answer == nil {
-		return convert(err, "", -1)
-	}
-	for _, topic := range answer.Topics {
-		for _, t := range asked.Topics {
-			if topic.Topic == "" && t.TopicID == topic.TopicID { // newer answers have no names
-				topic.Topic = t.Topic
-			}
-		}
-		for _, p := range topic.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return convert(err, topic.Topic, p.Partition)
-			}
-		}
-	}
-	return nil
 }
 
 func unknownPartition(topic string, partition int32) error {

@@ -28,10 +28,10 @@ func (w *warner) warn(message string, pairs ...any) {
 	logger.Warn("millrace: "+message, pairs...)
 }
 
-// warnAboutTopic is warn for what may happen to every record: it logs the message at most once
-// per topic and warningInterval.
-func (w *warner) warnAboutTopic(message, topic string, pairs ...any) {
-	key, now := warningKey{message, topic}, time.Now()
+// warnRarely is warn for what may happen again and again. It logs the message at most once per
+// warningInterval for each subject, which is of a kind such as "topic".
+func (w *warner) warnRarely(message, kind, subject string, pairs ...any) {
+	key, now := warningKey{message, subject}, time.Now()
 	w.mu.Lock()
 	last, warned := w.last[key]
 	if warned && now.Sub(last) < warningInterval {
@@ -43,5 +43,5 @@ func (w *warner) warnAboutTopic(message, topic string, pairs ...any) {
 	}
 	w.last[key] = now
 	w.mu.Unlock()
-	w.warn(message, append([]any{"topic", topic}, pairs...)...)
+	w.warn(message, append([]any{kind, subject}, pairs...)...)
 }

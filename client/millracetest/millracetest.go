@@ -28,6 +28,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/server"
 )
@@ -40,6 +42,11 @@ const (
 	// lowestPort and highestPort (not included) bound the ports of brokers: below
 	// the ephemeral ones of every system.
 	lowestPort, highestPort = 26_000, 32_000
+	// heartbeatInterval is how soon the members of a group hear that another has joined or left.
+	heartbeatInterval = 100 * time.Millisecond
+	// fetchMaxWait is how long a partition that is assigned or moved may wait for the fetch that a
+	// client has in flight for other partitions.
+	fetchMaxWait = 50 * time.Millisecond
 	// portTries bounds how many ports are tried.
 	portTries = 100
 )
@@ -65,7 +72,8 @@ func defaultSettings() map[string]string {
 // Nodes is how many brokers there are; default 1. Their ids are 1 to n.
 func Nodes(n int) Option { return optionFunc(func(o *options) { o.nodes = n }) }
 
-// Setting is a broker configuration, such as num.partitions.
+// Setting is a broker configuration, such as num.partitions. All have the defaults of the binary,
+// except that group.initial.rebalance.delay.ms is 0: a new group starts to read at once.
 func Setting(key, value string) Option {
 	return optionFunc(func(o *options) { o.settings[key] = value })
 }
@@ -98,7 +106,9 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	t.Helper()
 	o := options{nodes: 1, settings: defaultSettings()}
 	for _, opt := range opts {
-		opt.apply(&o)
+		if opt != nil {
+			opt.apply(&o)
+		}
 	}
 	if o.nodes < 1 {
 		t.Fatalf("millracetest: %d nodes", o.nodes)
@@ -208,9 +218,12 @@ func (c *Cluster) Addrs() []string {
 	return addrs
 }
 
-// Client opens a client that is closed when the test ends, before the brokers.
+// Client opens a client that is closed when the test ends, before the brokers. Unless the options
+// say otherwise, its group members notice a rebalance within 100 ms instead of 3 s, and its fetches
+// wait 50 ms for records instead of 500 ms.
 func (c *Cluster) Client(opts ...client.Option) *client.Client {
 	c.t.Helper()
+	opts = append([]client.Option{client.WithKgo(kgo.HeartbeatInterval(heartbeatInterval), kgo.FetchMaxWait(fetchMaxWait))}, opts...)
 	cl, err := client.Open(context.Background(), c.Addrs(), opts...)
 	if err != nil {
 		c.t.Fatalf("millracetest: %v", err)

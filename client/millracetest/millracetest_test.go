@@ -2,9 +2,11 @@ package millracetest_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/client"
@@ -65,4 +67,22 @@ func TestThreeNodesGoOnWithoutOne(t *testing.T) {
 	produceAndRead(t, c, "two", 2)
 	cluster.Restart(leader)
 	produceAndRead(t, c, "three", 3)
+}
+
+// TestGroupsDoNotWait: the waits of a group are off, and a test can have them back.
+func TestGroupsDoNotWait(t *testing.T) {
+	const key = "group.initial.rebalance.delay.ms"
+	for want, option := range map[string]millracetest.Option{"0": nil, "250": millracetest.Setting(key, "250")} {
+		c := millracetest.Start(t, option).Client()
+		configs, err := c.Admin().DescribeConfigs(t.Context(), client.BrokerResource(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := slices.IndexFunc(configs, func(c client.Config) bool { return c.Key == key }); i < 0 || configs[i].Value != want {
+			t.Errorf("%s is not %s", key, want)
+		}
+		if interval := c.Kgo().OptValue(kgo.HeartbeatInterval); interval != 100*time.Millisecond {
+			t.Errorf("the heartbeat interval is %v", interval)
+		}
+	}
 }

@@ -1,0 +1,166 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+var errProducedCopy = errors.New("the record does not come from this subscription's loop, and its offset is where it was produced to; " +
+	"pass the *Record that the loop gave, not a copy")
+
+// Finish marks a record, and all before it in its partition, as finished: the next commit includes
+// it. The loop does it by itself when a turn ends; call it before leaving a loop by break if the
+// record was dealt with. Without a group it does nothing, nor for a partition that belongs to
+// another member by now: its committed offset must not be set back.
+//
+// A record that the loop gave counts where it was read, whatever was done to it since. Any other
+// record, such as a copy, counts where its Topic, Partition and Offset say.
+func (s *Subscription) Finish(record *Record) {
+	if s.config.group == "" {
+		return
+	}
+	at, err := s.locate(record)
+	if err == nil && len(s.config.extra) == 0 && !slices.Contains(s.config.topics, at.Topic) {
+		err = fmt.Errorf("the subscription does not read topic %q", at.Topic)
+	}
+	if err != nil {
+		s.client.warner.warnRarely("Finish has no effect", "group", s.config.group, "err", err)
+		return
+	}
+	s.mark(&at)
+}
+
+// mark is Finish for a record that the program has never seen.
+func (s *Subscription) mark(at *Record) {
+	if s.config.group != "" && s.owns(at) {
+		s.kgo.MarkCommitRecords(at)
+	}
+}
+
+// locate returns a record with the position that the program means by r.
+func (s *Subscription) locate(r *Record) (Record, error) {
+	if r == nil {
+		return Record{}, errNilRecord
+	}
+	s.mu.Lock()
+	at, delivered := s.delivered.find(r)
+	s.mu.Unlock()
+	switch {
+	case delivered:
+		return at.record(), nil
+	case wasProduced(r):
+		return Record{}, errProducedCopy
+	}
+	if at = positionOf(r); r.LeaderEpoch == 0 && r.Timestamp.IsZero() {
+		at.leaderEpoch = -1 // the program built the record, and 0 is not the epoch of its offset
+	}
+	return at.record(), nil
+}
+
+func (s *Subscription) owns(r *Record) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, ok := s.owned[topicPartition{r.Topic, r.Partition}]
+	return ok
+}
+
+// Commit commits the given records (and with each all before it in its partition), or everything
+// finished if there are none, and waits for the response. Records count as for
+// [Subscription.Finish]. An error that matches [ErrLostPartitions] means that the member does not
+// have the partition any more, and the next one will read the records again.
+//
+// The end of the loop closes the subscription, so the last Commit belongs inside the loop. One that
+// comes too late fails with an error that also matches [ErrClosed].
+func (s *Subscription) Commit(ctx context.Context, records ...*Record) error {
+	if s.config.group == "" {
+		return errors.New("commit: the subscription is not in a group")
+	}
+	select {
+	case <-s.ended:
+		if len(records) == 0 && !s.leftUncommitted {
+			return nil
+		}
+		return fmt.Errorf("commit: %w", lateCommitError{})
+	default:
+	}
+	positions := make([]*Record, len(records))
+	for i, r := range records {
+		at, err := s.locate(r)
+		if err != nil {
+			return fmt.Errorf("commit: %w", err)
+		}
+		if !s.owns(&at) {
+			return fmt.Errorf("commit: topic %q partition %d: %w", at.Topic, at.Partition, ErrLostPartitions)
+		}
+		positions[i] = &at
+	}
+	if err := s.commit(ctx, positions...); err != nil {
+		return fmt.Errorf("commit: %w", err)
+	}
+	return nil
+}
+
+// lateCommitError is the error of a commit after the member has left its group.
+type lateCommitError struct{}
+
+func (lateCommitError) Error() string {
+	return "the subscription is closed and has left its group, as it does when its loop ends; commit inside the loop"
+}
+
+func (lateCommitError) Unwrap() []error { return []error{ErrClosed, ErrLostPartitions} }
+
+func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
+	var err error
+	if len(records) > 0 {
+		err = s.kgo.CommitRecords(ctx, records...)
+	} else {
+		err = s.kgo.CommitMarkedOffsets(ctx)
+	}
+	err = convert(err, "", -1)
+	s.noteCommit(err)
+	return err
+}
+
+func (s *Subscription) noteCommit(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.commitErr = err
+}
+
+// autoCommitted notes the outcome of a commit that no call waits for. It logs a failure unless a
+// later commit is likely to make up for it.
+func (s *Subscription) autoCommitted(err error) {
+	s.noteCommit(err)
+	if err != nil && !transient(err) && !errors.Is(err, ErrLostPartitions) && !errors.Is(err, context.Canceled) && !s.isClosing() {
+		s.warnUncommitted(err)
+	}
+}
+
+func (s *Subscription) warnUncommitted(err error) {
+	s.client.warner.warnRarely("offsets were not committed, so finished records may be read again", "group", s.config.group, "err", err)
+}
+
+// commitError is the first error in an answer to a commit.
+func commitError(asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) error {
+	if err != nil || answer == nil {
+		return convert(err, "", -1)
+	}
+	for _, topic := range answer.Topics {
+		for _, t := range asked.Topics {
+			if topic.Topic == "" && t.TopicID == topic.TopicID { // newer answers have no names
+				topic.Topic = t.Topic
+			}
+		}
+		for _, p := range topic.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return convert(err, topic.Topic, p.Partition)
+			}
+		}
+	}
+	return nil
+}

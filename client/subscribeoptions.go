@@ -1,0 +1,193 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// SubscribeOption says what a subscription reads, and how.
+type SubscribeOption interface{ applySubscribe(*subscribeConfig) }
+
+type subscribeFunc func(*subscribeConfig)
+
+func (f subscribeFunc) applySubscribe(c *subscribeConfig) { f(c) }
+
+type subscribeConfig struct {
+	topics      []string
+	partitions  []int32
+	group       string
+	from        Position
+	until       *Position
+	commitEvery time.Duration // 0: only by Commit
+	committed   bool
+	extra       []kgo.Opt
+
+	given    map[string]any // the value of each option that takes one, by the option's name
+	warnings []string
+}
+
+// set notes the value of an option, and warns if it replaces another one.
+func (c *subscribeConfig) set(option string, value any) {
+	if earlier, ok := c.given[option]; ok && earlier != value {
+		c.warnings = append(c.warnings, option+" is given twice with different values; the last one counts")
+	}
+	if c.given == nil {
+		c.given = map[string]any{}
+	}
+	c.given[option] = value
+}
+
+// commitOption names the two options that set commitEvery.
+const commitOption = "CommitEvery or CommitManually"
+
+// manualInterval never comes. Committing only by hand uses the same marks as
+// committing by time does, so that both take the same path.
+const manualInterval = time.Duration(math.MaxInt64)
+
+// Topics names what is read; at least one is needed, and each must exist. One string may hold
+// several names, separated by commas.
+func Topics(names ...string) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		for _, name := range names {
+			// A topic's name has neither commas nor blanks, so this can only be a list.
+			for item := range strings.SplitSeq(name, ",") {
+				c.topics = append(c.topics, strings.TrimSpace(item))
+			}
+		}
+	})
+}
+
+// Partitions limits the subscription to these partitions of every topic; default
+// all, also those added later. It cannot be used in a group.
+func Partitions(partitions ...int32) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		if len(partitions) == 0 {
+			c.warnings = append(c.warnings, "Partitions() names no partition, so it limits nothing")
+		}
+		c.partitions = append(c.partitions, partitions...)
+	})
+}
+
+// Group makes the subscription a member of a consumer group: the partitions are
+// shared among its members, and finished positions are committed. An empty name
+// means no group, with a warning. Kafka property: group.id.
+func Group(name string) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		c.set("Group", name)
+		c.group = name
+	})
+}
+
+// From sets where to begin; default [Start]. It is resolved when Subscribe is called, so with [End]
+// every record produced after Subscribe has returned is read. Partitions that are added later are
+// read from their start.
+//
+// In a group it counts only for partitions without a committed offset, and must be Start or End.
+// With End the ends are committed (unless [CommitManually]), so that later members start there too.
+// Kafka property: auto.offset.reset.
+func From(p Position) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		c.set("From", p)
+		c.from = p
+	})
+}
+
+// Until makes the loop end by itself at this position, resolved when Subscribe
+// is called; default never. With [End] it ends once it has read what was there.
+// It never waits for records that do not exist yet: a later offset or time means End.
+//
+// In a group each member ends when the partitions it has are read up to there; one
+// that has none ends when the group has committed everything up to there, so not
+// before the others commit.
+func Until(p Position) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		c.set("Until", p)
+		c.until = &p
+	})
+}
+
+// CommitEvery sets how often finished positions are committed; default 5 s.
+// Shorter means fewer redeliveries after a crash. Kafka property:
+// auto.commit.interval.ms.
+func CommitEvery(d time.Duration) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		if d == 0 {
+			c.warnings = append(c.warnings, "CommitEvery(0) turns automatic commits off; if that is meant, use CommitManually")
+		}
+		c.set(commitOption, d)
+		c.commitEvery = d
+	})
+}
+
+// CommitManually turns off every commit but those of [Subscription.Commit].
+func CommitManually() SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		c.set(commitOption, time.Duration(0))
+		c.commitEvery = 0
+	})
+}
+
+// ReadUncommitted also gives records of transactions that are not ended or were
+// aborted; default is committed ones only. Kafka property: isolation.level.
+func ReadUncommitted() SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) { c.committed = false })
+}
+
+// SubscribeKgo passes options to the franz-go client of the subscription, over
+// those of this package.
+func SubscribeKgo(options ...kgo.Opt) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) { c.extra = append(c.extra, options...) })
+}
+
+// validate reports every fault at once, and removes repeated topics.
+func (c *subscribeConfig) validate() error {
+	var faults []error
+	if len(c.topics) == 0 {
+		faults = append(faults, errors.New("no topic: use Topics"))
+	}
+	slices.Sort(c.topics)
+	c.topics = slices.Compact(c.topics)
+	if c.group != "" && len(c.partitions) > 0 {
+		faults = append(faults, errors.New("Partitions cannot be used with Group: the group assigns them"))
+	}
+	if c.group != "" && c.from != Start() && c.from != End() {
+		faults = append(faults, errors.New("in a group, From must be Start or End"))
+	}
+	if c.commitEvery < 0 || c.commitEvery > 0 && c.commitEvery < 100*time.Millisecond {
+		faults = append(faults, errors.New("CommitEvery is less than 100ms"))
+	}
+	if len(faults) == 0 {
+		return nil
+	}
+	return fmt.Errorf("subscribe: %w", errors.Join(faults...))
+}
+
+// mistakes describes what is valid but probably not meant.
+func (c *subscribeConfig) mistakes() []string {
+	mistakes := slices.Clone(c.warnings)
+	_, hasGroup := c.given["Group"]
+	_, commits := c.given[commitOption]
+	switch {
+	case hasGroup && c.group == "":
+		mistakes = append(mistakes, `Group("") is no group: every partition is read and nothing is committed`)
+	case c.group != strings.TrimSpace(c.group):
+		mistakes = append(mistakes, "the name of the group begins or ends with white space, which is part of the name")
+	case commits && c.group == "":
+		mistakes = append(mistakes, commitOption+" has no effect without Group: nothing is committed")
+	}
+	if mistake := c.from.mistake(); mistake != "" {
+		mistakes = append(mistakes, "From: "+mistake)
+	}
+	if c.until != nil {
+		if mistake := c.until.mistake(); mistake != "" {
+			mistakes = append(mistakes, "Until: "+mistake)
+		}
+	}
+	return mistakes
+}
