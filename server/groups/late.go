@@ -18,6 +18,11 @@ package groups
 // all, are taken from any connection: so no member notices a change of coordinator by
 // this rule.
 //
+// The rule holds only until the group's next generation. A member's commit names its
+// generation, so it was sent after every commit of an earlier one was taken. And a commit
+// without a generation that follows those of members comes from another program, such
+// as an administrator's, whose connection may be of any age.
+//
 // A client that means to go back, and has an older connection, is told NOT_COORDINATOR,
 // on which every client looks for the coordinator and tries again; and that connection
 // ends as soon as what was read from it is answered. So the next try comes on a new one
@@ -28,8 +33,9 @@ package groups
 func (g *group) late(commits []commit) bool {
 	for i := range commits {
 		item := &commits[i]
+		item.rebalances = g.rebalances
 		last, known := g.latest(item.target)
-		if !known || item.connection >= last.connection {
+		if !known || last.rebalances < g.rebalances || item.connection >= last.connection {
 			continue
 		}
 		if item.offset < last.offset && item.created == last.created {

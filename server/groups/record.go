@@ -44,8 +44,10 @@ type position struct {
 	at       time.Time // of the commit
 	created  uint64    // Topic.Created of the topic it is for, 0 if unknown
 	damaged  bool      // its record could not be read: an error, never "no position"
-	// connection is the number of the one on which it came (see late.go); never stored.
+	// connection is the number of the one on which it came, and rebalances is group.rebalances at
+	// that time (see late.go). Neither is stored.
 	connection uint64
+	rebalances int64
 }
 
 // recordKey is a decoded key: an offset key (topic set) or a group key.
