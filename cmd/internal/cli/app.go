@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"regexp"
@@ -31,6 +32,8 @@ type Environment struct {
 	Terminal bool
 	// ErrTerminal is true when Err is a terminal.
 	ErrTerminal bool
+	// OutTerminal is true when Out is a terminal.
+	OutTerminal bool
 	// Environ are the environment variables, as from os.Environ.
 	Environ []string
 	// Now is the wall clock.
@@ -46,6 +49,7 @@ func System() Environment {
 		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr,
 		Terminal:    term.IsTerminal(int(os.Stdin.Fd())),
 		ErrTerminal: term.IsTerminal(int(os.Stderr.Fd())),
+		OutTerminal: term.IsTerminal(int(os.Stdout.Fd())),
 		Environ:     os.Environ(),
 		Now:         time.Now,
 		Notify:      signal.Notify,
@@ -82,6 +86,7 @@ const echoWithin = 50 * time.Millisecond
 // gives up on it at once.
 func Main(args []string, env Environment) int {
 	a := &app{Environment: env, command: "millrace"}
+	a.Err = escapingWriter{env.Err}
 	ctx, cancel := context.WithCancelCause(env.Context)
 	defer cancel(nil)
 	signals := make(chan os.Signal, 2)
@@ -93,7 +98,12 @@ func Main(args []string, env Environment) int {
 	go func() {
 		root := newRootCmd(a)
 		root.SetArgs(args)
+		help := &checkedWriter{Writer: a.Out} // cobra drops the errors of what it prints
+		root.SetOut(help)
 		err := root.ExecuteContext(ctx)
+		if help.err != nil {
+			err = outputFailed(help.err)
+		}
 		if a.settings == nil { // it did not come to reading the flags
 			a.format = formatAsked(args, env.Environ)
 		}
@@ -176,6 +186,7 @@ func newRootCmd(a *app) *cobra.Command {
 	)
 	for _, c := range allCommands(root) {
 		c.DisableFlagsInUseLine = true
+		c.Flags().VisitAll(readDecimal)
 	}
 	return root
 }
@@ -279,7 +290,8 @@ func (a *app) limit(ctx context.Context) (context.Context, func()) {
 
 // open connects; a dead address is known after at most five seconds.
 func (a *app) open(ctx context.Context, options ...client.Option) (*client.Client, error) {
-	options = append([]client.Option{client.WithClientID("millrace-cli")}, options...)
+	quiet := client.WithLogger(slog.New(slog.DiscardHandler)) // the commands word their own notes
+	options = append([]client.Option{client.WithClientID("millrace-cli"), quiet}, options...)
 	c, err := client.Open(ctx, a.brokers, options...)
 	if err != nil && !errors.Is(err, client.ErrUnreachable) && ctx.Err() == nil && !isTyped(err) {
 		return nil, usagef("%s", strings.ReplaceAll(strings.TrimPrefix(err.Error(), "client options: "), "\n", "; "))
@@ -322,7 +334,7 @@ func (a *app) confirm(yes bool, question string) error {
 	if !a.Terminal {
 		return usagef("this needs a confirmation and standard input is not a terminal").withHint("add -y to do it, --dry-run to only see it")
 	}
-	fmt.Fprintf(a.Err, "%s [y/N] ", question)
+	fmt.Fprintf(a.Err, "%s [y/N] ", escape(question))
 	var answer string
 	fmt.Fscanln(a.In, &answer)
 	if answer = strings.ToLower(answer); answer == "y" || answer == "yes" {

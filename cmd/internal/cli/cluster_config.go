@@ -21,6 +21,7 @@ type clusterConfigOptions struct {
 	node    *int32 // nil: all brokers
 	keys    []string
 	altered bool
+	all     bool
 	edits   configEdits
 	dryRun  bool
 	yes     bool
@@ -62,8 +63,9 @@ those of the first broker that is up.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: runGroup,
 	}
-	list := o.command("list [--altered]", "List the configurations with their sources", exactly(0, "no argument"), o.show, "", " --node 2 --altered")
+	list := o.command("list [--altered] [--all]", "List the configurations with their sources", exactly(0, "no argument"), o.show, "", " --node 2 --altered")
 	list.Flags().BoolVar(&o.altered, "altered", false, "only what was set while brokers ran")
+	list.Flags().BoolVar(&o.all, "all", false, "also the keys that have no effect and are not set")
 	get := o.command("get KEY...", "Show configurations and what they do", atLeastOne("a key"), o.show, " log.retention.ms", " max.connections --node 2")
 	set := o.command("set KEY=VALUE... [-y] [--dry-run]", "Set configurations, all or none", atLeastOne("KEY=VALUE"), o.set,
 		" log.retention.ms=2592000000 --dry-run", " max.connections=5000 --node 2")
@@ -134,11 +136,13 @@ func (o *clusterConfigOptions) show(ctx context.Context) error {
 	}
 	_, level := o.target()
 	out, known := clusterConfigOutput{Node: o.node, Configs: []configOutput{}}, []string{}
+	var rows []configRow
 	for _, config := range configs {
 		known = append(known, config.Key)
 		s := valueFrom(config, level)
 		if (len(o.keys) == 0 || slices.Contains(o.keys, config.Key)) && (!o.altered || s.Source < client.SourceStatic) {
 			out.Configs = append(out.Configs, configOutput{config.Key, s.Value, s.Source.String(), config.ReadOnly, config.Doc})
+			rows = append(rows, configRow{config, []any{config.Key, s.Value, s.Source, config.ReadOnly}})
 		}
 	}
 	for _, key := range o.keys {
@@ -147,11 +151,7 @@ func (o *clusterConfigOptions) show(ctx context.Context) error {
 		}
 	}
 	return o.app.print(out, func(w io.Writer) {
-		t := newTable("KEY", "VALUE", "SOURCE", "READ-ONLY")
-		for _, c := range out.Configs {
-			t.add(c.Key, c.Value, c.Source, c.ReadOnly)
-		}
-		t.write(w)
+		writeConfigs(w, []string{"KEY", "VALUE", "SOURCE", "READ-ONLY"}, rows, o.all || len(o.keys) > 0)
 		for _, c := range out.Configs {
 			if len(o.keys) > 0 {
 				fmt.Fprintf(w, "\n%s: %s\n", c.Key, c.Doc)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -154,7 +153,18 @@ func (o *clusterHealthOptions) notInTime(ctx context.Context, out healthOutput, 
 		next = "wait longer with --timeout, or see which: millrace cluster partitions --offline, or --under-replicated"
 	}
 	return advise(late{fmt.Errorf("not healthy within %s: partitions without a leader: %d, under-replicated: %d, brokers down: %s",
-		o.app.timeout, out.Leaderless, out.UnderReplicated, cmp.Or(join(out.BrokersDown), "none"))}, next)
+		o.app.timeout, out.Leaderless, out.UnderReplicated, countBrokers(out.BrokersDown))}, next)
+}
+
+// countBrokers is a number of brokers followed by their ids, so that neither is taken for the other.
+func countBrokers(ids []int32) string {
+	switch len(ids) {
+	case 0:
+		return "0"
+	case 1:
+		return fmt.Sprintf("1 (id %d)", ids[0])
+	}
+	return fmt.Sprintf("%d (ids %s)", len(ids), join(ids))
 }
 
 // late makes an error one of a time-out.
@@ -173,9 +183,10 @@ func (o *clusterHealthOptions) print(out healthOutput) error {
 			state = "not healthy"
 		}
 		fmt.Fprintf(w, "%s\n", state)
-		t := newTable(">LEADERLESS", ">UNDER-REPLICATED", "BROKERS-DOWN", ">MOVING")
-		t.add(out.Leaderless, out.UnderReplicated, join(out.BrokersDown), out.Moving)
-		t.write(w)
+		fmt.Fprintf(w, "brokers down:                 %s\n", countBrokers(out.BrokersDown))
+		fmt.Fprintf(w, "leaderless partitions:        %d\n", out.Leaderless)
+		fmt.Fprintf(w, "under-replicated partitions:  %d\n", out.UnderReplicated)
+		fmt.Fprintf(w, "moving partitions:            %d\n", out.Moving)
 		for _, d := range out.DisksFull {
 			fmt.Fprintln(w, d)
 		}

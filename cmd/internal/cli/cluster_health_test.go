@@ -35,3 +35,11 @@ func TestLookingAtBrokersCountsNoError(t *testing.T) {
 		}
 	}
 }
+
+func TestHealthTellsIdsFromCounts(t *testing.T) {
+	var page strings.Builder
+	o := clusterHealthOptions{app: &app{Environment: Environment{Out: &page}, format: "text"}}
+	if err := o.print(healthOutput{BrokersDown: []int32{3}}); err != nil || !strings.Contains(page.String(), " 1 (id 3)\n") {
+		t.Errorf("%v in:\n%s", err, &page)
+	}
+}

@@ -55,7 +55,7 @@ func (e *configEdits) preview(ctx context.Context, c *client.Client, described c
 // valueFrom is what holds for a key without the sources that are stronger than one.
 func valueFrom(config client.Config, strongest client.Source) client.Setting {
 	for _, s := range config.Synonyms {
-		if s.Source < strongest {
+		if s.Source < strongest || strings.HasPrefix(s.Key, effectivePrefix) {
 			continue
 		}
 		if n, err := strconv.ParseInt(s.Value, 10, 64); err == nil && n > 0 {

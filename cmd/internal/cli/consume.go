@@ -2,14 +2,11 @@ package cli
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
 )
@@ -37,7 +34,14 @@ when to end.
 -o is ` + positionHelp + `.
 
 -f is a layout: %v value, %k key, %t topic, %p partition, %o offset, %d{go[2006-01-02]}
-time, %h{%k=%v;} headers, %a{compression} codec, \n and \t; or json: one object a line.`,
+time, %h{%k=%v;} headers, %a{compression} codec, \n and \t; or json (also jsonl,
+ndjson): one object a line. Only json tells null from empty, and a line break in a value from
+the end of a record. On a terminal control characters are escaped; a pipe or a file gets the
+bytes as they are stored.
+
+With -g a record is committed only after it was written to standard output. That includes
+records in a pipe that its reader never takes, so use -n instead of head. When the pipe is
+closed or the terminal hangs up, consume leaves the group and ends with exit code 141 or 129.`,
 		Example: `  millrace consume orders -e
   millrace consume orders -o -10 -f '%p %o %k %v\n'
   millrace consume orders -o @-1h:end -f json
@@ -54,7 +58,7 @@ time, %h{%k=%v;} headers, %a{compression} codec, \n and \t; or json: one object 
 	flags.Int64VarP(&o.count, "num", "n", 0, "end after this many records")
 	flags.StringVarP(&o.group, "group", "g", "", "consume as a member of this group, and commit")
 	flags.Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
-	flags.StringVarP(&o.layout, "layout", "f", `%v\n`, "how to print a record, or json")
+	flags.StringVarP(&o.layout, "layout", "f", linesLayout, "how to print a record, or json")
 	flags.BoolVarP(&o.exit, "exit", "e", false, "end at the end of the log")
 	return c
 }
@@ -64,12 +68,19 @@ func (o *consumeOptions) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	write, err := o.writer()
+	format, err := o.formatter()
 	if err != nil {
 		return err
 	}
+	ctx, stop := o.app.untilOutputCloses(ctx)
+	defer stop()
 	limited, done := o.app.limit(ctx)
 	defer done()
+	return outputClosed(ctx, o.consume(ctx, limited, subscription, format))
+}
+
+// consume connects and subscribes within limited, and prints until ctx ends.
+func (o *consumeOptions) consume(ctx, limited context.Context, subscription []client.SubscribeOption, format recordFormatter) error {
 	c, err := o.app.open(limited)
 	if err != nil {
 		return err
@@ -83,10 +94,15 @@ func (o *consumeOptions) run(ctx context.Context) error {
 		return errors.Join(err, sub.Close())
 	}
 	defer o.watchDamage(ctx, c)()
-	if err := o.loop(ctx, sub, write); err != nil {
-		return errors.Join(err, sub.Close())
+	defer o.watchSilence(ctx, c, sub)()
+	err = o.loop(ctx, sub, format)
+	if closeErr := sub.Close(); closeErr != nil {
+		if errors.As(outputClosed(ctx, err), new(*silent)) {
+			return closeErr // a failed commit is news, a closed pipe is not
+		}
+		return errors.Join(err, closeErr)
 	}
-	return sub.Close()
+	return err
 }
 
 // noteOutside tells when -o is an offset that is not there: reading begins elsewhere.
@@ -100,7 +116,7 @@ func (o *consumeOptions) noteOutside(ctx context.Context, c *client.Client) erro
 		return err
 	}
 	if note := found.outside(o.topic); note != "" {
-		fmt.Fprintf(o.app.Err, "note: %s\n", note)
+		o.app.notef("%s", note)
 	}
 	return nil
 }
@@ -144,63 +160,31 @@ func (o *consumeOptions) subscription() ([]client.SubscribeOption, error) {
 	return opts, nil
 }
 
-// writer gives the function that puts a record on the output.
-func (o *consumeOptions) writer() (func(*bufio.Writer, *client.Record) error, error) {
-	layout, err := recordLayout(o.app, o.layout, o.layoutGiven)
-	if err != nil {
-		return nil, err
-	}
-	if layout == "json" {
-		var line bytes.Buffer
-		return func(w *bufio.Writer, r *client.Record) error {
-			line.Reset()
-			if err := appendRecord(&line, r); err != nil {
-				return err
-			}
-			_, err := w.Write(line.Bytes())
-			return err
-		}, nil
-	}
-	formatter, err := kgo.NewRecordFormatter(layout)
-	if err != nil {
-		return nil, usagef("-f %q: %s", layout, err)
-	}
-	var line []byte
-	return func(w *bufio.Writer, r *client.Record) error {
-		line = formatter.AppendRecord(line[:0], r)
-		_, err := w.Write(line)
-		return err
-	}, nil
-}
-
-// recordLayout is the -f that is in force: --format json equals -f json.
-func recordLayout(a *app, layout string, given bool) (string, error) {
-	switch {
-	case a.format == "json" && given && layout != "json":
-		return "", usagef("--format json and -f %q cannot be used together", layout).withHint("leave one of them out: on records --format json is -f json")
-	case a.format == "json":
-		return "json", nil
-	case a.format == "yaml":
-		return "", usagef("records have no yaml form").withHint("use -f json or a layout such as -f '%k %v\\n'")
-	}
-	return layout, nil
-}
-
 // loop prints until the end. Records are on the output before their position can
 // be committed; without a group they may wait while more are at hand.
-func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, write func(*bufio.Writer, *client.Record) error) error {
+func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, format recordFormatter) error {
 	out := bufio.NewWriterSize(o.app.Out, 64<<10)
+	flush := func() error {
+		if err := out.Flush(); err != nil {
+			return outputFailed(err)
+		}
+		return nil
+	}
 	var printed int64
+	var line []byte
 	for record, err := range sub.Records(ctx) {
 		if err != nil {
-			return errors.Join(ignoreCancel(ctx, err), out.Flush())
+			return errors.Join(ignoreCancel(ctx, err), flush())
 		}
-		if err := write(out, record); err != nil {
+		if line, err = format(line[:0], record); err != nil {
+			return errors.Join(err, flush())
+		}
+		if _, err := out.Write(line); err != nil {
 			return outputFailed(err)
 		}
 		if o.group != "" || sub.Buffered() == 0 {
-			if err := out.Flush(); err != nil {
-				return outputFailed(err)
+			if err := flush(); err != nil {
+				return err
 			}
 		}
 		if printed++; printed == o.count {
@@ -208,7 +192,7 @@ func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, wri
 			break
 		}
 	}
-	return out.Flush()
+	return flush()
 }
 
 // ignoreCancel drops the error that only says that the user or the system

@@ -12,9 +12,12 @@
 //   - --format json and yaml give one document whose fields may be added to, never
 //     renamed; produce and consume give and take one object a record.
 //   - Exit codes: 0 done, 1 error (also: any item of several failed), 2 wrong
-//     usage, 3 nobody reachable or no answer in time, 4 denied, 130 interrupted.
+//     usage, 3 nobody reachable or no answer in time, 4 denied, 130 interrupted;
+//     consume also 129 after SIGHUP and 141 when its pipe is closed.
 //     exit.go is the only place that knows them.
 //   - Errors are two lines, "error: what" and "hint: what next".
+//   - Control characters in names are escaped, and those in records too when standard
+//     output is a terminal; see escape.go.
 //   - Nothing prompts when standard input is not a terminal; what destroys data
 //     then needs -y.
 //   - Each flag is also an environment variable MILLRACE_FLAG_NAME and a key of

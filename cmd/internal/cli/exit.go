@@ -21,7 +21,9 @@ const (
 	exitUsage       = 2
 	exitUnreachable = 3
 	exitDenied      = 4
+	exitHangup      = 129 // 128 plus the signal's number, as shells report it
 	exitInterrupted = 130
+	exitBrokenPipe  = 141
 )
 
 // usageError is a wrong command line: exit code 2.
@@ -30,6 +32,11 @@ type usageError struct{ message, hint string }
 func (e *usageError) Error() string { return e.message }
 
 func usagef(format string, args ...any) *usageError {
+	for i, arg := range args {
+		if err, ok := arg.(error); ok {
+			args[i] = oneLine(err)
+		}
+	}
 	return &usageError{message: fmt.Sprintf(format, args...)}
 }
 
@@ -107,12 +114,16 @@ func (a *app) report(ctx context.Context, err error) int {
 		return quiet.code
 	case errors.Is(context.Cause(ctx), errInterrupted):
 		if errors.As(err, new(late)) { // something goes on without the command
-			a.printError(codeInterrupted, err.Error(), a.hintFor(err))
+			a.printError(codeInterrupted, oneLine(err), a.hintFor(err))
 		}
 		return exitInterrupted
 	}
 	code, name := classify(err)
-	a.printError(name, err.Error(), a.hintFor(err))
+	message := oneLine(err)
+	if code == exitUsage {
+		message += a.settings.origins(message)
+	}
+	a.printError(name, message, a.hintFor(err))
 	return code
 }
 
@@ -201,8 +212,8 @@ func (a *app) printError(code, message, hint string) {
 		fmt.Fprintf(a.Err, "%s\n", text)
 		return
 	}
-	fmt.Fprintf(a.Err, "error: %s\n", message)
+	fmt.Fprintf(a.Err, "error: %s\n", escape(message))
 	if hint != "" {
-		fmt.Fprintf(a.Err, "hint: %s\n", hint)
+		fmt.Fprintf(a.Err, "hint: %s\n", escape(hint))
 	}
 }

@@ -147,7 +147,7 @@ func (o *frameWriter) write(f frameOutput) error {
 	if o.frames++; o.frames == 1 {
 		before = frameLayouts[o.format].begin
 	}
-	if _, err := fmt.Fprintf(o.w, "%s%s", before, text); err != nil {
+	if _, err := fmt.Fprintf(o.w, "%s%s", before, escapeLines(text)); err != nil {
 		return outputFailed(err)
 	}
 	return nil

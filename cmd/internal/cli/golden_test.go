@@ -86,7 +86,7 @@ func TestGolden(t *testing.T) {
 	act("produce.text", "one\ntwo\n\nfour", "produce", "golden-text", "-k", "key", "-H", "h:v")
 	act("produce-unknown.text", "x\n", "produce", "golden-txet")
 	act("produce-no-partition.text", "x\n", "produce", "golden-text", "-p", "7")
-	bad := "{\"value\":\"five\"}\n\n{\"value\":{\"a\":1}}\n"
+	bad := "{\"value\":\"five\"}\n\n{\"vaule\":1}\n"
 	act("produce-bad-line.text", bad, "produce", "golden-json", "-f", "json")
 	act("produce-bad-line.json", bad, "produce", "golden-json", "--format", "json")
 	act("produce-bad-layout.text", "kv", "produce", "golden-json", "-f", `%k\t%v\n`)

@@ -91,7 +91,7 @@ func (o *groupDeleteOptions) delete(ctx context.Context, c *client.Client, out g
 	err = o.app.print(out, func(w io.Writer) {
 		for _, g := range out.Groups {
 			if g.Deleted {
-				fmt.Fprintf(w, "deleted group %s\n", g.Group)
+				fmt.Fprintf(w, "deleted group %s\n", escape(g.Group))
 			}
 		}
 	})

@@ -139,7 +139,8 @@ func writeAssigned(partitions []partitionOfTopic) string {
 }
 
 func writeGroup(w io.Writer, out groupDescribeOutput) {
-	fmt.Fprintf(w, "GROUP     %s\nSTATE     %s\nPROTOCOL  %s\nASSIGNOR  %s\n\n", out.Group, out.State, out.Protocol, out.Assignor)
+	fmt.Fprintf(w, "GROUP     %s\nSTATE     %s\nPROTOCOL  %s\nASSIGNOR  %s\n\n",
+		escape(out.Group), escape(out.State), escape(out.Protocol), escape(out.Assignor))
 	members := newTable("MEMBER", "CLIENT-ID", "HOST", "PARTITIONS")
 	for _, m := range out.Members {
 		members.add(m.ID, m.ClientID, m.Host, writeAssigned(m.Partitions))

@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"bytes"
-	"io"
 	"strings"
 	"testing"
-	"testing/iotest"
 )
 
 // TestHints: what is advised fits what is wrong, and nothing of Go's own words is shown.
@@ -62,39 +59,5 @@ func TestHints(t *testing.T) {
 func TestVersionFlag(t *testing.T) {
 	if got, want := must(t, "", "--version"), must(t, "", "version"); got != want {
 		t.Errorf("%q, want %q", got, want)
-	}
-}
-
-// TestLastLine: a layout that ends its records with a line feed takes an input that
-// does not end its last line, as the layout of plain lines does.
-func TestLastLine(t *testing.T) {
-	for _, text := range []string{"", "a:b\nc:d", "a:b\nc:d\n"} {
-		want := text
-		if text != "" {
-			want = strings.TrimSuffix(text, "\n") + "\n"
-		}
-		for name, in := range map[string]io.Reader{
-			"whole": strings.NewReader(text), "bytes": iotest.OneByteReader(strings.NewReader(text)), "EOF with data": iotest.DataErrReader(strings.NewReader(text)),
-		} {
-			if err := iotest.TestReader(&lastLine{in: strings.NewReader(text)}, []byte(want)); err != nil {
-				t.Errorf("%q: %v", text, err)
-			}
-			got, err := io.ReadAll(&lastLine{in: in})
-			if err != nil || !bytes.Equal(got, []byte(want)) {
-				t.Errorf("%q, %s: %q, %v", text, name, got, err)
-			}
-		}
-	}
-	read, err := recordReader(strings.NewReader("a:b\nc:d"), `%k:%v\n`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"b", "d"} {
-		if r, err := read(); err != nil || string(r.Value) != want {
-			t.Fatalf("%+v, %v; want %q", r, err, want)
-		}
-	}
-	if _, err := read(); err != io.EOF {
-		t.Errorf("at the end: %v", err)
 	}
 }

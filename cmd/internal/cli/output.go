@@ -17,7 +17,7 @@ func (a *app) print(v any, text func(w io.Writer)) error {
 	if a.format == "text" {
 		var page bytes.Buffer
 		text(&page)
-		return a.write(page.Bytes())
+		return a.write(escapeLines(page.Bytes()))
 	}
 	var page bytes.Buffer
 	encoder := json.NewEncoder(&page)
@@ -27,7 +27,7 @@ func (a *app) print(v any, text func(w io.Writer)) error {
 		return fmt.Errorf("encode output: %w", err)
 	}
 	if a.format == "json" {
-		return a.write(page.Bytes())
+		return a.write(escapeLines(page.Bytes()))
 	}
 	text2, err := toYAML(page.Bytes())
 	if err != nil {
@@ -48,10 +48,24 @@ func (a *app) write(page []byte) error {
 	return nil
 }
 
+// checkedWriter remembers the first error of its writer.
+type checkedWriter struct {
+	io.Writer
+	err error
+}
+
+// Write implements io.Writer.
+func (w *checkedWriter) Write(p []byte) (n int, err error) {
+	if w.err == nil {
+		n, w.err = w.Writer.Write(p)
+	}
+	return n, w.err
+}
+
 // toYAML gives a JSON document as YAML with the same names in the same order.
 func toYAML(document []byte) ([]byte, error) {
 	var node yaml.Node
-	if err := yaml.Unmarshal(document, &node); err != nil { // JSON is YAML
+	if err := yaml.Unmarshal(escapeLines(document), &node); err != nil { // JSON is YAML
 		return nil, err
 	}
 	block(&node)
@@ -61,13 +75,13 @@ func toYAML(document []byte) ([]byte, error) {
 	if err := encoder.Encode(&node); err != nil {
 		return nil, err
 	}
-	return out.Bytes(), nil
+	return escapeLines(out.Bytes()), nil
 }
 
 // block takes the style of JSON away; quotes come back where YAML needs them.
 func block(n *yaml.Node) {
 	empty := (n.Kind == yaml.MappingNode || n.Kind == yaml.SequenceNode) && len(n.Content) == 0
-	if !empty {
+	if !empty && escapeExcept(n.Value, "\n") == n.Value { // escapes count only within double quotes
 		n.Style = 0
 	}
 	for _, child := range n.Content {
@@ -104,7 +118,7 @@ func newTable(headers ...string) *table {
 func (t *table) add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, c := range cells {
-		if row[i] = fmt.Sprint(c); row[i] == "" {
+		if row[i] = escape(fmt.Sprint(c)); row[i] == "" {
 			row[i] = "-"
 		}
 	}

@@ -42,26 +42,17 @@ func (p *pairs) Set(text string) error {
 	return nil
 }
 
-// below is the Set of a weaker source: it adds the keys that are not there yet.
-func (p *pairs) below() func(text string) error {
-	var weaker pairs
-	return func(text string) error {
-		before := len(weaker.keys)
-		if err := weaker.Set(text); err != nil {
-			return err
-		}
-		for _, key := range weaker.keys[before:] {
-			if _, given := p.values[key]; given {
-				continue
-			}
-			if p.values == nil {
-				p.values = map[string]string{}
-			}
-			p.keys = append(p.keys, key)
-			p.values[key] = weaker.values[key]
-		}
-		return nil
+// add sets a key unless a stronger source has done so, and reports whether it did.
+func (p *pairs) add(key, value string) bool {
+	if _, given := p.values[key]; given {
+		return false
 	}
+	if p.values == nil {
+		p.values = map[string]string{}
+	}
+	p.keys = append(p.keys, key)
+	p.values[key] = value
+	return true
 }
 
 // String is the flag's default as help shows it.

@@ -72,7 +72,7 @@ func parsePosition(text string, now time.Time) (client.Position, error) {
 	if t, ok := parseTime(strings.TrimPrefix(text, "@"), now, text[:min(1, len(text))] == "@"); ok {
 		return client.Time(t), nil
 	}
-	return client.Position{}, fmt.Errorf("%q is no position: use %s", text, positionHelp)
+	return client.Position{}, fmt.Errorf("%q is no position: use %s", text, strings.ReplaceAll(positionHelp, "\n", " "))
 }
 
 // asked is an absolute offset that was asked for, with the ends of the logs it is to

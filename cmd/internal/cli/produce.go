@@ -1,13 +1,12 @@
 package cli
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,19 +15,38 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
-// maxLine bounds a line of input, and so a value.
-const maxLine = 64 << 20
+const produceHelp = `Produce records from standard input, one a line, and wait until all are durable.
+
+-f is a layout: %v value, %k key, %p partition, %d timestamp in milliseconds, %v{hex} and
+%v{base64} encoded, %V{3}%v three bytes, \n, \r and \t; %v alone is the whole input. A
+field that is empty is stored empty; one that the layout lacks is null. Blank lines are
+skipped, unless the layout is a single field. Lines that end in CRLF need \r\n.
+
+-f json (or jsonl, ndjson) reads one object a line, as consume -f json writes it. "value"
+is required and may be null. A key or value that is not a string is stored as typed.
+"timestamp" is RFC 3339 or milliseconds since 1970. Other names are rejected.
+
+A record goes to the partition that the input gives. If the input also gives an offset, the
+record is a copy and its partition is where it came from: its key then chooses, as in any
+new record, unless --keep-partitions is given.
+
+It stops with exit code 1 at the first record that it cannot read or that is larger than the
+topic's max.message.bytes; the records before that one are written. When nothing is
+acknowledged for --timeout, it ends with exit code 3 and tells how many records have an
+unknown outcome: they were sent and may have been written. A signal ends it with exit code
+130 when what was read is acknowledged, or after two seconds.`
 
 type produceOptions struct {
-	app         *app
-	topic       string
-	key         string
-	keyGiven    bool
-	partition   int32
-	codec       string
-	layout      string
-	layoutGiven bool
-	headers     []string
+	app            *app
+	topic          string
+	key            string
+	keyGiven       bool
+	partition      int32
+	codec          string
+	layout         string
+	layoutGiven    bool
+	headers        []string
+	keepPartitions bool
 }
 
 func newProduceCmd(a *app) *cobra.Command {
@@ -36,15 +54,7 @@ func newProduceCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "produce TOPIC [-k KEY] [-p PARTITION] [-z CODEC] [-f FORMAT]",
 		Short: "Produce records from standard input, one a line",
-		Long: `Produce records from standard input, one a line, and wait until all are durable.
-
--f is a layout: %v value, %k key, %v{3} three bytes, \n and \t, ...; or json: one
-object a line, as consume -f json writes it (topic, partition and offset in it are
-ignored; other names than consume writes are refused).
-
-When nothing is acknowledged for --timeout, it ends with exit code 3 and tells how many
-records have an unknown outcome: they were sent and may have been written. A signal ends
-it with exit code 130 when what was read is acknowledged, or after two seconds.`,
+		Long:  produceHelp,
 		Example: `  echo hello | millrace produce orders -k customer-7
   millrace produce orders -f '%k\t%v\n' < orders.tsv
   millrace consume orders -e -f json | millrace produce copy -f json`,
@@ -53,19 +63,22 @@ it with exit code 130 when what was read is acknowledged, or after two seconds.`
 			o.topic = args[0]
 			o.keyGiven, o.layoutGiven = cmd.Flags().Changed("key"), cmd.Flags().Changed("layout")
 			if !cmd.Flags().Changed("partition") {
-				o.partition = -1
+				o.partition = anyPartition
 			} else if o.partition < 0 {
 				return usagef("-p %d is no partition", o.partition)
+			} else if o.keepPartitions {
+				return usagef("-p cannot be used with --keep-partitions")
 			}
 			return o.run(cmd.Context())
 		},
 	}
 	flags := c.Flags()
 	flags.StringVarP(&o.key, "key", "k", "", "the key of every record")
-	flags.Int32VarP(&o.partition, "partition", "p", 0, "the partition (default: by key, or any)")
+	flags.Int32VarP(&o.partition, "partition", "p", 0, "the partition of every record (default: as the input says, by key, or any)")
 	flags.StringVarP(&o.codec, "compression", "z", string(client.Zstd), "none, gzip, snappy, lz4 or zstd")
-	flags.StringVarP(&o.layout, "layout", "f", `%v\n`, "how to read records, or json")
+	flags.StringVarP(&o.layout, "layout", "f", linesLayout, "how to read records, or json")
 	flags.StringArrayVarP(&o.headers, "header", "H", nil, "a header key:value of every record, repeatable")
+	flags.BoolVar(&o.keepPartitions, "keep-partitions", false, "put each record that consume printed into the partition that it came from")
 	return c
 }
 
@@ -74,32 +87,31 @@ func (o *produceOptions) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	read, err := recordReader(o.app.In, layout)
+	notes := &onceNotes{app: o.app, said: map[string]bool{}}
+	in := &input{from: o.app.In, notef: notes.notef}
+	read, err := recordReader(in, layout)
 	if err != nil {
 		return err
 	}
-	headers, err := parseHeaders(o.headers)
-	if err != nil {
+	to := &destination{options: o, notef: notes.notef}
+	if to.headers, err = parseHeaders(o.headers); err != nil {
 		return err
 	}
-	c, err := o.open(ctx)
+	c, err := o.open(ctx, to)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	in.maxRecord = to.maxRecord
 	p := production{client: c, limit: o.app.timeout}
-	err = p.all(ctx, func() (*client.Record, error) {
+	err = p.all(ctx, func() (*inputRecord, error) {
 		r, err := read()
 		if err != nil {
 			return nil, err
 		}
-		r.Topic, r.Partition = o.topic, o.partition
-		if o.keyGiven {
-			r.Key = []byte(o.key)
-		}
-		r.Headers = append(r.Headers, headers...)
-		return r, nil
+		return r, to.address(r)
 	})
+	notes.close()
 	acknowledged, unknown := p.counts()
 	fmt.Fprintf(o.app.Err, "produced %d records\n", acknowledged)
 	if unknown > 0 {
@@ -108,31 +120,52 @@ func (o *produceOptions) run(ctx context.Context) error {
 	return err
 }
 
+// onceNotes prints each kind of note about the input once, for the first record that causes it.
+type onceNotes struct {
+	mu   sync.Mutex
+	app  *app
+	said map[string]bool // by format; nil after close
+}
+
+func (n *onceNotes) notef(format string, args ...any) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.said != nil && !n.said[format] {
+		n.said[format] = true
+		n.app.notef(format, args...)
+	}
+}
+
+// close silences the goroutine that reads the input, which may outlive the command.
+func (n *onceNotes) close() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.said = nil
+}
+
 // open connects, and says what is wrong before anything is read: the protocol's own
 // answer to a wrong name takes seconds of retries. The client has no limit of its own
 // for a record: it would count from the record's timestamp, which may be years old.
-func (o *produceOptions) open(ctx context.Context) (*client.Client, error) {
-	options := []client.Option{
-		client.WithCompression(client.Codec(o.codec)),
-		client.WithKgo(kgo.RetryBackoffFn(func(int) time.Duration { return retryPause })),
-	}
-	if o.partition >= 0 {
-		options = append(options, client.WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner())))
-	}
+func (o *produceOptions) open(ctx context.Context, to *destination) (*client.Client, error) {
 	limited, done := o.app.limit(ctx)
 	defer done()
-	c, err := o.app.open(limited, options...)
+	c, err := o.app.open(limited,
+		client.WithCompression(client.Codec(o.codec)),
+		client.WithKgo(
+			kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }),
+			kgo.RecordPartitioner(inputPartitioner{}),
+		))
 	if err != nil {
 		return nil, err
 	}
-	if err := o.checkTopic(limited, c); err != nil {
+	if err := o.describe(limited, c, to); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// checkTopic looks whether the topic and the partition exist.
-func (o *produceOptions) checkTopic(ctx context.Context, c *client.Client) error {
+// describe checks that the topic and the partition exist, and fills in what the topic takes.
+func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *destination) error {
 	topic, err := c.Admin().Describe(ctx, o.topic)
 	if err != nil {
 		return aboutTopic(ctx, c, o.topic, err, createTopic(o.topic))
@@ -143,111 +176,15 @@ func (o *produceOptions) checkTopic(ctx context.Context, c *client.Client) error
 	if int(o.partition) >= len(topic.Partitions) {
 		return noPartition(o.topic, o.partition, len(topic.Partitions))
 	}
+	to.partitions, to.maxRecord = len(topic.Partitions), maxRecordBytes
+	// A user may be allowed to write without being allowed to read configurations. The broker
+	// enforces them either way.
+	configs, _ := c.Admin().Configs(ctx, o.topic)
+	if limit, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
+		to.maxRecord = min(limit, maxRecordBytes)
+	}
+	to.appendTime = configs["message.timestamp.type"] == "LogAppendTime"
 	return nil
-}
-
-// recordReader gives the function that reads the next record, io.EOF at the end.
-func recordReader(in io.Reader, layout string) (func() (*client.Record, error), error) {
-	switch layout {
-	case "json":
-		return newLineReader(in, parseRecord), nil
-	case `%v\n`, "%v\n":
-		return newLineReader(in, func(line []byte) (*client.Record, error) {
-			return &client.Record{Value: bytes.Clone(line)}, nil
-		}), nil
-	}
-	if strings.HasSuffix(layout, `\n`) || strings.HasSuffix(layout, "\n") {
-		in = &lastLine{in: in}
-	}
-	reader, err := kgo.NewRecordReader(in, layout)
-	if err != nil {
-		return nil, usagef("-f %q: %s", layout, err).withHint("a layout is made of %v value, %k key, \\n, \\t, ...; see: millrace produce --help")
-	}
-	n := 0
-	return func() (*client.Record, error) {
-		n++
-		r, err := reader.ReadRecord()
-		if errors.Is(err, io.ErrUnexpectedEOF) {
-			err = errors.New("the input ends in the middle of it")
-		}
-		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, advise(fmt.Errorf("input record %d: %w", n, err), "the input must follow the layout "+layout).named(codeInput)
-		}
-		return r, err
-	}, nil
-}
-
-// lastLine ends the last line of an input that does not do so itself.
-type lastLine struct {
-	in    io.Reader
-	open  bool // the last byte was no line feed
-	ended bool
-}
-
-// Read implements io.Reader.
-func (l *lastLine) Read(p []byte) (int, error) {
-	switch {
-	case len(p) == 0:
-		return 0, nil
-	case l.ended:
-		return 0, io.EOF
-	}
-	n, err := l.in.Read(p)
-	if n > 0 {
-		l.open = p[n-1] != '\n'
-	}
-	if !errors.Is(err, io.EOF) {
-		return n, err
-	}
-	if l.open && n < len(p) {
-		p[n], l.open = '\n', false
-		n++
-	}
-	l.ended = !l.open
-	if l.ended {
-		return n, io.EOF
-	}
-	return n, nil // there was no room; the input says again that it is over
-}
-
-// newLineReader gives the function that makes a record of each line. Its errors
-// say which line.
-func newLineReader(in io.Reader, parse func([]byte) (*client.Record, error)) func() (*client.Record, error) {
-	lines := bufio.NewScanner(in)
-	lines.Buffer(make([]byte, 64<<10), maxLine)
-	lines.Split(splitLines)
-	n := 0
-	return func() (*client.Record, error) {
-		for lines.Scan() {
-			n++
-			r, err := parse(lines.Bytes())
-			if err != nil {
-				return nil, advise(fmt.Errorf("line %d: %w", n, err), lineHint).named(codeInput)
-			}
-			if r != nil {
-				return r, nil
-			}
-		}
-		switch err := lines.Err(); {
-		case err == nil:
-			return nil, io.EOF
-		case errors.Is(err, bufio.ErrTooLong):
-			return nil, advise(fmt.Errorf("line %d is longer than %d bytes", n+1, maxLine), "records are far smaller; is the input text?").named(codeInput)
-		default:
-			return nil, advise(fmt.Errorf("line %d: %w", n+1, err), "standard input cannot be read to its end").named(codeInput)
-		}
-	}
-}
-
-// splitLines is bufio.ScanLines that leaves a carriage return alone.
-func splitLines(data []byte, atEOF bool) (advance int, token []byte, err error) {
-	if i := bytes.IndexByte(data, '\n'); i >= 0 {
-		return i + 1, data[:i:i], nil
-	}
-	if atEOF && len(data) > 0 {
-		return len(data), data, nil
-	}
-	return 0, nil, nil
 }
 
 func parseHeaders(texts []string) ([]client.Header, error) {

@@ -45,13 +45,13 @@ type production struct {
 
 // item is what was read: a record or the end of the input.
 type item struct {
-	record *client.Record
+	record *inputRecord
 	err    error
 }
 
 // all produces until next gives io.EOF, anything fails, nothing is acknowledged for
 // too long, or ctx ends; what was read by then is still sent.
-func (p *production) all(ctx context.Context, next func() (*client.Record, error)) error {
+func (p *production) all(ctx context.Context, next recordSource) error {
 	waiting, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
 	sending, stop := context.WithCancel(waiting)
 	var watchers sync.WaitGroup
@@ -71,7 +71,7 @@ func (p *production) all(ctx context.Context, next func() (*client.Record, error
 // send gives records to the client. The input is read by a goroutine that may be left
 // behind in a read, which nothing can end: at a terminal it lasts until the process
 // does.
-func (p *production) send(ctx, sending context.Context, stop func(), next func() (*client.Record, error)) error {
+func (p *production) send(ctx, sending context.Context, stop func(), next recordSource) error {
 	input, enough := make(chan item), make(chan struct{})
 	defer close(enough)
 	go func() {
@@ -101,7 +101,12 @@ func (p *production) send(ctx, sending context.Context, stop func(), next func()
 				return in.err
 			}
 			p.give()
-			p.client.ProduceAsync(sending, in.record, func(_ *client.Record, err error) { p.done(err, stop) })
+			p.client.ProduceAsync(sending, &in.record.Record, func(_ *client.Record, err error) {
+				if err != nil {
+					err = fmt.Errorf("%v: %w", in.record.place, err)
+				}
+				p.done(err, stop)
+			})
 		}
 	}
 }
@@ -226,6 +231,9 @@ func (p *production) outcome(ctx context.Context, err error) error {
 	}
 	if p.first != nil {
 		err = errors.Join(fmt.Errorf("%d records were not acknowledged: %w", p.failed, p.first), err)
+	}
+	if missing := p.given - p.acknowledged; err == nil && missing > 0 { // whatever the reason, never exit 0
+		err = errors.Join(fmt.Errorf("%d records were not acknowledged", missing), p.doubt)
 	}
 	return err
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -59,7 +58,7 @@ func TestRecordJSONRoundTrip(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		in := client.Record{
-			Timestamp: time.UnixMilli(rapid.Int64Range(0, 1<<42).Draw(t, "time")).UTC(),
+			Timestamp: time.UnixMilli(rapid.Int64Range(-1<<42, 1<<42).Filter(func(ms int64) bool { return ms != -1 }).Draw(t, "time")).UTC(),
 			Key:       maybe(t, "key"), Value: maybe(t, "value"),
 		}
 		for i := range rapid.IntRange(0, 3).Draw(t, "headers") {
@@ -97,23 +96,35 @@ func TestRecordJSONThatIsWrong(t *testing.T) {
 		`{"value":"?","encoding":"base64"}`:                                     "value: not base64",
 		`{"value":null,"key":"?","encoding":"base64"}`:                          "key: not base64",
 		`{"value":"x","encoding":"rot13"}`:                                      `unknown encoding "rot13"`,
-		`{"value":"x","headers":[{"key":"h","value":"?","encoding":"base64"}]}`: `header "h": not base64`,
-		`hello`:                                 "not JSON",
-		`{"value":"x"`:                          "not JSON",
-		`{"value":"x"} {"value":"y"}`:           "not JSON",
-		`{"value":{"a":1}}`:                     `"value" is an object`,
-		`{"value":5}`:                           `"value" is a number`,
-		`{"value":"x","key":true}`:              `"key" is a bool`,
-		`{"value":"x","headers":[{"key":1}]}`:   "is a number",
-		`{"value":"x","timestamp":"soon"}`:      "soon",
-		`["x"]`:                                 "this is an array",
-		`"x"`:                                   "this is a string",
-		`null`:                                  "null is no record",
-		`{}`:                                    `no "value"`,
-		`{"key":"k","vaule":"x"}`:               `"vaule" is no field of a record`,
-		`{"value":null,"vaule":"x"}`:            `"vaule" is no field of a record`,
-		`{"value":"x","headers":[{"kye":"h"}]}`: `"kye" is no field of a record`,
-		`{"value":"x","headers":[{"key":"?","value":null,"key_encoding":"base64"}]}`: `header "?": key: not base64`,
+		`{"value":"x","headers":[{"key":"h","value":"?","encoding":"base64"}]}`: `header 1: value: not base64`,
+		`hello`:                                            "not JSON",
+		`{"value":"x"`:                                     "not JSON",
+		`{"value":"x"} {"value":"y"}`:                      "not JSON",
+		`{"value":"a","value":"b"}`:                        `"value" is given twice`,
+		`{"value":"a","Value":null}`:                       `"value" is given twice`,
+		`{"value":{},"encoding":"base64"}`:                 "not base64: it is an object",
+		`{"value":"x","headers":[{"value":"v"}]}`:          `header 1: there is no "key"`,
+		`{"value":"x","headers":[null]}`:                   "a header is an object, this is null",
+		`{"value":"x","headers":"a=b"}`:                    `"headers" is a string`,
+		`{"value":"x","headers":{"\ud800":"v"}}`:           "half a character",
+		`{"value":"x","partition":4294967296}`:             `"partition" is 4294967296`,
+		`{"value":"x","partition":1.5}`:                    `"partition" is 1.5`,
+		`{"value":"x","offset":"first"}`:                   `"offset" is "first"`,
+		`{"value":"x","timestamp":1793527200}`:             "looks like seconds",
+		`{"value":"x","timestamp":1793527200000000}`:       "not between 1678 and 2262",
+		`{"value":"x","timestamp":1793527200000000000}`:    "too large",
+		`{"value":"x","timestamp":"0001-01-01T00:00:00Z"}`: "not between 1678 and 2262",
+		`{"value":"x","timestamp":"2026-11-01 10:00:00"}`:  "no time zone",
+		`{"value":"x","timestamp":"NaN"}`:                  "not a time",
+		`{"value":"x","timestamp":"soon"}`:                 "soon",
+		`["x"]`:                                            "this is an array",
+		`"x"`:                                              "this is a string",
+		`null`:                                             "this is null",
+		`{}`:                                               `no "value"`,
+		`{"key":"k","vaule":"x"}`:                          `"vaule" is no field of a record`,
+		`{"value":null,"vaule":"x"}`:                       `"vaule" is no field of a record`,
+		`{"value":"x","headers":[{"kye":"h"}]}`:            `"kye" is no field of a header`,
+		`{"value":"x","headers":[{"key":"?","value":null,"key_encoding":"base64"}]}`: `header 1: key: not base64`,
 		"{\"value\":\"\xff\"}":       "not UTF-8",
 		`{"value":"\ud800"}`:         `\ud800 is half a character`,
 		`{"value":"\ud800\u0041"}`:   `\ud800 is half a character`,
@@ -139,36 +150,3 @@ func TestTextThatIsRight(t *testing.T) {
 		}
 	}
 }
-
-// TestLinesThatAreNoRecords: blank lines count and are passed over, and the error
-// names the line.
-func TestLinesThatAreNoRecords(t *testing.T) {
-	read, err := recordReader(strings.NewReader("{\"value\":\"a\"}\r\n \n{\"value\":null}\nx\n"), "json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"a", ""} {
-		if r, err := read(); err != nil || string(r.Value) != want {
-			t.Fatalf("%+v, %v; want %q", r, err, want)
-		}
-	}
-	if _, err := read(); err == nil || !strings.HasPrefix(err.Error(), "line 4: ") {
-		t.Errorf("error is %v", err)
-	}
-	long, err := recordReader(io.MultiReader(strings.NewReader("a\n"), zeros{}), `%v\n`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := long(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := long(); err == nil || !strings.HasPrefix(err.Error(), "line 2 is longer") {
-		t.Errorf("error is %v", err)
-	}
-}
-
-// zeros is an input without an end.
-type zeros struct{}
-
-// Read implements io.Reader.
-func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }

@@ -3,25 +3,17 @@ package cli
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/knadh/koanf/providers/confmap"
-	"github.com/knadh/koanf/providers/env/v2"
-	"github.com/knadh/koanf/v2"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	node "go.yaml.in/yaml/v3"
 )
 
 // envPrefix begins the names of environment variables: MILLRACE_DATA_DIR is
 // --data-dir.
 const envPrefix = "MILLRACE_"
-
-// levels separates the levels of a key inside koanf. Keys of broker
-// configurations contain dots, so it is no dot.
-const levels = "\x1f"
 
 // questions are the flags that are no settings: MILLRACE_VERSION is a likely name for
 // the version that somebody wants to deploy.
@@ -38,152 +30,174 @@ func commandLineOnly(c *cobra.Command, flags ...string) {
 	}
 }
 
-// settings are the layers under the command line, the strongest first.
-type settings struct{ layers []layer }
+// settings are the values that the environment and the file gave to flags.
+type settings struct{ applied []appliedSetting }
 
-// layer is the values of the environment or of the file, by the names of flags.
-type layer struct {
-	values *koanf.Koanf
-	source map[string]string // where each came from, for messages
+type appliedSetting struct {
+	source   string   // "MILLRACE_RACK" or "millrace.yaml:3"
+	name     string   // the flag, or the key of a pair
+	mentions []string // the ways in which an error may refer to it
 }
+
+// setting is a text for a flag's own parser, exactly as it was typed.
+type setting struct {
+	source string // as in appliedSetting
+	text   string
+	key    string // set for a member of a YAML mapping, whose value is text
+}
+
+// layer is the environment or the file. It returns what it has for a flag.
+type layer func(f *pflag.Flag) ([]setting, error)
 
 // loadSettings gives every flag that the command line left out its value from the
 // environment or, failing that, from the file. A flag of pairs takes each key from
 // the strongest layer that has it.
 func (a *app) loadSettings(cmd *cobra.Command) (*settings, error) {
-	environment, err := a.environment()
+	variables := a.variables()
+	name, namedBy := a.config, "--config"
+	if v, ok := variables["config"]; ok && !cmd.Flags().Changed("config") {
+		name, namedBy = v.text, v.source
+	}
+	file, err := readConfigFile(name, namedBy, flagsOfAll(cmd.Root()))
 	if err != nil {
 		return nil, err
 	}
-	name := a.config
-	if !cmd.Flags().Changed("config") && environment.Exists("config") {
-		name = environment.String("config")
-	}
-	file, lines, err := readFile(name, flagsOfAll(cmd.Root()))
-	if err != nil {
-		return nil, err
-	}
-	above, below := layer{environment, map[string]string{}}, layer{file, map[string]string{}}
-	for _, key := range environment.MapKeys("") {
-		above.source[key] = envPrefix + strings.ToUpper(strings.ReplaceAll(key, "-", "_"))
-	}
-	for _, key := range file.MapKeys("") {
-		below.source[key] = fmt.Sprintf("%s:%d: %s", name, lines[key], key)
-	}
-	s := &settings{layers: []layer{above, below}}
-	return s, s.apply(cmd)
-}
-
-// apply sets what the command line did not.
-func (s *settings) apply(cmd *cobra.Command) error {
-	var fault error
+	s := &settings{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if fault != nil || slices.Contains(questions, f.Name) || f.Annotations[notASetting] != nil {
+		if slices.Contains(questions, f.Name) || f.Annotations[notASetting] != nil {
 			return
 		}
-		several, isPairs := f.Value.(*pairs)
-		for _, l := range s.layers {
-			if f.Changed && !isPairs || !l.values.Exists(f.Name) {
-				continue
+		for _, l := range []layer{variables.layer, file.layer} {
+			if err == nil {
+				err = s.apply(f, l)
 			}
-			set := f.Value.Set
-			if isPairs {
-				set = several.below()
-			}
-			if fault = l.set(f.Name, set); fault != nil {
-				return
-			}
-			f.Changed = true
 		}
 	})
-	return fault
+	return s, err
 }
 
-// set hands the layer's values for a flag to a parser.
-func (l layer) set(name string, set func(string) error) error {
-	for _, value := range flagValues(l.values.Get(name)) {
-		if err := set(value); err != nil {
-			return usagef("%s: %q: %s", l.source[name], value, plain(err))
+// apply sets a flag from a layer, as far as no stronger source has set it.
+func (s *settings) apply(f *pflag.Flag, from layer) error {
+	several, isPairs := f.Value.(*pairs)
+	if f.Changed && !isPairs {
+		return nil
+	}
+	values, err := from(f)
+	if err != nil {
+		return err
+	}
+	var seen pairs // in this layer, where a key may occur only once
+	for _, v := range values {
+		f.Changed = true
+		before := len(seen.keys)
+		switch {
+		case !isPairs:
+			err = f.Value.Set(v.text)
+			mentions := []string{"--" + f.Name, strconv.Quote(v.text)}
+			if f.Shorthand != "" {
+				mentions = append(mentions, " -"+f.Shorthand+" ", " -"+f.Shorthand+":")
+			}
+			s.applied = append(s.applied, appliedSetting{v.source, "--" + f.Name, mentions})
+		case v.key == "":
+			err = seen.Set(v.text)
+		case !seen.add(v.key, v.text):
+			return usagef("%s: %s: %q is given twice", v.source, f.Name, v.key)
+		}
+		if err != nil {
+			return usagef("%s: %s: %q: %s", v.source, f.Name, v.text, plain(err))
+		}
+		for _, key := range seen.keys[before:] {
+			if several.add(key, seen.values[key]) {
+				s.applied = append(s.applied, appliedSetting{v.source, key, []string{key}})
+			}
 		}
 	}
 	return nil
 }
 
-// flagValues turns a value of the file or the environment into texts that the
-// flag's own parser reads, a list into several.
-func flagValues(value any) []string {
-	switch v := value.(type) {
-	case []any:
-		texts := make([]string, len(v))
-		for i, element := range v {
-			texts[i] = fmt.Sprint(element)
-		}
-		return texts
-	case map[string]any:
-		texts := make([]string, 0, len(v))
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			texts = append(texts, fmt.Sprintf("%s=%v", key, v[key]))
-		}
-		return texts
+// origins is an addition to a usage error that tells where the flags in its message were set: the
+// user who reads it has not typed them.
+func (s *settings) origins(message string) string {
+	if s == nil {
+		return ""
 	}
-	return []string{fmt.Sprint(value)}
+	var found []string
+	for _, a := range s.applied {
+		origin := fmt.Sprintf("%s is set by %s", a.name, a.source)
+		mentioned := slices.ContainsFunc(a.mentions, func(m string) bool { return strings.Contains(" "+message, m) })
+		if mentioned && !slices.Contains(found, origin) {
+			found = append(found, origin)
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(found, ", ") + ")"
 }
 
-func (a *app) environment() (*koanf.Koanf, error) {
-	k := koanf.New(levels)
-	err := k.Load(env.Provider(levels, env.Opt{
-		Prefix:      envPrefix,
-		EnvironFunc: func() []string { return a.Environ },
-		TransformFunc: func(name, value string) (string, any) {
-			name = strings.TrimPrefix(name, envPrefix)
-			return strings.ToLower(strings.ReplaceAll(name, "_", "-")), value
-		},
-	}), nil)
-	if err != nil {
-		return nil, fmt.Errorf("read environment: %w", err)
+// variables are the environment variables that begin with envPrefix, by the names of flags.
+type variables map[string]setting
+
+func (a *app) variables() variables {
+	all := variables{}
+	for _, entry := range a.Environ {
+		name, text, _ := strings.Cut(entry, "=")
+		if flag, ok := strings.CutPrefix(name, envPrefix); ok {
+			all[strings.ToLower(strings.ReplaceAll(flag, "_", "-"))] = setting{source: name, text: text}
+		}
 	}
-	return k, nil
+	return all
 }
 
-// readFile reads the file; a key that is no flag of any command is an error with
-// its line. lines has the line of each key.
-func readFile(name string, known []string) (*koanf.Koanf, map[string]int, error) {
-	k := koanf.New(levels)
-	if name == "" {
-		return k, nil, nil
+func (all variables) layer(f *pflag.Flag) ([]setting, error) {
+	v, ok := all[f.Name]
+	_, isPairs := f.Value.(*pairs)
+	switch {
+	case !ok:
+		return nil, nil
+	case strings.HasSuffix(v.text, "\r") && !isPairs: // a broker trims the value of a pair
+		return nil, usagef("%s: %q ends in a carriage return", v.source, v.text).
+			withHint("the file that sets it has Windows line endings (CRLF): save it with LF")
 	}
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, nil, usagef("--config: %s", err)
-	}
-	var document node.Node
-	if err := node.Unmarshal(text, &document); err != nil {
-		return nil, nil, usagef("%s: %s", name, strings.TrimPrefix(err.Error(), "yaml: "))
-	}
-	lines := map[string]int{}
-	if len(document.Content) == 0 {
-		return k, lines, nil // nothing but comments
-	}
-	top := document.Content[0]
-	if top.Kind != node.MappingNode {
-		return nil, nil, usagef("%s:%d: the file must be a list of \"key: value\"", name, top.Line)
-	}
-	for i := 0; i < len(top.Content); i += 2 {
-		key := top.Content[i]
-		if !slices.Contains(known, key.Value) {
-			return nil, nil, usagef("%s:%d: unknown key %q", name, key.Line, key.Value).
-				withHint(nearest(key.Value, known))
+	v.text = spellBool(f, v.text)
+	return []setting{v}, nil
+}
+
+// spellBool translates the words for true and false that are common in configuration files, if the
+// flag is a switch. For any other flag "no" is two letters.
+func spellBool(f *pflag.Flag, text string) string {
+	if f.Value.Type() == "bool" {
+		switch strings.ToLower(text) {
+		case "yes", "on":
+			return "true"
+		case "no", "off":
+			return "false"
 		}
-		lines[key.Value] = key.Line
 	}
-	var values map[string]any
-	if err := top.Decode(&values); err != nil {
-		return nil, nil, usagef("%s: %s", name, strings.TrimPrefix(err.Error(), "yaml: "))
+	return text
+}
+
+// decimalValue is a flag of integers that reads 010 as ten, where pflag reads octal.
+type decimalValue struct{ pflag.Value }
+
+// readDecimal makes a flag of integers a decimalValue.
+func readDecimal(f *pflag.Flag) {
+	if isInteger(f) {
+		f.Value = decimalValue{f.Value}
 	}
-	if err := k.Load(confmap.Provider(values, levels), nil); err != nil {
-		return nil, nil, usagef("%s: %s", name, err)
+}
+
+func isInteger(f *pflag.Flag) bool { return strings.HasPrefix(f.Value.Type(), "int") }
+
+// Set implements pflag.Value.
+func (d decimalValue) Set(text string) error {
+	numbers := strings.Split(text, ",")
+	for i, number := range numbers {
+		if n, err := strconv.ParseInt(number, 10, 64); err == nil {
+			numbers[i] = strconv.FormatInt(n, 10)
+		}
 	}
-	return k, lines, nil
+	return d.Value.Set(strings.Join(numbers, ","))
 }
 
 // flagsOfAll are the flags of every command: one file serves them all.

@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -81,29 +78,6 @@ func (o *topicCreateOptions) run(ctx context.Context, c *client.Client) error {
 	return o.app.print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "created topic %s: %s, %s\n", out.Name, count(int(out.Partitions), "partition"), count(int(out.Replicas), "replica"))
 	})
-}
-
-// noteIgnored says which of the configurations that were asked for have another value
-// in force. The topic is there; what cannot be read now is no failure.
-func (a *app) noteIgnored(ctx context.Context, admin *client.Admin, topic string, configs map[string]string) {
-	if len(configs) == 0 {
-		return
-	}
-	inForce, err := admin.Configs(ctx, topic)
-	if err != nil {
-		return
-	}
-	for _, key := range slices.Sorted(maps.Keys(configs)) {
-		asked := configs[key]
-		if value, known := inForce[key]; known && !strings.EqualFold(value, strings.TrimSpace(asked)) {
-			fmt.Fprintf(a.Err, "note: %s=%s has no effect, %s is in force%s\n", key, asked, value, whyIgnored[key])
-		}
-	}
-}
-
-// whyIgnored says why a value that was asked for may have no effect.
-var whyIgnored = map[string]string{
-	"min.insync.replicas": ": an acknowledgement means a majority of the replicas, never fewer",
 }
 
 // describeNew describes a topic that was just made: another broker than the one

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ type topicDescribeOptions struct {
 	app     *app
 	name    string
 	storage bool
+	all     bool
 }
 
 // topicDescribeOutput is the JSON of topic describe.
@@ -28,6 +28,7 @@ type topicDescribeOutput struct {
 	Name       string            `json:"name"`
 	ID         string            `json:"id"`
 	Configs    map[string]string `json:"configs"`
+	InForce    map[string]string `json:"in_force,omitempty"` // where that is not the value in Configs
 	Partitions []partitionOutput `json:"partitions"`
 }
 
@@ -64,6 +65,7 @@ func newTopicDescribeCmd(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&o.storage, "storage", false, "show each replica's size, segments and compression ratio, which is sampled")
+	c.Flags().BoolVar(&o.all, "all", false, "also show the keys that have no effect and are not set")
 	return c
 }
 
@@ -73,14 +75,26 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	if err != nil {
 		return aboutTopic(ctx, c, o.name, err, createTopic(o.name))
 	}
-	configs, err := admin.Configs(ctx, o.name)
+	configs, err := admin.DescribeConfigs(ctx, client.TopicResource(o.name))
 	if err != nil {
 		return err
 	}
-	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Configs: configs, Partitions: []partitionOutput{}}
+	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Partitions: []partitionOutput{}}
+	out.Configs, out.InForce = map[string]string{}, map[string]string{}
+	var rows []configRow
+	for _, config := range configs {
+		out.Configs[config.Key] = config.Value
+		if value, differs := inForce(config); differs {
+			out.InForce[config.Key] = value
+		}
+		rows = append(rows, configRow{config, []any{config.Key, config.Value}})
+	}
 	starts, ends := offsetsOf(ctx, admin.Kadm(), o.name)
 	dirs := dirsOf(ctx, admin.Kadm(), topic)
-	write := writeTopic
+	write := func(w io.Writer, out topicDescribeOutput) {
+		writeTopic(w, out)
+		writeConfigs(w, []string{"CONFIG", "VALUE"}, rows, o.all)
+	}
 	if o.storage {
 		addStorage(ctx, c, o.name, dirs)
 		write = writeStorage
@@ -159,9 +173,4 @@ func writeTopic(w io.Writer, out topicDescribeOutput) {
 		dirs.write(w)
 	}
 	fmt.Fprintln(w)
-	configs := newTable("CONFIG", "VALUE")
-	for _, key := range slices.Sorted(maps.Keys(out.Configs)) {
-		configs.add(key, out.Configs[key])
-	}
-	configs.write(w)
 }

@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/client"
+)
+
+// A broker describes each key with the value that was set, so that tools which copy or compare
+// configurations settle. These two marks tell what it does with that value.
+const (
+	// effectivePrefix begins the name of the synonym that holds another value in force.
+	effectivePrefix = "millrace.effective."
+	// noEffectDoc begins the documentation of a key that is taken only because Kafka has it.
+	noEffectDoc = "Has no effect"
+)
+
+// inForce is the value that the broker applies, if that is not the one that was set.
+func inForce(config client.Config) (value string, differs bool) {
+	for _, s := range config.Synonyms {
+		if s.Key == effectivePrefix+config.Key {
+			return s.Value, true
+		}
+	}
+	return "", false
+}
+
+func hasNoEffect(config client.Config) bool { return strings.HasPrefix(config.Doc, noEffectDoc) }
+
+// configRow is a configuration with the cells that show it.
+type configRow struct {
+	config client.Config
+	cells  []any
+}
+
+// writeConfigs writes a table, with a column of notes if a row has one. Unless all is set, it leaves
+// out the keys that have no effect and that nobody has set.
+func writeConfigs(w io.Writer, headers []string, rows []configRow, all bool) {
+	shown := slices.DeleteFunc(slices.Clone(rows), func(r configRow) bool {
+		return !all && hasNoEffect(r.config) && r.config.Source == client.SourceDefault
+	})
+	noted := slices.ContainsFunc(shown, func(r configRow) bool { return configNote(r.config) != "" })
+	if noted {
+		headers = append(headers, "NOTE")
+	}
+	t := newTable(headers...)
+	for _, r := range shown {
+		if noted {
+			r.cells = append(r.cells, configNote(r.config))
+		}
+		t.add(r.cells...)
+	}
+	t.write(w)
+	if hidden := len(rows) - len(shown); hidden > 0 {
+		fmt.Fprintf(w, "\n%s without effect: see them with --all\n", count(hidden, "more key"))
+	}
+}
+
+func configNote(config client.Config) string {
+	if value, differs := inForce(config); differs {
+		return value + " is in force"
+	}
+	if hasNoEffect(config) {
+		return "no effect"
+	}
+	return ""
+}
+
+// noteIgnored says which of the keys that were just set on a topic have no effect, or another value
+// in force. The change is made, so a failure to read it back is no error.
+func (a *app) noteIgnored(ctx context.Context, admin *client.Admin, topic string, asked map[string]string) {
+	if len(asked) == 0 {
+		return
+	}
+	configs, _ := admin.DescribeConfigs(ctx, client.TopicResource(topic))
+	for _, config := range configs {
+		value, given := asked[config.Key]
+		if !given || config.Value != strings.TrimSpace(value) && !hasNoEffect(config) {
+			continue // this broker has not heard of the change yet
+		}
+		if effective, differs := inForce(config); differs {
+			a.notef("%s=%s has no effect, %s is in force%s", config.Key, value, effective, whyNotInForce(config, effective))
+		} else if hasNoEffect(config) {
+			a.notef("%s=%s is stored, but has no effect in Millrace", config.Key, value)
+		}
+	}
+}
+
+func whyNotInForce(config client.Config, effective string) string {
+	set, _ := strconv.Atoi(config.Value)
+	applied, _ := strconv.Atoi(effective)
+	switch {
+	case config.Key != "min.insync.replicas":
+		return ""
+	case applied < set:
+		return ": the topic has no more replicas"
+	}
+	return ": an acknowledgement means a majority of the replicas, never fewer"
+}

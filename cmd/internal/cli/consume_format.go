@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"unicode"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+)
+
+// recordFormatter appends to line what consume prints for a record.
+type recordFormatter func(line []byte, r *client.Record) ([]byte, error)
+
+// formatter checks the layout and returns its formatter.
+func (o *consumeOptions) formatter() (recordFormatter, error) {
+	layout, err := recordLayout(o.app, o.layout, o.layoutGiven)
+	if err != nil {
+		return nil, err
+	}
+	if layout == jsonLayout {
+		return o.formatJSON, nil
+	}
+	whole, err := kgo.NewRecordFormatter(layout)
+	if err != nil {
+		return nil, badLayout(layout, err)
+	}
+	parts := splitLayout(layout)
+	if err := o.checkVerbs(layout, parts); err != nil {
+		return nil, badLayout(layout, err)
+	}
+	format := whole.AppendRecord
+	if o.app.OutTerminal {
+		if format, err = escapingFormatter(parts); err != nil {
+			return nil, badLayout(layout, err)
+		}
+	}
+	return func(line []byte, r *client.Record) ([]byte, error) { return format(line, r), nil }, nil
+}
+
+func (o *consumeOptions) formatJSON(line []byte, r *client.Record) ([]byte, error) {
+	buffer := bytes.NewBuffer(line)
+	err := appendRecord(buffer, r)
+	if o.app.OutTerminal {
+		return escapeLines(buffer.Bytes()), err
+	}
+	return buffer.Bytes(), err
+}
+
+// checkVerbs rejects a layout that cannot print what its author wants. One without a verb has uses,
+// such as counting records with '\n', and gets a note. A word is more likely meant as the name of
+// a format, and in a group would commit records that nobody has seen.
+func (o *consumeOptions) checkVerbs(layout string, parts layoutParts) error {
+	if parts.flattened().has("[|]") {
+		return errors.New("%[, %| and %] are not available; see the offsets with: millrace topic describe")
+	}
+	if parts.hasVerb() {
+		return nil
+	}
+	text := parts.literals()
+	if strings.ContainsFunc(text, unicode.IsLetter) && (o.group != "" || !strings.HasSuffix(text, "\n")) {
+		return errors.New("it is not json and has no verb such as %v, so it would print nothing of a record")
+	}
+	o.app.notef("-f '%s' has no verb such as %%v, so it prints nothing of a record", layout)
+	return nil
+}
+
+// escapingFormatter formats for a terminal. It works a part at a time, so that the layout's own
+// control characters stay, and sizes and encodings are those of the stored bytes.
+func escapingFormatter(parts layoutParts) (func([]byte, *client.Record) []byte, error) {
+	steps := make([]func([]byte, *client.Record) []byte, len(parts))
+	for i, p := range parts {
+		if p.verb == 'h' {
+			header, err := escapingFormatter(splitLayout(p.modifier))
+			if err != nil {
+				return nil, err
+			}
+			steps[i] = func(line []byte, r *client.Record) []byte {
+				for _, h := range r.Headers {
+					line = header(line, &client.Record{Key: []byte(h.Key), Value: h.Value})
+				}
+				return line
+			}
+			continue
+		}
+		part, err := kgo.NewRecordFormatter(p.source)
+		if err != nil {
+			return nil, err
+		}
+		steps[i] = part.AppendRecord
+		if p.isText() {
+			steps[i] = func(line []byte, r *client.Record) []byte {
+				return append(line, escapeExcept(string(part.AppendRecord(nil, r)), "\t")...)
+			}
+		}
+	}
+	return func(line []byte, r *client.Record) []byte {
+		for _, step := range steps {
+			line = step(line, r)
+		}
+		return line
+	}, nil
+}

@@ -1,0 +1,8 @@
+//go:build !unix
+
+package cli
+
+import "os"
+
+// readerGone cannot tell on this system, where the next write finds a closed pipe.
+func readerGone(*os.File) bool { return false }

@@ -1,0 +1,171 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+)
+
+const (
+	// watchInterval is the pause between two checks of why a consumer may get nothing.
+	watchInterval = time.Second
+	// outageChecks is how many checks in a row must find an outage. One may hit an election.
+	outageChecks = 2
+	// groupChecks is the same for a member without partitions. A new group waits 3 s by default.
+	groupChecks = 5
+)
+
+// silenceWatch tells on standard error why no records can arrive, and again when they can. The
+// client retries without a word, which looks just like a quiet topic.
+type silenceWatch struct {
+	options        *consumeOptions
+	client         *client.Client
+	assigned       func() map[string][]int32
+	responsive     *kgo.Broker // the broker that responded last
+	brokers        condition
+	leaders, group condition
+}
+
+// condition is a reason for silence that is reported once it has lasted.
+type condition struct {
+	checks   int    // in a row that found it
+	reported string // the last note about it
+}
+
+// lasts counts a check that found the condition, and reports whether so many in a row have.
+func (c *condition) lasts(checks int) bool {
+	c.checks++
+	return c.checks >= checks
+}
+
+func (c *condition) report(a *app, note string) {
+	if note != c.reported {
+		c.reported = note
+		a.notef("%s", note)
+	}
+}
+
+// end prints its note if the condition was reported.
+func (c *condition) end(a *app, note string) {
+	if c.reported != "" {
+		a.notef("%s", note)
+	}
+	*c = condition{}
+}
+
+// watchSilence runs a silenceWatch until stop is called.
+func (o *consumeOptions) watchSilence(ctx context.Context, c *client.Client, sub *client.Subscription) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	w := &silenceWatch{options: o, client: c, assigned: sub.Assigned}
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(watchInterval):
+				w.check(ctx)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
+// check looks once at the brokers, the topic's leaders and the group.
+func (w *silenceWatch) check(ctx context.Context) {
+	o := w.options
+	metadata := w.metadata(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	if metadata == nil {
+		if w.brokers.lasts(outageChecks) {
+			w.brokers.report(o.app, fmt.Sprintf("no broker is reachable (%s); waiting for one to come back", strings.Join(o.app.brokers, ", ")))
+		}
+		return
+	}
+	w.brokers.end(o.app, "the brokers are back: connected again")
+	if leaderless := w.leaderless(metadata); len(leaderless) == 0 {
+		w.leaders.end(o.app, fmt.Sprintf("the partitions of topic %q have leaders again", o.topic))
+	} else if w.leaders.lasts(outageChecks) {
+		w.leaders.report(o.app, fmt.Sprintf("topic %q has no leader for %s; waiting for one, see: millrace cluster health",
+			o.topic, count(len(leaderless), "partition")))
+	}
+	switch {
+	case o.group == "":
+	case len(w.assigned()) > 0:
+		w.group.end(o.app, fmt.Sprintf("group %q has assigned partitions to this consumer", o.group))
+	case w.group.lasts(groupChecks):
+		if reason := w.whyUnassigned(ctx); ctx.Err() == nil {
+			w.group.report(o.app, fmt.Sprintf("waiting for group %q: %s; see: millrace group describe %s", o.group, reason, o.group))
+		}
+	}
+}
+
+// metadata asks the broker that responded last, and then all at once so that one that hangs does
+// not hide the others. It returns nil if none responds.
+func (w *silenceWatch) metadata(ctx context.Context) *kmsg.MetadataResponse {
+	if w.responsive != nil {
+		if response := w.askAny(ctx, w.responsive); response != nil {
+			return response
+		}
+	}
+	return w.askAny(ctx, append(w.client.Kgo().DiscoveredBrokers(), w.client.Kgo().SeedBrokers()...)...)
+}
+
+func (w *silenceWatch) askAny(ctx context.Context, brokers ...*kgo.Broker) (first *kmsg.MetadataResponse) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var probes sync.WaitGroup
+	var once sync.Once
+	for _, broker := range brokers {
+		probes.Go(func() {
+			request := kmsg.NewPtrMetadataRequest()
+			request.Topics = []kmsg.MetadataRequestTopic{{Topic: &w.options.topic}}
+			if response, err := request.RequestWith(ctx, broker); err == nil {
+				once.Do(func() { first, w.responsive = response, broker })
+			}
+		})
+	}
+	probes.Wait()
+	return first
+}
+
+// leaderless are the partitions that are read and have no leader.
+func (w *silenceWatch) leaderless(metadata *kmsg.MetadataResponse) (partitions []int32) {
+	for _, topic := range metadata.Topics {
+		for _, p := range topic.Partitions {
+			if only := w.options.partitions; p.Leader < 0 && (len(only) == 0 || slices.Contains(only, p.Partition)) {
+				partitions = append(partitions, p.Partition)
+			}
+		}
+	}
+	return partitions
+}
+
+// whyUnassigned asks the group's coordinator why this member has no partitions.
+func (w *silenceWatch) whyUnassigned(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	groups, err := w.client.Admin().Kadm().DescribeGroups(ctx, w.options.group)
+	switch g, ok := groups[w.options.group]; {
+	case err != nil || !ok || g.Err != nil:
+		return "its coordinator is not available"
+	case g.State == "Stable":
+		return "its other members have all the partitions, and keep them until they leave or their session times out"
+	case strings.HasSuffix(g.State, "Rebalance"):
+		return "it is rebalancing and waits for all its members; one that died without leaving holds it up until its session times out (45 s by default)"
+	}
+	return "this consumer has not been admitted yet"
+}

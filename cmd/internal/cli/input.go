@@ -1,0 +1,244 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+)
+
+const (
+	// byteOrderMark is what Windows programs put at the start of a UTF-8 file.
+	byteOrderMark = "\ufeff"
+	// inputSlack is the room in the input of one record for separators, numbers and field names.
+	inputSlack = 64 << 10
+	// encodedFactor bounds how much longer a record is as JSON or hex. The worst case is a
+	// record of empty headers.
+	encodedFactor = 16
+	// maxInputBytes bounds the input of one record for any topic: the largest record, in hex.
+	maxInputBytes = 2*maxRecordBytes + inputSlack
+	// maxRecordBytes is the largest max.message.bytes that a broker puts in force.
+	maxRecordBytes = 60 << 20
+)
+
+// inputRecord is a record as the input describes it.
+type inputRecord struct {
+	client.Record
+	hasPartition bool // the input gives Partition
+	// consumed is true if the input gives an offset. Topic and partition then tell where consume
+	// found the record, not where it is to go.
+	consumed bool
+	place    place
+}
+
+// place is a line or, in a layout without lines, a record of the input. It counts from 1.
+type place struct {
+	unit   string
+	number int
+}
+
+// String is "line 7" or "input record 7".
+func (p place) String() string { return fmt.Sprintf("%s %d", p.unit, p.number) }
+
+// recordSource returns the next record of the input, and io.EOF after the last.
+type recordSource func() (*inputRecord, error)
+
+// input is the standard input of produce.
+type input struct {
+	from      io.Reader
+	maxRecord int                              // the topic's max.message.bytes
+	notef     func(format string, args ...any) // prints each format once
+}
+
+// limit is how many bytes of input one record may take.
+func (in *input) limit(encoded bool) int {
+	if encoded {
+		return min(encodedFactor*in.maxRecord+inputSlack, maxInputBytes)
+	}
+	return in.maxRecord + inputSlack
+}
+
+// badInput is the error about a record that cannot be read.
+func badInput(at place, err error, hint string) error {
+	return advise(fmt.Errorf("%v: %w", at, err), hint).named(codeInput)
+}
+
+func unreadable(at place, err error) error {
+	return badInput(at, err, "standard input cannot be read to its end")
+}
+
+// tooLong is the error about a record whose input was not read beyond limit.
+func (in *input) tooLong(at place, limit int) error {
+	err := fmt.Errorf("%v is longer than %d bytes, and the topic's max.message.bytes is %d", at, limit, in.maxRecord)
+	return advise(err, "check that the input follows the layout; "+sizeHint(in.maxRecord)).
+		named(kerr.MessageTooLarge.Message)
+}
+
+// sizeHint says what to do about a record that is larger than the topic's limit.
+func sizeHint(maxRecord int) string {
+	if maxRecord >= maxRecordBytes {
+		return "send smaller records: no topic takes more"
+	}
+	return "send smaller records, or raise the limit with: millrace topic alter NAME -c max.message.bytes=BYTES"
+}
+
+// foreignStarts are the first bytes of files that must be converted before they are read as text.
+var foreignStarts = []struct{ start, name, converter string }{
+	{"\xff\xfe\x00\x00", "UTF-32", "iconv -f UTF-32 -t UTF-8"},
+	{"\x00\x00\xfe\xff", "UTF-32", "iconv -f UTF-32 -t UTF-8"},
+	{"\xff\xfe", "UTF-16", "iconv -f UTF-16 -t UTF-8"},
+	{"\xfe\xff", "UTF-16", "iconv -f UTF-16 -t UTF-8"},
+	{"\x1f\x8b\x08", "compressed with gzip", "gunzip"},
+}
+
+// startsWith is like a comparison of Peek's result, but does not wait for more input once a byte
+// differs: the producer at the other end of a pipe may pause after a short line.
+func startsWith(r *bufio.Reader, prefix string) bool {
+	for n := 1; n <= len(prefix); n++ {
+		if start, _ := r.Peek(n); string(start) != prefix[:n] {
+			return false
+		}
+	}
+	return true
+}
+
+// checkEncoding rejects input that is not text in UTF-8 or in another superset of ASCII, since the
+// layout's separators would cut its characters apart. It skips a UTF-8 byte order mark.
+func checkEncoding(r *bufio.Reader, lines bool) error {
+	reject := func(name, converter string) error {
+		return advise(errors.New("the input is "+name+", not UTF-8 text"),
+			"convert it first: "+converter+" < FILE | millrace produce ...").named(codeInput)
+	}
+	for _, f := range foreignStarts {
+		if startsWith(r, f.start) {
+			return reject(f.name, f.converter)
+		}
+	}
+	if start, _ := r.Peek(r.Buffered()); lines {
+		if name := unmarkedUTF16(start); name != "" {
+			return reject(name, "iconv -f "+name+" -t UTF-8")
+		}
+	}
+	skipPrefix(r, byteOrderMark)
+	return nil
+}
+
+// skipPrefix discards prefix if the input goes on with it.
+func skipPrefix(r *bufio.Reader, prefix string) bool {
+	if !startsWith(r, prefix) {
+		return false
+	}
+	_, _ = r.Discard(len(prefix)) // it is in the buffer
+	return true
+}
+
+// unmarkedUTF16 names the encoding if the text begins with ASCII characters in UTF-16.
+func unmarkedUTF16(text []byte) string {
+	const least, most = 8, 16
+	if len(text) < least {
+		return ""
+	}
+	printable := func(c byte) bool { return c >= ' ' && c <= '~' || c == '\t' || c == '\n' || c == '\r' }
+	little, big := true, true
+	for i := 0; i+1 < min(len(text), most); i += 2 {
+		little = little && printable(text[i]) && text[i+1] == 0
+		big = big && text[i] == 0 && printable(text[i+1])
+	}
+	switch {
+	case little:
+		return "UTF-16LE"
+	case big:
+		return "UTF-16BE"
+	}
+	return ""
+}
+
+// stickyReader repeats the first error of its reader. A terminal reports the end of the input only
+// once, and bufio.Reader forgets an error that a Peek has met.
+type stickyReader struct {
+	from io.Reader
+	err  error
+}
+
+// Read implements io.Reader.
+func (s *stickyReader) Read(p []byte) (n int, err error) {
+	if s.err == nil {
+		n, s.err = s.from.Read(p)
+	}
+	return n, s.err
+}
+
+// chunk is the input of one record, without the terminator that ends it.
+type chunk struct {
+	text       []byte // valid until the next chunk is read
+	terminated bool   // false at the end of an input that lacks the last terminator
+	place      place
+}
+
+// chunks cuts the input at each terminator and has parse make a record of each piece. parse
+// returns nil for a piece that holds none.
+func (in *input) chunks(terminator string, limit int, parse func(chunk) (*inputRecord, error)) recordSource {
+	buffered := bufio.NewReader(&stickyReader{from: in.from})
+	scanner := bufio.NewScanner(buffered)
+	scanner.Buffer(make([]byte, inputSlack), limit)
+	scanner.Split(splitAfter([]byte(terminator)))
+	lines := strings.HasSuffix(terminator, "\n")
+	next, started := place{"input record", 1}, false
+	if lines {
+		next.unit = "line"
+	}
+	return func() (*inputRecord, error) {
+		if !started {
+			started = true
+			if err := checkEncoding(buffered, lines); err != nil {
+				return nil, err
+			}
+		}
+		for scanner.Scan() {
+			c := chunk{place: next}
+			c.text, c.terminated = bytes.CutSuffix(scanner.Bytes(), []byte(terminator))
+			if !c.terminated && scanner.Err() != nil {
+				break // what came before a failed read is no whole record
+			}
+			if lines {
+				next.number += bytes.Count(scanner.Bytes(), []byte("\n"))
+			} else {
+				next.number++
+			}
+			if r, err := parse(c); r != nil || err != nil {
+				return r, err
+			}
+		}
+		switch err := scanner.Err(); {
+		case err == nil:
+			return nil, io.EOF
+		case errors.Is(err, bufio.ErrTooLong):
+			return nil, in.tooLong(next, limit)
+		default:
+			return nil, unreadable(next, err)
+		}
+	}
+}
+
+// splitAfter ends a token after each terminator. It searches each byte once, however many reads a
+// long token takes.
+func splitAfter(terminator []byte) bufio.SplitFunc {
+	searched := 0
+	return func(data []byte, atEOF bool) (advance int, token []byte, err error) {
+		end := len(data)
+		if i := bytes.Index(data[searched:], terminator); i >= 0 {
+			end = searched + i + len(terminator)
+		} else if !atEOF || end == 0 {
+			searched = max(len(data)-len(terminator)+1, 0)
+			return 0, nil, nil
+		}
+		searched = 0
+		return end, data[:end], nil
+	}
+}

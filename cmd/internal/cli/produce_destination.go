@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+)
+
+// anyPartition in a record leaves the choice to the partitioner.
+const anyPartition = -1
+
+// destination is the topic that produce writes to.
+type destination struct {
+	options    *produceOptions
+	headers    []client.Header // of -H
+	partitions int
+	maxRecord  int  // max.message.bytes
+	appendTime bool // the broker replaces timestamps
+	notef      func(format string, args ...any)
+}
+
+// address applies the flags to a record of the input and checks it against the topic. Whatever the
+// input says that will not be stored gets a note.
+func (d *destination) address(r *inputRecord) error {
+	o := d.options
+	if r.Topic != "" && r.Topic != o.topic && !r.consumed {
+		d.notef("%v names the topic %q, but all records go to %q", r.place, r.Topic, o.topic)
+	}
+	r.Topic = o.topic
+	if o.keyGiven {
+		if r.Key != nil && string(r.Key) != o.key {
+			d.notef("%v has a key of its own, which -k replaces", r.place)
+		}
+		r.Key = []byte(o.key)
+	}
+	r.Headers = append(r.Headers, d.headers...)
+	d.noteTimestamp(r)
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	if size > d.maxRecord {
+		err := fmt.Errorf("%v is a record of %d bytes, and the topic's max.message.bytes is %d", r.place, size, d.maxRecord)
+		return advise(err, sizeHint(d.maxRecord)).named(kerr.MessageTooLarge.Message)
+	}
+	return d.choosePartition(r)
+}
+
+func (d *destination) noteTimestamp(r *inputRecord) {
+	switch {
+	case r.Timestamp.IsZero():
+	case d.appendTime:
+		d.notef("%v has a timestamp, which the broker replaces: the topic's message.timestamp.type is LogAppendTime", r.place)
+	case r.Timestamp.Nanosecond()%int(time.Millisecond) != 0:
+		d.notef("the timestamp of %v is cut to milliseconds, which is all that a record holds", r.place)
+	case looksLikeSeconds(r.Timestamp.UnixMilli()):
+		d.notef("the timestamp of %v is in 1970, so retention may delete the record at once; timestamps count milliseconds, not seconds", r.place)
+	}
+}
+
+// choosePartition sets the record's partition, or anyPartition. A copy with a key is placed by that
+// key: in a topic with another number of partitions its old place would part it from the key's
+// later records.
+func (d *destination) choosePartition(r *inputRecord) error {
+	o, exists := d.options, int(r.Partition) < d.partitions
+	switch {
+	case !r.hasPartition && o.keepPartitions:
+		return badInput(r.place, errors.New("there is no partition to keep"), `--keep-partitions needs "partition" in JSON, or %p in the layout`)
+	case !r.hasPartition:
+		r.Partition = o.partition
+	case o.partition != anyPartition:
+		if r.Partition != o.partition {
+			d.notef("%v has a partition of its own, which -p replaces", r.place)
+		}
+		r.Partition = o.partition
+	case !r.consumed || o.keepPartitions:
+		if !exists {
+			return fmt.Errorf("%v: %w", r.place, noPartition(o.topic, r.Partition, d.partitions))
+		}
+	case r.Key != nil:
+		if byKey := keyPartitioner.Partition(&r.Record, d.partitions); byKey != int(r.Partition) {
+			d.notef("%v came from partition %d and goes to partition %d by its key; --keep-partitions keeps them", r.place, r.Partition, byKey)
+		}
+		r.Partition = anyPartition
+	case !exists:
+		d.notef("%v came from partition %d, which topic %q does not have; it goes to another", r.place, r.Partition, o.topic)
+		r.Partition = anyPartition
+	}
+	return nil
+}
+
+// keyPartitioner hashes keys as Kafka's clients do. It has no state for records with a key.
+var keyPartitioner = kgo.StickyKeyPartitioner(nil).ForTopic("")
+
+// inputPartitioner sends a record to the partition that it names, and leaves those with
+// anyPartition to franz-go's default.
+type inputPartitioner struct{ kgo.TopicBackupPartitioner }
+
+// ForTopic implements kgo.Partitioner.
+func (inputPartitioner) ForTopic(topic string) kgo.TopicPartitioner {
+	const stickyBytes = 64 << 10
+	usual := kgo.UniformBytesPartitioner(stickyBytes, true, true, nil).ForTopic(topic)
+	return inputPartitioner{usual.(kgo.TopicBackupPartitioner)}
+}
+
+// RequiresConsistency implements kgo.TopicPartitioner.
+func (p inputPartitioner) RequiresConsistency(r *kgo.Record) bool {
+	return r.Partition != anyPartition || p.TopicBackupPartitioner.RequiresConsistency(r)
+}
+
+// PartitionByBackup implements kgo.TopicBackupPartitioner.
+func (p inputPartitioner) PartitionByBackup(r *kgo.Record, n int, backup kgo.TopicBackupIter) int {
+	if r.Partition != anyPartition {
+		return int(r.Partition)
+	}
+	return p.TopicBackupPartitioner.PartitionByBackup(r, n, backup)
+}
