@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,12 +41,14 @@ type Client struct {
 
 	// What the options of WithKgo have made of the producer.
 	linger             time.Duration
+	ownHooks           bool // they may keep the records that they see
 	ownPartitioner     bool
 	defaultTopic       string
 	defaultTopicAlways bool
 
-	kgoShared  atomic.Bool // the program has called Kgo
-	callbackMu sync.Mutex  // held while a callback of ProduceAsync runs
+	asyncDone  func(*outgoing, error) // finishAsync, bound once
+	kgoShared  atomic.Bool            // the program has called Kgo
+	callbackMu sync.Mutex             // held while a callback of ProduceAsync runs
 	// recordMu guards the fields that the client reads and sets in a caller's record, which the
 	// caller may be producing again while an earlier outcome arrives.
 	recordMu sync.Mutex
@@ -104,6 +107,8 @@ func (c *Client) openProducer() (err error) {
 	}
 	c.linger = c.kgo.OptValue(kgo.ProducerLinger).(time.Duration)
 	c.ownPartitioner = c.kgo.OptValue(kgo.RecordPartitioner) != partitioner
+	c.ownHooks = reflect.ValueOf(c.kgo.OptValue(kgo.WithHooks)).Len() > 1 // one is the sender
+	c.asyncDone = c.finishAsync
 	c.defaultTopic = c.kgo.OptValue(kgo.DefaultProduceTopic).(string)
 	c.defaultTopicAlways = c.kgo.OptValue(kgo.DefaultProduceTopicAlways) == true
 	c.sender.lookup = c.maxMessageBytes
@@ -160,12 +165,13 @@ func (c *Client) Kgo() *kgo.Client {
 // Admin administers topics with this client's connections.
 func (c *Client) Admin() *Admin { return &Admin{client: c, kadm: kadm.NewClient(c.kgo)} }
 
-// Close ends all subscriptions, sends what is buffered (for at most ten seconds
-// each), and closes the connections. Records that have no answer by then get their
-// callback with an error that matches [ErrOutcomeUnknown], as does Close's error;
-// otherwise that is of a subscription's last commit. Every Close returns when the
-// first has ended, with the same error. It must not be called in a callback of
-// [Client.ProduceAsync], for which it waits.
+// Close ends all subscriptions, sends what is buffered (for at most ten seconds each), and closes
+// the connections. Records that have no response by then get their callback with an error that
+// matches [ErrOutcomeUnknown], as does Close's error; otherwise that is of an open subscription's
+// last commit. A record that a broker rejects is reported to its callback alone.
+//
+// Every Close returns when the first has ended, with the same error. It must not be called in a
+// callback of [Client.ProduceAsync], for which it waits (for at most ten more seconds).
 func (c *Client) Close() error {
 	c.mu.Lock()
 	if c.closed {

@@ -15,18 +15,20 @@
 //
 // # Producing
 //
-// [Client.Produce] sends records and returns when every one of them is durable.
-// [Client.ProduceAsync] returns at once and calls back; [Client.Flush] waits for
-// everything sent so far. Records of one partition keep the order in which they
+// [Client.Produce] sends records at once and returns when every one of them is
+// durable. [Client.ProduceAsync] buffers a record, so that many share a batch, and
+// calls back; [Client.Flush] waits for everything given so far. Both copy the record,
+// so its buffers may be reused. Records of one partition keep the order in which they
 // were given. Records with a key go to the partition that the key hashes to, as
 // with Kafka's own clients.
 //
 //	err := c.Produce(ctx, &client.Record{Topic: "orders", Key: key, Value: value})
 //
 // A record that was sent when its context ended, or the client was closed, and that
-// has no answer, fails with [ErrOutcomeUnknown]: it may have been written, and sending
-// it again may write it twice. At most 10,000 records and 64 MiB of them are under way;
-// beyond that producing waits.
+// has no response, fails with [ErrOutcomeUnknown]: it may have been written, and sending
+// it again may write it twice. At most 50,000 records and 64 MiB of them are buffered or
+// in flight; beyond that producing waits. A record may be as large as its topic's
+// max.message.bytes allows, up to those 64 MiB.
 //
 // No topic is ever created by producing to it: [Admin.Ensure] does that.
 //
@@ -50,7 +52,7 @@
 //	}
 //
 // In a group, a record counts as finished when its turn of the loop ends and the
-// loop asks for the next one. Finished positions are committed every five
+// loop asks for the next one. Finished offsets are committed every five
 // seconds, when a partition moves to another member, and when the loop ends. A
 // turn that is left by break, return or a panic does not finish its record
 // (unless [Subscription.Finish] was called): it is read again by whoever gets
@@ -60,6 +62,9 @@
 // group's rebalance time-out (60 s) while others join costs the member its
 // partitions.
 //
+// The program may keep, change or produce the records that it is given: what is
+// committed depends only on where they were read.
+//
 // Without a group nothing is committed; [From] and [Until] choose the range.
 //
 // # Errors
@@ -67,9 +72,11 @@
 // Errors of a broker are [*KafkaError] and match both the sentinels of this
 // package and those of franz-go's kerr with [errors.Is]; [Retryable] says
 // whether the same call may succeed later; [Hint] says what a person could do.
+// Options and fields that have no effect, and failures that no call reports, are
+// logged as warnings through log/slog (see [WithLogger]).
 //
 // # The layer below
 //
 // [WithKgo] passes any option of franz-go, [Client.Kgo] and [Admin.Kadm] give its
-// clients. [Record] and [Header] are its types, so nothing is copied.
+// clients. [Record] and [Header] are its types.
 package client

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -166,6 +167,50 @@ func ExampleSubscription_Records() {
 	// job 0: done
 	// job 1: the printer is out of paper
 	// job 1: the printer is out of paper
+}
+
+// A record may be changed and produced: the group still commits where it was read.
+func ExampleSubscription_Records_forward() {
+	ctx := context.Background()
+	c, err := client.Open(ctx, addresses)
+	if err != nil {
+		panic(err)
+	}
+	defer c.Close()
+	for _, name := range []string{"signups", "signups-failed"} {
+		if _, _, err := c.Admin().Ensure(ctx, client.TopicSpec{Name: name, Partitions: 1}); err != nil {
+			panic(err)
+		}
+	}
+	for _, value := range []string{`{"plan":"free"}`, `plan=free`} {
+		if err := c.Produce(ctx, &client.Record{Topic: "signups", Value: []byte(value)}); err != nil {
+			panic(err)
+		}
+	}
+	sub, err := c.Subscribe(ctx, client.Topics("signups"), client.Group("mailer"), client.Until(client.End()))
+	if err != nil {
+		panic(err)
+	}
+	for record, err := range sub.Records(ctx) {
+		if err != nil {
+			panic(err)
+		}
+		if json.Valid(record.Value) {
+			fmt.Printf("handled %s\n", record.Value)
+			continue
+		}
+		record.Topic = "signups-failed"
+		if err := c.Produce(ctx, record); err != nil {
+			panic(err) // the record is not finished: the group reads it again
+		}
+		fmt.Printf("set aside %s\n", record.Value)
+	}
+	if err := sub.Close(); err != nil { // the error of the last commit
+		panic(err)
+	}
+	// Output:
+	// handled {"plan":"free"}
+	// set aside plan=free
 }
 
 // Committing by hand, here once for several records.

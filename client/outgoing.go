@@ -3,11 +3,16 @@ package client
 import (
 	"context"
 	"math/bits"
+	"sync"
 	"time"
 )
 
-// batchHeaderBytes is the size of a record batch without its records.
-const batchHeaderBytes = 61
+const (
+	// batchHeaderBytes is the size of a record batch without its records.
+	batchHeaderBytes = 61
+	// maxPooledBuffer bounds the buffer that an outgoing keeps for its next record.
+	maxPooledBuffer = 2 << 10
+)
 
 // outgoing is a record from the call that produces it until its outcome is known.
 type outgoing struct {
@@ -20,14 +25,35 @@ type outgoing struct {
 	bytes int64 // of key, value and headers
 	size  int64 // of an uncompressed batch that holds only this record
 
-	ownContext bool // the caller's record has a Context that the caller set
-	produced   producedContext
+	buffer []byte // holds key, value and headers of sent
 
-	done func(error)
+	ownContext bool // the caller's record has a Context that the caller set
+	stamped    bool // the client chose the timestamp
+
+	// done gets the outcome. ProduceAsync sets original and callback for it.
+	done     func(*outgoing, error)
+	original *Record
+	callback func(*Record, error)
+	recycle  bool // nothing refers to this outgoing once done has returned
 
 	// The sender sets these when it accepts the record.
+	sender     *sender
 	topic      *topicQueue
 	generation *generation
+
+	promise func(*Record, error) // reports to sender; it is made once for all uses
+}
+
+// outgoingPool saves ProduceAsync most of its allocations, which would otherwise halve its rate for
+// small records.
+var outgoingPool sync.Pool
+
+func (o *outgoing) release() {
+	if cap(o.buffer) > maxPooledBuffer {
+		o.buffer = nil
+	}
+	*o = outgoing{buffer: o.buffer[:0], promise: o.promise}
+	outgoingPool.Put(o)
 }
 
 // producedContext becomes the Context of a produced record that had none. When the record is
@@ -41,7 +67,13 @@ type producedContext struct {
 // newOutgoing takes a shallow copy of the caller's record. It copies key, value and headers
 // unless they have more than maxBytes: such a record is rejected unread.
 func newOutgoing(ctx context.Context, r *Record, maxBytes int64) *outgoing {
-	o := &outgoing{ctx: ctx, begin: time.Now(), sent: *r}
+	o, _ := outgoingPool.Get().(*outgoing)
+	if o == nil {
+		fresh := &outgoing{}
+		fresh.promise = func(_ *Record, err error) { fresh.sender.finish(fresh, err, true) }
+		o = fresh
+	}
+	o.ctx, o.begin, o.sent = ctx, time.Now(), *r
 	sent := &o.sent
 	if earlier, ok := sent.Context.(*producedContext); ok {
 		sent.Context = nil
@@ -53,12 +85,11 @@ func newOutgoing(ctx context.Context, r *Record, maxBytes int64) *outgoing {
 		sent.Context = ctx
 	}
 	if sent.Timestamp.IsZero() {
-		sent.Timestamp = o.begin.Truncate(time.Millisecond)
-		o.produced.timestamp = sent.Timestamp
+		sent.Timestamp, o.stamped = time.UnixMilli(o.begin.UnixMilli()), true
 	}
 	o.bytes, o.size = measure(sent)
 	if o.bytes <= maxBytes {
-		copyBuffers(sent, o.bytes)
+		o.copyBuffers()
 	}
 	return o
 }
@@ -76,11 +107,12 @@ func (o *outgoing) report(ctx context.Context, r *Record, defaultTopic bool) {
 	r.Offset, r.LeaderEpoch, r.Timestamp = sent.Offset, sent.LeaderEpoch, sent.Timestamp
 	r.ProducerID, r.ProducerEpoch, r.Attrs = sent.ProducerID, sent.ProducerEpoch, sent.Attrs
 	if !o.ownContext {
-		o.produced.Context = ctx
-		r.Context = &o.produced
+		produced := &producedContext{Context: ctx}
+		if o.stamped {
+			produced.timestamp = sent.Timestamp
+		}
+		r.Context = produced
 	}
-	// The record now keeps o alive, but must not keep the copies alive.
-	sent.Key, sent.Value, sent.Headers = nil, nil, nil
 }
 
 // wasProduced reports whether the record bears the marks that report leaves on it.
@@ -88,10 +120,12 @@ func wasProduced(r *Record) bool {
 	return r.LeaderEpoch == -1 && r.Context != nil && !r.Timestamp.IsZero()
 }
 
-// copyBuffers moves key, value and headers, which have n bytes, to one new allocation. Null stays
-// null and empty stays empty.
-func copyBuffers(r *Record, n int64) {
-	buffer := make([]byte, 0, n)
+// copyBuffers moves key, value and headers to the buffer. Null stays null and empty stays empty.
+func (o *outgoing) copyBuffers() {
+	if o.buffer == nil || int64(cap(o.buffer)) < o.bytes {
+		o.buffer = make([]byte, 0, o.bytes)
+	}
+	r, buffer := &o.sent, o.buffer
 	clone := func(b []byte) []byte {
 		if b == nil {
 			return nil

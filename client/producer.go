@@ -86,7 +86,7 @@ func (c *Client) Produce(ctx context.Context, records ...*Record) error {
 			continue
 		}
 		o := c.prepare(ctx, r)
-		o.done = func(err error) { answers <- answer{i, o, err} }
+		o.done = func(o *outgoing, err error) { answers <- answer{i, o, err} }
 		if len(records) == 1 && c.sender.sendNow(o) {
 			continue
 		}
@@ -251,16 +251,19 @@ func (c *Client) ProduceAsync(ctx context.Context, record *Record, done func(*Re
 		return
 	}
 	o := c.prepare(ctx, record)
-	o.done = func(err error) {
-		c.report(o.sent.Context, o, record)
-		err = c.failure(err, o.sent.Topic, o.sent.Partition, o.begin)
-		c.callbackMu.Lock()
-		defer c.callbackMu.Unlock()
-		c.notify(done, record, o.sent.Topic, err)
-	}
+	o.done, o.original, o.callback, o.recycle = c.asyncDone, record, done, !c.ownHooks
 	if !c.sender.send(o) {
 		c.notify(done, record, o.sent.Topic, ErrClosed)
 	}
+}
+
+// finishAsync reports the outcome of a record of ProduceAsync.
+func (c *Client) finishAsync(o *outgoing, err error) {
+	c.report(o.sent.Context, o, o.original)
+	err = c.failure(err, o.sent.Topic, o.sent.Partition, o.begin)
+	c.callbackMu.Lock()
+	defer c.callbackMu.Unlock()
+	c.notify(o.callback, o.original, o.sent.Topic, err)
 }
 
 // notify calls the callback of ProduceAsync. Without one it logs a failure.

@@ -143,6 +143,22 @@ func TestProduceDoesNotLinger(t *testing.T) {
 	callers.Wait()
 }
 
+// recordKeeper is a hook that keeps the records that it sees.
+type recordKeeper struct{ records []*kgo.Record }
+
+func (k *recordKeeper) OnProduceRecordUnbuffered(r *kgo.Record, _ error) {
+	k.records = append(k.records, r)
+}
+
+func TestHooksMayKeepRecords(t *testing.T) {
+	keeper := &recordKeeper{}
+	c := open(t, client.WithKgo(kgo.WithHooks(keeper)))
+	mustProduceAll(t, c, newTopic(t, c, 1), []byte("kept"))
+	if len(keeper.records) != 1 || string(keeper.records[0].Value) != "kept" {
+		t.Errorf("the hook has %v", keeper.records)
+	}
+}
+
 func TestProduceAsyncLingers(t *testing.T) {
 	batches := &batchCounter{}
 	c := open(t, client.WithLinger(time.Minute), client.WithKgo(kgo.WithHooks(batches)))

@@ -33,7 +33,8 @@ type sender struct {
 
 	// buffering maps the *Record of each sendNow to a channel, which is closed when franz-go has
 	// put the record into a batch.
-	buffering sync.Map
+	buffering  sync.Map
+	sendingNow atomic.Int32 // spares the records of send the lookup
 
 	// flusher is not nil while a caller waits for records; a signal makes it flush again.
 	flusher atomic.Pointer[flusher]
@@ -119,7 +120,9 @@ func (s *sender) sendNow(o *outgoing) bool {
 	// Only ProduceSync ends the linger of one partition, but it outlasts the context.
 	buffered := make(chan struct{})
 	s.buffering.Store(&o.sent, buffered)
+	s.sendingNow.Add(1)
 	go func() {
+		defer s.sendingNow.Add(-1)
 		err := s.main.ProduceSync(o.ctx, &o.sent).FirstErr()
 		s.signalBuffered(&o.sent)
 		s.finish(o, err, true)
@@ -139,6 +142,9 @@ func (s *sender) sendNow(o *outgoing) bool {
 func (s *sender) OnProduceRecordPartitioned(r *Record, _ int32) { s.signalBuffered(r) }
 
 func (s *sender) signalBuffered(r *Record) {
+	if s.sendingNow.Load() == 0 {
+		return
+	}
 	if buffered, ok := s.buffering.LoadAndDelete(r); ok {
 		close(buffered.(chan struct{}))
 	}
@@ -149,7 +155,7 @@ func (s *sender) acceptLocked(o *outgoing) bool {
 	if s.closed {
 		return false
 	}
-	o.topic = s.topicLocked(o.sent.Topic)
+	o.sender, o.topic = s, s.topicLocked(o.sent.Topic)
 	o.generation = s.generations[len(s.generations)-1]
 	o.generation.records++
 	return true
@@ -171,17 +177,17 @@ func (s *sender) enqueueAndUnlock(o *outgoing) {
 		return
 	}
 	t.draining = true
-	first := t.checked.IsZero()
+	wait, cancel := t.checked.IsZero() && o.size <= defaultBatchBytes, o.ctx.Done()
 	s.mu.Unlock()
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
 		s.drain(t)
 	}()
-	if first && o.size <= defaultBatchBytes {
+	if wait {
 		select {
 		case <-drained:
-		case <-o.ctx.Done():
+		case <-cancel:
 		case <-time.After(firstLookupWait):
 		}
 	}
@@ -211,14 +217,14 @@ func (s *sender) awaitRoomLocked(o *outgoing) (err error) {
 		s.mu.Lock()
 	}
 	if err != nil {
-		o.sent.Key, o.sent.Value, o.sent.Headers, o.bytes = nil, nil, nil, 0
+		o.sent.Key, o.sent.Value, o.sent.Headers, o.buffer, o.bytes = nil, nil, nil, nil, 0
 	}
 	return err
 }
 
 // produce hands a record that is counted as in flight to a franz-go client.
 func (s *sender) produce(to *kgo.Client, o *outgoing) {
-	to.Produce(o.ctx, &o.sent, func(_ *Record, err error) { s.finish(o, err, true) })
+	to.Produce(o.ctx, &o.sent, o.promise)
 	if f := s.flusher.Load(); f != nil {
 		select {
 		case f.again <- struct{}{}:
@@ -239,9 +245,10 @@ func (s *sender) finish(o *outgoing, err error, inFlight bool) {
 	if inFlight && err != nil && changesLimit(err) {
 		s.invalidate(t.name) // before the caller hears of it and tries again
 	}
-	done := o.done
-	o.done = nil
-	done(err)
+	o.done(o, err)
+	if o.recycle {
+		defer o.release()
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -310,9 +310,15 @@ func (c *Client) maxMessageBytes(ctx context.Context, topic string) (int64, erro
 		return c.Admin().describeConfigs(ctx, TopicResource(topic), "max.message.bytes")
 	})
 	for _, config := range configs {
-		if config.Key == "max.message.bytes" {
-			return strconv.ParseInt(config.Value, 10, 64)
+		if config.Key != "max.message.bytes" {
+			continue
 		}
+		for _, s := range config.Synonyms {
+			if s.Key == "millrace.effective.max.message.bytes" { // the broker caps the value
+				config.Value = s.Value
+			}
+		}
+		return strconv.ParseInt(config.Value, 10, 64)
 	}
 	return 0, err
 }

@@ -315,7 +315,7 @@ func (s *Subscription) finished() bool {
 }
 
 // Assigned are the partitions that the member has now, by topic, sorted; without
-// a group those that are read from the beginning.
+// a group those that are read.
 func (s *Subscription) Assigned() map[string][]int32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

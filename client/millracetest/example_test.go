@@ -63,3 +63,23 @@ func Example() {
 	// In a file of yours the function above is called TestOrders.
 	_ = testOrders
 }
+
+func TestBilling(t *testing.T) {
+	c := millracetest.Start(t).Client() // both end with the test
+	if err := c.Admin().Create(t.Context(), client.TopicSpec{Name: "orders"}); err != nil {
+		t.Fatal(err)
+	}
+	sub, err := c.Subscribe(t.Context(), client.Topics("orders"), client.Group("billing"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Produce(t.Context(), &client.Record{Topic: "orders", Value: []byte("tea")}); err != nil {
+		t.Fatal(err)
+	}
+	for record, err := range sub.Records(t.Context()) {
+		if err != nil || string(record.Value) != "tea" {
+			t.Fatalf("read %v, %v", record, err)
+		}
+		break
+	}
+}
