@@ -1,0 +1,40 @@
+package main
+
+import (
+	"context"
+	"embed"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+)
+
+// nfpm is run with go run, which keeps its dependencies out of go.mod. From v2.47 on it needs a
+// newer Go than go.mod asks for.
+const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
+
+// debianFiles are the package's description, systemd unit, configuration and scripts.
+//
+//go:embed debian
+var debianFiles embed.FS
+
+// debianPackage packs the staged files of a Linux platform. It adds files to the stage.
+func (r *release) debianPackage(ctx context.Context, p platform, stage string) (file, error) {
+	if err := os.CopyFS(stage, debianFiles); err != nil {
+		return file{}, err
+	}
+	version := debianVersion(r.version)
+	name := fmt.Sprintf("millrace_%s_%s.deb", version, p.arch)
+	environ := []string{
+		"PACKAGE_VERSION=" + version,
+		"PACKAGE_ARCH=" + p.arch,
+		"SOURCE_DATE_EPOCH=" + strconv.FormatInt(r.modified.Unix(), 10),
+	}
+	_, err := output(ctx, stage, environ,
+		"go", "run", nfpm, "package", "--config", "debian/nfpm.yaml", "--target", name)
+	if err != nil {
+		return file{}, err
+	}
+	data, err := os.ReadFile(filepath.Join(stage, name))
+	return file{name, data}, err
+}
