@@ -1,0 +1,13 @@
+// Package compat checks the working tree against release 0.1.0 (commit 034f00b): programs and
+// scripts written for that release keep working, and the data that it stored opens whole.
+//
+// The tests have the build tag compat; make compat runs them. They build the release from the git
+// history, so they need a full clone, and the go command downloads apidiff at the first run.
+//
+//   - api_test.go compares the exported Go names of every importable package.
+//   - surface_test.go compares what the two binaries offer: commands, flags, JSON fields,
+//     configuration keys, Kafka API versions, HTTP routes and metrics. Each is listed as a line of
+//     text, and every line of the release must be among those of the working tree.
+//   - upgrade_test.go lets the release write data directories and the working tree take them over.
+//     ledger_test.go holds what was written and compares it with what a broker serves.
+package compat

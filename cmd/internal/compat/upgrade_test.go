@@ -1,0 +1,180 @@
+//go:build compat
+
+package compat
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestUpgradeAfterCleanStop(t *testing.T) {
+	t.Parallel()
+	l := populate(startCluster(t, released, 1))
+	must(t, l.Stop(l.context(), 1))
+	format := l.format()
+	l.startWith(1, current)
+	l.checkAndContinue()
+	l.stopAndVerify()
+
+	// The release refuses a later format. Until there is one, an upgrade can be rolled back.
+	if l.format() == format {
+		l.startWith(1, released)
+		l.check()
+	}
+}
+
+func TestUpgradeAfterKill(t *testing.T) {
+	t.Parallel()
+	l := populate(startCluster(t, released, 1))
+	p := partition{"events", 1}
+	inDoubt := l.killDuringWrites(p)
+	l.startWith(1, current)
+	l.resolve(p, inDoubt)
+	l.checkAndContinue()
+	l.stopAndVerify()
+}
+
+// The second broker is killed and the others are stopped. Between the restarts, brokers of both
+// builds replicate to each other.
+func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
+	l := populate(startCluster(t, released, 3))
+	for n := 1; n <= l.Nodes(); n++ {
+		if n == 2 {
+			must(t, l.Kill(n))
+		} else {
+			must(t, l.Stop(l.context(), n))
+		}
+		l.startWith(n, current)
+		run(t, "", current.binary, "cluster", "health", "--exit-when-healthy",
+			"--brokers", strings.Join(l.Addrs(), ","), "--timeout", patience.String())
+		l.checkAndContinue()
+	}
+	l.stopAndVerify()
+}
+
+// populate makes the brokers store every kind of state, and checks it before any upgrade.
+func populate(c *cluster) *ledger {
+	l := newLedger(c)
+	l.create("events", 3)
+	l.create("uncompressed", 1, "millrace.compression", "none", "millrace.durability", "replicated")
+	l.create("recompressed", 1, "compression.type", "lz4")
+	l.create("trimmed", 1, "segment.bytes", "1048576")
+	l.create("accounts", 1, "cleanup.policy", "compact", "segment.bytes", "1048576",
+		"min.cleanable.dirty.ratio", "0.01")
+	trimmed, accounts := partition{"trimmed", 0}, partition{"accounts", 0}
+	l.write(20, l.partitions()...)
+	l.write(400, trimmed, accounts) // about three segments each
+
+	admin := l.admin()
+	l.logs[trimmed].start = 1001 // within the second segment
+	deleted, err := admin.DeleteRecords(l.context(), kadm.OffsetsList{{Topic: "trimmed", At: 1001}}.Offsets())
+	must(l.t, errors.Join(err, deleted.Error()))
+	_, err = admin.CreateTopic(l.context(), 1, 1, nil, "deleted")
+	must(l.t, err)
+	_, err = admin.DeleteTopic(l.context(), "deleted")
+	must(l.t, err)
+	for _, line := range []string{
+		"topic alter events --set retention.ms=2592000000 --set max.message.bytes=2000000",
+		"cluster config set log.retention.ms=1209600000",
+		"cluster config set max.connections=5000 --node 1",
+	} {
+		run(l.t, "", append([]string{released.binary, "--brokers", l.Addrs()[0], "--timeout", "1m"},
+			strings.Fields(line)...)...)
+	}
+	l.commit()
+
+	eventually(l.t, func() error {
+		l.checkPartition(accounts)
+		if h := l.logs[accounts]; int64(len(h.entries)) == h.end {
+			return errors.New("the release did not compact accounts")
+		}
+		return nil
+	})
+	l.ids, l.configs = l.describe()
+	if !slices.Contains(l.configs, "events retention.ms=2592000000 DYNAMIC_TOPIC_CONFIG") {
+		l.t.Fatalf("the altered configuration is not among %q", l.configs)
+	}
+	l.check()
+	return l
+}
+
+// killDuringWrites kills the only broker while a producer has requests in flight. It returns the
+// records that were not acknowledged, in the order in which they were produced.
+func (l *ledger) killDuringWrites(p partition) []*kgo.Record {
+	const total, beforeKill = 3000, 100
+	producer := l.client(kgo.ProducerBatchMaxBytes(8 << 10))
+	results := make(chan kgo.ProduceResult, total)
+	records := make([]*kgo.Record, total)
+	for i := range records {
+		records[i] = l.newRecord(p)
+	}
+	for _, r := range records {
+		producer.Produce(context.Background(), r, func(r *kgo.Record, err error) {
+			results <- kgo.ProduceResult{Record: r, Err: err}
+		})
+	}
+	acknowledged := 0
+	for i := range total {
+		if i == beforeKill {
+			must(l.t, l.Kill(1))
+			producer.Close() // fails the remaining records
+		}
+		if result := <-results; result.Err == nil {
+			l.acknowledged(result.Record)
+			acknowledged++
+		}
+	}
+	l.t.Logf("killed with %d of %d records acknowledged", acknowledged, total)
+	return records[acknowledged:]
+}
+
+// resolve adds the records that were stored without an acknowledgement to the ledger. They can only
+// be the first of those in doubt; the next check compares their content.
+func (l *ledger) resolve(p partition, inDoubt []*kgo.Record) {
+	h := l.logs[p]
+	stored := l.read(p).end - h.end
+	if stored < 0 || stored > int64(len(inDoubt)) {
+		l.t.Fatalf("%v ends %d records after the last acknowledged one, want 0 to %d", p, stored, len(inDoubt))
+	}
+	for _, r := range inDoubt[:stored] {
+		r.Offset = h.end
+		l.acknowledged(r)
+	}
+}
+
+// checkAndContinue checks what is stored, appends to every partition, commits, and checks again.
+func (l *ledger) checkAndContinue() {
+	l.t.Helper()
+	l.check()
+	l.write(10, l.partitions()...)
+	l.commit()
+	l.check()
+}
+
+// stopAndVerify stops the brokers and checks every byte of their data directories. Nothing may be
+// in quarantine, where a broker puts the files that it cannot read.
+func (l *ledger) stopAndVerify() {
+	l.t.Helper()
+	must(l.t, l.Close(l.context()))
+	for n := 1; n <= l.Nodes(); n++ {
+		run(l.t, "", current.binary, "debug", "verify", l.DataDir(n))
+		if files, _ := os.ReadDir(filepath.Join(l.DataDir(n), "quarantine")); len(files) > 0 {
+			l.t.Errorf("broker %d has quarantined %v", n, files)
+		}
+	}
+}
+
+func (l *ledger) format() string {
+	text, err := os.ReadFile(filepath.Join(l.DataDir(1), "FORMAT"))
+	must(l.t, err)
+	return string(text)
+}
