@@ -1,0 +1,103 @@
+package server
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+const metricsReferencePage = "../docs/reference/metrics.md"
+
+const metricsReferenceIntroduction = `# Metrics reference
+
+<!-- Generated from a running broker by "make docs". Do not edit. -->
+
+Each broker serves these metrics at ~/metrics~ on its HTTP address, in Prometheus's format.
+[Monitoring](../operations/monitoring.md) says which of them deserve an alert.
+
+- The ~millrace_cluster_*~ metrics describe the whole cluster as the scraped broker sees it. The
+  others describe that broker's share.
+- A series with the label ~topic~ appears on the brokers that hold a replica of the topic, and one
+  with the label ~group~ on the group's coordinator.
+- A histogram has the series ~_bucket~, ~_sum~ and ~_count~.
+- The Prometheus client library adds its usual ~go_*~ and ~process_*~ metrics.
+
+| Name | Type | Labels | Meaning |
+|---|---|---|---|
+`
+
+// TestReferenceMetrics documents what a broker exports once it has a topic and a group, since many
+// metrics have no series before that.
+func TestReferenceMetrics(t *testing.T) {
+	s := scraper{t, &sync.Map{}, &sync.Map{}}
+	b := openBroker(t, s.config())
+	s.create(b, "t", []int32{1})
+	s.write(b, "t", 0, hourly(time.Now(), 1))
+	s.commit(b, "g", 1)
+	s.reach(series{lagRecords: 0, lagSeconds: 0}, b)
+
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(b.http.metrics)
+	families, err := registry.Gather()
+	s.ok(err)
+	page := strings.ReplaceAll(metricsReferenceIntroduction, "~", "`")
+	for _, family := range families {
+		var labels []string
+		for _, label := range family.GetMetric()[0].GetLabel() {
+			labels = append(labels, "`"+label.GetName()+"`")
+		}
+		page += fmt.Sprintf("| `%s` | %s | %s | %s |\n", family.GetName(),
+			strings.ToLower(family.GetType().String()), strings.Join(labels, ", "),
+			strings.ReplaceAll(family.GetHelp(), "|", `\|`))
+	}
+	for _, name := range metricsInSource(t) {
+		if !strings.Contains(page, "| `"+metricPrefix+name+"` |") {
+			t.Fatalf("%s has no series: make the broker of this test export one", name)
+		}
+	}
+
+	if update := flag.Lookup("update"); update != nil && update.Value.String() == "true" {
+		s.ok(os.WriteFile(metricsReferencePage, []byte(page), 0o644))
+	}
+	stored, err := os.ReadFile(metricsReferencePage)
+	s.ok(err)
+	if diff := cmp.Diff(string(stored), page); diff != "" {
+		t.Errorf("docs/reference/metrics.md is out of date; run make docs (-stored +generated):\n%s", diff)
+	}
+}
+
+// metricDeclaration matches the calls that name a metric.
+var metricDeclaration = regexp.MustCompile(
+	`(?:\.gauge\(|\.counter\(|newDurations\(|\.add\(prometheus\.\w+,)\s*"(\w+)"`)
+
+// metricsInSource returns the names of the metrics that this package can export. The exporter
+// describes none in advance, so only the source can show that the page is complete.
+func metricsInSource(t *testing.T) (names []string) {
+	files, _ := filepath.Glob("*.go") // the pattern is valid
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range metricDeclaration.FindAllSubmatch(source, -1) {
+			names = append(names, string(match[1]))
+		}
+	}
+	if !slices.Contains(names, "build_info") {
+		t.Fatal("the source files do not declare metrics in the way that this test expects")
+	}
+	return names
+}
