@@ -12,12 +12,14 @@ import (
 )
 
 // A broker describes each key with the value that was set, so that tools which copy or compare
-// configurations settle. These two marks tell what it does with that value.
+// configurations settle. These marks tell what it does with that value.
 const (
 	// effectivePrefix begins the name of the synonym that holds another value in force.
 	effectivePrefix = "millrace.effective."
 	// noEffectDoc begins the documentation of a key that is taken only because Kafka has it.
 	noEffectDoc = "Has no effect"
+	// unsupportedDoc begins that of a key of a feature which Millrace does not have.
+	unsupportedDoc = "Accepts only its default"
 )
 
 // inForce is the value that the broker applies, if that is not the one that was set.
@@ -42,7 +44,8 @@ type configRow struct {
 // out the keys that have no effect and that nobody has set.
 func writeConfigs(w io.Writer, headers []string, rows []configRow, all bool) {
 	shown := slices.DeleteFunc(slices.Clone(rows), func(r configRow) bool {
-		return !all && hasNoEffect(r.config) && r.config.Source == client.SourceDefault
+		unused := hasNoEffect(r.config) || strings.HasPrefix(r.config.Doc, unsupportedDoc)
+		return !all && unused && r.config.Source == client.SourceDefault
 	})
 	noted := slices.ContainsFunc(shown, func(r configRow) bool { return configNote(r.config) != "" })
 	if noted {
@@ -68,6 +71,9 @@ func configNote(config client.Config) string {
 	if hasNoEffect(config) {
 		return "no effect"
 	}
+	if strings.HasPrefix(config.Doc, unsupportedDoc) {
+		return "only the default"
+	}
 	return ""
 }
 
@@ -84,7 +90,7 @@ func (a *app) noteIgnored(ctx context.Context, admin *client.Admin, topic string
 			continue // this broker has not heard of the change yet
 		}
 		if effective, differs := inForce(config); differs {
-			a.notef("%s=%s has no effect, %s is in force%s", config.Key, value, effective, whyNotInForce(config, effective))
+			a.notef("%s=%s %s", config.Key, value, whyNotInForce(config, effective))
 		} else if hasNoEffect(config) {
 			a.notef("%s=%s is stored, but has no effect in Millrace", config.Key, value)
 		}
@@ -96,9 +102,9 @@ func whyNotInForce(config client.Config, effective string) string {
 	applied, _ := strconv.Atoi(effective)
 	switch {
 	case config.Key != "min.insync.replicas":
-		return ""
+		return "is stored, but " + effective + " is in force"
 	case applied < set:
-		return ": the topic has no more replicas"
+		return "is stored, but " + effective + " is in force: the topic has no more replicas"
 	}
-	return ": an acknowledgement means a majority of the replicas, never fewer"
+	return "has no effect, " + effective + " is in force: an acknowledgement means a majority of the replicas, never fewer"
 }
