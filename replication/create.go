@@ -138,8 +138,9 @@ func (h *Host) makeReplicas(created []assignment) []error {
 }
 
 func (h *Host) makeFolders(places []*assignment) []error {
+	oneByOne := func(a *assignment) error { return h.makeFolder(h.logs, a) }
 	if len(places) < worthABatch {
-		return parallel(places, func(a *assignment) error { return h.makeFolder(h.logs, a) })
+		return parallel(places, oneByOne)
 	}
 	batch, err := h.logs.Batch()
 	if err != nil {
@@ -147,13 +148,18 @@ func (h *Host) makeFolders(places []*assignment) []error {
 	}
 	errs := parallel(places, func(a *assignment) error { return h.makeFolder(batch, a) })
 	if err := batch.Settle(); err != nil {
-		if !mayPass(err) { // what could not be written may be anybody's
+		anybodys := errors.Is(err, vfs.ErrVolumeSync)
+		if !anybodys && !mayPass(err) {
 			h.fatal(err)
 		}
 		for i := range errs {
 			errs[i] = cmp.Or(errs[i], err)
 			closeOthers([]assignment{*places[i]}, nil)
 			places[i].log = nil // no vote record for a folder that may not be there
+		}
+		if anybodys { // the folders are half made; the syncs of their new files decide
+			h.logger.Warn("a sync of the whole volume failed: new replicas are made one by one", "err", err)
+			return parallel(places, oneByOne)
 		}
 	}
 	return errs

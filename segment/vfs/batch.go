@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -74,9 +75,12 @@ func (b *Batch) SyncDir(dir string) error {
 	return b.Scheduled.SyncDir(dir)
 }
 
-// Settle makes everything durable that was done on the batch, and ends it. Its error is as
-// final as that of File.Sync: what was made must be made anew. Nobody else may use the
-// batch, or its files, meanwhile.
+// ErrVolumeSync is a sync of the volume that failed, perhaps for a file of another program.
+var ErrVolumeSync = errors.New("some file of the volume could not be written")
+
+// Settle makes everything durable that was done on the batch, and ends it. After an error what
+// was made must be made anew; any but ErrVolumeSync is as final as that of File.Sync. Nobody
+// else may use the batch, or its files, meanwhile.
 func (b *Batch) Settle() error {
 	defer b.settled.Store(true)
 	if b.volume == nil {
@@ -87,11 +91,12 @@ func (b *Batch) Settle() error {
 		return nil // no file was touched
 	}
 	defer b.witness.Close()
-	if err := b.volume.Sync(); err != nil {
-		return fmt.Errorf("sync the volume: %w", err)
-	}
+	volumeErr := b.volume.Sync()
 	if err := b.witness.Sync(); err != nil {
 		return fmt.Errorf("sync the volume: %w", err)
+	}
+	if volumeErr != nil {
+		return fmt.Errorf("%w: %w", ErrVolumeSync, volumeErr)
 	}
 	return nil
 }

@@ -27,6 +27,10 @@ import (
 // hung. So nobody waits for it longer than togetherPatience, but for the one who syncs it:
 // the others go back to where they waited, and sync their files beside it.
 //
+// A sync of the volume that fails does not say whose file could not be written, so each file's
+// own sync decides. The volume is then not synced again: its next sync would succeed, and would
+// vouch for a file whose write had failed before that file asked for a sync.
+//
 // Measured on ext4 with 1,000 files that are written to at the same time, a KiB a sync:
 // 10 µs of CPU time a write instead of 55, and a longest wait of a third. Writes with
 // RWF_DSYNC, also into zeroed files, gained nothing beside fdatasync.
@@ -133,6 +137,7 @@ type syncs struct {
 	underWay int         // files that are being synced
 	together *crowd      // for whom the volume is being synced; nil if nobody waits for that
 	slow     bool        // the volume is being synced, and nobody waits for that any more
+	failed   bool        // a sync of the volume has failed
 	waiting  []*syncCall // in the order in which they came
 
 	alone time.Duration // that a file takes, smoothed
@@ -196,13 +201,15 @@ func (s *syncs) syncFile(file File) error {
 func (s *syncs) syncVolume(file File, c *crowd) error {
 	begun := s.now()
 	impatient := time.AfterFunc(togetherPatience, func() { s.disperse(c) })
-	err := s.volume.Sync()
-	if err == nil {
-		err = file.Sync()
-	}
+	volumeErr := s.volume.Sync()
+	err := file.Sync()
 	impatient.Stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if volumeErr != nil {
+		s.failed = true
+		s.waiting, c.others = append(c.others, s.waiting...), nil
+	}
 	for _, call := range c.others {
 		call.turn <- syncTurn{done: true, err: err}
 	}
@@ -248,7 +255,7 @@ func (s *syncs) next() {
 
 // crowded reports whether those that wait are better served by a sync of the volume.
 func (s *syncs) crowded() bool {
-	if len(s.waiting) < syncSlots || s.slow {
+	if len(s.waiting) < syncSlots || s.slow || s.failed {
 		return false
 	}
 	return s.each <= togetherWorth*s.alone/syncSlots || s.now().Sub(s.ended) >= togetherAgain*s.took

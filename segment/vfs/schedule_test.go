@@ -149,22 +149,24 @@ func TestSlowVolumeKeepsNobody(t *testing.T) {
 	})
 }
 
-// TestFailedVolumeFailsAll: whoever waited for the volume hears that it failed.
-func TestFailedVolumeFailsAll(t *testing.T) {
+// TestFailedVolumeLetsEachFileDecide: the error may be about another program's file. Every file
+// is synced by itself, also later, when a sync of the volume would succeed and hide a lost write.
+func TestFailedVolumeLetsEachFileDecide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &slowDisk{file: time.Millisecond, volume: time.Millisecond, err: errors.New("no more disk")}
+		disk := &slowDisk{file: time.Millisecond, volume: time.Millisecond, err: syscall.EIO}
 		scheduled, err := Schedule(disk, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		failed := 0
-		for _, err := range syncAtOnce(t, scheduled, 100) {
-			if errors.Is(err, disk.err) {
-				failed++
+		for _, wantVolumes := range []int{1, 0} {
+			if err := errors.Join(syncAtOnce(t, scheduled, 100)...); err != nil {
+				t.Errorf("files that were written report: %v", err)
 			}
-		}
-		if files, _ := disk.counts(); files+failed != 100 || failed < 100-2*syncSlots {
-			t.Errorf("%d files were synced, and %d callers heard of the error", files, failed)
+			if files, volumes := disk.counts(); files != 100 || volumes != wantVolumes {
+				t.Errorf("%d files and %d volumes were synced, want 100 and %d", files, volumes, wantVolumes)
+			}
+			disk.err = nil
+			time.Sleep(time.Hour)
 		}
 	})
 }
@@ -216,7 +218,7 @@ func TestBatchHidesNoError(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.losses.Add(1)
-	if err := batch.Settle(); !errors.Is(err, syscall.EIO) {
+	if err := batch.Settle(); !errors.Is(err, syscall.EIO) || !errors.Is(err, ErrVolumeSync) {
 		t.Errorf("Settle: %v", err)
 	}
 	if err := scheduled.syncs.volume.Sync(); !errors.Is(err, syscall.EIO) {

@@ -8,8 +8,9 @@ type Volume interface {
 	// the names that were set or removed in any of its folders, and waits for it. A Sync
 	// of any one of the files that returns nil after it makes all of that durable: it
 	// empties the cache of the device, and finds out whether the file system gave up
-	// meanwhile, of which Sync alone may say nothing. An error is as final as that of
-	// File.Sync.
+	// meanwhile, of which Sync alone may say nothing. An error may be about any file of the
+	// volume, another program's too, and is reported once. It says that nothing can be
+	// relied on; each open file whose write failed reports that to its own next Sync.
 	Sync() error
 	// Holds reports whether a file or folder, which exists, is on the volume: one below
 	// the folder may be a link to another volume, or another may be mounted there.

@@ -182,7 +182,7 @@ func (l *loss) file(n *inode) {
 	result.size = max(result.size, size)
 	result.truncate(size)
 	n.durable, n.volatile = result, result.clone()
-	n.pending, n.unsynced, n.lost, n.failed = nil, 0, nil, nil
+	n.pending, n.unsynced, n.lost, n.failed, n.unreported = nil, 0, nil, nil, nil
 }
 
 // found lets some of the sectors that a failed Sync lost be on the disk after all.
@@ -302,7 +302,7 @@ func (c *cloner) entry(e entry) entry {
 		defer n.mu.Unlock()
 		c.files[n] = &inode{
 			durable: n.durable.clone(), volatile: n.volatile.clone(), pending: slices.Clone(n.pending),
-			unsynced: n.unsynced, lost: maps.Clone(n.lost), failed: n.failed,
+			unsynced: n.unsynced, lost: maps.Clone(n.lost), failed: n.failed, unreported: n.unreported,
 		}
 	}
 	return entry{file: c.files[e.file]}

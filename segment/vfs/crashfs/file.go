@@ -185,6 +185,11 @@ func (f *file) Sync() error {
 			return nil
 		}
 		f.node.mu.Lock()
+		if err := f.node.unreported; err != nil {
+			f.node.unreported = nil
+			f.node.mu.Unlock()
+			return err
+		}
 		f.node.sync()
 		f.node.mu.Unlock()
 		f.mount.disk.emptyCache()

@@ -44,6 +44,8 @@ type FS struct {
 	// cachedNames are the directories whose names they wrote out; guarded by cacheMu.
 	cachedNames []*directory
 
+	volumeFailures atomic.Int64 // syncs of the volume that lost writes
+
 	watched atomic.Bool // there are faults or traces
 	used    atomic.Int64
 	limit   atomic.Int64 // of used; negative: none

@@ -43,6 +43,8 @@ type inode struct {
 	pending  []change
 	unsynced int64 // bytes in pending
 	settled  int64 // changes that have left pending
+
+	unreported error // of a sync of the volume that lost writes; the next Sync returns it
 	// lost are the sectors that a failed Sync left in the volatile image alone,
 	// clean, so that no later Sync writes them; failed is the volatile image of
 	// that moment, nil without one.

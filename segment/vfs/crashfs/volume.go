@@ -2,6 +2,8 @@ package crashfs
 
 import (
 	"errors"
+	"slices"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -11,7 +13,9 @@ func (m *Mount) OpenVolume(dir string) (vfs.Volume, error) {
 	if _, err := m.Stat(dir); err != nil {
 		return nil, err
 	}
-	return volume{m, dir}, nil
+	v := volume{m, dir, new(atomic.Int64)}
+	v.reported.Store(m.disk.volumeFailures.Load())
+	return v, nil
 }
 
 // OpenVolume opens the disk in its present boot; see Mount.OpenVolume.
@@ -19,8 +23,9 @@ func (d *FS) OpenVolume(dir string) (vfs.Volume, error) { return d.Mount().OpenV
 
 // volume is the whole disk, by one of its folders.
 type volume struct {
-	mount *Mount
-	dir   string
+	mount    *Mount
+	dir      string
+	reported *atomic.Int64 // of the disk's volumeFailures, those that this handle has reported
 }
 
 // cached is a file as far as it was written out into the cache of the device: it is
@@ -31,7 +36,8 @@ type cached struct {
 }
 
 // Sync writes all files and names out; a crash can still lose them, see vfs.Volume. One
-// that fails does to every file what a failed Sync of it does.
+// that fails does to every file what a failed Sync of it does, and the next Sync of each file
+// that lost a write by it fails too, as on Linux. So does the next of each other open volume.
 func (v volume) Sync() error {
 	d, done := v.mount.disk, false
 	err := v.mount.run(OpSync, v.dir, func() error {
@@ -52,8 +58,15 @@ func (v volume) Sync() error {
 		d.root.walk(func(n *inode) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
+			if slices.ContainsFunc(n.pending, func(c change) bool { return c.kind == changeWrite }) {
+				n.unreported = err
+			}
 			n.failSync()
 		})
+		d.volumeFailures.Add(1)
+	}
+	if failures := d.volumeFailures.Load(); v.reported.Swap(failures) != failures && err == nil {
+		return ErrInjected
 	}
 	return err
 }
