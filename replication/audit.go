@@ -157,7 +157,7 @@ func (r *replicaAudit) judge(group transport.GroupID, before, after uint64, stop
 // lastStop says how the logs of a data folder were left: by a power cut, if node.json does not tell.
 func lastStop(fsys vfs.FS, dir string) log.Options {
 	node, _ := readNodeFile(fsys, dir)
-	return log.Options{FS: fsys, CleanStop: node.Clean, SameBoot: node.Boot != "" && node.Boot == bootID(fsys)}
+	return log.Options{FS: fsys, CleanStop: node.Clean, SameBoot: node.Boot != "" && node.Boot == bootID(fsys, dir)}
 }
 
 // replicaFolders are the paths of all replicas in a data folder. What cannot be listed is noted.

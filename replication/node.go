@@ -60,7 +60,7 @@ type Node struct {
 // becomes one of node id, with an incarnation drawn now. The start is
 // counted and the clean-stop mark removed, durably, before it returns.
 func OpenNode(fsys vfs.FS, dir string, id metadata.NodeID) (*Node, error) {
-	return openNode(fsys, dir, id, bootID(fsys))
+	return openNode(fsys, dir, id, bootID(fsys, dir))
 }
 
 // openNode is OpenNode, unless a check refuses the folder: they run before anything is written.
@@ -269,8 +269,8 @@ func (n *Node) Identity() transport.Identity {
 	return transport.Identity{Node: f.Node, Incarnation: f.Incarnation, Cluster: f.Cluster}
 }
 
-// SameBoot reports whether the machine has not booted since the folder was last
-// used; false if that cannot be known.
+// SameBoot reports whether the page cache has survived since the folder was last used: the
+// machine has not booted, and the volume was not mounted anew. False if that cannot be known.
 func (n *Node) SameBoot() bool { return n.sameBoot }
 
 // CleanStop reports whether the last process that used the folder stopped

@@ -199,7 +199,7 @@ func TestFolderInUse(t *testing.T) {
 	if n, err = OpenNode(vfs.OS(), dir, 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(bootIDFile); err == nil && !n.SameBoot() {
+	if bootID(vfs.OS(), dir) != "" && !n.SameBoot() {
 		t.Error("two starts of one boot count as two boots")
 	}
 	if err := errors.Join(n.Close(), n.Close()); err != nil {

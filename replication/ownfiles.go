@@ -46,7 +46,7 @@ func openSoundNode(c *Config) (*Node, error) {
 	if c.MetaStores == nil {
 		checks = append(checks, (*Node).checkMetadata)
 	}
-	return openNode(c.FS, c.DataDir, c.Node, bootID(c.FS), checks...)
+	return openNode(c.FS, c.DataDir, c.Node, bootID(c.FS, c.DataDir), checks...)
 }
 
 // checkVotes judges votes.log, and changes nothing.

@@ -188,7 +188,7 @@ func (p *Partition) beginProbation() error {
 	p.probation.since.Store(max(1, term, uint64(p.Log().LastTerm())))
 	why := "the end of its log was cut, and may have been acknowledged"
 	if recovery.Lost {
-		why = "the machine went down before the end of its log was synced, or the disk has lost it"
+		why = "the machine went down or the volume was detached before the end of its log was synced, or the disk has lost it"
 	}
 	p.logger.Warn("replica gives no votes until a leader has brought it up to date: "+why,
 		"topic", p.topic, "partition", p.group.Partition, "dir", p.Log().Dir(), "bytes", recovery.CutBytes, "term", term)

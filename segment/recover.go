@@ -73,7 +73,7 @@ type RecoverOptions struct {
 	// From is the checkpoint's place if that is in this segment, else the
 	// segment's first frame. Everything before it was synced; Visit begins there.
 	From Place
-	// SameBoot: the machine has not booted since the segment was written.
+	// SameBoot: the page cache has survived since the segment was written.
 	SameBoot bool
 	// CleanStop: the segment was released; nothing is incomplete, and nothing has to
 	// be written again.
