@@ -37,6 +37,7 @@
 //	node.go metagroup.go metastore.go
 //	founding.go join.go forward.go
 //	startcounter.go quorum.go          the data folder's identity and the metadata group
+//	addresses.go bootid.go             where brokers are dialled; whether the page cache has survived
 //	folderformat.go ownfiles.go        what a start refuses: newer formats, damage to the node's own files
 //	offline.go reset.go repair.go      what an operator does about damage, while the broker is stopped
 //	observe.go backlog.go              numbers for metrics; what lies behind the positions of consumers

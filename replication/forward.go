@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -327,6 +328,9 @@ func (m *MetaGroup) describeVoter(id raft.ServerID) string {
 	if status, ok := m.config.Mux.Status(node); ok {
 		if status.Up {
 			return fmt.Sprintf("node %d as %s (%s has another disk)", node, id, status.Address)
+		}
+		if errors.As(status.Err, new(*net.DNSError)) {
+			return fmt.Sprintf("node %d at %s (the name does not resolve)", node, status.Address)
 		}
 		return fmt.Sprintf("node %d at %s", node, status.Address)
 	}

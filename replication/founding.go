@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -54,6 +55,9 @@ type answer struct {
 	err     error
 }
 
+// unresolved reports whether the address has a name that does not resolve.
+func (a answer) unresolved() bool { return errors.As(a.err, new(*net.DNSError)) }
+
 // decision is what a node with an empty disk does next.
 type decision struct {
 	found   bool     // found the cluster
@@ -83,8 +87,8 @@ func decide(self transport.Identity, list []string, without string, answers []an
 			trouble = append(trouble, problem)
 		}
 	}
-	if !met {
-		trouble = append(trouble, "none of the --join addresses is this node itself (node "+fmt.Sprint(self.Node)+"): the list must hold its own --rpc-addr or --rpc-advertise")
+	if !met && !slices.ContainsFunc(answers, answer.unresolved) { // such a name may be its own
+		trouble = append(trouble, "none of the --join addresses is this node itself (node "+fmt.Sprint(self.Node)+"): to found a cluster, the list must hold its own --rpc-addr or --rpc-advertise")
 	}
 	if len(trouble) > 0 {
 		return decision{trouble: trouble}
@@ -142,6 +146,9 @@ func judgeFounder(self transport.Identity, list []string, without string, a answ
 		}
 		if a.address == without {
 			return ""
+		}
+		if a.unresolved() {
+			return fmt.Sprintf("%s does not resolve yet (%s)", a.address, brief(a.err))
 		}
 		return fmt.Sprintf("%s does not answer (%s)", a.address, brief(a.err))
 	}
@@ -256,6 +263,7 @@ func (m *MetaGroup) ask(addresses []string) []answer {
 		work.Go(func() { answers[i] = m.askOne(address) })
 	}
 	work.Wait()
+	m.findSelf(answers)
 	return answers
 }
 
@@ -387,6 +395,10 @@ func (m *MetaGroup) founding() string {
 	var there []string
 	for b := range view.Brokers() {
 		there = append(there, fmt.Sprintf("node %d at %s", b.Node, b.RPCAddress))
+		if status, _ := m.config.Mux.Status(b.Node); status.Err != nil {
+			return fmt.Sprintf("cluster %s is being founded: node %d has joined, but does not answer at %s (%s): start it, or correct its --rpc-advertise",
+				view.ClusterID(), b.Node, status.Address, brief(status.Err))
+		}
 	}
 	return fmt.Sprintf("cluster %s is being founded: %s (%s): start the others, or restart a broker with --found-without and the address of one that will never come",
 		view.ClusterID(), progress, strings.Join(there, ", "))

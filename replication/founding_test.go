@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -49,6 +50,7 @@ func TestDecide(t *testing.T) {
 		{name: "the lowest id founds", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, found: true},
 		{name: "another waits for it", self: id(2, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 1 at a:1 founds"},
 		{name: "one is missing", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), dead("c:1")}, trouble: "c:1 does not answer"},
+		{name: "a name does not resolve", self: id(1, ""), answers: []answer{{address: "a:1", err: &net.DNSError{Name: "a"}}, empty("b:1", 2), empty("c:1", 3)}, trouble: "a:1 does not resolve yet"},
 		{name: "one has another list", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), otherList}, trouble: "node 3 at c:1 was started with --join a:1,c:1"},
 		{name: "two have one id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), {address: "c:1", peer: transport.Peer{Node: 2, Incarnation: 0x99}, said: introduction{List: list}}}, trouble: "b:1 and c:1 both have the node id 2"},
 		{name: "one has my id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), refused("c:1", reborn, "two nodes have the id 1")}, trouble: "c:1: two nodes have the id 1"},

@@ -38,6 +38,10 @@ type Config struct {
 	RPCAddress string
 	// KafkaAddress is what clients of other brokers are told, host:port.
 	KafkaAddress string
+	// Advertise, if set, chooses the addresses of a node that listens on every interface, in
+	// place of RPCAddress and KafkaAddress. self is the address of Join at which the node has
+	// reached itself; while it is empty, Advertise is called after each round of asking.
+	Advertise func(ctx context.Context, self string) (rpc, kafka string)
 	// Rack is the failure domain, empty for none.
 	Rack string
 	// Version is the program's version.
@@ -294,7 +298,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	h.meta, err = OpenMetaGroup(ctx, MetaConfig{
 		FS: c.FS, Dir: filepath.Join(c.DataDir, "metadata"), Node: h.node, Mux: h.mux, Router: h.router,
 		Stores: c.MetaStores, Join: c.Join, FoundWithout: c.FoundWithout, RPCAddress: c.RPCAddress,
-		KafkaAddress: c.KafkaAddress, Rack: c.Rack, Version: c.Version, Timings: c.Timings,
+		KafkaAddress: c.KafkaAddress, Advertise: c.Advertise, Rack: c.Rack, Version: c.Version, Timings: c.Timings,
 		Logger: h.logger, Fatal: h.fatal, MakeRoom: func() { h.space.spare.giveUp(sparePiece) },
 	})
 	if err == nil {

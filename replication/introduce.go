@@ -20,7 +20,7 @@ import (
 // and cluster are in the handshake; the rest is here, as JSON, because it is sent
 // seldom and newer versions add to it.
 type introduction struct {
-	// Address is where the sender is dialled.
+	// Address is where the sender is dialled; empty while it does not know that itself.
 	Address string `json:"address"`
 	// List is the sender's --join list, sorted; empty for none.
 	List []string `json:"list,omitempty"`
@@ -72,7 +72,8 @@ func decodeIntroduction(b []byte) (introduction, error) {
 // introduce is what this node says of itself to a node; to nobody in particular
 // if that is unknown.
 func (m *MetaGroup) introduction(to metadata.NodeID, incarnation metadata.Incarnation) ([]byte, error) {
-	own := introduction{Address: m.config.RPCAddress, List: m.config.Join, Member: m.node.member(), You: m.knownOf(to, incarnation)}
+	address, _ := m.advertised()
+	own := introduction{Address: address, List: m.config.Join, Member: m.node.member(), You: m.knownOf(to, incarnation)}
 	if in := m.current(); in != nil {
 		if up, err := in.up(); err == nil {
 			own.Up = &replicaUp{string(up.Replica), uint64(up.LastTerm), uint64(up.LastIndex), string(up.Leader)}
@@ -129,10 +130,8 @@ func (m *MetaGroup) meet(peer transport.Peer, theirs introduction) {
 	if peer.Cluster == "" || peer.Cluster != own.Cluster || peer.Node == own.Node {
 		return
 	}
-	view := m.View()
-	known, registered := view.Broker(peer.Node)
-	if theirs.Address != "" && (!registered && !view.Retired(peer.Incarnation) || registered && known.Incarnation == peer.Incarnation) {
-		m.config.Mux.SetAddress(peer.Node, theirs.Address)
+	if theirs.Address != "" && m.mayDial(peer) {
+		m.dialAt(peer.Node, theirs.Address)
 	}
 	m.noticeCopy(peer, theirs)
 	if theirs.Up == nil || theirs.Up.Replica != string(transport.ServerID(peer.Node, uint64(peer.Incarnation))) {

@@ -38,8 +38,9 @@ const aliveTimeout = time.Second
 
 // registration is this process as the metadata should have it.
 func (m *MetaGroup) registration() *metadata.RegisterBroker {
+	rpc, kafka := m.advertised()
 	return &metadata.RegisterBroker{Node: m.node.ID(), Incarnation: m.node.Incarnation(), Start: m.node.Starts(), Session: m.process.Load(),
-		RPCAddress: m.config.RPCAddress, KafkaAddress: m.config.KafkaAddress, Rack: m.config.Rack, Version: m.config.Version}
+		RPCAddress: rpc, KafkaAddress: kafka, Rack: m.config.Rack, Version: m.config.Version}
 }
 
 // openMember opens the stores of a member. It runs raft at once if this node has

@@ -31,6 +31,7 @@ import (
 //	forward.go       a change from any node, once; reading at the leader's index
 //	quorum.go        how the members are, asked from any node
 //	introduce.go     who nodes say they are, and how far their logs go
+//	addresses.go     where brokers are dialled, and finding those that have moved
 //	founding.go      an empty disk: found a cluster, or find one
 //	join.go          being taken in, registering, becoming another disk
 //	metastore.go     the files
@@ -60,6 +61,8 @@ type MetaConfig struct {
 	RPCAddress string
 	// KafkaAddress is what clients are told, host:port.
 	KafkaAddress string
+	// Advertise is Config.Advertise; may be nil.
+	Advertise func(ctx context.Context, self string) (rpc, kafka string)
 	// Rack is the failure domain, empty for none.
 	Rack string
 	// Version is the program's version.
@@ -90,6 +93,7 @@ type MetaGroup struct {
 	view     atomic.Pointer[metadata.View]
 	calls    *callTable
 	peers    upPeers
+	book     addressBook
 	disk     *diskState // of config.Dir
 	watchers watchers   // of view and leader
 	leaders  watchers   // of the leader alone
@@ -135,9 +139,16 @@ func OpenMetaGroup(ctx context.Context, config MetaConfig) (*MetaGroup, error) {
 	if config.FoundWithout != "" && !slices.Contains(config.Join, config.FoundWithout) {
 		return nil, fmt.Errorf("--found-without %s is none of the --join addresses %s", config.FoundWithout, orNone(config.Join))
 	}
+	if len(config.Join) == 0 {
+		config.Advertise = nil // there is no list to find itself in
+	}
 	m := &MetaGroup{config: config, logger: config.Logger, node: config.Node, calls: newCallTable(),
 		replaced: make(chan replaced, 1), asked: make(chan struct{}, 1), visitors: map[transport.Peer]bool{}, moved: make(chan struct{})}
 	m.disk = &diskState{folder: config.Dir, logger: config.Logger}
+	m.book.unreachable = map[metadata.NodeID]string{}
+	if config.Advertise == nil {
+		m.book.rpc, m.book.kafka = config.RPCAddress, config.KafkaAddress
+	}
 	m.process.Store(newSession())
 	m.view.Store(&metadata.View{})
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -152,6 +163,7 @@ func OpenMetaGroup(ctx context.Context, config MetaConfig) (*MetaGroup, error) {
 		return nil, errors.Join(err, m.Close())
 	}
 	m.work.Go(m.followView)
+	m.work.Go(m.findPeers)
 	m.work.Go(m.raiseStartsHourly)
 	m.work.Go(func() { m.run(first) })
 	m.work.Go(m.complain)
@@ -257,7 +269,11 @@ func (m *MetaGroup) watchIncarnation() error {
 				return err
 			}
 		case <-tick.C:
-			if err := m.refusedAsReplaced(nil); err != nil {
+			err := m.refusedAsReplaced(nil)
+			if err == nil && m.registrationOutdated() {
+				err = m.register()
+			}
+			if err != nil {
 				return err
 			}
 		case <-m.ctx.Done():
@@ -482,7 +498,7 @@ func (m *MetaGroup) followBrokers(view *metadata.View, seen map[metadata.NodeID]
 		}
 		if seen[b.Node] != b.Index {
 			seen[b.Node] = b.Index
-			m.config.Mux.SetAddress(b.Node, b.RPCAddress)
+			m.dialRegistered(b)
 			m.config.Mux.SetIncarnation(b.Node, b.Incarnation, b.Retired...)
 		}
 		peers = append(peers, peerEntry{b.Node, b.Incarnation, b.RPCAddress, b.Start, b.Session})

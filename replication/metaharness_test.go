@@ -2,6 +2,7 @@ package replication
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ type metaNet struct {
 	nodes   map[metadata.NodeID]*metaNode
 	// patience is VoterPatience of the nodes that start.
 	patience time.Duration
+	// names is DNS: the address of each name:port that ends in ".svc:1".
+	names sync.Map
 }
 
 // metaNode is one of them: its disk, and the process that runs on it, if any.
@@ -44,6 +47,9 @@ type metaNode struct {
 	without string       // --found-without
 	stores  StoreFactory // modelStores without
 	logs    *logBuffer
+
+	advertised string // --rpc-advertise; address without
+	advertise  func(context.Context, string) (rpc, kafka string)
 
 	mu     sync.Mutex
 	node   *Node
@@ -151,7 +157,7 @@ func (n *metaNode) tryStart() (err error) {
 	if err != nil {
 		return errors.Join(err, node.Close())
 	}
-	mux := transport.New(transport.Config{Listener: listener, Dial: n.net.network.Dialer(transporttest.Host(n.address)), Identity: node.Identity, Logger: logger})
+	mux := transport.New(transport.Config{Listener: listener, Dial: n.net.dialer(n.address), Identity: node.Identity, Logger: logger})
 	router := transport.NewRouter(transport.RouterConfig{Server: mux})
 	stores := n.stores
 	if stores == nil {
@@ -159,7 +165,7 @@ func (n *metaNode) tryStart() (err error) {
 	}
 	group, err := OpenMetaGroup(context.Background(), MetaConfig{
 		FS: fsys, Dir: "/data/metadata", Node: node, Mux: mux, Router: router, Stores: stores, Join: n.list, FoundWithout: n.without,
-		RPCAddress: n.address, KafkaAddress: "k" + n.address, Version: "test", SnapshotEntries: 64, VoterPatience: n.net.patience,
+		RPCAddress: cmp.Or(n.advertised, n.address), Advertise: n.advertise, KafkaAddress: "k" + n.address, Version: "test", SnapshotEntries: 64, VoterPatience: n.net.patience,
 		Timings: n.net.timings, Logger: logger, Fatal: n.failed,
 	})
 	if err != nil {

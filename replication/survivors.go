@@ -184,7 +184,7 @@ func (h *Host) askBroker(ctx context.Context, broker *metadata.Broker, group tra
 	defer cancel()
 	// On a new connection: the one that is kept may not be there yet when the broker has
 	// just started, and then its operator would be asked to call it gone.
-	peer, reply, err := h.mux.CallAddress(ctx, broker.RPCAddress, transport.MethodReplicaState, encodeMove(group, broker.Node))
+	peer, reply, err := h.mux.CallAddress(ctx, h.meta.addressOf(broker), transport.MethodReplicaState, encodeMove(group, broker.Node))
 	var said ReplicaState
 	switch {
 	case err != nil || peer.Node != broker.Node || peer.Incarnation != broker.Incarnation:
