@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -35,6 +33,8 @@ type Broker struct {
 	meters   *meters
 	info     Info
 	opened   time.Time
+
+	advertiser *advertiser
 
 	ready     chan struct{}   // closed when the broker can serve
 	took      atomic.Int64    // nanoseconds from Open to ready
@@ -70,7 +70,8 @@ type Info struct {
 // Open starts a broker: the binary's own constructor, without globals, so that
 // any number of brokers run in one process. It returns when the data folder is
 // locked and read and the listeners are bound; Ready tells when the broker can
-// serve. ctx bounds Open alone.
+// serve. It waits for a name to listen on that does not resolve to this machine yet. ctx
+// bounds Open alone.
 func Open(ctx context.Context, config Config) (*Broker, error) {
 	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: newMeters(table[:]),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
@@ -80,13 +81,14 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	if err = errors.Join(keysErr, err); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
-	sockets, err := listen(&b.config)
+	sockets, err := listen(ctx, &b.config)
 	if err != nil {
 		return nil, err
 	}
 	b.context, b.cancel = context.WithCancel(context.Background())
 	b.stopping, b.stop = context.WithCancel(b.context)
 	b.draining, b.drain = context.WithCancel(b.context)
+	b.advertiser = newAdvertiser(b.context, &b.config, sockets)
 	if b.host, err = replication.Open(ctx, b.hostConfig(sockets, settings)); err != nil {
 		b.cancel()
 		sockets.close()
@@ -96,60 +98,12 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	return b, nil
 }
 
-// sockets are the listeners of a broker.
-type sockets struct{ kafka, rpc, http net.Listener }
-
-// listen binds all of them, or none.
-func listen(c *Config) (*sockets, error) {
-	s := &sockets{}
-	for _, l := range []struct {
-		to      *net.Listener
-		what    string
-		address string
-		open    func(network, address string) (net.Listener, error)
-	}{{&s.kafka, "--kafka-addr", c.KafkaAddr, c.reserve}, {&s.rpc, "--rpc-addr", c.RPCAddr, c.Listen}, {&s.http, "--http-addr", c.HTTPAddr, c.Listen}} {
-		if l.address == noHTTP {
-			continue
-		}
-		var err error
-		if *l.to, err = l.open("tcp", l.address); err != nil {
-			s.close()
-			return nil, fmt.Errorf("listen on %s %s: %w; is another broker running? choose another address", l.what, l.address, cause(err))
-		}
-	}
-	return s, nil
-}
-
-// cause takes the address, which the caller names, out of a network error.
-func cause(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) && op.Err != nil {
-		return op.Err
-	}
-	return err
-}
-
-func (s *sockets) close() {
-	for _, l := range []net.Listener{s.kafka, s.rpc, s.http} {
-		if l != nil {
-			l.Close()
-		}
-	}
-}
-
 // hostConfig is the configuration of the layer below.
 func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Config {
 	c := &b.config
-	kafka := c.Advertise
-	if kafka == "" {
-		kafka = reachable(s.kafka.Addr().String())
-	}
-	rpc := c.RPCAdvertise
-	if rpc == "" {
-		rpc = reachable(s.rpc.Addr().String())
-	}
+	rpc, kafka := b.advertiser.defaults()
 	live := &liveSettings{node: metadata.NodeID(c.NodeID), started: settings}
-	return replication.Config{
+	config := replication.Config{
 		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
 		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
 		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
@@ -167,27 +121,16 @@ func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Co
 			}
 		},
 	}
-}
-
-// reachable makes an address that others can dial of one that is listened on:
-// every interface becomes the name of this machine.
-func reachable(address string) string {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return address
+	if b.advertiser.hasChoice() {
+		config.Advertise, config.Dial = b.advertiser.choose, b.advertiser.dial
 	}
-	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		if name, err := os.Hostname(); err == nil {
-			return net.JoinHostPort(name, port)
-		}
-	}
-	return address
+	return config
 }
 
 // assemble puts the handlers over the host and starts the broker's goroutines.
 func (b *Broker) assemble(settings *brokerSettings, s *sockets) {
 	b.node = newNode(hostCluster{b.host}, settings, b.config.Logger)
-	b.node.advertised, b.node.rack = b.config.Advertise, b.config.Rack
+	b.node.advertised, b.node.rack = b.advertiser.named, b.config.Rack
 	b.node.listen, b.node.dataDir = s.kafka.Addr().String(), b.config.DataDir
 	if absolute, err := filepath.Abs(b.config.DataDir); err == nil { // clients do not know the working directory
 		b.node.dataDir = absolute

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"slices"
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
@@ -25,13 +24,16 @@ type Config struct {
 	// one. Default 127.0.0.1:9092.
 	KafkaAddr string
 	// Advertise is what clients are told as this broker's address, host:port.
-	// Default: this broker tells each client the address at which its connection
-	// arrived; other brokers tell KafkaAddr.
+	// A wildcard counts as not given. Default: KafkaAddr, with a name kept as it is.
+	// Without a name there, this broker tells each of its own clients the address at
+	// which it connected.
 	Advertise string
 	// RPCAddr is where other brokers connect, host:port; port 0 only without
 	// Join, or to join a cluster that exists. Default 127.0.0.1:33145.
 	RPCAddr string
-	// RPCAdvertise is what other brokers dial, host:port. Default: RPCAddr.
+	// RPCAdvertise is what other brokers dial, host:port. A wildcard counts as not given.
+	// Default: RPCAddr, with a name kept as it is; if that is a wildcard, the address of Join
+	// at which the broker reaches itself.
 	RPCAdvertise string
 	// HTTPAddr is where health and version are served, host:port; "none" serves
 	// no HTTP. Default 127.0.0.1:9644.
@@ -67,7 +69,10 @@ type Config struct {
 	// else should exit with an error at once. Default: nothing.
 	OnFatal func(error)
 
-	reserve func(network, address string) (net.Listener, error) // Listen for clients
+	reserve   func(network, address string) (net.Listener, error)          // Listen for clients
+	ownListen bool                                                         // Listen is the caller's, and resolves names itself
+	lookup    func(ctx context.Context, name string) ([]net.IPAddr, error) // tests replace DNS
+	hostname  string                                                       // tests replace the machine's name
 }
 
 // noHTTP as HTTPAddr turns the HTTP listener off.
@@ -80,17 +85,25 @@ func (c Config) withDefaults() Config {
 			*s = value
 		}
 	}
+	c.cleanAddresses()
 	text(&c.DataDir, "./millrace-data")
 	text(&c.KafkaAddr, "127.0.0.1:9092")
 	text(&c.RPCAddr, "127.0.0.1:33145")
 	text(&c.HTTPAddr, "127.0.0.1:9644")
 	text(&c.Version, "unknown")
-	c.Join = slices.Clone(c.Join)
 	c.Settings = maps.Clone(c.Settings)
 	if c.FS == nil {
 		c.FS = vfs.OS()
 	}
-	c.reserve = c.Listen
+	if c.Dial == nil {
+		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
+	if c.lookup == nil {
+		c.lookup = net.DefaultResolver.LookupIPAddr
+	}
+	c.reserve, c.ownListen = c.Listen, c.Listen != nil
 	if c.Listen == nil {
 		c.Listen, c.reserve = net.Listen, reserveAddress
 	}
@@ -107,54 +120,13 @@ func (c Config) withDefaults() Config {
 // validate reports everything that is wrong.
 func (c *Config) validate() (*brokerSettings, error) {
 	var faults []error
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf(format, args...)) }
 	if c.NodeID < 0 {
-		fault("node id %d: want 0 or more", c.NodeID)
+		faults = append(faults, fmt.Errorf("node id %d: want 0 or more", c.NodeID))
 	}
-	address := func(what, text string, portZero bool) {
-		if err := checkAddress(text, portZero); err != nil {
-			fault("%s %q: %w", what, text, err)
-		}
-	}
-	address("Kafka address", c.KafkaAddr, true)
-	address("RPC address", c.RPCAddr, true)
-	if c.HTTPAddr != noHTTP {
-		address("HTTP address", c.HTTPAddr, true)
-	}
-	if c.Advertise != "" {
-		address("advertised address", c.Advertise, false)
-	}
-	if c.RPCAdvertise != "" {
-		address("advertised RPC address", c.RPCAdvertise, false)
-	}
-	for i, join := range c.Join {
-		address("address to join", join, false)
-		if slices.Contains(c.Join[:i], join) {
-			fault("address to join %q is given twice", join)
-		}
-	}
-	if c.FoundWithout != "" && !slices.Contains(c.Join, c.FoundWithout) {
-		fault("the founder to do without, %q, is not among the addresses to join", c.FoundWithout)
-	}
+	faults = append(faults, c.addressFaults()...)
 	settings, err := newBrokerSettings(c.Settings)
 	if err != nil {
 		faults = append(faults, err)
 	}
 	return settings, errors.Join(faults...)
-}
-
-// checkAddress checks the form host:port.
-func checkAddress(text string, portZero bool) error {
-	_, port, err := net.SplitHostPort(text)
-	if err != nil {
-		return errors.New("want host:port")
-	}
-	n, err := net.LookupPort("tcp", port)
-	if err != nil {
-		return fmt.Errorf("%q is no port", port)
-	}
-	if n == 0 && !portZero {
-		return errors.New("port 0 cannot be dialled")
-	}
-	return nil
 }

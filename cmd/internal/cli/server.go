@@ -36,6 +36,10 @@ With --join, a node with an empty disk asks every listed address, its own includ
 one belongs to a cluster, it joins that one. Otherwise a cluster is founded when all of
 them answer, have empty disks and the same list.
 
+Host names are kept as typed and resolved at each connection; a name that does not resolve
+yet is waited for. With --rpc-addr 0.0.0.0:PORT a node advertises the --join address at
+which it reaches itself.
+
 It prints one line that begins with "ready" on standard error when it can serve. SIGTERM
 and SIGINT stop it gracefully; a second one stops it at once.`,
 		Example: `  millrace server
@@ -49,7 +53,7 @@ and SIGINT stop it gracefully; a second one stops it at once.`,
 	flags.StringVar(&o.config.DataDir, "data-dir", "./millrace-data", "the folder of all data")
 	flags.Int32Var(&o.config.NodeID, "node-id", 1, "this node's number, unique in the cluster")
 	flags.StringVar(&o.config.KafkaAddr, "kafka-addr", "127.0.0.1:9092", "where clients connect; port 0: any free one")
-	flags.StringVar(&o.config.Advertise, "advertise", "", "the address that clients are told (default: where they connected; to other brokers' clients --kafka-addr)")
+	flags.StringVar(&o.config.Advertise, "advertise", "", "the address that clients are told (default: the name in --kafka-addr, else where they connected)")
 	flags.StringVar(&o.config.RPCAddr, "rpc-addr", "127.0.0.1:33145", "where other brokers connect")
 	flags.StringVar(&o.config.RPCAdvertise, "rpc-advertise", "", "the address that other brokers dial (default: --rpc-addr)")
 	flags.StringVar(&o.config.HTTPAddr, "http-addr", "127.0.0.1:9644", "readiness and metrics; none: nowhere")
@@ -79,6 +83,9 @@ func (o *serverOptions) run(ctx context.Context) error {
 	o.config.Logger = logger
 	o.config.OnFatal = func(err error) { failed <- err }
 	broker, err := server.Open(ctx, o.config)
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) { // a signal has ended the wait for a name
+		return &silent{exitOK}
+	}
 	if err != nil {
 		return o.explain(err)
 	}

@@ -1,0 +1,158 @@
+package server
+
+import (
+	"context"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// lookupTimeout bounds a lookup that only helps to choose among addresses.
+const lookupTimeout = 2 * time.Second
+
+// advertiser chooses the addresses that a broker gives to other brokers and to clients. What the
+// user typed is kept, names included. Only a wildcard leaves a choice.
+type advertiser struct {
+	config *Config
+	// rpc and kafka are the addresses as given, with the ports really listened on; their hosts
+	// may be wildcards.
+	rpc, kafka string
+	// named is kafka if that is what this broker tells its own clients too; else it is empty,
+	// and each client is told the address at which it connected.
+	named string
+
+	hostname         string
+	hostnameResolves func() bool
+	outbound         atomic.Pointer[string] // the local IP address of the first connection to a broker
+}
+
+func newAdvertiser(ctx context.Context, c *Config, s *sockets) *advertiser {
+	a := &advertiser{config: c, hostname: c.hostname}
+	if a.hostname == "" {
+		a.hostname, _ = os.Hostname() // without one, the wildcard is all there is
+	}
+	a.hostnameResolves = sync.OnceValue(func() bool { return len(a.resolve(ctx, a.hostname)) > 0 })
+	a.rpc, _ = a.given("--rpc-advertise", c.RPCAdvertise, c.RPCAddr, s.rpc)
+	var typed bool
+	if a.kafka, typed = a.given("--advertise", c.Advertise, c.KafkaAddr, s.kafka); typed {
+		a.named = a.kafka
+	}
+	local := func(address string) bool { return isLoopback(hostOf(address)) || isWildcard(hostOf(address)) }
+	if isLoopback(hostOf(a.rpc)) && c.RPCAdvertise == "" && len(c.Join) > 0 && !slices.ContainsFunc(c.Join, local) {
+		c.Logger.Warn("--rpc-addr is a loopback address, which brokers on other machines cannot reach", "address", a.rpc)
+	}
+	return a
+}
+
+// given is the address that the flags name for a listener, and whether it is as typed.
+func (a *advertiser) given(flag, advertise, listen string, l net.Listener) (address string, typed bool) {
+	if advertise != "" {
+		if !isWildcard(hostOf(advertise)) {
+			return withHost(advertise, hostOf(advertise)), true
+		}
+		a.config.Logger.Warn(flag+" is ignored: nobody can connect to a wildcard address; give a name or an address of this machine", "address", advertise)
+	}
+	bound := l.Addr().String()
+	// A client may resolve localhost to the loopback address of the other IP version.
+	if host := hostOf(listen); isName(host) && host != "localhost" && !isWildcard(hostOf(bound)) {
+		return withHost(bound, host), true
+	}
+	return bound, false
+}
+
+// defaults are the addresses of a broker that knows nothing of its network: a wildcard becomes
+// the name of the machine, as in Kafka.
+func (a *advertiser) defaults() (rpc, kafka string) {
+	return replaceWildcard(a.rpc, a.hostname), replaceWildcard(a.kafka, a.hostname)
+}
+
+// replaceWildcard puts a host in the place of a wildcard.
+func replaceWildcard(address, host string) string {
+	if host == "" || !isWildcard(hostOf(address)) {
+		return address
+	}
+	return withHost(address, host)
+}
+
+// hasChoice reports whether a wildcard has to be replaced.
+func (a *advertiser) hasChoice() bool {
+	return isWildcard(hostOf(a.rpc)) || isWildcard(hostOf(a.kafka))
+}
+
+// choose is replication.Config.Advertise. The name of a container or a pod often resolves
+// nowhere else, so other brokers get an address that is known to work: the one of the --join
+// list at which this broker has reached itself, else the one from which it reached the others.
+func (a *advertiser) choose(ctx context.Context, self string) (rpc, kafka string) {
+	rpc = a.rpc
+	switch outbound := a.outbound.Load(); {
+	case !isWildcard(hostOf(rpc)):
+	case self != "" && a.namesOneMachine(ctx, hostOf(self)):
+		rpc = self
+	case outbound != nil && !a.hostnameIsPublic():
+		rpc = replaceWildcard(rpc, *outbound)
+	default:
+		rpc = replaceWildcard(rpc, a.hostname)
+	}
+	if a.prefersHostname(rpc) {
+		return rpc, replaceWildcard(a.kafka, a.hostname)
+	}
+	return rpc, replaceWildcard(a.kafka, hostOf(rpc))
+}
+
+// prefersHostname reports whether clients are better told the name of the machine than the
+// host of the RPC address, which may be on a network that is for brokers only.
+func (a *advertiser) prefersHostname(rpc string) bool {
+	switch host := hostOf(rpc); {
+	case !isWildcard(hostOf(a.kafka)), strings.HasPrefix(host, a.hostname+"."): // the same name, qualified
+		return false
+	case isLoopback(host), !isWildcard(hostOf(a.rpc)):
+		return a.hostnameResolves()
+	}
+	return a.hostnameIsPublic()
+}
+
+// hostnameIsPublic reports whether others are likely to resolve the name of this machine.
+func (a *advertiser) hostnameIsPublic() bool {
+	return strings.Contains(a.hostname, ".") && a.hostnameResolves()
+}
+
+// namesOneMachine reports whether a host always leads here. The name of a whole service, with
+// an address for each broker, does so by chance.
+func (a *advertiser) namesOneMachine(ctx context.Context, host string) bool {
+	if !isName(host) {
+		return !isWildcard(host)
+	}
+	var v4, v6 int
+	for _, ip := range a.resolve(ctx, host) {
+		if ip.IP.To4() != nil {
+			v4++
+		} else {
+			v6++
+		}
+	}
+	return v4 <= 1 && v6 <= 1
+}
+
+// resolve returns the addresses of a name, none if it does not resolve soon.
+func (a *advertiser) resolve(ctx context.Context, name string) []net.IPAddr {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	ips, _ := a.config.lookup(ctx, name)
+	return ips
+}
+
+// dial connects to another broker, and notes from which address.
+func (a *advertiser) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := a.config.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok {
+		a.outbound.CompareAndSwap(nil, new(local.IP.String()))
+	}
+	return conn, nil
+}
