@@ -11,25 +11,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/millracetest"
 )
 
 // TestTimeoutNamesItsCause: a record that the broker refused until time was up fails
 // with what the broker said, whether time was up for the record or for
 // the call.
 func TestTimeoutNamesItsCause(t *testing.T) {
-	for name, timeout := range map[string]time.Duration{"record": 3 * time.Second, "call": time.Minute} {
+	cluster := millracetest.Start(t, millracetest.Nodes(3))
+	spec := client.TopicSpec{Name: "t", Partitions: 1, Replicas: 3, Configs: map[string]string{"min.insync.replicas": "3"}}
+	admin := cluster.Client().Admin()
+	if err := admin.Create(limited(t), spec); err != nil {
+		t.Fatal(err)
+	}
+	cluster.Stop(3)
+	for name, timeouts := range map[string]struct{ record, call time.Duration }{
+		"record": {time.Second, 10 * time.Second}, "call": {time.Minute, 500 * time.Millisecond},
+	} {
 		t.Run(name, func(t *testing.T) {
-			c := open(t, client.WithKgo(kgo.RecordDeliveryTimeout(timeout)))
-			spec := client.TopicSpec{Name: topicName(t), Partitions: 1, Configs: map[string]string{"min.insync.replicas": "5"}}
-			if err := c.Admin().Create(limited(t), spec); err != nil {
-				t.Fatal(err)
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
-			defer cancel()
-			err := c.Produce(ctx, &client.Record{Topic: spec.Name, Value: []byte("x")})
+			c := cluster.Client(client.WithKgo(kgo.RecordDeliveryTimeout(timeouts.record)))
+			var err error
 			var answered *client.KafkaError
-			if !errors.As(err, &answered) || answered.Name != "NOT_ENOUGH_REPLICAS" || answered.Topic != spec.Name || answered.Partition != 0 {
-				t.Fatalf("error is %v", err)
+			// The leader takes a moment to miss the stopped replica.
+			for deadline := limited(t); !errors.As(err, &answered) || answered.Name != "NOT_ENOUGH_REPLICAS"; {
+				if deadline.Err() != nil {
+					t.Fatalf("error is %v", err)
+				}
+				ctx, cancel := context.WithTimeout(deadline, timeouts.call)
+				err = c.Produce(ctx, &client.Record{Topic: spec.Name, Value: []byte("x")})
+				cancel()
+			}
+			if answered.Topic != spec.Name || answered.Partition != 0 {
+				t.Errorf("error is %v", err)
 			}
 			if hint := client.Hint(err); !strings.Contains(hint, "min.insync.replicas") {
 				t.Errorf("hint is %q", hint)
