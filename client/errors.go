@@ -197,7 +197,8 @@ func Hint(err error) string {
 //
 // An error that matches [ErrOutcomeUnknown] is not retryable: producing the record again may write
 // it twice. Nor is [ErrUnknownTopic], since the client has already waited for a topic that was just
-// created. A [*ProduceError] is retryable if all its failures are; produce only those records again.
+// created. A [*ProduceError] is retryable if all its failures are; produce only those records
+// again.
 func Retryable(err error) bool {
 	var several *ProduceError
 	if errors.As(err, &several) && slices.ContainsFunc(several.Failed, func(f Failure) bool { return !Retryable(f.Err) }) {

@@ -55,7 +55,8 @@ var errNilRecord = errors.New("the record is nil")
 // Produce sends the records and waits until all are acknowledged: durable on a majority of their
 // partition's replicas, with Partition, Offset and Timestamp set. Records that were not make it
 // return a [*ProduceError]. It does not wait for the linger, and takes along the records of
-// [Client.ProduceAsync] that linger in the same partition (in any, if the call has several records).
+// [Client.ProduceAsync] that linger in the same partition (in any, if the call has several
+// records).
 //
 // A network error, a lost leader or a restarting broker is retried until ctx ends, without writing
 // anything twice. When ctx ends, Produce returns. A record that was sent by then and has no

@@ -162,9 +162,19 @@ func TestHooksMayKeepRecords(t *testing.T) {
 func TestProduceAsyncLingers(t *testing.T) {
 	batches := &batchCounter{}
 	c := open(t, client.WithLinger(time.Minute), client.WithKgo(kgo.WithHooks(batches)))
-	mustProduceAll(t, c, newTopic(t, c, 1), smallValues(500)...)
-	if n := batches.n.Load(); n > 1 {
-		t.Errorf("%d batches, want one", n)
+	topic := newTopic(t, c, 1)
+	mustProduceAll(t, c, topic, []byte("the first one waits for the topic's limit"))
+	for _, value := range smallValues(50) {
+		c.ProduceAsync(t.Context(), &client.Record{Topic: topic, Value: value}, nil)
+		if err := c.Ping(limited(t)); err != nil { // time for a record that does not linger to leave
+			t.Fatal(err)
+		}
+	}
+	if err := c.Flush(limited(t)); err != nil {
+		t.Fatal(err)
+	}
+	if n := batches.n.Load(); n > 3 { // the first Flush may still take the second record along
+		t.Errorf("%d batches for 51 records", n)
 	}
 }
 
