@@ -46,7 +46,7 @@ func handleDescribeConfigs(ctx context.Context, n *node, r *request) (kmsg.Respo
 			if !body.IncludeSynonyms {
 				c.ConfigSynonyms = nil
 			}
-			if !body.IncludeDocumentation {
+			if !body.IncludeDocumentation && want.ResourceType != kmsg.ConfigResourceTypeBrokerLogger {
 				c.Documentation = nil
 			}
 			if len(want.ConfigNames) == 0 || slices.Contains(want.ConfigNames, c.Name) {

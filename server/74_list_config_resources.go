@@ -32,7 +32,7 @@ func handleListConfigResources(ctx context.Context, n *node, r *request) (kmsg.R
 		resp.ConfigResources = append(resp.ConfigResources, kmsg.ListConfigResourcesResponseConfigResource{Type: kind, Name: name})
 	}
 	view := n.recentView(ctx)
-	for _, kind := range []int8{int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeBrokerLogger)} {
+	for _, kind := range []int8{int8(kmsg.ConfigResourceTypeBrokerLogger), int8(kmsg.ConfigResourceTypeBroker)} {
 		for b := range view.Brokers() {
 			if wanted(kind) {
 				add(kind, strconv.Itoa(int(b.Node)))

@@ -132,7 +132,7 @@ func checkDynamic(c *client, name string, after *brokerSettings) *failure {
 		}
 		return fail(kerr.InvalidRequest, name+" is read-only while a broker runs; "+instead)
 	}
-	if name != "max.connections" && name != "max.connections.per.ip" && name != overridesKey {
+	if !strings.HasPrefix(strings.TrimPrefix(name, ownListener), "max.connections") {
 		return nil
 	}
 	if key, limit := after.connectionLimit(c.host(), leastConnections-1, leastConnections-1); key != "" {

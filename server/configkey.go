@@ -208,6 +208,9 @@ func findKey(keys []configKey, name string) (*configKey, bool) {
 // listenerPrefix begins the name of a broker key that Kafka applies to one listener.
 const listenerPrefix = "listener.name."
 
+// ownListener is that prefix for the one listener of a broker.
+const ownListener = listenerPrefix + "plaintext."
+
 // unknownKey is the error for a name that is no key, with the nearest one.
 func unknownKey(keys []configKey, what, name string) error {
 	if rest, ok := strings.CutPrefix(name, listenerPrefix); ok && what == "broker" {

@@ -170,6 +170,8 @@ func TestAlterationsThatChangeNothing(t *testing.T) {
 		{"", "log.retention.hours=1", "INVALID_REQUEST", "alter log.retention.ms"},
 		{"1", "node.id=2", "INVALID_REQUEST", "read-only"},
 		{"", overridesKey + "=127.0.0.1:0", "INVALID_CONFIG", "take it back"},
+		{"", "listener.name.plaintext.max.connections=1", "INVALID_CONFIG", "take it back"},
+		{"", "listener.name.other.max.connections=9", "INVALID_CONFIG", "set max.connections"},
 		{"", "max.connections=0", "INVALID_CONFIG", "take it back"},
 		{"", "log.cleaner.min.compaction.lag.ms=2 log.cleaner.max.compaction.lag.ms=1", "INVALID_CONFIG", "at least"},
 		{"1", "millrace.drained=true log.roll.ms=1", "INVALID_REQUEST", "together"},
@@ -235,7 +237,7 @@ func TestListConfigResources(t *testing.T) {
 		version int16
 		types   []int8
 		want    string
-	}{{0, nil, "0"}, {1, nil, "0 4:1 4:2 8:1 8:2 2:t"}, {1, []int8{2, 2}, "0 2:t"}, {1, []int8{4, 8, 16, 32}, "0 4:1 4:2 8:1 8:2"}, {1, []int8{2, 3}, "35"}} {
+	}{{0, nil, "0"}, {1, nil, "0 8:1 8:2 4:1 4:2 2:t"}, {1, []int8{2, 2}, "0 2:t"}, {1, []int8{4, 8, 16, 32}, "0 8:1 8:2 4:1 4:2"}, {1, []int8{2, 3}, "35"}} {
 		resp := n.call(t, &kmsg.ListConfigResourcesRequest{Version: row.version, ResourceTypes: row.types}).(*kmsg.ListConfigResourcesResponse)
 		got := fmt.Sprint(resp.ErrorCode)
 		for _, r := range resp.ConfigResources {
@@ -259,7 +261,7 @@ func TestDescriptionsAreBounded(t *testing.T) {
 }
 
 func TestConnectionLimitsAreAltered(t *testing.T) {
-	for _, key := range []string{"max.connections", "max.connections.per.ip"} {
+	for _, key := range []string{"max.connections", "max.connections.per.ip", "listener.name.plaintext.max.connections"} {
 		n := newTestNode(t, 1, nil)
 		first, second := dial(t, n.addr), dial(t, n.addr)
 		second.mustEdit(t, "", key+"=2")

@@ -165,7 +165,7 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "share.coordinator.write.timeout.ms", kind: typeInt, value: "5000", low: 1},
 		{name: "share.fetch.purgatory.purge.interval.requests", kind: typeInt, value: "1000", low: anyNumber},
 	}),
-	ignored("there are no client quotas, and the rates of copying have no windows", []configKey{
+	ignored("there are no client quotas, and replication throttles have no windows", []configKey{
 		{name: "alter.log.dirs.replication.quota.window.num", kind: typeInt, value: "11", low: 1},
 		{name: "alter.log.dirs.replication.quota.window.size.seconds", kind: typeInt, value: "1", low: 1},
 		{name: "controller.quota.window.num", kind: typeInt, value: "11", low: 1},
@@ -181,6 +181,7 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "fetch.purgatory.purge.interval.requests", kind: typeInt, value: "1000", low: anyNumber},
 		{name: "group.coordinator.background.threads", kind: typeInt, value: "2", low: 1},
 		{name: "group.coordinator.threads", kind: typeInt, value: "4", low: 1},
+		{name: ownListener + "num.network.threads", kind: typeInt, value: "3", low: 1, dynamic: true, hidden: true},
 		{name: "num.io.threads", kind: typeInt, value: "8", low: 1, dynamic: true},
 		{name: "num.network.threads", kind: typeInt, value: "3", low: 1, dynamic: true},
 		{name: "num.recovery.threads.per.data.dir", kind: typeInt, value: "2", low: 1, dynamic: true},
@@ -228,7 +229,7 @@ var ignoredBrokerKeys = slices.Concat(
 	}),
 	ignored("a broker has one data folder, and stops when that fails", []configKey{
 		{name: "log.dir.failure.timeout.ms", kind: typeLong, value: "30000", low: 1},
-		{name: "replica.alter.log.dirs.io.max.bytes.per.second", kind: typeLong, dynamic: true},
+		{name: "replica.alter.log.dirs.io.max.bytes.per.second", kind: typeLong, dynamic: true, hidden: true},
 	}),
 	ignored("partitions are replicated with Raft, and followers do not fetch", []configKey{
 		{name: "replica.fetch.backoff.ms", kind: typeInt, value: "1000"},

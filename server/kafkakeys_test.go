@@ -121,7 +121,7 @@ func TestValuesReadBackAsInKafka(t *testing.T) {
 
 func TestCapsAreInForce(t *testing.T) {
 	s, err := newBrokerSettings(map[string]string{"message.max.bytes": maxInt, "socket.request.max.bytes": maxInt,
-		"log.cleaner.io.max.bytes.per.second": "1.7976931348623157E308", "log.cleaner.dedupe.buffer.size": "-1", creationRateKey: "0",
+		"log.cleaner.io.max.bytes.per.second": "1.7976931348623157E308", "log.cleaner.dedupe.buffer.size": maxLong, creationRateKey: "0",
 		"log.retention.hours": "-3", "default.replication.factor": "65537", "offsets.retention.minutes": maxInt, "log.roll.jitter.hours": "1"})
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ func TestCapsAreInForce(t *testing.T) {
 	policy := policyOf(&metadata.Topic{}, s)
 	got := fmt.Sprint(settingsOf(nil, false, s).limits.MaxBatchBytes, s.requestMaxBytes, s.cleaner().Rate, s.cleaner().MapBytes, s.creationRate,
 		policy.Retention.Age, policy.SegmentJitter, s.replication, time.Duration(s.number("offsets.retention.minutes"))*time.Minute)
-	if want := "62914560 1073741824 " + maxLong + " 1024 1 -1ns 1h0m0s 32767 876000h0m0s"; got != want {
+	if want := "62914560 1073741824 " + maxLong + " 2147483647 1 -1ns 1h0m0s 32767 876000h0m0s"; got != want {
 		t.Errorf("in force are\n%s, want\n%s", got, want)
 	}
 	n := newTestNode(t, 3, nil)

@@ -99,6 +99,7 @@ func (n *node) describeLoggers(broker string) (all []describedKey, _ *failure) {
 	for _, logger := range loggerNames {
 		c := kmsg.NewDescribeConfigsResponseResourceConfig()
 		c.Name, c.Value, c.Source = logger, new(levels.named(logger).name), kmsg.ConfigSourceDynamicBrokerLoggerConfig
+		c.Documentation = new("") // as in Kafka, whether it is asked for or not
 		all = append(all, c)
 	}
 	return all, nil

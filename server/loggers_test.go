@@ -41,6 +41,9 @@ func TestLoggerLevelsAreAltered(t *testing.T) {
 			}
 		}
 		described := n.described(t, kmsg.ConfigResourceTypeBrokerLogger, "1")
+		if described[rootLogger].Documentation == nil {
+			t.Error("the documentation is null, and Kafka's is empty")
+		}
 		lines.Reset()
 		logger.Debug("debug")
 		logger.Info("info")
