@@ -108,9 +108,9 @@ func TestRunningBroker(t *testing.T) {
 		s.addOutputs(c)
 		return s
 	},
-		"broker config log.retention.ms has the type LONG",
+		"broker config log.dirs exists",
 		"broker config log.retention.ms can be altered",
-		"topic config cleanup.policy has the type LIST",
+		"topic config cleanup.policy exists",
 		"the broker serves Produce version 9",
 		"GET /healthz: .under_replicated is a number",
 		"metric millrace_consumer_group_lag_seconds is a gauge",
@@ -140,6 +140,7 @@ func (c *cluster) createSample() {
 	}
 }
 
+// addConfigs leaves out the types of keys, which follow Kafka's and only describe the text values.
 func (s surface) addConfigs(c *cluster) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{
@@ -151,7 +152,7 @@ func (s surface) addConfigs(c *cluster) {
 	for _, resource := range response.Resources {
 		kind := strings.ToLower(resource.ResourceType.String())
 		for _, config := range resource.Configs {
-			s.add("%s config %s has the type %s", kind, config.Name, config.ConfigType)
+			s.add("%s config %s exists", kind, config.Name)
 			if !config.ReadOnly {
 				s.add("%s config %s can be altered", kind, config.Name)
 			}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,6 +47,12 @@ func TestDebianPackage(t *testing.T) {
 	for call := range made {
 		if !allowed[call] {
 			t.Errorf("the broker calls %s, which the unit forbids", call)
+		}
+	}
+	families := strings.Fields(regexp.MustCompile(`RestrictAddressFamilies=(.*)`).FindStringSubmatch(read(t, unit))[1])
+	for _, socket := range regexp.MustCompile(`socket\((\w+)`).FindAllStringSubmatch(read(t, trace), -1) {
+		if !slices.Contains(families, socket[1]) {
+			t.Errorf("the broker opens a socket of %s, which the unit forbids", socket[1])
 		}
 	}
 }
