@@ -1,0 +1,34 @@
+# Build at the top of the repository; docs/operations/containers.md says how to run the image.
+#
+#   docker build -f cmd/millrace/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t millrace .
+
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+WORKDIR /src
+COPY go.mod go.sum ./
+RUN go mod download
+COPY . .
+ARG TARGETARCH
+ARG VERSION=devel
+RUN go run ./cmd/internal/release -version "$VERSION" -platforms "linux/$TARGETARCH" -deb=false -out /dist \
+    && mkdir -p /out/release /out/lib/millrace \
+    && tar -xzf /dist/*.tar.gz -C /out/release --strip-components 1
+
+FROM scratch
+LABEL org.opencontainers.image.title="Millrace" \
+      org.opencontainers.image.source="https://github.com/millrace/millrace" \
+      org.opencontainers.image.licenses="Apache-2.0"
+COPY --from=build /out/release/millrace /usr/bin/millrace
+COPY --from=build /out/release/LICENSE /out/release/THIRD_PARTY_NOTICES /usr/share/doc/millrace/
+# A new volume takes its owner from this empty data directory.
+COPY --from=build --chown=65532:65532 /out/lib /var/lib
+# The user is numeric so that Kubernetes can check runAsNonRoot.
+USER 65532:65532
+ENV PATH=/usr/bin \
+    MILLRACE_DATA_DIR=/var/lib/millrace \
+    MILLRACE_KAFKA_ADDR=0.0.0.0:9092 \
+    MILLRACE_RPC_ADDR=0.0.0.0:33145 \
+    MILLRACE_HTTP_ADDR=0.0.0.0:9644
+VOLUME /var/lib/millrace
+EXPOSE 9092 9644 33145
+ENTRYPOINT ["millrace"]
+CMD ["server"]
