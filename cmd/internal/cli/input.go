@@ -25,6 +25,9 @@ const (
 	maxInputBytes = 2*maxRecordBytes + inputSlack
 	// maxRecordBytes is the largest max.message.bytes that a broker puts in force.
 	maxRecordBytes = 60 << 20
+	// compressibleBytes is the size up to which a record is sent even to a topic with a lower
+	// limit, because the broker measures it after compression.
+	compressibleBytes = 1 << 20
 )
 
 // inputRecord is a record as the input describes it.
@@ -58,10 +61,11 @@ type input struct {
 
 // limit is how many bytes of input one record may take.
 func (in *input) limit(encoded bool) int {
+	record := max(in.maxRecord, compressibleBytes)
 	if encoded {
-		return min(encodedFactor*in.maxRecord+inputSlack, maxInputBytes)
+		return min(encodedFactor*record+inputSlack, maxInputBytes)
 	}
-	return in.maxRecord + inputSlack
+	return record + inputSlack
 }
 
 // badInput is the error about a record that cannot be read.
@@ -75,7 +79,8 @@ func unreadable(at place, err error) error {
 
 // tooLong is the error about a record whose input was not read beyond limit.
 func (in *input) tooLong(at place, limit int) error {
-	err := fmt.Errorf("%v is longer than %d bytes, and the topic's max.message.bytes is %d", at, limit, in.maxRecord)
+	err := fmt.Errorf("%v is longer than %d bytes, and the topic's max.message.bytes is %d (%s)",
+		at, limit, in.maxRecord, kerr.MessageTooLarge.Message)
 	return advise(err, "check that the input follows the layout; "+sizeHint(in.maxRecord)).
 		named(kerr.MessageTooLarge.Message)
 }

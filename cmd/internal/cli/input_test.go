@@ -140,12 +140,12 @@ func (e *endless) Read(p []byte) (int, error) {
 
 func TestLongRecordIsRejectedEarly(t *testing.T) {
 	for layout, start := range map[string]string{
-		`%v\n`: "", `%k:%v\n`: "", `%v`: "", `%k\n%v\n`: "k\n", `%v{hex}\n`: "", `%v{json}`: `"`, "json": `{"value":"`,
-		`%V %v`: "999999999999 ", `%p %v\n`: "", `%H %h{%K{1}%k}`: "999999999999 ",
+		`%v\n`: "", `%k:%v\n`: "", `%v`: "", `%k\n%v\n`: "k\n", `%v{hex}\n`: "", `%k{re[1]}%v`: "", "json": `{"value":"`,
+		`%V %v`: "999999999999 ", `%p %v\n`: "", `%H %h{%K{999}%k}`: "999999999999 ",
 	} {
 		rest := &endless{b: '1'}
 		_, _, err := readInput(layout, io.MultiReader(strings.NewReader(start), rest))
-		if err == nil || !strings.Contains(err.Error(), " 1 is longer than") || rest.read > 2*inputSlack {
+		if err == nil || !strings.Contains(err.Error(), " 1 is longer than") || rest.read > 17<<20 {
 			t.Errorf("%s: %v, after %d bytes", layout, err, rest.read)
 		}
 	}

@@ -44,8 +44,9 @@ func (d *destination) address(r *inputRecord) error {
 	for _, h := range r.Headers {
 		size += len(h.Key) + len(h.Value)
 	}
-	if size > d.maxRecord {
-		err := fmt.Errorf("%v is a record of %d bytes, and the topic's max.message.bytes is %d", r.place, size, d.maxRecord)
+	if size > d.maxRecord && (size > compressibleBytes || o.codec == string(client.None)) {
+		err := fmt.Errorf("%v is a record of %d bytes, and the topic's max.message.bytes is %d (%s)",
+			r.place, size, d.maxRecord, kerr.MessageTooLarge.Message)
 		return advise(err, sizeHint(d.maxRecord)).named(kerr.MessageTooLarge.Message)
 	}
 	return d.choosePartition(r)

@@ -73,6 +73,8 @@ func TestProduceFollowsTheTopicsLimit(t *testing.T) {
 	if got := must(t, "", "consume", "two-megabytes", "-e", "-f", `%V\n`); got != "1500000\n1\n" {
 		t.Errorf("sizes:\n%s", got)
 	}
+	must(t, "", "topic", "alter", "two-megabytes", "-c", "max.message.bytes=2000")
+	must(t, line(100_000), "produce", "two-megabytes") // it fits when it is compressed
 }
 
 func TestRecordWithoutOutcomeIsAnError(t *testing.T) {

@@ -52,6 +52,9 @@ func showBytes(n int64) string {
 	return fmt.Sprintf("%d kB", n/1e3)
 }
 
+// minThrottle is the lowest rate, in bytes a second, that brokers put in force.
+const minThrottle = 64 << 10
+
 // throttle is the flag --throttle of commands that move partitions.
 type throttle struct {
 	given bool
@@ -78,6 +81,9 @@ func (t *throttle) Set(text string) error {
 	rate, err := parseBytes(strings.TrimSuffix(text, "/s"))
 	if err == nil && rate == 0 {
 		err = fmt.Errorf("nothing would be copied; to take a throttle back: none")
+	}
+	if err == nil && rate < minThrottle { // a broker would store it, and copy faster than it says
+		err = fmt.Errorf("the least is %dKiB a second", minThrottle>>10)
 	}
 	t.rate = rate
 	return err
