@@ -11,6 +11,8 @@ SEEDS      ?= 1000
 SEED       ?= 0
 
 export CGO_ENABLED = 0
+# With the same flags everywhere, the binary, the tests and what they build share compiled packages.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .DEFAULT_GOAL := help
 
@@ -19,14 +21,14 @@ export CGO_ENABLED = 0
 .PHONY: build install demo cluster cluster-down cluster-clean test help
 
 build: ## build bin/millrace
-	@$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
+	@$(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
 
 install: ## install millrace into GOBIN (by default ~/go/bin)
-	@$(GO) install -trimpath -ldflags '$(LDFLAGS)' ./cmd/millrace
+	@$(GO) install -ldflags '$(LDFLAGS)' ./cmd/millrace
 	@echo "installed $$($(GO) list -f '{{.Target}}' ./cmd/millrace)"
 
 demo: build ## 3 brokers, 50,000 real events, a killed leader, nothing lost
-	@$(GO) build -trimpath -o bin/demo ./cmd/demo
+	@$(GO) build -o bin/demo ./cmd/demo
 	@bin/demo -millrace bin/millrace
 
 cluster: build ## start three brokers, with their data under .cluster/
@@ -38,9 +40,11 @@ cluster-down: ## stop the three brokers gracefully; their data stays
 cluster-clean: ## stop the three brokers and remove their data
 	@$(GO) run ./cmd/cluster -dir .cluster clean
 
-# The package that takes longest is named first, so that it does not end alone.
+# Many tests wait for timers, so four packages run at a time. The slowest are named first, so that
+# none of them ends alone. make lint runs go vet.
 test: ## run the tests, with a sample of each campaign (under 4 minutes on two cores)
-	$(GO) test -count=1 -timeout 15m $(GOTESTFLAGS) ./replication ./...
+	$(GO) test -count=1 -vet=off -p 4 -timeout 15m $(GOTESTFLAGS) \
+	  ./replication ./cmd/internal/localcluster ./cmd/internal/cli ./...
 
 help: ## show this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
@@ -111,7 +115,7 @@ soak: build ## kill, stop and restart brokers under load, for 10 minutes or more
 	$(GO) run ./cmd/soak -millrace bin/millrace
 
 chaos: build ## network, disk and process faults, about 20 minutes (Linux, root, nftables)
-	@$(GO) build -trimpath -o bin/chaos ./cmd/chaos
+	@$(GO) build -o bin/chaos ./cmd/chaos
 	@bin/chaos -millrace bin/millrace $(if $(ONLY),-only $(ONLY))
 
 rolling: build ## ten rolling restarts under load: no client error, no gap above 1 s
@@ -120,7 +124,6 @@ rolling: build ## ten rolling restarts under load: no client error, no gap above
 slow-clients: build ## 5,000 clients that trickle or never read; too few descriptors (Linux)
 	@$(GO) run ./cmd/strain -millrace bin/millrace $(if $(ONLY),-only '$(ONLY)') crowds descriptors
 
-storage-torture: export MILLRACE_TEST_LONG = 1
 storage-torture: ## crash the storage engine at every point; leave out each sync in turn
 	@GO=$(GO) $(GO) run ./cmd/torture $(if $(ONLY),-only '$(ONLY)')
 
@@ -152,7 +155,7 @@ starts: build ## how long a start takes with 2, 5 and 10 GB (15 GB of disk)
 	@$(GO) run ./cmd/starts -millrace bin/millrace
 
 catchup: build ## what a replica that lags by 10 GB costs the producers (40 GB of disk)
-	@$(GO) build -trimpath -o bin/catchup ./cmd/catchup
+	@$(GO) build -o bin/catchup ./cmd/catchup
 	@bin/catchup -millrace bin/millrace
 
 ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs

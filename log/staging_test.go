@@ -229,7 +229,9 @@ func TestSeedCrashes(t *testing.T) {
 		for nth := 1; ; nth++ {
 			fired := false
 			for seed := range int64(6) {
-				fired = crashInSeed(t, l, source, all, own, nth, seed) || fired
+				if long || int(seed)%3 == nth%3 {
+					fired = crashInSeed(t, l, source, all, own, nth, seed) || fired
+				}
 			}
 			if !fired {
 				if nth < 40 {

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -12,10 +13,12 @@ import (
 // TestCopyDoesNotCountUpAlone (D14): a restored machine is started again and again, or waits for
 // hours, before it reaches its cluster. It is an old copy still.
 func TestCopyDoesNotCountUpAlone(t *testing.T) {
-	for name, alone := range map[string]func(*hostNode){
-		"restarts": func(n *hostNode) { n.stop(); n.start() },
-		"hours":    func(*hostNode) { time.Sleep(hourly + time.Second) },
-	} {
+	ways := map[string]func(*hostNode){"restarts": func(n *hostNode) { n.stop(); n.start() }}
+	// A virtual hour takes many seconds; TestStartThatIsNotRegisteredDoesNotRise always spends one.
+	if os.Getenv("MILLRACE_TEST_LONG") != "" {
+		ways["hours"] = func(*hostNode) { time.Sleep(hourly + time.Second) }
+	}
+	for name, alone := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newHosts(t, 3)

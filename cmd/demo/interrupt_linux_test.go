@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,9 +23,10 @@ const interruptLimit = 30 * time.Second
 // leaves no process and no folder.
 func TestCtrlC(t *testing.T) {
 	binary, program := testbinary.Build(t), filepath.Join(t.TempDir(), "demo")
-	if out, err := exec.Command("go", "build", "-o", program, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("build demo: %v\n%s", err, out)
 	}
+	sample := []string{"the folder is made", "brokers start", "a broker is down"}
 	// A moment is something printed, or a file that is not empty.
 	for name, moment := range map[string]struct{ printed, file string }{
 		"the folder is made":           {file: "millrace-demo-*"},
@@ -34,6 +36,9 @@ func TestCtrlC(t *testing.T) {
 		"a broker is down":             {printed: "SIGKILL to broker"},
 		"the group reads what is left": {printed: "is ready again"},
 	} {
+		if os.Getenv("MILLRACE_TEST_LONG") == "" && !slices.Contains(sample, name) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d := startDemo(t, program, binary)

@@ -33,7 +33,7 @@ func (t *test) String() string { return path.Base(t.dir) + "." + t.name }
 // run runs the test in a process of its own, with more variables in the environment.
 func (t *test) run(env ...string) (output string, err error) {
 	c := exec.Command(t.binary, "-test.v", "-test.failfast", "-test.timeout=15m", "-test.run=^"+t.name+"$")
-	c.Dir, c.Env = t.dir, append(os.Environ(), env...)
+	c.Dir, c.Env = t.dir, slices.Concat(os.Environ(), []string{"MILLRACE_TEST_LONG=1"}, env)
 	out, err := c.CombinedOutput()
 	return string(out), err
 }

@@ -3,6 +3,7 @@ package votes
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -364,10 +365,14 @@ func TestFullDisk(t *testing.T) {
 // the spare one, on a disk that is full and stays so.
 func TestCrashInTheSpareFile(t *testing.T) {
 	const terms = 300 // replaces the file a few times
-	crashes := 0
+	// The sample tries each crash point with one kind of power cut, the full form with all three.
+	crashes, step := 0, 3
+	if os.Getenv("MILLRACE_TEST_LONG") != "" {
+		step = 1
+	}
 	for _, fault := range []crashfs.Fault{{Op: crashfs.OpChange, PathContains: spareSuffix}, {Op: crashfs.OpSyncDir}} {
 		for keep := crashfs.Keep(0); keep <= 2; keep++ {
-			for fault.Nth = 1; ; fault.Nth++ {
+			for fault.Nth = 1 + int(keep)%step; ; fault.Nth += step {
 				disk := testDisk(t, int64(fault.Nth))
 				v := openFile(t, disk)
 				must(t, v.Register(testGroup(1), 7))
@@ -392,7 +397,7 @@ func TestCrashInTheSpareFile(t *testing.T) {
 			}
 		}
 	}
-	if crashes < 3*12 {
+	if crashes < 3*12/step {
 		t.Errorf("%d crashes: the test proves little", crashes)
 	}
 }

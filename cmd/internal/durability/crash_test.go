@@ -20,7 +20,7 @@ import (
 var (
 	seedFlag   = flag.Int64("seed", 0, "seed of the crash tests; 0 draws one")
 	roundsFlag = flag.Int("rounds", 1, "how often the crash tests go through all faults")
-	killsFlag  = flag.Int("kills", 30, "how many leaders TestLatestReader kills")
+	killsFlag  = flag.Int("kills", sized(10, 30), "how many leaders TestLatestReader kills")
 )
 
 // seedOf draws the seed of a run and prints it.

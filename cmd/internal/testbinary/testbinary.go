@@ -12,7 +12,9 @@ import (
 func Build(t testing.TB) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "millrace")
-	out, err := exec.Command("go", "build", "-o", file, "github.com/millrace/millrace/cmd/millrace").CombinedOutput()
+	// go run keeps the linked executable in the build cache, where go build would link it again
+	// for every test. With -exec cp it copies the executable to its argument instead of running it.
+	out, err := exec.Command("go", "run", "-exec", "cp", "github.com/millrace/millrace/cmd/millrace", file).CombinedOutput()
 	if err != nil {
 		t.Fatalf("build millrace: %v\n%s", err, out)
 	}
