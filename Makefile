@@ -3,6 +3,8 @@ GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
+# The build tags of the tests that make test leaves to other targets.
+TEST_TAGS := compat,deb,differential,install,interop,mounts
 
 PACKAGES   ?= ./...
 FUZZTIME   ?= 10s
@@ -56,12 +58,11 @@ help: ## show this list
 
 lint: ## gofmt, go vet (also for darwin and windows) and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	$(GO) vet ./...
-	$(GO) vet -tags interop ./cmd/internal/interop
+	$(GO) vet -tags $(TEST_TAGS) ./...
 	$(GO) -C cmd/internal/interop/drivers/go vet .
 	GOOS=darwin $(GO) vet ./...
 	GOOS=windows $(GO) vet ./...
-	$(GO) run $(STATICCHECK) ./...
+	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./...
 
 docs: ## generate docs/reference from the code
 	$(GO) test -count=1 -run '^TestReference' ./server ./cmd/internal/cli -update
