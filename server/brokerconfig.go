@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/replication"
@@ -179,7 +178,7 @@ func (s *brokerSettings) logIneffective(logger *slog.Logger) {
 	for _, name := range sortedKeys(s.set) {
 		key, _ := findKey(brokerKeys, name)
 		if key.ignored() {
-			logger.Warn("a setting has no effect", "config", name, "reason", strings.TrimPrefix(key.doc, noEffect))
+			logger.Warn("a setting has no effect", "config", name, "reason", key.whyIgnored())
 		} else if inForce, differs := key.capped(s.set[name]); differs {
 			logger.Warn("a setting is capped", "config", name, "set", s.set[name], "in_force", inForce)
 		}

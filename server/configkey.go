@@ -86,6 +86,14 @@ func (k *configKey) noDefault() bool {
 // ignored reports a key that is accepted and has no effect.
 func (k *configKey) ignored() bool { return strings.HasPrefix(k.doc, noEffect) }
 
+// whyIgnored is the reason in the documentation of such a key; empty for any other.
+func (k *configKey) whyIgnored() string {
+	if !k.ignored() {
+		return ""
+	}
+	return strings.TrimSuffix(strings.TrimPrefix(k.doc, noEffect), ".")
+}
+
 // documentation is what clients are told of a key: its meaning and its caps.
 func (k *configKey) documentation() string {
 	doc := k.doc

@@ -151,12 +151,7 @@ func TestReferenceConfiguration(t *testing.T) {
 	}
 	p.caps()
 	p.line("%s", markdown(ignoredIntro))
-	p.byReason(func(k *configKey) string {
-		if !k.ignored() {
-			return ""
-		}
-		return strings.TrimSuffix(strings.TrimPrefix(k.doc, noEffect), ".")
-	})
+	p.byReason((*configKey).whyIgnored)
 	p.line("%s", markdown(rejectedIntro))
 	p.byReason(func(k *configKey) string { return k.unsupported })
 	var levels []string
@@ -247,21 +242,21 @@ func valuesText(k *configKey) string {
 var apiPurposes = map[string]string{
 	"Produce":                     "Write record batches, also idempotently.",
 	"Fetch":                       "Read record batches, with incremental fetch sessions.",
-	"ListOffsets":                 "Find the first or last offset of a partition, or the one for a timestamp.",
+	"ListOffsets":                 "Find the first or last offset of a partition, or the one for a timestamp, with its leader epoch.",
 	"Metadata":                    "List brokers, topics and leaders; create a topic on first use.",
-	"OffsetCommit":                "Store a group's committed offsets.",
-	"OffsetFetch":                 "Read a group's committed offsets.",
+	"OffsetCommit":                "Store a group's committed offsets, by topic name or id.",
+	"OffsetFetch":                 "Read a group's committed offsets, by topic name or id.",
 	"FindCoordinator":             "Find the broker that coordinates a group.",
 	"JoinGroup":                   "Join a group of the classic protocol, also as a static member.",
 	"Heartbeat":                   "Stay in a group, and learn of a rebalance.",
 	"LeaveGroup":                  "Leave a group, or remove members from it.",
 	"SyncGroup":                   "Distribute a group's assignment.",
-	"DescribeGroups":              "Show the state, members and assignment of groups.",
+	"DescribeGroups":              "Show the state, members, assignment and authorized operations of groups.",
 	"ListGroups":                  "List the groups that a broker coordinates.",
 	"ApiVersions":                 "List the versions in this table.",
 	"CreateTopics":                "Create topics.",
 	"DeleteTopics":                "Delete topics.",
-	"DeleteRecords":               "Delete the records of a partition below an offset.",
+	"DeleteRecords":               "Delete the records of a partition below an offset, also with an empty `cleanup.policy`.",
 	"InitProducerId":              "Get an id for an idempotent producer. Transactional ids are rejected.",
 	"OffsetForLeaderEpoch":        "Find where a leader epoch ended.",
 	"DescribeConfigs":             "Read the [configuration](configuration.md) of topics, brokers and loggers.",
@@ -269,14 +264,14 @@ var apiPurposes = map[string]string{
 	"DescribeLogDirs":             "Show the sizes of replicas and of the volume. A drained broker's folder is cordoned.",
 	"CreatePartitions":            "Add partitions to topics.",
 	"DeleteGroups":                "Delete groups that have no members.",
-	"ElectLeaders":                "Move leadership to preferred replicas.",
+	"ElectLeaders":                "Move leadership to preferred replicas. There are no unclean elections.",
 	"IncrementalAlterConfigs":     "Alter single keys of a topic or broker, or the level of a logger.",
 	"AlterPartitionReassignments": "Move replicas to other brokers, or cancel a move.",
 	"ListPartitionReassignments":  "List the moves in progress.",
 	"OffsetDelete":                "Delete some committed offsets of a group.",
 	"DescribeQuorum":              "Show the Raft state of the cluster's metadata.",
 	"DescribeCluster":             "Show the cluster's id, controller and brokers.",
-	"UnregisterBroker":            "Remove a broker from the cluster.",
+	"UnregisterBroker":            "Remove a broker that is down and holds no replica.",
 	"ListConfigResources":         "List the topics, brokers and loggers that have a configuration.",
 	"DescribeTopicPartitions":     "List topics and partitions, page by page.",
 }
