@@ -197,6 +197,7 @@ func (m *MetaGroup) chooseAddress(a answer) {
 	}
 	m.book.unreachable[node] = a.said.Address
 	m.config.Mux.SetAddress(node, a.address)
-	m.logger.Warn("a broker does not answer at its advertised address and is dialled at another one; if this recurs, correct its --rpc-advertise",
+	m.logger.Warn("a broker does not answer at its advertised address and is dialled at another one; "+
+		"if this recurs, correct its --rpc-advertise",
 		"peer", node, "advertised", a.said.Address, "address", a.address, "err", direct.err)
 }

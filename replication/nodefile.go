@@ -24,7 +24,7 @@ import (
 //	  "incarnation": "9f3c01d2a4b5c6d7",  of the disk, 16 hexadecimal digits
 //	  "cluster": "kOq2Fv9sTbW3...",       empty: in no cluster yet
 //	  "member": true,                     DATA/metadata is of this incarnation and cluster
-//	  "boot": "f0a1...",                  boot of the machine and mount of the volume at the last start, see bootID
+//	  "boot": "f0a1...",                  boot and mounts at the last start, see bootID
 //	  "clean": false,                     the last stop was graceful
 //	  "metadata_index": 12,               see Node.MetadataIndex
 //	  "unmade": [7],                      topics at or below M, by index, that could not be made; absent if none
