@@ -70,11 +70,10 @@ func (c *Coordinator) offsetCommit(ctx context.Context, r *kmsg.OffsetCommitRequ
 // is valid, as in Kafka: kafkajs commits -2 and -1 to mean the start and the end of the log.
 func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInfo) (*kmsg.OffsetCommitResponse, []commit) {
 	resp := r.ResponseKind().(*kmsg.OffsetCommitResponse)
-	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(r.Topics))
 	var commits []commit
 	now := c.cfg.Now()
 	for i := range r.Topics {
-		in, out := &r.Topics[i], &resp.Topics[i]
+		in, out := &r.Topics[i], kmsg.OffsetCommitResponseTopic{}
 		out.Topic, out.Partitions = in.Topic, make([]kmsg.OffsetCommitResponseTopicPartition, len(in.Partitions))
 		topic, ok := c.cfg.Topics(in.Topic)
 		topic.Name, out.TopicID = in.Topic, in.TopicID
@@ -82,6 +81,9 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 			topic, ok = c.cfg.TopicsByID(in.TopicID)
 		}
 		ok = ok && topic.Name != "" && len(topic.Name) <= maxTopicName
+		if !ok || len(in.Partitions) > 0 { // Kafka leaves out a known topic without partitions
+			resp.Topics = append(resp.Topics, out)
+		}
 		for j := range in.Partitions {
 			p, result := &in.Partitions[j], &out.Partitions[j]
 			result.Partition = p.Partition

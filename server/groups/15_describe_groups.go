@@ -68,11 +68,11 @@ func (c *Coordinator) describeGroup(id string, version int16) kmsg.DescribeGroup
 	for _, m := range g.ordered() {
 		d := kmsg.DescribeGroupsResponseGroupMember{
 			MemberID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.host,
-			ProtocolMetadata: []byte{}, MemberAssignment: []byte{},
+			// As in Kafka, a member keeps its last assignment during a rebalance.
+			ProtocolMetadata: []byte{}, MemberAssignment: append([]byte{}, m.assignment...),
 		}
-		if g.state == Stable { // at other times it is that of the last generation
+		if g.state == Stable { // at other times the protocol is not settled
 			d.ProtocolMetadata = append(d.ProtocolMetadata, m.metadata(g.protocol)...)
-			d.MemberAssignment = append(d.MemberAssignment, m.assignment...)
 		}
 		out.Members = append(out.Members, d)
 	}

@@ -66,7 +66,10 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, answer chan
 			}
 			out.Partitions = append(out.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: code})
 		}
-		resp.Topics = append(resp.Topics, out)
+		// Kafka leaves out a known topic without partitions.
+		if _, ok := c.cfg.Topics(out.Topic); !ok || len(out.Partitions) > 0 {
+			resp.Topics = append(resp.Topics, out)
+		}
 	}
 	if len(targets) == 0 {
 		answer <- nil

@@ -66,7 +66,8 @@ type group struct {
 	inFlight map[topicPartition]flight   // queued commits; nil when there are none
 	deleting bool                        // tombstones for all of it are queued
 
-	offsetCount int // its share of Coordinator.offsetCount
+	hadOffsets  bool // it has or had a durable offset, so only a sweep or a request removes it
+	offsetCount int  // its share of Coordinator.offsetCount
 	abandoned   bool
 }
 

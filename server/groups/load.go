@@ -115,7 +115,7 @@ func (s *shard) install(img *image) {
 			offsets[target] = p
 		}
 		g := s.group(id, true)
-		g.offsets = offsets
+		g.offsets, g.hadOffsets = offsets, true
 		g.countOffsets(len(offsets))
 	}
 	for id, v := range img.groups {

@@ -113,7 +113,7 @@ func (g *group) end(target topicPartition, p position, err error) {
 		g.inFlight = nil // a map keeps its memory, and most groups are idle
 	}
 	if err == nil {
-		g.offsets[target] = p
+		g.offsets[target], g.hadOffsets = p, true
 	} else if !g.hasOffset(target) {
 		g.countOffsets(-1)
 	}

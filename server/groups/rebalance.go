@@ -170,7 +170,6 @@ func (g *group) completeJoin() {
 	g.protocol = g.vote()
 	g.setState(Completing)
 	for _, m := range g.ordered() {
-		m.assignment = nil
 		g.answerJoin(m, g.generationFor(m, g.isLeader(m)))
 		m.isNew = false
 		g.touch(m)

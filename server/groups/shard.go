@@ -166,7 +166,7 @@ func (s *shard) group(id string, create bool) *group {
 // dropIfVacant forgets a group of which nothing is in the log and nobody waits
 // for: one that a refused join or commit left behind.
 func (s *shard) dropIfVacant(g *group) {
-	if g.vacant() && g.generation == 0 && s.groups[g.id] == g {
+	if g.vacant() && g.generation == 0 && !g.hadOffsets && s.groups[g.id] == g {
 		g.abandon(codeUnknownMember)
 		delete(s.groups, g.id)
 	}
