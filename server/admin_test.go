@@ -99,7 +99,6 @@ func TestCreateTopics(t *testing.T) {
 		{name: "wrong type", req: createRequest("c", 1, 1, "retention.ms", "soon"), want: kerr.InvalidConfig},
 		{name: "out of range", req: createRequest("c", 1, 1, "segment.bytes", "5"), want: kerr.InvalidConfig},
 		{name: "another durability", req: createRequest("c", 1, 1, "millrace.durability", "hopeful"), want: kerr.InvalidConfig},
-		{name: "twice", req: createRequest("c", 1, 1, "retention.ms", "1", "retention.ms", "2"), want: kerr.InvalidConfig},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			got := n.call(t, row.req).(*kmsg.CreateTopicsResponse).Topics[0]

@@ -100,7 +100,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "millrace.seeding.rate", kind: typeLong, value: "67108864", low: minCopyRate, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: one limit for all that this broker sends, and one for all that it receives. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
 	{name: "min.insync.replicas", kind: typeInt, value: "1", low: 1, doc: "Default of the topic key of this name."},
 	{name: "num.partitions", kind: typeInt, value: "1", low: 1, most: capAt(maxPartitions), doc: "Partitions of a topic that is created without a number."},
-	{name: "offset.metadata.max.bytes", kind: typeInt, value: "4096", low: anyNumber, least: capAt(1), most: capAt(math.MaxInt16), doc: "The longest text that may be stored with a committed offset."},
+	{name: "offset.metadata.max.bytes", kind: typeInt, value: "4096", low: anyNumber, least: capAt(0), most: capAt(math.MaxInt16), doc: "The longest text that may be stored with a committed offset."},
 	{name: "offsets.retention.minutes", kind: typeInt, value: "-1", low: -1, most: capAt(100 * 365 * 24 * 60), doc: "How long the committed offsets of a group without members are kept, in minutes; -1: as long as its topics exist."},
 	{name: "offsets.topic.num.partitions", kind: typeInt, value: "16", low: 1, most: capAt(maxPartitions), doc: "Partitions of __consumer_offsets."},
 	{name: "offsets.topic.replication.factor", kind: typeShort, value: "-1", low: -1, doc: "Replicas of __consumer_offsets; -1: as default.replication.factor."},
