@@ -24,7 +24,7 @@ var (
 	// ErrUnknownTopic: the topic or the partition does not exist.
 	ErrUnknownTopic = errors.New("unknown topic or partition")
 	// ErrTopicExists: a topic of that name exists already.
-	ErrTopicExists = errors.New("topic exists already")
+	ErrTopicExists = errors.New("topic already exists")
 	// ErrInvalidTopic: the name, the number of partitions or of replicas, or a
 	// configuration is not allowed.
 	ErrInvalidTopic = errors.New("topic is not valid")
@@ -143,7 +143,7 @@ const (
 var kinds = map[int16]kind{
 	kerr.UnknownTopicOrPartition.Code:            {ErrUnknownTopic, hintTopics, "does not exist"},
 	kerr.UnknownTopicID.Code:                     {ErrUnknownTopic, hintTopics + "; if it was created again, open a new client", "does not exist any more"},
-	kerr.TopicAlreadyExists.Code:                 {ErrTopicExists, hintTopics, "exists already"},
+	kerr.TopicAlreadyExists.Code:                 {ErrTopicExists, hintTopics, "already exists"},
 	kerr.InvalidTopicException.Code:              {ErrInvalidTopic, "a name has 1 to 249 letters, digits, '.', '_' or '-'", ""},
 	kerr.InvalidPartitions.Code:                  {ErrInvalidTopic, "give the topic another number of partitions", ""},
 	kerr.InvalidReplicationFactor.Code:           {ErrInvalidTopic, "no more replicas than brokers; see: millrace cluster info", ""},

@@ -25,7 +25,7 @@ func TestKafkaErrors(t *testing.T) {
 	}{
 		{kerr.UnknownTopicOrPartition, "orders", -1, `topic "orders" does not exist (UNKNOWN_TOPIC_OR_PARTITION)`, ErrUnknownTopic, false, true},
 		{kerr.UnknownTopicOrPartition, "orders", 9, `topic "orders" partition 9 does not exist (UNKNOWN_TOPIC_OR_PARTITION)`, ErrUnknownTopic, false, true},
-		{kerr.TopicAlreadyExists, "orders", -1, `topic "orders" exists already (TOPIC_ALREADY_EXISTS)`, ErrTopicExists, false, true},
+		{kerr.TopicAlreadyExists, "orders", -1, `topic "orders" already exists (TOPIC_ALREADY_EXISTS)`, ErrTopicExists, false, true},
 		{kerr.TopicAuthorizationFailed, "", -1, `Not authorized to access topics: [Topic authorization failed.] (TOPIC_AUTHORIZATION_FAILED)`, ErrDenied, false, true},
 		{kerr.MessageTooLarge, "orders", 3, `topic "orders" partition 3: The request included a message larger than the max message size the server will accept (MESSAGE_TOO_LARGE)`, ErrRecordTooLarge, false, true},
 		{kerr.NotLeaderForPartition, "orders", 0, "", nil, true, false},

@@ -95,11 +95,9 @@ func beginProduce(ctx context.Context, n *node, r *request) func(context.Context
 
 // prepare makes the batches ready for their logs.
 func (p *producing) prepare(ctx context.Context) {
-	refused, named := p.refused(), map[seat]bool{}
+	named := map[seat]bool{}
 	for _, item := range p.items {
-		if item.failure = refused; refused == nil {
-			p.find(item, named)
-		}
+		p.find(item, named)
 	}
 	if p.body.Acks == 0 {
 		ctx = context.WithoutCancel(ctx) // who waits for no answer may hang up at once
@@ -130,20 +128,13 @@ func (p *producing) enqueue(ctx context.Context, item *produceItem) {
 	item.proposal = item.partition.Propose(ctx, item.frame, replication.Guard{Refused: refused})
 }
 
-// refused is what is wrong with the request as a whole.
-func (p *producing) refused() *failure {
-	switch {
-	case p.body.Acks < -1 || p.body.Acks > 1:
-		return fail(kerr.InvalidRequiredAcks, "")
-	case p.body.TransactionID != nil:
-		return fail(kerr.InvalidRequest, "transactions are not available in this version")
-	}
-	return nil
-}
-
 // find resolves the partition of an item, and adds it to those that the request has named.
 func (p *producing) find(item *produceItem, named map[seat]bool) {
 	if item.topic, item.failure = p.node.topic(p.view, item.ref); item.failure != nil {
+		return
+	}
+	if known := item.number >= 0 && int(item.number) < len(item.topic.Partitions); known && (p.body.Acks < -1 || p.body.Acks > 1) {
+		item.failure = fail(kerr.InvalidRequiredAcks, "")
 		return
 	}
 	if item.topic.Internal {
@@ -423,7 +414,7 @@ func (p *producing) answerItem(item *produceItem, hints map[int32]struct{}) kmsg
 	if item.proposal != nil {
 		p.remember(item)
 	}
-	sp.ErrorCode, sp.ErrorMessage = item.failure.code, item.failure.text()
+	sp.ErrorCode, sp.ErrorMessage = storageErrorFor(item.failure.code, p.body.Version >= 4), item.failure.text()
 	if item.record >= 0 {
 		bad := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 		bad.RelativeOffset, bad.ErrorMessage = int32(item.record), item.failure.text()

@@ -21,7 +21,8 @@ import (
 // A fetch waits until min_bytes are there, something is wrong, or its time is
 // over. Records are served from a ready leader only and never above the high
 // watermark. The first partition that has anything is answered with at least one
-// batch, however small the limits (KIP-74). No transaction is ever open in this
+// batch, however small the limits (KIP-74); apart from that batch, the limits hold for the bytes
+// that are sent, also where batches are inflated. No transaction is ever open in this
 // version, so the last stable offset is the high watermark.
 
 // maxFetchWait bounds how long a fetch waits for records.
@@ -35,7 +36,10 @@ type fetching struct {
 	view    *metadata.View
 	wanted  []*fetchPartition
 	results []fetchResult
-	bytes   int64        // record bytes in results
+	bytes   int64 // record bytes in results
+	// claimed is how much of the limits the results use up. As in Kafka, which fills a limit with
+	// a partial batch, a partition claims its whole limit if an inflated batch did not fit.
+	claimed int64
 	failed  bool         // a partition is answered with an error
 	memory  answerMemory // of results
 }
@@ -67,6 +71,7 @@ type fetchResult struct {
 	slice     log.Slice
 	bytes     []byte // instead of slice: inflated
 	size      int64
+	claimed   int64 // see fetching.claimed
 }
 
 // handleFetch answers a fetch.
@@ -171,7 +176,7 @@ func (f *fetching) poll(ctx context.Context) error {
 // enough reports whether to answer now; a client that wants no bytes at least
 // (min_bytes 0) does not wait, as in Kafka. Nor does one that has as much as there is memory for.
 func (f *fetching) enough() bool {
-	return f.failed || f.memory.lacks > 0 || len(f.wanted) == 0 || f.bytes >= int64(f.body.MinBytes)
+	return f.failed || f.memory.lacks > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
 }
 
 // logs are the logs whose high watermark the fetch waits for.
@@ -192,7 +197,7 @@ func (f *fetching) logs() []partitionLog {
 // collect reads what there is of every wanted partition, within the limits.
 func (f *fetching) collect(ctx context.Context) {
 	f.view = f.node.cluster.View()
-	f.results, f.bytes, f.failed = f.results[:0], 0, false
+	f.results, f.bytes, f.claimed, f.failed = f.results[:0], 0, 0, false
 	left := f.node.settings.fetchMaxBytes
 	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
 		left = int64(max(f.body.MaxBytes, 0))
@@ -200,10 +205,12 @@ func (f *fetching) collect(ctx context.Context) {
 	for _, want := range f.wanted {
 		result := fetchResult{want: want, watermark: -1, start: -1, hint: leaderHint{-1, -1}}
 		if failure := f.read(ctx, &result, left); failure != nil {
-			result.code = failure.code
+			result.code, result.watermark, result.start = failure.code, -1, -1
 			f.failed = true
 		}
-		left -= result.size
+		result.claimed = max(result.claimed, result.size)
+		left -= result.claimed
+		f.claimed += result.claimed
 		f.bytes += result.size
 		f.results = append(f.results, result)
 	}
@@ -234,7 +241,6 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 		// again: a leader that was overtaken would say it of what its successor has
 		// acknowledged since.
 		if failure := confirm(ctx, p, leadership.Term); failure != nil {
-			result.watermark, result.start = -1, -1
 			result.hint = f.node.hint(topic.ID, want.number)
 			return failure
 		}
@@ -260,7 +266,7 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 	}
 	result.topic, result.slice = topic, slice
 	result.size = sliceSize(&slice)
-	if failure := f.inflate(result, f.node.topics.get(topic)); failure != nil {
+	if failure := f.inflate(result, f.node.topics.get(topic), limit); failure != nil {
 		result.size = 0
 		result.dropSlice()
 		return failure

@@ -41,25 +41,28 @@ func handleListOffsets(ctx context.Context, n *node, r *request) (kmsg.Response,
 	body := r.body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(body.Topics))
-	type place struct {
-		topic  string
-		number int32
-	}
-	times := map[place]int{}
+	times := map[namedPartition]int{}
 	for i := range body.Topics {
 		for _, p := range body.Topics[i].Partitions {
-			times[place{body.Topics[i].Topic, p.Partition}]++
+			times[namedPartition{body.Topics[i].Topic, p.Partition}]++
 		}
 	}
 	var readings []reading
 	for i := range body.Topics {
 		want, t := &body.Topics[i], kmsg.NewListOffsetsResponseTopic()
 		t.Topic = want.Topic
-		t.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, len(want.Partitions))
+		t.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(want.Partitions)) // readings point into it
 		for j := range want.Partitions {
-			sp := &t.Partitions[j]
-			noOffset(sp, want.Partitions[j].Partition)
-			if times[place{t.Topic, sp.Partition}] > 1 { // as in Kafka; each may cost a search
+			key := namedPartition{t.Topic, want.Partitions[j].Partition}
+			count := times[key]
+			if count == 0 { // a repetition, which has its response
+				continue
+			}
+			delete(times, key)
+			t.Partitions = t.Partitions[:len(t.Partitions)+1]
+			sp := &t.Partitions[len(t.Partitions)-1]
+			noOffset(sp, key.number)
+			if count > 1 { // as in Kafka; each may cost a search
 				sp.ErrorCode = kerr.InvalidRequest.Code
 				continue
 			}

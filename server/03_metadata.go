@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -26,6 +27,10 @@ import (
 func handleMetadata(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.MetadataRequest)
 	resp := kmsg.NewPtrMetadataResponse()
+	if body.Version < 12 && slices.ContainsFunc(body.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil || t.TopicID != [16]byte{} }) {
+		return rejectTopicIDs(body), nil
+	}
+	n.awaitBrokers(ctx)
 	id := n.cluster.ClusterID()
 	resp.ClusterID = &id
 	resp.ControllerID = controllerID(n)
@@ -73,6 +78,18 @@ func handleMetadata(ctx context.Context, n *node, r *request) (kmsg.Response, er
 	return resp, nil
 }
 
+// rejectTopicIDs responds as Kafka does to versions 10 and 11, whose requests have a field for a
+// topic id, but whose responses cannot leave out the name of an unknown topic.
+func rejectTopicIDs(body *kmsg.MetadataRequest) *kmsg.MetadataResponse {
+	resp := kmsg.NewPtrMetadataResponse()
+	for _, want := range body.Topics {
+		t := kmsg.NewMetadataResponseTopic()
+		t.Topic, t.TopicID, t.ErrorCode = cmp.Or(want.Topic, new("")), want.TopicID, kerr.InvalidRequest.Code
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
 // vacantIn are the partitions of an answer for which it has no leader, or one that may be
 // gone.
 func (n *node) vacantIn(topics []kmsg.MetadataResponseTopic) map[seat]segment.Term {
@@ -104,7 +121,10 @@ func metadataTopic(ctx context.Context, n *node, body *kmsg.MetadataRequest, ref
 	answer := kmsg.NewMetadataResponseTopic()
 	answer.ErrorCode, answer.TopicID = failure.code, ref.id
 	answer.AuthorizedOperations = math.MinInt32
-	if ref.id.IsZero() || body.Version < 12 {
+	if body.IncludeTopicAuthorizedOperations && ref.id.IsZero() {
+		answer.AuthorizedOperations = topicOperations
+	}
+	if ref.id.IsZero() {
 		answer.Topic = &ref.name
 	}
 	return answer
@@ -113,7 +133,7 @@ func metadataTopic(ctx context.Context, n *node, body *kmsg.MetadataRequest, ref
 // describeTopic is a topic's entry.
 func describeTopic(n *node, t *metadata.Topic, operations bool) kmsg.MetadataResponseTopic {
 	answer := kmsg.NewMetadataResponseTopic()
-	answer.Topic, answer.TopicID, answer.IsInternal = &t.Name, t.ID, t.Internal
+	answer.Topic, answer.TopicID, answer.IsInternal = &t.Name, t.ID, internalTopic(t.Name)
 	answer.AuthorizedOperations = math.MinInt32
 	if operations {
 		answer.AuthorizedOperations = topicOperations

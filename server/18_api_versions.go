@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,7 +23,7 @@ import (
 // apiVersionsMax is the newest version spoken.
 const apiVersionsMax = 5
 
-// maxSoftwareName bounds the name that a client gives itself.
+// maxSoftwareName bounds what a connection keeps of the name that its client gives itself.
 const maxSoftwareName = 128
 
 func handleAPIVersions(_ context.Context, n *node, r *request) (kmsg.Response, error) {
@@ -46,7 +47,7 @@ func handleAPIVersions(_ context.Context, n *node, r *request) (kmsg.Response, e
 		resp.ErrorCode = kerr.RebootstrapRequired.Code
 		resp.ApiKeys = nil
 	default:
-		r.client.software = body.ClientSoftwareName
+		r.client.software = strings.Clone(body.ClientSoftwareName[:min(len(body.ClientSoftwareName), maxSoftwareName)])
 	}
 	return resp, nil
 }
@@ -61,7 +62,7 @@ func (n *node) is(cluster string, id int32) bool {
 // softwareName applies the rule of KIP-511: letters, digits, '.' and '-', with a
 // letter or digit first and last.
 func softwareName(name string) bool {
-	if name == "" || len(name) > maxSoftwareName {
+	if name == "" {
 		return false
 	}
 	for i := range len(name) {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -21,17 +22,40 @@ import (
 // maxChangeWait bounds how long a client may let a change of the metadata wait.
 const maxChangeWait = 2 * time.Minute
 
+// defaultChangeWait stands in for a time-out of 0 or less, which older clients send by default.
+const defaultChangeWait = 10 * time.Second
+
+// changeContext bounds a change of topics by the time-out of its request.
+func changeContext(ctx context.Context, timeoutMillis int32) (context.Context, context.CancelFunc) {
+	if timeoutMillis <= 0 {
+		return context.WithTimeout(ctx, defaultChangeWait)
+	}
+	return bounded(ctx, timeoutMillis, maxChangeWait)
+}
+
+// errDuplicateTopic rejects a topic that one request names more than once.
+var errDuplicateTopic = fail(kerr.InvalidRequest, "Duplicate topic name: the request names the topic more than once")
+
 func handleCreateTopics(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.CreateTopicsRequest)
-	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxChangeWait)
+	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
 	defer cancel()
-	times := map[string]int{}
-	for i := range body.Topics {
-		times[body.Topics[i].Topic]++
-	}
+	early := n.awaitBootstrap(ctx)
 	resp := kmsg.NewPtrCreateTopicsResponse()
-	for i := range body.Topics {
-		resp.Topics = append(resp.Topics, createTopic(ctx, n, body, &body.Topics[i], times[body.Topics[i].Topic] > 1))
+	for want, repeated := range distinct(body.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
+		answer := kmsg.NewCreateTopicsResponseTopic()
+		answer.Topic, answer.Configs = want.Topic, []kmsg.CreateTopicsResponseTopicConfig{}
+		failure := early
+		if repeated {
+			failure = errDuplicateTopic
+		}
+		if failure == nil {
+			failure = createTopic(ctx, n, want, body.ValidateOnly, &answer)
+		}
+		if failure != nil {
+			answer.ErrorCode, answer.ErrorMessage = failure.code, failure.text()
+		}
+		resp.Topics = append(resp.Topics, answer)
 	}
 	waiting, cancelWait := context.WithTimeout(ctx, leadersWait)
 	defer cancelWait()
@@ -43,42 +67,42 @@ func handleCreateTopics(ctx context.Context, n *node, r *request) (kmsg.Response
 	return resp, nil
 }
 
-// createTopic creates one topic of the request, or only checks it.
-func createTopic(ctx context.Context, n *node, body *kmsg.CreateTopicsRequest, want *kmsg.CreateTopicsRequestTopic, twice bool) kmsg.CreateTopicsResponseTopic {
-	answer := kmsg.NewCreateTopicsResponseTopic()
-	answer.Topic, answer.NumPartitions, answer.ReplicationFactor = want.Topic, -1, -1
-	partitions, configs, failure := func() ([]metadata.Partition, map[string]string, *failure) {
-		if twice {
-			return nil, nil, fail(kerr.InvalidRequest, "the request names the topic more than once")
-		}
-		spec, failure := specOf(want)
-		if failure != nil {
-			return nil, nil, failure
-		}
-		if body.ValidateOnly {
-			cmd, failure := n.plan(n.cluster.View(), spec)
-			if failure != nil {
-				return nil, nil, failure
-			}
-			if err := n.cluster.View().Try(cmd); err != nil {
-				return nil, nil, changeFailure(err)
-			}
-			return cmd.Partitions, cmd.Configs, nil
-		}
-		t, failure := n.create(ctx, spec)
-		if failure != nil {
-			return nil, nil, failure
-		}
-		answer.TopicID = t.ID
-		return t.Partitions, t.Configs, nil
-	}()
+// createTopic creates one topic of the request, or only checks it, and describes it in answer.
+func createTopic(ctx context.Context, n *node, want *kmsg.CreateTopicsRequestTopic, validate bool, answer *kmsg.CreateTopicsResponseTopic) *failure {
+	view := n.cluster.View()
+	spec, failure := n.specOf(view, want)
 	if failure != nil {
-		answer.ErrorCode, answer.ErrorMessage = failure.code, failure.text()
-		return answer
+		return failure
 	}
-	answer.NumPartitions, answer.ReplicationFactor = int32(len(partitions)), int16(replicasOf(partitions))
-	answer.Configs = createdConfigs(want.Topic, configs, n.current())
-	return answer
+	var t *metadata.Topic
+	if validate {
+		t, failure = n.validate(view, spec)
+	} else {
+		t, failure = n.create(ctx, spec)
+	}
+	if failure != nil {
+		return failure
+	}
+	answer.TopicID, answer.NumPartitions, answer.ReplicationFactor = t.ID, int32(len(t.Partitions)), int16(replicasOf(t.Partitions))
+	answer.Configs = createdConfigs(want.Topic, t.Configs, n.current())
+	return nil
+}
+
+// validate returns the topic that create would make.
+func (n *node) validate(view *metadata.View, spec *topicSpec) (*metadata.Topic, *failure) {
+	cmd, failure := n.plan(view, spec)
+	if failure != nil {
+		return nil, failure
+	}
+	if err := view.Try(cmd); err != nil {
+		return nil, changeFailure(err)
+	}
+	release, failure := n.admit(cmd)
+	if failure != nil {
+		return nil, failure
+	}
+	release()
+	return &metadata.Topic{ID: cmd.ID, Partitions: cmd.Partitions, Configs: cmd.Configs}, nil
 }
 
 // replicasOf is how many replicas each partition of a topic has.
@@ -89,17 +113,24 @@ func replicasOf(partitions []metadata.Partition) int {
 	return len(partitions[0].Replicas)
 }
 
-// specOf reads a topic of the request.
-func specOf(want *kmsg.CreateTopicsRequestTopic) (*topicSpec, *failure) {
+// specOf reads a topic of the request. Of several faults it reports the one that Kafka does: above
+// all, a topic that exists is reported as such whatever else is asked for it.
+func (n *node) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) (*topicSpec, *failure) {
+	if f := cmp.Or(checkNewName(view, want.Topic), checkReserved(want.Topic)); f != nil {
+		return nil, f
+	}
 	spec := &topicSpec{name: want.Topic, partitions: want.NumPartitions, factor: want.ReplicationFactor, configs: map[string]string{}}
 	for _, c := range want.Configs {
 		if c.Value == nil {
-			return nil, fail(kerr.InvalidConfig, fmt.Sprintf("%s has no value", c.Name))
+			return nil, fail(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)
 		}
 		spec.configs[c.Name] = trimValue(*c.Value) // of two the last one counts, as in Kafka
 	}
 	if len(want.ReplicaAssignment) == 0 {
 		return spec, nil
+	}
+	if f := n.checkNewConfigs(view, spec.configs); f != nil {
+		return nil, f
 	}
 	if want.NumPartitions != -1 || want.ReplicationFactor != -1 {
 		return nil, fail(kerr.InvalidRequest, "with an assignment, partitions and replication factor must be -1")

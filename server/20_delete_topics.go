@@ -19,22 +19,33 @@ import (
 // removalPatience is not waited for: the topic is deleted all the same.
 func handleDeleteTopics(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DeleteTopicsRequest)
-	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxChangeWait)
+	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
 	defer cancel()
-	var refs []topicRef
-	for _, name := range body.TopicNames {
-		refs = append(refs, topicRef{name: name})
-	}
-	for i := range body.Topics {
-		ref := topicRef{id: body.Topics[i].TopicID}
-		if name := body.Topics[i].Topic; name != nil {
-			ref.name = *name
-		}
-		refs = append(refs, ref)
-	}
 	resp := kmsg.NewPtrDeleteTopicsResponse()
-	for _, ref := range refs {
-		resp.Topics = append(resp.Topics, deleteTopic(ctx, n, ref))
+	var wanted []kmsg.DeleteTopicsRequestTopic
+	for i := range body.TopicNames {
+		wanted = append(wanted, kmsg.DeleteTopicsRequestTopic{Topic: &body.TopicNames[i]})
+	}
+	for _, t := range body.Topics {
+		if ref := topicToDelete(&t); ref.name != "" && !ref.id.IsZero() || t.Topic == nil && ref.id.IsZero() {
+			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID,
+				ErrorCode: kerr.InvalidRequest.Code, ErrorMessage: new("name a topic either by its name or by its id")})
+		} else {
+			wanted = append(wanted, t)
+		}
+	}
+	view := n.recentView(ctx) // the topic may have been created through another broker just now
+	for want, repeated := range distinct(wanted, topicToDelete) {
+		answer := kmsg.NewDeleteTopicsResponseTopic()
+		answer.Topic, answer.TopicID = want.Topic, want.TopicID
+		failure := errDuplicateTopic
+		if !repeated {
+			failure = deleteTopic(ctx, n, view, body.Version, &answer)
+		}
+		if failure != nil {
+			answer.ErrorCode, answer.ErrorMessage = failure.code, failure.text()
+		}
+		resp.Topics = append(resp.Topics, answer)
 	}
 	n.awaitRemoval(ctx, resp.Topics)
 	return resp, nil
@@ -66,36 +77,35 @@ func (n *node) awaitRemoval(ctx context.Context, topics []kmsg.DeleteTopicsRespo
 	}
 }
 
-func deleteTopic(ctx context.Context, n *node, ref topicRef) kmsg.DeleteTopicsResponseTopic {
-	answer := kmsg.NewDeleteTopicsResponseTopic()
-	answer.TopicID = ref.id
-	if ref.name != "" {
-		answer.Topic = &ref.name
+// topicToDelete is the topic that an entry of the request names.
+func topicToDelete(t *kmsg.DeleteTopicsRequestTopic) topicRef {
+	if t.Topic == nil {
+		return topicRef{id: t.TopicID}
 	}
-	failure := func() *failure {
-		if ref.name != "" && !ref.id.IsZero() {
-			return fail(kerr.InvalidRequest, "a topic is named by name or by id, not both")
-		}
-		t, failure := n.topic(n.cluster.View(), ref)
-		if failure != nil {
-			return failure
-		}
-		answer.Topic, answer.TopicID = &t.Name, t.ID
-		switch {
-		case !n.settings.deleteTopics:
-			return fail(kerr.TopicDeletionDisabled, "delete.topic.enable is false on this broker")
-		case t.Internal:
-			return fail(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))
-		}
-		if _, err := n.cluster.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: n.lastTerm(t)}); err != nil {
-			return changeFailure(err)
-		}
-		return nil
-	}()
+	return topicRef{*t.Topic, t.TopicID}
+}
+
+// deleteTopic deletes the topic whose name or id is in answer, and adds the other.
+func deleteTopic(ctx context.Context, n *node, view *metadata.View, version int16, answer *kmsg.DeleteTopicsResponseTopic) *failure {
+	ref := topicToDelete(&kmsg.DeleteTopicsRequestTopic{Topic: answer.Topic, TopicID: answer.TopicID})
+	t, failure := n.topic(view, ref)
 	if failure != nil {
-		answer.ErrorCode, answer.ErrorMessage = failure.code, failure.text()
+		return fail(kerr.TypedErrorForCode(failure.code), unknownTopicText)
 	}
-	return answer
+	answer.Topic, answer.TopicID = &t.Name, t.ID
+	const disabled = "Topic deletion is disabled: delete.topic.enable is false on this broker"
+	switch {
+	case !n.settings.deleteTopics && version < 3: // its clients do not know the other code
+		return fail(kerr.InvalidRequest, disabled)
+	case !n.settings.deleteTopics:
+		return fail(kerr.TopicDeletionDisabled, disabled)
+	case internalTopic(t.Name):
+		return fail(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))
+	}
+	if _, err := n.cluster.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: n.lastTerm(t)}); err != nil {
+		return changeFailure(err)
+	}
+	return nil
 }
 
 // lastTerm is the highest leader epoch of a topic that was announced, so that a

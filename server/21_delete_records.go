@@ -31,29 +31,40 @@ func handleDeleteRecords(ctx context.Context, n *node, r *request) (kmsg.Respons
 	defer cancel()
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	resp.Topics = make([]kmsg.DeleteRecordsResponseTopic, len(body.Topics))
+	offsets := map[namedPartition]int64{} // of two for one partition the last counts, as in Kafka
+	for i := range body.Topics {
+		for _, p := range body.Topics[i].Partitions {
+			offsets[namedPartition{body.Topics[i].Topic, p.Partition}] = p.Offset
+		}
+	}
 	slots := make(chan struct{}, trimsAtOnce)
 	var waits sync.WaitGroup // each partition waits for a round of its own group
 	for i := range body.Topics {
 		want, answer := &body.Topics[i], kmsg.NewDeleteRecordsResponseTopic()
 		answer.Topic = want.Topic
-		answer.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(want.Partitions))
-		resp.Topics[i] = answer
+		answer.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, 0, len(want.Partitions)) // goroutines point into it
 		topic, failure := n.deletable(want.Topic)
 		for j := range want.Partitions {
-			sp := &answer.Partitions[j]
-			*sp = kmsg.NewDeleteRecordsResponseTopicPartition()
+			key := namedPartition{want.Topic, want.Partitions[j].Partition}
+			offset, pending := offsets[key]
+			if !pending {
+				continue
+			}
+			delete(offsets, key)
+			answer.Partitions = append(answer.Partitions, kmsg.NewDeleteRecordsResponseTopicPartition())
+			sp := &answer.Partitions[len(answer.Partitions)-1]
 			sp.Partition, sp.LowWatermark = want.Partitions[j].Partition, -1
 			if failure != nil {
 				sp.ErrorCode = failure.code
 				continue
 			}
-			offset := want.Partitions[j].Offset
 			slots <- struct{}{}
 			waits.Go(func() {
 				defer func() { <-slots }()
 				deleteRecords(ctx, n, topic, offset, sp)
 			})
 		}
+		resp.Topics[i] = answer
 	}
 	waits.Wait()
 	return resp, nil

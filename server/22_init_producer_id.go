@@ -24,11 +24,11 @@ func handleInitProducerID(ctx context.Context, n *node, r *request) (kmsg.Respon
 	body := r.body.(*kmsg.InitProducerIDRequest)
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	if body.TransactionalID != nil {
+	if body.TransactionalID != nil && *body.TransactionalID != "" {
 		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code // see noTransactions
 		return resp, nil
 	}
-	if (body.ProducerID == -1) != (body.ProducerEpoch == -1) {
+	if body.TransactionalID != nil || (body.ProducerID == -1) != (body.ProducerEpoch == -1) {
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		return resp, nil
 	}

@@ -18,32 +18,25 @@ import (
 // same number again waits on.
 func handleCreatePartitions(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.CreatePartitionsRequest)
-	timeout := body.TimeoutMillis
-	if timeout <= 0 { // older clients send that unless they are told otherwise
-		timeout = int32(leadersWait.Milliseconds())
-	}
-	ctx, cancel := bounded(ctx, timeout, maxChangeWait)
+	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
 	defer cancel()
 	defer context.AfterFunc(n.stopping, cancel)()
-	times := map[string]int{}
-	for i := range body.Topics {
-		times[body.Topics[i].Topic]++
-	}
 	n.recentView(ctx) // the topic may have been created through another broker just now
-	failures := make([]*failure, len(body.Topics))
-	for i := range body.Topics {
-		if want := &body.Topics[i]; times[want.Topic] > 1 {
-			failures[i] = fail(kerr.InvalidRequest, "the request names the topic more than once")
-		} else {
-			failures[i] = n.addPartitions(ctx, want, body.ValidateOnly)
+	var wanted []*kmsg.CreatePartitionsRequestTopic
+	var failures []*failure
+	for want, repeated := range distinct(body.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic }) {
+		failure := errDuplicateTopic
+		if !repeated {
+			failure = n.addPartitions(ctx, want, body.ValidateOnly)
 		}
+		wanted, failures = append(wanted, want), append(failures, failure)
 	}
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	for i, failure := range failures {
 		answer := kmsg.NewCreatePartitionsResponseTopic()
-		answer.Topic = body.Topics[i].Topic
+		answer.Topic = wanted[i].Topic
 		if failure == nil && !body.ValidateOnly {
-			failure = n.awaitAnnounced(ctx, answer.Topic, int(body.Topics[i].Count))
+			failure = n.awaitAnnounced(ctx, answer.Topic, int(wanted[i].Count))
 		}
 		if failure != nil {
 			answer.ErrorCode, answer.ErrorMessage = failure.code, failure.text()
@@ -59,16 +52,24 @@ func (n *node) addPartitions(ctx context.Context, want *kmsg.CreatePartitionsReq
 		view := n.cluster.View()
 		t, ok := view.TopicNamed(want.Topic)
 		if !ok {
-			return fail(kerr.UnknownTopicOrPartition, "no such topic")
+			return fail(kerr.UnknownTopicOrPartition, unknownTopicText)
 		}
 		if t.Unannounced > 0 && int(want.Count) == len(t.Partitions) {
 			return nil
 		}
 		cmd, failure := n.planAddition(view, t, want)
-		if failure != nil || validate {
+		if failure != nil {
 			return failure
 		}
-		_, err := n.cluster.Change(ctx, cmd)
+		release, failure := n.creating.limits.reserve(n, t.ID, int(want.Count))
+		if failure != nil {
+			return failure
+		}
+		var err error
+		if !validate {
+			_, err = n.cluster.Change(ctx, cmd)
+		}
+		release()
 		if err == nil {
 			return nil
 		}
@@ -84,8 +85,10 @@ func (n *node) addPartitions(ctx context.Context, want *kmsg.CreatePartitionsReq
 func (n *node) planAddition(view *metadata.View, t *metadata.Topic, want *kmsg.CreatePartitionsRequestTopic) (*metadata.AddPartitions, *failure) {
 	has, factor := int32(len(t.Partitions)), replicasOf(t.Partitions)
 	switch {
-	case want.Count <= has:
-		return nil, fail(kerr.InvalidPartitions, fmt.Sprintf("topic %s has %d partitions already; their number can only be raised", t.Name, has))
+	case want.Count == has:
+		return nil, fail(kerr.InvalidPartitions, fmt.Sprintf("Topic already has %d partition(s); their number can only be raised", has))
+	case want.Count < has:
+		return nil, fail(kerr.InvalidPartitions, fmt.Sprintf("Topic currently has %d partition(s); %d would not be an increase", has, want.Count))
 	case want.Count > maxPartitions:
 		return nil, fail(kerr.InvalidPartitions, fmt.Sprintf("%d partitions; at most %d are possible", want.Count, maxPartitions))
 	case len(want.Assignment) > 0 && len(want.Assignment) != int(want.Count-has):

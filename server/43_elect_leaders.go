@@ -39,6 +39,8 @@ const maxElectWait = 5 * time.Minute
 
 const uncleanRefused = "there is no unclean election: a replica that lacks acknowledged records cannot lead a Raft group; bring back a majority of the replicas, or see millrace debug recover-partition if they are gone for good"
 
+var errUnknownElection = fail(kerr.InvalidRequest, "Unknown election type")
+
 func handleElectLeaders(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.ElectLeadersRequest)
 	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxElectWait)
@@ -52,6 +54,12 @@ func handleElectLeaders(ctx context.Context, n *node, r *request) (kmsg.Response
 	}
 	if body.ElectionType != electPreferred && body.ElectionType != electUnclean {
 		resp.ErrorCode = kerr.InvalidRequest.Code
+		for _, t := range body.Topics {
+			for _, partition := range t.Partitions {
+				e := election{topicRef: topicRef{name: t.Topic}, partition: partition, failure: errUnknownElection}
+				e.answer(resp)
+			}
+		}
 		return resp, nil
 	}
 	elections := electionsOf(n.cluster.View(), body)

@@ -27,16 +27,6 @@ func handleAlterPartitionReassignments(ctx context.Context, n *node, r *request)
 	defer stop()
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = body.AllowReplicationFactorChange
-	type place struct {
-		topic     string
-		partition int32
-	}
-	times := map[place]int{}
-	for i := range body.Topics {
-		for _, p := range body.Topics[i].Partitions {
-			times[place{body.Topics[i].Topic, p.Partition}]++
-		}
-	}
 	for i := range body.Topics {
 		want := &body.Topics[i]
 		topic := kmsg.NewAlterPartitionAssignmentsResponseTopic()
@@ -45,12 +35,7 @@ func handleAlterPartitionReassignments(ctx context.Context, n *node, r *request)
 			p := &want.Partitions[j]
 			answer := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			answer.Partition = p.Partition
-			var failure *failure
-			if times[place{want.Topic, p.Partition}] > 1 {
-				failure = fail(kerr.InvalidRequest, "the request names the partition more than once")
-			} else {
-				failure = reassign(ctx, n, want.Topic, p, body.Version >= 1 && !body.AllowReplicationFactorChange)
-			}
+			failure := reassign(ctx, n, want.Topic, p, body.Version >= 1 && !body.AllowReplicationFactorChange)
 			if failure != nil {
 				answer.ErrorCode, answer.ErrorMessage = failure.code, failure.text()
 			}

@@ -45,13 +45,16 @@ func handleDescribeQuorum(ctx context.Context, n *node, r *request) (kmsg.Respon
 		resp.ErrorCode, resp.ErrorMessage = kerr.RequestTimedOut.Code, &text
 		return resp, nil
 	}
+	// As in Kafka, a request for anything but exactly that partition fails as a whole.
+	valid := len(body.Topics) == 1 && body.Topics[0].Topic == metadataTopic0 &&
+		len(body.Topics[0].Partitions) == 1 && body.Topics[0].Partitions[0].Partition == 0
 	for i := range body.Topics {
 		t := kmsg.NewDescribeQuorumResponseTopic()
 		t.Topic = body.Topics[i].Topic
 		for _, p := range body.Topics[i].Partitions {
-			if t.Topic != metadataTopic0 || p.Partition != 0 {
+			if !valid {
 				unknown := kmsg.NewDescribeQuorumResponseTopicPartition()
-				text := "only " + metadataTopic0 + ", partition 0, has a quorum to describe"
+				text := "This server does not host this topic: only " + metadataTopic0 + ", partition 0, has a quorum to describe; ask for it alone"
 				unknown.Partition, unknown.ErrorCode, unknown.ErrorMessage = p.Partition, kerr.UnknownTopicOrPartition.Code, &text
 				t.Partitions = append(t.Partitions, unknown)
 				continue
@@ -60,7 +63,9 @@ func handleDescribeQuorum(ctx context.Context, n *node, r *request) (kmsg.Respon
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
-	resp.Nodes = quorumNodes(n.cluster.View(), &q)
+	if valid {
+		resp.Nodes = quorumNodes(n.cluster.View(), &q)
+	}
 	return resp, nil
 }
 

@@ -14,10 +14,9 @@ import (
 // The endpoint types.
 const brokerEndpoints, controllerEndpoints = 1, 2
 
-func handleDescribeCluster(_ context.Context, n *node, r *request) (kmsg.Response, error) {
+func handleDescribeCluster(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
 	body := r.body.(*kmsg.DescribeClusterRequest)
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.EndpointType = brokerEndpoints
 	resp.ClusterAuthorizedOperations = math.MinInt32
 	if body.Version >= 1 && body.EndpointType != brokerEndpoints {
 		resp.ErrorCode = kerr.UnsupportedEndpointType.Code
@@ -26,9 +25,9 @@ func handleDescribeCluster(_ context.Context, n *node, r *request) (kmsg.Respons
 		}
 		text := "controllers have no endpoint for clients; ask for brokers"
 		resp.ErrorMessage = &text
-		resp.EndpointType = body.EndpointType
 		return resp, nil
 	}
+	n.awaitBrokers(ctx)
 	view := n.cluster.View()
 	resp.ClusterID = n.cluster.ClusterID()
 	resp.ControllerID = controllerID(n)

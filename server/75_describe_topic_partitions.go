@@ -25,6 +25,12 @@ func handleDescribeTopicPartitions(ctx context.Context, n *node, r *request) (km
 	}
 	at, listed := slices.BinarySearch(names, cursor.Topic)
 	if cursor.Partition < 0 || body.Cursor != nil && len(body.Topics) > 0 && !listed {
+		if len(body.Topics) > 0 { // Kafka responds to each entry here, also to a repeated one
+			names = names[:0]
+			for _, t := range body.Topics {
+				names = append(names, t.Topic)
+			}
+		}
 		for _, name := range names {
 			resp.Topics = append(resp.Topics, undescribed(name, kerr.InvalidRequest))
 		}
@@ -38,7 +44,9 @@ func handleDescribeTopicPartitions(ctx context.Context, n *node, r *request) (km
 			if metadata.CheckTopicName(name) != nil {
 				code = kerr.InvalidTopicException
 			}
-			resp.Topics = append(resp.Topics, undescribed(name, code))
+			missing := undescribed(name, code)
+			missing.AuthorizedOperations = topicOperations
+			resp.Topics = append(resp.Topics, missing)
 			continue
 		}
 		from, end := int32(0), int32(t.Announced())
@@ -81,7 +89,7 @@ func undescribed(name string, why *kerr.Error) kmsg.DescribeTopicPartitionsRespo
 // leader has no error.
 func describePage(n *node, t *metadata.Topic, from, to int32) kmsg.DescribeTopicPartitionsResponseTopic {
 	answer := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	answer.Topic, answer.TopicID, answer.IsInternal, answer.AuthorizedOperations = &t.Name, t.ID, t.Internal, topicOperations
+	answer.Topic, answer.TopicID, answer.IsInternal, answer.AuthorizedOperations = &t.Name, t.ID, internalTopic(t.Name), topicOperations
 	for number := from; number < to; number++ {
 		p := describePartition(n, t, number)
 		answer.Partitions = append(answer.Partitions, kmsg.DescribeTopicPartitionsResponseTopicPartition{

@@ -93,7 +93,7 @@ func TestCreateTopics(t *testing.T) {
 		{name: "no partitions", req: createRequest("c", 0, 1), want: kerr.InvalidPartitions},
 		{name: "minus two partitions", req: createRequest("c", -2, 1), want: kerr.InvalidPartitions},
 		{name: "too many partitions", req: createRequest("c", 10_001, 1), want: kerr.InvalidPartitions},
-		{name: "more replicas than brokers", req: createRequest("c", 1, 4), want: kerr.InvalidReplicationFactor, says: "3 brokers"},
+		{name: "more replicas than brokers", req: createRequest("c", 1, 4), want: kerr.InvalidReplicationFactor, says: "only 3 broker"},
 		{name: "no replicas", req: createRequest("c", 1, 0), want: kerr.InvalidReplicationFactor},
 		{name: "unknown configuration", req: createRequest("c", 1, 1, "retention.mss", "1"), want: kerr.InvalidConfig, says: `did you mean "retention.ms"?`},
 		{name: "wrong type", req: createRequest("c", 1, 1, "retention.ms", "soon"), want: kerr.InvalidConfig},
@@ -669,7 +669,7 @@ func TestConfigKeys(t *testing.T) {
 
 func TestSoftwareName(t *testing.T) {
 	for name, want := range map[string]bool{"kgo": true, "apache-kafka-java": true, "a.b-1": true, "": false, "-a": false, "a.": false,
-		"a b": false, "a\nb": false, strings.Repeat("x", 129): false} {
+		"a b": false, "a\nb": false, strings.Repeat("x", 129): true} {
 		if softwareName(name) != want {
 			t.Errorf("softwareName(%q) is not %v", name, want)
 		}

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,16 +30,17 @@ func prepareBatch(frame []byte, s *topicSettings, now time.Time) (prepared, *fai
 	if len(frame) == 0 {
 		return p, fail(kerr.InvalidRecord, "no record batch")
 	}
+	clearIgnored(frame)
 	var err error
 	if p.header, err = segment.Check(frame, limits); err != nil {
 		var bad *segment.BatchError
 		if errors.As(err, &bad) {
 			p.record = bad.Record
 		}
-		return p, batchFailure(err)
+		return p, checkFailure(frame, err)
 	}
 	if p.header.Attributes.Transactional() {
-		return p, fail(kerr.InvalidRequest, "transactions are not available in this version")
+		return p, fail(kerr.TransactionalIDAuthorizationFailed, noTransactions)
 	}
 	if f := recode(&p, s); f != nil {
 		return p, f
@@ -50,6 +53,49 @@ func prepareBatch(frame []byte, s *topicSettings, now time.Time) (prepared, *fai
 		return p, fail(kerr.MessageTooLarge, "larger than max.message.bytes in the codec of the topic")
 	}
 	return p, nil
+}
+
+// Positions in a record batch, and the attribute bits that Kafka ignores in a producer's batch:
+// those that it does not define, and the timestamp type, which the topic decides.
+const (
+	batchLengthAt     = 8
+	batchLengthEnd    = 12
+	batchMagicAt      = 16
+	batchCRCAt        = 17
+	batchAttributesAt = 21
+	batchProducerAt   = 43
+	ignoredAttributes = 0xff80 | 0x08
+)
+
+// clearIgnored resets, in an intact batch, what Kafka accepts and ignores but the log gives a
+// meaning or rejects: some attribute bits, and a producer id below -1.
+func clearIgnored(frame []byte) {
+	if len(frame) < segment.HeaderSize || frame[batchMagicAt] != 2 {
+		return
+	}
+	attributes := binary.BigEndian.Uint16(frame[batchAttributesAt:])
+	producer := int64(binary.BigEndian.Uint64(frame[batchProducerAt:]))
+	if attributes&ignoredAttributes == 0 && producer >= -1 || !segment.ChecksumOK(frame) {
+		return
+	}
+	binary.BigEndian.PutUint16(frame[batchAttributesAt:], attributes&^ignoredAttributes)
+	binary.BigEndian.PutUint64(frame[batchProducerAt:], uint64(max(producer, -1)))
+	binary.BigEndian.PutUint32(frame[batchCRCAt:], crc32.Checksum(frame[batchAttributesAt:], crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// checkFailure maps an error of segment.Check. Clients retry after CORRUPT_MESSAGE, so as in Kafka
+// that code is for what may have been damaged on the way. A batch that the client built wrongly
+// gets INVALID_RECORD, which is final.
+func checkFailure(frame []byte, err error) *failure {
+	f := batchFailure(err)
+	whole := len(frame) >= segment.HeaderSize && int64(binary.BigEndian.Uint32(frame[batchLengthAt:])) <= int64(len(frame)-batchLengthEnd)
+	switch {
+	case whole && frame[batchMagicAt] > 2:
+		f.code = kerr.CorruptMessage.Code
+	case f.code == kerr.CorruptMessage.Code && (!whole || segment.ChecksumOK(frame)):
+		f.code = kerr.InvalidRecord.Code
+	}
+	return f
 }
 
 // recode compresses a batch, or changes its codec, where the topic says so:

@@ -228,10 +228,15 @@ func unknownKey(keys []configKey, what, name string) error {
 		}
 		return fmt.Errorf("%.160q cannot be set: %s; leave it out", name, lacksSecurity)
 	}
-	if best := nearestKey(keys, name, 1+min(len(name), longestKey)/3); best != "" {
-		return fmt.Errorf("unknown %s configuration %q; did you mean %q?", what, name, best)
+	text := fmt.Sprintf("unknown %s configuration %.80q", what, name)
+	if what == "topic" { // Kafka's words, which scripts look for
+		quoted := fmt.Sprintf("%.80q", name)
+		text = "Unknown topic config name: " + quoted[1:len(quoted)-1]
 	}
-	return fmt.Errorf("unknown %s configuration %.80q", what, name)
+	if best := nearestKey(keys, name, 1+min(len(name), longestKey)/3); best != "" {
+		text += fmt.Sprintf("; did you mean %q?", best)
+	}
+	return errors.New(text)
 }
 
 // nearestKey is the key that an unknown name may stand for, at most that many edits away; empty

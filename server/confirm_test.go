@@ -79,7 +79,7 @@ func TestUnconfirmedLeaderAnswersNothing(t *testing.T) {
 		{"the end of its epoch", ended(5), 0, 2, false},
 		{"the end of an older epoch", ended(4), 0, 1, false},
 		{"an epoch that it does not know", ended(6), 0, -1, false},
-		{"a fetch above the end", fetched(9), outOfRange, 2, false},
+		{"a fetch above the end", fetched(9), outOfRange, -1, false},
 		{"a trim above the end", deleted(9), outOfRange, -1, false},
 		{"records", fetched(0), 0, 2, true},
 		{"a trim", deleted(0), 0, 0, true},

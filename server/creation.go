@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -17,10 +19,6 @@ import (
 )
 
 const (
-	// offsetsTopic holds the state of the groups.
-	offsetsTopic = "__consumer_offsets"
-	// transactionsTopic will hold the state of transactions.
-	transactionsTopic = "__transaction_state"
 	// maxPartitions is the most partitions of a topic.
 	maxPartitions = metadata.MaxPartitions
 	// defaultFactor is the replication factor of a topic in a cluster that is
@@ -39,9 +37,6 @@ const (
 	offsetsWarning = 10 * time.Second
 )
 
-// internalTopic reports a name that is the system's own.
-func internalTopic(name string) bool { return name == offsetsTopic || name == transactionsTopic }
-
 // topicSpec is a topic to create; -1 stands for the broker's default.
 type topicSpec struct {
 	name       string
@@ -53,24 +48,14 @@ type topicSpec struct {
 
 // plan checks a topic against the cluster and places its replicas.
 func (n *node) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic, *failure) {
-	if err := metadata.CheckTopicName(spec.name); err != nil {
-		return nil, fail(kerr.InvalidTopicException, err.Error())
+	if f := checkNewName(view, spec.name); f != nil {
+		return nil, f
 	}
-	if _, ok := view.TopicNamed(spec.name); ok {
-		return nil, fail(kerr.TopicAlreadyExists, fmt.Sprintf("topic %s exists", spec.name))
+	if f := bootstrapping(view); f != nil {
+		return nil, f
 	}
-	// Retriable, because it passes by itself: the brokers that are there would get
-	// the replicas of all, for good.
-	if progress, founding := view.Founding(); founding {
-		return nil, fail(kerr.LeaderNotAvailable, progress+"; topics can be created after that")
-	}
-	for _, name := range sortedKeys(spec.configs) {
-		if err := checkTopicConfig(name, spec.configs[name]); err != nil {
-			return nil, fail(kerr.InvalidConfig, err.Error())
-		}
-	}
-	if err := checkLags(spec.configs, n.live.at(view)); err != nil {
-		return nil, fail(kerr.InvalidConfig, err.Error())
+	if f := n.checkNewConfigs(view, spec.configs); f != nil {
+		return nil, f
 	}
 	partitions, failure := n.newPartitions(view, spec)
 	if failure != nil {
@@ -78,6 +63,19 @@ func (n *node) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic
 	}
 	cmd := &metadata.CreateTopic{Name: spec.name, ID: segment.NewTopicID(), Configs: spec.configs, Partitions: partitions, Internal: internalTopic(spec.name)}
 	return cmd, nil
+}
+
+// checkNewConfigs rejects a configuration that a new topic cannot have.
+func (n *node) checkNewConfigs(view *metadata.View, configs map[string]string) *failure {
+	for _, name := range sortedKeys(configs) {
+		if err := checkTopicConfig(name, configs[name]); err != nil {
+			return fail(kerr.InvalidConfig, err.Error())
+		}
+	}
+	if err := checkLags(configs, n.live.at(view)); err != nil {
+		return fail(kerr.InvalidConfig, err.Error())
+	}
+	return nil
 }
 
 // newPartitions places the replicas of new partitions, and draws who they are.
@@ -132,10 +130,13 @@ func (n *node) place(view *metadata.View, spec *topicSpec) ([][]metadata.NodeID,
 		factor = n.defaultFactor(view)
 	}
 	switch {
+	case factor < 1:
+		return nil, fail(kerr.InvalidReplicationFactor, fmt.Sprintf("Replication factor must be larger than 0, or -1 for the default; it is %d", factor))
 	case partitions < 1 || partitions > maxPartitions:
-		return nil, fail(kerr.InvalidPartitions, fmt.Sprintf("%d partitions; 1 to %d are possible", partitions, maxPartitions))
-	case factor < 1 || factor > view.BrokerCount():
-		return nil, fail(kerr.InvalidReplicationFactor, fmt.Sprintf("%d replicas of each partition; the cluster has %d brokers", factor, view.BrokerCount()))
+		return nil, fail(kerr.InvalidPartitions, fmt.Sprintf("Number of partitions must be 1 to %d, or -1 for the default; it is %d", maxPartitions, partitions))
+	case factor > view.BrokerCount():
+		return nil, fail(kerr.InvalidReplicationFactor, fmt.Sprintf("The target replication factor of %d cannot be reached because only %d broker(s) are registered",
+			factor, view.BrokerCount()))
 	case factor > placeable(view):
 		return nil, fail(kerr.InvalidReplicationFactor, fmt.Sprintf("%d replicas of each partition; of the cluster's %d brokers %d are drained and get none",
 			factor, view.BrokerCount(), view.BrokerCount()-placeable(view)))
@@ -189,7 +190,12 @@ func (n *node) create(ctx context.Context, spec *topicSpec) (*metadata.Topic, *f
 		if cmd, f = n.plan(n.cluster.View(), spec); f != nil {
 			return nil, f
 		}
+		release, f := n.admit(cmd)
+		if f != nil {
+			return nil, f
+		}
 		_, err := n.cluster.Change(ctx, cmd)
+		release()
 		if err == nil {
 			break
 		}
@@ -197,13 +203,25 @@ func (n *node) create(ctx context.Context, spec *topicSpec) (*metadata.Topic, *f
 			n.recentView(ctx) // a refusal may come before the change that caused it
 			continue
 		}
-		return nil, changeFailure(err)
+		if f = changeFailure(err); f.code == kerr.TopicAlreadyExists.Code { // another request was faster
+			f = topicExists(spec.name)
+		}
+		return nil, f
 	}
 	t, ok := n.cluster.View().Topic(cmd.ID)
 	if !ok {
 		return nil, fail(kerr.UnknownTopicOrPartition, "the topic was deleted as soon as it was created")
 	}
 	return t, nil
+}
+
+// admit holds a new topic against the cluster's limits. The groups' topic is exempt: a full
+// cluster must still serve consumers.
+func (n *node) admit(cmd *metadata.CreateTopic) (release func(), f *failure) {
+	if cmd.Internal {
+		return func() {}, nil
+	}
+	return n.creating.limits.reserve(n, cmd.ID, len(cmd.Partitions))
 }
 
 // awaitLeaders waits, for a bounded time, until every partition has a ready
@@ -232,16 +250,30 @@ type creations struct {
 	under map[string]chan struct{} // closed when the creation of that name is over
 	// warned is when it was last logged that there is no __consumer_offsets.
 	warned time.Time
+
+	limits     topicLimits
+	rejections rate.Sometimes // of automatic creations, in the log
+	// brokersDeadline is when awaitBrokers stops waiting; nil before its first wait.
+	brokersDeadline atomic.Pointer[time.Time]
 }
 
-func newCreations() *creations { return &creations{under: map[string]chan struct{}{}} }
+func newCreations() *creations {
+	return &creations{under: map[string]chan struct{}{}, rejections: rate.Sometimes{Interval: offsetsWarning}}
+}
 
 // automatic creates a topic with default settings because a client named it.
 func (c *creations) automatic(ctx context.Context, n *node, name string) (*metadata.Topic, *failure) {
 	if name == offsetsTopic { // it keeps its number of partitions for good
 		return c.offsets(ctx, n)
 	}
-	return c.once(ctx, n, &topicSpec{name: name, partitions: -1, factor: -1})
+	if f := checkReserved(name); f != nil { // this code is final for clients in Metadata
+		return nil, fail(kerr.InvalidTopicException, f.message)
+	}
+	t, f := c.once(ctx, n, &topicSpec{name: name, partitions: -1, factor: -1})
+	if f != nil && f.code == kerr.PolicyViolation.Code { // Metadata has no field for the message
+		c.rejections.Do(func() { n.logger.Warn("a topic is not created automatically", "topic", name, "err", f) })
+	}
+	return t, f
 }
 
 // offsets returns __consumer_offsets, and creates it if there is none.
@@ -276,6 +308,9 @@ func (c *creations) warn(n *node, failure *failure) {
 func (c *creations) once(ctx context.Context, n *node, spec *topicSpec) (*metadata.Topic, *failure) {
 	ctx, cancel := context.WithTimeout(ctx, automaticWait)
 	defer cancel()
+	if f := n.awaitBootstrap(ctx); f != nil {
+		return nil, f
+	}
 	for {
 		c.mu.Lock()
 		busy, ok := c.under[spec.name]
@@ -302,16 +337,17 @@ func (c *creations) once(ctx context.Context, n *node, spec *topicSpec) (*metada
 		return t, nil
 	}
 	t, failure := n.create(ctx, spec)
+	if failure != nil && failure.code == kerr.TopicAlreadyExists.Code { // another broker was faster
+		var ok bool
+		if t, ok = n.recentView(ctx).TopicNamed(spec.name); !ok {
+			return nil, fail(kerr.LeaderNotAvailable, "")
+		}
+		failure = nil
+	}
 	if failure == nil {
 		waiting, cancel := context.WithTimeout(ctx, leadersWait)
 		defer cancel()
 		n.awaitLeaders(waiting, t)
-	}
-	if failure != nil && failure.code == kerr.TopicAlreadyExists.Code { // another broker was faster
-		if t, ok := n.cluster.View().TopicNamed(spec.name); ok {
-			return t, nil
-		}
-		return nil, fail(kerr.LeaderNotAvailable, "")
 	}
 	if failure != nil && failure.code == kerr.NotController.Code { // the client did not ask for the controller
 		return nil, fail(kerr.LeaderNotAvailable, "")

@@ -49,7 +49,7 @@ func TestGroupsWithoutTopicAreLogged(t *testing.T) {
 			ask()
 		}
 		got := strings.Count(log.String(), "level=WARN")
-		if got != want+1 || !strings.Contains(log.String(), "3 replicas of each partition; the cluster has 1 brokers") {
+		if got != want+1 || !strings.Contains(log.String(), "replication factor of 3 cannot be reached") {
 			t.Errorf("%d warnings, want %d:\n%s", got, want+1, log.String())
 		}
 		now = now.Add(offsetsWarning)

@@ -39,6 +39,18 @@ func (f *failure) Error() string {
 	return f.message
 }
 
+// unknownTopicText has both phrases by which scripts recognize a missing topic in Kafka's tools.
+const unknownTopicText = "This server does not host this topic: it does not exist"
+
+// storageErrorFor gives clients from before KAFKA_STORAGE_ERROR, which take it as fatal, the code
+// after which they refresh their metadata and retry.
+func storageErrorFor(code int16, known bool) int16 {
+	if code == kerr.KafkaStorageError.Code && !known {
+		return kerr.NotLeaderForPartition.Code
+	}
+	return code
+}
+
 // maxMessage bounds a message, which may quote the client: older versions have 16 bits for its length.
 const maxMessage = 4096
 
@@ -61,7 +73,7 @@ var batchCodes = map[segment.Reason]*kerr.Error{
 	segment.NullKey:          kerr.InvalidRecord,
 	segment.UnsupportedCodec: kerr.UnsupportedCompressionType,
 	segment.InvalidRecord:    kerr.InvalidRecord,
-	segment.UnsupportedMagic: kerr.UnsupportedForMessageFormat,
+	segment.UnsupportedMagic: kerr.InvalidRecord,
 }
 
 // batchFailure maps an error of segment.Check.

@@ -83,7 +83,7 @@ func (e *fetchEncoder) topic(t *fetchTopic) {
 func (e *fetchEncoder) partition(r *fetchResult) {
 	e.answer.code = cmp.Or(e.answer.code, r.code)
 	e.i32(r.want.number)
-	e.i16(r.code)
+	e.i16(storageErrorFor(r.code, e.version >= 6))
 	e.i64(int64(r.watermark))
 	e.i64(int64(r.watermark)) // last stable offset
 	if e.version >= 5 {

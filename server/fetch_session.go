@@ -124,6 +124,10 @@ func (c *sessionCache) resume(body *kmsg.FetchRequest, now time.Time) (fetchSess
 			c.forgetLocked(s, sessionKey{topicRef{t.Topic, t.TopicID}, number})
 		}
 	}
+	if len(s.keys) == 0 { // session id 0 tells the client that it has ended
+		c.removeLocked(s.id)
+		return fetchSession{}, 0
+	}
 	if s.gone > len(s.keys) { // a map keeps the room of what is deleted, and nothing counts that
 		s.keys, s.gone = maps.Collect(maps.All(s.keys)), 0
 	}
@@ -144,7 +148,7 @@ func (s *fetchSession) done() {
 	}
 }
 
-// requested lists the partitions a request names.
+// requested lists the partitions a request names, each once.
 func requested(body *kmsg.FetchRequest) []*fetchPartition {
 	var all []*fetchPartition
 	for i := range body.Topics {
@@ -154,12 +158,19 @@ func requested(body *kmsg.FetchRequest) []*fetchPartition {
 			want := &fetchPartition{ref: topicRef{t.Topic, t.TopicID}, number: p.Partition, epoch: -1,
 				offset: segment.Offset(p.FetchOffset), maxBytes: p.PartitionMaxBytes}
 			if body.Version >= 9 {
-				want.epoch = p.CurrentLeaderEpoch
+				want.epoch = max(p.CurrentLeaderEpoch, -1)
 			}
 			all = append(all, want)
 		}
 	}
-	return all
+	if len(all) < 2 {
+		return all
+	}
+	var once []*fetchPartition
+	for p := range distinct(all, func(p **fetchPartition) sessionKey { return sessionKey{(*p).ref, (*p).number} }) {
+		once = append(once, *p)
+	}
+	return once
 }
 
 // storeLocked makes a session, and returns 0 if there is no place for it.

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -63,8 +62,8 @@ func (f *founder) open(t *testing.T) *Broker {
 }
 
 // A cluster that is being founded has one broker for a moment. Nothing may be
-// decided by that number: no broker is ready, and topics of every kind are refused
-// in a way that clients try again, until all three founders have joined.
+// decided by that number: no broker is ready, and requests that create topics wait until all three
+// founders have joined. One whose time-out ends before gets a retriable error.
 func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
 	nodes := founders(t)
 	join := make(chan struct{})
@@ -86,23 +85,17 @@ func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
 	if !founding || progress != "2 of 3 founding brokers have joined" {
 		t.Fatalf("founding %v: %s", founding, progress)
 	}
-	client := newClient(t, []string{first.KafkaAddr()})
-	created, err := kadm.NewClient(client).CreateTopic(t.Context(), -1, -1, nil, "early")
-	if created.Err != kerr.LeaderNotAvailable || !strings.Contains(created.ErrMessage, progress) {
-		t.Errorf("CreateTopics: %v, %q (%v)", created.Err, created.ErrMessage, err)
+	impatient := creationOf("early", -1, -1)
+	impatient.TimeoutMillis = 100
+	if code, message := outcomeOf(dialOnce(t, first).request(t, impatient)); code != kerr.LeaderNotAvailable.Code || !strings.Contains(message, progress) {
+		t.Errorf("CreateTopics: code %d, %q", code, message)
 	}
-	named := kmsg.NewPtrMetadataRequest()
-	named.AllowAutoTopicCreation = true
-	named.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("automatic")}}
-	if answer, err := named.RequestWith(t.Context(), client); err != nil || answer.Topics[0].ErrorCode != kerr.LeaderNotAvailable.Code {
-		t.Errorf("Metadata: %v, %v", answer, err)
-	}
-	seed := client.SeedBrokers()[0] // the client itself would try again
-	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKey, find.CoordinatorKeys = "g", []string{"g"}
-	coordinator, err := seed.Request(t.Context(), find)
-	if err != nil || coordinator.(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode != kerr.CoordinatorNotAvailable.Code {
-		t.Errorf("FindCoordinator: %v, %v", coordinator, err)
+	waiting := []kmsg.Request{creationOf("early", -1, -1), automaticCreationOf("automatic"), &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}}
+	var connections []*wire
+	for _, req := range waiting {
+		c := dialOnce(t, first)
+		c.send(t, req)
+		connections = append(connections, c)
 	}
 	for _, f := range nodes[:2] {
 		if closed(f.broker.Ready()) || readyz(t, f.broker) != http.StatusServiceUnavailable {
@@ -116,6 +109,26 @@ func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
 	if got := readyz(t, first); got != http.StatusOK {
 		t.Errorf("/readyz answers %d", got)
 	}
+	for _, c := range connections {
+		c.receive(t)
+	}
+	for _, name := range []string{"early", "automatic", offsetsTopic} {
+		if topic, ok := first.node.cluster.View().TopicNamed(name); !ok || replicasOf(topic.Partitions) != 3 {
+			t.Errorf("topic %s: %+v, want three replicas", name, topic)
+		}
+	}
+}
+
+// dialOnce connects to a broker as soon as its port is open, as a start-up script does.
+func dialOnce(t *testing.T, b *Broker) *wire {
+	t.Helper()
+	eventually(t, "the port is open", func() bool {
+		c, err := net.Dial("tcp", b.KafkaAddr())
+		return err == nil && c.Close() == nil
+	})
+	c := dial(t, b.KafkaAddr())
+	t.Cleanup(c.close)
+	return c
 }
 
 func readyz(t *testing.T, b *Broker) int {

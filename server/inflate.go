@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -75,10 +76,10 @@ const (
 )
 
 // inflate replaces the result's records by inflated ones where the client needs
-// that. What does not fit into the node's memory budget is left for the next
+// that. What does not fit into maxBytes or the node's memory budget is left for the next
 // fetch; a batch above the topic's limit is sent as stored, so that the client
 // names the codec it lacks.
-func (f *fetching) inflate(result *fetchResult, s *topicSettings) *failure {
+func (f *fetching) inflate(result *fetchResult, s *topicSettings, maxBytes int64) *failure {
 	if result.size == 0 || s.inflate == "auto" && f.body.Version >= zstdVersion && decodesAll(f.client.software) ||
 		s.inflate == "never" && f.body.Version >= zstdVersion {
 		return nil
@@ -102,7 +103,15 @@ func (f *fetching) inflate(result *fetchResult, s *topicSettings) *failure {
 		if failure != nil {
 			return failure
 		}
-		more, err := f.addBatch(result, s, b, out)
+		space := maxBytes - int64(len(out))
+		if f.bytes == 0 && out == nil { // the first batch of a response is sent whatever its size
+			space = math.MaxInt64
+		}
+		more, err := f.addBatch(result, s, b, out, space)
+		if errors.Is(err, errFetchLimit) {
+			result.claimed = maxBytes
+			break
+		}
 		if err != nil {
 			return readFailure(err)
 		}
@@ -140,17 +149,23 @@ func (f *fetching) batchAt(result *fetchResult, at int64, s *topicSettings) (sto
 	return storedBatch{at, int64(h.FrameSize()), segment.StatedSize(head, h.Attributes.Codec()), want}, failure
 }
 
-// addBatch appends a batch to out, inflated or as it is. Memory is taken before it
+// errFetchLimit says that a batch would pass a limit of the request.
+var errFetchLimit = errors.New("the batch does not fit into the response")
+
+// addBatch appends a batch to out, inflated or as it is, if it then takes at most space bytes. Memory is taken before it
 // is used: for what is read from the file, and for what may come out; the answer
 // keeps only what did come out. nil ends the answer, for lack of memory.
-func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch, out []byte) ([]byte, error) {
+func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch, out []byte, space int64) ([]byte, error) {
 	read := int64(0)
 	if result.slice.File != nil {
 		read = b.size
 	}
 	// One answer at a time may be larger than its budget, but not by any amount.
 	limit := min(s.inflatedBytes, f.node.settings.requestMemory/2-read-segment.HeaderSize)
-	room := min(max(cmp.Or(b.stated, inflateRatio*b.size), minInflateRoom), limit)
+	if b.inflate && b.stated > space && b.stated <= limit {
+		return nil, errFetchLimit
+	}
+	room := min(max(min(cmp.Or(b.stated, inflateRatio*b.size), space), minInflateRoom), limit)
 	for {
 		if !b.inflate || limit <= 0 {
 			room = b.size
@@ -173,6 +188,9 @@ func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch
 			plain, err := segment.Inflate(frame, room)
 			if errors.Is(err, segment.ErrInflatedTooLarge) {
 				f.memory.unuse(taken)
+				if room >= space {
+					return nil, errFetchLimit
+				}
 				if b.inflate = room < limit; b.inflate {
 					room = min(inflateRatio*room, limit)
 				}
@@ -181,6 +199,10 @@ func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch
 			if err == nil { // else: it was checked when it came in; the client will say what it finds
 				frame = plain
 			}
+		}
+		if int64(len(frame)) > space {
+			f.memory.unuse(taken)
+			return nil, errFetchLimit
 		}
 		keep := min(int64(len(frame)), taken)
 		f.memory.unuse(taken - keep)

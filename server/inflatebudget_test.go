@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"math"
 	"runtime"
 	"testing"
 
@@ -54,7 +55,7 @@ func TestInflateTakesMemoryFirst(t *testing.T) {
 		result := fetchResult{slice: slice, size: sliceSize(&slice)}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		if failure := f.inflate(&result, settings); failure != nil {
+		if failure := f.inflate(&result, settings, math.MaxInt32); failure != nil {
 			t.Fatal(failure)
 		}
 		runtime.ReadMemStats(&after)

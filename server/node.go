@@ -130,7 +130,7 @@ func (n *node) leading(topic *metadata.Topic, number, epoch int32) (partition, r
 	switch {
 	case !l.Leader && n.leaving(): // franz-go follows the leader that is named with this code only
 		return nil, l, fail(kerr.NotLeaderForPartition, "")
-	case epoch >= 0 && segment.Term(epoch) < l.Term:
+	case epoch < -1, epoch >= 0 && segment.Term(epoch) < l.Term:
 		return nil, l, fail(kerr.FencedLeaderEpoch, "")
 	case epoch >= 0 && segment.Term(epoch) > l.Term:
 		return nil, l, fail(kerr.UnknownLeaderEpoch, "")

@@ -80,8 +80,6 @@ func TestAlterPartitionReassignments(t *testing.T) {
 	}
 	forbidden := reassignRequest("t", 0, []int32{1, 2})
 	forbidden.AllowReplicationFactorChange = false
-	twice := reassignRequest("t", 0, []int32{1, 2, 4})
-	twice.Topics = append(twice.Topics, twice.Topics[0])
 	for _, row := range []struct {
 		name, want, says string
 		req              *kmsg.AlterPartitionAssignmentsRequest
@@ -96,7 +94,6 @@ func TestAlterPartitionReassignments(t *testing.T) {
 		{"a negative broker", "INVALID_REPLICA_ASSIGNMENT", "no broker -1", reassignRequest("t", 0, []int32{1, -1})},
 		{"drained", "INVALID_REPLICA_ASSIGNMENT", "drained", reassignRequest("t", 0, []int32{1, 2, 5})},
 		{"another number", "INVALID_REPLICATION_FACTOR", "3 replicas", forbidden},
-		{"a partition twice", "INVALID_REQUEST", "more than once", twice},
 	} {
 		if got, says := n.reassigned(t, row.req); got != row.want || !strings.Contains(says, row.says) {
 			t.Errorf("%s: %s (%s)", row.name, got, says)

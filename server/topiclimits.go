@@ -1,0 +1,68 @@
+package server
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+)
+
+// topicLimits enforces millrace.max.topics and millrace.max.partitions. The broker that takes a
+// request checks them, not the metadata's state machine, so stored state above a limit always
+// loads. Requests in flight on other brokers are not seen, and can pass a limit by their size.
+type topicLimits struct {
+	mu       sync.Mutex
+	inFlight map[*growingTopic]struct{}
+}
+
+// growingTopic is a topic that is about to have so many partitions. It may not exist yet.
+type growingTopic struct {
+	id         segment.TopicID
+	partitions int
+}
+
+// reserve admits a new topic, or more partitions for one, and counts them until release is called.
+func (l *topicLimits) reserve(n *node, id segment.TopicID, partitions int) (release func(), f *failure) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	view, settings := n.cluster.View(), n.current()
+	topics, total := view.TopicCount(), 0
+	for t := range view.Topics() {
+		total += len(t.Partitions)
+	}
+	for other := range l.inFlight {
+		newTopics, newPartitions := other.adds(view)
+		topics, total = topics+newTopics, total+newPartitions
+	}
+	want := &growingTopic{id, partitions}
+	newTopics, newPartitions := want.adds(view)
+	if limit := settings.number("millrace.max.topics"); newTopics > 0 && int64(topics) >= limit {
+		return nil, fail(kerr.PolicyViolation, fmt.Sprintf(
+			"the cluster has %d topics and millrace.max.topics is %d: delete topics or raise that broker setting", topics, limit))
+	}
+	if limit := settings.number("millrace.max.partitions"); int64(total+newPartitions) > limit {
+		return nil, fail(kerr.PolicyViolation, fmt.Sprintf(
+			"the cluster has %d partitions, and %d more would exceed millrace.max.partitions, which is %d: delete topics or raise that broker setting",
+			total, newPartitions, limit))
+	}
+	if l.inFlight == nil {
+		l.inFlight = map[*growingTopic]struct{}{}
+	}
+	l.inFlight[want] = struct{}{}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.inFlight, want)
+	}, nil
+}
+
+// adds is how many topics and partitions the view does not show yet.
+func (g *growingTopic) adds(view *metadata.View) (topics, partitions int) {
+	if t, ok := view.Topic(g.id); ok {
+		return 0, max(g.partitions-len(t.Partitions), 0)
+	}
+	return 1, g.partitions
+}
