@@ -39,16 +39,41 @@ func (d Difference) String() string {
 // keyPhrases are the parts of Kafka's error messages that scripts and tools look for. Where
 // Kafka's message has one, Millrace's must have it too.
 var keyPhrases = []string{
-	"already exists",
+	"already exists", "collides with existing topic", "Topic name is invalid", "Duplicate topic name",
+	"Creation of internal topic", "Null value not supported", "Unknown topic config name",
+	"Number of partitions", "Replication factor must be larger than 0",
+	"cannot be reached because only", "Topic already has", "would not be an increase", "Topic deletion is disabled",
+	"This server does not host this topic",
 }
 
 // keyFields identify an entry of a list.
 var keyFields = []string{
-	"ResourceName", "Topic", "Partition", "Name", "Key", "Group", "InstanceID", "ApiKey", "NodeID", "BaseOffset",
+	"ResourceName", "Topic", "Partition", "Name", "Key", "Group", "InstanceID", "ApiKey", "NodeID", "BaseOffset", "RelativeOffset",
 }
 
 // orderedLists are the lists whose order has a meaning. Their entries are paired by position.
 var orderedLists = []string{"ConfigSynonyms", "Records", "Headers"}
+
+// byPartition are the APIs whose responses group the results of partitions by topic, and say
+// nothing of the topic itself.
+var byPartition = []kmsg.Key{
+	kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.DeleteRecords, kmsg.OffsetForLeaderEpoch, kmsg.ElectLeaders,
+}
+
+// mergeTopics returns a list with one entry for each topic that has results.
+func mergeTopics(topics reflect.Value) reflect.Value {
+	merged, index := reflect.MakeSlice(topics.Type(), 0, topics.Len()), map[any]int{}
+	for _, topic := range topics.Seq2() {
+		name, partitions := place{}.enter(topic).topic, topic.FieldByName("Partitions")
+		if i, ok := index[name]; ok {
+			known := merged.Index(i).FieldByName("Partitions")
+			known.Set(reflect.AppendSlice(known.Slice3(0, known.Len(), known.Len()), partitions))
+		} else if partitions.Len() > 0 {
+			index[name], merged = merged.Len(), reflect.Append(merged, topic)
+		}
+	}
+	return merged
+}
 
 // A Comparer compares the responses of one conversation with both brokers.
 type Comparer struct {
@@ -102,6 +127,7 @@ func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
 				c.report(path, phrase, text(m))
 			}
 		}
+	case field == "LogAppendTime" && k.Int() > 0 && m.Int() > 0: // two readings of the clock
 	case field == "UnknownTags":
 		kafka, millrace := k.Interface().(kmsg.Tags), m.Interface().(kmsg.Tags)
 		c.report(path, strconv.Itoa(kafka.Len()), strconv.Itoa(millrace.Len()))
@@ -127,6 +153,9 @@ func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
 // lists pairs the entries of two lists by their keys, and those with equal keys in their order.
 func (c *Comparer) lists(path []Step, at place, k, m reflect.Value) {
 	last := &path[len(path)-1]
+	if last.Field == "Topics" && slices.Contains(byPartition, c.api) {
+		k, m = mergeTopics(k), mergeTopics(m)
+	}
 	keysOf := func(list reflect.Value, known map[id]any, isKafka bool) (keys []string) {
 		for i := range list.Len() {
 			if slices.Contains(orderedLists, last.Field) {

@@ -15,7 +15,7 @@ import (
 )
 
 // patience bounds every wait. It decides no comparison: a wait that takes as long is an error.
-const patience = 90 * time.Second
+const patience = 60 * time.Second
 
 // errClosed says that the broker closed the connection in place of a response.
 var errClosed = errors.New("the broker closed the connection")

@@ -54,6 +54,18 @@ func condition[R kmsg.Request](words string, holds func(R) bool) bool {
 	return true
 }
 
+// outcomes are the conditions that are recognized by Kafka's response.
+var outcomes = map[string]func(kmsg.Response) bool{}
+
+// outcome registers a condition on Kafka's responses of one type.
+func outcome[R kmsg.Response](words string, holds func(R) bool) bool {
+	outcomes[words] = func(resp kmsg.Response) bool {
+		r, ok := resp.(R)
+		return ok && holds(r)
+	}
+	return true
+}
+
 // run is what all scenes share. The first group of fields is set before the tests begin.
 var run = struct {
 	kafka, millrace string               // addresses

@@ -4,7 +4,9 @@ package differential
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -59,3 +61,6 @@ func some[T any](s *scene, limit int, draw func() T) []T {
 func (s *scene) anyVersion(req kmsg.Request) kmsg.Request {
 	return at(pick(s, versions(kmsg.Key(req.Key()))...), req)
 }
+
+// sortedKeys gives the cases of a map an order that is the same in every run.
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

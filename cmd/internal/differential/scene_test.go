@@ -32,7 +32,10 @@ type scene struct {
 	side *client
 }
 
-var scenePrefix = regexp.MustCompile(`scene-[0-9a-f]{8}-`)
+var (
+	scenePrefix = regexp.MustCompile(`scene-[0-9a-f]{8}-`)
+	digits      = regexp.MustCompile(`[0-9]+`)
+)
 
 func newScene(t *testing.T) *scene {
 	s := &scene{t: t, rand: rand.New(rand.NewPCG(0, 0)), prefix: fmt.Sprintf("scene-%08x-", rand.Uint32())}
@@ -158,7 +161,7 @@ func (e *exchange) receive() {
 
 func (e *exchange) String() string {
 	s := e.client.scene
-	return strings.ReplaceAll(fmt.Sprintf("request %d: %s v%d %s\n   Kafka: %s\nMillrace: %s", s.requests, APIName(kmsg.Key(e.req.Key())),
+	return strings.ReplaceAll(fmt.Sprintf("request %d %q: %s v%d %s\n   Kafka: %s\nMillrace: %s", s.requests, e.labels, APIName(kmsg.Key(e.req.Key())),
 		e.req.GetVersion(), Format(e.req), Format(e.kafka), Format(e.millrace)), s.prefix, "~")
 }
 
@@ -169,8 +172,8 @@ func (e *exchange) differences() []Difference {
 // acceptedBy returns the first row of the table that accepts a difference, or nil.
 func (e *exchange) acceptedBy(d Difference) *Accepted {
 	for _, row := range run.accepted {
-		holds := conditions[row.When]
-		if row.Covers(d) && (row.When == "" || slices.Contains(e.labels, row.When) || holds != nil && holds(e.req)) {
+		asked, got := conditions[row.When], outcomes[row.When]
+		if row.Covers(d) && (row.When == "" || slices.Contains(e.labels, row.When) || asked != nil && asked(e.req) || got != nil && got(e.kafka)) {
 			return row
 		}
 	}
@@ -194,8 +197,8 @@ func (e *exchange) judge(differences []Difference) {
 			continue
 		}
 		s.t.Fail()
-		kind := fmt.Sprint(d.API, len(d.Path), d.Path[len(d.Path)-1].Field, shorten(d.Kafka), shorten(d.Millrace))
-		if !run.reported[kind] {
+		kind := fmt.Sprint(d.API, e.labels, field, digits.ReplaceAllString(shorten(d.Kafka)+" "+shorten(d.Millrace), "0"))
+		if !run.reported[kind] || *seedFlag != 0 {
 			run.reported[kind] = true
 			report = append(report, strings.ReplaceAll(d.String(), s.prefix, "~"))
 		}
