@@ -18,9 +18,11 @@ const (
 	byteOrderMark = "\ufeff"
 	// inputSlack is the room in the input of one record for separators, numbers and field names.
 	inputSlack = 64 << 10
-	// encodedFactor bounds how much longer a record is as JSON or hex. The worst case is a
-	// record of empty headers.
-	encodedFactor = 16
+	// jsonFactor bounds how much longer a record is as a line of JSON. The worst case is a record
+	// of empty headers.
+	jsonFactor = 16
+	// encodedFactor is the same for a layout with hex, base64, indented JSON or headers.
+	encodedFactor = 4
 	// maxInputBytes bounds the input of one record for any topic: the largest record, in hex.
 	maxInputBytes = 2*maxRecordBytes + inputSlack
 	// maxRecordBytes is the largest max.message.bytes that a broker puts in force.
@@ -59,13 +61,9 @@ type input struct {
 	notef     func(format string, args ...any) // prints each format once
 }
 
-// limit is how many bytes of input one record may take.
-func (in *input) limit(encoded bool) int {
-	record := max(in.maxRecord, compressibleBytes)
-	if encoded {
-		return min(encodedFactor*record+inputSlack, maxInputBytes)
-	}
-	return record + inputSlack
+// limit is how many bytes of input one record may take, if it is factor times as long there.
+func (in *input) limit(factor int) int {
+	return min(factor*max(in.maxRecord, compressibleBytes)+inputSlack, maxInputBytes)
 }
 
 // badInput is the error about a record that cannot be read.

@@ -27,7 +27,7 @@ var (
 
 // jsonLines reads one object a line.
 func (in *input) jsonLines() recordSource {
-	return in.chunks("\n", in.limit(true), func(c chunk) (*inputRecord, error) {
+	return in.chunks("\n", in.limit(jsonFactor), func(c chunk) (*inputRecord, error) {
 		r, err := parseRecord(bytes.Clone(c.text)) // the record points into it
 		if err != nil {
 			return nil, badInput(c.place, err, jsonHint(c.text))

@@ -105,7 +105,10 @@ func (l *layoutReader) open() recordSource {
 		return p.modifier == "json" || strings.HasPrefix(p.modifier, "re")
 	})
 	encoded := l.header != nil || slices.ContainsFunc(all, func(p layoutPart) bool { return p.isText() && p.modifier != "" })
-	limit := l.in.limit(encoded)
+	limit := l.in.limit(1)
+	if encoded {
+		limit = l.in.limit(encodedFactor)
+	}
 	if !l.text || ownSyntax || !l.uniqueEnding() {
 		return l.stream(limit)
 	}
