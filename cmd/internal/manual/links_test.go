@@ -34,11 +34,18 @@ func (p *page) follow(link string) error {
 		_, err := fs.Stat(os.DirFS(root), file)
 		return err
 	}
-	source, err := fs.ReadFile(os.DirFS(root), file)
-	if err == nil && !parsePage(file, source).anchors[anchor] {
+	target := p
+	if file != p.path {
+		source, err := fs.ReadFile(os.DirFS(root), file)
+		if err != nil {
+			return err
+		}
+		target = parsePage(file, source)
+	}
+	if !target.anchors[anchor] {
 		return fmt.Errorf("%s has no heading #%s", file, anchor)
 	}
-	return err
+	return nil
 }
 
 func TestLinks(t *testing.T) {
