@@ -128,13 +128,15 @@ func describeTopicConfigs(t *metadata.Topic, broker *brokerSettings) (all []desc
 }
 
 // createdConfigs lists the keys of a new topic for the response to CreateTopics, which has the
-// topic's own values as they were typed.
+// values as they were typed, also those of the broker's keys.
 func createdConfigs(name string, configs map[string]string, broker *brokerSettings) (all []kmsg.CreateTopicsResponseTopicConfig) {
 	for _, d := range describeTopicConfigs(&metadata.Topic{Configs: configs, Internal: internalTopic(name)}, broker) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Value, c.Source, c.ReadOnly = d.Name, d.Value, int8(d.Source), d.ReadOnly
 		if typed, ok := configs[d.Name]; ok {
 			c.Value = &typed
+		} else if inherited := d.ConfigSynonyms[0].Value; sameValue(d.Name, *inherited, *d.Value) {
+			c.Value = inherited
 		}
 		all = append(all, c)
 	}

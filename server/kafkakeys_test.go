@@ -117,6 +117,11 @@ func TestValuesReadBackAsInKafka(t *testing.T) {
 	if got := w.config(t, "twice", "retention.ms"); !strings.HasPrefix(got, "2@topic") {
 		t.Errorf("a key that is given twice is %q: %s", got, strOf(created.Topics[0].ErrorMessage))
 	}
+	for _, c := range created.Topics[0].Configs {
+		if c.Name == "preallocate" && *c.Value != "True" {
+			t.Errorf("the response to CreateTopics has the inherited True as %s", *c.Value)
+		}
+	}
 }
 
 func TestCapsAreInForce(t *testing.T) {

@@ -290,6 +290,9 @@ func TestRandomConfigs(t *testing.T) {
 		}
 		describe := func(kind kmsg.ConfigResourceType, name string) {
 			req := describeConfigs(kind, name, some(s, 30, func() string { return pick(s, keys[kind]...).Name })...)
+			if name == "1" { // all keys would include those that only Kafka was started with
+				req.Resources[0].ConfigNames = append(req.Resources[0].ConfigNames, minInSync)
+			}
 			req.IncludeSynonyms = s.chance(70)
 			s.do(s.anyVersion(req))
 		}
