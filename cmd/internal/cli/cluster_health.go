@@ -156,7 +156,7 @@ func (o *clusterHealthOptions) notInTime(ctx context.Context, out healthOutput, 
 		o.app.timeout, out.Leaderless, out.UnderReplicated, countBrokers(out.BrokersDown))}, next)
 }
 
-// countBrokers is a number of brokers followed by their ids, so that neither is taken for the other.
+// countBrokers is a number of brokers and their ids, worded so that neither passes for the other.
 func countBrokers(ids []int32) string {
 	switch len(ids) {
 	case 0:

@@ -40,8 +40,8 @@ type configRow struct {
 	cells  []any
 }
 
-// writeConfigs writes a table, with a column of notes if a row has one. Unless all is set, it leaves
-// out the keys that have no effect and that nobody has set.
+// writeConfigs writes a table, with a column of notes if a row has one. Unless all is set, it
+// leaves out the keys that have no effect and that nobody has set.
 func writeConfigs(w io.Writer, headers []string, rows []configRow, all bool) {
 	shown := slices.DeleteFunc(slices.Clone(rows), func(r configRow) bool {
 		unused := hasNoEffect(r.config) || strings.HasPrefix(r.config.Doc, unsupportedDoc)
