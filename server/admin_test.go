@@ -450,7 +450,7 @@ func TestFindCoordinator(t *testing.T) {
 	n := newTestNode(t, 1, map[string]string{"offsets.topic.num.partitions": "3"})
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.SetVersion(4)
-	req.CoordinatorKeys = []string{"g", strings.Repeat("x", 5000)}
+	req.CoordinatorKeys = []string{"g", strings.Repeat("x", maxCoordinatorKey+1)}
 	got := n.call(t, req).(*kmsg.FindCoordinatorResponse).Coordinators
 	if got[0].ErrorCode != 0 || got[0].NodeID != 1 || got[0].Port <= 0 || got[1].ErrorCode != kerr.InvalidGroupID.Code {
 		t.Fatalf("%+v", got)
