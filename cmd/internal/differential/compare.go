@@ -105,9 +105,14 @@ func (c *Comparer) report(path []Step, kafka, millrace string) {
 	}
 }
 
+// sameCode reports whether two structs have the same error code, or no such field.
+func sameCode(k, m reflect.Value) bool {
+	return k.FieldByName("ErrorCode").Equal(m.FieldByName("ErrorCode"))
+}
+
 func (c *Comparer) structs(path []Step, at place, k, m reflect.Value) {
-	if code := k.FieldByName("ErrorCode"); code.IsValid() && !code.Equal(m.FieldByName("ErrorCode")) {
-		c.report(append(path, Step{Field: "ErrorCode"}), codeName(code), codeName(m.FieldByName("ErrorCode")))
+	if !sameCode(k, m) {
+		c.report(append(path, Step{Field: "ErrorCode"}), codeName(k.FieldByName("ErrorCode")), codeName(m.FieldByName("ErrorCode")))
 		return
 	}
 	at = at.enter(k)
@@ -150,7 +155,8 @@ func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
 	}
 }
 
-// lists pairs the entries of two lists by their keys, and those with equal keys in their order.
+// lists pairs the entries of two lists by their keys, and those with equal keys by their error
+// codes and then in their order.
 func (c *Comparer) lists(path []Step, at place, k, m reflect.Value) {
 	last := &path[len(path)-1]
 	if last.Field == "Topics" && slices.Contains(byPartition, c.api) {
@@ -177,8 +183,9 @@ func (c *Comparer) lists(path []Step, at place, k, m reflect.Value) {
 		case len(unpaired[key]) == 0:
 			c.report(path, "present", "absent")
 		default:
-			c.structs(path, at, k.Index(i), m.Index(unpaired[key][0]))
-			unpaired[key] = unpaired[key][1:]
+			j := max(slices.IndexFunc(unpaired[key], func(j int) bool { return sameCode(k.Index(i), m.Index(j)) }), 0)
+			c.structs(path, at, k.Index(i), m.Index(unpaired[key][j]))
+			unpaired[key] = slices.Delete(unpaired[key], j, j+1)
 		}
 	}
 	for _, key := range millraceKeys {

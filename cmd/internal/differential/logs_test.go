@@ -16,7 +16,9 @@ var _ = condition("the epoch asked for is below -1", func(req *kmsg.OffsetForLea
 	})
 })
 
-// logs generates requests that write, read and truncate the logs of two topics.
+// logs generates requests that write, read and truncate the logs of two topics. Duplicates, sequence
+// errors and truncation let Millrace's fetch responses end early, so a third of the seeds goes
+// without them: there every response must have all of Kafka's batches.
 type logs struct {
 	*scene
 	names     []string
@@ -85,7 +87,7 @@ func (g *logs) batch(topic string, partition int32, idempotent bool) []byte {
 		sequence := g.sequences[key]
 		if sequence > 0 && g.seed%3 == 0 && g.chance(15) {
 			sequence += 100
-			g.labels = []string{afterSequenceError}
+			g.labels = []string{afterEmptyEntry}
 		} else {
 			g.sequences[key] += b.NumRecords
 		}
@@ -111,7 +113,8 @@ func (g *logs) produce() {
 		req.Topics = append(req.Topics, t)
 	}
 	g.do(req)
-	if g.chance(10) && len(req.Topics) > 0 {
+	if g.seed%3 == 0 && g.chance(10) && len(req.Topics) > 0 {
+		g.labels = []string{afterEmptyEntry}
 		g.do(req, "a batch is sent again") // as after a lost response
 	}
 }
@@ -162,9 +165,10 @@ func (g *logs) offsetForLeaderEpoch() {
 
 func (g *logs) deleteRecords() {
 	s := g.scene
-	if g.truncated = g.truncated || s.chance(15); !g.truncated { // whole logs get their share of the steps
+	if g.seed%3 == 1 {
 		return
 	}
+	g.truncated, g.labels = true, []string{afterEmptyEntry}
 	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: pick[int32](s, 60_000, math.MaxInt32)}
 	req.Topics = some(s, 2, func() kmsg.DeleteRecordsRequestTopic {
 		return kmsg.DeleteRecordsRequestTopic{Topic: g.topic(), Partitions: some(s, 2, func() kmsg.DeleteRecordsRequestTopicPartition {

@@ -133,7 +133,7 @@ func TestTopicSettingsInEffect(t *testing.T) {
 	}
 }
 
-const afterSequenceError = "a batch was rejected for its sequence"
+const afterEmptyEntry = "after a duplicate batch, a sequence error or DeleteRecords"
 
 func TestIdempotentProducer(t *testing.T) {
 	type write struct {
@@ -158,7 +158,7 @@ func TestIdempotentProducer(t *testing.T) {
 			s.do(s.produceRequest(topic, int32(i), newBatch(w.count).from(producer, w.epoch, w.sequence).encode()), name, "a batch is sent again")
 		}
 		if !s.diverged {
-			s.do(s.fetchRequest(topic, 0, int32(i)), afterSequenceError)
+			s.do(s.fetchRequest(topic, 0, int32(i)), afterEmptyEntry)
 		}
 	}
 	last, producer := int32(len(cases)), s.newProducer()

@@ -67,11 +67,13 @@ func TestCollidingNamesInOneRequest(t *testing.T) {
 	s.do(req, "two names in the request collide")
 }
 
-func TestRequestsThatKafkaRejects(t *testing.T) {
+func TestOddTopicRequests(t *testing.T) {
 	s := newScene(t)
 	topic := s.createTopic("t", 1)
 	s.do(&kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 10,
 		Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{}, {Topic: topic}}}, "a topic name is empty")
+	s.do(&kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 10, Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: topic}},
+		Cursor: &kmsg.DescribeTopicPartitionsRequestCursor{Topic: topic, Partition: math.MaxInt32}}, "the cursor is near the largest partition number")
 	s.do(&kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, ValidateOnly: true, Topics: []kmsg.CreatePartitionsRequestTopic{
 		{Topic: topic, Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{}}}})
 	s.do(latest(&kmsg.DeleteTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}, {TopicID: s.topicID(topic)}}}),
@@ -172,7 +174,7 @@ func (g topics) delete() {
 		type ref = kmsg.DeleteTopicsRequestTopic
 		return mostly(s, pick(s, ref{Topic: &name}, ref{TopicID: s.topicID(name)}), ref{}, ref{Topic: &name, TopicID: s.topicID(name)})
 	})
-	// One topic by its name and by its id: TestRequestsThatKafkaRejects has that case.
+	// One topic by its name and by its id: TestOddTopicRequests has that case.
 	for _, t := range slices.Clone(req.Topics) {
 		if t.Topic != nil {
 			req.Topics = slices.DeleteFunc(req.Topics, func(o kmsg.DeleteTopicsRequestTopic) bool { return o.Topic == nil && o.TopicID == s.topicID(*t.Topic) })
@@ -219,7 +221,7 @@ func (g topics) describe() {
 		req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: cmp.Or(g.topic(), ".")})
 	}
 	if s.chance(40) {
-		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: mostly(s, req.Topics[0].Topic, g.topic()), Partition: g.partition()}
+		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: mostly(s, req.Topics[0].Topic, g.topic()), Partition: min(g.partition(), 1000)}
 	}
 	s.do(s.anyVersion(req))
 }
