@@ -15,10 +15,6 @@ import (
 // Sessions and rebalances last so long that no time-out ends during a scene.
 const groupTimeoutMillis = 600_000
 
-var _ = condition("the key type is transaction", func(r *kmsg.FindCoordinatorRequest) bool {
-	return r.Version >= 1 && r.CoordinatorType == 1
-})
-
 var _ = condition("version 5 without protocol type or name", func(r *kmsg.SyncGroupRequest) bool {
 	return r.Version >= 5 && (r.ProtocolType == nil || r.Protocol == nil)
 })
@@ -261,7 +257,6 @@ func TestOddJoins(t *testing.T) {
 func TestGroupDifferences(t *testing.T) {
 	s := newScene(t)
 	topic := s.createTopic("orders", 1)
-	s.do(&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1, CoordinatorKey: s.name("producer")})
 
 	join := joinOf(9, s.name("large"))
 	join.ProtocolType, join.Protocols[0].Metadata = "connect", make([]byte, 1_200_000)
