@@ -89,7 +89,7 @@ func (a alteration) malformed() *failure {
 		case e.Op < kmsg.IncrementalAlterConfigOpSet || e.Op > kmsg.IncrementalAlterConfigOpSubtract:
 			return fail(kerr.InvalidRequest, fmt.Sprintf("%.128s: operation %d is none of set, delete, append and subtract", e.Name, e.Op))
 		case e.Value == nil && e.Op != kmsg.IncrementalAlterConfigOpDelete:
-			return fail(kerr.InvalidRequest, fmt.Sprintf("%.128s has no value", e.Name))
+			return fail(kerr.InvalidRequest, fmt.Sprintf("Null value not supported: %.128s has no value", e.Name))
 		}
 		named[e.Name] = true
 	}
@@ -183,7 +183,7 @@ func checkKeyless(r configResource) *failure {
 // configuredTopic finds the topic that a resource names.
 func (n *node) configuredTopic(view *metadata.View, name string) (*metadata.Topic, *failure) {
 	if err := metadata.CheckTopicName(name); err != nil {
-		return nil, fail(kerr.InvalidTopicException, err.Error())
+		return nil, fail(kerr.InvalidTopicException, "Topic name is invalid: "+err.Error())
 	}
 	return n.topic(view, topicRef{name: name})
 }

@@ -165,7 +165,7 @@ func TestAlterationsThatChangeNothing(t *testing.T) {
 		{"t", "compression.gzip.level=0", "INVALID_CONFIG", "other than 0"},
 		{"t", "cleanup.policy-=delet", "INVALID_CONFIG", "a list of delete, compact"},
 		{"t", "leader.replication.throttled.replicas=" + strings.Repeat("x", 40_000), "INVALID_CONFIG", "40000 bytes"},
-		{"a/b", "segment.ms=1", "INVALID_TOPIC_EXCEPTION", "character"},
+		{"a/b", "segment.ms=1", "INVALID_TOPIC_EXCEPTION", "Topic name is invalid"},
 		{offsetsTopic, "cleanup.policy+=delete", "INVALID_CONFIG", "read-only"},
 		{"", "log.retention.hours=1", "INVALID_REQUEST", "alter log.retention.ms"},
 		{"1", "node.id=2", "INVALID_REQUEST", "read-only"},

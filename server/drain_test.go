@@ -71,7 +71,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		{"static key", alterRequest("2", "num.partitions", "3"), "INVALID_REQUEST", "start it with another value"},
 		{"bad value", alterRequest("2", "millrace.drained", "yes"), "INVALID_CONFIG", "want true or false"},
 		{"append", appended, "INVALID_CONFIG", "is no list"},
-		{"no value", none, "INVALID_REQUEST", "has no value"},
+		{"no value", none, "INVALID_REQUEST", "Null value not supported"},
 		{"key twice", alterRequest("2", "millrace.drained", "true", "millrace.drained", "-"), "INVALID_REQUEST", "more than once"},
 		{"resource twice", twice, "INVALID_REQUEST", "more than once"},
 		{"dry", dry, "OK", ""},
