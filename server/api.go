@@ -88,6 +88,7 @@ type request struct {
 	client *client
 	at     time.Time    // when it was read
 	pooled *pooledFrame // the frame of a produce request that is to give it back; else nil
+	memory *claim       // holds the request's memory while api.handle runs
 	// followed is set by a handler which knows that the answer to the next request is ready.
 	followed bool
 }

@@ -258,6 +258,7 @@ func (c *conn) run(next *call) (*answer, error) {
 	if next.finish != nil {
 		response, err = next.finish(c.ctx)
 	} else {
+		r.memory = &next.memory
 		response, err = r.api.handle(c.ctx, c.node, r)
 	}
 	if err != nil || response == nil {

@@ -28,9 +28,8 @@ const (
 	eagerFrame = 64 << 10
 	// frameGrowth is how many times what has arrived a frame may occupy.
 	frameGrowth = 8
-	// maxOrdinaryFrame is the longest frame of a request other than Produce, which
-	// alone carries records. The largest in use, the assignment of a large group
-	// (SyncGroup) and a topic of thousands of partitions, stay far below it.
+	// maxOrdinaryFrame is the longest frame of a request other than Produce and those that grow
+	// with a group (growsWithGroup). socket.request.max.bytes alone bounds these.
 	maxOrdinaryFrame = 8 << 20
 	// minFrame is key, version and correlation id.
 	minFrame = 8

@@ -160,3 +160,13 @@ func TestGroupSettingsReachTheCoordinator(t *testing.T) {
 		t.Errorf("a third group: %v", kerr.ErrorForCode(third.ErrorCode))
 	}
 }
+
+// The members' requests together need several times the request memory, and the leader's SyncGroup
+// is longer than maxOrdinaryFrame.
+func TestGroupLargerThanTheRequestMemory(t *testing.T) {
+	n := newTestNode(t, 1, map[string]string{"millrace.request.memory.bytes": "1048576", "group.initial.rebalance.delay.ms": "0"})
+	n.topic(t, offsetsTopic, 1, nil)
+	const members = 20
+	g := joinWireGroup(t, n.addr, members, make([]byte, 30_000))
+	succeeded(t, g.assign(t, make([]byte, maxOrdinaryFrame/members+1)))
+}

@@ -39,6 +39,12 @@ const (
 	keySyncGroup = 14
 )
 
+// growsWithGroup reports whether a request carries subscriptions, assignments or commits. The
+// coordinator has limits of its own for those, which it responds to and logs.
+func growsWithGroup(key int16) bool {
+	return key == keyJoinGroup || key == keySyncGroup || key == int16(kmsg.OffsetCommit)
+}
+
 // newGroupService makes the coordinators of a node; none leads anything until
 // follow says so.
 func newGroupService(n *node) groupService {
@@ -109,7 +115,18 @@ func (g groupService) handle(ctx context.Context, r *request) (kmsg.Response, er
 	}
 	return g.coordinator.Handle(ctx, r.body, groups.ClientInfo{
 		ID: r.clientID, Host: "/" + r.client.host(), Connection: r.client.number, Renew: r.client.renew,
+		Copied: r.free,
 	}), nil
+}
+
+// free drops the body of a JoinGroup request that the coordinator has copied, and returns its
+// memory. Otherwise the members of a large group would hold all request memory while they wait for
+// the rest, whose requests could then not be read.
+func (r *request) free() {
+	if join, ok := r.body.(*kmsg.JoinGroupRequest); ok && r.memory != nil {
+		join.Protocols, join.UnknownTags = nil, kmsg.Tags{}
+		r.memory.shrink(0)
+	}
 }
 
 // follow tells the coordinators which partitions of __consumer_offsets this node

@@ -79,7 +79,7 @@ func (c *conn) readHead(reader *bufio.Reader, idle time.Duration) (size int, p p
 		return 0, 0, err
 	}
 	if key := int16(binary.BigEndian.Uint16(head[len(prefix):])); key != keyProduce {
-		if p = forQuestions; size > maxOrdinaryFrame {
+		if p = forQuestions; size > maxOrdinaryFrame && !growsWithGroup(key) {
 			return 0, 0, fmt.Errorf("%w: %d for a request with API key %d, allowed are %d", errFrameLength, size, key, maxOrdinaryFrame)
 		}
 	}

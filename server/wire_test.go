@@ -245,12 +245,12 @@ func TestSlowClientIsDropped(t *testing.T) {
 	eventually(t, "the connection is forgotten", func() bool { return n.ln.connections() == 0 })
 }
 
-// Only a request that carries records may be large, and it is refused for its
-// length and key alone.
+// Only a request that carries records or grows with a group may be large. Another
+// is refused for its length and key alone.
 func TestLargeRequestsWithoutRecordsAreRefused(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	head := binary.BigEndian.AppendUint32(nil, maxOrdinaryFrame+1)
-	for _, key := range []uint16{3, 1, 14, 999} {
+	for _, key := range []uint16{3, 1, 12, 999} {
 		c := dial(t, n.addr)
 		defer c.close()
 		c.write(t, binary.BigEndian.AppendUint16(head, key))
