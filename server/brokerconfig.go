@@ -104,7 +104,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "offsets.retention.minutes", kind: typeInt, value: "-1", low: -1, most: capAt(100 * 365 * 24 * 60), doc: "How long the committed offsets of a group without members are kept, in minutes; -1: as long as its topics exist."},
 	{name: "offsets.topic.num.partitions", kind: typeInt, value: "16", low: 1, most: capAt(maxPartitions), doc: "Partitions of __consumer_offsets."},
 	{name: "offsets.topic.replication.factor", kind: typeShort, value: "-1", low: -1, doc: "Replicas of __consumer_offsets; -1: as default.replication.factor."},
-	{name: "socket.request.max.bytes", kind: typeInt, value: "104857600", low: 1, least: capAt(1 << 10), most: capAt(1 << 30), doc: "The largest request accepted, in bytes; one that carries no records may have 8 MiB at most."},
+	{name: "socket.request.max.bytes", kind: typeInt, value: "104857600", low: 1, least: capAt(1 << 10), most: capAt(1 << 30), doc: "The largest request accepted, in bytes; other than Produce, JoinGroup, SyncGroup and OffsetCommit, 8 MiB at most."},
 }
 
 func checkOverrides(value string) error {

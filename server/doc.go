@@ -56,7 +56,7 @@
 // records that were acknowledged.
 //
 // No length or count from the network is believed: frames are allocated
-// as their bytes arrive; only Produce may be large; bodies are walked before they are decoded, decompression is
+// as their bytes arrive; only Produce and group requests may be large; bodies are walked before they are decoded, decompression is
 // bounded by its output, and memory is taken from budgets of the node. What a
 // client sends can end its own connection, never the broker: handlers run under
 // recover.
