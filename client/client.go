@@ -51,7 +51,8 @@ type Client struct {
 	callbackMu sync.Mutex             // held while a callback of ProduceAsync runs
 	// recordMu guards the fields that the client reads and sets in a caller's record, which the
 	// caller may be producing again while an earlier outcome arrives.
-	recordMu sync.Mutex
+	recordMu     sync.Mutex
+	lastProduced *producedContext // guarded by recordMu
 
 	pings sync.WaitGroup // calls of kgo.Ping, also those that were given up
 

@@ -112,3 +112,8 @@ func TestUntilDeletedRecords(t *testing.T) {
 		t.Errorf("read %q", got)
 	}
 }
+
+func TestGroupWithAHighMetadataMinAge(t *testing.T) {
+	c := open(t)
+	subscribe(t, c, client.Topics(newTopic(t, c, 1)), client.Group(topicName(t)), client.SubscribeKgo(kgo.MetadataMinAge(time.Minute)))
+}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"math/bits"
+	"reflect"
 	"sync"
 	"time"
 )
@@ -94,9 +95,8 @@ func newOutgoing(ctx context.Context, r *Record, maxBytes int64) *outgoing {
 	return o
 }
 
-// report writes the outcome into the caller's record. A record without a Context of its own gets
-// one that wraps ctx.
-func (o *outgoing) report(ctx context.Context, r *Record, defaultTopic bool) {
+// report writes the outcome into the caller's record.
+func (o *outgoing) report(r *Record, defaultTopic bool) {
 	sent := &o.sent
 	if defaultTopic {
 		r.Topic = sent.Topic
@@ -106,16 +106,24 @@ func (o *outgoing) report(ctx context.Context, r *Record, defaultTopic bool) {
 	}
 	r.Offset, r.LeaderEpoch, r.Timestamp = sent.Offset, sent.LeaderEpoch, sent.Timestamp
 	r.ProducerID, r.ProducerEpoch, r.Attrs = sent.ProducerID, sent.ProducerEpoch, sent.Attrs
-	if !o.ownContext {
-		produced := &producedContext{Context: ctx}
-		if o.stamped {
-			produced.timestamp = sent.Timestamp
-		}
-		r.Context = produced
-	}
 }
 
-// wasProduced reports whether the record bears the marks that report leaves on it.
+// produced wraps ctx for the caller's record. Records of one context and millisecond share the
+// wrapper, so it returns last, which may be nil, if that fits.
+func (o *outgoing) produced(ctx context.Context, last *producedContext) *producedContext {
+	var timestamp time.Time
+	if o.stamped {
+		timestamp = o.sent.Timestamp
+	}
+	// Comparing contexts of other types may panic.
+	canCompare := ctx == context.Background() || reflect.TypeOf(ctx).Kind() == reflect.Pointer
+	if last != nil && canCompare && last.Context == ctx && last.timestamp.Equal(timestamp) {
+		return last
+	}
+	return &producedContext{ctx, timestamp}
+}
+
+// wasProduced reports whether the record bears the marks that Client.report leaves on it.
 func wasProduced(r *Record) bool {
 	return r.LeaderEpoch == -1 && r.Context != nil && !r.Timestamp.IsZero()
 }

@@ -154,11 +154,16 @@ func (c *Client) usesDefaultTopic(r *Record) bool {
 	return c.defaultTopicAlways || c.defaultTopic != "" && r.Topic == ""
 }
 
-// report writes the outcome into the caller's record.
+// report writes the outcome into the caller's record. A record without a Context of its own gets
+// one that wraps ctx.
 func (c *Client) report(ctx context.Context, o *outgoing, r *Record) {
 	c.recordMu.Lock()
 	defer c.recordMu.Unlock()
-	o.report(ctx, r, c.usesDefaultTopic(r))
+	o.report(r, c.usesDefaultTopic(r))
+	if !o.ownContext {
+		c.lastProduced = o.produced(ctx, c.lastProduced)
+		r.Context = c.lastProduced
+	}
 }
 
 // outcome fills in a record of Produce and returns its error. a is nil if ctx ended first.
@@ -232,7 +237,7 @@ func (c *Client) failure(err error, topic string, partition int32, begin time.Ti
 
 // ProduceAsync sends a copy of a record and returns once that is buffered, so the record's buffers
 // may be reused at once. It waits only while 50,000 records or 64 MiB of them have no outcome, and
-// for at most 250 ms to look up the size limit of a topic that the client has not used before.
+// for at most 250 ms to look up the size limit of a topic, as at the topic's first use.
 //
 // done is called when the record is acknowledged or has failed, with the same record and its
 // Partition, Offset and Timestamp set; until then those fields belong to the client. Callbacks run
@@ -264,6 +269,10 @@ func (c *Client) finishAsync(o *outgoing, err error) {
 	err = c.failure(err, o.sent.Topic, o.sent.Partition, o.begin)
 	c.callbackMu.Lock()
 	defer c.callbackMu.Unlock()
+	if o.callback != nil {
+		c.sender.calling.Store(o.generation)
+		defer c.sender.calling.Store(nil)
+	}
 	c.notify(o.callback, o.original, o.sent.Topic, err)
 }
 
@@ -277,9 +286,9 @@ func (c *Client) notify(done func(*Record, error), r *Record, topic string, err 
 }
 
 // Flush waits until every record given so far is acknowledged or has failed, and its callback has
-// returned. Failures of records go to their callbacks: the only error of Flush is ctx's. Then
-// records are still in flight, and their outcome is unknown (see [ErrOutcomeUnknown]). Flush must
-// not be called in a callback, for which it waits.
+// returned. That includes the records that those callbacks produce. Failures of records go to their
+// callbacks: the only error of Flush is ctx's. Then records are still in flight, and their outcome
+// is unknown (see [ErrOutcomeUnknown]). Flush must not be called in a callback, for which it waits.
 func (c *Client) Flush(ctx context.Context) error {
 	if err := c.flush(ctx); err != nil {
 		return fmt.Errorf("flush: %w", err)

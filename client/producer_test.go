@@ -87,19 +87,41 @@ func TestCloseWaitsForRejectedRecords(t *testing.T) {
 	}
 }
 
-// TestFlushIgnoresLaterRecords keeps a record in flight at all times.
-func TestFlushIgnoresLaterRecords(t *testing.T) {
-	c := open(t)
+// TestFlushWaitsForRecordsOfCallbacks: each callback produces the next record, as a retry does.
+func TestFlushWaitsForRecordsOfCallbacks(t *testing.T) {
+	c := open(t, client.WithLinger(time.Minute))
 	topic, ctx := newTopic(t, c, 1), limited(t)
+	var acknowledged atomic.Int32
 	var again func(*client.Record, error)
 	again = func(_ *client.Record, err error) {
-		if err == nil {
+		if err == nil && acknowledged.Add(1) < 4 {
 			c.ProduceAsync(ctx, &client.Record{Topic: topic}, again)
 		}
 	}
-	again(nil, nil)
-	if err := c.Flush(ctx); err != nil {
-		t.Error(err)
+	c.ProduceAsync(ctx, &client.Record{Topic: topic}, again)
+	if err := c.Flush(ctx); err != nil || acknowledged.Load() != 4 {
+		t.Errorf("Flush: %v, after %d of 4 records", err, acknowledged.Load())
+	}
+}
+
+// TestFlushIgnoresLaterRecords: another goroutine produces without a pause.
+func TestFlushIgnoresLaterRecords(t *testing.T) {
+	c := open(t, client.WithKgo(kgo.MaxBufferedRecords(100)))
+	topic := newTopic(t, c, 1)
+	ctx, cancel := context.WithCancel(limited(t))
+	var producer sync.WaitGroup
+	defer producer.Wait()
+	defer cancel()
+	var acknowledged atomic.Int32
+	producer.Go(func() {
+		for ctx.Err() == nil {
+			c.ProduceAsync(ctx, &client.Record{Topic: topic}, func(*client.Record, error) { acknowledged.Add(1) })
+		}
+	})
+	for acknowledged.Load() < 500 {
+		if err := errors.Join(c.Flush(ctx), ctx.Err()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// firstLookupWait bounds how long the first record for a topic holds up its caller while the
-// topic's size limit is looked up. Within that time the record reaches the client of Client.Kgo
-// before the call returns, so a program may flush it there.
-const firstLookupWait = 250 * time.Millisecond
+// lookupWait bounds how long a record holds up its caller while the size limit of its topic is
+// looked up. Within that time the record reaches the client of Client.Kgo before the call returns,
+// so a program may flush it there.
+const lookupWait = 250 * time.Millisecond
 
 // sender hands records to franz-go and knows which of them have no outcome yet. franz-go's own
 // count leaves out the records that it rejects before buffering them, and those that wait in a
@@ -38,6 +38,10 @@ type sender struct {
 
 	// flusher is not nil while a caller waits for records; a signal makes it flush again.
 	flusher atomic.Pointer[flusher]
+
+	// calling is the generation of the record whose callback runs. A record that is accepted
+	// meanwhile joins it, because it may be the callback's retry, for which a flush has to wait.
+	calling atomic.Pointer[generation]
 
 	mu          sync.Mutex // never held during a call of franz-go, which calls back
 	closed      bool
@@ -156,7 +160,10 @@ func (s *sender) acceptLocked(o *outgoing) bool {
 		return false
 	}
 	o.sender, o.topic = s, s.topicLocked(o.sent.Topic)
-	o.generation = s.generations[len(s.generations)-1]
+	// The generation of a running callback is not retired: finish needs the lock for that.
+	if o.generation = s.calling.Load(); o.generation == nil {
+		o.generation = s.generations[len(s.generations)-1]
+	}
 	o.generation.records++
 	return true
 }
@@ -177,7 +184,7 @@ func (s *sender) enqueueAndUnlock(o *outgoing) {
 		return
 	}
 	t.draining = true
-	wait, cancel := t.checked.IsZero() && o.size <= defaultBatchBytes, o.ctx.Done()
+	wait, cancel := t.stale && o.size <= defaultBatchBytes, o.ctx.Done()
 	s.mu.Unlock()
 	drained := make(chan struct{})
 	go func() {
@@ -188,7 +195,7 @@ func (s *sender) enqueueAndUnlock(o *outgoing) {
 		select {
 		case <-drained:
 		case <-cancel:
-		case <-time.After(firstLookupWait):
+		case <-time.After(lookupWait):
 		}
 	}
 }

@@ -304,10 +304,14 @@ func (s *sender) largeClient() (*kgo.Client, error) {
 	return s.large, nil
 }
 
-// maxMessageBytes reads a topic's max.message.bytes.
+// maxMessageBytes reads a topic's max.message.bytes; 0 if the topic does not exist.
 func (c *Client) maxMessageBytes(ctx context.Context, topic string) (int64, error) {
 	configs, err := retry(ctx, func(ctx context.Context) ([]Config, error) {
-		return c.Admin().describeConfigs(ctx, TopicResource(topic), "max.message.bytes")
+		configs, err := c.Admin().describeConfigs(ctx, TopicResource(topic), "max.message.bytes")
+		if errors.Is(err, ErrUnknownTopic) { // final: a broker reads current metadata for this request
+			return nil, nil
+		}
+		return configs, err
 	})
 	for _, config := range configs {
 		if config.Key != "max.message.bytes" {

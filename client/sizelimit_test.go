@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
 )
@@ -156,5 +158,24 @@ func TestOwnBatchSizeWins(t *testing.T) {
 	c := open(t, client.WithKgo(kgo.ProducerBatchMaxBytes(1000)))
 	if err := produceAll(t, c, newTopic(t, c, 1), noise(2000))[0]; !errors.Is(err, client.ErrRecordTooLarge) {
 		t.Errorf("error is %v", err)
+	}
+}
+
+// lookupCounter counts DescribeConfigs requests.
+type lookupCounter struct{ n atomic.Int32 }
+
+func (l *lookupCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.DescribeConfigs.Int16() {
+		l.n.Add(1)
+	}
+}
+
+// TestUnknownTopicIsLookedUpOnce: retries would delay the error, or the topic's creation.
+func TestUnknownTopicIsLookedUpOnce(t *testing.T) {
+	var lookups lookupCounter
+	c := open(t, client.WithKgo(kgo.WithHooks(&lookups), kgo.UnknownTopicRetries(0)))
+	err := c.Produce(limited(t), &client.Record{Topic: topicName(t)})
+	if !errors.Is(err, client.ErrUnknownTopic) || lookups.n.Load() != 1 {
+		t.Errorf("after %d lookups: %v", lookups.n.Load(), err)
 	}
 }

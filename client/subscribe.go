@@ -39,6 +39,13 @@ func (c *Client) Subscribe(ctx context.Context, options ...SubscribeOption) (*Su
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
 	opts = append(append(append(opts, plan...), c.config.extra...), cfg.extra...)
+	if cfg.group != "" {
+		// The group's leader finds added partitions in the metadata. franz-go rejects this age if the
+		// program has set a higher minimum.
+		if sooner := append([]kgo.Opt{kgo.MetadataMaxAge(growthInterval)}, opts...); kgo.ValidateOpts(sooner...) == nil {
+			opts = sooner
+		}
+	}
 	if s.kgo, err = kgo.NewClient(opts...); err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
@@ -179,7 +186,6 @@ func (c *subscribeConfig) groupOptions(s *Subscription, within map[topicPartitio
 		kgo.ConsumerGroup(c.group),
 		kgo.ConsumeTopics(c.topics...),
 		kgo.ConsumeResetOffset(reset),
-		kgo.MetadataMaxAge(growthInterval), // the group's leader finds added partitions there
 		kgo.BlockRebalanceOnPoll(),
 		kgo.AutoCommitMarks(),
 		kgo.AutoCommitInterval(interval),
