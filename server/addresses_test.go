@@ -107,8 +107,13 @@ func onFakeMachine(c Config, names map[string]string) (*Config, *strings.Builder
 
 func TestAdvertisedAddresses(t *testing.T) {
 	names := map[string]string{"m1.svc": "10.0.0.1", "all.svc": "10.0.0.1 10.0.0.2", "m1": "10.0.0.1", "vm": "10.0.0.1",
-		"vm.example": "10.0.0.1", "localhost": "::1 127.0.0.1"}
+		"vm.example": "10.0.0.1", "localhost": "::1 127.0.0.1", "balancer": "10.96.0.1"}
 	everywhere := Config{RPCAddr: "0.0.0.0:1", KafkaAddr: "*:2"}
+	joining := func(c Config, join ...string) Config {
+		c.Join = join
+		return c
+	}
+	short := Config{RPCAddr: "m1:1", KafkaAddr: "m1:2"}
 	type row struct {
 		name, hostname, self string
 		config               Config
@@ -126,6 +131,11 @@ func TestAdvertisedAddresses(t *testing.T) {
 		{"not in the list, with a qualified name", "vm.example", "", everywhere, "vm.example:1 vm.example:2 "},
 		{"behind the name of all brokers", "vm", "all.svc:1", everywhere, "10.0.0.1:1 10.0.0.1:2 "},
 		{"a network for brokers", "vm", "", Config{RPCAddr: "10.0.0.1:1", KafkaAddr: ":2"}, "10.0.0.1:1 vm:2 "},
+		{"behind a load balancer", "vm", "balancer:1", joining(everywhere, "balancer:1"), "10.0.0.1:1 10.0.0.1:2 "},
+		{"alone in the list", "vm", "m1.svc:1", joining(everywhere, "m1.svc:1"), "m1.svc:1 m1.svc:2 "},
+		{"loopback among other machines", "vm", "localhost:1", joining(everywhere, "localhost:1", "10.0.0.2:1"), "10.0.0.1:1 10.0.0.1:2 "},
+		{"the short host name", "m1", "", joining(short, "10.0.0.2:1"), "10.0.0.1:1 10.0.0.1:2 "},
+		{"the short host name in the list", "m1", "m1:1", joining(short, "m1:1", "m2:1"), "m1:1 m1:2 m1:2"},
 		{"a pod", "m1", "", Config{RPCAddr: "m1.svc:1", KafkaAddr: ":2"}, "m1.svc:1 m1.svc:2 "},
 	}
 	for _, wildcard := range []string{"0.0.0.0:9", "[::]:9", ":9", "*:9", "0:9", "[0::0]:9", "[::ffff:0.0.0.0]:9"} {
@@ -151,6 +161,20 @@ func TestAdvertisedAddresses(t *testing.T) {
 		if warned := strings.Count(logged.String(), "advertise is ignored") == 2; warned != strings.HasSuffix(row.name, ":9") {
 			t.Errorf("%s: the log has %q", row.name, logged)
 		}
+	}
+}
+
+// TestJoiningOverLoopback: the other brokers of the cluster may be on other machines.
+func TestJoiningOverLoopback(t *testing.T) {
+	config, _ := onFakeMachine(Config{RPCAddr: ":1", Join: []string{"127.0.0.1:7"}, hostname: "vm"}, map[string]string{"vm": "10.0.0.1"})
+	s, err := listen(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := newAdvertiser(t.Context(), config, s)
+	a.outbound.Store(new("127.0.0.1"))
+	if rpc, _ := a.choose(t.Context(), ""); rpc != "vm:1" {
+		t.Errorf("it advertises %s", rpc)
 	}
 }
 

@@ -27,7 +27,7 @@ type advertiser struct {
 
 	hostname         string
 	hostnameResolves func() bool
-	outbound         atomic.Pointer[string] // the local IP address of the first connection to a broker
+	outbound         atomic.Pointer[string] // the local IP address of a connection to a broker
 }
 
 func newAdvertiser(ctx context.Context, c *Config, s *sockets) *advertiser {
@@ -57,11 +57,18 @@ func (a *advertiser) given(flag, advertise, listen string, l net.Listener) (addr
 		a.config.Logger.Warn(flag+" is ignored: nobody can connect to a wildcard address; give a name or an address of this machine", "address", advertise)
 	}
 	bound := l.Addr().String()
-	// A client may resolve localhost to the loopback address of the other IP version.
-	if host := hostOf(listen); isName(host) && host != "localhost" && !isWildcard(hostOf(bound)) {
+	if host := hostOf(listen); isName(host) && !a.isLocalName(host) && !isWildcard(hostOf(bound)) {
 		return withHost(bound, host), true
 	}
 	return bound, false
+}
+
+// isLocalName reports whether others cannot be expected to resolve a name as this machine does.
+// A client may resolve localhost to the loopback address of the other IP version. The short name of
+// a container or a pod is often in its own hosts file only, unless --join shows that others use it.
+func (a *advertiser) isLocalName(host string) bool {
+	listed := slices.ContainsFunc(a.config.Join, func(address string) bool { return strings.EqualFold(hostOf(address), host) })
+	return host == "localhost" || host == a.hostname && !strings.Contains(host, ".") && !listed
 }
 
 // defaults are the addresses of a broker that knows nothing of its network: a wildcard becomes
@@ -90,9 +97,9 @@ func (a *advertiser) choose(ctx context.Context, self string) (rpc, kafka string
 	rpc = a.rpc
 	switch outbound := a.outbound.Load(); {
 	case !isWildcard(hostOf(rpc)):
-	case self != "" && a.namesOneMachine(ctx, hostOf(self)):
+	case self != "" && a.alwaysLeadsHere(ctx, hostOf(self)):
 		rpc = self
-	case outbound != nil && !a.hostnameIsPublic():
+	case outbound != nil && !a.hostnameIsPublic() && !(isLoopback(*outbound) && a.hostnameResolves()):
 		rpc = replaceWildcard(rpc, *outbound)
 	default:
 		rpc = replaceWildcard(rpc, a.hostname)
@@ -120,11 +127,27 @@ func (a *advertiser) hostnameIsPublic() bool {
 	return strings.Contains(a.hostname, ".") && a.hostnameResolves()
 }
 
-// namesOneMachine reports whether a host always leads here. The name of a whole service, with
-// an address for each broker, does so by chance.
+// alwaysLeadsHere reports whether a host of the --join list, at which this broker has reached
+// itself, leads every broker here. These do so only by chance: the name of a whole service, with an
+// address for each broker; a load balancer, which stands alone in the list; and a loopback address
+// among those of other machines.
+func (a *advertiser) alwaysLeadsHere(ctx context.Context, host string) bool {
+	remote := func(address string) bool { return !isLoopback(hostOf(address)) }
+	if isWildcard(host) || isLoopback(host) && slices.ContainsFunc(a.config.Join, remote) {
+		return false
+	}
+	if len(a.config.Join) == 1 { // a connection to an address of this machine comes from that address
+		outbound := a.outbound.Load()
+		own := func(ip net.IPAddr) bool { return outbound != nil && ip.IP.String() == *outbound }
+		return slices.ContainsFunc(a.resolve(ctx, host), own) && a.namesOneMachine(ctx, host)
+	}
+	return a.namesOneMachine(ctx, host)
+}
+
+// namesOneMachine reports whether a host has at most one address of each IP version.
 func (a *advertiser) namesOneMachine(ctx context.Context, host string) bool {
 	if !isName(host) {
-		return !isWildcard(host)
+		return true
 	}
 	var v4, v6 int
 	for _, ip := range a.resolve(ctx, host) {
@@ -152,7 +175,9 @@ func (a *advertiser) dial(ctx context.Context, address string) (net.Conn, error)
 		return nil, err
 	}
 	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok {
-		a.outbound.CompareAndSwap(nil, new(local.IP.String()))
+		if known := a.outbound.Load(); known == nil || isLoopback(*known) && !local.IP.IsLoopback() {
+			a.outbound.CompareAndSwap(known, new(local.IP.String()))
+		}
 	}
 	return conn, nil
 }
