@@ -73,7 +73,7 @@ func buildBoth(dir string) error {
 }
 
 // command prepares a command without the user's MILLRACE_ settings. The go command gets -trimpath,
-// with which the build cache serves the release although it is unpacked to a new directory each time.
+// so the build cache serves the release although it is unpacked to a new directory each time.
 func command(dir string, line ...string) *exec.Cmd {
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Dir = dir
