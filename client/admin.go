@@ -148,7 +148,7 @@ func (a *Admin) Ensure(ctx context.Context, spec TopicSpec) (created bool, diffe
 		return false, nil, err
 	}
 	for key, want := range spec.Configs {
-		if have[key] != want && !surpassed(key, want, have[key]) {
+		if !sameSetting(want, have[key]) && !surpassed(key, want, have[key]) {
 			differences = append(differences, Difference{key, want, have[key]})
 		}
 	}
@@ -168,6 +168,27 @@ func (a *Admin) replicasToBe(ctx context.Context, topic Topic) int {
 		most = max(most, len(p.Replicas)-len(moves[topic.Name][p.ID].RemovingReplicas))
 	}
 	return most
+}
+
+// sameSetting reports whether a value is another spelling of the one that a broker describes.
+// Brokers describe the parsed value: 0.10 as 0.1, True as true, "a, b" as "a,b".
+func sameSetting(want, have string) bool {
+	var items []string
+	for item := range strings.SplitSeq(want, ",") {
+		if item = strings.TrimSpace(item); item != "" && !slices.Contains(items, item) {
+			items = append(items, item)
+		}
+	}
+	plain := strings.Join(items, ",")
+	if want == have || plain == have || (have == "true" || have == "false") && strings.EqualFold(plain, have) {
+		return true
+	}
+	if n, err := strconv.ParseInt(plain, 10, 64); err == nil && !strings.Contains(have, ".") {
+		return strconv.FormatInt(n, 10) == have
+	}
+	x, wantErr := strconv.ParseFloat(plain, 64)
+	y, haveErr := strconv.ParseFloat(have, 64)
+	return wantErr == nil && haveErr == nil && x == y
 }
 
 // surpassed reports a min.insync.replicas that was asked for and is below the one in

@@ -58,7 +58,8 @@ func TestTopicsFromBirthToDeath(t *testing.T) {
 func TestEnsure(t *testing.T) {
 	admin := open(t).Admin()
 	ctx := limited(t)
-	spec := client.TopicSpec{Name: topicName(t), Partitions: 2, Replicas: 1, Configs: map[string]string{"retention.ms": "1000"}}
+	spec := client.TopicSpec{Name: topicName(t), Partitions: 2, Replicas: 1, Configs: map[string]string{"retention.ms": "1000",
+		"min.cleanable.dirty.ratio": "0.10", "cleanup.policy": "compact, delete", "preallocate": "True", "segment.ms": "0600000"}}
 	created, differences, err := admin.Ensure(ctx, spec)
 	if err != nil || !created || differences != nil {
 		t.Fatalf("first: %v %v %v", created, differences, err)

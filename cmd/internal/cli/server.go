@@ -47,7 +47,12 @@ and SIGINT stop it gracefully; a second one stops it at once.`,
   millrace server --node-id 2 --join 10.0.0.1:33145,10.0.0.2:33145,10.0.0.3:33145 \
     --rpc-addr 10.0.0.2:33145 --kafka-addr 10.0.0.2:9092`,
 		Args: exactly(0, "no argument"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkFlagsAgainstKeys(cmd.Flags(), o.settings.values); err != nil {
+				return err
+			}
+			return o.run(cmd.Context())
+		},
 	}
 	flags := c.Flags()
 	flags.StringVar(&o.config.DataDir, "data-dir", "./millrace-data", "the folder of all data")
