@@ -121,7 +121,7 @@ func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
 	} else {
 		err = s.kgo.CommitMarkedOffsets(ctx)
 	}
-	err = convert(err, "", -1)
+	err = convertCommit(err, "", -1)
 	s.noteCommit(err)
 	return err
 }
@@ -158,9 +158,17 @@ func commitError(asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitRespo
 		}
 		for _, p := range topic.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return convert(err, topic.Topic, p.Partition)
+				return convertCommit(err, topic.Topic, p.Partition)
 			}
 		}
 	}
 	return nil
+}
+
+// convertCommit is convert for a commit. A member whose group was deleted has lost its partitions.
+func convertCommit(err error, topic string, partition int32) error {
+	if err = convert(err, topic, partition); errors.Is(err, ErrUnknownGroup) {
+		return fmt.Errorf("%w: %w", ErrLostPartitions, err)
+	}
+	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // pollRecords bounds how many records the loop holds. They stay valid over a
@@ -350,7 +351,8 @@ func (s *Subscription) Close() error {
 		// callback below: where nobody answers, both end with the time of Close.
 		defer context.AfterFunc(ctx, s.end)()
 		close(s.closing)
-		if s.config.group != "" && s.config.commitEvery > 0 {
+		joining := s.abandonFirstJoin(ctx)
+		if s.config.group != "" && s.config.commitEvery > 0 && !joining {
 			s.commit(ctx)
 		}
 		uncommitted := len(s.kgo.MarkedOffsets()) > 0
@@ -366,7 +368,7 @@ func (s *Subscription) Close() error {
 		s.closeErr = s.commitErr
 		// Leaving the group tries the automatic commit once more.
 		s.leftUncommitted = s.config.commitEvery == 0 && uncommitted || s.config.commitEvery > 0 && s.commitErr != nil
-		if s.closeErr == nil && leaveErr != nil && !errors.Is(leaveErr, kerr.UnknownMemberID) {
+		if s.closeErr == nil && !joining && leaveErr != nil && !errors.Is(leaveErr, kerr.UnknownMemberID) {
 			s.closeErr = fmt.Errorf("leave group: %w", convert(leaveErr, "", -1))
 		}
 		s.mu.Unlock()
@@ -376,6 +378,23 @@ func (s *Subscription) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.closeErr
+}
+
+// abandonFirstJoin takes a member out of its group if its first JoinGroup is still in flight, and
+// reports whether it was. franz-go would wait for that response, which a dead member of the group
+// can delay for a whole session timeout.
+func (s *Subscription) abandonFirstJoin(ctx context.Context) bool {
+	member, generation := s.kgo.GroupMetadata()
+	if member == "" || generation > 0 || len(s.Assigned()) > 0 {
+		return false
+	}
+	s.end() // or franz-go would join again when it hears that it has left
+	// If this fails, the member's session times out.
+	leave := kmsg.NewPtrLeaveGroupRequest()
+	leave.Group, leave.MemberID = s.config.group, member
+	leave.Members = []kmsg.LeaveGroupRequestMember{{MemberID: member}}
+	_, _ = leave.RequestWith(ctx, s.client.kgo)
+	return true
 }
 
 // assigned is called at the end of a rebalance with what it added.
