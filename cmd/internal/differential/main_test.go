@@ -189,7 +189,8 @@ func prepareBrokers() error {
 	return nil
 }
 
-// awaitCoordinators returns when every partition of __consumer_offsets is loaded.
+// awaitCoordinators returns when every partition of __consumer_offsets is loaded, and the broker
+// has a block of producer ids, which Kafka fetches only after it has rejected the first request.
 func awaitCoordinators(c *conn) error {
 	for _, group := range []string{"a", "b", "c"} { // their hashes are consecutive
 		err := poll("a group coordinator at "+c.address, func() (bool, error) {
@@ -203,7 +204,10 @@ func awaitCoordinators(c *conn) error {
 			return err
 		}
 	}
-	return nil
+	return poll("a producer id at "+c.address, func() (bool, error) {
+		resp, err := c.call(kmsg.NewPtrInitProducerIDRequest())
+		return err == nil && resp.(*kmsg.InitProducerIDResponse).ErrorCode == 0, err
+	})
 }
 
 // checkCoverage finds the rows that no test needed and the versions that none sent.
