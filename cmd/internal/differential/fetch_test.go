@@ -133,5 +133,5 @@ func TestOffsetsInEveryVersion(t *testing.T) {
 	}
 	s.do(deleteRecordsRequest(topic, 0, -1))
 	s.do(listOffsetsRequest(topic, 0, -3), newestDeleted)
-	s.do(deleteRecordsRequest("__consumer_offsets", 0, 0), "an internal topic")
+	s.do(deleteRecordsRequest("__consumer_offsets", 0, 0))
 }

@@ -171,7 +171,7 @@ func TestSequenceGapAfterRejection(t *testing.T) {
 	s := newScene(t)
 	topic, producer := s.createTopic("t", 1, "max.message.bytes=500"), s.newProducer()
 	s.do(s.produceRequest(topic, 0, newBatch(1).from(producer, 0, 0).encode()))
-	s.do(s.produceRequest(topic, 0, newBatch(20).from(producer, 0, 1).encode()))
+	s.do(at(9, s.produceRequest(topic, 0, newBatch(20).from(producer, 0, 1).encode())))
 	s.do(at(9, s.produceRequest(topic, 0, newBatch(1).from(producer, 0, 21).encode())), "a sequence gap follows a rejected batch")
 }
 
