@@ -170,3 +170,13 @@ func TestGroupLargerThanTheRequestMemory(t *testing.T) {
 	g := joinWireGroup(t, n.addr, members, make([]byte, 30_000))
 	succeeded(t, g.assign(t, make([]byte, maxOrdinaryFrame/members+1)))
 }
+
+// A JoinGroup request that has returned its memory keeps nothing whose size the client chose.
+func TestWaitingJoinKeepsNothingLarge(t *testing.T) {
+	join := &kmsg.JoinGroupRequest{Reason: new("why"), Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}
+	join.UnknownTags.Set(9, []byte("tag"))
+	(&request{body: join, memory: &claim{}}).free()
+	if join.Reason != nil || join.Protocols != nil || join.UnknownTags.Len() > 0 {
+		t.Errorf("the request still has %+v", join)
+	}
+}

@@ -124,7 +124,7 @@ func (g groupService) handle(ctx context.Context, r *request) (kmsg.Response, er
 // the rest, whose requests could then not be read.
 func (r *request) free() {
 	if join, ok := r.body.(*kmsg.JoinGroupRequest); ok && r.memory != nil {
-		join.Protocols, join.UnknownTags = nil, kmsg.Tags{}
+		join.Protocols, join.Reason, join.UnknownTags = nil, nil, kmsg.Tags{}
 		r.memory.shrink(0)
 	}
 }

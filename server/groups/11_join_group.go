@@ -110,12 +110,14 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 // the connection's buffer.
 func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (joinRequest, int16) {
 	j := joinRequest{
-		memberID: r.MemberID, instance: r.InstanceID, protocolType: r.ProtocolType, reason: r.Reason,
+		memberID: r.MemberID, instance: r.InstanceID, protocolType: r.ProtocolType,
 		client:  ClientInfo{ID: strings.Clone(client.ID[:min(len(client.ID), maxName)]), Host: client.Host[:min(len(client.Host), maxName)]},
 		session: time.Duration(r.SessionTimeoutMillis) * time.Millisecond,
 		needID:  r.Version >= 4 && r.InstanceID == nil,
 		canSkip: r.Version >= 9,
 	}
+	reason := text(r.Reason)
+	j.reason = new(strings.Clone(reason[:min(len(reason), maxReason)]))
 	j.rebalance = time.Duration(r.RebalanceTimeoutMillis) * time.Millisecond
 	if r.Version == 0 || r.RebalanceTimeoutMillis < 0 {
 		j.rebalance = j.session

@@ -18,6 +18,7 @@ const (
 	maxClientID   = 255           // bytes of a client id that become part of a member id
 	maxTopicName  = 249           // Kafka's own limit
 	maxReason     = 255           // bytes of a reason that are logged
+	maxSubscribed = 1 << 20       // topics of a subscription that the coordinator reads
 )
 
 // Config is what a Coordinator is made with. It is copied and not changed later.

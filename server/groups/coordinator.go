@@ -44,7 +44,7 @@ type ClientInfo struct {
 	Renew func()
 	// Copied, when set, is called before a JoinGroup request waits for other members. The
 	// coordinator has then copied the request's protocols and counts them in Config.MaxMemberBytes,
-	// so the caller may free them.
+	// so the caller may free them, and the reason too.
 	Copied func()
 }
 

@@ -166,6 +166,9 @@ func subscription(b []byte) (topics []string, ok bool) {
 		return nil, false
 	}
 	count, rest := int(int32(binary.BigEndian.Uint32(b[2:]))), b[6:]
+	if count > maxSubscribed { // an empty name takes 2 bytes there, and 16 here
+		return nil, false
+	}
 	for range count {
 		if len(rest) < 2 {
 			return nil, false

@@ -176,6 +176,9 @@ func TestSubscription(t *testing.T) {
 		{[]byte{0, 1, 0, 0, 0, 1, 0xff, 0xff}, nil, false},
 		{[]byte{0, 1, 0x7f, 0xff, 0xff, 0xff, 0, 0}, nil, false},
 	}
+	if _, ok := subscription(subscribe(make([]string, maxSubscribed+1)...)); ok {
+		t.Error("a subscription with more than maxSubscribed topics was read")
+	}
 	for _, tt := range tests {
 		got, ok := subscription(tt.bytes)
 		if ok != tt.ok || ok && !cmp.Equal(got, tt.want) {
