@@ -125,6 +125,9 @@ func (n *node) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) 
 			return nil, fail(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)
 		}
 		spec.configs[c.Name] = trimValue(*c.Value) // of two the last one counts, as in Kafka
+		if key, ok := findKey(topicKeys, c.Name); ok && key.check(spec.configs[c.Name]) == nil {
+			spec.configs[c.Name] = key.stored(spec.configs[c.Name])
+		}
 	}
 	if len(want.ReplicaAssignment) == 0 {
 		return spec, nil

@@ -274,7 +274,7 @@ func (a alteration) edit(configs map[string]string, keys []configKey, inForce fu
 		if err != nil {
 			return fail(kerr.InvalidConfig, err.Error())
 		}
-		configs[e.Name] = value
+		configs[e.Name] = key.stored(value)
 	}
 	return nil
 }

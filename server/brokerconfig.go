@@ -60,7 +60,7 @@ var effectiveBrokerKeys = []configKey{
 	{name: "log.retention.check.interval.ms", kind: typeLong, value: "300000", low: 1, doc: "How often the broker looks for expired segments, in milliseconds."},
 	{name: "log.retention.hours", kind: typeInt, value: "168", low: anyNumber, least: capAt(-1), doc: "Default of the topic key retention.ms, in hours."},
 	{name: "log.retention.minutes", kind: typeInt, value: "", low: anyNumber, least: capAt(-1), doc: "Default of the topic key retention.ms, in minutes."},
-	{name: "log.retention.ms", kind: typeLong, value: "", low: anyNumber, least: capAt(-1), doc: "Default of the topic key retention.ms."},
+	{name: "log.retention.ms", kind: typeLong, value: "", low: anyNumber, least: capAt(-1), doc: "Default of the topic key retention.ms. Altered to less than -1, it reads back as -1, the only value that version 0.1.0 takes for no limit."},
 	{name: "log.roll.hours", kind: typeInt, value: "168", low: 1, doc: "Default of the topic key segment.ms, in hours."},
 	{name: "log.roll.jitter.hours", kind: typeInt, value: "0", doc: "Default of the topic key segment.jitter.ms, in hours."},
 	{name: "log.roll.jitter.ms", kind: typeLong, doc: "Default of the topic key segment.jitter.ms."},

@@ -17,6 +17,18 @@ func trimValue(value string) string {
 	return strings.TrimFunc(value, func(r rune) bool { return r <= ' ' || unicode.IsSpace(r) })
 }
 
+// stored is a checked value as it goes into the cluster's metadata. A broker of version 0.1.0 takes
+// the default for a value that it cannot read, and the default of these keys deletes records.
+func (k *configKey) stored(value string) string {
+	switch {
+	case k.name == "log.retention.ms" && k.uncapped(value) < -1:
+		return "-1"
+	case strings.HasSuffix(k.name, "cleanup.policy") && strings.ContainsFunc(value, unicode.IsControl):
+		return k.canonical(value)
+	}
+	return value
+}
+
 // canonical spells a value as Kafka describes it. It returns one that does not parse as it is.
 func (k *configKey) canonical(value string) string {
 	switch k.kind {

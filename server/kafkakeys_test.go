@@ -99,7 +99,7 @@ func TestValuesReadBackAsInKafka(t *testing.T) {
 		{"1", "log.cleaner.threads=2", "2"},
 		{"1", "log.cleaner.io.max.bytes.per.second=52428800", "5.24288E7"},
 		{"1", "log.cleaner.io.max.bytes.per.second=1e999", "Infinity"},
-		{"1", "log.retention.ms=-5", "-5"},
+		{"1", "log.retention.ms=-5", "-1"},
 		{"", "log.preallocate=True", "True"},
 	} {
 		w.mustEdit(t, row[0], row[1])
@@ -120,6 +120,25 @@ func TestValuesReadBackAsInKafka(t *testing.T) {
 	for _, c := range created.Topics[0].Configs {
 		if c.Name == "preallocate" && *c.Value != "True" {
 			t.Errorf("the response to CreateTopics has the inherited True as %s", *c.Value)
+		}
+	}
+}
+
+// A broker of version 0.1.0 would take the other spellings for the defaults, and delete records.
+func TestRetentionIsStoredAsOlderBrokersReadIt(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	const policy = "compact\x00,"
+	n.call(t, createRequest("created", 1, 1, "cleanup.policy", policy))
+	n.topic(t, "altered", 1, nil)
+	n.altered(t, editRequest("altered", "cleanup.policy="+policy))
+	n.altered(t, editRequest("", "log.retention.ms=-2", "log.cleanup.policy="+policy))
+	view := n.node.cluster.View()
+	if got := view.BrokerConfigs(metadata.EveryBroker); got["log.retention.ms"] != "-1" || got["log.cleanup.policy"] != "compact" {
+		t.Errorf("the brokers have %q", got)
+	}
+	for _, name := range []string{"created", "altered"} {
+		if topic, ok := view.TopicNamed(name); !ok || topic.Configs["cleanup.policy"] != "compact" {
+			t.Errorf("topic %s is %+v", name, topic)
 		}
 	}
 }

@@ -108,7 +108,8 @@ func TestEveryBrokerKey(t *testing.T) {
 			values = values[max(len(values)-3, 0):][:1]
 		}
 		values = slices.DeleteFunc(values, func(value string) bool {
-			return !s.validate(editConfigs(brokerResource, broker, key.Name+"="+value)) || spaced(value)
+			respelled := spaced(value) || key.Name == "log.retention.ms" && strings.HasPrefix(value, "-") // stored as -1
+			return !s.validate(editConfigs(brokerResource, broker, key.Name+"="+value)) || respelled
 		})
 		if len(values) == 0 || disruptive(key.Name) {
 			continue
