@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -25,37 +26,42 @@ func (b block) runs() bool { return b.language == "console" || b.isProgram() }
 // page's own, and compares their output with what the page shows.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	eachPage(t, func(t *testing.T, p *page) {
-		if !slices.ContainsFunc(p.blocks, block.runs) {
-			return
+	// Pages mostly wait for their brokers, so all run at once, not as many as -parallel allows.
+	var running sync.WaitGroup
+	for _, p := range readPages(t) {
+		if slices.ContainsFunc(p.blocks, block.runs) {
+			running.Go(func() { t.Run(p.path, p.runExamples) })
 		}
-		t.Parallel()
-		brokers := 1
-		if strings.Contains(p.source, threeBrokers) {
-			brokers = 3
-		}
-		term := newTerminal(t, brokers)
-		check(t, term.newCluster(t, nil).Start(t.Context()))
-		for i, b := range p.blocks {
-			var steps []step
-			switch {
-			case b.language == "console":
-				steps = b.steps()
-			case b.isProgram():
-				steps = []step{{command: term.build(t, p, b), line: b.line}}
-				if i+1 < len(p.blocks) && p.blocks[i+1].language == "text" && p.blocks[i+1].section == b.section {
-					steps[0].output = strings.Split(p.blocks[i+1].text, "\n")
-				}
-			}
-			for _, s := range steps {
-				where := fmt.Sprintf("%s:%d", p.path, s.line)
-				shown := strings.Join(s.output, "\n")
-				if got := term.run(t, where, s.command); !matches(shown, got) {
-					t.Errorf("%s: %s\nthe page shows:\n%s\nthe command printed:\n%s", where, s.command, shown, got)
-				}
+	}
+	running.Wait()
+}
+
+func (p *page) runExamples(t *testing.T) {
+	brokers := 1
+	if strings.Contains(p.source, threeBrokers) {
+		brokers = 3
+	}
+	term := newTerminal(t, brokers)
+	check(t, term.newCluster(t, nil).Start(t.Context()))
+	for i, b := range p.blocks {
+		var steps []step
+		switch {
+		case b.language == "console":
+			steps = b.steps()
+		case b.isProgram():
+			steps = []step{{command: term.build(t, p, b), line: b.line}}
+			if i+1 < len(p.blocks) && p.blocks[i+1].language == "text" && p.blocks[i+1].section == b.section {
+				steps[0].output = strings.Split(p.blocks[i+1].text, "\n")
 			}
 		}
-	})
+		for _, s := range steps {
+			where := fmt.Sprintf("%s:%d", p.path, s.line)
+			shown := strings.Join(s.output, "\n")
+			if got := term.run(t, where, s.command); !matches(shown, got) {
+				t.Errorf("%s: %s\nthe page shows:\n%s\nthe command printed:\n%s", where, s.command, shown, got)
+			}
+		}
+	}
 }
 
 // build compiles a Go program of a page within this module and returns the executable's path.
