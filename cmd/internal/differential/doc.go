@@ -4,7 +4,7 @@
 //
 //	make differential
 //	make differential GOTESTFLAGS='-run TestRandomLogs -seeds 200'
-//	make differential GOTESTFLAGS='-run TestRandomLogs -seed 17 -trace'
+//	make differential GOTESTFLAGS='-run TestRandomLogs -seed 17 -responses'
 //
 // The run needs Java 17 or later, and Maven once: Kafka's jars are kept in the user's cache
 // directory, or in $KAFKA_LIBS. One Kafka broker runs as a child process, one Millrace broker in

@@ -26,7 +26,7 @@ var (
 	serveFlag       = flag.Bool("serve", false, "only start Kafka, print its address and wait for Ctrl-C")
 	seedsFlag       = flag.Int("seeds", 0, "run at least this many seeds of each random test")
 	seedFlag        = flag.Uint64("seed", 0, "run only this seed of each random test")
-	traceFlag       = flag.Bool("trace", false, "print every request and both responses")
+	responsesFlag   = flag.Bool("responses", false, "print every request and both responses")
 	differencesFlag = flag.String("differences", "", "a further file with a table of accepted differences")
 )
 

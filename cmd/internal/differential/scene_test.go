@@ -154,7 +154,7 @@ func (e *exchange) receive() {
 	if e.millrace, err = e.client.millrace.read(e.req); err != nil && !errors.Is(err, errClosed) {
 		t.Fatalf("Millrace: %v\n%s", err, e)
 	}
-	if *traceFlag {
+	if *responsesFlag {
 		t.Logf("\n%s", e)
 	}
 }
@@ -204,7 +204,7 @@ func (e *exchange) judge(differences []Difference) {
 		}
 	}
 	if len(report) > 0 {
-		s.t.Errorf("%s\n%s\nreplay: make differential GOTESTFLAGS='%s -trace'", strings.Join(report, "\n"), e, s.replayFlags())
+		s.t.Errorf("%s\n%s\nreplay: make differential GOTESTFLAGS='%s -responses'", strings.Join(report, "\n"), e, s.replayFlags())
 	}
 }
 
