@@ -140,7 +140,7 @@ func (c *configFile) layer(f *pflag.Flag) ([]setting, error) {
 		return nil, nil // a section whose entries are all commented out
 	case value.Kind == yaml.SequenceNode && !repeatable && len(value.Content) > 1:
 		return nil, usagef("%s: %s takes one value, not a list", c.at(entry.key), f.Name)
-	case value.Kind == yaml.SequenceNode && (repeatable || len(value.Content) == 1):
+	case value.Kind == yaml.SequenceNode:
 		items = value.Content
 	}
 	var all []setting
@@ -157,7 +157,7 @@ func (c *configFile) layer(f *pflag.Flag) ([]setting, error) {
 		if err != nil {
 			return nil, err
 		}
-		if isInteger(f) {
+		if isInteger(f) || f.Name == "offset" || f.Name == "to" { // a position may be a number
 			text = wholeNumber(resolved(item))
 		}
 		all = append(all, setting{source: c.at(item), text: spellBool(f, text)})
@@ -206,7 +206,7 @@ func (c *configFile) members(f *pflag.Flag, mapping *yaml.Node, depth int) ([]se
 			if err != nil {
 				return nil, err
 			}
-			if f.Name != "header" && strings.ContainsAny(text, "_xoeE") {
+			if f.Name != "header" && !strings.HasSuffix(key.Value, "version") { // 3.0 is not 3
 				text = wholeNumber(resolved(item))
 			}
 			texts = append(texts, text)
