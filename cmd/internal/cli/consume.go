@@ -147,7 +147,7 @@ func (o *consumeOptions) subscription() ([]client.SubscribeOption, error) {
 		}
 		if o.group != "" && (r.until != nil || r.from != client.Start() && r.from != client.End()) {
 			return nil, usagef("with -g, -o is start or end, for partitions without a committed position").
-				withHint("move the group with: millrace group seek " + o.group + " --to ...")
+				withHint("move the group with: millrace group seek " + shellWord(o.group) + " --to ...")
 		}
 		opts = append(opts, client.From(r.from))
 		if r.until != nil {

@@ -108,7 +108,7 @@ func (w *silenceWatch) check(ctx context.Context) {
 		w.group.end(o.app, fmt.Sprintf("group %q has assigned partitions to this consumer", o.group))
 	case w.group.lasts(groupChecks):
 		if reason := w.whyUnassigned(ctx); ctx.Err() == nil {
-			w.group.report(o.app, fmt.Sprintf("waiting for group %q: %s; see: millrace group describe %s", o.group, reason, o.group))
+			w.group.report(o.app, fmt.Sprintf("waiting for group %q: %s; see: millrace group describe %s", o.group, reason, shellWord(o.group)))
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (o *debugResetOptions) run() error {
 	}
 	if r.Alone && !o.accept {
 		return usagef("this is the only copy of the cluster's data").
-			withHint("try first: millrace debug repair " + o.dir + "; to begin empty, add --accept-data-loss")
+			withHint("try first: millrace debug repair " + shellWord(o.dir) + "; to begin empty, add --accept-data-loss")
 	}
 	if err := o.app.confirm(o.yes, "Reset it?"); err != nil {
 		return err

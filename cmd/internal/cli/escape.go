@@ -56,6 +56,17 @@ func isControl(r rune) bool {
 	return unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.Is(unicode.Bidi_Control, r)
 }
 
+// shellWord is a name as it has to be typed in a command that a hint suggests.
+func shellWord(name string) string {
+	special := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-/:@,+", r)
+	}
+	if name != "" && !strings.ContainsFunc(name, special) {
+		return name
+	}
+	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+}
+
 // escapeLines is escape for a whole page, whose line breaks are the command's own.
 func escapeLines(page []byte) []byte { return []byte(escapeExcept(string(page), "\n")) }
 

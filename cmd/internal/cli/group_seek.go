@@ -175,7 +175,7 @@ func (o *groupSeekOptions) checkIdle(ctx context.Context, c *client.Client) (kno
 	case len(g.Members) > 0:
 		return true, advise(
 			fmt.Errorf("group %q cannot be moved: %w (%d)", o.group, client.ErrGroupInUse, len(g.Members)),
-			"stop its members first; see: millrace group describe "+o.group,
+			"stop its members first; see: millrace group describe "+shellWord(o.group),
 		).named("NON_EMPTY_GROUP")
 	}
 	return true, nil

@@ -19,6 +19,7 @@ func TestHints(t *testing.T) {
 		not  string
 	}{
 		{[]string{"consume", "hints", "-p", "7"}, 1, []string{`error: topic "hints" has no partition 7`, "hint: it has 2 partitions"}, "did you mean"},
+		{[]string{"consume", "hints", "-g", "Bo's app", "-o", "5"}, 2, []string{`group seek 'Bo'\''s app' --to`}, ""},
 		{[]string{"consume", "hints", "-p", "-1"}, 2, []string{"error: -p -1 is no partition"}, ""},
 		{[]string{"topic", "delete", "__consumer_offsets", "-y"}, 1, []string{"the cluster's own", "hint: clients can read it"}, "letters"},
 		{[]string{"produce", "__consumer_offsets"}, 1, []string{"the cluster's own", "hint: clients can read it"}, "letters"},
