@@ -139,10 +139,13 @@ func (l *layoutReader) oneLine() bool {
 	return strings.HasSuffix(l.ending, "\n") && strings.Count(l.parts.literals(), "\n") == 1
 }
 
+// oneField reports whether the layout is a single field of text and its ending.
+func (l *layoutReader) oneField() bool { return len(l.parts) <= 2 && l.parts[0].isText() }
+
 // parseChunk deals with blank lines, line endings and byte order marks around parse.
 func (l *layoutReader) parseChunk(c chunk, parse func([]byte) (*inputRecord, error)) (*inputRecord, error) {
 	// In a layout of one field a blank line is an empty field; in the others it is no record.
-	if severalParts := len(l.parts) > 2 || !l.parts[0].isText(); l.oneLine() && severalParts {
+	if l.oneLine() && !l.oneField() {
 		c.text = bytes.TrimPrefix(c.text, []byte(byteOrderMark)) // of a file that was appended
 		for blank, rest, ok := bytes.Cut(c.text, []byte("\n")); ok && isLineBreak(blank); blank, rest, ok = bytes.Cut(rest, []byte("\n")) {
 			c.text = rest
@@ -154,13 +157,23 @@ func (l *layoutReader) parseChunk(c chunk, parse func([]byte) (*inputRecord, err
 			return nil, nil // the line break that ends the file
 		}
 		var whole bool
-		if c.text, whole = l.cutLastEnding(c.text); !whole && len(c.text) > 0 {
+		c.text, whole = l.cutLastEnding(c.text)
+		switch {
+		case l.oneLine() && bytes.Contains(c.text, []byte("\n")):
+			if isLineBreak(c.text) {
+				return nil, nil
+			}
+			return nil, l.mismatch(c, fmt.Errorf(`it ends in "\n", not in %q`, l.ending))
+		case !whole && len(c.text) > 0:
 			return nil, l.mismatch(c, fmt.Errorf("the input ends before its %q", l.ending))
-		} else if !whole {
+		case !whole:
 			return nil, nil
 		}
 	}
 	r, err := parse(c.text)
+	if err == nil {
+		err = l.checkKey(r)
+	}
 	switch {
 	case err != nil && len(bytes.TrimSpace(c.text)) == 0 && strings.HasSuffix(l.ending, "\n"):
 		return nil, nil
@@ -227,10 +240,12 @@ func (l *layoutReader) withCRLF() string {
 // all the same, because they may be meant.
 func (l *layoutReader) noteLineEnding(c chunk) {
 	switch {
+	case c.place.number > 1 && !strings.Contains(l.ending, "\n") && bytes.HasPrefix(bytes.TrimPrefix(c.text, []byte("\r")), []byte("\n")):
+		l.in.notef(`%v begins with a line break, which is stored; if records are on lines of their own, end the layout with \n`, c.place)
 	case !l.oneLine():
 	case !c.terminated && bytes.Contains(bytes.TrimSuffix(c.text, []byte("\r")), []byte("\r")):
 		l.in.notef(`%v holds \r and ends without \n, so it is one record; if \r ends its lines, end the layout with \r`, c.place)
-	case l.leavesCarriageReturn(c.text):
+	case l.leavesCarriageReturn(c.text) && l.parts[len(l.parts)-2].modifier != "base64": // its decoder skips \r
 		l.in.notef(`%v ends in \r\n (CRLF, as on Windows) and the carriage return is stored; to take it off, use -f '%s'`, c.place, l.withCRLF())
 	case bytes.Contains(c.text, []byte("\n")):
 		l.in.notef(`%v ends in \n without the rest of %q, so the line break and what follows are part of its record`, c.place, l.ending)
@@ -243,7 +258,7 @@ func (l *layoutReader) next() (*inputRecord, error) {
 	if err != nil {
 		return nil, describeField(err)
 	}
-	r := &inputRecord{hasPartition: l.parts.has("p"), consumed: l.parts.has("o")}
+	r := &inputRecord{consumed: l.parts.has("o")}
 	r.Topic, r.Key, r.Value, r.Headers = read.Topic, read.Key, read.Value, read.Headers
 	// A field of the layout that is empty is not null: a null value would delete its key.
 	if l.parts.has("k") {
@@ -257,10 +272,10 @@ func (l *layoutReader) next() (*inputRecord, error) {
 			r.Headers[i].Value = orEmpty(r.Headers[i].Value)
 		}
 	}
-	if read.Offset < 0 || read.Offset > math.MaxInt32 {
+	if read.Offset < anyPartition || read.Offset > math.MaxInt32 {
 		return nil, fmt.Errorf("%d is no partition", read.Offset)
 	}
-	r.Partition = int32(read.Offset)
+	r.Partition, r.hasPartition = int32(read.Offset), l.parts.has("p") && read.Offset != anyPartition
 	if l.parts.has("d") {
 		r.Timestamp = read.Timestamp
 		return r, checkTimestamp(r.Timestamp)

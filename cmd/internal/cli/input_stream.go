@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -28,7 +29,7 @@ func (l *layoutReader) stream(limit int) recordSource {
 	l.fields.SetReader(buffered)
 	// Without a literal or JSON, as in %v, the input may be any file, and all its bytes are data.
 	isText := l.text && (l.parts.literals() != "" || l.parts[0].modifier == "json")
-	at := place{unit: "input record"}
+	at, gaps := place{unit: "input record"}, l.gaps()
 	return func() (*inputRecord, error) {
 		at.number++
 		budget.left = limit
@@ -37,10 +38,8 @@ func (l *layoutReader) stream(limit int) recordSource {
 				return nil, err
 			}
 		}
-		if l.text && l.oneLine() || l.parts[0].modifier == "json" {
-			for skipPrefix(buffered, "\n") || skipPrefix(buffered, "\r\n") {
-				budget.left = limit
-			}
+		for slices.ContainsFunc(gaps, func(gap string) bool { return skipPrefix(buffered, gap) }) {
+			budget.left = limit
 		}
 		if _, err := buffered.Peek(1); errors.Is(err, budget.atEnd) {
 			return nil, io.EOF
@@ -55,14 +54,32 @@ func (l *layoutReader) stream(limit int) recordSource {
 			err = l.checkKey(r)
 		}
 		if err != nil {
-			return nil, badInput(at, err, "the input must follow the layout "+l.layout)
+			c := chunk{place: at}
+			if strings.Contains(err.Error(), `read "\r" when`) { // franz-go met it in place of a literal
+				c.text = []byte("\r")
+			}
+			return nil, l.mismatch(c, err)
 		}
 		r.place = at
 		if l.text && l.ending == "\n" && bytes.HasSuffix(r.Value, []byte("\r")) {
 			l.in.notef(`the value of %v ends in a carriage return, which is stored; for lines that end in CRLF, write \r\n for \n in the layout`, at)
 		}
+		if last := len(l.parts) - 1; isText && l.parts.delimited(last) && bytes.Contains(bytes.TrimSpace(r.Value), []byte("\n")) {
+			l.in.notef(`the layout has no ending, so all lines of the input are one record; for one record a line, use -f '%s\n'`, l.layout)
+		}
 		return r, nil
 	}
+}
+
+// gaps are what may stand between two records of a stream without being part of one.
+func (l *layoutReader) gaps() []string {
+	switch {
+	case l.parts[0].modifier == "json":
+		return []string{"\n", "\r", " ", "\t"}
+	case l.text && l.oneLine() && !l.oneField():
+		return []string{"\n", "\r\n"}
+	}
+	return nil
 }
 
 // isDecimal reports whether the part is a number in digits, which the end of the input may end.
@@ -73,7 +90,7 @@ func isDecimal(p layoutPart) bool {
 // checkKey rejects a key that ran into the next line in search of its separator.
 func (l *layoutReader) checkKey(r *inputRecord) error {
 	for i, p := range l.parts {
-		if p.source == "%k" && l.parts.delimited(i) && l.oneLine() && bytes.Contains(r.Key, []byte("\n")) {
+		if p.source == "%k" && l.parts.delimited(i) && l.oneLine() && i+2 < len(l.parts) && bytes.Contains(r.Key, []byte("\n")) {
 			return fmt.Errorf("%q is missing in its first line", l.parts[i+1].literal)
 		}
 	}

@@ -41,6 +41,9 @@ func parseTimestamp(text string) (time.Time, error) {
 	normal := strings.Replace(strings.ToUpper(text), " ", "T", 1)
 	for _, zone := range []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC"} {
 		if t, err := time.Parse("2006-01-02T15:04:05"+zone, normal); err == nil {
+			if t.IsZero() { // how Go programs write a time that is not set
+				return t, nil
+			}
 			return t, checkTimestamp(t)
 		}
 	}

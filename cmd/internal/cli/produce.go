@@ -183,6 +183,7 @@ func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *des
 	if limit, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
 		to.maxRecord = min(limit, maxRecordBytes)
 	}
+	to.compacted = strings.Contains(configs["cleanup.policy"], "compact")
 	to.appendTime = configs["message.timestamp.type"] == "LogAppendTime"
 	return nil
 }

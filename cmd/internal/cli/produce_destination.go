@@ -21,6 +21,7 @@ type destination struct {
 	partitions int
 	maxRecord  int  // max.message.bytes
 	appendTime bool // the broker replaces timestamps
+	compacted  bool // every record needs a key
 	notef      func(format string, args ...any)
 }
 
@@ -37,6 +38,11 @@ func (d *destination) address(r *inputRecord) error {
 			d.notef("%v has a key of its own, which -k replaces", r.place)
 		}
 		r.Key = []byte(o.key)
+	}
+	if r.Key == nil && d.compacted { // the broker would reject the valid records of its batch too
+		err := fmt.Errorf("%v has no key, and topic %q is compacted (%s)", r.place, o.topic, kerr.InvalidRecord.Message)
+		return advise(err, `a compacted topic takes only records with a key: give one with -k, %k in the layout, or "key" in JSON`).
+			named(kerr.InvalidRecord.Message)
 	}
 	r.Headers = append(r.Headers, d.headers...)
 	d.noteTimestamp(r)
@@ -59,8 +65,8 @@ func (d *destination) noteTimestamp(r *inputRecord) {
 		d.notef("%v has a timestamp, which the broker replaces: the topic's message.timestamp.type is LogAppendTime", r.place)
 	case r.Timestamp.Nanosecond()%int(time.Millisecond) != 0:
 		d.notef("the timestamp of %v is cut to milliseconds, which is all that a record holds", r.place)
-	case looksLikeSeconds(r.Timestamp.UnixMilli()):
-		d.notef("the timestamp of %v is in 1970, so retention may delete the record at once; timestamps count milliseconds, not seconds", r.place)
+	case r.Timestamp.UTC().Year() == 1970:
+		d.notef("the timestamp of %v is in 1970, so retention may delete the record at once; a number counts milliseconds since 1970", r.place)
 	}
 }
 

@@ -59,6 +59,8 @@ func TestCopyThroughJSON(t *testing.T) {
 	run(t, printed, "produce", "copied-small", "-f", "json").expect(t, 0, "by its key", "does not have", "produced 4 records")
 	run(t, `{"partition":1,"value":"x"}`, "produce", "copied-small", "-f", "json").expect(t, 1, `line 1: topic "copied-small" has no partition 1`)
 	run(t, "1 a x\n1 b y\n", "produce", "copied-small", "-f", `%p %k %v\n`, "-p", "0", "-k", "c").expect(t, 0, "-p replaces", "-k replaces")
+	run(t, `{"timestamp":"20261101","value":"x"}`, "produce", "copied-small", "-f", "json").expect(t, 0, "is in 1970")
+	run(t, "{}\r\n", "produce", "copied-small", "-f", `%v{json}\n`).expect(t, 1, `-f '%v{json}\r\n'`)
 	run(t, "a:1\r\nb:2\r\n", "produce", "copied-small", "-f", `%k:%v\n`).expect(t, 0, "CRLF")
 }
 
@@ -75,6 +77,14 @@ func TestProduceFollowsTheTopicsLimit(t *testing.T) {
 	}
 	must(t, "", "topic", "alter", "two-megabytes", "-c", "max.message.bytes=2000")
 	must(t, line(100_000), "produce", "two-megabytes") // it fits when it is compressed
+}
+
+func TestRejectionNamesTheRightLine(t *testing.T) {
+	newTopic(t, "keyed", "-p", "1", "-c", "cleanup.policy=compact")
+	run(t, `{"key":"a","value":1}`+"\n"+`{"value":2}`, "produce", "keyed", "-f", "json").
+		expect(t, 1, "produced 1 records", "line 2 has no key")
+	run(t, `{"key":"a","value":1,"timestamp":"2200-01-01T00:00:00Z"}`, "produce", "keyed", "-f", "json").
+		expect(t, 1, "the batch that begins with line 1", "hint: a timestamp is further")
 }
 
 func TestRecordWithoutOutcomeIsAnError(t *testing.T) {

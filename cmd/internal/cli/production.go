@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace/millrace/client"
 )
 
@@ -103,12 +105,26 @@ func (p *production) send(ctx, sending context.Context, stop func(), next record
 			p.give()
 			p.client.ProduceAsync(sending, &in.record.Record, func(_ *client.Record, err error) {
 				if err != nil {
-					err = fmt.Errorf("%v: %w", in.record.place, err)
+					err = failedAt(in.record.place, err)
 				}
 				p.done(err, stop)
 			})
 		}
 	}
+}
+
+// failedAt names the input of a record that failed. A broker rejects a whole batch for one invalid
+// record, so the first to fail need not be the invalid one.
+func failedAt(at place, err error) error {
+	if !errors.Is(err, kerr.InvalidTimestamp) && !errors.Is(err, kerr.InvalidRecord) {
+		return fmt.Errorf("%v: %w", at, err)
+	}
+	err = fmt.Errorf("the batch that begins with %v: %w", at, err)
+	if errors.Is(err, kerr.InvalidTimestamp) {
+		return advise(err, "a timestamp is further from the broker's clock than the topic's "+
+			"message.timestamp.after.max.ms or message.timestamp.before.max.ms allows; see: millrace topic describe")
+	}
+	return err
 }
 
 func (p *production) give() {
