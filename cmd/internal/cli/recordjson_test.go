@@ -113,7 +113,7 @@ func TestRecordJSONThatIsWrong(t *testing.T) {
 		`{"value":"x","timestamp":1793527200}`:             "looks like seconds",
 		`{"value":"x","timestamp":1793527200000000}`:       "not between 1678 and 2262",
 		`{"value":"x","timestamp":1793527200000000000}`:    "too large",
-		`{"value":"x","timestamp":"0001-01-01T00:00:00Z"}`: "not between 1678 and 2262",
+		`{"value":"x","timestamp":"0001-01-02T00:00:00Z"}`: "not between 1678 and 2262",
 		`{"value":"x","timestamp":"2026-11-01 10:00:00"}`:  "no time zone",
 		`{"value":"x","timestamp":"NaN"}`:                  "not a time",
 		`{"value":"x","timestamp":"soon"}`:                 "soon",
