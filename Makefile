@@ -46,7 +46,7 @@ cluster-clean: ## stop the three brokers and remove their data
 # none of them ends alone. make lint runs go vet.
 test: ## run the tests, with a sample of each campaign (under 4 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -timeout 15m $(GOTESTFLAGS) \
-	  ./replication ./cmd/internal/localcluster ./cmd/internal/cli ./...
+	  ./replication ./cmd/internal/cli ./cmd/internal/localcluster ./server ./log ./...
 
 help: ## show this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \

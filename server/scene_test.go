@@ -225,6 +225,11 @@ func (s *scene) act(line string) error {
 		return s.fake.fakeCluster.MoveLeader(s.t.Context(), topic.ID, 1, 2)
 	case "leaderless": // t/1
 		return s.fake.fakeCluster.MoveLeader(s.t.Context(), topic.ID, 1, replication.NoLeader)
+	case "no-coordinator": // for group g, while the group of the empty name has one
+		old, _ := s.fake.View().TopicNamed(offsetsTopic)
+		s.fake.mustChange(&metadata.DeleteTopic{ID: old.ID})
+		offsets := (&testNode{node: s.node}).topic(s.t, offsetsTopic, 2, nil)
+		return s.fake.fakeCluster.MoveLeader(s.t.Context(), offsets.ID, 1, replication.NoLeader)
 	case "reload": // the coordinator, without an end
 		s.fake.partition(offsetsTopic, 0).set(func(p *fakePartition) { p.log.readErr = io.ErrUnexpectedEOF })
 		s.reload()

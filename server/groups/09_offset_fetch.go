@@ -2,6 +2,7 @@ package groups
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -192,7 +193,7 @@ func (g *group) fetch(target topicPartition, stable bool, out *kmsg.OffsetFetchR
 	case !ok || g.replaced(target, p):
 	case p.damaged:
 		g.s.warn(g.id, "the record of a committed offset cannot be read: commit the offset again, "+
-			"or delete it", "offset_topic", target.topic, "offset_partition", target.partition)
+			"or delete it", "offset_of", fmt.Sprintf("%s/%d", target.topic, target.partition))
 		out.ErrorCode = codeUnknownServer
 	default:
 		out.Offset, out.LeaderEpoch, out.Metadata = int64(p.offset), p.epoch, &p.metadata

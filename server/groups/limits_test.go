@@ -136,7 +136,7 @@ func TestUnreadableOffsetIsLogged(t *testing.T) {
 		c.Lead(0, 2)
 		logged()
 		c.Handle(t.Context(), &kmsg.OffsetFetchRequest{Version: 7, Group: "g"}, ClientInfo{})
-		wantLogged(t, logged(), 1, "cannot be read", "group=g", "offset_topic=t", "offset_partition=3")
+		wantLogged(t, logged(), 1, "cannot be read", "group=g", "offset_of=t/3")
 	})
 }
 

@@ -287,10 +287,10 @@ func TestGroupDifferences(t *testing.T) {
 		{Topic: topic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{}}},
 	}}, "the group is waiting for its members to join")
 
-	group := s.name("late")
+	group := s.name(strings.Repeat("late", 250))
 	s.connect().do(commitOf(s, 9, group, topic, 100, 0))
 	s.do(commitOf(s, 9, group, topic, 50, 0), "the commit may be late")
 	s.close()
 	s.do(commitOf(s, 9, group, topic, 50, 0))
-	s.do(describeOf(slices.Repeat([]string{group}, 20_000)...), "a request repeats more than 1 MiB of its response")
+	s.do(describeOf(slices.Repeat([]string{group}, 1500)...), "a request repeats more than 1 MiB of its response")
 }
