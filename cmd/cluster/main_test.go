@@ -22,6 +22,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestClusterUpDownClean: up is idempotent, down keeps the data, clean removes it.
 func TestClusterUpDownClean(t *testing.T) {
+	binary := testbinary.Build(t) // before the deadline starts: it may have to compile everything
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ports, err := localcluster.FreePorts(3)
@@ -29,7 +30,6 @@ func TestClusterUpDownClean(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "cluster")
-	binary := testbinary.Build(t)
 	var last string
 	say := func(what string) string {
 		t.Helper()
