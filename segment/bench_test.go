@@ -34,6 +34,9 @@ func benchmarkBatch(b *testing.B, codec Codec) []byte {
 			Headers: []RecordHeader{{Key: "event-id", Value: make([]byte, 16)}}}
 		records, size = append(records, r), size+len(r.Value)
 	}
+	if err := lines.Err(); err != nil {
+		b.Fatal(err)
+	}
 	return Build(records, BuildOptions{Codec: codec})
 }
 
