@@ -59,6 +59,7 @@ type config struct {
 	tls       *tls.Config
 	nilTLS    bool // WithTLS was given nil
 	logger    *slog.Logger
+	hooks     Hooks
 	extra     []kgo.Opt
 }
 
