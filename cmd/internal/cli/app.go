@@ -166,10 +166,14 @@ func newRootCmd(a *app) *cobra.Command {
 		Args:          cobra.ArbitraryArgs,
 		RunE:          runGroup,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Name() == cobra.ShellCompRequestCmd {
+				prepareCompletion(cmd.Root())
+				return nil
+			}
 			return a.prepare(cmd)
 		},
-		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 	}
+	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
@@ -187,7 +191,11 @@ func newRootCmd(a *app) *cobra.Command {
 	for _, c := range allCommands(root) {
 		c.DisableFlagsInUseLine = true
 		c.Flags().VisitAll(readDecimal)
+		a.defaultCompletions(c)
 	}
+	completeFlag(root, "format", oneOf("text", "json", "yaml"))
+	completeFlag(root, "config", completeFiles)
+	groupCommands(root)
 	return root
 }
 

@@ -89,12 +89,28 @@ func block(n *yaml.Node) {
 	}
 }
 
-// count is a number of things for people.
-func count(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
+type integer interface {
+	~int | ~int32 | ~int64 | ~uint64
+}
+
+// count is a number of things for people: "1 record", "2 records", "3 batches", "4 entries".
+func count[N integer](n N, thing string) string {
+	several := thing + "s"
+	switch stem, endsInY := strings.CutSuffix(thing, "y"); {
+	case endsInY && strings.TrimRight(stem, "aeiou") == stem:
+		several = stem + "ies"
+	case strings.HasSuffix(thing, "s"), strings.HasSuffix(thing, "x"), strings.HasSuffix(thing, "tch"):
+		several = thing + "es"
 	}
-	return fmt.Sprintf("%d %ss", n, thing)
+	return fmt.Sprintf("%d %s", n, plural(n, thing, several))
+}
+
+// plural chooses the words that go with a number: plural(n, "is", "are").
+func plural[N integer](n N, one, several string) string {
+	if n == 1 {
+		return one
+	}
+	return several
 }
 
 // table is a table for people: upper-case headers without spaces, so that awk

@@ -11,6 +11,8 @@ import (
 type pairs struct {
 	keys   []string // in the order given
 	values map[string]string
+
+	lenient bool // a key may be given twice; see prepareCompletion
 }
 
 // Set adds the pairs in text. A key given twice is an error: one of the values would
@@ -32,7 +34,7 @@ func (p *pairs) Set(text string) error {
 		if key = strings.TrimSpace(key); key == "" {
 			return fmt.Errorf("%q has no key before '='", part)
 		}
-		if _, given := p.values[key]; given {
+		if _, given := p.values[key]; given && !p.lenient {
 			return fmt.Errorf("%q is given twice", key)
 		}
 		p.keys = append(p.keys, key)

@@ -96,7 +96,7 @@ func (v *vocabulary) verify(line string) error {
 
 func (v *vocabulary) verifyMillrace(args []string) error {
 	command := "millrace"
-	for len(args) > 0 && name.MatchString(args[0]) && strings.Contains(v.helpOf(command), "Available Commands:") {
+	for len(args) > 0 && name.MatchString(args[0]) && strings.Contains(v.helpOf(command), command+" [command]") {
 		sub := command + " " + args[0]
 		if !regexp.MustCompile(`Usage:\n  ` + sub + `\s`).MatchString(v.helpOf(sub)) {
 			return fmt.Errorf("%q is not a command", sub)

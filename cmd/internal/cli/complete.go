@@ -1,0 +1,178 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/millrace/millrace/client"
+)
+
+// Shell completion. A command sets ValidArgsFunction, and calls completeFlag for its flags:
+//
+//	c.ValidArgsFunction = byPosition(a.completeGroups, a.completeTopics)
+//	completeFlag(c, "compression", oneOf("none", "zstd"))
+//
+// What a command leaves out, defaultCompletions fills in.
+
+// completionBudget is how long somebody who pressed Tab waits for a cluster.
+const completionBudget = time.Second
+
+// completeTopics offers the topics that are not on the command line yet. The internal ones are
+// offered only after an underscore.
+func (a *app) completeTopics(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	return offer(a.askCluster(cmd, func(ctx context.Context, c *client.Client) (names []string) {
+		topics, _ := c.Admin().List(ctx, strings.HasPrefix(typed, "_"))
+		for _, t := range topics {
+			names = append(names, t.Name)
+		}
+		return names
+	}), args, typed)
+}
+
+// completeGroups offers the consumer groups that are not on the command line yet.
+func (a *app) completeGroups(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	return offer(a.askCluster(cmd, func(ctx context.Context, c *client.Client) []string {
+		groups, _ := c.Admin().Kadm().ListGroups(ctx) // those of the brokers that answer
+		return groups.Groups()
+	}), args, typed)
+}
+
+// completeNodes offers the ids of the brokers.
+func (a *app) completeNodes(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	return offer(a.askCluster(cmd, func(ctx context.Context, c *client.Client) []string {
+		brokers, _ := c.Admin().Kadm().ListBrokers(ctx)
+		return strings.Split(join(brokers.NodeIDs()), ",")
+	}), nil, typed)
+}
+
+// askCluster gives what ask finds in the cluster that the command would use, or nothing. An error
+// has no place in the middle of a command line.
+func (a *app) askCluster(cmd *cobra.Command, ask func(context.Context, *client.Client) []string) (names []string) {
+	if a.prepare(cmd) != nil {
+		return nil
+	}
+	a.left = min(a.left, completionBudget)
+	_ = a.request(cmd.Root().Context(), func(ctx context.Context, c *client.Client) error {
+		names = ask(ctx, c)
+		return nil
+	})
+	return names
+}
+
+// offer chooses the names that begin with what was typed. Other programs choose the names of
+// groups, and shells differ in how they quote, so a name that would need quotes is left out.
+func offer(names, taken []string, typed string) ([]string, cobra.ShellCompDirective) {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return !strings.HasPrefix(name, typed) || slices.Contains(taken, name) ||
+			shellWord(name) != name || strings.HasPrefix(name, "-") || strings.HasPrefix(name, ":")
+	})
+	slices.Sort(names)
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// oneOf completes a fixed choice.
+func oneOf(values ...string) cobra.CompletionFunc {
+	return func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return offer(values, nil, typed)
+	}
+}
+
+// completeFiles leaves it to the shell to offer files.
+func completeFiles(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	return nil, cobra.ShellCompDirectiveDefault
+}
+
+// completeDirs leaves it to the shell to offer directories.
+func completeDirs(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	return nil, cobra.ShellCompDirectiveFilterDirs
+}
+
+// byPosition completes each argument with a function of its own, and nothing after the last.
+func byPosition(functions ...cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= len(functions) {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return functions[len(args)](cmd, nil, typed)
+	}
+}
+
+// completeFlag says how the value of a flag is completed. A flag that takes a list is completed
+// after its last comma.
+func completeFlag(c *cobra.Command, name string, complete cobra.CompletionFunc) {
+	err := c.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		before := ""
+		if strings.HasSuffix(c.Flag(name).Value.Type(), "Slice") {
+			before = typed[:strings.LastIndex(typed, ",")+1]
+		}
+		names, directive := complete(cmd, strings.Split(before, ","), typed[len(before):])
+		for i := range names {
+			names[i] = before + names[i]
+		}
+		return names, directive
+	})
+	if err != nil {
+		panic(err) // the command has no such flag
+	}
+}
+
+// defaultCompletions completes what a command has not seen to itself: flags by their names, and
+// arguments by the placeholders in its usage line. Anything else gets no file names.
+func (a *app) defaultCompletions(c *cobra.Command) {
+	byName := map[string]cobra.CompletionFunc{
+		"topic": a.completeTopics, "topics": a.completeTopics, "group": a.completeGroups, "node": a.completeNodes,
+		"file": completeFiles, "output": completeFiles, "config": completeFiles, "dir": completeDirs,
+		"compression": oneOf("none", "gzip", "snappy", "lz4", "zstd"),
+	}
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		complete := byName[f.Name[strings.LastIndex(f.Name, "-")+1:]] // --to-file takes a file
+		_, isPairs := f.Value.(*pairs)
+		_, has := c.GetFlagCompletionFunc(f.Name)
+		if complete != nil && !has && !isPairs && f.NoOptDefVal == "" && len(f.Annotations[cobra.BashCompFilenameExt]) == 0 {
+			completeFlag(c, f.Name, complete)
+		}
+	})
+	if c.ValidArgsFunction != nil || c.ValidArgs != nil {
+		return
+	}
+	var arguments []cobra.CompletionFunc
+	for _, word := range strings.Fields(c.Use)[1:] {
+		complete := byName[strings.ToLower(strings.Trim(word, "[]."))]
+		if complete == nil {
+			break
+		}
+		arguments = append(arguments, complete)
+		if strings.Contains(word, "...") {
+			c.ValidArgsFunction = thenAny(byPosition(arguments...), len(arguments)-1, complete)
+			return
+		}
+	}
+	c.ValidArgsFunction = byPosition(arguments...)
+}
+
+// thenAny completes the first n arguments with first, and any number of others with rest.
+func thenAny(first cobra.CompletionFunc, n int, rest cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if len(args) < n {
+			return first(cmd, args, typed)
+		}
+		return rest(cmd, args[n:], typed)
+	}
+}
+
+// prepareCompletion lets flags of pairs take a key twice, because cobra parses a line twice
+// before it completes it.
+func prepareCompletion(root *cobra.Command) {
+	for _, c := range allCommands(root) {
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			if p, ok := f.Value.(*pairs); ok {
+				p.lenient = true
+			}
+		})
+	}
+}
