@@ -29,8 +29,9 @@ const (
 )
 
 type clusterHealthOptions struct {
-	app  *app
-	wait bool
+	app   *app
+	wait  bool
+	watch *watcher
 }
 
 // healthOutput is the JSON of cluster health.
@@ -51,7 +52,7 @@ type healthOutput struct {
 func newClusterHealthCmd(a *app) *cobra.Command {
 	o := clusterHealthOptions{app: a}
 	c := &cobra.Command{
-		Use:   "health [--exit-when-healthy]",
+		Use:   "health [--watch | --exit-when-healthy]",
 		Short: "Tell whether every partition has a leader and all its replicas; exit 1 if not",
 		Long: `Tell whether every partition has a leader and all its replicas; exit 1 if not.
 
@@ -59,26 +60,30 @@ A partition that is moved to other brokers has all its replicas while it has as 
 before. This also notes, without calling that unhealthy, how many topics have fewer replicas than there
 are brokers for, as after a cluster has grown: millrace topic alter gives them more.`,
 		Example: `  millrace cluster health
+  millrace cluster health --watch
   millrace cluster health --exit-when-healthy --timeout 1m`,
 		Args: exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.wait {
+			switch {
+			case o.wait && o.watch.on:
+				return usagef("--watch and --exit-when-healthy contradict each other").
+					withHint("--watch goes on until Ctrl-C, --exit-when-healthy ends when all is well: give one")
+			case o.wait:
 				return o.runWait(cmd.Context(), cmd.Flags().Changed("timeout"))
 			}
-			return o.run(cmd.Context())
+			return o.watch.request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().BoolVar(&o.wait, "exit-when-healthy", false, "wait until all is well (for ever, unless --timeout is given)")
+	o.watch = addWatch(a, c)
 	return c
 }
 
-func (o *clusterHealthOptions) run(ctx context.Context) error {
+func (o *clusterHealthOptions) run(ctx context.Context, c *client.Client) error {
 	var out healthOutput
-	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
-		return pastDeadBrokers(ctx, func() (err error) {
-			out, err = health(ctx, c)
-			return err
-		})
+	err := pastDeadBrokers(ctx, func() (err error) {
+		out, err = health(ctx, c)
+		return err
 	})
 	if err != nil {
 		return err
