@@ -47,6 +47,7 @@ type Client struct {
 	defaultTopicAlways bool
 
 	asyncDone  func(*outgoing, error) // finishAsync, bound once
+	ackDone    func(*outgoing, error) // finishAck, bound once
 	kgoShared  atomic.Bool            // the program has called Kgo
 	callbackMu sync.Mutex             // held while a callback of ProduceAsync runs
 	// recordMu guards the fields that the client reads and sets in a caller's record, which the
@@ -109,7 +110,7 @@ func (c *Client) openProducer() (err error) {
 	c.linger = c.kgo.OptValue(kgo.ProducerLinger).(time.Duration)
 	c.ownPartitioner = c.kgo.OptValue(kgo.RecordPartitioner) != partitioner
 	c.ownHooks = reflect.ValueOf(c.kgo.OptValue(kgo.WithHooks)).Len() > 1 // one is the sender
-	c.asyncDone = c.finishAsync
+	c.asyncDone, c.ackDone = c.finishAsync, c.finishAck
 	c.defaultTopic = c.kgo.OptValue(kgo.DefaultProduceTopic).(string)
 	c.defaultTopicAlways = c.kgo.OptValue(kgo.DefaultProduceTopicAlways) == true
 	c.sender.lookup = c.maxMessageBytes

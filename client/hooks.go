@@ -1,10 +1,33 @@
 package client
 
-import "context"
+import (
+	"context"
+	"slices"
+	"time"
+)
 
-// Hooks are functions that the client calls, for metrics and traces. Each may be nil, is called
-// from many goroutines, and must not block.
+// Hooks are functions that the client calls, for metrics and traces; see [WithHooks]. Each may be
+// nil, is called from many goroutines, and must not block, panic or call the client.
 type Hooks struct {
+	// Producing is called for each record before it is buffered, with the context of the call. It
+	// must not keep the record. InjectTrace and Produced get the context that it returns.
+	Producing func(ctx context.Context, record *Record) context.Context
+	// InjectTrace writes the trace context of ctx into the record's headers, with [SetHeader]. It is
+	// called after Producing on the copy that is sent, and by [Client.InjectTrace].
+	InjectTrace func(ctx context.Context, record *Record)
+	// Produced is called once for each record that Producing would see, when it is acknowledged or
+	// has failed. That may be after a call whose context ended has returned.
+	Produced func(ctx context.Context, event ProduceEvent)
+
+	// Fetched is called for the records of one partition that a subscription takes at once.
+	Fetched func(FetchEvent)
+	// Committed is called after each commit of a group's offsets.
+	Committed func(CommitEvent)
+	// Rebalanced is called when a member of a group has gained or lost partitions.
+	Rebalanced func(RebalanceEvent)
+	// Connection is called when a connection to a broker is opened, closed or cannot be opened.
+	Connection func(ConnectionEvent)
+
 	// Handling is called before each attempt of a handler of [Client.Run] or [Client.RunBatches].
 	// The handler gets the context that it returns, and done, unless nil, gets the outcome.
 	Handling func(ctx context.Context, call HandlerCall) (_ context.Context, done func(error))
@@ -34,4 +57,159 @@ type Forward struct {
 	DeadLetter bool
 	// Err is the error of the last attempt.
 	Err error
+}
+
+// ProduceEvent is the outcome of one record.
+type ProduceEvent struct {
+	// Topic is the record's topic.
+	Topic string
+	// Ack tells where the record was written.
+	Ack
+	// Bytes counts key, value and headers, before compression.
+	Bytes int
+	// Latency is the time since the record was given to the client.
+	Latency time.Duration
+	// Err is nil if the record was acknowledged.
+	Err error
+}
+
+// FetchEvent tells of consecutive records of one partition.
+type FetchEvent struct {
+	// Group is the consumer group, or empty.
+	Group string
+	// Topic is the topic that was read.
+	Topic string
+	// Partition is its partition.
+	Partition int32
+	// Records is how many there are.
+	Records int
+	// Bytes counts their keys, values and headers, after decompression.
+	Bytes int
+	// Lag is how many offsets followed the last of them when the broker responded.
+	Lag int64
+}
+
+// CommitEvent is the outcome of one commit.
+type CommitEvent struct {
+	// Group is the consumer group.
+	Group string
+	// Err is nil if the offsets were committed.
+	Err error
+}
+
+// RebalanceEvent is a change of a member's partitions. Each map holds partitions by topic, and one
+// of the three is not empty. The hook must not change them.
+type RebalanceEvent struct {
+	// Group is the consumer group.
+	Group string
+	// Assigned are the partitions that the member has gained.
+	Assigned map[string][]int32
+	// Revoked are those that it has given up, also by leaving the group.
+	Revoked map[string][]int32
+	// Lost are those that it lost without a last commit, because it was removed from the group.
+	Lost map[string][]int32
+}
+
+// ConnectionEvent is a change of one connection. A client has several to each broker, and closes
+// those that are idle.
+type ConnectionEvent struct {
+	// Address is the broker's host:port.
+	Address string
+	// Opened is true for a new connection.
+	Opened bool
+	// Err says why a connection could not be opened. If it is nil and Opened is false, an open
+	// connection was closed.
+	Err error
+}
+
+// WithHooks adds hooks. If it is given several times, all are called, in that order; the done
+// functions of Handling are called in reverse.
+func WithHooks(h Hooks) Option { return optionFunc(func(c *config) { c.hooks.add(h) }) }
+
+// add leaves a hook nil that neither has, so that the client skips the work for it.
+func (h *Hooks) add(more Hooks) {
+	h.Producing = chainProducing(h.Producing, more.Producing)
+	h.InjectTrace = chainWithContext(h.InjectTrace, more.InjectTrace)
+	h.Produced = chainWithContext(h.Produced, more.Produced)
+	h.Fetched = chainHooks(h.Fetched, more.Fetched)
+	h.Committed = chainHooks(h.Committed, more.Committed)
+	h.Rebalanced = chainHooks(h.Rebalanced, more.Rebalanced)
+	h.Connection = chainHooks(h.Connection, more.Connection)
+	h.Handling = chainHandling(h.Handling, more.Handling)
+	h.Forwarded = chainHooks(h.Forwarded, more.Forwarded)
+}
+
+// pickHook returns both if there are two hooks, or else the one that is not nil.
+func pickHook[F any](first, second F, noFirst, noSecond bool, both F) F {
+	switch {
+	case noFirst:
+		return second
+	case noSecond:
+		return first
+	}
+	return both
+}
+
+func chainHooks[E any](first, second func(E)) func(E) {
+	return pickHook(first, second, first == nil, second == nil, func(event E) {
+		first(event)
+		second(event)
+	})
+}
+
+func chainWithContext[E any](first, second func(context.Context, E)) func(context.Context, E) {
+	return pickHook(first, second, first == nil, second == nil, func(ctx context.Context, event E) {
+		first(ctx, event)
+		second(ctx, event)
+	})
+}
+
+func chainProducing(first, second func(context.Context, *Record) context.Context) func(context.Context, *Record) context.Context {
+	return pickHook(first, second, first == nil, second == nil, func(ctx context.Context, r *Record) context.Context {
+		return second(first(ctx, r), r)
+	})
+}
+
+type handlingHook = func(context.Context, HandlerCall) (context.Context, func(error))
+
+func chainHandling(first, second handlingHook) handlingHook {
+	return pickHook(first, second, first == nil, second == nil, func(ctx context.Context, call HandlerCall) (context.Context, func(error)) {
+		ctx, outer := first(ctx, call)
+		ctx, inner := second(ctx, call)
+		return ctx, chainHooks(inner, outer)
+	})
+}
+
+// InjectTrace writes the trace context of ctx into the headers of a record that will be produced
+// later and under another context, as by an outbox. Producing does that by itself for all other
+// records. Without a hook for it (see [Hooks] and package millraceotel), InjectTrace does nothing.
+func (c *Client) InjectTrace(ctx context.Context, record *Record) {
+	if inject := c.config.hooks.InjectTrace; inject != nil && record != nil {
+		record.Headers = slices.Clip(record.Headers) // an append must not reach another record's
+		inject(ctx, record)
+	}
+}
+
+// producing calls the hooks that come before a record is buffered.
+func (c *Client) producing(o *outgoing) {
+	o.hookCtx = o.ctx
+	if hook := c.config.hooks.Producing; hook != nil {
+		o.sent.Headers = slices.Clip(o.sent.Headers) // an append must not reach the caller's
+		o.hookCtx = hook(o.ctx, &o.sent)
+	}
+	c.InjectTrace(o.hookCtx, &o.sent)
+}
+
+// produced calls the hook for a record's outcome; err is as the sender gave it.
+func (c *Client) produced(o *outgoing, err error) {
+	hook := c.config.hooks.Produced
+	if hook == nil {
+		return
+	}
+	sent := &o.sent
+	event := ProduceEvent{Topic: sent.Topic, Ack: ackOf(sent), Bytes: int(o.bytes), Latency: time.Since(o.begin)}
+	if err != nil {
+		event.Ack, event.Err = notAcknowledged, c.failure(err, sent.Topic, sent.Partition, o.begin)
+	}
+	hook(o.hookCtx, event)
 }

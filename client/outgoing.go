@@ -20,6 +20,8 @@ type outgoing struct {
 	ctx   context.Context // of the call
 	begin time.Time
 
+	hookCtx context.Context // what the Producing hook has made of ctx
+
 	// sent is what franz-go gets. It shares no memory with the caller's record, so nothing that
 	// the caller does to that record or its buffers changes what is written.
 	sent  Record
@@ -31,10 +33,11 @@ type outgoing struct {
 	ownContext bool // the caller's record has a Context that the caller set
 	stamped    bool // the client chose the timestamp
 
-	// done gets the outcome. ProduceAsync sets original and callback for it.
+	// done gets the outcome. ProduceAsync sets original and callback for it, SendAsync acked.
 	done     func(*outgoing, error)
 	original *Record
 	callback func(*Record, error)
+	acked    func(Ack, error)
 	recycle  bool // nothing refers to this outgoing once done has returned
 
 	// The sender sets these when it accepts the record.
@@ -65,16 +68,20 @@ type producedContext struct {
 	timestamp time.Time // zero if the caller chose the timestamp
 }
 
-// newOutgoing takes a shallow copy of the caller's record. It copies key, value and headers
-// unless they have more than maxBytes: such a record is rejected unread.
-func newOutgoing(ctx context.Context, r *Record, maxBytes int64) *outgoing {
+// newOutgoing returns an outgoing whose record is empty.
+func newOutgoing(ctx context.Context) *outgoing {
 	o, _ := outgoingPool.Get().(*outgoing)
 	if o == nil {
 		fresh := &outgoing{}
 		fresh.promise = func(_ *Record, err error) { fresh.sender.finish(fresh, err, true) }
 		o = fresh
 	}
-	o.ctx, o.begin, o.sent = ctx, time.Now(), *r
+	o.ctx, o.begin = ctx, time.Now()
+	return o
+}
+
+// fillIn gives the record a context and a timestamp, unless the caller has set them.
+func (o *outgoing) fillIn() {
 	sent := &o.sent
 	if earlier, ok := sent.Context.(*producedContext); ok {
 		sent.Context = nil
@@ -83,16 +90,11 @@ func newOutgoing(ctx context.Context, r *Record, maxBytes int64) *outgoing {
 		}
 	}
 	if o.ownContext = sent.Context != nil; !o.ownContext {
-		sent.Context = ctx
+		sent.Context = o.ctx
 	}
 	if sent.Timestamp.IsZero() {
 		sent.Timestamp, o.stamped = time.UnixMilli(o.begin.UnixMilli()), true
 	}
-	o.bytes, o.size = measure(sent)
-	if o.bytes <= maxBytes {
-		o.copyBuffers()
-	}
-	return o
 }
 
 // report writes the outcome into the caller's record.

@@ -12,12 +12,15 @@ import (
 
 // Failure is a record that was not acknowledged, and why.
 type Failure struct {
-	// Record is the record as it was given.
+	// Record is the record as it was given. For a value of [TypedTopic.SendAll] that could not be
+	// encoded it has only its Topic.
 	Record *Record
 	// Err says why. One that matches [ErrOutcomeUnknown] leaves open whether the
 	// record was written; time that was up is joined by the broker's last answer,
 	// where there was one.
 	Err error
+	// Index is the place of the record, or of the value, in the call.
+	Index int
 }
 
 // ProduceError tells which records of one Produce were not acknowledged; all
@@ -65,9 +68,7 @@ var errNilRecord = errors.New("the record is nil")
 //
 // The records and their buffers may be reused as soon as Produce has returned.
 func (c *Client) Produce(ctx context.Context, records ...*Record) error {
-	if ctx == nil {
-		ctx = context.Background()
-	}
+	ctx = orBackground(ctx)
 	if c.isClosed() {
 		return allFailed(records, ErrClosed)
 	}
@@ -75,23 +76,60 @@ func (c *Client) Produce(ctx context.Context, records ...*Record) error {
 		return allFailed(records, err) // nothing was sent: that is known
 	}
 	begin := time.Now()
-	answers := make(chan answer, len(records)) // room for all: a late one waits for nobody
-	lingering := false
-	for i, r := range records {
-		if r == nil {
-			answers <- answer{i, nil, errNilRecord}
-			continue
+	answers := c.sendAndWait(ctx, len(records), func(i int) (*outgoing, error) {
+		if records[i] == nil {
+			return nil, errNilRecord
 		}
 		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		return c.prepare(ctx, records[i]), nil
+	})
+	var failed []Failure
+	for i, a := range answers {
+		r, topic := records[i], ""
+		if a == nil {
+			topic = r.Topic
+		} else if a.record != nil {
+			c.report(context.Background(), a.record, r)
+		}
+		if err := c.answerError(ctx, a, topic, begin); err != nil {
+			failed = append(failed, Failure{Record: r, Err: err, Index: i})
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	return &ProduceError{Failed: failed, Sent: len(records)}
+}
+
+func orBackground(ctx context.Context) context.Context {
+	if ctx == nil {
+		return context.Background()
+	}
+	return ctx
+}
+
+// sendAndWait sends the n records that next prepares, without lingering, and returns what became of
+// each. An answer is nil if ctx ended first.
+func (c *Client) sendAndWait(ctx context.Context, n int, next func(i int) (*outgoing, error)) []*answer {
+	answers := make(chan answer, n) // room for all: a late one waits for nobody
+	lingering := false
+	for i := range n {
+		o, err := next(i)
+		if err != nil {
 			answers <- answer{i, nil, err}
 			continue
 		}
-		o := c.prepare(ctx, r)
-		o.done = func(o *outgoing, err error) { answers <- answer{i, o, err} }
-		if len(records) == 1 && c.sender.sendNow(o) {
+		o.done = func(o *outgoing, err error) {
+			c.produced(o, err)
+			answers <- answer{i, o, err}
+		}
+		if n == 1 && c.sender.sendNow(o) {
 			continue
 		}
 		if lingering = true; !c.sender.send(o) {
+			c.produced(o, ErrClosed)
 			answers <- answer{i, nil, ErrClosed}
 		}
 	}
@@ -100,16 +138,7 @@ func (c *Client) Produce(ctx context.Context, records ...*Record) error {
 	} else if c.linger > lingerGrace {
 		defer c.stopLingerAfter(lingerGrace)()
 	}
-	var failed []Failure
-	for i, a := range await(ctx, answers, len(records)) {
-		if err := c.outcome(ctx, records[i], a, begin); err != nil {
-			failed = append(failed, Failure{Record: records[i], Err: err})
-		}
-	}
-	if len(failed) == 0 {
-		return nil
-	}
-	return &ProduceError{Failed: failed, Sent: len(records)}
+	return await(ctx, answers, n)
 }
 
 // stopLingerAfter ends the linger of all partitions from d on, until resume is called.
@@ -127,27 +156,45 @@ func (c *Client) stopLingerAfter(d time.Duration) (resume func()) {
 
 // prepare makes the copy of a record that is sent, and warns of fields that will not be honoured.
 func (c *Client) prepare(ctx context.Context, r *Record) *outgoing {
+	o := newOutgoing(ctx)
+	sent := &o.sent
 	c.recordMu.Lock()
-	given := *r
+	*sent = *r
 	c.recordMu.Unlock()
-	o := newOutgoing(ctx, &given, c.sender.maxBytes)
-	if c.usesDefaultTopic(&given) {
+	partition := sent.Partition
+	c.complete(o)
+	if o.bytes <= c.sender.maxBytes { // a larger record is rejected unread
+		o.copyBuffers()
+	}
+	// A record that was read or produced has a partition without asking for it.
+	if !c.ownPartitioner && partition > 0 && sent.Offset == 0 && sent.LeaderEpoch == 0 && sent.ProducerID == 0 {
+		c.warner.warnRarely("Record.Partition is ignored: the key chooses the partition; to choose it yourself, open the client "+
+			"with WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))", "topic", sent.Topic, "partition", partition)
+	}
+	if !fitsNanoseconds(sent.Timestamp) {
+		c.warner.warnRarely("Record.Timestamp is not between the years 1678 and 2262, so another one is sent; "+
+			"were milliseconds taken for seconds?", "topic", sent.Topic, "year", sent.Timestamp.Year())
+	}
+	return o
+}
+
+// complete adds what the client and its hooks contribute to a record, and measures it.
+func (c *Client) complete(o *outgoing) {
+	o.fillIn()
+	if c.usesDefaultTopic(&o.sent) {
 		o.sent.Topic = c.defaultTopic
 	}
 	if !c.ownPartitioner {
 		o.sent.Partition = -1 // until one is chosen
-		// A record that was read or produced has a partition without asking for it.
-		if given.Partition > 0 && given.Offset == 0 && given.LeaderEpoch == 0 && given.ProducerID == 0 {
-			c.warner.warnRarely("Record.Partition is ignored: the key chooses the partition; to choose it yourself, open the client "+
-				"with WithKgo(kgo.RecordPartitioner(kgo.ManualPartitioner()))", "topic", o.sent.Topic, "partition", given.Partition)
-		}
 	}
-	// franz-go converts by way of nanoseconds.
-	if seconds := o.sent.Timestamp.Unix(); seconds > math.MaxInt64/int64(time.Second) || seconds < math.MinInt64/int64(time.Second) {
-		c.warner.warnRarely("Record.Timestamp is not between the years 1678 and 2262, so another one is sent; "+
-			"were milliseconds taken for seconds?", "topic", o.sent.Topic, "year", o.sent.Timestamp.Year())
-	}
-	return o
+	c.producing(o)
+	o.bytes, o.size = measure(&o.sent)
+}
+
+// fitsNanoseconds reports whether franz-go can send the time: it converts by way of nanoseconds.
+func fitsNanoseconds(t time.Time) bool {
+	seconds := t.Unix()
+	return seconds <= math.MaxInt64/int64(time.Second) && seconds >= math.MinInt64/int64(time.Second)
 }
 
 func (c *Client) usesDefaultTopic(r *Record) bool {
@@ -166,15 +213,15 @@ func (c *Client) report(ctx context.Context, o *outgoing, r *Record) {
 	}
 }
 
-// outcome fills in a record of Produce and returns its error. a is nil if ctx ended first.
-func (c *Client) outcome(ctx context.Context, r *Record, a *answer, begin time.Time) error {
+// answerError is the error of a record that was waited for. a is nil if ctx ended first; only then
+// is topic used.
+func (c *Client) answerError(ctx context.Context, a *answer, topic string, begin time.Time) error {
 	switch {
 	case a == nil:
-		return c.failure(fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err()), r.Topic, -1, begin)
+		return c.failure(fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err()), topic, -1, begin)
 	case a.record == nil:
 		return a.err
 	}
-	c.report(context.Background(), a.record, r)
 	return c.failure(a.err, a.record.sent.Topic, a.record.sent.Partition, begin)
 }
 
@@ -211,7 +258,7 @@ func allFailed(records []*Record, err error) error {
 	}
 	failed := make([]Failure, len(records))
 	for i, r := range records {
-		failed[i] = Failure{Record: r, Err: err}
+		failed[i] = Failure{Record: r, Err: err, Index: i}
 	}
 	return &ProduceError{Failed: failed, Sent: len(records)}
 }
@@ -249,31 +296,40 @@ func (c *Client) failure(err error, topic string, partition int32, begin time.Ti
 // is called at the latest by [Client.Close], then with an error that matches [ErrOutcomeUnknown].
 // On a client that is closed already done is called before ProduceAsync returns, with [ErrClosed].
 func (c *Client) ProduceAsync(ctx context.Context, record *Record, done func(*Record, error)) {
-	if ctx == nil {
-		ctx = context.Background()
-	}
 	if record == nil {
 		c.notify(done, nil, "", errNilRecord)
 		return
 	}
-	o := c.prepare(ctx, record)
+	o := c.prepare(orBackground(ctx), record)
 	o.done, o.original, o.callback, o.recycle = c.asyncDone, record, done, !c.ownHooks
 	if !c.sender.send(o) {
+		c.produced(o, ErrClosed)
 		c.notify(done, record, o.sent.Topic, ErrClosed)
 	}
 }
 
 // finishAsync reports the outcome of a record of ProduceAsync.
 func (c *Client) finishAsync(o *outgoing, err error) {
+	c.produced(o, err)
 	c.report(o.sent.Context, o, o.original)
 	err = c.failure(err, o.sent.Topic, o.sent.Partition, o.begin)
-	c.callbackMu.Lock()
-	defer c.callbackMu.Unlock()
-	if o.callback != nil {
-		c.sender.calling.Store(o.generation)
-		defer c.sender.calling.Store(nil)
-	}
+	c.beginCallback(o, o.callback != nil)
+	defer c.endCallback()
 	c.notify(o.callback, o.original, o.sent.Topic, err)
+}
+
+// beginCallback makes callbacks run one at a time. If the callback is the program's, flushes also
+// wait for the records that it produces.
+func (c *Client) beginCallback(o *outgoing, ofProgram bool) {
+	c.callbackMu.Lock()
+	if ofProgram {
+		c.sender.calling.Store(o.generation)
+	}
+}
+
+func (c *Client) endCallback() {
+	c.sender.calling.Store(nil)
+	c.callbackMu.Unlock()
 }
 
 // notify calls the callback of ProduceAsync. Without one it logs a failure.
