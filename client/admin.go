@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Admin creates, lists, describes, alters and deletes topics, and configures brokers. It uses
+// Admin manages topics and consumer groups, tells their lag, and configures brokers. It uses
 // the connections of its client and needs no closing.
 type Admin struct {
 	client *Client

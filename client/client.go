@@ -57,6 +57,8 @@ type Client struct {
 
 	pings sync.WaitGroup // calls of kgo.Ping, also those that were given up
 
+	timestamps timestampCache // of the records before which groups stand, for Admin.Lag
+
 	closeTimeout time.Duration
 	ended        chan struct{} // closed when Close is done
 	closeErr     error         // valid once ended is closed

@@ -1,0 +1,215 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// unknown stands for an offset, a number of records or a time that could not be found out.
+const unknown = -1
+
+// GroupLag is how far a group is behind.
+type GroupLag struct {
+	GroupInfo
+	// Records is the sum over the partitions; -1 if that of any is not known, since the sum of the
+	// others would look like a group that catches up.
+	Records int64
+	// Time is the longest of the partitions; negative if that of any is not known.
+	Time time.Duration
+	// Partitions are those in which the group has committed an offset, and those that are assigned
+	// to a member, sorted.
+	Partitions []PartitionLag
+}
+
+// PartitionLag is how far a group is behind in one partition.
+type PartitionLag struct {
+	// Topic is the partition's topic.
+	Topic string
+	// Partition is its number.
+	Partition int32
+	// Member is the ID of the member that it is assigned to, or empty.
+	Member string
+	// Committed is the offset at which the group goes on; -1 if it has committed none. It may lie
+	// outside of the log, and some clients commit negative numbers.
+	Committed int64
+	// Start is the offset of the oldest record that is still there; -1 if it is not known.
+	Start int64
+	// End is the offset that the next record gets; -1 if it is not known.
+	End int64
+	// Records is the number of offsets from Committed, or from Start if that is higher, to End;
+	// -1 if it is not known. A compacted topic may have fewer records than offsets.
+	Records int64
+	// Time is the age of the first of these records, by its timestamp and this machine's clock;
+	// 0 if there is none, and negative if it is not known.
+	Time time.Duration
+	// Err says why Records or Time is not known.
+	Err error
+}
+
+// Lag tells how far the groups named, or all if none are, are behind, in records and in time.
+// Order and error are those of [Admin.Groups]. A partition whose leader does not answer is no error
+// of the call: its figures are negative, and its Err and the group's say why.
+//
+// The requests are batched by broker. For the time Lag fetches the record at each distinct offset
+// at which a group is behind, and remembers its timestamp for half a minute. That needs the
+// permission to read the topics; [Admin.LagInRecords] does without.
+func (a *Admin) Lag(ctx context.Context, groups ...string) ([]GroupLag, error) {
+	return a.lag(ctx, groups, true)
+}
+
+// LagInRecords is [Admin.Lag] without reading any record. Every Time is negative, unless there is
+// no lag.
+func (a *Admin) LagInRecords(ctx context.Context, groups ...string) ([]GroupLag, error) {
+	return a.lag(ctx, groups, false)
+}
+
+func (a *Admin) lag(ctx context.Context, names []string, withTimes bool) ([]GroupLag, error) {
+	groups, err := a.Groups(ctx, names...)
+	if len(groups) == 0 {
+		return nil, err
+	}
+	// The offsets are asked for before the ends, so that none seems to lie behind its end.
+	lags := a.committed(ctx, groups)
+	wanted := map[topicPartition]bool{}
+	for _, g := range lags {
+		for _, p := range g.Partitions {
+			wanted[topicPartition{p.Topic, p.Partition}] = true
+		}
+	}
+	logs := a.partitionLogs(ctx, wanted)
+	for i := range lags {
+		lags[i].measure(logs)
+	}
+	if withTimes {
+		a.addTimes(ctx, lags, logs)
+	}
+	for i := range lags {
+		lags[i].total()
+	}
+	return lags, cmp.Or(err, canceled(ctx))
+}
+
+// canceled is ctx's error if the caller has given up; a deadline leaves a result that is of use.
+func canceled(ctx context.Context) error {
+	if err := ctx.Err(); err == context.Canceled {
+		return fmt.Errorf("lag of groups: %w", err)
+	}
+	return nil
+}
+
+// committed lists the partitions of each group, with their members and committed offsets.
+func (a *Admin) committed(ctx context.Context, groups []GroupInfo) []GroupLag {
+	var names []string
+	for _, g := range groups {
+		if g.Err == nil {
+			names = append(names, g.Name)
+		}
+	}
+	ctx, cancel := patient(ctx, brokerPatience)
+	defer cancel()
+	fetched, err := abandoning(ctx, func() (kadm.FetchOffsetsResponses, error) { return a.kadm.FetchManyOffsets(ctx, names...), nil })
+	lags := make([]GroupLag, len(groups))
+	for i, g := range groups {
+		answer, answered := fetched[g.Name]
+		if !answered {
+			answer.Err = cmp.Or(err, errLeftOut)
+		}
+		if g.Err == nil && answer.Err != nil {
+			g.Err = fmt.Errorf("fetch the offsets of group %q: %w", g.Name, Typed(answer.Err))
+		}
+		if lags[i].GroupInfo = g; g.Err == nil {
+			lags[i].Partitions = partitionsOf(g, answer.Fetched)
+		}
+	}
+	return lags
+}
+
+func partitionsOf(g GroupInfo, committed kadm.OffsetResponses) []PartitionLag {
+	all := map[topicPartition]PartitionLag{}
+	committed.Each(func(o kadm.OffsetResponse) {
+		all[topicPartition{o.Topic, o.Partition}] = PartitionLag{
+			Topic: o.Topic, Partition: o.Partition, Committed: o.At, Err: convert(o.Err, o.Topic, o.Partition),
+		}
+	})
+	for _, m := range g.Members {
+		for _, t := range m.Assigned {
+			for _, partition := range t.Partitions {
+				p, ok := all[topicPartition{t.Topic, partition}]
+				if !ok {
+					p = PartitionLag{Topic: t.Topic, Partition: partition, Committed: -1}
+				}
+				p.Member = m.ID
+				all[topicPartition{t.Topic, partition}] = p
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(all), func(x, y PartitionLag) int {
+		return cmp.Or(strings.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
+	})
+}
+
+// measure counts as the broker's metrics do, and like them leaves out topics that were deleted.
+func (g *GroupLag) measure(logs map[topicPartition]*partitionLog) {
+	g.Partitions = slices.DeleteFunc(g.Partitions, func(p PartitionLag) bool { return logs[topicPartition{p.Topic, p.Partition}] == nil })
+	for i := range g.Partitions {
+		p := &g.Partitions[i]
+		log := logs[topicPartition{p.Topic, p.Partition}]
+		p.Start, p.End, p.Records, p.Time = unknown, unknown, unknown, unknown
+		if log.err == nil {
+			p.Start, p.End = log.start, log.end
+		}
+		if p.Err = cmp.Or(p.Err, log.err); p.Err != nil {
+			continue
+		}
+		if p.Records = max(0, p.End-p.firstUnread()); p.Records == 0 {
+			p.Time = 0
+		}
+	}
+}
+
+func (p *PartitionLag) firstUnread() int64 { return max(p.Committed, p.Start) }
+
+// addTimes gives each partition that is behind the age of its first unread record.
+func (a *Admin) addTimes(ctx context.Context, lags []GroupLag, logs map[topicPartition]*partitionLog) {
+	behind := map[logOffset][]*PartitionLag{}
+	for _, g := range lags {
+		for i := range g.Partitions {
+			if p := &g.Partitions[i]; p.Records > 0 {
+				tp := topicPartition{p.Topic, p.Partition}
+				at := logOffset{tp, logs[tp].topicID, p.firstUnread()}
+				behind[at] = append(behind[at], p)
+			}
+		}
+	}
+	found := a.timestamps(ctx, slices.Collect(maps.Keys(behind)), logs)
+	now := time.Now()
+	for at, partitions := range behind {
+		for _, p := range partitions {
+			p.Time, p.Err = found[at].age(now)
+		}
+	}
+}
+
+func (g *GroupLag) total() {
+	if g.Err != nil {
+		g.Records, g.Time = unknown, unknown
+		return
+	}
+	for _, p := range g.Partitions {
+		g.Err = cmp.Or(g.Err, p.Err)
+		g.Records, g.Time = g.Records+p.Records, max(g.Time, p.Time)
+	}
+	if slices.ContainsFunc(g.Partitions, func(p PartitionLag) bool { return p.Records < 0 }) {
+		g.Records = unknown
+	}
+	if slices.ContainsFunc(g.Partitions, func(p PartitionLag) bool { return p.Time < 0 }) {
+		g.Time = unknown
+	}
+}

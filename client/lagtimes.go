@@ -1,0 +1,227 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The protocol has no request for the timestamp at an offset, so Admin fetches the record. It first
+// asks for a few bytes of many partitions at once. A broker goes over such a limit only for the
+// first batch of an answer (KIP-74), so each batch that is larger takes a request of its own.
+
+const (
+	// probeBytes is the limit for each partition of a shared request.
+	probeBytes = 4 << 10
+	// probesPerFetch bounds the partitions of a shared request.
+	probesPerFetch = 512
+	// fetchesPerLeader is how many requests are on their way to one broker at a time.
+	fetchesPerLeader = 4
+	// timestampLife is how long a timestamp is remembered: compaction may remove its record.
+	timestampLife = 30 * time.Second
+)
+
+// logOffset is an offset in a partition. The ID tells a topic from an earlier one of its name.
+type logOffset struct {
+	topicPartition
+	topicID [16]byte
+	offset  int64
+}
+
+// firstRecord is what is known about the first record at an offset or behind it.
+type firstRecord struct {
+	timestamp time.Time // zero: there are offsets, and no records at them
+	err       error
+}
+
+func (f firstRecord) age(now time.Time) (time.Duration, error) {
+	switch {
+	case f.err != nil:
+		return unknown, f.err
+	case f.timestamp.IsZero():
+		return 0, nil
+	}
+	return max(0, now.Sub(f.timestamp)), nil
+}
+
+// timestampCache keeps a program that asks every second from fetching the same records again for
+// groups that stand still. The zero value is empty.
+type timestampCache struct {
+	mu      sync.Mutex
+	entries map[logOffset]cachedTimestamp
+}
+
+type cachedTimestamp struct{ timestamp, fetched time.Time }
+
+// lookUp gives what is known of these offsets, and forgets what is too old.
+func (c *timestampCache) lookUp(offsets []logOffset) map[logOffset]firstRecord {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, found := time.Now(), make(map[logOffset]firstRecord, len(offsets))
+	maps.DeleteFunc(c.entries, func(_ logOffset, e cachedTimestamp) bool { return now.Sub(e.fetched) > timestampLife })
+	for _, at := range offsets {
+		if e, ok := c.entries[at]; ok {
+			found[at] = firstRecord{timestamp: e.timestamp}
+		}
+	}
+	return found
+}
+
+func (c *timestampCache) store(at logOffset, timestamp time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries == nil {
+		c.entries = map[logOffset]cachedTimestamp{}
+	}
+	c.entries[at] = cachedTimestamp{timestamp, time.Now()}
+}
+
+// probe is the search for the first record at an offset or behind it.
+type probe struct {
+	firstRecord
+	at    logOffset
+	log   *partitionLog
+	next  int64 // where to fetch: no record lies between at and here
+	alone bool  // the batch there needs a request of its own
+	done  bool
+}
+
+// timestamps has an entry for each offset.
+func (a *Admin) timestamps(ctx context.Context, offsets []logOffset, logs map[topicPartition]*partitionLog) map[logOffset]firstRecord {
+	ctx, cancel := patient(ctx, brokerPatience)
+	defer cancel()
+	found := a.client.timestamps.lookUp(offsets)
+	byLeader := map[int32][]*probe{}
+	for _, at := range offsets {
+		if _, known := found[at]; !known {
+			log := logs[at.topicPartition]
+			byLeader[log.leader] = append(byLeader[log.leader], &probe{at: at, log: log, next: at.offset})
+		}
+	}
+	var asking sync.WaitGroup
+	for _, probes := range byLeader {
+		asking.Go(func() { a.runProbes(ctx, slices.Clone(probes)) })
+	}
+	asking.Wait()
+	for _, probes := range byLeader {
+		for _, p := range probes {
+			if found[p.at] = p.firstRecord; p.err == nil && !p.timestamp.IsZero() {
+				a.client.timestamps.store(p.at, p.timestamp)
+			}
+		}
+	}
+	return found
+}
+
+// runProbes fetches from one leader until every probe is done. Each round ends a probe, moves it
+// on, or makes it go alone.
+func (a *Admin) runProbes(ctx context.Context, probes []*probe) {
+	slices.SortFunc(probes, func(x, y *probe) int {
+		return cmp.Or(strings.Compare(x.at.topic, y.at.topic), cmp.Compare(x.next, y.next))
+	})
+	slots := make(chan struct{}, fetchesPerLeader)
+	for len(probes) > 0 {
+		var fetching sync.WaitGroup
+		for _, some := range intoRequests(probes) {
+			slots <- struct{}{}
+			fetching.Go(func() {
+				a.fetchProbes(ctx, some)
+				<-slots
+			})
+		}
+		fetching.Wait()
+		probes = slices.DeleteFunc(probes, func(p *probe) bool { return p.done })
+	}
+}
+
+// intoRequests keeps the order of the probes, and puts no partition into a request twice.
+func intoRequests(probes []*probe) (requests [][]*probe) {
+	var layers [][]*probe // the first probe of each partition, the second, and so on
+	seen := map[topicPartition]int{}
+	for _, p := range probes {
+		if p.alone {
+			requests = append(requests, []*probe{p})
+			continue
+		}
+		n := seen[p.at.topicPartition]
+		if seen[p.at.topicPartition]++; n == len(layers) {
+			layers = append(layers, nil)
+		}
+		layers[n] = append(layers[n], p)
+	}
+	for _, layer := range layers {
+		requests = slices.AppendSeq(requests, slices.Chunk(layer, probesPerFetch))
+	}
+	return requests
+}
+
+// fetchProbes sends one request. The probes of a topic are neighbors.
+func (a *Admin) fetchProbes(ctx context.Context, probes []*probe) {
+	request := kmsg.NewPtrFetchRequest()
+	request.MaxBytes = probeBytes * probesPerFetch
+	open, names := make(map[topicPartition]*probe, len(probes)), map[[16]byte]string{}
+	for i, p := range probes {
+		if i == 0 || p.at.topic != probes[i-1].at.topic {
+			request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: p.at.topic, TopicID: p.at.topicID})
+		}
+		t, asked := &request.Topics[len(request.Topics)-1], kmsg.NewFetchRequestTopicPartition()
+		asked.Partition, asked.FetchOffset, asked.PartitionMaxBytes = p.at.partition, p.next, probeBytes
+		t.Partitions = append(t.Partitions, asked)
+		open[p.at.topicPartition], names[p.at.topicID] = p, p.at.topic
+	}
+	answer, err := askBroker[*kmsg.FetchResponse](ctx, a, probes[0].log.leader, request)
+	if err == nil {
+		err = cmp.Or(Typed(kerr.ErrorForCode(answer.ErrorCode)), errLeftOut)
+		for _, t := range answer.Topics {
+			for i := range t.Partitions {
+				tp := topicPartition{cmp.Or(t.Topic, names[t.TopicID]), t.Partitions[i].Partition}
+				if p := open[tp]; p != nil {
+					p.read(&t.Partitions[i])
+					delete(open, tp)
+				}
+			}
+		}
+	}
+	for _, p := range open {
+		p.done, p.err = true, p.log.unanswered(err)
+	}
+}
+
+// probeDecompressor is shared because it pools its decoders.
+var probeDecompressor = sync.OnceValue(func() kgo.Decompressor { return kgo.DefaultDecompressor() })
+
+// read takes in the leader's answer. A batch may begin before the offset, and compaction may have
+// removed what followed in it.
+func (p *probe) read(answer *kmsg.FetchResponseTopicPartition) {
+	if answer.ErrorCode == kerr.OffsetOutOfRange.Code && answer.LogStartOffset > p.next { // trimmed just now
+		p.next, p.done = answer.LogStartOffset, answer.LogStartOffset >= p.log.end
+		return
+	}
+	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: p.next}, answer, probeDecompressor(), nil)
+	fail := func(why error) {
+		p.done, p.err = true, fmt.Errorf("read offset %d of topic %q partition %d: %w", p.next, p.at.topic, p.at.partition, why)
+	}
+	switch {
+	case len(fetched.Records) > 0 && fetched.Records[0].Timestamp.UnixMilli() < 0:
+		fail(fmt.Errorf("the record at offset %d has no timestamp", fetched.Records[0].Offset))
+	case len(fetched.Records) > 0:
+		p.done, p.timestamp = true, fetched.Records[0].Timestamp
+	case fetched.Err != nil:
+		fail(Typed(fetched.Err))
+	case next > p.next:
+		p.next, p.done = next, next >= p.log.end
+	case p.alone:
+		fail(errLeftOut)
+	default:
+		p.alone = true
+	}
+}

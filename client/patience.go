@@ -1,0 +1,83 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A question about many groups or partitions goes to many brokers in several steps. One broker that
+// is down must not use up the time of the steps that follow, so each step has a limit of its own.
+
+const (
+	// brokerPatience bounds one step.
+	brokerPatience = 5 * time.Second
+	// abandonAfter is how long franz-go gets, once its context has ended, to hand over what the
+	// brokers that did answer have said.
+	abandonAfter = 100 * time.Millisecond
+)
+
+// errLeftOut is the error of a group or a partition that was asked for and is not in the answer.
+var errLeftOut = errors.New("the broker's answer does not name it")
+
+// patient ends after a limit, or after half of the time that ctx has left.
+func patient(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
+// abandoning returns soon after ctx ends. franz-go does not while it sets up a connection to a
+// broker that accepts and never answers.
+func abandoning[T any](ctx context.Context, ask func() (T, error)) (T, error) {
+	type result struct {
+		answer T
+		err    error
+	}
+	done := make(chan result, 1)
+	go func() {
+		answer, err := ask()
+		done <- result{answer, err}
+	}()
+	var r result
+	select {
+	case r = <-done:
+	case <-ctx.Done():
+		select {
+		case r = <-done:
+		case <-time.After(abandonAfter):
+			r.err = ctx.Err()
+		}
+	}
+	return r.answer, r.err
+}
+
+// askBroker sends a request to one broker. It tries a second time, at once, since the first may
+// have met a connection that the broker had closed.
+func askBroker[R kmsg.Response](ctx context.Context, a *Admin, node int32, request kmsg.Request) (R, error) {
+	broker := a.client.kgo.Broker(int(node))
+	answer, err := broker.Request(ctx, request)
+	if transient(err) && ctx.Err() == nil {
+		answer, err = broker.Request(ctx, request)
+	}
+	typed, _ := answer.(R)
+	return typed, Typed(err)
+}
+
+// metadata asks for the brokers and for these topics, and turns to the next broker if one is silent.
+func (a *Admin) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
+	return retry(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
+		request := kmsg.NewPtrMetadataRequest()
+		request.Topics = make([]kmsg.MetadataRequestTopic, len(topics)) // nil would be all
+		for i := range topics {
+			request.Topics[i].Topic = &topics[i]
+		}
+		ctx, cancel := patient(ctx, brokerPatience)
+		defer cancel()
+		answer, err := abandoning(ctx, func() (*kmsg.MetadataResponse, error) { return request.RequestWith(ctx, a.client.kgo) })
+		return answer, Typed(err)
+	})
+}
