@@ -181,7 +181,7 @@ var kinds = map[int16]kind{
 func Hint(err error) string {
 	var unreachable *UnreachableError
 	if errors.As(err, &unreachable) {
-		return "is the cluster running and the address right? start one with: millrace server"
+		return "is the cluster running and the address right? start one with: millrace dev"
 	}
 	if errors.As(err, new(bufferError)) {
 		return "send smaller records"

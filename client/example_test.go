@@ -29,7 +29,7 @@ func ExampleOpen_unreachable() {
 	fmt.Println(client.Hint(err))
 	// Output:
 	// true true
-	// is the cluster running and the address right? start one with: millrace server
+	// is the cluster running and the address right? start one with: millrace dev
 }
 
 func ExampleAdmin_Ensure() {

@@ -46,6 +46,7 @@ type Broker struct {
 	cancel    context.CancelFunc
 	workers   sync.WaitGroup
 	fatal     chan error
+	failure   atomic.Pointer[error] // from fatal; set before stopping ends
 	closeOnce sync.Once
 	closed    chan struct{}
 	closeErr  error
@@ -69,9 +70,9 @@ type Info struct {
 
 // Open starts a broker: the binary's own constructor, without globals, so that
 // any number of brokers run in one process. It returns when the data folder is
-// locked and read and the listeners are bound; Ready tells when the broker can
-// serve. It waits for a name to listen on that does not resolve to this machine yet. ctx
-// bounds Open alone.
+// locked and read and the listeners are bound; [Broker.WaitReady] waits until the
+// broker can serve. Open waits for a name to listen on that does not resolve to this machine
+// yet. ctx bounds Open alone.
 func Open(ctx context.Context, config Config) (*Broker, error) {
 	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: newMeters(table[:]),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
@@ -190,6 +191,7 @@ func (b *Broker) watchFatal() {
 	select {
 	case <-b.closed:
 	case err := <-b.fatal:
+		b.failure.Store(&err)
 		b.stop()
 		b.listener.kill()
 		b.config.OnFatal(err)

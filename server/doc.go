@@ -25,7 +25,7 @@
 // api.go has the one table of them; dispatch, ApiVersions and the tests are made
 // from it. Beside the handlers:
 //
-//   - broker.go, config.go   a whole broker: Open, Close, Kill
+//   - broker.go, config.go, ready.go   a whole broker: Open, WaitReady, Close, Kill
 //   - listener.go, conn.go, receive.go   connections and their time-outs
 //   - connlimits.go, descriptors.go      how many of them; complaints.go logs what they do wrong
 //   - memory.go, budget.go, turnstile.go, socket_*.go   what requests and answers may cost, whatever clients do

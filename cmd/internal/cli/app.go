@@ -185,7 +185,7 @@ func newRootCmd(a *app) *cobra.Command {
 	flags.DurationVar(&a.timeout, "timeout", 10*time.Second, "how long to wait for the cluster")
 	flags.StringVar(&a.config, "config", "", "YAML file with a key for each flag")
 	root.AddCommand(
-		newServerCmd(a), newTopicCmd(a), newProduceCmd(a), newConsumeCmd(a),
+		newServerCmd(a), newDevCmd(a), newTopicCmd(a), newProduceCmd(a), newConsumeCmd(a),
 		newGroupCmd(a), newClusterCmd(a), newBenchCmd(a), newDebugCmd(a), newVersionCmd(a),
 	)
 	for _, c := range allCommands(root) {

@@ -1,0 +1,255 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"math"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/devcluster"
+	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/segment"
+)
+
+const (
+	// devKeptDir is where --keep has the data unless --data-dir says otherwise.
+	devKeptDir = "./millrace-dev-data"
+	// devStartTimeout bounds the start; --timeout is meant for a question, not for recovering logs.
+	devStartTimeout = time.Minute
+)
+
+type devOptions struct {
+	app       *app
+	config    devcluster.Config
+	nodes     int
+	keep      bool
+	noSamples bool
+	settings  pairs
+	logLevel  string
+}
+
+func newDevCmd(a *app) *cobra.Command {
+	o := devOptions{app: a}
+	c := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a local cluster with sample data, for development",
+		Long: `Run a cluster in one process, reachable from this machine only. It has three sample topics with live traffic and two consumer groups, all named sample.*.
+
+The first broker listens on --port, and on that port plus 552 for HTTP (9092 and 9644); each further broker 1000 higher. The addresses are printed once the cluster serves.
+
+Ctrl-C, SIGTERM and SIGHUP stop it and remove its data. With --keep or --data-dir the data stays, and the same command starts on it again.`,
+		Example: `  millrace dev
+  millrace dev --keep --nodes 1 --no-samples
+  millrace dev --port 0 --format json > cluster.json &`,
+		Args: exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := o.check(cmd.Flags().Changed); err != nil {
+				return err
+			}
+			return o.run(cmd.Context())
+		},
+	}
+	flags := c.Flags()
+	flags.IntVar(&o.nodes, "nodes", devcluster.DefaultNodes, fmt.Sprintf("how many brokers, 1 to %d; kept data keeps its number", devcluster.MaxNodes))
+	flags.IntVar(&o.config.Port, "port", devcluster.DefaultPort, "the Kafka port of the first broker; 0: any free ports")
+	flags.BoolVar(&o.keep, "keep", false, "keep the data, in "+devKeptDir)
+	flags.StringVar(&o.config.Dir, "data-dir", "", "keep the data in this directory (command line only)")
+	flags.BoolVar(&o.noSamples, "no-samples", false, "no sample topics, traffic or groups")
+	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the brokers, repeatable")
+	flags.StringVar(&o.logLevel, "log-level", "warn", "debug, info, warn or error")
+	commandLineOnly(c, "data-dir") // MILLRACE_DATA_DIR names the directory of a real broker
+	return c
+}
+
+// check completes the configuration, and names all flags that are wrong.
+func (o *devOptions) check(given func(flag string) bool) error {
+	var faults []string
+	if o.nodes < 1 || o.nodes > devcluster.MaxNodes {
+		faults = append(faults, fmt.Sprintf("--nodes %d is not between 1 and %d", o.nodes, devcluster.MaxNodes))
+	}
+	nodes := min(max(o.nodes, 1), devcluster.MaxNodes)
+	if most := devcluster.MaxPort(nodes); o.config.Port < 0 || o.config.Port > most {
+		faults = append(faults, fmt.Sprintf("--port %d is not between 0 and %d, the highest that leaves room for %s", o.config.Port, most, count(nodes, "broker")))
+	}
+	if given("data-dir") && o.config.Dir == "" {
+		faults = append(faults, "--data-dir is empty")
+	}
+	if given("data-dir") && given("keep") && !o.keep {
+		faults = append(faults, "--data-dir keeps the data, which contradicts --keep=false")
+	}
+	if len(faults) > 0 {
+		return usagef("%s", strings.Join(faults, "; "))
+	}
+	if given("nodes") {
+		o.config.Nodes = o.nodes
+	}
+	if o.keep {
+		o.config.Dir = cmp.Or(o.config.Dir, devKeptDir)
+	}
+	o.config.Samples, o.config.Settings, o.config.Version = !o.noSamples, o.settings.values, Version()
+	return nil
+}
+
+// run serves until a signal comes or a broker fails.
+func (o *devOptions) run(ctx context.Context) error {
+	a := o.app
+	var level slog.LevelVar
+	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
+		return usagef("--log-level %q is not one of debug, info, warn and error", o.logLevel)
+	}
+	o.config.Logger = slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: &level}))
+	hangups := make(chan os.Signal, 1)
+	if a.Notify != nil {
+		a.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed pipe must not end the process before it has cleaned up
+		if !signal.Ignored(syscall.SIGHUP) {               // as under nohup
+			a.Notify(hangups, syscall.SIGHUP)
+		}
+	}
+	starting, cancel := context.WithTimeout(ctx, devStartTimeout)
+	defer cancel()
+	cluster, err := devcluster.Start(starting, o.config)
+	if err != nil && ctx.Err() != nil {
+		return &silent{exitOK}
+	}
+	if err != nil {
+		return o.explain(err)
+	}
+	if err = o.announce(cluster); err == nil {
+		select {
+		case <-ctx.Done():
+		case <-hangups:
+		case err = <-cluster.Failed():
+			err = advise(err, "check the disk of "+cluster.Dir()).named(codeStorage)
+		}
+	}
+	level.Set(math.MaxInt) // brokers that stop together complain of each other
+	if stopErr := cluster.Close(); err != nil || stopErr != nil {
+		// Not returned: after Ctrl-C an error would count as an interruption and go unsaid.
+		return &silent{a.report(context.WithoutCancel(ctx), cmp.Or(err, stopErr))}
+	}
+	if o.config.Dir == "" {
+		fmt.Fprintln(a.Err, "stopped the cluster and removed its data")
+	} else {
+		fmt.Fprintf(a.Err, "stopped the cluster; its data is in %s\nstart it again with: %s\n", o.config.Dir, o.again())
+	}
+	return &silent{exitOK}
+}
+
+// again is the command that starts the kept cluster.
+func (o *devOptions) again() string {
+	command := "millrace dev --keep"
+	if o.config.Dir != devKeptDir {
+		command = "millrace dev --data-dir " + shellWord(o.config.Dir)
+	}
+	if o.config.Port != devcluster.DefaultPort {
+		command += fmt.Sprintf(" --port %d", o.config.Port)
+	}
+	if o.noSamples {
+		command += " --no-samples"
+	}
+	for _, key := range o.settings.keys {
+		command += " -c " + shellWord(key+"="+o.settings.values[key])
+	}
+	return command
+}
+
+// explain says what to do about a cluster that did not start.
+func (o *devOptions) explain(err error) error {
+	var nodes *devcluster.NodesError
+	_, setting, isSetting := strings.Cut(err.Error(), ": configuration: ")
+	switch {
+	case isSetting:
+		return usagef("--broker-config: %s", errors.New(setting))
+	case errors.As(err, &nodes):
+		return usagef("--nodes %d does not fit the kept data: %s", o.nodes, err).withHint("leave --nodes out, or choose another --data-dir")
+	case inprocess.InUse(err):
+		free := devcluster.FreePort(o.config.Port, o.nodes)
+		return advise(err, fmt.Sprintf("stop the program that has it, or choose other ports: millrace dev --port %d", free)).named(codeAddress)
+	case errors.As(err, new(*inprocess.PortError)):
+		return advise(err, "choose another --port; those below 1024 need privileges").named(codeListen)
+	case errors.Is(err, devcluster.ErrDirInUse):
+		return advise(err, "stop that one, or choose another --data-dir").named(codeFolderInUse)
+	case errors.Is(err, devcluster.ErrForeignDir):
+		return advise(err, "name a new or empty directory with --data-dir").named(codeFolder)
+	case errors.Is(err, segment.ErrNewerFormat):
+		return adviseNewer(err)
+	case errors.As(err, new(*fs.PathError)):
+		return advise(err, "name a directory that can be written with --data-dir").named(codeFolder)
+	}
+	return advise(err, "see what the brokers do with --log-level info")
+}
+
+// devReport is the document that millrace dev prints once it serves.
+type devReport struct {
+	Brokers      string    `json:"brokers"` // as --brokers and bootstrap.servers take them
+	Nodes        []devNode `json:"nodes"`
+	DataDir      string    `json:"data_dir"`
+	Keep         bool      `json:"keep"`
+	SampleTopics []string  `json:"sample_topics"`
+	SampleGroups []string  `json:"sample_groups"`
+}
+
+type devNode struct {
+	ID    int    `json:"id"`
+	Kafka string `json:"kafka"`
+	HTTP  string `json:"http"`
+	RPC   string `json:"rpc"`
+}
+
+func (o *devOptions) announce(cluster *devcluster.Cluster) error {
+	r := devReport{DataDir: cluster.Dir(), Keep: o.config.Dir != "", SampleTopics: []string{}, SampleGroups: []string{}}
+	if absolute, err := filepath.Abs(r.DataDir); err == nil {
+		r.DataDir = absolute
+	}
+	for _, n := range cluster.Nodes() {
+		r.Nodes = append(r.Nodes, devNode{n.ID, n.Kafka, n.HTTP, n.RPC})
+		r.Brokers = strings.TrimPrefix(r.Brokers+","+n.Kafka, ",")
+	}
+	for _, s := range devcluster.Samples {
+		if o.config.Samples {
+			r.SampleTopics = append(r.SampleTopics, s.Topic)
+		}
+		if o.config.Samples && s.Group != "" {
+			r.SampleGroups = append(r.SampleGroups, s.Group)
+		}
+	}
+	return o.app.print(r, func(w io.Writer) { o.writeReport(w, r) })
+}
+
+func (o *devOptions) writeReport(w io.Writer, r devReport) {
+	fmt.Fprintf(w, "A cluster of %s is ready.\n\n", count(len(r.Nodes), "broker"))
+	t := newTable(">BROKER", "KAFKA", "HTTP")
+	for _, n := range r.Nodes {
+		t.add(n.ID, n.Kafka, "http://"+n.HTTP)
+	}
+	t.write(w)
+	commands := []string{"millrace topic create orders", "echo hello | millrace produce orders", "millrace consume orders -e"}
+	if o.config.Samples {
+		fmt.Fprintf(w, "\nSample topics: %s\n", strings.Join(r.SampleTopics, ", "))
+		commands = []string{"millrace top", "millrace consume " + r.SampleTopics[0], "millrace group list", "millrace topic create orders"}
+	}
+	// A profile or a variable may point the other commands elsewhere, even with the default port.
+	if first := r.Nodes[0].Kafka; len(o.app.brokers) == 0 || o.app.brokers[0] != first {
+		for i := range commands {
+			commands[i] += " -b " + first
+		}
+	}
+	fmt.Fprintf(w, "\nTry in another terminal:\n  %s\n\n", strings.Join(commands, "\n  "))
+	if r.Keep {
+		fmt.Fprintf(w, "Ctrl-C stops the cluster. Its data stays in %s.\n", o.config.Dir)
+	} else {
+		fmt.Fprintln(w, "Ctrl-C stops the cluster and removes its data (--keep would keep it).")
+	}
+}

@@ -1,0 +1,178 @@
+package devcluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/client"
+)
+
+const (
+	// produceInterval is the pause between two batches of a topic. Each costs every replica a sync.
+	produceInterval = 500 * time.Millisecond
+	// history is how far back the records go with which a new sample topic begins.
+	history = time.Minute
+	// leaveTimeout bounds how long the groups may take to leave, in a cluster that has failed.
+	leaveTimeout = 2 * time.Second
+)
+
+// Sample is a sample topic.
+type Sample struct {
+	// Topic has a prefix, so that the names in the manual and the examples stay free.
+	Topic string
+	// Group reads it; empty for none.
+	Group string
+
+	partitions int
+	compacted  bool
+	rate       float64 // records a second, on average
+	event      func(at time.Time) *client.Record
+	lag        time.Duration // the most by which Group is behind
+}
+
+// Samples are the sample topics.
+var Samples = []Sample{
+	{Topic: "sample.orders", Group: "sample.billing", partitions: 3, rate: 3, event: newOrder},
+	{Topic: "sample.clicks", Group: "sample.analytics", partitions: 3, rate: 20, event: newClick, lag: 30 * time.Second},
+	{Topic: "sample.customers", partitions: 1, compacted: true, rate: 1, event: newCustomerUpdate},
+}
+
+// spec bounds the topic on disk, with the smallest segments that there are.
+func (s Sample) spec() client.TopicSpec {
+	configs := map[string]string{"segment.bytes": "1048576", "retention.bytes": "2097152"}
+	if s.compacted {
+		configs = map[string]string{"segment.bytes": "1048576", "segment.ms": "600000", "cleanup.policy": "compact"}
+	}
+	return client.TopicSpec{Name: s.Topic, Partitions: s.partitions, Configs: configs}
+}
+
+// records are the events of a span that ends at a time, oldest first.
+func (s Sample) records(end time.Time, span time.Duration) (records []*client.Record) {
+	for at := end.Add(-span); at.Before(end); at = at.Add(produceInterval) {
+		n := eventsIn(produceInterval, at, s.rate)
+		for i := range n {
+			r := s.event(at.Add(produceInterval * time.Duration(i+1) / time.Duration(n)))
+			r.Topic = s.Topic
+			records = append(records, r)
+		}
+	}
+	return records
+}
+
+// samples are the running producers and consumers.
+type samples struct {
+	client *client.Client
+	logger *slog.Logger
+	stop   context.CancelFunc
+	work   sync.WaitGroup
+}
+
+// startSamples creates the topics that are missing, and begins to produce and consume.
+func startSamples(ctx context.Context, brokers []string, logger *slog.Logger) (*samples, error) {
+	c, err := client.Open(ctx, brokers, client.WithClientID("millrace-dev"), client.WithCompression(client.None),
+		client.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return nil, err
+	}
+	s := &samples{client: c, logger: logger}
+	errs := make([]error, len(Samples))
+	for i, sample := range Samples {
+		s.work.Go(func() { errs[i] = s.create(ctx, sample) })
+	}
+	s.work.Wait()
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	s.stop = stop
+	if err := errors.Join(errs...); err != nil {
+		s.close()
+		return nil, err
+	}
+	for _, sample := range Samples {
+		s.work.Go(func() { s.run(running, sample) })
+	}
+	return s, nil
+}
+
+func (s *samples) create(ctx context.Context, sample Sample) error {
+	err := s.client.Admin().Create(ctx, sample.spec())
+	if errors.Is(err, client.ErrTopicExists) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return s.client.Produce(ctx, sample.records(time.Now(), history)...)
+}
+
+// run produces and consumes until ctx ends or the user deletes the topic.
+func (s *samples) run(ctx context.Context, sample Sample) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if sample.Group != "" {
+		s.work.Go(func() {
+			if err := s.consume(ctx, sample); err != nil && ctx.Err() == nil && !errors.Is(err, client.ErrUnknownTopic) {
+				s.logger.Warn("a sample group has stopped", "group", sample.Group, "err", err)
+			}
+		})
+	}
+	failing := false
+	for sleep(ctx, produceInterval) {
+		err := s.client.Produce(ctx, sample.records(time.Now(), produceInterval)...)
+		switch {
+		case ctx.Err() != nil:
+		case errors.Is(err, client.ErrUnknownTopic):
+			s.logger.Info("a sample topic was deleted; its traffic ends", "topic", sample.Topic)
+			return
+		case err != nil && !failing:
+			s.logger.Warn("sample records cannot be produced", "topic", sample.Topic, "err", err)
+		}
+		failing = err != nil
+	}
+}
+
+// consume reads as the sample's group, which takes each record only once it is old enough.
+func (s *samples) consume(ctx context.Context, sample Sample) error {
+	sub, err := s.client.Subscribe(ctx, client.Topics(sample.Topic), client.Group(sample.Group), client.CommitEvery(time.Second))
+	if err != nil {
+		return err
+	}
+	defer sub.Close()
+	for record, err := range sub.Records(ctx) {
+		if err != nil {
+			return err
+		}
+		lag := time.Duration(float64(sample.lag) * (1 + 2*wave(record.Timestamp)) / 3)
+		// A user's record may have any timestamp, so the wait has a bound of its own.
+		if !sleep(ctx, min(lag-time.Since(record.Timestamp), lag)) {
+			break
+		}
+	}
+	return nil
+}
+
+// sleep reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// close has the groups leave, so that the next start on kept data does not wait for their sessions.
+func (s *samples) close() {
+	s.stop()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.work.Wait()
+		s.client.Close()
+	}()
+	select {
+	case <-done:
+	case <-time.After(leaveTimeout):
+	}
+}

@@ -1,0 +1,190 @@
+// Package inprocess runs the brokers of a cluster in one process, on the loopback interface. It is
+// what package millracetest and the command millrace dev have in common.
+package inprocess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"sync"
+
+	"github.com/millrace/millrace/server"
+)
+
+// Config says what [Listen] prepares.
+type Config struct {
+	// Dir gets a data directory for each broker: n1, n2 and so on.
+	Dir string
+	// Nodes has the ports of each broker; the first has the id 1.
+	Nodes []Ports
+	// HTTP makes the brokers serve health and metrics.
+	HTTP bool
+	// Settings, Version and Logger are those of every broker; see [server.Config].
+	Settings map[string]string
+	Version  string
+	Logger   *slog.Logger
+	// OnFatal is told of a broker that stops by itself; it may be nil.
+	OnFatal func(error)
+}
+
+// Cluster is brokers, running or not. Its methods, and those of its nodes, may be called
+// concurrently.
+type Cluster struct {
+	config  Config
+	nodes   []*Node
+	join    []string
+	network network
+}
+
+// Node is one broker, whether it runs or not.
+type Node struct {
+	// ID is the broker's id.
+	ID int
+	// Kafka, RPC and HTTP are its addresses, which a restart keeps. HTTP is empty for none.
+	Kafka, RPC, HTTP string
+
+	cluster *Cluster
+
+	mu     sync.Mutex
+	broker *server.Broker          // nil while it is down
+	bound  map[string]net.Listener // until the first start, by address
+}
+
+// Listen binds the ports of all brokers, so that each knows where the others will be and nobody
+// can take them. It starts none. The error for a port is a [*PortError].
+func Listen(config Config) (*Cluster, error) {
+	c := &Cluster{config: config}
+	for i, ports := range config.Nodes {
+		n := &Node{ID: i + 1, cluster: c, bound: map[string]net.Listener{}}
+		c.nodes = append(c.nodes, n)
+		if err := n.bind(ports); err != nil {
+			return nil, errors.Join(err, c.KillAll())
+		}
+		if len(config.Nodes) > 1 {
+			c.join = append(c.join, n.RPC)
+		}
+	}
+	return c, nil
+}
+
+// Nodes are all brokers, by id.
+func (c *Cluster) Nodes() []*Node { return c.nodes }
+
+// KafkaAddrs are the addresses for clients, by id.
+func (c *Cluster) KafkaAddrs() []string {
+	addrs := make([]string, len(c.nodes))
+	for i, n := range c.nodes {
+		addrs[i] = n.Kafka
+	}
+	return addrs
+}
+
+// StartAll starts the brokers that are down and returns when all can serve, or with the first
+// error.
+func (c *Cluster) StartAll(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var first error
+	var once sync.Once
+	c.each(func(n *Node) error {
+		err := n.Start(ctx)
+		if err == nil {
+			err = n.WaitReady(ctx)
+		}
+		if err != nil {
+			once.Do(func() { first = err })
+			cancel() // the others would wait for this one
+		}
+		return nil
+	})
+	return first
+}
+
+// KillAll ends all brokers as a crash would, and gives all ports back.
+func (c *Cluster) KillAll() error { return c.each((*Node).Kill) }
+
+// StopAll ends all brokers gracefully, and gives all ports back.
+func (c *Cluster) StopAll() error { return c.each((*Node).Stop) }
+
+// each calls f for all nodes at once.
+func (c *Cluster) each(f func(*Node) error) error {
+	errs := make([]error, len(c.nodes))
+	var work sync.WaitGroup
+	for i, n := range c.nodes {
+		work.Go(func() { errs[i] = f(n) })
+	}
+	work.Wait()
+	return errors.Join(errs...)
+}
+
+// Start starts the broker on its data, unless it runs. It does not wait for readiness.
+func (n *Node) Start(ctx context.Context) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.broker != nil {
+		return nil
+	}
+	c := n.cluster
+	config := server.Config{
+		DataDir: filepath.Join(c.config.Dir, fmt.Sprintf("n%d", n.ID)), NodeID: int32(n.ID),
+		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join,
+		Settings: c.config.Settings, Version: c.config.Version, Logger: c.config.Logger,
+		Listen: n.listenLocked, Dial: n.dial,
+	}
+	if n.HTTP != "" {
+		config.HTTPAddr = n.HTTP
+	}
+	if c.config.OnFatal != nil {
+		config.OnFatal = func(err error) { c.config.OnFatal(fmt.Errorf("broker %d has stopped: %w", n.ID, err)) }
+	}
+	var err error
+	if n.broker, err = server.Open(ctx, config); err != nil {
+		return fmt.Errorf("start broker %d: %w", n.ID, err)
+	}
+	return nil
+}
+
+func (n *Node) current() *server.Broker {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.broker
+}
+
+// Runs reports whether the broker was started and not ended.
+func (n *Node) Runs() bool { return n.current() != nil }
+
+// WaitReady is [server.Broker.WaitReady].
+func (n *Node) WaitReady(ctx context.Context) error {
+	broker := n.current()
+	if broker == nil {
+		return fmt.Errorf("broker %d is down", n.ID)
+	}
+	return broker.WaitReady(ctx)
+}
+
+// Kill ends the broker as a crash would, if it runs.
+func (n *Node) Kill() error { return n.end("kill", (*server.Broker).Kill) }
+
+// Stop ends the broker gracefully, if it runs.
+func (n *Node) Stop() error { return n.end("stop", (*server.Broker).Close) }
+
+func (n *Node) end(verb string, how func(*server.Broker) error) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, l := range n.bound {
+		l.Close()
+	}
+	clear(n.bound)
+	broker := n.broker
+	if broker == nil {
+		return nil
+	}
+	n.broker = nil
+	if err := how(broker); err != nil {
+		return fmt.Errorf("%s broker %d: %w", verb, n.ID, err)
+	}
+	return nil
+}
