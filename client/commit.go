@@ -16,7 +16,8 @@ var errProducedCopy = errors.New("the record does not come from this subscriptio
 // Finish marks a record, and all before it in its partition, as finished: the next commit includes
 // it. The loop does it by itself when a turn ends; call it before leaving a loop by break if the
 // record was dealt with. Without a group it does nothing, nor for a partition that belongs to
-// another member by now: its committed offset must not be set back.
+// another member by now: its committed offset must not be set back. With [FinishManually] it
+// finishes this record alone.
 //
 // A record that the loop gave counts where it was read, whatever was done to it since. Any other
 // record, such as a copy, counts where its Topic, Partition and Offset say.
@@ -32,12 +33,26 @@ func (s *Subscription) Finish(record *Record) {
 		s.client.warner.warnRarely("Finish has no effect", "group", s.config.group, "err", err)
 		return
 	}
+	if s.ledger != nil {
+		s.ledger.Finish(&at)
+		return
+	}
 	s.mark(&at)
 }
 
-// mark is Finish for a record that the program has never seen.
+// mark notes that the subscription has passed a position. That finishes it, unless a tracker knows
+// of unfinished records.
 func (s *Subscription) mark(at *Record) {
-	if s.config.group != "" && s.owns(at) {
+	if s.config.group == "" {
+		return
+	}
+	if s.tracker != nil {
+		s.trackMu.Lock()
+		defer s.trackMu.Unlock()
+		if s.owns(at) {
+			s.tracker.Skip(at)
+		}
+	} else if s.owns(at) {
 		s.kgo.MarkCommitRecords(at)
 	}
 }
@@ -72,7 +87,8 @@ func (s *Subscription) owns(r *Record) bool {
 // Commit commits the given records (and with each all before it in its partition), or everything
 // finished if there are none, and waits for the response. Records count as for
 // [Subscription.Finish]. An error that matches [ErrLostPartitions] means that the member does not
-// have the partition any more, and the next one will read the records again.
+// have the partition any more, and the next one will read the records again. With [FinishManually]
+// it finishes the given records, and commits up to the first unfinished one of each partition.
 //
 // The end of the loop closes the subscription, so the last Commit belongs inside the loop. One that
 // comes too late fails with an error that also matches [ErrClosed].
@@ -98,6 +114,13 @@ func (s *Subscription) Commit(ctx context.Context, records ...*Record) error {
 			return fmt.Errorf("commit: topic %q partition %d: %w", at.Topic, at.Partition, ErrLostPartitions)
 		}
 		positions[i] = &at
+	}
+	if s.ledger != nil {
+		for _, at := range positions {
+			s.ledger.Finish(at)
+		}
+		positions = nil
+		s.markFinished()
 	}
 	if err := s.commit(ctx, positions...); err != nil {
 		return fmt.Errorf("commit: %w", err)

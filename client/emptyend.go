@@ -29,26 +29,17 @@ func (e *emptyBatches) OnFetchBatchRead(_ kgo.BrokerMetadata, topic string, part
 	}
 }
 
-// watchEmptyEnds finishes the partitions that have no record left before the horizon.
-func (s *Subscription) watchEmptyEnds(ctx context.Context) {
-	tick := time.NewTicker(emptyEndInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
+// finishEmptyEnds finishes the partitions that have no record left before the horizon.
+func (s *Subscription) finishEmptyEnds(ctx context.Context) {
+	for key := range s.emptied.partitions.Range {
+		tp := key.(topicPartition)
+		at, reading := s.horizon.position(tp)
+		if !reading || s.Buffered() > 0 {
+			continue
 		}
-		for key := range s.emptied.partitions.Range {
-			tp := key.(topicPartition)
-			at, reading := s.horizon.position(tp)
-			if !reading || s.Buffered() > 0 {
-				continue
-			}
-			if last := s.emptyEnd(ctx, tp, at); last != nil {
-				s.mark(last)
-				s.horizon.advance(last)
-			}
+		if last := s.emptyEnd(ctx, tp, at); last != nil {
+			s.mark(last)
+			s.horizon.advance(last)
 		}
 	}
 }
@@ -81,27 +72,18 @@ func (s *Subscription) emptyEnd(ctx context.Context, tp topicPartition, from int
 	return &Record{Topic: tp.topic, Partition: tp.partition, LeaderEpoch: batch.PartitionLeaderEpoch, Offset: end - 1}
 }
 
-// watchDeletedEnds finishes the partitions in which retention has deleted everything before the
+// finishDeletedEnds finishes the partitions in which retention has deleted everything before the
 // horizon. No record would come to tell the loop that it has passed the end.
-func (s *Subscription) watchDeletedEnds(ctx context.Context, every time.Duration) {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-		if s.Buffered() > 0 || s.kgo.BufferedFetchRecords() > 0 {
-			continue
-		}
-		// What cannot be asked now is asked at the next tick.
-		starts, _ := kadm.NewClient(s.kgo).ListStartOffsets(ctx, s.config.topics...)
-		starts.Each(func(start kadm.ListedOffset) {
-			tp := topicPartition{start.Topic, start.Partition}
-			if _, reading := s.horizon.position(tp); reading && start.Err == nil && start.Offset >= s.horizon.ends[tp] {
-				s.horizon.advance(&Record{Topic: tp.topic, Partition: tp.partition, Offset: s.horizon.ends[tp] - 1})
-			}
-		})
+func (s *Subscription) finishDeletedEnds(ctx context.Context) {
+	if s.Buffered() > 0 || s.kgo.BufferedFetchRecords() > 0 {
+		return
 	}
+	// What cannot be asked now is asked the next time.
+	starts, _ := kadm.NewClient(s.kgo).ListStartOffsets(ctx, s.config.topics...)
+	starts.Each(func(start kadm.ListedOffset) {
+		tp := topicPartition{start.Topic, start.Partition}
+		if _, reading := s.horizon.position(tp); reading && start.Err == nil && start.Offset >= s.horizon.ends[tp] {
+			s.horizon.advance(&Record{Topic: tp.topic, Partition: tp.partition, Offset: s.horizon.ends[tp] - 1})
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"maps"
 	"math"
 	"strings"
@@ -64,7 +65,7 @@ func TestSubscribeOptionsAreChecked(t *testing.T) {
 			for _, o := range test.options {
 				o.applySubscribe(&cfg)
 			}
-			err := cfg.validate()
+			err := errors.Join(cfg.faults()...)
 			if (err != nil) != (len(test.faults) > 0) {
 				t.Fatalf("error is %v", err)
 			}

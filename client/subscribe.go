@@ -2,35 +2,53 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client/internal/dispatch"
 )
+
+// rebalanceTimeout is franz-go's. A long DrainTimeout extends it.
+const rebalanceTimeout = time.Minute
 
 // Subscribe begins to read topics. A topic or partition that does not exist is an
 // error that matches [ErrUnknownTopic]. The subscription has connections of its
 // own; close it when its loop is done, at the latest the client's Close does.
 func (c *Client) Subscribe(ctx context.Context, options ...SubscribeOption) (*Subscription, error) {
-	cfg := subscribeConfig{commitEvery: 5 * time.Second, committed: true}
+	cfg := defaultSubscribeConfig()
 	for _, o := range options {
 		if o != nil {
 			o.applySubscribe(&cfg)
 		}
 	}
-	if err := cfg.validate(); err != nil {
-		return nil, err
+	if err := errors.Join(cfg.faults()...); err != nil {
+		return nil, fmt.Errorf("subscribe: %w", err)
 	}
+	if cfg.has("FinishManually") && cfg.group != "" {
+		return c.subscribe(ctx, cfg, dispatch.NewLedger())
+	}
+	if cfg.has("DrainTimeout") {
+		cfg.warnings = append(cfg.warnings, "DrainTimeout has no effect on a loop without FinishManually and Group")
+	}
+	return c.subscribe(ctx, cfg, nil)
+}
+
+// subscribe takes valid options, a tracker unless the records finish in order, and options of
+// franz-go that the program's own override.
+func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, defaults ...kgo.Opt) (*Subscription, error) {
 	if c.isClosed() {
 		return nil, ErrClosed
 	}
 	for _, mistake := range cfg.mistakes() {
 		c.warner.warn(mistake, "topics", cfg.topics, "group", cfg.group)
 	}
-	s := newSubscription(c, cfg)
-	opts := append(c.config.base(), kgo.WithContext(s.life))
+	s := newSubscription(c, cfg, t)
+	opts := append(append(c.config.base(), kgo.WithContext(s.life)), defaults...)
 	if cfg.committed {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
@@ -50,7 +68,11 @@ func (c *Client) Subscribe(ctx context.Context, options ...SubscribeOption) (*Su
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
 	close(s.opened)
+	if t != nil {
+		s.tracking.Go(s.track)
+	}
 	if !c.register(s) {
+		s.beginClosing()
 		s.kgo.Close()
 		return nil, ErrClosed
 	}
@@ -187,6 +209,7 @@ func (c *subscribeConfig) groupOptions(s *Subscription, within map[topicPartitio
 		kgo.ConsumeTopics(c.topics...),
 		kgo.ConsumeResetOffset(reset),
 		kgo.BlockRebalanceOnPoll(),
+		kgo.RebalanceTimeout(max(rebalanceTimeout, c.drainTimeout+rebalanceTimeout/2)),
 		kgo.AutoCommitMarks(),
 		kgo.AutoCommitInterval(interval),
 		kgo.AutoCommitCallback(func(_ *kgo.Client, asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -12,11 +11,15 @@ import (
 )
 
 // SubscribeOption says what a subscription reads, and how.
-type SubscribeOption interface{ applySubscribe(*subscribeConfig) }
+type SubscribeOption interface {
+	RunOption
+	applySubscribe(*subscribeConfig)
+}
 
 type subscribeFunc func(*subscribeConfig)
 
 func (f subscribeFunc) applySubscribe(c *subscribeConfig) { f(c) }
+func (f subscribeFunc) applyRun(c *runConfig)             { f(&c.subscribeConfig) }
 
 type subscribeConfig struct {
 	topics      []string
@@ -28,8 +31,20 @@ type subscribeConfig struct {
 	committed   bool
 	extra       []kgo.Opt
 
+	drainTimeout time.Duration
+	longHandling time.Duration // an unfinished record is logged after it
+
 	given    map[string]any // the value of each option that takes one, by the option's name
 	warnings []string
+}
+
+func defaultSubscribeConfig() subscribeConfig {
+	return subscribeConfig{commitEvery: 5 * time.Second, committed: true, drainTimeout: defaultDrainTimeout, longHandling: longHandling}
+}
+
+func (c *subscribeConfig) has(option string) bool {
+	_, given := c.given[option]
+	return given
 }
 
 // set notes the value of an option, and warns if it replaces another one.
@@ -133,6 +148,27 @@ func CommitManually() SubscribeOption {
 	})
 }
 
+// FinishManually leaves it to the program to finish records, in any order and from any goroutine:
+// the end of a turn finishes nothing, and [Subscription.Finish] finishes only its own record. Each
+// partition is committed up to its first unfinished record. A rebalance waits for the records of
+// the partitions that it takes away, for at most [DrainTimeout].
+//
+// The end of the loop does not close the subscription: wait for the work that is under way, then
+// call [Subscription.Close].
+func FinishManually() SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) { c.set("FinishManually", true) })
+}
+
+// DrainTimeout bounds how long [Client.Run] waits for its handlers at a rebalance and at its end,
+// and a rebalance for the records of [FinishManually]; default 10 s. What is not finished by then
+// is read again.
+func DrainTimeout(d time.Duration) SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) {
+		c.set("DrainTimeout", d)
+		c.drainTimeout = d
+	})
+}
+
 // ReadUncommitted also gives records of transactions that are not ended or were
 // aborted; default is committed ones only. Kafka property: isolation.level.
 func ReadUncommitted() SubscribeOption {
@@ -145,9 +181,8 @@ func SubscribeKgo(options ...kgo.Opt) SubscribeOption {
 	return subscribeFunc(func(c *subscribeConfig) { c.extra = append(c.extra, options...) })
 }
 
-// validate reports every fault at once, and removes repeated topics.
-func (c *subscribeConfig) validate() error {
-	var faults []error
+// faults returns everything that is wrong, and removes repeated topics.
+func (c *subscribeConfig) faults() (faults faultList) {
 	if len(c.topics) == 0 {
 		faults = append(faults, errors.New("no topic: use Topics"))
 	}
@@ -162,24 +197,22 @@ func (c *subscribeConfig) validate() error {
 	if c.commitEvery < 0 || c.commitEvery > 0 && c.commitEvery < 100*time.Millisecond {
 		faults = append(faults, errors.New("CommitEvery is less than 100ms"))
 	}
-	if len(faults) == 0 {
-		return nil
-	}
-	return fmt.Errorf("subscribe: %w", errors.Join(faults...))
+	faults.checkDuration("DrainTimeout", c.drainTimeout)
+	return faults
 }
 
 // mistakes describes what is valid but probably not meant.
 func (c *subscribeConfig) mistakes() []string {
 	mistakes := slices.Clone(c.warnings)
-	_, hasGroup := c.given["Group"]
-	_, commits := c.given[commitOption]
 	switch {
-	case hasGroup && c.group == "":
+	case c.has("Group") && c.group == "":
 		mistakes = append(mistakes, `Group("") is no group: every partition is read and nothing is committed`)
 	case c.group != strings.TrimSpace(c.group):
 		mistakes = append(mistakes, "the name of the group begins or ends with white space, which is part of the name")
-	case commits && c.group == "":
+	case c.has(commitOption) && c.group == "":
 		mistakes = append(mistakes, commitOption+" has no effect without Group: nothing is committed")
+	case c.has("FinishManually") && c.group == "":
+		mistakes = append(mistakes, "FinishManually has no effect without Group: nothing is committed")
 	}
 	if mistake := c.from.mistake(); mistake != "" {
 		mistakes = append(mistakes, "From: "+mistake)

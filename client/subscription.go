@@ -13,7 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client/internal/dispatch"
 )
 
 // pollRecords bounds how many records the loop holds. They stay valid over a
@@ -37,6 +38,11 @@ type Subscription struct {
 	horizon *horizon // nil: the loop has no end of its own
 	emptied emptyBatches
 	start   *groupStart // nil unless it is a member with From(End())
+	// tracker is nil where records finish in order. With FinishManually it is the ledger.
+	tracker  tracker
+	ledger   *dispatch.Ledger
+	trackMu  sync.Mutex // keeps the tracker's offsets from being marked after their partition has gone
+	tracking sync.WaitGroup
 	// current is the position of the record that the loop's body has. Only the loop uses it.
 	current Record
 
@@ -47,14 +53,15 @@ type Subscription struct {
 	// callback of a rebalance that takes partitions away: so a partition never
 	// changes hands in the middle of a turn, and what the turn finished is in
 	// the commit that the callback makes.
-	turn    chan struct{}
-	opened  chan struct{}   // closed when kgo is set, which may be after its first callback
-	closing chan struct{}   // closed by Close: callbacks no longer wait for the loop
-	life    context.Context // of all requests; ended by Close, at the latest when its time is over
-	end     context.CancelFunc
-	ended   chan struct{} // closed when Close is done
-	close   sync.Once
-	ranged  atomic.Bool
+	turn         chan struct{}
+	opened       chan struct{}   // closed when kgo is set, which may be after its first callback
+	closing      context.Context // ended by Close: callbacks no longer wait for the loop
+	beginClosing context.CancelFunc
+	life         context.Context // of all requests; ended by Close, at the latest when its time is over
+	end          context.CancelFunc
+	ended        chan struct{} // closed when Close is done
+	close        sync.Once
+	ranged       atomic.Bool
 
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read
@@ -66,16 +73,17 @@ type Subscription struct {
 	leftUncommitted bool // finished records were not committed; valid once ended is closed
 }
 
-func newSubscription(c *Client, cfg subscribeConfig) *Subscription {
+func newSubscription(c *Client, cfg subscribeConfig, t tracker) *Subscription {
+	closing, beginClosing := context.WithCancel(context.Background())
+	ledger, _ := t.(*dispatch.Ledger)
 	life, end := context.WithCancel(context.Background())
 	return &Subscription{
-		life: life, end: end,
-		client: c, config: cfg,
+		life: life, end: end, closing: closing, beginClosing: beginClosing,
+		client: c, config: cfg, tracker: t, ledger: ledger,
 		growthInterval: growthInterval,
 		closeTimeout:   closeTimeout,
 		turn:           make(chan struct{}, 1),
 		opened:         make(chan struct{}),
-		closing:        make(chan struct{}),
 		ended:          make(chan struct{}),
 		owned:          map[topicPartition]struct{}{},
 	}
@@ -88,7 +96,7 @@ func newSubscription(c *Client, cfg subscribeConfig) *Subscription {
 // turn. When the loop ends, for whatever reason, what
 // it finished is committed (in a group, unless [CommitManually]) and the
 // subscription is closed; [Subscription.Close] then gives the error of that
-// commit.
+// commit. With [FinishManually] it stays open.
 //
 // Each record belongs to the program, which may keep, change or produce it: the subscription goes
 // by where the record was read.
@@ -98,21 +106,11 @@ func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 			yield(nil, errors.New("a subscription can be ranged over once"))
 			return
 		}
-		defer s.closeAfterLoop()
-		polling, cancel := context.WithCancel(ctx)
-		var waker sync.WaitGroup
-		defer waker.Wait()
-		defer cancel()
-		if s.horizon != nil {
-			waker.Go(func() { cancelWhenDone(polling, cancel, s.horizon.done) })
-			waker.Go(func() { s.watchEmptyEnds(polling) })
-			waker.Go(func() { s.watchDeletedEnds(polling, s.growthInterval) })
-			if s.config.group != "" {
-				waker.Go(func() { s.watchGroup(polling) })
-			}
-		} else if s.config.group == "" && len(s.config.partitions) == 0 {
-			waker.Go(func() { s.watchGrowth(polling, s.growthInterval) })
+		if !s.config.has("FinishManually") {
+			defer s.closeAfterLoop()
 		}
+		polling, stopWatching := s.watch(ctx)
+		defer stopWatching()
 		for !s.finished() {
 			if err := ctx.Err(); err != nil {
 				yield(nil, context.Cause(ctx))
@@ -125,6 +123,29 @@ func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 	}
 }
 
+// watch starts what runs beside the polls. Their context ends with ctx, or when Until is reached.
+func (s *Subscription) watch(ctx context.Context) (polling context.Context, stop func()) {
+	polling, cancel := context.WithCancel(ctx)
+	var watchers sync.WaitGroup
+	repeat := func(pause time.Duration, look func(context.Context)) {
+		watchers.Go(func() { every(polling, pause, func() { look(polling) }) })
+	}
+	if s.horizon != nil {
+		watchers.Go(func() { cancelWhenDone(polling, cancel, s.horizon.done) })
+		repeat(emptyEndInterval, s.finishEmptyEnds)
+		repeat(s.growthInterval, s.finishDeletedEnds)
+		if s.config.group != "" {
+			repeat(groupInterval, s.finishWithGroup)
+		}
+	} else if s.config.group == "" && len(s.config.partitions) == 0 {
+		repeat(s.growthInterval, s.grow)
+	}
+	return polling, func() {
+		cancel()
+		watchers.Wait()
+	}
+}
+
 // closeAfterLoop closes the subscription. The program need not call Close again to hear of a
 // failed commit, so that is logged.
 func (s *Subscription) closeAfterLoop() {
@@ -133,31 +154,10 @@ func (s *Subscription) closeAfterLoop() {
 	}
 }
 
-func (s *Subscription) isClosing() bool {
-	select {
-	case <-s.closing:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Subscription) isClosing() bool { return s.closing.Err() != nil }
 
-// watchGrowth adds partitions that a topic gets while it is read, from their
-// start. In a group the group does that.
-func (s *Subscription) watchGrowth(ctx context.Context, every time.Duration) {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			s.grow(ctx)
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// grow looks once. What cannot be asked now is asked at the next tick.
+// grow adds partitions that a topic gets while it is read, from their start. In a group the group
+// does that. What cannot be asked now is asked the next time.
 func (s *Subscription) grow(ctx context.Context) {
 	details, err := kadm.NewClient(s.kgo).ListTopics(fresh(ctx), s.config.topics...)
 	if err != nil {
@@ -178,33 +178,23 @@ func (s *Subscription) grow(ctx context.Context) {
 	}
 }
 
-// watchGroup ends the loop of a member that was given nothing when the others have
-// finished everything before the horizon. What cannot be asked now is asked at the
-// next tick.
-func (s *Subscription) watchGroup(ctx context.Context) {
-	tick := time.NewTicker(groupInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-		if !s.horizon.idle() {
-			continue
-		}
-		fetched, err := kadm.NewClient(s.kgo).FetchOffsets(ctx, s.config.group)
-		if err != nil || fetched.Error() != nil {
-			continue
-		}
-		committed := map[topicPartition]int64{}
-		fetched.Each(func(o kadm.OffsetResponse) {
-			if o.At >= 0 {
-				committed[topicPartition{o.Topic, o.Partition}] = o.At
-			}
-		})
-		s.horizon.reached(committed)
+// finishWithGroup ends the loop of a member that was given nothing when the others have finished
+// everything before the horizon. What cannot be asked now is asked the next time.
+func (s *Subscription) finishWithGroup(ctx context.Context) {
+	if !s.horizon.idle() {
+		return
 	}
+	fetched, err := kadm.NewClient(s.kgo).FetchOffsets(ctx, s.config.group)
+	if err != nil || fetched.Error() != nil {
+		return
+	}
+	committed := map[topicPartition]int64{}
+	fetched.Each(func(o kadm.OffsetResponse) {
+		if o.At >= 0 {
+			committed[topicPartition{o.Topic, o.Partition}] = o.At
+		}
+	})
+	s.horizon.reached(committed)
 }
 
 // cancelWhenDone wakes a poll that would wait for records nobody asked for. It
@@ -228,14 +218,7 @@ func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, e
 	s.mu.Unlock()
 	s.kgo.AllowRebalance()
 
-	for _, f := range fetches.Errors() {
-		if errors.Is(f.Err, polling.Err()) && polling.Err() != nil {
-			continue // the caller looks at its context
-		}
-		err := convert(f.Err, f.Topic, f.Partition)
-		if passing(err) {
-			continue
-		}
+	for err := range pollErrors(polling, fetches) {
 		if !yield(nil, err) || errors.Is(err, ErrClosed) {
 			return false
 		}
@@ -247,6 +230,21 @@ func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, e
 		}
 		if !more {
 			return true
+		}
+	}
+}
+
+// pollErrors yields the errors of a poll that time does not heal. The end of the poll's context is
+// none: the caller looks at that.
+func pollErrors(polling context.Context, fetches kgo.Fetches) iter.Seq[error] {
+	return func(yield func(error) bool) {
+		for _, f := range fetches.Errors() {
+			if polling.Err() != nil && errors.Is(f.Err, polling.Err()) {
+				continue
+			}
+			if err := convert(f.Err, f.Topic, f.Partition); !passing(err) && !yield(err) {
+				return
+			}
 		}
 	}
 }
@@ -266,7 +264,7 @@ func (s *Subscription) hand(ctx context.Context, yield func(*Record, error) bool
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
-	case <-s.closing:
+	case <-s.closing.Done():
 	}
 	if s.isClosing() {
 		if !s.finished() {
@@ -292,6 +290,9 @@ func (s *Subscription) hand(ctx context.Context, yield func(*Record, error) bool
 		return true, true
 	}
 	s.current = positionOf(record).record() // the body may change the record
+	if s.ledger != nil && !record.Attrs.IsControl() {
+		s.ledger.Begin(record)
+	}
 	if !record.Attrs.IsControl() && !yield(record, nil) {
 		return false, false
 	}
@@ -330,6 +331,12 @@ func (s *Subscription) Assigned() map[string][]int32 {
 	return byTopic
 }
 
+func (s *Subscription) ownedCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.owned)
+}
+
 // Buffered is how many records the loop has at hand, so that a body which
 // collects its output knows when the next turn may have to wait.
 func (s *Subscription) Buffered() int {
@@ -350,7 +357,9 @@ func (s *Subscription) Close() error {
 		// franz-go leaves a group without a bound, and waits for a commit by the
 		// callback below: where nobody answers, both end with the time of Close.
 		defer context.AfterFunc(ctx, s.end)()
-		close(s.closing)
+		s.beginClosing()
+		s.tracking.Wait()
+		s.markFinished()
 		joining := s.abandonFirstJoin(ctx)
 		if s.config.group != "" && s.config.commitEvery > 0 && !joining {
 			s.commit(ctx)
@@ -378,84 +387,6 @@ func (s *Subscription) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.closeErr
-}
-
-// abandonFirstJoin takes a member out of its group if its first JoinGroup is still in flight, and
-// reports whether it was. franz-go would wait for that response, which a dead member of the group
-// can delay for a whole session timeout.
-func (s *Subscription) abandonFirstJoin(ctx context.Context) bool {
-	member, generation := s.kgo.GroupMetadata()
-	if member == "" || generation > 0 || len(s.Assigned()) > 0 {
-		return false
-	}
-	s.end() // or franz-go would join again when it hears that it has left
-	// If this fails, the member's session times out.
-	leave := kmsg.NewPtrLeaveGroupRequest()
-	leave.Group, leave.MemberID = s.config.group, member
-	leave.Members = []kmsg.LeaveGroupRequestMember{{MemberID: member}}
-	_, _ = leave.RequestWith(ctx, s.client.kgo)
-	return true
-}
-
-// assigned is called at the end of a rebalance with what it added.
-func (s *Subscription) assigned(added map[string][]int32) {
-	s.mu.Lock()
-	for topic, partitions := range added {
-		for _, p := range partitions {
-			s.owned[topicPartition{topic, p}] = struct{}{}
-		}
-	}
-	s.mu.Unlock()
-	if s.horizon != nil {
-		s.horizon.expect(added)
-	}
-}
-
-// revoked is called when a rebalance takes partitions away.
-func (s *Subscription) revoked(ctx context.Context, gone map[string][]int32) {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-s.closing:
-	}
-	if s.config.commitEvery > 0 {
-		<-s.opened
-		if err := s.commit(ctx); err != nil && len(gone) > 0 && !s.isClosing() {
-			s.warnUncommitted(err)
-		}
-	}
-	s.drop(gone)
-}
-
-// lost is called when the member was thrown out: its commits would be refused.
-func (s *Subscription) lost(gone map[string][]int32) {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-s.closing:
-	}
-	if len(gone) > 0 && !s.isClosing() {
-		s.client.warner.warnRarely("the member was removed from its group; records since the last commit will be read again", "group", s.config.group)
-	}
-	s.drop(gone)
-}
-
-// drop forgets pending records of partitions that went away.
-func (s *Subscription) drop(gone map[string][]int32) {
-	s.mu.Lock()
-	for topic, partitions := range gone {
-		for _, p := range partitions {
-			delete(s.owned, topicPartition{topic, p})
-		}
-	}
-	s.pending = slices.DeleteFunc(s.pending, func(r *Record) bool {
-		_, ok := s.owned[topicPartition{r.Topic, r.Partition}]
-		return !ok
-	})
-	s.mu.Unlock()
-	if s.horizon != nil {
-		s.horizon.revoke(gone)
-	}
 }
 
 func unknownPartition(topic string, partition int32) error {

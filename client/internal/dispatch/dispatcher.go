@@ -1,0 +1,313 @@
+package dispatch
+
+import (
+	"context"
+	"hash/maphash"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Never is a [Result.Wait] after which no attempt follows.
+const Never = time.Duration(math.MaxInt64)
+
+// cancelGrace is how long Drain waits for the calls whose context it has canceled.
+const cancelGrace = time.Second
+
+// Config says how a [Dispatcher] works.
+type Config struct {
+	// Workers is how many calls of Handle may run at once.
+	Workers int
+	// ByKey keeps the order for each key of a partition, not for the whole partition.
+	ByKey bool
+	// MaxBytes bounds the memory of unfinished records.
+	MaxBytes int64
+	// BatchRecords is the most records in a task; 0 means one.
+	BatchRecords int
+	// BatchWait is how long a record may wait for its batch to fill.
+	BatchWait time.Duration
+
+	// Handle makes one attempt at a task.
+	Handle func(*Task) Result
+	// Exited gives the result of a Handle that ended its goroutine instead of returning.
+	Exited func(*Task) Result
+	// Pause and Resume stop and continue the fetching of a partition. They must not block.
+	Pause, Resume func(Partition)
+}
+
+// Task is what one call of Handle works on. It is valid until the call returns.
+type Task struct {
+	// Context ends when the partition is removed, or its drain has timed out.
+	Context context.Context
+	// Records are of one partition. If they are not finished, the next attempt gets whatever
+	// Handle has left in the elements.
+	Records []*kgo.Record
+	// State is that of the last attempt's result, and nil at first.
+	State any
+}
+
+// Result is what follows from an attempt. The zero value finishes the records.
+type Result struct {
+	// Again asks for another attempt at the same records, with State, once Wait is over. Their key
+	// or partition waits with them, but no worker does.
+	Again bool
+	Wait  time.Duration
+	State any
+	// Split, with Again, makes a task of each record, without a state.
+	Split bool
+	// Await, if set, gives the result instead. It may block without occupying a worker.
+	Await func() Result
+}
+
+// Dispatcher runs Handle on the records that are added. Its methods may be called concurrently.
+type Dispatcher struct {
+	config Config
+	base   context.Context
+	seed   maphash.Seed
+	// interrupts counts the requests to the workers to come back for new work after their record.
+	interrupts atomic.Uint32
+
+	mu         sync.Mutex
+	changed    sync.Cond // something happened that Room, Drain or Finish waits for
+	partitions map[Partition]*partition
+	turns      []*partition // those with a ready lane; workers serve them round-robin
+	ready      int          // lanes in the heaps of all partitions
+	workers    int          // goroutines
+	starting   int          // workers that have not yet looked for a lane
+	flushing   bool         // batches do not wait to fill
+	buffer     buffer
+}
+
+// partition is the unfinished records of one partition, in lanes.
+type partition struct {
+	name   Partition
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	lanes   map[uint64]*lane
+	ready   laneHeap
+	running int
+	hasTurn bool            // it is in Dispatcher.turns
+	next    kgo.EpochOffset // after the last record that was added
+	highest int64           // the highest finished offset
+
+	bytes  int64
+	paused bool
+
+	draining bool
+	limit    int64 // a drain starts no record from this offset on
+	removed  bool
+}
+
+// New returns an idle dispatcher. The contexts of its tasks have the values of ctx, but do not end
+// with it.
+func New(ctx context.Context, config Config) *Dispatcher {
+	d := &Dispatcher{
+		config: config, base: context.WithoutCancel(ctx), seed: maphash.MakeSeed(),
+		partitions: map[Partition]*partition{}, buffer: newBuffer(config.MaxBytes),
+	}
+	d.changed.L = &d.mu
+	return d
+}
+
+// Add takes records in the order of their offsets, and starts work on them. It never waits: the
+// caller asks [Dispatcher.Room] first.
+func (d *Dispatcher) Add(records []*kgo.Record) {
+	if len(records) == 0 {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var (
+		p     *partition
+		l     *lane
+		bytes int64
+		now   = time.Now()
+	)
+	for _, r := range records {
+		if p == nil || p.name != partitionOf(r) {
+			p, l = d.partition(partitionOf(r)), nil
+		}
+		if key := d.laneKey(r); l == nil || l.key != key {
+			l = p.lane(key)
+		}
+		if len(l.queue) == l.taken {
+			l.oldest = now
+		}
+		e := entry{record: r, offset: r.Offset, epoch: r.LeaderEpoch, bytes: recordBytes(r)}
+		l.queue = append(l.queue, e)
+		p.next, p.bytes, bytes = after(r), p.bytes+e.bytes, bytes+e.bytes
+		if l.phase == idle || l.phase == filling && len(l.queue) >= d.config.BatchRecords {
+			d.schedule(l)
+		}
+	}
+	d.added(bytes, len(records))
+	d.startWorkers()
+}
+
+// Skip notes a record that needs no work, such as a transaction marker.
+func (d *Dispatcher) Skip(r *kgo.Record) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.partition(partitionOf(r)).next = after(r)
+}
+
+func (d *Dispatcher) partition(name Partition) *partition {
+	p := d.partitions[name]
+	if p == nil {
+		p = &partition{name: name, lanes: map[uint64]*lane{}, highest: -1, limit: math.MaxInt64}
+		p.ctx, p.cancel = context.WithCancelCause(d.base)
+		d.partitions[name] = p
+	}
+	return p
+}
+
+// laneKey is equal for records of a partition that must stay in order. Two keys with one hash only
+// wait for each other.
+func (d *Dispatcher) laneKey(r *kgo.Record) uint64 {
+	switch {
+	case !d.config.ByKey:
+		return 0
+	case r.Key == nil:
+		return uint64(r.Offset)
+	}
+	return maphash.Bytes(d.seed, r.Key)
+}
+
+// Offsets returns, for each partition, the offset of its first unfinished record.
+func (d *Dispatcher) Offsets() Offsets {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	offsets := Offsets{}
+	for name, p := range d.partitions {
+		first := p.next
+		for _, l := range p.lanes {
+			if e := l.current(); e != nil && e.offset < first.Offset {
+				first = kgo.EpochOffset{Epoch: e.epoch, Offset: e.offset}
+			}
+		}
+		setOffset(offsets, name, first)
+	}
+	return offsets
+}
+
+// Unfinished returns the first record of each call of Handle that is running. Since is exact to
+// within the time between two calls of this method, which also makes workers move on to other
+// partitions.
+func (d *Dispatcher) Unfinished() []Unfinished {
+	d.interrupts.Add(1)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var all []Unfinished
+	for _, p := range d.partitions {
+		all = p.appendRunning(all)
+	}
+	return all
+}
+
+func (p *partition) appendRunning(all []Unfinished) []Unfinished {
+	if p.running == 0 {
+		return all
+	}
+	for _, l := range p.lanes {
+		if e := l.current(); l.phase == running && e != nil {
+			all = append(all, Unfinished{p.name, e.offset, l.began})
+		}
+	}
+	return all
+}
+
+// Finish waits until every record is finished, or ctx ends. No batch waits to fill from now on.
+func (d *Dispatcher) Finish(ctx context.Context) (finished bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.flushing = true
+	for _, p := range d.partitions {
+		for _, l := range p.lanes {
+			if l.phase == filling {
+				d.schedule(l)
+			}
+		}
+	}
+	d.startWorkers()
+	return await(ctx, &d.changed, Never, func() bool { return d.buffer.bytes == 0 })
+}
+
+// Drain ends the work on partitions, and returns the records whose call has not returned.
+//
+// For the first half of the timeout it still starts records that lie before a finished one, since
+// that one would otherwise be read again. At the timeout, or when ctx ends, it cancels the contexts
+// of the calls with [context.DeadlineExceeded] as the cause.
+func (d *Dispatcher) Drain(ctx context.Context, names map[string][]int32, timeout time.Duration) []Unfinished {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var draining []*partition
+	for _, p := range named(d.partitions, names) {
+		draining = append(draining, p)
+		p.beginDrain()
+	}
+	d.interrupts.Add(1)
+	drained := func() bool {
+		for _, p := range draining {
+			if p.running > 0 || p.canStart() {
+				return false
+			}
+		}
+		return true
+	}
+	await(ctx, &d.changed, timeout/2, drained)
+	for _, p := range draining {
+		p.limit = -1
+	}
+	if await(ctx, &d.changed, timeout-timeout/2, drained) {
+		return nil
+	}
+	var grace time.Duration // none if an earlier drain has waited for the same calls
+	for _, p := range draining {
+		if p.ctx.Err() == nil {
+			p.cancel(context.DeadlineExceeded)
+			grace = cancelGrace
+		}
+	}
+	await(context.Background(), &d.changed, grace, drained)
+	var stuck []Unfinished
+	for _, p := range draining {
+		stuck = p.appendRunning(stuck)
+	}
+	return stuck
+}
+
+// beginDrain gives up the attempts that are not due yet. No offset after theirs can be committed.
+func (p *partition) beginDrain() {
+	p.draining = true
+	for _, l := range p.lanes {
+		if l.phase == waiting || l.phase == filling {
+			l.stopTimer()
+			p.limit = min(p.limit, l.queue[0].offset)
+		}
+	}
+}
+
+// canStart reports whether a worker may take the first ready lane.
+func (p *partition) canStart() bool {
+	return len(p.ready) > 0 && (!p.draining || p.ready[0].offset < min(p.highest, p.limit))
+}
+
+// Remove forgets partitions, and cancels the contexts of their calls with this cause.
+func (d *Dispatcher) Remove(names map[string][]int32, cause error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, p := range named(d.partitions, names) {
+		delete(d.partitions, name)
+		p.beginDrain()
+		p.cancel(cause)
+		d.ready -= len(p.ready)
+		p.removed, p.ready, p.lanes = true, nil, nil
+		d.released(p, p.bytes)
+	}
+	d.interrupts.Add(1)
+	d.changed.Broadcast()
+}

@@ -1,0 +1,219 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client/internal/dispatch"
+)
+
+// runFetchBytes bounds a fetch response under Run, which is held besides its buffer.
+const runFetchBytes = 16 << 20
+
+// Run reads topics and calls the handler for each record, until ctx ends. It takes the options of
+// [Client.Subscribe] and those of [RunOption], and reports all that are wrong at once.
+//
+// A record is finished when the handler has returned nil. In a group, each partition's offset is
+// committed up to its first unfinished record, so every record is handled at least once. An error
+// or a panic is retried (see [Retry], [RetryTopics] and [DeadLetter]).
+//
+// When ctx ends, or a rebalance takes a partition away, Run drains: it lets running handlers return
+// and commits. The handler's context has the values of ctx but does not end with it; it ends when
+// [DrainTimeout] is over, or the member has lost the partition.
+//
+// Run returns nil when ctx has ended and the drain and the last commit succeeded, or when [Until]
+// is reached; if ctx ends before Until, it returns ctx's cause. It returns a [*HandlerError] for a
+// record that has failed for good and has no dead-letter topic, and [ErrClosed] if the client was
+// closed, which does not drain. A cluster that is unreachable after the start is waited for.
+func (c *Client) Run(ctx context.Context, handler Handler, options ...RunOption) error {
+	cfg, err := newRunConfig(false, handler != nil, options)
+	if err != nil {
+		return fmt.Errorf("run: %w", err)
+	}
+	for _, wrap := range slices.Backward(cfg.use) {
+		handler = wrap(handler)
+	}
+	return c.run(ctx, cfg, func(ctx context.Context, records []*Record) error { return handler(ctx, records[0]) })
+}
+
+// RunBatches is [Client.Run] for a handler that takes consecutive records of one partition (see
+// [Batch]). A batch that fails is retried whole. When it has failed for good, its records are
+// handled again in batches of one, so that only those at fault go to a retry or dead-letter topic.
+func (c *Client) RunBatches(ctx context.Context, handler BatchHandler, options ...RunOption) error {
+	cfg, err := newRunConfig(true, handler != nil, options)
+	if err != nil {
+		return fmt.Errorf("run: %w", err)
+	}
+	for _, wrap := range slices.Backward(cfg.useBatch) {
+		handler = wrap(handler)
+	}
+	// The handler may keep or reorder its slice.
+	return c.run(ctx, cfg, func(ctx context.Context, records []*Record) error { return handler(ctx, slices.Clone(records)) })
+}
+
+// runner is one call of Run or RunBatches.
+type runner struct {
+	client  *Client
+	config  runConfig
+	handler BatchHandler
+	stages  map[string]stage // of the retry topics
+	// slots bounds the handler's calls where two dispatchers make them; otherwise it is nil.
+	slots     chan struct{}
+	forwarder forwarder
+
+	stop context.CancelFunc
+	err  atomic.Pointer[error] // why Run ends, if not for its context
+}
+
+// reader is a subscription whose records go to a dispatcher.
+type reader struct {
+	*Subscription
+	dispatcher *dispatch.Dispatcher
+}
+
+func (c *Client) run(ctx context.Context, cfg runConfig, handler BatchHandler) error {
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	r := &runner{client: c, config: cfg, handler: handler, stop: stop, forwarder: forwarder{shared: c}}
+	defer r.forwarder.close()
+	readers, err := r.open(ctx)
+	if err != nil {
+		if errors.Is(ctx.Err(), context.Canceled) && cfg.until == nil {
+			return nil
+		}
+		return fmt.Errorf("run: %w", err)
+	}
+	errs := make([]error, len(readers))
+	var reading sync.WaitGroup
+	for i, reader := range readers {
+		reading.Go(func() {
+			r.fail(reader.read(running))
+			errs[i] = reader.shutDown()
+		})
+	}
+	reading.Wait()
+	if cause := r.err.Load(); cause != nil {
+		errs = slices.Insert(errs, 0, *cause)
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("run: %w", err)
+	}
+	return nil
+}
+
+// fail ends the run. Its error is the first that is not nil.
+func (r *runner) fail(err error) {
+	if err != nil {
+		r.err.CompareAndSwap(nil, &err)
+	}
+	r.stop()
+}
+
+// open subscribes to the topics and to their retry topics. These have a group of their own, or one
+// member could be assigned all of them and the others all the work.
+func (r *runner) open(ctx context.Context) (readers []reader, err error) {
+	if r.client.isClosed() {
+		return nil, ErrClosed
+	}
+	if err := r.checkDeadLetter(ctx); err != nil {
+		return nil, err
+	}
+	if r.stages, err = r.prepareRetryTopics(ctx); err != nil {
+		return nil, err
+	}
+	configs := []subscribeConfig{r.config.subscribeConfig}
+	if len(r.stages) > 0 {
+		r.slots = make(chan struct{}, r.config.workers)
+		configs = append(configs, r.retrySubscription())
+	}
+	for _, cfg := range configs {
+		next, err := r.openReader(ctx, cfg)
+		if err != nil {
+			for _, opened := range readers {
+				opened.Close()
+			}
+			return nil, err
+		}
+		readers = append(readers, next)
+	}
+	return readers, nil
+}
+
+func (r *runner) openReader(ctx context.Context, cfg subscribeConfig) (_ reader, err error) {
+	var s *Subscription
+	only := func(p dispatch.Partition) map[string][]int32 { return map[string][]int32{p.Topic: {p.ID}} }
+	d := dispatch.New(ctx, dispatch.Config{
+		Workers: r.config.workers, ByKey: r.config.has("ByKey"), MaxBytes: r.config.maxBytes,
+		BatchRecords: r.config.batchRecords, BatchWait: r.config.batchWait,
+		Handle: r.handle, Exited: r.exited,
+		Pause:  func(p dispatch.Partition) { s.kgo.PauseFetchPartitions(only(p)) },
+		Resume: func(p dispatch.Partition) { s.kgo.ResumeFetchPartitions(only(p)) },
+	})
+	s, err = r.client.subscribe(ctx, cfg, d, kgo.FetchMaxBytes(runFetchBytes))
+	return reader{s, d}, err
+}
+
+// read feeds the dispatcher until ctx ends, or Until is reached and everything is finished.
+func (r reader) read(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(r.closing, func() { cancel(ErrClosed) })()
+	polling, stopWatching := r.watch(ctx)
+	defer stopWatching()
+	for polling.Err() == nil {
+		fetches := r.kgo.PollRecords(polling, r.dispatcher.Room(polling, r.ownedCount()))
+		fetches.EachPartition(func(p kgo.FetchTopicPartition) { r.admit(p.Records) })
+		r.kgo.AllowRebalance()
+		for err := range pollErrors(polling, fetches) {
+			if !Retryable(err) && !errors.As(err, new(*kgo.ErrDataLoss)) {
+				return err
+			}
+			r.client.warner.warnRarely("a fetch failed; reading goes on", "group", r.config.group, "err", err)
+		}
+	}
+	if r.finished() && r.dispatcher.Finish(ctx) || r.horizon == nil && !r.isClosing() {
+		return nil
+	}
+	return context.Cause(ctx)
+}
+
+// admit gives the dispatcher the records of one partition, but for control records and those beyond
+// the horizon.
+func (r reader) admit(records []*Record) {
+	var last *Record
+	if r.horizon != nil {
+		if i := slices.IndexFunc(records, r.horizon.beyond); i >= 0 {
+			last, _ = r.horizon.skipped(records[i])
+			records = records[:i]
+		}
+	}
+	if last == nil && len(records) == 0 {
+		return
+	}
+	if last == nil {
+		last = records[len(records)-1]
+	}
+	at := positionOf(last).record() // the handler may change the record once it is added
+	r.dispatcher.Add(slices.DeleteFunc(records, func(record *Record) bool { return record.Attrs.IsControl() }))
+	r.dispatcher.Skip(&at)
+	if r.horizon != nil {
+		r.horizon.advance(&at)
+	}
+}
+
+// shutDown drains, commits and leaves the group.
+func (r reader) shutDown() error {
+	stuck := r.drain(r.Assigned())
+	err := r.Close()
+	if len(stuck) > 0 {
+		err = errors.Join(fmt.Errorf("the handler of topic %q partition %d offset %d has not returned, although its context has ended; the record is not finished",
+			stuck[0].Topic, stuck[0].ID, stuck[0].Offset), err)
+	}
+	return err
+}

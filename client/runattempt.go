@@ -1,0 +1,187 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/millrace/millrace/client/internal/dispatch"
+)
+
+// HandlerError is a record that has failed for good and has no dead-letter topic to go to. It ends
+// [Client.Run]. The record is not finished, so its group reads it again.
+type HandlerError struct {
+	// Record is the record as it was read.
+	Record *Record
+	// Attempts is how many calls of the handler have failed.
+	Attempts int
+	// Err is the error of the last.
+	Err error
+}
+
+// Error names the record and the cause, and says how to get past it.
+func (e *HandlerError) Error() string {
+	return fmt.Sprintf("the handler failed on topic %q partition %d offset %d in attempt %d, and there is no DeadLetter topic to move the record to: %v",
+		e.Record.Topic, e.Record.Partition, e.Record.Offset, e.Attempts, e.Err)
+}
+
+// Unwrap gives the handler's error.
+func (e *HandlerError) Unwrap() error { return e.Err }
+
+// PanicError is the error of an attempt that panicked.
+type PanicError struct {
+	// Value is the argument of panic.
+	Value any
+	// Stack is that of the goroutine at the time.
+	Stack []byte
+}
+
+// Error gives the value, without the stack.
+func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v", e.Value) }
+
+// Unwrap gives the value if it is an error.
+func (e *PanicError) Unwrap() error {
+	err, _ := e.Value.(error)
+	return err
+}
+
+type attemptKey struct{}
+
+// Attempt tells a handler which attempt this is, counted from 1 and over retry topics. Attempts
+// that were made in a topic before a restart or a rebalance are not counted.
+func Attempt(ctx context.Context) int {
+	if n, ok := ctx.Value(attemptKey{}).(int); ok {
+		return n
+	}
+	return 1
+}
+
+// failures is the dispatcher's state of records that are not finished: how many attempts have
+// failed in the topic that they were read from.
+type failures int
+
+// handle makes one attempt at the task's records, or takes the step that follows a failure.
+func (r *runner) handle(task *dispatch.Task) dispatch.Result {
+	if pending, ok := task.State.(*forward); ok {
+		return r.forward(task.Context, pending)
+	}
+	failed, _ := task.State.(failures)
+	if r.stages != nil {
+		if stage, ok := r.stages[task.Records[0].Topic]; ok {
+			return r.handleDelayed(task, stage, failed)
+		}
+	}
+	var one [1]Record
+	saved := one[:0] // the handler may set the fields of its records
+	for _, record := range task.Records {
+		saved = append(saved, *record)
+	}
+	err := r.attempt(task.Context, task.Records, int(failed)+1)
+	if err == nil {
+		return dispatch.Result{}
+	}
+	for i := range saved {
+		restored := saved[i]
+		task.Records[i] = &restored
+	}
+	return r.failed(task, delayed{record: task.Records[0]}, failed+1, err)
+}
+
+// handleDelayed is handle for a record of a retry topic.
+func (r *runner) handleDelayed(task *dispatch.Task, stage stage, failed failures) dispatch.Result {
+	if len(task.Records) > 1 { // each is due at its own time
+		return dispatch.Result{Again: true, Split: true}
+	}
+	d := stage.unwrap(task.Records[0])
+	if wait := time.Until(d.due); wait > 0 {
+		return dispatch.Result{Again: true, Wait: wait, State: failed}
+	}
+	record := *d.record
+	err := r.attempt(task.Context, []*Record{&record}, d.attempts+int(failed)+1)
+	if err == nil {
+		return dispatch.Result{}
+	}
+	return r.failed(task, d, failed+1, err)
+}
+
+// attempt calls the handler, within the hook and the limit of workers.
+func (r *runner) attempt(ctx context.Context, records []*Record, n int) (err error) {
+	if r.slots != nil {
+		select {
+		case r.slots <- struct{}{}:
+			defer func() { <-r.slots }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	if n > 1 {
+		ctx = context.WithValue(ctx, attemptKey{}, n)
+	}
+	handling := r.client.config.hooks.Handling
+	if handling == nil {
+		return r.call(ctx, records)
+	}
+	ctx, done := handling(ctx, HandlerCall{Group: r.config.group, Records: append([]*Record(nil), records...), Attempt: n})
+	if err = r.call(ctx, records); done != nil {
+		done(err)
+	}
+	return err
+}
+
+// call runs the middleware and the handler, and contains their panics.
+func (r *runner) call(ctx context.Context, records []*Record) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = &PanicError{Value: value, Stack: debug.Stack()}
+		}
+	}()
+	if r.config.handlerTimeout > 0 {
+		limited, cancel := context.WithTimeout(ctx, r.config.handlerTimeout)
+		defer cancel()
+		return r.handler(limited, records)
+	}
+	return r.handler(ctx, records)
+}
+
+// failed decides what follows a failed attempt. d is the task's first record as the handler got it.
+func (r *runner) failed(task *dispatch.Task, d delayed, failed failures, err error) dispatch.Result {
+	halt := dispatch.Result{Again: true, Wait: dispatch.Never}
+	if task.Context.Err() != nil || r.client.isClosed() {
+		return halt // probably not the record's fault; whoever reads it next starts over
+	}
+	attempts, permanent := d.attempts+int(failed), IsPermanent(err)
+	switch limit := r.config.backoff.Attempts; {
+	case !permanent && (limit == 0 || int(failed) < limit):
+		wait := r.config.backoff.pause(int(failed))
+		r.warnFailure("the handler failed, and will be called again", d.record, err, "attempt", attempts, "in", wait.Round(time.Millisecond))
+		return dispatch.Result{Again: true, Wait: wait, State: failed}
+	case len(task.Records) > 1:
+		r.warnFailure("the handler failed on a batch, and will get its records one at a time", d.record, err, "records", len(task.Records))
+		return dispatch.Result{Again: true, Split: true}
+	case r.config.deadLetter == "":
+		if errors.As(err, new(*PanicError)) { // the error's text has no stack
+			r.warnFailure("the handler failed for good", d.record, err)
+		}
+		r.fail(&HandlerError{Record: d.record, Attempts: attempts, Err: err})
+		return halt
+	}
+	return r.forward(task.Context, r.newForward(d, attempts, permanent, err))
+}
+
+// exited ends the run for a handler that has ended its goroutine.
+func (r *runner) exited(*dispatch.Task) dispatch.Result {
+	r.fail(errors.New("the handler called runtime.Goexit, as t.Fatal does, instead of returning"))
+	return dispatch.Result{Again: true, Wait: dispatch.Never}
+}
+
+// warnFailure logs where the record is and the error, never what the record holds.
+func (r *runner) warnFailure(message string, record *Record, err error, pairs ...any) {
+	pairs = append([]any{"partition", record.Partition, "offset", record.Offset, "group", r.config.group, "err", err}, pairs...)
+	if panicked := (*PanicError)(nil); errors.As(err, &panicked) {
+		message += " (it panicked)" // so that other failures do not hide it
+		pairs = append(pairs, "stack", string(panicked.Stack))
+	}
+	r.client.warner.warnRarely(message, "topic", record.Topic, pairs...)
+}

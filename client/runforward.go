@@ -1,0 +1,148 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/client/internal/dispatch"
+)
+
+const (
+	// maxErrorMessage bounds the value of HeaderErrorMessage.
+	maxErrorMessage = 1 << 10
+	// headerRetryDue and headerRetryTimestamp follow the error headers in a retry topic: when the
+	// record is to be handled, and its own timestamp, in milliseconds since 1970.
+	headerRetryDue       = "__retry.due"
+	headerRetryTimestamp = "__retry.timestamp"
+)
+
+// forwardBackoff paces the writes to a retry or dead-letter topic that rejects them.
+var forwardBackoff = Backoff{First: 250 * time.Millisecond, Max: 10 * time.Second}
+
+// forward is a failed record on its way to a retry or dead-letter topic.
+type forward struct {
+	Forward
+	headers  []Header
+	failures int // of the write
+}
+
+func (r *runner) newForward(d delayed, attempts int, permanent bool, err error) *forward {
+	f := &forward{Forward: Forward{Group: r.config.group, Record: d.record, To: r.config.deadLetter, DeadLetter: true, Err: err}}
+	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+	message := err.Error()
+	f.headers = slices.Concat(d.record.Headers, []Header{
+		{Key: HeaderErrorTopic, Value: []byte(d.record.Topic)},
+		{Key: HeaderErrorPartition, Value: number(int64(d.record.Partition))},
+		{Key: HeaderErrorOffset, Value: number(d.record.Offset)},
+		{Key: HeaderErrorGroup, Value: []byte(r.config.group)},
+		{Key: HeaderErrorDeliveryCount, Value: number(int64(attempts))},
+		{Key: HeaderErrorMessage, Value: []byte(strings.ToValidUTF8(message[:min(len(message), maxErrorMessage)], ""))},
+	})
+	if !permanent && d.stage < len(r.config.delays) {
+		f.To, f.DeadLetter = RetryTopic(d.record.Topic, r.config.group, d.stage+1), false
+		due := time.Now().Add(r.config.delays[d.stage])
+		f.headers = append(f.headers,
+			Header{Key: headerRetryDue, Value: number(due.UnixMilli() + 1)}, // rounded up
+			Header{Key: headerRetryTimestamp, Value: number(d.record.Timestamp.UnixMilli())})
+	}
+	return f
+}
+
+// forward writes the record, and finishes it once that is acknowledged. The copy gets the present
+// time, since retention would delete an old one at once.
+func (r *runner) forward(ctx context.Context, f *forward) dispatch.Result {
+	return dispatch.Result{Await: func() dispatch.Result {
+		err := r.forwarder.produce(ctx, &Record{Topic: f.To, Key: f.Record.Key, Value: f.Record.Value, Headers: f.headers})
+		if err != nil {
+			if f.failures++; ctx.Err() == nil {
+				r.warnFailure("a failed record cannot be written to its retry or dead-letter topic; it stays unfinished, and the write is tried again",
+					f.Record, err, "to", f.To, "hint", forwardHint(f.To, err))
+			}
+			return dispatch.Result{Again: true, Wait: forwardBackoff.pause(f.failures), State: f}
+		}
+		message := "the handler failed, and the record was moved to a retry topic"
+		if f.DeadLetter {
+			message = "the handler failed for good, and the record was moved to the dead-letter topic"
+		}
+		r.warnFailure(message, f.Record, f.Err, "to", f.To)
+		if forwarded := r.client.config.hooks.Forwarded; forwarded != nil {
+			forwarded(f.Forward)
+		}
+		return dispatch.Result{}
+	}}
+}
+
+func forwardHint(topic string, err error) string {
+	if errors.Is(err, ErrUnknownTopic) {
+		return "create it with: millrace topic create " + topic
+	}
+	return Hint(err)
+}
+
+// forwarder produces with the program's client until a topic is missing, and then with a new one:
+// franz-go stays with a deleted topic when that is created again.
+type forwarder struct {
+	shared *Client
+
+	mu     sync.Mutex
+	own    *Client // nil until it is needed
+	stale  bool    // the client in use has met a missing topic
+	closed bool
+}
+
+func (f *forwarder) produce(ctx context.Context, record *Record) error {
+	c, err := f.current(ctx, record.Topic)
+	if err != nil {
+		return err
+	}
+	if err = c.Produce(ctx, record); errors.Is(err, ErrUnknownTopic) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.stale = f.stale || c == f.own || f.own == nil
+	}
+	return err
+}
+
+// current returns the client to use. It replaces a stale one once the topic exists.
+func (f *forwarder) current(ctx context.Context, topic string) (*Client, error) {
+	f.mu.Lock()
+	stale := f.stale
+	f.mu.Unlock()
+	if stale {
+		if _, err := f.shared.Admin().Describe(ctx, topic); err != nil {
+			return nil, err
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.stale && !f.closed {
+		opened, err := Open(ctx, nil, optionFunc(func(c *config) { *c = f.shared.config }))
+		if err != nil {
+			return nil, err
+		}
+		f.closeOwn()
+		f.own, f.stale = opened, false
+	}
+	if f.own == nil {
+		return f.shared, nil
+	}
+	return f.own, nil
+}
+
+func (f *forwarder) closeOwn() {
+	if f.own != nil {
+		f.own.Close() // the records that it fails are written again
+	}
+}
+
+func (f *forwarder) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.closed = true
+	f.closeOwn()
+}
