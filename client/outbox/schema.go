@@ -1,0 +1,99 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+)
+
+// schema is the tables and indexes of an outbox or an inbox.
+type schema struct {
+	statements []string
+	last       string // the suffix of what the last statement creates
+}
+
+// Times are milliseconds since 1970. All but timestamp_ms are by the database's clock.
+var outboxSchema = schema{last: "_lease", statements: []string{
+	`CREATE TABLE IF NOT EXISTS {table} (
+  seq          {serial},
+  id           TEXT NOT NULL,
+  topic        TEXT NOT NULL,
+  record_key   {bytes},
+  record_value {bytes},
+  headers      {bytes} NOT NULL,
+  timestamp_ms BIGINT NOT NULL,
+  added_ms     BIGINT NOT NULL,
+  size         BIGINT NOT NULL,
+  key_hash     BIGINT NOT NULL,
+  held         SMALLINT NOT NULL DEFAULT 0
+)`,
+	`CREATE INDEX IF NOT EXISTS "{name}_ready" ON {table} (held, seq) WHERE held = 0`,
+	`CREATE INDEX IF NOT EXISTS "{name}_held" ON {table} (topic, key_hash) WHERE held = 1`,
+	`CREATE TABLE IF NOT EXISTS {failures} (
+  topic    TEXT NOT NULL,
+  key_hash BIGINT NOT NULL,
+  seq      BIGINT NOT NULL,
+  attempts BIGINT NOT NULL,
+  retry_ms BIGINT NOT NULL,
+  error    TEXT NOT NULL,
+  PRIMARY KEY (topic, key_hash)
+)`,
+	`CREATE INDEX IF NOT EXISTS "{name}_retry" ON {failures} (retry_ms)`,
+	`CREATE TABLE IF NOT EXISTS {lease} (
+  id         SMALLINT PRIMARY KEY,
+  owner      TEXT NOT NULL,
+  term       BIGINT NOT NULL,
+  expires_ms BIGINT NOT NULL
+)`,
+}}
+
+var inboxSchema = schema{last: "_age", statements: []string{
+	`CREATE TABLE IF NOT EXISTS {table} (
+  consumer   TEXT NOT NULL,
+  id         TEXT NOT NULL,
+  handled_ms BIGINT NOT NULL,
+  PRIMARY KEY (consumer, id)
+)`,
+	`CREATE INDEX IF NOT EXISTS "{name}_age" ON {table} (consumer, handled_ms)`,
+}}
+
+// creationLock is the PostgreSQL advisory lock under which tables are created: "millrace".
+const creationLock = 0x6d696c6c72616365
+
+func (s schema) text(d *database) string { return d.sql(strings.Join(s.statements, ";\n") + ";\n") }
+
+func (s schema) create(ctx context.Context, d *database) error {
+	if d.dialect == PostgreSQL {
+		return s.createInPostgreSQL(ctx, d)
+	}
+	for _, statement := range s.statements {
+		if _, err := d.exec(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// createInPostgreSQL does not rely on IF NOT EXISTS, which fails when two sessions race, needs the
+// right to create, and for an index waits for every open transaction that wrote to the table.
+func (s schema) createInPostgreSQL(ctx context.Context, d *database) error {
+	tx, err := d.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if _, err := tx.ExecContext(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(creationLock)); err != nil {
+		return err
+	}
+	var exists bool
+	err = tx.QueryRowContext(ctx, `SELECT to_regclass($1::text) IS NOT NULL`, d.qualified(s.last)).Scan(&exists)
+	if err != nil || exists {
+		return err
+	}
+	for _, statement := range s.statements {
+		if _, err := tx.ExecContext(ctx, d.sql(statement)); err != nil {
+			return err
+		}
+	}
+	return tx.Commit()
+}
