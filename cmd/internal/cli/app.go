@@ -34,6 +34,8 @@ type Environment struct {
 	ErrTerminal bool
 	// OutTerminal is true when Out is a terminal.
 	OutTerminal bool
+	// Columns is the width of that terminal, or 0.
+	Columns int
 	// Environ are the environment variables, as from os.Environ.
 	Environ []string
 	// Now is the wall clock.
@@ -44,12 +46,14 @@ type Environment struct {
 
 // System is the process's own environment.
 func System() Environment {
+	columns, _, _ := term.GetSize(int(os.Stdout.Fd()))
 	return Environment{
 		Context: context.Background(),
 		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr,
 		Terminal:    term.IsTerminal(int(os.Stdin.Fd())),
 		ErrTerminal: term.IsTerminal(int(os.Stderr.Fd())),
 		OutTerminal: term.IsTerminal(int(os.Stdout.Fd())),
+		Columns:     max(columns, 0),
 		Environ:     os.Environ(),
 		Now:         time.Now,
 		Notify:      signal.Notify,
@@ -63,6 +67,10 @@ type app struct {
 	format  string
 	timeout time.Duration
 	config  string
+
+	bootstrap   []string // --bootstrap-server, which prepare copies to brokers
+	profileName string   // --profile
+	profile     string   // the profile that brokers came from, if any
 
 	throttle throttle // of commands that move partitions
 
@@ -150,7 +158,7 @@ func formatAsked(args, environ []string) string {
 	return "text"
 }
 
-const rootExample = `  millrace server                                   a complete single node
+const rootExample = `  millrace server   # a complete single node
   millrace topic create orders -p 6
   echo hello | millrace produce orders
   millrace consume orders -e`
@@ -181,9 +189,13 @@ func newRootCmd(a *app) *cobra.Command {
 	root.SetVersionTemplate(versionLine() + "\n")
 	flags := root.PersistentFlags()
 	flags.StringSliceVarP(&a.brokers, "brokers", "b", []string{"127.0.0.1:9092"}, "addresses of some brokers, separated by commas")
+	flags.StringSliceVar(&a.bootstrap, "bootstrap-server", nil, "the same as --brokers")
+	flags.StringVarP(&a.profileName, "profile", "P", "", "connect as this profile says")
 	flags.StringVar(&a.format, "format", "text", "output: text, json or yaml")
 	flags.DurationVar(&a.timeout, "timeout", 10*time.Second, "how long to wait for the cluster")
 	flags.StringVar(&a.config, "config", "", "YAML file with a key for each flag")
+	root.SetHelpFunc(a.writeHelp)
+	root.AddCommand(newProfileCmd(a), newCompletionCmd(a))
 	root.AddCommand(
 		newServerCmd(a), newDevCmd(a), newTopicCmd(a), newProduceCmd(a), newConsumeCmd(a),
 		newGroupCmd(a), newClusterCmd(a), newBenchCmd(a), newDebugCmd(a), newVersionCmd(a),
@@ -196,7 +208,7 @@ func newRootCmd(a *app) *cobra.Command {
 	}
 	completeFlag(root, "format", oneOf("text", "json", "yaml"))
 	completeFlag(root, "config", completeFiles)
-	groupCommands(root)
+	completeFlag(root, "profile", a.completeProfiles)
 	return root
 }
 
@@ -269,10 +281,16 @@ func plain(err error) string {
 func exactly(n int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
-			return usagef("%s takes %s, got %d arguments", cmd.CommandPath(), what, len(args)).
+			return usagef("%s takes %s, got %s", cmd.CommandPath(), what, count(len(args), "argument")).
 				withHint("usage: " + cmd.UseLine())
 		}
 		return nil
+	}
+}
+
+func atMostOne(what string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		return exactly(min(len(args), 1), what)(cmd, args)
 	}
 }
 
@@ -340,10 +358,14 @@ func (a *app) confirm(yes bool, question string) error {
 	if yes {
 		return nil
 	}
-	if !a.Terminal {
-		return usagef("this needs a confirmation and standard input is not a terminal").withHint("add -y to do it, --dry-run to only see it")
+	where := ""
+	if a.profile != "" { // nothing on the command line may tell which cluster it is
+		where = fmt.Sprintf(" (profile %s)", a.profile)
 	}
-	fmt.Fprintf(a.Err, "%s [y/N] ", escape(question))
+	if !a.Terminal {
+		return usagef("this needs a confirmation%s and standard input is not a terminal", where).withHint("add -y to do it, --dry-run to only see it")
+	}
+	fmt.Fprintf(a.Err, "%s [y/N] ", escape(question+where))
 	var answer string
 	fmt.Fscanln(a.In, &answer)
 	if answer = strings.ToLower(answer); answer == "y" || answer == "yes" {

@@ -5,7 +5,7 @@ import "github.com/spf13/cobra"
 func newClusterCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show the brokers and partitions, whether all is well, elect leaders, configure and drain brokers, and move partitions",
+		Short: "Check health, configure and drain brokers, move partitions",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}

@@ -22,5 +22,6 @@
 //     then needs -y.
 //   - Each flag is also an environment variable MILLRACE_FLAG_NAME and a key of
 //     the file named by --config: flag, then environment, then file, then default.
+//     A profile ranks below the source that names it; see profile_choice.go.
 //     Only what topic alter and cluster config are to change must be on the command line.
 package cli

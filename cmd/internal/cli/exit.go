@@ -123,6 +123,9 @@ func (a *app) report(ctx context.Context, err error) int {
 	if code == exitUsage {
 		message += a.settings.origins(message)
 	}
+	if code == exitUnreachable && a.profile != "" {
+		message += fmt.Sprintf(" (profile %s)", a.profile)
+	}
 	a.printError(name, message, a.hintFor(err))
 	return code
 }
@@ -183,6 +186,8 @@ func (a *app) hintFor(err error) string {
 		return advised.hint
 	case errors.Is(err, errDeclined):
 		return "answer y to do it, or add -y"
+	case errors.Is(err, client.ErrUnreachable) && a.profile != "" && !errors.Is(err, client.ErrOutcomeUnknown):
+		return "is that cluster running? choose another with -P or -b; " + listProfiles
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed): // the broker's way to refuse them to everybody
 		return "transactions are not available in this version"
 	}

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/millrace/millrace/cmd/internal/testbinary"
 	"github.com/millrace/millrace/server"
 )
 
@@ -25,6 +26,7 @@ func runTests(m *testing.M) int {
 		os.Unsetenv("MILLRACE_TEST_MAIN")
 		return Main(os.Args[1:], System())
 	}
+	testbinary.HideProfiles()
 	dir, err := os.MkdirTemp("", "millrace-cli-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -22,7 +22,8 @@ formats, exit codes and the configuration file.
 
 A flag can also be set in the environment (~--data-dir~ is ~MILLRACE_DATA_DIR~) or in the YAML file
 given with ~--config~ (~data-dir: /srv/millrace~), unless it is marked *command line only*. The
-command line overrides the environment, which overrides the file.
+command line overrides the environment, which overrides the file. For the address of the cluster,
+see also [Profiles](../command-line.md#profiles).
 
 `
 
@@ -97,7 +98,7 @@ func writeFlagTable(page *strings.Builder, flags *pflag.FlagSet) {
 		if f.Shorthand != "" {
 			name = "`-" + f.Shorthand + "`, " + name
 		}
-		kind, usage := pflag.UnquoteUsage(f)
+		kind, usage := flagValue(f)
 		meaning := markdownText(usage)
 		if f.Annotations[notASetting] != nil {
 			meaning += " (*command line only*)"

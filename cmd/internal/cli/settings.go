@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,7 +32,10 @@ func commandLineOnly(c *cobra.Command, flags ...string) {
 }
 
 // settings are the values that the environment and the file gave to flags.
-type settings struct{ applied []appliedSetting }
+type settings struct {
+	applied []appliedSetting
+	typed   []string // the flags that are on the command line
+}
 
 type appliedSetting struct {
 	source   string   // "MILLRACE_RACK" or "millrace.yaml:3"
@@ -51,7 +55,7 @@ type layer func(f *pflag.Flag) ([]setting, error)
 
 // loadSettings gives every flag that the command line left out its value from the
 // environment or, failing that, from the file. A flag of pairs takes each key from
-// the strongest layer that has it.
+// the strongest layer that has it. See connection for where profiles rank.
 func (a *app) loadSettings(cmd *cobra.Command) (*settings, error) {
 	variables := a.variables()
 	name, namedBy := a.config, "--config"
@@ -62,18 +66,29 @@ func (a *app) loadSettings(cmd *cobra.Command) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &settings{}
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if slices.Contains(questions, f.Name) || f.Annotations[notASetting] != nil {
-			return
-		}
-		for _, l := range []layer{variables.layer, file.layer} {
-			if err == nil {
+	s, cluster := &settings{}, connection{app: a, cmd: cmd}
+	cmd.Flags().Visit(func(f *pflag.Flag) { s.typed = append(s.typed, f.Name) })
+	if err := cluster.settle(); err != nil {
+		return nil, err
+	}
+	for _, l := range []layer{variables.layer, file.layer} {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if err == nil && !slices.Contains(questions, f.Name) && f.Annotations[notASetting] == nil {
 				err = s.apply(f, l)
 			}
+		})
+		if err != nil {
+			return nil, err
 		}
-	})
-	return s, err
+		if err := cluster.settle(); err != nil {
+			var usage *usageError
+			if errors.As(err, &usage) {
+				usage.message += s.origins(usage.message)
+			}
+			return nil, err
+		}
+	}
+	return s, cluster.finish()
 }
 
 // apply sets a flag from a layer, as far as no stronger source has set it.
@@ -138,6 +153,16 @@ func (s *settings) origins(message string) string {
 // variables are the environment variables that begin with envPrefix, by the names of flags.
 type variables map[string]setting
 
+// getenv is os.Getenv for the environment of the command.
+func (a *app) getenv(name string) (value string) {
+	for _, entry := range a.Environ {
+		if text, ok := strings.CutPrefix(entry, name+"="); ok {
+			value = text
+		}
+	}
+	return value
+}
+
 func (a *app) variables() variables {
 	all := variables{}
 	for _, entry := range a.Environ {
@@ -153,7 +178,7 @@ func (all variables) layer(f *pflag.Flag) ([]setting, error) {
 	v, ok := all[f.Name]
 	_, isPairs := f.Value.(*pairs)
 	switch {
-	case !ok:
+	case !ok, f.Name == "profile" && v.text == "":
 		return nil, nil
 	case strings.HasSuffix(v.text, "\r") && !isPairs: // a broker trims the value of a pair
 		return nil, usagef("%s: %q ends in a carriage return", v.source, v.text).

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/cmd/internal/testbinary"
 )
 
 const (
@@ -35,6 +36,7 @@ type build struct{ source, binary string }
 var released, current build
 
 func TestMain(m *testing.M) {
+	testbinary.HideProfiles()
 	dir, err := os.MkdirTemp("", "millrace-compat-")
 	if err == nil {
 		defer os.RemoveAll(dir)

@@ -49,18 +49,20 @@ func TestCommandsAndFlags(t *testing.T) {
 	compare(t, func(t *testing.T, b build) surface {
 		s := surface{}
 		s.addCommand(t, b)
-		s.addCommand(t, b, "completion") // hidden
+		s.addCommand(t, b, "completion") // hidden in the release
 		return s
 	},
 		"millrace cluster config set is a command",
 		"millrace completion bash is a command",
 		"millrace produce has -k for --key",
-		`millrace consume has --partition of type "int32Slice"`,
+		`millrace consume has --partition of type "ints"`,
 		`millrace server has --data-dir with the default "./millrace-data"`)
 }
 
 var (
-	helpFlag    = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[\w-]+)(?: (\S+))?  .*?(?:\(default (\S+)\))?$`)
+	helpFlag = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[\w-]+)(?: (\S+))?  .*?(?:\(default (\S+)\))?$`)
+	// helpGoesOn is the line break within the description of a flag. Flags are indented less.
+	helpGoesOn  = regexp.MustCompile(`\n {8,}`)
 	helpAliases = regexp.MustCompile(`(?m)^Aliases:\n +(.*)$`)
 )
 
@@ -75,6 +77,8 @@ func (s surface) addCommand(t *testing.T, b build, path ...string) {
 		}
 	}
 	_, flags, _ := strings.Cut(help, "Flags:\n")
+	// Release 0.1.0 has the Go name of a list of numbers, and calls an empty one a default.
+	flags = strings.NewReplacer(" int32Slice ", " ints ", " (default [])", "").Replace(helpGoesOn.ReplaceAllString(flags, "  "))
 	for _, match := range helpFlag.FindAllStringSubmatch(flags, -1) {
 		shorthand, flag, kind, preset := match[1], match[2], match[3], match[4]
 		s.add("%s has %s of type %q", name, flag, kind)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/cli"
+	"github.com/millrace/millrace/cmd/internal/testbinary"
 )
 
 // root is the top directory of the repository.
@@ -17,6 +18,7 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "millrace" {
 		os.Exit(cli.Main(os.Args[1:], cli.System()))
 	}
+	testbinary.HideProfiles()
 	os.Exit(m.Run())
 }
 

@@ -87,8 +87,11 @@ func (term *terminal) run(t *testing.T, where, line string) string {
 	cmd.Env = append(
 		slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MILLRACE_") }),
 		"PATH="+term.bin+string(os.PathListSeparator)+os.Getenv("PATH"),
-		"MILLRACE_BROKERS="+loopback(term.ports[0].Kafka), "TZ=UTC", "LC_ALL=C",
+		"XDG_CONFIG_HOME="+filepath.Join(term.dir, ".config"), "COLUMNS=80", "TZ=UTC", "LC_ALL=C",
 		"MILLRACE_TIMEOUT="+commandTimeout.String()) // a busy machine must not fail a page
+	if !strings.HasPrefix(line, "millrace profile ") { // these connect to nothing, and would note the variable
+		cmd.Env = append(cmd.Env, "MILLRACE_BROKERS="+loopback(term.ports[0].Kafka))
+	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %s: %v\n%s", where, line, err, out)

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/cmd/internal/testbinary"
 )
 
 // testVersion never changes, so the build cache serves the packages that did not change either.
@@ -151,6 +152,7 @@ func startBroker(t *testing.T, config localcluster.Config, wrapper ...string) *l
 
 func produceAndConsume(t *testing.T, binary string, broker *localcluster.Cluster) {
 	t.Helper()
+	testbinary.HideProfiles()
 	client := func(stdin string, args ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), binary,

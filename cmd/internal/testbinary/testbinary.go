@@ -12,6 +12,7 @@ import (
 // Build builds cmd/millrace into a folder of the test and gives its path.
 func Build(t testing.TB) string {
 	t.Helper()
+	HideProfiles()
 	file := filepath.Join(t.TempDir(), "millrace")
 	// go run keeps the linked executable in the build cache, where go build would link it again
 	// for every test. With -exec cp it copies the executable to its argument instead of running it.

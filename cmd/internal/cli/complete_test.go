@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace/millrace/client"
+)
+
+// silentAddress takes connections and never answers.
+func silentAddress(t *testing.T) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	return listener.Addr().String()
+}
+
+// completed is what a shell gets for a line that ends at the cursor: names, then cobra's directive.
+func (u user) completed(line string) string {
+	environ, args := u.split(line)
+	if strings.HasSuffix(line, " ") {
+		args = append(args, "")
+	}
+	o := runIn(u.t, u.t.Context(), environ, "", append([]string{"__completeNoDesc"}, args...)...)
+	if o.code != 0 || strings.Contains(o.err, "error") {
+		u.t.Errorf("%s: %+v", line, o)
+	}
+	return strings.Join(strings.Fields(o.out), " ")
+}
+
+func TestCompletion(t *testing.T) {
+	for _, name := range []string{"tab-a", "tab-b"} {
+		must(t, "", "topic", "create", name)
+		defer must(t, "", "topic", "delete", name, "-y")
+	}
+	c, err := client.Open(t.Context(), []string{brokerAddress})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("tab-a", 0, 0, -1)
+	for _, group := range []string{"tab-plain", "tab $(date)", "tab\n:0", "tab\x1b[2J"} {
+		if err := c.Admin().Kadm().CommitAllOffsets(t.Context(), group, offsets); err != nil {
+			t.Fatal(err)
+		}
+		defer must(t, "", "group", "delete", group, "-y")
+	}
+	u := newUser(t, "current: here\nprofiles:\n  here:\n    brokers: "+brokerAddress+"\n  broken:\n")
+	for line, want := range map[string]string{
+		"topic create tab":                     ":4",
+		"consume tab":                          "tab-a tab-b :4",
+		"consume tab-a -g tab":                 "tab-plain :4",
+		"cluster partitions --topic tab-a,tab": "tab-a,tab-b :4",
+		"cluster drain ":                       "1 :4",
+		"profile use ":                         "broken here :4",
+		"topic list -P h":                      "here :4",
+		"topic list --format j":                "json :4",
+		"topic list --timeout ":                ":4",
+		"topic list --config ":                 ":0",
+		"debug verify ":                        ":16",
+		"topic describe -P broken tab":         ":4",
+
+		"MILLRACE_PROFILE=broken topic describe tab":                    ":4",
+		"topic describe --config DIR/absent tab":                        ":4",
+		"topic describe --timeout 20ms -b " + silentAddress(t) + " tab": ":4",
+	} {
+		if got := u.completed(line); got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
