@@ -48,3 +48,12 @@ func NewRefusals() *Refusals { return newRefusals() }
 func (r *refusals) Since(topic string, partition int32, begin time.Time) error {
 	return r.since(topic, partition, begin)
 }
+
+// Generation is that of the group as the member last joined it.
+func (s *Subscription) Generation() int32 {
+	_, generation := s.kgo.GroupMetadata()
+	return generation
+}
+
+// Pause is the wait after so many failures.
+func (b Backoff) Pause(failures int) time.Duration { return b.pause(failures) }
