@@ -4,7 +4,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERSION)
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
-TEST_TAGS := compat,deb,differential,install,interop,mounts
+TEST_TAGS := compat,deb,differential,external,install,interop,mounts
 
 PACKAGES   ?= ./...
 FUZZTIME   ?= 10s

@@ -32,7 +32,19 @@
 //
 // No topic is ever created by producing to it: [Admin.Ensure] does that.
 //
-// # Consuming
+// # Handlers
+//
+// [Client.Run] calls a function for each record, by partition or by key, and commits what it has
+// finished. A record that fails is retried, later if need be, and at last moved to a dead-letter
+// topic:
+//
+//	err := c.Run(ctx, bill, client.Topics("orders"), client.Group("billing"),
+//		client.ByKey(64), client.RetryTopics(time.Minute), client.DeadLetter("orders.dead"))
+//
+// [NewTopic] gives a topic a type for its values: it sends values, and runs handlers that get them
+// decoded. Package outbox ties both to a database's transactions.
+//
+// # Consuming in a loop
 //
 // [Client.Subscribe] reads topics, from an offset or as a member of a group, and
 // [Subscription.Records] is a loop over what it reads:
@@ -63,7 +75,8 @@
 // partitions.
 //
 // The program may keep, change or produce the records that it is given: what is
-// committed depends only on where they were read.
+// committed depends only on where they were read. With [FinishManually] it finishes them itself, in
+// any order.
 //
 // Without a group nothing is committed; [From] and [Until] choose the range.
 //

@@ -98,6 +98,7 @@ func (w *warnings) has(words string) bool {
 }
 
 func TestRunNamesAllFaults(t *testing.T) {
+	t.Parallel()
 	c := open(t)
 	err := c.Run(limited(t), nil, client.Topics("a"), client.ByKey(0), client.ByPartition(2), client.CommitManually(), client.FinishManually(),
 		client.Batch(0, 5), client.UseBatch(nil), client.RetryTopics(-time.Second), client.Until(client.End()), client.HandlerTimeout(30),
@@ -147,6 +148,7 @@ func TestRunUntilEnd(t *testing.T) {
 }
 
 func TestRunHandlerThatNeverReturns(t *testing.T) {
+	t.Parallel()
 	var w warnings
 	c := open(t, w.option(), quickGroups)
 	topic := newTopic(t, c, 1)
@@ -175,6 +177,7 @@ func TestRunHandlerThatNeverReturns(t *testing.T) {
 
 // TestRunStuckPartition has more records behind the failing one than the buffer takes.
 func TestRunStuckPartition(t *testing.T) {
+	t.Parallel()
 	var w warnings
 	c := open(t, w.option(), quickGroups)
 	stuck, other := newTopic(t, c, 1), newTopic(t, c, 1)

@@ -22,6 +22,7 @@ import (
 // TestRunUnderFaults kills brokers and members of a group while handlers fail, panic and stall at
 // random. The seed chooses the faults; the interleaving is the scheduler's.
 func TestRunUnderFaults(t *testing.T) {
+	t.Parallel()
 	seeds, rounds := uint64(1), 1
 	if os.Getenv("MILLRACE_TEST_LONG") != "" {
 		seeds, rounds = 6, 5

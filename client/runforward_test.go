@@ -81,6 +81,7 @@ func TestDeadLetter(t *testing.T) {
 }
 
 func TestUnfitTopicsForFailures(t *testing.T) {
+	t.Parallel()
 	c := open(t)
 	topic, dead, compacted := newTopic(t, c, 1), newTopic(t, c, 1), topicName(t)
 	for name, configs := range map[string]map[string]string{compacted: {"cleanup.policy": "compact"}, client.RetryTopic(topic, "short", 1): {"retention.ms": "60000"}} {
@@ -102,6 +103,7 @@ func TestUnfitTopicsForFailures(t *testing.T) {
 }
 
 func TestDeadLetterTopicDeletedMeanwhile(t *testing.T) {
+	t.Parallel()
 	var w warnings
 	c := open(t, w.option(), quickGroups)
 	topic, dead := newTopic(t, c, 1), newTopic(t, c, 1)
@@ -133,6 +135,7 @@ func TestDeadLetterTopicDeletedMeanwhile(t *testing.T) {
 }
 
 func TestRetryTopics(t *testing.T) {
+	t.Parallel()
 	var w warnings
 	c := open(t, w.option(), quickGroups)
 	topic, dead := newTopic(t, c, 1), newTopic(t, c, 1)
