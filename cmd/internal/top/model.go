@@ -61,6 +61,10 @@ type model struct {
 
 	inDetail, inHelp, typing bool
 	paused, zoomed, internal bool
+
+	// built are the tables as long as only the cursor or the clock moves, so that scrolling through
+	// thousands of rows does not format them all for each key.
+	built [detailPane + 1]*table
 }
 
 func newModel(address string, interval time.Duration, now time.Time) *model {
@@ -78,6 +82,7 @@ func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case clockMsg:
 		m.now = time.Time(msg)
+		return m, nil
 	case sampleMsg:
 		if m.now, m.sampleErr = msg.at, msg.err; msg.err != nil {
 			m.tracker.missSample()
@@ -98,8 +103,12 @@ func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 			m.setFilter(m.filter + msg.Content)
 		}
 	case tea.KeyPressMsg:
+		if !m.inHelp && (!m.typing || msg.Text == "") && m.scroll(msg.String()) {
+			return m, nil
+		}
 		cmd = m.press(msg)
 	}
+	clear(m.built[:])
 	if !m.paused {
 		m.shown = m.tracker.snapshot
 	}
@@ -120,7 +129,7 @@ func (m *model) press(key tea.KeyPressMsg) tea.Cmd {
 		return tea.Quit
 	case m.inHelp:
 		m.inHelp = false
-	case !m.scroll(name) && (m.inDetail || !m.choose(name)):
+	case m.inDetail || !m.choose(name):
 		m.command(name)
 	}
 	return nil
@@ -128,7 +137,7 @@ func (m *model) press(key tea.KeyPressMsg) tea.Cmd {
 
 // edit handles a key while the filter is being typed.
 func (m *model) edit(key tea.KeyPressMsg) {
-	switch name := key.String(); name {
+	switch key.String() {
 	case "enter":
 		m.typing = false
 	case "esc":
@@ -140,9 +149,7 @@ func (m *model) edit(key tea.KeyPressMsg) {
 		letters := []rune(m.filter)
 		m.setFilter(string(letters[:max(len(letters)-1, 0)]))
 	default:
-		if key.Text == "" {
-			m.scroll(name)
-		} else {
+		if key.Text != "" {
 			m.setFilter(m.filter + key.Text)
 		}
 	}
@@ -247,6 +254,9 @@ func (m *model) command(key string) {
 
 // table is the content of a pane, sorted.
 func (m *model) table(pane int) (t table) {
+	if m.built[pane] != nil {
+		return *m.built[pane]
+	}
 	switch pane {
 	case brokersPane:
 		t = brokersTable(m.shown)
@@ -255,9 +265,11 @@ func (m *model) table(pane int) (t table) {
 	case groupsPane:
 		t = groupsTable(m.shown, m.filter)
 	default:
-		t = m.detail().table
+		t = m.detail()
 	}
 	t.sort(m.panes[pane].order)
+	t.measure(m.ruler)
+	m.built[pane] = &t
 	return t
 }
 
@@ -270,7 +282,7 @@ func (m *model) tables() (tables [detailPane + 1]table) {
 	return tables
 }
 
-func (m *model) detail() detail {
+func (m *model) detail() table {
 	switch m.focus {
 	case brokersPane:
 		return brokerDetail(m.shown, m.opened, m.internal)

@@ -54,7 +54,7 @@ type partitionKey struct {
 
 // read fails only if no broker answers. What a single broker does not tell is unknown.
 func (r *reader) read(ctx context.Context) (sample, error) {
-	l, err := r.firstLayout(ctx)
+	l, err := firstLayout(ctx, r.candidates())
 	if err != nil {
 		return sample{}, client.Typed(err)
 	}
@@ -87,15 +87,18 @@ func (r *reader) read(ctx context.Context) (sample, error) {
 	return s, nil
 }
 
-// firstLayout asks the controller, and then one broker after another while none has answered, so
-// that a broker which hangs holds up nothing.
-func (r *reader) firstLayout(ctx context.Context) (layout, error) {
+// candidates are the brokers to ask for the layout, the controller first.
+func (r *reader) candidates() (brokers []*kgo.Broker) {
 	k := r.client.Kgo()
-	brokers := k.DiscoveredBrokers()
 	if r.controller > 0 {
-		brokers = slices.Insert(brokers, 0, k.Broker(int(r.controller)))
+		brokers = append(brokers, k.Broker(int(r.controller)))
 	}
-	brokers = append(brokers, k.SeedBrokers()...)
+	return slices.Concat(brokers, k.DiscoveredBrokers(), k.SeedBrokers())
+}
+
+// firstLayout asks one broker after another while none has answered, so that a broker which hangs
+// holds up nothing.
+func firstLayout(ctx context.Context, brokers []*kgo.Broker) (layout, error) {
 	type answer struct {
 		layout
 		err error

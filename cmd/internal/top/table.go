@@ -41,6 +41,21 @@ type table struct {
 	columns []column
 	rows    []row
 	empty   []string // is shown when there are no rows
+	subject subject  // of a detail
+}
+
+// subject is the broker, topic or group whose partitions a table lists.
+type subject struct {
+	title string
+	facts []string
+	chart
+}
+
+// chart is a large graph.
+type chart struct {
+	unit    string
+	history []Number
+	show    func(Number) string
 }
 
 // order is how a table is sorted.
@@ -81,17 +96,25 @@ const (
 	nameWanted = 24 // other columns are left out before a name is cut to less
 )
 
+// measure makes each column at least as wide as its cells.
+func (t table) measure(r ruler) {
+	for _, row := range t.rows {
+		for i, c := range row.cells {
+			if least := &t.columns[i].least; len(c.text) > *least { // no text has more cells than bytes
+				*least = max(*least, r.StringWidth(c.text))
+			}
+		}
+	}
+}
+
 // widths gives each column its width, and 0 to those that are left out.
-func (t table) widths(r ruler, o order, width int) []int {
+func (t table) widths(o order, width int) []int {
 	widths, natural := make([]int, len(t.columns)), make([]int, len(t.columns))
 	free := width + gap
 	for i, c := range t.columns {
 		natural[i] = max(c.least, len(c.title))
 		if i == o.column {
 			natural[i] = max(natural[i], len(c.title)+1) // the arrow
-		}
-		for _, row := range t.rows {
-			natural[i] = max(natural[i], r.StringWidth(row.cells[i].text))
 		}
 		if widths[i] = natural[i]; c.kind == name {
 			widths[i] = min(natural[i], nameWanted)
@@ -129,7 +152,7 @@ func (t table) widths(r ruler, o order, width int) []int {
 
 // lines draws the header and so many rows from first on. The row at cursor is marked.
 func (t table) lines(r ruler, o order, width, first, rows, cursor int) []string {
-	widths := t.widths(r, o, width)
+	widths := t.widths(o, width)
 	join := func(draw func(i int, c column) string) string {
 		var cells []string
 		for i, c := range t.columns {

@@ -50,11 +50,11 @@ func (m *model) body() (lines []string) {
 	tables := m.tables()
 	heights := m.heights(tables)
 	if rows := m.graphRows(); rows > 0 {
-		d := detail{unit: "Records/s", history: m.shown.history, show: showRate}
+		c := rateChart(m.shown.history)
 		if m.inDetail {
-			d = m.detail()
+			c = tables[detailPane].subject.chart
 		}
-		lines = m.box(m.graphBox(d, rows-2), m.width, rows)
+		lines = m.box(m.graphBox(c, rows-2), m.width, rows)
 	}
 	lines = m.faded(lines, m.sampleIsOld())
 	for pane, height := range heights {
@@ -86,7 +86,7 @@ func (m *model) showsGroups(pane int) bool {
 
 // graphRows is the height of the box with the large graph, 0 if there is none.
 func (m *model) graphRows() int {
-	if m.inDetail && m.height >= stackHeight || !m.inDetail && !m.zoomed && m.height >= graphHeight {
+	if m.inDetail && m.height >= stackHeight && m.table(detailPane).subject.show != nil || !m.inDetail && !m.zoomed && m.height >= graphHeight {
 		return min(m.height/5+1, 10)
 	}
 	return 0
@@ -116,15 +116,13 @@ func (m *model) heights(tables [detailPane + 1]table) (heights [detailPane + 1]i
 	return heights
 }
 
-func (m *model) graphBox(d detail, rows int) box {
+func (m *model) graphBox(d chart, rows int) box {
 	width := m.width - frame
 	b := box{title: bold.on(d.unit), lines: graph(d.history, width, rows)}
 	for i, line := range b.lines {
 		b.lines[i] = dots(line, accent)
 	}
-	if d.show != nil {
-		b.note = faint.on("peak ") + d.show(peak(d.history, width))
-	}
+	b.note = faint.on("peak ") + d.show(peak(d.history, width))
 	return b
 }
 
@@ -163,7 +161,7 @@ func (m *model) paneBox(pane int, t table, rows int) box {
 
 func (m *model) paneTitle(pane int) string {
 	if pane == detailPane {
-		d := m.detail()
+		d := m.table(pane).subject
 		return m.list(append([]string{strong.on(d.title)}, d.facts...), faint.on(" · "), m.width-6)
 	}
 	names, s := []string{"Brokers", "Topics", "Groups"}, bold
