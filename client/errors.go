@@ -34,6 +34,8 @@ var (
 	ErrUnknownGroup = errors.New("unknown group")
 	// ErrGroupInUse: the group has members, so it cannot be changed from outside.
 	ErrGroupInUse = errors.New("group has members")
+	// ErrNoOffsets: the group has committed no offset in what was asked for.
+	ErrNoOffsets = errors.New("no committed offset")
 	// ErrOffsetOutOfRange: the offset is below the start or above the end of
 	// the log.
 	ErrOffsetOutOfRange = errors.New("offset out of range")

@@ -1,6 +1,12 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+)
 
 func newGroupCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
@@ -9,6 +15,21 @@ func newGroupCmd(a *app) *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}
-	c.AddCommand(newGroupListCmd(a), newGroupDescribeCmd(a), newGroupSeekCmd(a), newGroupDeleteCmd(a))
+	c.AddCommand(newGroupListCmd(a), newGroupDescribeCmd(a), newGroupSeekCmd(a), newGroupOffsetDeleteCmd(a), newGroupDeleteCmd(a))
 	return c
 }
+
+// findGroup describes a group; if there is none, the error names the one that may be meant.
+func findGroup(ctx context.Context, c *client.Client, name string) (client.GroupInfo, error) {
+	groups, err := c.Admin().Groups(ctx, name)
+	if err != nil {
+		return client.GroupInfo{}, aboutGroup(ctx, c, name, err)
+	}
+	return groups[0], nil
+}
+
+// codeNoOffsets names the error of a group that has committed nothing in what was asked for.
+const codeNoOffsets = "NO_COMMITTED_POSITIONS"
+
+// describeHint points to what a group has.
+func describeHint(group string) string { return "see: millrace group describe " + shellWord(group) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -52,7 +53,10 @@ func (o *groupDeleteOptions) run(ctx context.Context) error {
 	out := groupDeleteOutput{DryRun: o.dryRun, Groups: []groupDeleteResult{}}
 	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, name := range o.groups {
-			g, err := lagOf(ctx, c, name)
+			if slices.ContainsFunc(out.Groups, func(g groupDeleteResult) bool { return g.Group == name }) {
+				continue // a group that is named twice is deleted once
+			}
+			g, err := findGroup(ctx, c, name)
 			if err != nil {
 				return err
 			}
@@ -76,19 +80,15 @@ func (o *groupDeleteOptions) run(ctx context.Context) error {
 }
 
 func (o *groupDeleteOptions) delete(ctx context.Context, c *client.Client, out groupDeleteOutput) error {
-	answers, err := c.Admin().Kadm().DeleteGroups(ctx, o.groups...)
-	if err != nil {
-		return fmt.Errorf("delete group: %w", client.Typed(err))
-	}
 	var faults []error
 	for i, g := range out.Groups {
-		if err := answers[g.Group].Err; err != nil {
-			faults = append(faults, fmt.Errorf("delete group %q: %w", g.Group, client.Typed(err)))
+		if err := c.Admin().DeleteGroups(ctx, g.Group); err != nil {
+			faults = append(faults, err)
 			continue
 		}
 		out.Groups[i].Deleted = true
 	}
-	err = o.app.print(out, func(w io.Writer) {
+	err := o.app.print(out, func(w io.Writer) {
 		for _, g := range out.Groups {
 			if g.Deleted {
 				fmt.Fprintf(w, "deleted group %s\n", escape(g.Group))

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
 )
 
 type groupListOptions struct{ app *app }
@@ -21,61 +21,67 @@ type groupListOutput struct {
 }
 
 type groupOutput struct {
-	Group       string `json:"group"`
-	State       string `json:"state"`
-	Protocol    string `json:"protocol"`
-	Coordinator int32  `json:"coordinator"`
+	Group       string  `json:"group"`
+	State       string  `json:"state"`
+	Protocol    string  `json:"protocol"`
+	Coordinator int32   `json:"coordinator"`
+	Members     int     `json:"members"`     // -1: not known now
+	Lag         int64   `json:"lag"`         // -1: not known now
+	LagSeconds  float64 `json:"lag_seconds"` // -1: not known now
 }
 
 func newGroupListCmd(a *app) *cobra.Command {
 	o := groupListOptions{app: a}
-	return &cobra.Command{
-		Use:   "list",
-		Short: "List consumer groups",
+	c := &cobra.Command{
+		Use:   "list [--watch]",
+		Short: "List consumer groups with their lag",
+		Long:  "List consumer groups with their lag.\n\n" + lagHelp,
 		Example: `  millrace group list
+  millrace group list --watch
   millrace group list --format json`,
 		Args: exactly(0, "no argument"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), o.run) },
 	}
+	watch := addWatch(a, c)
+	c.RunE = func(cmd *cobra.Command, _ []string) error { return watch.request(cmd.Context(), o.run) }
+	return c
 }
 
 func (o *groupListOptions) run(ctx context.Context, c *client.Client) error {
-	return o.show(c.Admin().Kadm().ListGroups(ctx))
+	return o.show(c.Admin().Lag(ctx))
 }
 
 // show prints what the brokers said, also when one of them said nothing.
-func (o *groupListOptions) show(groups kadm.ListedGroups, err error) error {
-	var shards *kadm.ShardErrors
-	if err != nil && (!errors.As(err, &shards) || shards.AllFailed) {
-		return fmt.Errorf("list groups: %w", client.Typed(err))
+func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
+	if err != nil && len(groups) == 0 || errors.Is(err, context.Canceled) {
+		return err
 	}
 	out := groupListOutput{Groups: []groupOutput{}}
-	for _, g := range groups.Sorted() {
-		out.Groups = append(out.Groups, groupOutput{Group: g.Group, State: g.State, Protocol: g.ProtocolType, Coordinator: g.Coordinator})
-	}
-	printErr := o.app.print(out, func(w io.Writer) {
-		t := newTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR")
-		for _, g := range out.Groups {
-			t.add(g.Group, g.State, g.Protocol, g.Coordinator)
+	t := newTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME")
+	for _, g := range groups {
+		members := len(g.Members)
+		if members == 0 && g.Err != nil && g.State != "Empty" { // it is listed, and could not be described
+			members = -1
 		}
-		t.write(w)
-	})
-	if shards == nil {
-		return printErr
+		out.Groups = append(out.Groups, groupOutput{
+			Group: g.Name, State: g.State, Protocol: g.Protocol, Coordinator: g.Coordinator,
+			Members: members, Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time),
+		})
+		t.add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time))
 	}
-	return errors.Join(printErr, incomplete(shards))
+	printErr := o.app.print(out, t.write)
+	noteUnknownLag(o.app.Err, groups)
+	return errors.Join(printErr, err)
 }
 
-// incomplete is the error of a list that some brokers had no part in: the groups that
-// they coordinate are not in it.
-func incomplete(shards *kadm.ShardErrors) error {
-	nodes := make([]int32, len(shards.Errs))
-	for i, e := range shards.Errs {
-		nodes[i] = e.Broker.NodeID
+// noteUnknownLag says why a figure is missing. That is no failure of the command: the rest is right.
+func noteUnknownLag(w io.Writer, groups []client.GroupLag) {
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g client.GroupLag) bool { return g.Err == nil })
+	if len(groups) == 0 {
+		return
 	}
-	slices.Sort(nodes)
-	return advise(
-		fmt.Errorf("the list may not be complete: no answer from node %s: %w", join(nodes), client.Typed(shards.Errs[0].Err)),
-		"see whether the cluster is well: millrace cluster health",
-	)
+	others := ""
+	if len(groups) > 1 {
+		others = " and of " + count(len(groups)-1, "other")
+	}
+	fmt.Fprintf(w, "note: the lag of group %q%s is not fully known: %s\n", groups[0].Name, others, oneLine(groups[0].Err))
 }

@@ -2,14 +2,15 @@ package cli
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
 )
 
@@ -49,21 +50,24 @@ func TestGroupListWithABrokerDown(t *testing.T) {
 
 // TestPartOfTheGroups: a broker without an answer does not hide what the others said.
 func TestPartOfTheGroups(t *testing.T) {
-	refused := &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
-	silent := &kadm.ShardErrors{Name: "ListGroups", Errs: []kadm.ShardError{
-		{Broker: kadm.BrokerDetail{NodeID: 3}, Err: refused}, {Broker: kadm.BrokerDetail{NodeID: 2}, Err: refused},
-	}}
-	var out bytes.Buffer
-	o := groupListOptions{app: &app{Environment: Environment{Out: &out}, format: "text"}}
-	err := o.show(kadm.ListedGroups{"g": {Group: "g", State: "Empty", ProtocolType: "consumer", Coordinator: 1}}, silent)
-	if want := "GROUP  STATE  PROTOCOL  COORDINATOR\ng      Empty  consumer            1\n"; out.String() != want {
-		t.Errorf("printed:\n%s", out.String())
+	silent := fmt.Errorf("no answer from node 2: %w", &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
+	var out, notes bytes.Buffer
+	o := groupListOptions{app: &app{Environment: Environment{Out: &out, Err: &notes}, format: "text"}}
+	err := o.show([]client.GroupLag{
+		{GroupInfo: client.GroupInfo{Name: "g", State: "Empty", Protocol: "consumer", Coordinator: 1}, Records: 7, Time: 90 * time.Second},
+		{GroupInfo: client.GroupInfo{Name: "h", State: "Empty", Coordinator: 1, Err: errors.New("no leader")}, Records: -1, Time: -1},
+	}, silent)
+	want := `GROUP  STATE  PROTOCOL  COORDINATOR  MEMBERS  LAG  LAG-TIME
+g      Empty  consumer            1        0    7     1m30s
+h      Empty  -                   1        0    ?         ?
+`
+	if out.String() != want || notes.String() != "note: the lag of group \"h\" is not fully known: no leader\n" {
+		t.Errorf("printed:\n%s%s", &out, &notes)
 	}
-	if code, _ := classify(err); code != exitUnreachable || !strings.Contains(err.Error(), "no answer from node 2,3: ") {
+	if code, _ := classify(err); code != exitUnreachable || !errors.Is(err, silent) {
 		t.Errorf("exit code %d: %v", code, err)
 	}
 	out.Reset()
-	silent.AllFailed = true
 	if err := o.show(nil, silent); err == nil || out.Len() > 0 {
 		t.Errorf("nobody answered: %v, printed %q", err, out.String())
 	}

@@ -1,26 +1,38 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+	"github.com/millrace/millrace/cmd/internal/offsetfile"
 )
 
+const topicsHint = "name topics as orders, or partitions as orders:0,2-5"
+
 type groupSeekOptions struct {
-	app    *app
-	group  string
-	to     string
-	topics []string
-	yes    bool
-	dryRun bool
+	app     *app
+	group   string
+	to      string
+	shift   int64
+	toGroup string
+	toFile  string
+	topics  []string
+	yes     bool
+	dryRun  bool
+
+	shifts  bool               // --shift is given, perhaps as 0
+	entries []offsetfile.Entry // of --to-file
 }
 
 // groupSeekOutput is the JSON of group seek.
@@ -40,42 +52,67 @@ type groupSeekOffset struct {
 func newGroupSeekCmd(a *app) *cobra.Command {
 	o := groupSeekOptions{app: a}
 	c := &cobra.Command{
-		Use:   "seek GROUP --to start|end|TIME|... [--topics T,...] [-y] [--dry-run]",
+		Use:   "seek GROUP --to POS | --shift N | --to-group G | --to-file F",
 		Short: "Move the committed positions of a group that has no members",
 		Long: `Move the committed positions of a group that has no members.
 
 --to takes a position as consume -o does: start, end, an offset, +N (N after the
-start), -N (N before the end), or a time: @-1h, @2026-11-01, 2026-11-01T10:00:00Z.`,
+start), -N (N before the end), or a time: @-1h, @2026-11-01,
+2026-11-01T10:00:00Z. It moves every partition of the topics in which the group
+has committed.
+
+--shift, --to-group and --to-file move only the partitions that they have an
+offset for. The file has lines of topic, partition and offset, separated by
+spaces or commas, or is the output of group describe --format json.
+
+An offset that is outside the log is replaced by the nearest end, with a note.`,
 		Example: `  millrace group seek billing --to start --dry-run
-  millrace group seek billing --to @-1h --topics orders -y`,
+  millrace group seek billing --to @-1h --topics orders -y
+  millrace group seek billing --shift -100 --topics orders:0,1
+  millrace group seek billing-v2 --to-group billing
+  millrace group seek billing --to-file offsets.json`,
 		Args: exactly(1, "the name of a group"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.group = args[0]
+			o.group, o.shifts = args[0], cmd.Flags().Changed("shift")
 			return o.run(cmd.Context())
 		},
 	}
-	c.Flags().StringVar(&o.to, "to", "", "where to: start, end, OFFSET, +N, -N, @TIME (required)")
-	c.Flags().StringSliceVar(&o.topics, "topics", nil, "only these topics (default: all that the group has committed)")
+	c.Flags().StringVar(&o.to, "to", "", "to `POS`: start, end, OFFSET, +N, -N, @TIME")
+	c.Flags().Int64Var(&o.shift, "shift", 0, "by `N` offsets from the committed ones; back if negative")
+	c.Flags().StringVar(&o.toGroup, "to-group", "", "to the offsets of another `GROUP`")
+	c.Flags().StringVar(&o.toFile, "to-file", "", "to the offsets in a `FILE`; - is standard input")
+	c.Flags().StringSliceVar(&o.topics, "topics", nil, "only these topics, or partitions: orders:0,1")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would change")
+	completeFlag(c, "to", oneOf("start", "end"))
 	return c
 }
 
-func (o *groupSeekOptions) run(ctx context.Context) error {
-	if o.to == "" {
-		return usagef("group seek needs --to").withHint("--to start, end, an offset or a time such as @-1h")
+func (o *groupSeekOptions) run(ctx context.Context) (err error) {
+	var only []client.TopicPartitions
+	if len(o.topics) > 0 {
+		if only, err = grouptext.ParseTopics(strings.Join(o.topics, ",")); err != nil {
+			return usagef("--topics: %s", err).withHint(topicsHint)
+		}
 	}
-	position, err := parsePosition(o.to, o.app.Now())
+	target, err := o.target()
 	if err != nil {
-		return usagef("--to: %s", err)
-	}
-	out := groupSeekOutput{Group: o.group, DryRun: o.dryRun}
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
-		out.Offsets, err = o.plan(ctx, c, position)
 		return err
+	}
+	var plan client.SeekPlan
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		plan, err = c.Admin().PlanSeek(ctx, o.group, target, only...)
+		return o.explain(ctx, c, err)
 	})
 	if err != nil {
 		return err
+	}
+	if note := outsideOfLogs(plan.Moves); note != "" {
+		fmt.Fprintf(o.app.Err, "note: %s\n", note)
+	}
+	out := groupSeekOutput{Group: o.group, DryRun: o.dryRun}
+	for _, m := range plan.Moves {
+		out.Offsets = append(out.Offsets, groupSeekOffset{Topic: m.Topic, Partition: m.Partition, Committed: m.Committed, To: m.To})
 	}
 	if o.dryRun {
 		return o.app.print(out, func(w io.Writer) { writeSeek(w, "WOULD-MOVE-TO", out.Offsets) })
@@ -86,119 +123,119 @@ func (o *groupSeekOptions) run(ctx context.Context) error {
 	if err := o.app.confirm(o.yes, "Move the group "+o.group+"?"); err != nil {
 		return err
 	}
-	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error { return o.commit(ctx, c, out.Offsets) })
-	if err != nil {
-		return err
-	}
-	return o.app.print(out, func(w io.Writer) { writeSeek(w, "TO", out.Offsets) })
-}
-
-// plan works out the new positions of all partitions of the topics asked for.
-func (o *groupSeekOptions) plan(ctx context.Context, c *client.Client, to client.Position) ([]groupSeekOffset, error) {
-	known, err := o.checkIdle(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	adm := c.Admin().Kadm()
-	committed, err := adm.FetchOffsets(ctx, o.group)
-	if err == nil {
-		err = committed.Error()
-	}
-	if err != nil {
-		return nil, aboutGroup(ctx, c, o.group, fmt.Errorf("fetch positions of group %q: %w", o.group, client.Typed(err)))
-	}
-	topics := slices.Clone(o.topics)
-	if len(topics) == 0 {
-		for topic := range committed {
-			topics = append(topics, topic)
-		}
-	}
-	if len(topics) == 0 {
-		if !known {
-			_, err := lagOf(ctx, c, o.group) // says so, with the name that was meant
-			return nil, err
-		}
-		return nil, advise(fmt.Errorf("group %q has no committed positions", o.group), "name the topics with --topics").named("NO_COMMITTED_POSITIONS")
-	}
-	slices.Sort(topics)
-	plan := []groupSeekOffset{}
-	for _, topic := range slices.Compact(topics) { // a topic given twice is moved once
-		offsets, err := c.Offsets(ctx, topic, to)
-		if err != nil {
-			return nil, aboutTopic(ctx, c, topic, err, listTopics)
-		}
-		if err := o.noteOutside(ctx, c, topic); err != nil {
-			return nil, err
-		}
-		for partition, offset := range offsets {
-			before := int64(-1)
-			if old, ok := committed.Lookup(topic, partition); ok {
-				before = old.At
-			}
-			plan = append(plan, groupSeekOffset{Topic: topic, Partition: partition, Committed: before, To: offset})
-		}
-	}
-	slices.SortFunc(plan, func(a, b groupSeekOffset) int {
-		if d := strings.Compare(a.Topic, b.Topic); d != 0 {
-			return d
-		}
-		return int(a.Partition - b.Partition)
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+		return o.explain(ctx, c, c.Admin().ApplySeek(ctx, plan))
 	})
-	return plan, nil
-}
-
-// noteOutside tells when --to is an offset that is not there.
-func (o *groupSeekOptions) noteOutside(ctx context.Context, c *client.Client, topic string) error {
-	offset, ok := askedFor(o.to)
-	if !ok {
-		return nil
-	}
-	found, err := lookUp(ctx, c, topic, nil, offset)
 	if err != nil {
 		return err
 	}
-	if note := found.outside(topic); note != "" {
-		fmt.Fprintf(o.app.Err, "note: %s\n", note)
-	}
-	return nil
+	return o.app.print(out, func(w io.Writer) {
+		writeSeek(w, "TO", out.Offsets)
+		fmt.Fprintf(w, "moved group %s in %s\n", escape(o.group), count(len(out.Offsets), "partition"))
+	})
 }
 
-// checkIdle refuses a group with members: they would commit over the new
-// positions. A group that does not exist may be given its first positions.
-func (o *groupSeekOptions) checkIdle(ctx context.Context, c *client.Client) (known bool, err error) {
-	g, err := lagOf(ctx, c, o.group)
+// target is the one way to move that the flags give.
+func (o *groupSeekOptions) target() (client.SeekTarget, error) {
+	var given []string
+	for flag, is := range map[string]bool{"--to": o.to != "", "--shift": o.shifts, "--to-group": o.toGroup != "", "--to-file": o.toFile != ""} {
+		if is {
+			given = append(given, flag)
+		}
+	}
+	slices.Sort(given)
+	switch last := len(given) - 1; {
+	case last < 0:
+		return nil, usagef("group seek needs --to, --shift, --to-group or --to-file").withHint("--to start, end, an offset or a time such as @-1h")
+	case last > 0:
+		return nil, usagef("%s and %s cannot be used together", strings.Join(given[:last], ", "), given[last]).withHint("give one of them")
+	case o.shifts:
+		return client.Shift(o.shift), nil
+	case o.toGroup == o.group && o.toGroup != "":
+		return nil, usagef("--to-group names the group that is to be moved").withHint("name the group whose offsets it is to get")
+	case o.toGroup != "":
+		return client.OffsetsOf(o.toGroup), nil
+	case o.toFile != "":
+		return o.readFile()
+	}
+	position, err := parsePosition(o.to, o.app.Now())
+	if err != nil {
+		return nil, usagef("--to: %s", err)
+	}
+	return position, nil
+}
+
+func (o *groupSeekOptions) fileName() string {
+	if o.toFile == "-" {
+		return "standard input"
+	}
+	return o.toFile
+}
+
+func (o *groupSeekOptions) readFile() (_ client.GroupOffsets, err error) {
+	unreadable := func(err error) error {
+		return usagef("--to-file: %s", err).withHint("name a file with offsets, or - for standard input")
+	}
+	in := o.app.In
+	if o.toFile != "-" {
+		file, err := os.Open(o.toFile)
+		if err != nil {
+			return nil, unreadable(err)
+		}
+		defer file.Close()
+		in = file
+	}
+	o.entries, err = offsetfile.Read(in, o.group)
+	if errors.As(err, new(*fs.PathError)) {
+		return nil, unreadable(err)
+	}
+	if err != nil {
+		return nil, advise(fmt.Errorf("%s: %w", o.fileName(), err),
+			`give lines such as "orders 0 1200", or the output of group describe --format json`).named(codeInput)
+	}
+	offsets := client.GroupOffsets{}
+	for _, e := range o.entries {
+		if offsets[e.Topic] == nil {
+			offsets[e.Topic] = map[int32]int64{}
+		}
+		offsets[e.Topic][e.Partition] = e.Offset
+	}
+	return offsets, nil
+}
+
+// explain adds to an error of the SDK what only the command knows: flags, lines, similar names.
+func (o *groupSeekOptions) explain(ctx context.Context, c *client.Client, err error) error {
+	source := cmp.Or(o.toGroup, o.group)
+	var answered *client.KafkaError
 	switch {
-	case errors.Is(err, client.ErrUnknownGroup):
-		return false, nil
-	case err != nil:
-		return false, err
-	case len(g.Members) > 0:
-		return true, advise(
-			fmt.Errorf("group %q cannot be moved: %w (%d)", o.group, client.ErrGroupInUse, len(g.Members)),
-			"stop its members first; see: millrace group describe "+shellWord(o.group),
-		).named("NON_EMPTY_GROUP")
-	}
-	return true, nil
-}
-
-func (o *groupSeekOptions) commit(ctx context.Context, c *client.Client, plan []groupSeekOffset) error {
-	if _, err := o.checkIdle(ctx, c); err != nil { // one may have joined meanwhile
+	case errors.Is(err, client.ErrGroupInUse):
+		return advise(err, "stop its members first; "+describeHint(o.group))
+	case errors.Is(err, client.ErrNoOffsets) && o.to != "":
+		return advise(err, "name the topics with --topics").named(codeNoOffsets)
+	case errors.Is(err, client.ErrNoOffsets) && o.toFile != "":
+		return advise(fmt.Errorf("%s: %w", o.fileName(), err), "with --to-file, --topics chooses among the lines of the file").named(codeNoOffsets)
+	case errors.Is(err, client.ErrNoOffsets):
+		return advise(err, "to set an offset where there is none, use --to; "+describeHint(source)).named(codeNoOffsets)
+	case errors.Is(err, client.ErrUnknownTopic) && errors.As(err, &answered):
+		err = aboutTopic(ctx, c, answered.Topic, err, listTopics)
+		for _, e := range o.entries {
+			if e.Topic == answered.Topic && (answered.Partition < 0 || e.Partition == answered.Partition) {
+				return fmt.Errorf("%s: line %d: %w", o.fileName(), e.Line, err)
+			}
+		}
 		return err
 	}
-	offsets := kadm.Offsets{}
-	for _, p := range plan {
-		offsets.AddOffset(p.Topic, p.Partition, p.To, -1)
-	}
-	if err := c.Admin().Kadm().CommitAllOffsets(ctx, o.group, offsets); err != nil {
-		return fmt.Errorf("move group %q: %w", o.group, client.Typed(err))
-	}
-	return nil
+	return aboutGroup(ctx, c, source, err)
 }
 
 func writeSeek(w io.Writer, header string, offsets []groupSeekOffset) {
 	t := newTable("TOPIC", ">PARTITION", ">COMMITTED", ">"+header)
 	for _, p := range offsets {
-		t.add(p.Topic, p.Partition, p.Committed, p.To)
+		committed := ""
+		if p.Committed != -1 {
+			committed = fmt.Sprint(p.Committed)
+		}
+		t.add(p.Topic, p.Partition, committed, p.To)
 	}
 	t.write(w)
 }

@@ -103,24 +103,27 @@ func lookUp(ctx context.Context, c *client.Client, topic string, partitions []in
 // outside says in one line where there is no such offset, and what is taken instead;
 // it is empty if the offset is in every log.
 func (a asked) outside(topic string) string {
-	var first string
-	more := 0
+	var moves []client.SeekMove
 	for _, p := range slices.Sorted(maps.Keys(a.ends)) {
 		start, end := a.starts[p], a.ends[p]
-		if a.offset >= start && a.offset <= end {
-			continue
-		}
-		if first != "" {
-			more++
-			continue
-		}
-		first = fmt.Sprintf("offset %d is outside the log of topic %q partition %d (%d to %d), taking %d",
-			a.offset, topic, p, start, end, min(max(a.offset, start), end))
+		moves = append(moves, client.SeekMove{Topic: topic, Partition: p, Asked: a.offset, To: min(max(a.offset, start), end), Start: start, End: end})
 	}
-	if more > 0 {
-		first += fmt.Sprintf("; so for %d more partitions", more)
+	return outsideOfLogs(moves)
+}
+
+// outsideOfLogs is the same line for the moves that do not end where they were asked to.
+func outsideOfLogs(moves []client.SeekMove) string {
+	moves = slices.DeleteFunc(slices.Clone(moves), func(m client.SeekMove) bool { return m.Asked == m.To })
+	if len(moves) == 0 {
+		return ""
 	}
-	return first
+	m := moves[0]
+	note := fmt.Sprintf("offset %d is outside the log of topic %q partition %d (%d to %d), taking %d",
+		m.Asked, m.Topic, m.Partition, m.Start, m.End, m.To)
+	if len(moves) > 1 {
+		note += "; so for " + count(len(moves)-1, "more partition")
+	}
+	return note
 }
 
 // parseTime reads a date, a time, a time span before now, or, if numbers are

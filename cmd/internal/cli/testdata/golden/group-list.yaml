@@ -5,4 +5,7 @@ groups:
     state: Empty
     protocol: consumer
     coordinator: 1
+    members: 0
+    lag: 0
+    lag_seconds: 0
 -- err --

@@ -1,0 +1,158 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+)
+
+type groupOffsetDeleteOptions struct {
+	app    *app
+	group  string
+	topics []string
+	yes    bool
+	dryRun bool
+}
+
+// groupOffsetDeleteOutput is the JSON of group offset-delete.
+type groupOffsetDeleteOutput struct {
+	Group   string                    `json:"group"`
+	DryRun  bool                      `json:"dry_run"`
+	Offsets []groupOffsetDeleteResult `json:"offsets"`
+}
+
+type groupOffsetDeleteResult struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Committed int64  `json:"committed"`
+	Deleted   bool   `json:"deleted"`
+}
+
+func newGroupOffsetDeleteCmd(a *app) *cobra.Command {
+	o := groupOffsetDeleteOptions{app: a}
+	c := &cobra.Command{
+		Use:   "offset-delete GROUP TOPIC[:PARTITIONS]... [-y] [--dry-run]",
+		Short: "Delete a group's committed positions in some topics",
+		Long: `Delete a group's committed positions in some topics or partitions.
+
+They no longer count as lag, and a member that reads there again begins as in a
+new group. The group may have members, but none that subscribes to the topic.`,
+		Example: `  millrace group offset-delete billing old-orders --dry-run
+  millrace group offset-delete billing orders:0,2-5 users -y`,
+		Args:              atLeastOne("the name of a group"),
+		ValidArgsFunction: thenAny(byPosition(a.completeGroups), 1, a.completeTopics),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.group, o.topics = args[0], append(o.topics, args[1:]...)
+			return o.run(cmd.Context())
+		},
+	}
+	c.Flags().StringArrayVarP(&o.topics, "topic", "t", nil, "a `TOPIC` or TOPIC:PARTITIONS, as rpk and Kafka take it; repeatable")
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
+	commandLineOnly(c, "topic")
+	return c
+}
+
+func (o *groupOffsetDeleteOptions) run(ctx context.Context) error {
+	topics, err := grouptext.ParseTopics(o.topics...)
+	if err != nil {
+		return usagef("%s", err).withHint(topicsHint)
+	}
+	if len(topics) == 0 {
+		return usagef("group offset-delete needs a topic after the group").withHint(topicsHint + "; group delete deletes all")
+	}
+	var offsets client.GroupOffsets
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		offsets, err = o.plan(ctx, c, topics)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	out := groupOffsetDeleteOutput{Group: o.group, DryRun: o.dryRun}
+	topics = nil // from here on each once, with the partitions that are shown
+	for _, topic := range slices.Sorted(maps.Keys(offsets)) {
+		partitions := slices.Sorted(maps.Keys(offsets[topic]))
+		topics = append(topics, client.TopicPartitions{Topic: topic, Partitions: partitions})
+		for _, p := range partitions {
+			out.Offsets = append(out.Offsets, groupOffsetDeleteResult{Topic: topic, Partition: p, Committed: offsets[topic][p]})
+		}
+	}
+	if o.dryRun {
+		return o.app.print(out, func(w io.Writer) { writeDeletedOffsets(w, "WOULD-DELETE", out.Offsets) })
+	}
+	if !o.yes {
+		writeDeletedOffsets(o.app.Err, "DELETE", out.Offsets)
+	}
+	if err := o.app.confirm(o.yes, fmt.Sprintf("Delete %s of the group %s?", count(len(out.Offsets), "offset"), o.group)); err != nil {
+		return err
+	}
+	return o.app.request(ctx, func(ctx context.Context, c *client.Client) error { return o.delete(ctx, c, topics, out) })
+}
+
+// plan finds the offsets, and refuses beforehand what the coordinator would refuse.
+func (o *groupOffsetDeleteOptions) plan(ctx context.Context, c *client.Client, topics []client.TopicPartitions) (client.GroupOffsets, error) {
+	g, err := findGroup(ctx, c, o.group)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := c.Admin().Committed(ctx, o.group, topics...)
+	if errors.Is(err, client.ErrNoOffsets) {
+		return nil, advise(err, describeHint(o.group)).named(codeNoOffsets)
+	}
+	if offsets == nil { // an offset that cannot be read can be deleted
+		return nil, err
+	}
+	for _, m := range g.Members {
+		for _, t := range m.Assigned {
+			if offsets[t.Topic] != nil {
+				return nil, advise(
+					fmt.Errorf("a member of group %q reads topic %q", o.group, t.Topic), "stop its members first; "+describeHint(o.group),
+				).named("GROUP_SUBSCRIBED_TO_TOPIC")
+			}
+		}
+	}
+	return offsets, nil
+}
+
+// delete goes topic by topic, since a coordinator refuses a topic as a whole.
+func (o *groupOffsetDeleteOptions) delete(ctx context.Context, c *client.Client, topics []client.TopicPartitions, out groupOffsetDeleteOutput) error {
+	var faults []error
+	var deleted []groupOffsetDeleteResult
+	rest := out.Offsets
+	for _, t := range topics {
+		these := rest[:len(t.Partitions)]
+		rest = rest[len(these):]
+		if err := c.Admin().DeleteOffsets(ctx, o.group, t); err != nil {
+			faults = append(faults, err)
+			continue
+		}
+		for i := range these {
+			these[i].Deleted = true
+		}
+		deleted = append(deleted, these...)
+	}
+	err := o.app.print(out, func(w io.Writer) {
+		if len(deleted) > 0 {
+			writeDeletedOffsets(w, "DELETED", deleted)
+			fmt.Fprintf(w, "deleted %s of group %s\n", count(len(deleted), "offset"), escape(o.group))
+		}
+	})
+	return errors.Join(append(faults, err)...)
+}
+
+func writeDeletedOffsets(w io.Writer, header string, offsets []groupOffsetDeleteResult) {
+	t := newTable("TOPIC", ">PARTITION", ">"+header)
+	for _, p := range offsets {
+		t.add(p.Topic, p.Partition, p.Committed)
+	}
+	t.write(w)
+}

@@ -1,0 +1,92 @@
+// Package offsetfile reads the offsets that "millrace group seek --to-file" is given. It tells
+// three forms apart by their content:
+//
+//   - lines of topic, partition and offset, separated by white space, as rpk takes them;
+//   - the same separated by commas, as kafka-consumer-groups exports them, with the group in front
+//     if several were exported; or by semicolons, as some spreadsheets save that;
+//   - the output of "millrace group describe --format json".
+package offsetfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"unicode/utf16"
+)
+
+// maxBytes is enough for the JSON of more than 200,000 partitions.
+const maxBytes = 64 << 20
+
+// Entry is the offset of a partition.
+type Entry struct {
+	Topic     string
+	Partition int32
+	Offset    int64
+	// Line is where the file has it, counted from 1.
+	Line int
+}
+
+// Read returns at least one entry, and no partition twice. Of a file with several groups it takes
+// the lines of this one.
+func Read(r io.Reader, group string) ([]Entry, error) {
+	text, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("it is larger than %d MiB", maxBytes>>20)
+	}
+	if text, err = decode(text); err != nil {
+		return nil, err
+	}
+	var entries []Entry
+	if start := bytes.TrimSpace(text); len(start) > 0 && (start[0] == '{' || start[0] == '[') {
+		entries, err = parseJSON(text)
+	} else {
+		entries, err = parseLines(string(text), group)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(entries) == 0 {
+		return nil, errors.New("it has no offsets")
+	}
+	return distinct(entries)
+}
+
+// decode gives UTF-8 with line feeds. Windows PowerShell redirects output into UTF-16.
+func decode(text []byte) ([]byte, error) {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if len(text) < 2 || order.Uint16(text) != 0xfeff {
+			continue
+		}
+		units := make([]uint16, len(text)/2)
+		if _, err := binary.Decode(text, order, units); err != nil || len(text)%2 != 0 {
+			return nil, errors.New("it is UTF-16 that ends within a character")
+		}
+		text = []byte(string(utf16.Decode(units)))
+	}
+	if bytes.IndexByte(text, 0) >= 0 {
+		return nil, errors.New("it has zero bytes, so it is no text, or UTF-16 without a byte order mark: save it as UTF-8")
+	}
+	text = bytes.ReplaceAll(text, []byte("\ufeff"), nil) // also where two files were joined
+	return bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n")), nil
+}
+
+// distinct drops an entry that repeats another, and refuses one that contradicts it.
+func distinct(entries []Entry) (kept []Entry, _ error) {
+	seen := map[Entry]Entry{}
+	for _, e := range entries {
+		partition := Entry{Topic: e.Topic, Partition: e.Partition}
+		first, again := seen[partition]
+		if !again {
+			seen[partition], kept = e, append(kept, e)
+		} else if first.Offset != e.Offset {
+			return nil, fmt.Errorf("line %d: topic %q partition %d has offset %d here and %d in line %d",
+				e.Line, e.Topic, e.Partition, e.Offset, first.Offset, first.Line)
+		}
+	}
+	return kept, nil
+}
