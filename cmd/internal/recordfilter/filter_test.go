@@ -1,0 +1,119 @@
+package recordfilter
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/client"
+)
+
+var noon = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
+
+func compile(t *testing.T, source string) *Filter {
+	t.Helper()
+	f, err := Compile(source, func() time.Time { return noon })
+	if err != nil {
+		t.Fatalf("%s: %v", source, err)
+	}
+	return f
+}
+
+func TestMatch(t *testing.T) {
+	const order = `{"id":9007199254740993,"big":18446744073709551615,"low":-18446744073709551615,"min":-9223372036854775808,
+		"total":12.5,"note":null,"items":[{"sku":"a","n":2},{"sku":"b","n":1}],"user":{"name":"Zoë"}}`
+	tests := []struct{ source, value, want string }{
+		{`topic == "orders" && partition == 2 && offset in 5..9 && key == "k"`, "", "true"},
+		{`timestamp > now() - duration("1h") && timestamp < date("2026-11-25") && timestamp.Hour() == 11`, "", "true"},
+		{`headers.source == "app" && headers["a.b"] == nil && "a.b" in headers`, "", "true"},
+		{`headers.other == "x"`, "", "headers.other is missing"},
+		{`value.total > 12 && value.total <= 12.5 && value.user.name == "Zoë"`, order, "true"},
+		{`any(value.items, .sku == "b" && .n < 2) && value.items[-1].n == 1 && sum(value.items, .n) == 3`, order, "true"},
+		{`value.items[0].sku in ["a", "c"] && $env.value.total >= 12.5`, order, "true"},
+		{`value.id == 9007199254740993 && value.id > 9007199254740992`, order, "true"},
+		{`value.id == 9007199254740992`, order, "false"},
+		{`"ü" != "" && value.big == 18446744073709551615 && value.big > 18446744073709551614`, order, "true"},
+		{`value.big == 18446744073709551614 || value.big < 5 || value.big > 1e30`, order, "false"},
+		{`value.big in [1, 18_446_744_073_709_551_615] && value.low == -18446744073709551615 && value.low < 0`, order, "true"},
+		{`value.min == -9223372036854775808 && offset < 18446744073709551615 && offset != 18446744073709551615`, order, "true"},
+		{`value > 18446744073709551615`, strings.Repeat("9", 100_000), "true"},
+		{`value.totl != 5`, order, "value.totl is missing"},
+		{`value.totl == nil && nil == value.totl && (value.totl ?? 1) == 1 && value?.totl != 5 && value.a?.b.c == nil`, order, "true"},
+		{`value.note.text == "x"`, order, "value.note is null, not a JSON object"},
+		{`value.user.name > 5`, order, "text is compared with a number by >"},
+		{`value.total`, order, "the result is a number, not true or false"},
+		{`value.total > 1`, "plain", "value is text, not a JSON object"},
+		{`value.total > 1`, `{"total":2} and more`, "value is text, not a JSON object"},
+		{`value contains "lai"`, "plain", "true"},
+		{`value == ""`, "", "true"},
+		{`len(1..2000000) > 0`, "", errTooLarge.Error()},
+		{`all(value, all(value, all(value, true)))`, "[" + strings.Repeat("1,", 999) + "1]", "limit"},
+		{`len(string(reduce(1..60, [#acc, #acc], 1))) > 0`, "", "limit"},
+		{`len(repeat(repeat("x", 100000), 100000)) > 0`, "", errTooLarge.Error()},
+	}
+	for _, test := range tests {
+		matches, err := compile(t, test.source).Match(&client.Record{
+			Topic: "orders", Partition: 2, Offset: 7, Timestamp: noon.Add(-time.Minute), Key: []byte("k"), Value: []byte(test.value),
+			Headers: []client.Header{{Key: "source", Value: []byte("web")}, {Key: "source", Value: []byte("app")}, {Key: "a.b"}},
+		})
+		got := fmt.Sprint(matches)
+		if err != nil {
+			got = err.Error()
+		}
+		if test.want == "limit" && (got == errTooLarge.Error() || errors.Is(err, ErrTooSlow)) {
+			continue // which of them comes first depends on the machine
+		}
+		if got != test.want {
+			t.Errorf("%s: %s, want %s", test.source, got, test.want)
+		}
+	}
+}
+
+func TestNullIsNil(t *testing.T) {
+	if matches, err := compile(t, `key == nil && value == nil && key != ""`).Match(&client.Record{}); !matches {
+		t.Errorf("no match: %v", err)
+	}
+}
+
+func TestTimeIsLimited(t *testing.T) {
+	f := &Filter{values: maxValues, deadline: time.Now().Add(-time.Second)}
+	if _, err := f.spend(true); !errors.Is(err, ErrTooSlow) {
+		t.Errorf("after the deadline: %v", err)
+	}
+}
+
+func TestMistakes(t *testing.T) {
+	for source, want := range map[string]string{
+		" ":                               "the expression is empty",
+		strings.Repeat("true || ", 600):   "the limit is 4096",
+		`key == "é" && vaule.id == 1`:     "unknown name vaule, at column 15: vaule.id == 1",
+		"offset > 1 &&\n  key = 'a'":      "at line 2, column 7: = 'a'",
+		`key == 7`:                        "mismatched types string and int",
+		`key matches "("`:                 "missing closing )",
+		`offset + 1`:                      "must be true or false, but its type is int",
+		`len(uniq(value)) > 1`:            "unknown name uniq",
+		`offset < 99999999999999999999 +`: "at column 31",
+	} {
+		if _, err := Compile(source, time.Now); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40s: %v, want %s", source, err, want)
+		}
+	}
+}
+
+func TestSelector(t *testing.T) {
+	s := Selector{Grep: regexp.MustCompile("a"), Filter: compile(t, "value.n > 1")}
+	var taken []int64
+	for i, pair := range [][2]string{{"a", `{"n":2}`}, {"b", `{"n":2}`}, {"b", `{"n":2,"a":0}`}, {"a", "text"}, {"b", "text"}, {"a", "{}"}} {
+		r := &client.Record{Topic: "t", Offset: int64(i), Key: []byte(pair[0]), Value: []byte(pair[1])}
+		if matches, _ := s.Match(r); matches {
+			taken = append(taken, r.Offset)
+		}
+	}
+	const want = `[0 2] 2 topic "t" partition 0 offset 3: value is text, not a JSON object`
+	if got := fmt.Sprintf("%v %d %v", taken, s.Failures, s.FirstFailure); got != want {
+		t.Errorf("got %s", got)
+	}
+}
