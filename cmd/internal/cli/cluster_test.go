@@ -183,7 +183,7 @@ func TestProduceFailures(t *testing.T) {
 		t.Errorf("too large: exit %d\n%.500s", o.code, o.err)
 	}
 	o = run(t, `{"value":"good"}`+"\n"+`{"value":`, "produce", "small", "-f", "json")
-	if o.code != exitError || !strings.Contains(o.err, "line 2") || !strings.Contains(o.err, "produced 1 records") {
+	if o.code != exitError || !strings.Contains(o.err, "line 2") || !strings.Contains(o.err, "produced 1 record") {
 		t.Errorf("broken input: exit %d\n%s", o.code, o.err)
 	}
 	var lines strings.Builder
@@ -208,7 +208,7 @@ func TestWhyNothingIsTaken(t *testing.T) {
 		code   int
 		says   []string
 	}{
-		{"min.insync.replicas=5", exitOK, []string{"produced 1 records"}}, // capped at the one replica
+		{"min.insync.replicas=5", exitOK, []string{"produced 1 record"}}, // capped at the one replica
 		{"cleanup.policy=compact", exitError, []string{"INVALID_RECORD", "hint: a compacted topic takes only records with a key"}},
 	}
 	for _, test := range tests {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -11,25 +12,12 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
-type consumeOptions struct {
-	app         *app
-	topic       string
-	offset      string
-	count       int64
-	group       string
-	partitions  []int32
-	layout      string
-	layoutGiven bool
-	exit        bool
-}
-
-func newConsumeCmd(a *app) *cobra.Command {
-	o := consumeOptions{app: a}
-	c := &cobra.Command{
-		Use:   "consume TOPIC [-o OFFSET] [-n COUNT] [-g GROUP] [-p PARTITION] [-f FORMAT] [-e]",
-		Short: "Print the records of a topic, and wait for more",
-		Long: `Print the records of a topic, and wait for more until Ctrl-C, unless -n or -e says
+const consumeHelp = `Print the records of topics, and wait for more until Ctrl-C, unless -n or -e says
 when to end.
+
+With -r each TOPIC is a regular expression for whole names, such as 'orders\..*'. It
+never matches the cluster's own topics. While consume waits for more, it adds the topics
+that are created, from their start.
 
 -o is ` + positionHelp + `.
 
@@ -39,63 +27,110 @@ ndjson): one object a line. Only json tells null from empty, and a line break in
 the end of a record. On a terminal control characters are escaped; a pipe or a file gets the
 bytes as they are stored.
 
-With -g a record is committed only after it was written to standard output. That includes
-records in a pipe that its reader never takes, so use -n instead of head. When the pipe is
-closed or the terminal hangs up, consume leaves the group and ends with exit code 141 or 129.`,
+` + filterHelp + `
+
+With -g a record is committed only after it was written to standard output, or left out by
+--grep or --filter. That includes records in a pipe that its reader never takes, so use -n
+instead of head. When the pipe is closed or the terminal hangs up, consume leaves the group
+and ends with exit code 141 or 129.`
+
+type consumeOptions struct {
+	app         *app
+	topics      topicList // that are read
+	regex       bool
+	pattern     *topicPattern // nil without -r
+	offset      string
+	count       int64
+	group       string
+	partitions  []int32
+	layout      string
+	layoutGiven bool
+	jsonValues  bool
+	exit        bool
+	ends        bool // by -e or a range
+	selection   selection
+}
+
+func newConsumeCmd(a *app) *cobra.Command {
+	o := consumeOptions{app: a}
+	c := &cobra.Command{
+		Use:   "consume TOPIC... [-r] [-o OFFSET] [-n COUNT] [-g GROUP] [-f FORMAT] [-e]",
+		Short: "Print the records of topics, and wait for more",
+		Long:  consumeHelp,
 		Example: `  millrace consume orders -e
-  millrace consume orders -o -10 -f '%p %o %k %v\n'
-  millrace consume orders -o @-1h:end -f json
+  millrace consume orders payments -o -10 -f '%t %p %o %k %v\n'
+  millrace consume -r 'orders\..*' -o @-1h:end -f json
+  millrace consume orders --filter 'value.total > 100' --json-values
   millrace consume orders -g billing`,
-		Args: exactly(1, "the name of a topic"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o.topic = args[0]
-			o.layoutGiven = cmd.Flags().Changed("layout")
-			return o.run(cmd.Context())
-		},
 	}
 	flags := c.Flags()
+	flags.BoolVarP(&o.regex, "regex", "r", false, "take each TOPIC as a regular expression for whole names")
 	flags.StringVarP(&o.offset, "offset", "o", "", "where to begin (default: start; with -g: the committed position, else start)")
-	flags.Int64VarP(&o.count, "num", "n", 0, "end after this many records")
+	flags.Int64VarP(&o.count, "num", "n", 0, "end after this many records were printed")
 	flags.StringVarP(&o.group, "group", "g", "", "consume as a member of this group, and commit")
-	flags.Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
+	flags.Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition of each topic, repeatable")
 	flags.StringVarP(&o.layout, "layout", "f", linesLayout, "how to print a record, or json")
+	flags.BoolVar(&o.jsonValues, "json-values", false, "like -f json, with values that are JSON as JSON instead of as strings")
 	flags.BoolVarP(&o.exit, "exit", "e", false, "end at the end of the log")
+	o.selection.addFlags(c)
+	completeFlag(c, "offset", oneOf("start", "end"))
+	completeFlag(c, "layout", oneOf(jsonLayout))
+	kafka := addKafkaFlags(c, consumeHints)
+	kafka.addConsumerFlags()
+	c.Args = kafka.resolve
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		o.layoutGiven = cmd.Flags().Changed("layout")
+		format, badFormat := o.formatter()
+		subscription, badSubscription := o.subscription()
+		err := errors.Join(kafka.conflicts, o.name(append(kafka.topics, args...)), badSubscription, badFormat, o.selection.compile(a.Now))
+		if err != nil {
+			return err
+		}
+		return o.run(cmd.Context(), subscription, format)
+	}
 	return c
 }
 
-func (o *consumeOptions) run(ctx context.Context) error {
-	subscription, err := o.subscription()
-	if err != nil {
-		return err
-	}
-	format, err := o.formatter()
-	if err != nil {
-		return err
-	}
+func (o *consumeOptions) run(ctx context.Context, subscription []client.SubscribeOption, format recordFormatter) error {
 	ctx, stop := o.app.untilOutputCloses(ctx)
 	defer stop()
 	limited, done := o.app.limit(ctx)
-	defer done()
-	return outputClosed(ctx, o.consume(ctx, limited, subscription, format))
-}
-
-// consume connects and subscribes within limited, and prints until ctx ends.
-func (o *consumeOptions) consume(ctx, limited context.Context, subscription []client.SubscribeOption, format recordFormatter) error {
 	c, err := o.app.open(limited)
+	done()
 	if err != nil {
-		return err
+		return outputClosed(ctx, err)
 	}
 	defer c.Close()
-	sub, err := c.Subscribe(limited, subscription...)
+	return outputClosed(ctx, o.consume(ctx, c, subscription, format))
+}
+
+// consume subscribes, and prints until ctx ends.
+func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscription []client.SubscribeOption, format recordFormatter) error {
+	if o.pattern != nil {
+		more, err := o.pattern.begin(ctx, c)
+		if err != nil {
+			return ignoreCancel(ctx, err)
+		}
+		subscription = append(subscription, more...)
+	}
+	limited, done := o.app.limit(ctx)
+	defer done()
+	sub, err := c.Subscribe(limited, append(subscription, client.Topics(o.topics.all()...))...)
 	if err != nil {
-		return aboutTopic(limited, c, o.topic, err, createTopic(o.topic))
+		return o.aboutTopics(limited, c, err)
 	}
 	if err := o.noteOutside(limited, c); err != nil {
 		return errors.Join(err, sub.Close())
 	}
+	if o.group != "" && o.selection.given() {
+		o.app.notef("records that do not match are committed too, so group %q will not get them again", o.group)
+	}
 	defer o.watchDamage(ctx, c)()
 	defer o.watchSilence(ctx, c, sub)()
+	stop := o.pattern.follow(ctx)
 	err = o.loop(ctx, sub, format)
+	stop()
+	o.selection.noteFailures(o.app)
 	if closeErr := sub.Close(); closeErr != nil {
 		if errors.As(outputClosed(ctx, err), new(*silent)) {
 			return closeErr // a failed commit is news, a closed pipe is not
@@ -111,53 +146,56 @@ func (o *consumeOptions) noteOutside(ctx context.Context, c *client.Client) erro
 	if !ok {
 		return nil
 	}
-	found, err := lookUp(ctx, c, o.topic, o.partitions, offset)
-	if err != nil {
-		return err
-	}
-	if note := found.outside(o.topic); note != "" {
-		o.app.notef("%s", note)
+	for _, topic := range o.topics.all() {
+		found, err := lookUp(ctx, c, topic, o.partitions, offset)
+		if err != nil {
+			return err
+		}
+		if note := found.outside(topic); note != "" {
+			o.app.notef("%s", note)
+		}
 	}
 	return nil
 }
 
-// subscription checks the flags and turns them into what the SDK takes.
-func (o *consumeOptions) subscription() ([]client.SubscribeOption, error) {
+// subscription checks the flags and turns them into what the SDK takes, but for the topics.
+func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error) {
+	var faults []error
 	if o.count < 0 {
-		return nil, usagef("-n %d is less than 0", o.count)
+		faults = append(faults, usagef("-n %d is less than 0", o.count))
 	}
-	opts := []client.SubscribeOption{client.Topics(o.topic)}
 	if o.group != "" {
 		if len(o.partitions) > 0 {
-			return nil, usagef("-p cannot be used with -g: the group assigns partitions")
+			faults = append(faults, usagef("-p cannot be used with -g: the group assigns partitions"))
 		}
 		opts = append(opts, client.Group(o.group))
 	}
 	if len(o.partitions) > 0 {
 		slices.Sort(o.partitions)
-		if o.partitions[0] < 0 {
-			return nil, usagef("-p %d is no partition", o.partitions[0])
+		if o.partitions = slices.Compact(o.partitions); o.partitions[0] < 0 {
+			faults = append(faults, usagef("-p %d is no partition", o.partitions[0]))
 		}
-		opts = append(opts, client.Partitions(slices.Compact(o.partitions)...))
+		opts = append(opts, client.Partitions(o.partitions...))
 	}
+	until := client.End()
+	o.ends = o.exit
 	if o.offset != "" {
 		r, err := parseRange(o.offset, o.app.Now())
 		if err != nil {
-			return nil, usagef("-o: %s", err)
-		}
-		if o.group != "" && (r.until != nil || r.from != client.Start() && r.from != client.End()) {
-			return nil, usagef("with -g, -o is start or end, for partitions without a committed position").
-				withHint("move the group with: millrace group seek " + shellWord(o.group) + " --to ...")
+			faults = append(faults, usagef("-o: %s", err))
+		} else if o.group != "" && (r.until != nil || r.from != client.Start() && r.from != client.End()) {
+			faults = append(faults, usagef("with -g, -o is start or end, for partitions without a committed position").
+				withHint("move the group with: millrace group seek "+shellWord(o.group)+" --to ..."))
 		}
 		opts = append(opts, client.From(r.from))
 		if r.until != nil {
-			return append(opts, client.Until(*r.until)), nil
+			until, o.ends = *r.until, true
 		}
 	}
-	if o.exit {
-		opts = append(opts, client.Until(client.End()))
+	if o.ends {
+		opts = append(opts, client.Until(until))
 	}
-	return opts, nil
+	return opts, errors.Join(faults...)
 }
 
 // loop prints until the end. Records are on the output before their position can
@@ -173,26 +211,50 @@ func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, for
 	var printed int64
 	var line []byte
 	for record, err := range sub.Records(ctx) {
+		if errors.Is(err, client.ErrUnknownTopic) {
+			if err = o.deleted(ctx, err); err == nil {
+				continue
+			}
+		}
 		if err != nil {
 			return errors.Join(ignoreCancel(ctx, err), flush())
 		}
-		if line, err = format(line[:0], record); err != nil {
-			return errors.Join(err, flush())
-		}
-		if _, err := out.Write(line); err != nil {
-			return outputFailed(err)
+		matches, _ := o.selection.Match(record) // it counts its failures
+		if matches {
+			if line, err = format(line[:0], record); err != nil {
+				return errors.Join(err, flush())
+			}
+			if _, err := out.Write(line); err != nil {
+				return outputFailed(err)
+			}
+			printed++
 		}
 		if o.group != "" || sub.Buffered() == 0 {
 			if err := flush(); err != nil {
 				return err
 			}
 		}
-		if printed++; printed == o.count {
+		if matches && printed == o.count {
 			sub.Finish(record)
 			break
 		}
+		// The end may never come, and a filter that fails on everything looks like a quiet topic.
+		if !o.ends && o.selection.Failures > 0 && o.selection.noted == 0 && sub.Buffered() == 0 {
+			o.selection.noteFailures(o.app)
+		}
 	}
 	return flush()
+}
+
+// deleted takes the error about a topic that went away while it was read. Under a pattern reading
+// goes on with the others.
+func (o *consumeOptions) deleted(ctx context.Context, err error) error {
+	topic := topicOf(err, "")
+	if o.pattern != nil && !o.ends && topic != "" {
+		o.pattern.drop(ctx, topic)
+		return nil
+	}
+	return advise(err, fmt.Sprintf("it was deleted while it was read; if it was created again, run %s again", o.app.command))
 }
 
 // ignoreCancel drops the error that only says that the user or the system

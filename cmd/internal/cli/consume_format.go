@@ -20,8 +20,11 @@ func (o *consumeOptions) formatter() (recordFormatter, error) {
 	if err != nil {
 		return nil, err
 	}
-	if layout == jsonLayout {
-		return o.formatJSON, nil
+	switch {
+	case o.jsonValues && o.layoutGiven && layout != jsonLayout:
+		return nil, usagef("--json-values cannot be used with -f '%s'", layout).withHint("leave one of them out: --json-values is a form of -f json")
+	case o.jsonValues || layout == jsonLayout:
+		return o.formatJSON(), nil
 	}
 	whole, err := kgo.NewRecordFormatter(layout)
 	if err != nil {
@@ -40,13 +43,27 @@ func (o *consumeOptions) formatter() (recordFormatter, error) {
 	return func(line []byte, r *client.Record) ([]byte, error) { return format(line, r), nil }, nil
 }
 
-func (o *consumeOptions) formatJSON(line []byte, r *client.Record) ([]byte, error) {
-	buffer := bytes.NewBuffer(line)
-	err := appendRecord(buffer, r)
-	if o.app.OutTerminal {
-		return escapeLines(buffer.Bytes()), err
+func (o *consumeOptions) formatJSON() recordFormatter {
+	noted := false
+	return func(line []byte, r *client.Record) (_ []byte, err error) {
+		buffer := bytes.NewBuffer(line)
+		if o.jsonValues && isEmbeddable(r.Value) {
+			// A terminal would get a tab between two tokens as \t, which is not JSON.
+			value := onOneLine(r.Value, o.app.OutTerminal)
+			if len(value) != len(r.Value) && !o.app.OutTerminal && !noted {
+				noted = true
+				o.app.notef("the value of topic %q partition %d offset %d is printed without its white space, to fit one line; "+
+					"-f json without --json-values keeps every byte", r.Topic, r.Partition, r.Offset)
+			}
+			err = appendWithJSONValue(buffer, r, value)
+		} else {
+			err = appendRecord(buffer, r)
+		}
+		if o.app.OutTerminal {
+			return escapeLines(buffer.Bytes()), err
+		}
+		return buffer.Bytes(), err
 	}
-	return buffer.Bytes(), err
 }
 
 // checkVerbs rejects a layout that cannot print what its author wants. One without a verb has uses,

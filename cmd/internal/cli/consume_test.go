@@ -96,7 +96,7 @@ func newWatch(t *testing.T, options ...client.Option) (*silenceWatch, *bytes.Buf
 	}
 	t.Cleanup(func() { c.Close() })
 	said := &bytes.Buffer{}
-	o := &consumeOptions{app: &app{Environment: Environment{Err: said}, brokers: []string{"a:1"}}, topic: "watched"}
+	o := &consumeOptions{app: &app{Environment: Environment{Err: said}, brokers: []string{"a:1"}}, topics: topicList{names: []string{"watched"}}}
 	return &silenceWatch{options: o, client: c, assigned: func() map[string][]int32 { return nil }}, said
 }
 

@@ -32,6 +32,7 @@ type silenceWatch struct {
 	responsive     *kgo.Broker // the broker that responded last
 	brokers        condition
 	leaders, group condition
+	withoutLeader  string // the topics that the last note about leaders named
 }
 
 // condition is a reason for silence that is reported once it has lasted.
@@ -82,7 +83,7 @@ func (o *consumeOptions) watchSilence(ctx context.Context, c *client.Client, sub
 	}
 }
 
-// check looks once at the brokers, the topic's leaders and the group.
+// check looks once at the brokers, the topics' leaders and the group.
 func (w *silenceWatch) check(ctx context.Context) {
 	o := w.options
 	metadata := w.metadata(ctx)
@@ -96,11 +97,14 @@ func (w *silenceWatch) check(ctx context.Context) {
 		return
 	}
 	w.brokers.end(o.app, "the brokers are back: connected again")
-	if leaderless := w.leaderless(metadata); len(leaderless) == 0 {
-		w.leaders.end(o.app, fmt.Sprintf("the partitions of topic %q have leaders again", o.topic))
+	if topics, partitions := w.leaderless(metadata); partitions == 0 {
+		w.leaders.end(o.app, fmt.Sprintf("the partitions of %s have leaders again", w.withoutLeader))
 	} else if w.leaders.lasts(outageChecks) {
-		w.leaders.report(o.app, fmt.Sprintf("topic %q has no leader for %s; waiting for one, see: millrace cluster health",
-			o.topic, count(len(leaderless), "partition")))
+		if w.withoutLeader = fmt.Sprintf("topic %q", topics[0]); len(topics) > 1 {
+			w.withoutLeader += " and " + count(len(topics)-1, "other topic")
+		}
+		w.leaders.report(o.app, fmt.Sprintf("%s %s no leader for %s; waiting for one, see: millrace cluster health",
+			w.withoutLeader, plural(len(topics), "has", "have"), count(partitions, "partition")))
 	}
 	switch {
 	case o.group == "":
@@ -132,7 +136,10 @@ func (w *silenceWatch) askAny(ctx context.Context, brokers ...*kgo.Broker) (firs
 	for _, broker := range brokers {
 		probes.Go(func() {
 			request := kmsg.NewPtrMetadataRequest()
-			request.Topics = []kmsg.MetadataRequestTopic{{Topic: &w.options.topic}}
+			request.Topics = []kmsg.MetadataRequestTopic{} // nil would ask for all
+			for _, topic := range w.options.topics.all() {
+				request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
+			}
 			if response, err := request.RequestWith(ctx, broker); err == nil {
 				once.Do(func() { first, w.responsive = response, broker })
 			}
@@ -142,16 +149,18 @@ func (w *silenceWatch) askAny(ctx context.Context, brokers ...*kgo.Broker) (firs
 	return first
 }
 
-// leaderless are the partitions that are read and have no leader.
-func (w *silenceWatch) leaderless(metadata *kmsg.MetadataResponse) (partitions []int32) {
+// leaderless counts the partitions that are read and have no leader, and names their topics.
+func (w *silenceWatch) leaderless(metadata *kmsg.MetadataResponse) (topics []string, partitions int) {
 	for _, topic := range metadata.Topics {
 		for _, p := range topic.Partitions {
 			if only := w.options.partitions; p.Leader < 0 && (len(only) == 0 || slices.Contains(only, p.Partition)) {
-				partitions = append(partitions, p.Partition)
+				topics = append(topics, *topic.Topic)
+				partitions++
 			}
 		}
 	}
-	return partitions
+	slices.Sort(topics)
+	return slices.Compact(topics), partitions
 }
 
 // whyUnassigned asks the group's coordinator why this member has no partitions.

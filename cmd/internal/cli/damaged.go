@@ -57,9 +57,10 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 				return
 			case <-time.After(pause):
 			}
-			m, _ := c.Admin().Kadm().Metadata(ctx, o.topic) // without it nobody is asked
+			topics := o.topics.all()
+			m, _ := c.Admin().Kadm().Metadata(ctx, topics...) // without it nobody is asked
 			for _, d := range damagedReplicas(ctx, c, m.Brokers.NodeIDs()) {
-				read := d.Topic == o.topic && (len(o.partitions) == 0 || slices.Contains(o.partitions, d.Partition))
+				read := slices.Contains(topics, d.Topic) && (len(o.partitions) == 0 || slices.Contains(o.partitions, d.Partition))
 				if read && m.Topics[d.Topic].Partitions[d.Partition].Leader == d.Node {
 					fmt.Fprintf(o.app.Err, "note: %v\nnote: reading waits at damaged records; %s\n", d, hintDamage)
 					return

@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -42,20 +43,36 @@ type inputRecord struct {
 	place    place
 }
 
+// size is the bytes of key, value and headers.
+func (r *inputRecord) size() int {
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
 // place is a line or, in a layout without lines, a record of the input. It counts from 1.
 type place struct {
+	file   string // empty for standard input
 	unit   string
 	number int
 }
 
-// String is "line 7" or "input record 7".
-func (p place) String() string { return fmt.Sprintf("%s %d", p.unit, p.number) }
+// String is "line 7", "orders.tsv line 7" or "input record 7".
+func (p place) String() string {
+	if p.file != "" {
+		return fmt.Sprintf("%s %s %d", p.file, strings.TrimPrefix(p.unit, "input "), p.number)
+	}
+	return fmt.Sprintf("%s %d", p.unit, p.number)
+}
 
 // recordSource returns the next record of the input, and io.EOF after the last.
 type recordSource func() (*inputRecord, error)
 
-// input is the standard input of produce.
+// input is a file that produce reads, or its standard input.
 type input struct {
+	name      string // of the file
 	from      io.Reader
 	maxRecord int                              // the topic's max.message.bytes
 	notef     func(format string, args ...any) // prints each format once
@@ -72,7 +89,7 @@ func badInput(at place, err error, hint string) error {
 }
 
 func unreadable(at place, err error) error {
-	return badInput(at, err, "standard input cannot be read to its end")
+	return badInput(at, err, cmp.Or(at.file, "standard input")+" cannot be read to its end")
 }
 
 // tooLong is the error about a record whose input was not read beyond limit.
@@ -97,7 +114,7 @@ var foreignStarts = []struct{ start, name, converter string }{
 	{"\x00\x00\xfe\xff", "UTF-32", "iconv -f UTF-32 -t UTF-8"},
 	{"\xff\xfe", "UTF-16", "iconv -f UTF-16 -t UTF-8"},
 	{"\xfe\xff", "UTF-16", "iconv -f UTF-16 -t UTF-8"},
-	{"\x1f\x8b\x08", "compressed with gzip", "gunzip"},
+	{gzipStart, "compressed with gzip", "gunzip"},
 }
 
 // startsWith is like a comparison of Peek's result, but does not wait for more input once a byte
@@ -113,10 +130,10 @@ func startsWith(r *bufio.Reader, prefix string) bool {
 
 // checkEncoding rejects input that is not text in UTF-8 or in another superset of ASCII, since the
 // layout's separators would cut its characters apart. It skips a UTF-8 byte order mark.
-func checkEncoding(r *bufio.Reader, lines bool) error {
+func (in *input) checkEncoding(r *bufio.Reader, lines bool) error {
 	reject := func(name, converter string) error {
-		return advise(errors.New("the input is "+name+", not UTF-8 text"),
-			"convert it first: "+converter+" < FILE | millrace produce ...").named(codeInput)
+		return advise(errors.New(cmp.Or(in.name, "the input")+" is "+name+", not UTF-8 text"),
+			"convert it first: "+converter+" < "+shellWord(cmp.Or(in.name, "FILE"))+" | millrace produce ...").named(codeInput)
 	}
 	for _, f := range foreignStarts {
 		if startsWith(r, f.start) {
@@ -192,14 +209,14 @@ func (in *input) chunks(terminator string, limit int, parse func(chunk) (*inputR
 	scanner.Buffer(make([]byte, inputSlack), limit)
 	scanner.Split(splitAfter([]byte(terminator)))
 	lines := strings.HasSuffix(terminator, "\n")
-	next, started := place{"input record", 1}, false
+	next, started := place{in.name, "input record", 1}, false
 	if lines {
 		next.unit = "line"
 	}
 	return func() (*inputRecord, error) {
 		if !started {
 			started = true
-			if err := checkEncoding(buffered, lines); err != nil {
+			if err := in.checkEncoding(buffered, lines); err != nil {
 				return nil, err
 			}
 		}

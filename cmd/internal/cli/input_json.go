@@ -21,7 +21,7 @@ const lineHint = `each line is one object, such as {"key":"k","value":"text"}, a
 	`to produce lines as they are, leave -f json and --format json out`
 
 var (
-	recordFields = []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers", "encoding"}
+	recordFields = []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers", "encoding", "key_encoding"}
 	headerFields = []string{"key", "value", "encoding", "key_encoding"}
 )
 
@@ -73,7 +73,11 @@ func parseRecord(line []byte) (*inputRecord, error) {
 		return nil, errors.New(`there is no "value", which may be null`)
 	}
 	r := &inputRecord{}
-	if r.Key, err = fields.bytes("key", "encoding"); err != nil {
+	keyEncoding := "encoding"
+	if !isNull(fields["key_encoding"]) {
+		keyEncoding = "key_encoding"
+	}
+	if r.Key, err = fields.bytes("key", keyEncoding); err != nil {
 		return nil, fmt.Errorf("key: %w", err)
 	}
 	if r.Value, err = fields.bytes("value", "encoding"); err != nil {

@@ -86,6 +86,21 @@ func newLayoutReader(in *input, layout string) (*layoutReader, error) {
 	return l, err
 }
 
+// isText reports whether the input is text. With sizes, or without a literal or JSON as in %v, it
+// may be any file, and all its bytes are data.
+func (l *layoutReader) isText() bool {
+	return l.text && (l.parts.literals() != "" || l.parts[0].modifier == "json")
+}
+
+// isTextLayout is isText for json or a valid layout.
+func isTextLayout(layout string) bool {
+	if layout == jsonLayout {
+		return true
+	}
+	l, err := newLayoutReader(nil, layout)
+	return err == nil && l.isText()
+}
+
 // isConstant reports whether the part is a number that the layout itself gives, as in %p{3}.
 func isConstant(p layoutPart) bool {
 	_, err := strconv.Atoi(p.modifier)

@@ -27,14 +27,13 @@ func (l *layoutReader) stream(limit int) recordSource {
 	}
 	buffered := bufio.NewReader(budget)
 	l.fields.SetReader(buffered)
-	// Without a literal or JSON, as in %v, the input may be any file, and all its bytes are data.
-	isText := l.text && (l.parts.literals() != "" || l.parts[0].modifier == "json")
-	at, gaps := place{unit: "input record"}, l.gaps()
+	isText := l.isText()
+	at, gaps := place{file: l.in.name, unit: "input record"}, l.gaps()
 	return func() (*inputRecord, error) {
 		at.number++
 		budget.left = limit
 		if at.number == 1 && isText {
-			if err := checkEncoding(buffered, l.oneLine()); err != nil {
+			if err := l.in.checkEncoding(buffered, l.oneLine()); err != nil {
 				return nil, err
 			}
 		}

@@ -4,9 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +22,10 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
-const produceHelp = `Produce records from standard input, one a line, and wait until all are durable.
+const produceHelp = `Produce records from files or standard input, one a line, and wait until all are durable.
+
+Files are read in their order, and - is standard input. They are checked to their end before
+anything is sent, except for pipes. A file compressed with gzip is unpacked.
 
 -f is a layout: %v value, %k key, %p partition, %d timestamp in milliseconds, %v{hex} and
 %v{base64} encoded, %V{3}%v three bytes, \n, \r and \t; %v alone is the whole input. A
@@ -30,8 +40,11 @@ A record goes to the partition that the input gives. If the input also gives an 
 record is a copy and its partition is where it came from: its key then chooses, as in any
 new record, unless --keep-partitions is given.
 
+-o prints a line for each acknowledged record, in the order of the input: text, json, or a
+layout as in consume, such as '%p %o\n'.
+
 It stops with exit code 1 at the first record that it cannot read or that is larger than the
-topic's max.message.bytes; the records before that one are written. When nothing is
+topic's max.message.bytes; from a pipe, the records before that one are written. When nothing is
 acknowledged for --timeout, it ends with exit code 3 and tells how many records have an
 unknown outcome: they were sent and may have been written. A signal ends it with exit code
 130 when what was read is acknowledged, or after two seconds.`
@@ -39,38 +52,30 @@ unknown outcome: they were sent and may have been written. A signal ends it with
 type produceOptions struct {
 	app            *app
 	topic          string
+	files          []inputFile // standard input if none is named
 	key            string
 	keyGiven       bool
 	partition      int32
 	codec          string
 	layout         string
-	layoutGiven    bool
 	headers        []string
 	keepPartitions bool
+	tombstones     bool
+	rate           float64
+	output         string
+	receipt        receiptFormatter // nil without -o
 }
 
 func newProduceCmd(a *app) *cobra.Command {
 	o := produceOptions{app: a}
 	c := &cobra.Command{
-		Use:   "produce TOPIC [-k KEY] [-p PARTITION] [-z CODEC] [-f FORMAT]",
-		Short: "Produce records from standard input, one a line",
+		Use:   "produce TOPIC [FILE...] [-k KEY] [-p PARTITION] [-z CODEC] [-f FORMAT]",
+		Short: "Produce records from files or standard input, one a line",
 		Long:  produceHelp,
-		Example: `  echo hello | millrace produce orders -k customer-7
-  millrace produce orders -f '%k\t%v\n' < orders.tsv
+		Example: `  echo hello | millrace produce orders -k customer-7 -o text
+  millrace produce orders -f '%k\t%v\n' monday.tsv tuesday.tsv.gz --rate 500
+  echo customer-7: | millrace produce customers -f '%k:%v\n' -Z
   millrace consume orders -e -f json | millrace produce copy -f json`,
-		Args: exactly(1, "the name of a topic"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o.topic = args[0]
-			o.keyGiven, o.layoutGiven = cmd.Flags().Changed("key"), cmd.Flags().Changed("layout")
-			if !cmd.Flags().Changed("partition") {
-				o.partition = anyPartition
-			} else if o.partition < 0 {
-				return usagef("-p %d is no partition", o.partition)
-			} else if o.keepPartitions {
-				return usagef("-p cannot be used with --keep-partitions")
-			}
-			return o.run(cmd.Context())
-		},
 	}
 	flags := c.Flags()
 	flags.StringVarP(&o.key, "key", "k", "", "the key of every record")
@@ -79,45 +84,132 @@ func newProduceCmd(a *app) *cobra.Command {
 	flags.StringVarP(&o.layout, "layout", "f", linesLayout, "how to read records, or json")
 	flags.StringArrayVarP(&o.headers, "header", "H", nil, "a header key:value of every record, repeatable")
 	flags.BoolVar(&o.keepPartitions, "keep-partitions", false, "put each record that consume printed into the partition that it came from")
+	flags.BoolVarP(&o.tombstones, "tombstone", "Z", false, "store an empty value as null, which deletes its key in a compacted topic")
+	flags.Float64Var(&o.rate, "rate", 0, "at most this many records a second")
+	flags.StringVarP(&o.output, "output-format", "o", "", "print the partition and offset of each record: text, json, or a layout")
+	commandLineOnly(c, "rate") // a setting of that name is meant for bench
+	completeFlag(c, "layout", oneOf(jsonLayout))
+	completeFlag(c, "output-format", oneOf("text", jsonLayout))
+	kafka := addKafkaFlags(c, produceHints)
+	c.Args = kafka.resolve
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(kafka.topics) > 1 {
+			return usagef("-t is given %d times, and produce writes to one topic", len(kafka.topics))
+		}
+		to := &destination{options: &o}
+		if err := o.check(cmd, append(kafka.topics, args...), to); err != nil {
+			return err
+		}
+		return o.run(cmd.Context(), to)
+	}
 	return c
 }
 
-func (o *produceOptions) run(ctx context.Context) error {
-	layout, err := recordLayout(o.app, o.layout, o.layoutGiven)
-	if err != nil {
-		return err
+// check reads the arguments and the flags, and names all that is wrong with them.
+func (o *produceOptions) check(cmd *cobra.Command, args []string, to *destination) error {
+	var faults []error
+	o.topic, o.keyGiven = args[0], cmd.Flags().Changed("key")
+	if !cmd.Flags().Changed("partition") {
+		o.partition = anyPartition
+	} else if o.partition < 0 {
+		faults = append(faults, usagef("-p %d is no partition", o.partition))
+	} else if o.keepPartitions {
+		faults = append(faults, usagef("-p cannot be used with --keep-partitions"))
 	}
+	if !(o.rate >= 0) || math.IsInf(o.rate, 0) {
+		faults = append(faults, usagef("--rate %v is no number of records a second", o.rate))
+	}
+	var badFormat, badHeaders, badOutput, badFiles error
+	if o.layout, badFormat = recordLayout(o.app, o.layout, cmd.Flags().Changed("layout")); badFormat == nil {
+		_, badFormat = recordReader(&input{}, o.layout)
+	}
+	to.headers, badHeaders = parseHeaders(o.headers)
+	o.receipt, badOutput = o.receiptFormat()
+	if o.files, badFiles = findFiles(args[1:]); len(o.files) == 0 {
+		o.files = []inputFile{{name: standardInput}}
+	}
+	return errors.Join(append(faults, badFormat, badHeaders, badOutput, badFiles)...)
+}
+
+func (o *produceOptions) run(ctx context.Context, to *destination) error {
 	notes := &onceNotes{app: o.app, said: map[string]bool{}}
-	in := &input{from: o.app.In, notef: notes.notef}
-	read, err := recordReader(in, layout)
-	if err != nil {
-		return err
-	}
-	to := &destination{options: o, notef: notes.notef}
-	if to.headers, err = parseHeaders(o.headers); err != nil {
-		return err
-	}
+	to.notef = notes.notef
 	c, err := o.open(ctx, to)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	in.maxRecord = to.maxRecord
 	p := production{client: c, limit: o.app.timeout}
-	err = p.all(ctx, func() (*inputRecord, error) {
-		r, err := read()
-		if err != nil {
-			return nil, err
-		}
-		return r, to.address(r)
-	})
-	notes.close()
+	total, err := o.checkFiles(ctx, to)
+	if err == nil {
+		stop := o.prepare(&p, total)
+		err = p.all(ctx, o.records(o.files, to).next)
+		notes.close()
+		stop()
+	}
 	acknowledged, unknown := p.counts()
-	fmt.Fprintf(o.app.Err, "produced %d records\n", acknowledged)
+	fmt.Fprintf(o.app.Err, "produced %s\n", count(acknowledged, "record"))
 	if unknown > 0 {
-		fmt.Fprintf(o.app.Err, "%d records: outcome unknown\n", unknown)
+		fmt.Fprintf(o.app.Err, "%s: outcome unknown\n", count(unknown, "record"))
 	}
 	return err
+}
+
+// prepare gives a production its rate, its output and its progress bar, which stop ends.
+func (o *produceOptions) prepare(p *production, total int64) (stop func()) {
+	if o.rate > 0 {
+		p.pace = newPace(o.rate)
+	}
+	pipes, stopBar := make(chan os.Signal, 1), func() {}
+	if o.receipt != nil {
+		p.printer = func(stop func()) *receipts { return printReceipts(o.app, o.receipt, stop) }
+		if o.app.Notify != nil { // or a closed pipe would kill the process before it tells its count
+			o.app.Notify(pipes, syscall.SIGPIPE)
+		}
+	}
+	// A bar would get in the way of typed input, and of the lines of -o.
+	typed := slices.Contains(o.files, inputFile{name: standardInput})
+	if !typed && (o.receipt == nil || !o.app.OutTerminal) {
+		stopBar = o.app.showProgress("produced", total, func() int64 {
+			acknowledged, _ := p.counts()
+			return acknowledged
+		})
+	}
+	return func() {
+		stopBar()
+		signal.Stop(pipes)
+	}
+}
+
+// records reads files, and addresses each record to the topic.
+func (o *produceOptions) records(files []inputFile, to *destination) *fileReader {
+	return &fileReader{
+		stdin:  input{from: o.app.In, maxRecord: to.maxRecord, notef: to.notef},
+		layout: o.layout, files: files, address: to.address,
+	}
+}
+
+// checkFiles reads the regular files to their end without sending anything, so that a mistake in
+// one can be mended and the command run again. It returns their records, or 0 if there are others.
+func (o *produceOptions) checkFiles(ctx context.Context, to *destination) (total int64, _ error) {
+	regular := slices.DeleteFunc(slices.Clone(o.files), func(f inputFile) bool { return !f.regular })
+	reader := o.records(regular, to)
+	defer reader.close()
+	var checked atomic.Int64
+	defer o.app.showProgress("checked", 0, checked.Load)()
+	for ctx.Err() == nil {
+		switch _, err := reader.next(); {
+		case err == nil:
+			checked.Add(1)
+		case !errors.Is(err, io.EOF):
+			return 0, err
+		case len(regular) < len(o.files):
+			return 0, nil
+		default:
+			return checked.Load(), nil
+		}
+	}
+	return 0, &silent{exitInterrupted}
 }
 
 // onceNotes prints each kind of note about the input once, for the first record that causes it.

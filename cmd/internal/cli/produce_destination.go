@@ -44,13 +44,12 @@ func (d *destination) address(r *inputRecord) error {
 		return advise(err, `a compacted topic takes only records with a key: give one with -k, %k in the layout, or "key" in JSON`).
 			named(kerr.InvalidRecord.Message)
 	}
+	if o.tombstones && len(r.Value) == 0 {
+		r.Value = nil
+	}
 	r.Headers = append(r.Headers, d.headers...)
 	d.noteTimestamp(r)
-	size := len(r.Key) + len(r.Value)
-	for _, h := range r.Headers {
-		size += len(h.Key) + len(h.Value)
-	}
-	if size > d.maxRecord && (size > compressibleBytes || o.codec == string(client.None)) {
+	if size := r.size(); size > d.maxRecord && (size > compressibleBytes || o.codec == string(client.None)) {
 		err := fmt.Errorf("%v is a record of %d bytes, and the topic's max.message.bytes is %d (%s)",
 			r.place, size, d.maxRecord, kerr.MessageTooLarge.Message)
 		return advise(err, sizeHint(d.maxRecord)).named(kerr.MessageTooLarge.Message)

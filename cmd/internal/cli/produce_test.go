@@ -69,7 +69,7 @@ func TestProduceFollowsTheTopicsLimit(t *testing.T) {
 	line := func(n int) string { return strings.Repeat("x", n) + "\n" }
 	must(t, line(1_500_000), "produce", "two-megabytes")
 	run(t, "a\n"+line(2_000_001)+"b\n", "produce", "two-megabytes").
-		expect(t, 1, "produced 1 records", "line 2 is a record of 2000001 bytes", "max.message.bytes is 2000000")
+		expect(t, 1, "produced 1 record", "line 2 is a record of 2000001 bytes", "max.message.bytes is 2000000")
 	run(t, line(1_999_999), "produce", "two-megabytes", "-z", "none").expect(t, 1, "produced 0 records", "line 1: ")
 	run(t, line(3_000_000), "produce", "two-megabytes", "-f", "%v").expect(t, 1, "produced 0 records", "input record 1 is longer")
 	if got := must(t, "", "consume", "two-megabytes", "-e", "-f", `%V\n`); got != "1500000\n1\n" {
@@ -82,7 +82,7 @@ func TestProduceFollowsTheTopicsLimit(t *testing.T) {
 func TestRejectionNamesTheRightLine(t *testing.T) {
 	newTopic(t, "keyed", "-p", "1", "-c", "cleanup.policy=compact")
 	run(t, `{"key":"a","value":1}`+"\n"+`{"value":2}`, "produce", "keyed", "-f", "json").
-		expect(t, 1, "produced 1 records", "line 2 has no key")
+		expect(t, 1, "produced 1 record", "line 2 has no key")
 	run(t, `{"key":"a","value":1,"timestamp":"2200-01-01T00:00:00Z"}`, "produce", "keyed", "-f", "json").
 		expect(t, 1, "the batch that begins with line 1", "hint: a timestamp is further")
 }

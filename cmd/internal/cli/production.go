@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/client"
 )
@@ -35,6 +36,10 @@ var errStalled = errors.New("no acknowledgement came in time")
 type production struct {
 	client *client.Client
 	limit  time.Duration // how long nothing may be acknowledged while records wait for it
+	pace   *rate.Limiter // nil without --rate
+	// printer starts the printer of -o, which may stop the reading. It is nil without -o.
+	printer  func(stop func()) *receipts
+	receipts *receipts
 
 	mu           sync.Mutex
 	given        int64 // records handed to the client
@@ -63,11 +68,21 @@ func (p *production) all(ctx context.Context, next recordSource) error {
 	defer giveUp(nil)
 	defer stop()
 
-	inputErr := p.send(ctx, sending, stop, next)
+	reading, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	defer context.AfterFunc(sending, stopReading)()
+	if p.printer != nil {
+		p.receipts = p.printer(stopReading)
+	}
+	inputErr := p.send(reading, sending, stop, next)
 	if err := p.client.Flush(waiting); err != nil {
 		p.abandon()
 	}
-	return blameDisk(ctx, p.client, p.outcome(ctx, errors.Join(inputErr, cause(waiting))))
+	err := errors.Join(inputErr, cause(waiting))
+	if p.receipts != nil {
+		err = errors.Join(err, p.receipts.close())
+	}
+	return blameDisk(ctx, p.client, p.outcome(ctx, err))
 }
 
 // send gives records to the client. The input is read by a goroutine that may be left
@@ -102,14 +117,52 @@ func (p *production) send(ctx, sending context.Context, stop func(), next record
 			case in.err != nil:
 				return in.err
 			}
-			p.give()
-			p.client.ProduceAsync(sending, &in.record.Record, func(_ *client.Record, err error) {
-				if err != nil {
-					err = failedAt(in.record.place, err)
-				}
-				p.done(err, stop)
-			})
+			p.sendOne(ctx, sending, stop, in.record)
 		}
+	}
+}
+
+// sendOne gives a record to the client when --rate and the output allow it, unless ctx ends first.
+func (p *production) sendOne(ctx, sending context.Context, stop func(), r *inputRecord) {
+	if p.pace != nil && !awaitTurn(ctx, p.pace) {
+		return
+	}
+	var acknowledged chan<- bool
+	if p.receipts != nil {
+		if acknowledged = p.receipts.expect(ctx, r); acknowledged == nil {
+			return
+		}
+	}
+	p.give()
+	p.client.ProduceAsync(sending, &r.Record, func(_ *client.Record, err error) {
+		if acknowledged != nil {
+			acknowledged <- err == nil
+		}
+		if err != nil {
+			err = failedAt(r.place, err)
+		}
+		p.done(err, stop)
+	})
+}
+
+// newPace limits records a second. Timers are too coarse for a pause after each record at a high
+// rate, so the records of 20 ms may go at once.
+func newPace(perSecond float64) *rate.Limiter {
+	return rate.NewLimiter(rate.Limit(perSecond), int(min(max(perSecond/50, 1), 1<<20)))
+}
+
+// awaitTurn reports whether the next record's time came before ctx ended. The limiter's own Wait
+// fails early if ctx has a deadline.
+func awaitTurn(ctx context.Context, pace *rate.Limiter) bool {
+	delay := pace.Reserve().Delay()
+	if delay == 0 {
+		return true
+	}
+	select {
+	case <-time.After(delay):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -235,9 +288,9 @@ func (p *production) outcome(ctx context.Context, err error) error {
 	}
 	if errors.Is(err, errStalled) {
 		if unknown := p.outstandingLocked(); unknown > 0 {
-			err = fmt.Errorf("%w for %d records: %w", errStalled, unknown, client.ErrOutcomeUnknown)
+			err = fmt.Errorf("%w for %s: %w", errStalled, count(unknown, "record"), client.ErrOutcomeUnknown)
 		} else {
-			err = late{fmt.Errorf("%w for %d records", errStalled, p.failed)} // none of them was sent
+			err = late{fmt.Errorf("%w for %s", errStalled, count(p.failed, "record"))} // none of them was sent
 		}
 		if answer := lastAnswer(p.doubt); answer != nil {
 			err = fmt.Errorf("%w; the last answer: %w", err, answer)
@@ -246,12 +299,16 @@ func (p *production) outcome(ctx context.Context, err error) error {
 		err = nil // nothing new
 	}
 	if p.first != nil {
-		err = errors.Join(fmt.Errorf("%d records were not acknowledged: %w", p.failed, p.first), err)
+		err = errors.Join(fmt.Errorf("%s: %w", notAcknowledged(p.failed), p.first), err)
 	}
 	if missing := p.given - p.acknowledged; err == nil && missing > 0 { // whatever the reason, never exit 0
-		err = errors.Join(fmt.Errorf("%d records were not acknowledged", missing), p.doubt)
+		err = errors.Join(errors.New(notAcknowledged(missing)), p.doubt)
 	}
 	return err
+}
+
+func notAcknowledged(records int64) string {
+	return count(records, "record") + plural(records, " was", " were") + " not acknowledged"
 }
 
 // lastAnswer is what the broker or its connection said last about a record whose

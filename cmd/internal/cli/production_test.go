@@ -73,7 +73,7 @@ func TestStalledBeforeSending(t *testing.T) {
 	p.give()
 	p.done(fmt.Errorf("no producer id: %w; the last answer: %w", context.Canceled, client.Typed(kerr.LeaderNotAvailable)), func() { t.Error("it counts as a failure") })
 	err := p.outcome(t.Context(), errStalled)
-	if code, name := classify(err); code != exitUnreachable || name != "LEADER_NOT_AVAILABLE" || !strings.Contains(err.Error(), "for 1 records") {
+	if code, name := classify(err); code != exitUnreachable || name != "LEADER_NOT_AVAILABLE" || !strings.Contains(err.Error(), "for 1 record") {
 		t.Errorf("exit code %d, %s: %v", code, name, err)
 	}
 	p.doubt = context.Canceled
@@ -87,7 +87,7 @@ func TestOldTimestamp(t *testing.T) {
 	must(t, "", "topic", "create", "old", "-p", "1", "-c", "retention.ms=-1")
 	defer must(t, "", "topic", "delete", "old", "-y")
 	const stamp = `"timestamp":"2020-01-02T03:04:05Z"`
-	if o := run(t, `{`+stamp+`,"value":"x"}`+"\n", "produce", "old", "-f", "json"); o.code != 0 || o.err != "produced 1 records\n" {
+	if o := run(t, `{`+stamp+`,"value":"x"}`+"\n", "produce", "old", "-f", "json"); o.code != 0 || o.err != "produced 1 record\n" {
 		t.Fatalf("exit %d\n%s", o.code, o.err)
 	}
 	if got := must(t, "", "consume", "old", "-e", "-f", "json"); !strings.Contains(got, stamp) {
@@ -105,7 +105,7 @@ func TestSignalWhileReading(t *testing.T) {
 			p := startProduce(t, brokerAddress, "reading")
 			p.line(t, brokerAddress, "reading", "first")
 			p.signals <- signal
-			if said := p.ends(t, exitInterrupted, 10*time.Second); said != "produced 1 records\n" {
+			if said := p.ends(t, exitInterrupted, 10*time.Second); said != "produced 1 record\n" {
 				t.Errorf("said:\n%s", said)
 			}
 		})

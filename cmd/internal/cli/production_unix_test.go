@@ -49,7 +49,7 @@ func TestProduceAtAStoppedBroker(t *testing.T) {
 	p := stoppedBroker(t, "5s") // also for the first record, which is to be acknowledged
 	p.in.Close()
 	said := p.ends(t, exitUnreachable, time.Minute)
-	for _, part := range []string{"produced 1 records\n2 records: outcome unknown\n", "error: no acknowledgement came in time for 2 records: outcome unknown", "hint: the records may have been written"} {
+	for _, part := range []string{"produced 1 record\n2 records: outcome unknown\n", "error: no acknowledgement came in time for 2 records: outcome unknown", "hint: the records may have been written"} {
 		if !strings.Contains(said, part) {
 			t.Errorf("%q is not said:\n%s", part, said)
 		}
@@ -61,7 +61,7 @@ func TestSignalWithRecordsInFlight(t *testing.T) {
 	p := stoppedBroker(t, "1m")
 	p.signals <- os.Interrupt
 	said := p.ends(t, exitInterrupted, 10*time.Second)
-	if !regexp.MustCompile(`^produced 1 records\n[12] records: outcome unknown\n$`).MatchString(said) {
+	if !regexp.MustCompile(`^produced 1 record\n(1 record|2 records): outcome unknown\n$`).MatchString(said) {
 		t.Errorf("said:\n%s", said)
 	}
 }

@@ -21,6 +21,8 @@ type recordJSON struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	contentJSON
+	// KeyEncoding takes the place of encoding beside a value that is written as JSON.
+	KeyEncoding string `json:"key_encoding,omitempty"`
 }
 
 // contentJSON is what a segment holds of a record.
@@ -42,7 +44,49 @@ type headerJSON struct {
 
 // appendRecord adds the record as one line of JSON.
 func appendRecord(line *bytes.Buffer, r *client.Record) error {
-	out := recordJSON{Topic: r.Topic, Partition: r.Partition, contentJSON: contentOf(r)}
+	return recordJSON{Topic: r.Topic, Partition: r.Partition, contentJSON: contentOf(r)}.appendTo(line)
+}
+
+// isEmbeddable reports whether --json-values writes a value as JSON: an object, an array, a number
+// or a boolean. A JSON string or null stays text, quotes and all, so that a string in the output is
+// always the stored text and null is always a tombstone.
+func isEmbeddable(value []byte) bool {
+	trimmed := bytes.TrimSpace(value)
+	return len(trimmed) > 0 && trimmed[0] != '"' && trimmed[0] != 'n' && json.Valid(value) && utf8.Valid(value)
+}
+
+// onOneLine is valid JSON as it is stored, or without its white space if it has line breaks or
+// white space around it, or if compact is set.
+func onOneLine(value []byte, compact bool) []byte {
+	if !compact && !bytes.ContainsAny(value, "\r\n") && len(bytes.TrimSpace(value)) == len(value) {
+		return value
+	}
+	var out bytes.Buffer
+	_ = json.Compact(&out, value) // it is valid
+	return out.Bytes()
+}
+
+// appendWithJSONValue is appendRecord with this JSON for the value. It goes around the encoder,
+// which would take the spaces out of it.
+func appendWithJSONValue(line *bytes.Buffer, r *client.Record, value []byte) error {
+	valueless := *r
+	valueless.Value = nil
+	out := recordJSON{Topic: r.Topic, Partition: r.Partition, contentJSON: contentOf(&valueless)}
+	out.KeyEncoding, out.Encoding = out.Encoding, ""
+	var encoded bytes.Buffer
+	if err := out.appendTo(&encoded); err != nil {
+		return err
+	}
+	const name = `,"value":` // within a string its quotes would be escaped
+	before, after, _ := bytes.Cut(encoded.Bytes(), []byte(name+"null"))
+	line.Write(before)
+	line.WriteString(name)
+	line.Write(value)
+	line.Write(after)
+	return nil
+}
+
+func (out recordJSON) appendTo(line *bytes.Buffer) error {
 	encoder := json.NewEncoder(line)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(out); err != nil {

@@ -10,5 +10,6 @@ func newTopicCmd(a *app) *cobra.Command {
 		RunE:  runGroup,
 	}
 	c.AddCommand(newTopicCreateCmd(a), newTopicListCmd(a), newTopicDescribeCmd(a), newTopicAlterCmd(a), newTopicDeleteCmd(a), newTopicTrimCmd(a))
+	c.AddCommand(newProduceCmd(a), newConsumeCmd(a), newTopicRedriveCmd(a))
 	return c
 }

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"errors"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/recordfilter"
+)
+
+const filterHelp = `--filter is an expression (see expr-lang.org) over topic, partition, offset, timestamp,
+key, value and headers. value is decoded if it is JSON, and is text otherwise. A record on
+which the expression fails, as when a field is missing, does not match and is counted in a
+note. Write value?.name for a field that may be missing.`
+
+// selection is --grep and --filter.
+type selection struct {
+	recordfilter.Selector
+	grep, filter string
+	cmd          *cobra.Command
+	noted        int // the failures that a note has told of
+}
+
+func (s *selection) addFlags(c *cobra.Command) {
+	s.cmd = c
+	c.Flags().StringVar(&s.grep, "grep", "", "only records whose key or value has a match of this regular expression")
+	c.Flags().StringVar(&s.filter, "filter", "", "only records for which this expression is true")
+	// A filter that nobody sees on the command line would hide records.
+	commandLineOnly(c, "grep", "filter")
+}
+
+func (s *selection) given() bool { return s.Grep != nil || s.Filter != nil }
+
+// compile checks both flags. It rejects an empty one, which is likely an unset shell variable and
+// would select every record.
+func (s *selection) compile(now func() time.Time) error {
+	var badGrep, badFilter error
+	if s.cmd.Flags().Changed("grep") {
+		s.Grep, badGrep = compileRegexp("--grep", s.grep)
+	}
+	if s.cmd.Flags().Changed("filter") {
+		var err error
+		if s.Filter, err = recordfilter.Compile(s.filter, now); err != nil {
+			badFilter = usagef("--filter: %s", err).withHint(filterHint(err))
+		}
+	}
+	return errors.Join(badGrep, badFilter)
+}
+
+func filterHint(err error) string {
+	var mistake *recordfilter.SyntaxError
+	if errors.As(err, &mistake) {
+		if name, ok := strings.CutPrefix(mistake.Message, "unknown name "); ok {
+			return strings.TrimSpace(nearest(name, recordfilter.Names) + " a record has " + strings.Join(recordfilter.Names, ", ") +
+				`; a field is value.NAME, and text needs quotes`)
+		}
+		if strings.HasPrefix(mistake.Rest, "=") {
+			return "compare with ==, or with matches for a regular expression"
+		}
+	}
+	return `an example: --filter 'key == "alice" && value.total > 100'`
+}
+
+// compileRegexp compiles the regular expression of a flag.
+func compileRegexp(flag, source string) (*regexp.Regexp, error) {
+	if source == "" {
+		return nil, usagef("%s: the regular expression is empty", flag)
+	}
+	compiled, err := regexp.Compile(source)
+	var mistake *syntax.Error
+	if errors.As(err, &mistake) {
+		return nil, usagef("%s '%s': %s: %s", flag, source, mistake.Code, mistake.Expr).
+			withHint(`it is a regular expression (RE2): .* is any text, and \ makes the next character plain`)
+	}
+	return compiled, err
+}
+
+// noteFailures tells on how many records the filter has failed, if that is news.
+func (s *selection) noteFailures(a *app) {
+	if s.Failures > s.noted {
+		s.noted = s.Failures
+		a.notef("--filter failed on %s, which did not match; %s %v", count(s.Failures, "record"), plural(s.Failures, "it is", "the first is"), s.FirstFailure)
+	}
+}

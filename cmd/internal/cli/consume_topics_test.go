@@ -1,0 +1,172 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+func TestConsumeSeveralTopics(t *testing.T) {
+	for _, topic := range []string{"several-a", "several-b", "several-ab"} {
+		newTopic(t, topic, "-p", "1")
+		must(t, topic+"\n", "topic", "produce", "-t", topic)
+	}
+	for line, want := range map[string]string{
+		"consume several-a several-b":             "several-a\nseveral-b\n",
+		"consume several-a,several-b several-a":   "several-a\nseveral-b\n",
+		"topic consume -r several-a|several-ab":   "several-a\nseveral-ab\n",
+		"consume -r several-. .*consumer_offsets": "several-a\nseveral-b\n",
+	} {
+		if got := strings.Join(sortedLines(must(t, "", append(strings.Fields(line), "-e")...)), ""); got != want {
+			t.Errorf("%s: %q", line, got)
+		}
+	}
+	run(t, "", "consume", "-r", "several", "-e").expect(t, exitError, "no topic matches 'several'", "the whole name")
+	run(t, "", "consume", "-r", "*", "-e").expect(t, exitUsage, ".* is any text")
+	run(t, "", "consume", "several.*", "-e").expect(t, exitError, "add -r")
+	run(t, "", "consume", "several-a", "several-bb", "-e").expect(t, exitError, `topic "several-bb"`, "did you mean")
+}
+
+func TestKafkasSpelling(t *testing.T) {
+	newTopic(t, "spelled", "-p", "1")
+	must(t, "a\nb\nc\n", "produce", "--topic", "spelled")
+	environ := []string{"MILLRACE_BROKERS=" + brokerAddress, "MILLRACE_OFFSET=end", "MILLRACE_NUM=1", "MILLRACE_TOPIC=other"}
+	if o := runIn(t, t.Context(), environ, "", "consume", "--topic", "spelled", "--from-beginning", "--max-messages", "2", "-e"); o.out != "a\nb\n" {
+		t.Errorf("got %+v", o)
+	}
+	run(t, "", "consume", "spelled", "--from-beginning", "-o", "end", "-g", "g", "-p", "1", "--grep", "(", "--json-values", "-f", "%v").
+		expect(t, exitUsage, "--from-beginning cannot be used with -o end", "-p cannot be used with -g", "--grep '('", "--json-values cannot")
+	run(t, "", "consume", "-t", "spelled", "-c", "5").expect(t, exitUsage, "-n COUNT")
+	run(t, "", "topic", "produce", "spelled", "--property", "parse.key=true").expect(t, exitUsage, "read keys with a layout")
+}
+
+// follower is a consume that runs until it fails or is stopped.
+type follower struct {
+	out, err safeBuffer
+	stop     func()
+}
+
+func follow(t *testing.T, args ...string) *follower {
+	ctx, cancel := context.WithCancel(t.Context())
+	f := &follower{}
+	var running sync.WaitGroup
+	running.Go(func() {
+		Main(append([]string{"consume", "-b", brokerAddress}, args...), Environment{Context: ctx, Out: &f.out, Err: &f.err, Now: time.Now})
+	})
+	f.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	t.Cleanup(f.stop)
+	return f
+}
+
+func (f *follower) awaitRecords(t *testing.T, lines ...string) {
+	t.Helper()
+	pollUntil(t, func() bool { return strings.Count(f.out.String(), "\n") >= len(lines) })
+	if got := strings.Fields(f.out.String()); !slices.Equal(got, lines) {
+		t.Fatalf("printed %q, want %q\n%s", got, lines, f.err.String())
+	}
+}
+
+func (f *follower) awaitNote(t *testing.T, note string) {
+	t.Helper()
+	pollUntil(t, func() bool { return strings.Contains(f.err.String(), note) })
+}
+
+func TestPatternFollowsTopics(t *testing.T) {
+	defer func(was time.Duration) { patternInterval = was }(patternInterval)
+	patternInterval = 20 * time.Millisecond
+	defer must(t, "", "group", "delete", "later", "-y")
+	followers := []*follower{follow(t, "-r", "later-.*", "-o", "end"), follow(t, "-r", "later-.*", "-o", "end", "-g", "later")}
+	for _, f := range followers {
+		defer f.stop()
+		f.awaitNote(t, "no topic matches 'later-.*'; waiting")
+	}
+	var all []string
+	for _, topic := range []string{"later-a", "later-b"} {
+		newTopic(t, topic, "-p", "2")
+		must(t, topic+"\n", "produce", topic)
+		all = append(all, topic)
+		for _, f := range followers {
+			f.awaitRecords(t, all...)
+			f.awaitNote(t, `reading the new topic "`+topic+`"`)
+		}
+	}
+	named := follow(t, "later-b")
+	named.awaitRecords(t, "later-b")
+	must(t, "", "topic", "delete", "later-b", "-y")
+	must(t, "", "topic", "create", "later-b")
+	must(t, "again\n", "produce", "later-b")
+	for _, f := range followers {
+		f.awaitRecords(t, append(all, "again")...)
+		f.awaitNote(t, `topic "later-b" was deleted`)
+	}
+	named.awaitNote(t, "hint: it was deleted while it was read")
+}
+
+func TestFilterWhileFollowing(t *testing.T) {
+	newTopic(t, "followed", "-p", "1")
+	must(t, `{"n":2}`+"\nplain\n", "produce", "followed")
+	f := follow(t, "followed", "--filter", "value.n > 1")
+	f.awaitRecords(t, `{"n":2}`) // although the last record at hand does not match
+	f.awaitNote(t, "--filter failed on 1 record")
+}
+
+func TestConsumeSelects(t *testing.T) {
+	newTopic(t, "selected", "-p", "1")
+	must(t, `a {"n":1}`+"\nb plain\n"+`c {"n":2}`+"\n"+`d {"m":3}`+"\n"+`e {"n":4}`+"\n", "produce", "selected", "-f", `%k %v\n`)
+	keys := func(flags ...string) outcome {
+		return run(t, "", append([]string{"consume", "selected", "-e", "-f", "%k"}, flags...)...)
+	}
+	o := keys("--filter", "value.n > 1")
+	if o.expect(t, exitOK, "note:", `failed on 2 records`, "offset 1: value is text"); o.out != "ce" {
+		t.Errorf("--filter: %q", o.out)
+	}
+	if o := keys("--grep", "^a$|lai"); o.out != "ab" || o.err != "" {
+		t.Errorf("--grep: %+v", o)
+	}
+	defer must(t, "", "group", "delete", "selected", "-y")
+	o = keys("--grep", `"n"`, "-n", "2", "-g", "selected")
+	if o.expect(t, exitOK, "are committed too"); o.out != "ac" || keys("-g", "selected").out != "de" {
+		t.Errorf("-n in a group: %q", o.out)
+	}
+	run(t, "", "consume", "selected", "--filter", "offset > 1 && vaule.n", "-b", "127.0.0.1:1").
+		expect(t, exitUsage, "at column 15: vaule.n", `did you mean "value"?`)
+}
+
+func TestJSONValues(t *testing.T) {
+	newTopic(t, "embedded", "-p", "1")
+	newTopic(t, "embedded-copy", "-p", "1")
+	const typed = `{"key":",\"value\":null","value":{"z": 1.10, "a":[12345678901234567890123,"<\u00e9>"]},"headers":[]}
+{"key":null,"value":17,"headers":[]}
+{"key":null,"value":"\"quoted\"","headers":[]}
+{"key":null,"value":"null","headers":[]}
+{"key":"k","value":null,"headers":[]}
+{"key":null,"value":"{broken","headers":[]}
+{"key":"/w==","value":[true],"headers":[],"key_encoding":"base64"}
+{"key":null,"value":"/w==","headers":[],"encoding":"base64"}
+`
+	must(t, typed, "produce", "embedded", "-f", "json")
+	printed := must(t, "", "consume", "embedded", "-e", "--json-values")
+	var content string
+	for line := range strings.Lines(printed) {
+		content += "{" + line[strings.Index(line, `"key":`):]
+	}
+	if content != typed {
+		t.Errorf("printed:\n%s", printed)
+	}
+	must(t, printed, "produce", "embedded-copy", "-f", "json")
+	stored := func(topic string) string { return must(t, "", "consume", topic, "-e", "-f", `%k %v\n`) }
+	if got := stored("embedded-copy"); got != stored("embedded") || !strings.Contains(got, "\xff [true]\n") {
+		t.Errorf("the copy holds:\n%s", got)
+	}
+	must(t, "{\n  \"a b\": 1\n}\n", "produce", "embedded", "-f", "%v")
+	o := run(t, "", "consume", "embedded", "-e", "-o", "-1", "--json-values")
+	if o.expect(t, exitOK, "without its white space"); !strings.Contains(o.out, `"value":{"a b":1},`) {
+		t.Errorf("printed %s", o.out)
+	}
+}

@@ -1,0 +1,269 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/charmbracelet/x/ansi"
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/redrive"
+)
+
+const redriveHelp = `Write the records of a dead-letter topic back to the topic and partition in their
+headers, with their own key, value and headers. It reads up to the end that it sees when
+it starts, and sends nothing if a selected record has nowhere to go.
+
+Every group that reads the original topic gets such a record again. With --to-retry-topic
+only the group that failed does, by way of its first retry topic.
+
+The dead letters stay. The group millrace-redrive.TOPIC remembers which were sent, so that
+a later run sends only the others: the new ones, and those that were not selected.
+
+--grep and --filter see a dead letter as consume does, with its error in
+headers["` + client.HeaderErrorMessage + `"].`
+
+// redriveRows is how many rows of the summary the text shows.
+const redriveRows = 20
+
+type topicRedriveOptions struct {
+	app *app
+	redrive.Options
+	selection   selection
+	yes, dryRun bool
+}
+
+// topicRedriveOutput is the JSON of topic redrive.
+type topicRedriveOutput struct {
+	DryRun        bool          `json:"dry_run"`
+	Topic         string        `json:"topic"`
+	ProgressGroup string        `json:"progress_group"`
+	Selected      int64         `json:"selected"`
+	NotSelected   int64         `json:"not_selected"`
+	Redriven      int64         `json:"redriven"`
+	Summary       []redrive.Row `json:"summary"`
+}
+
+func newTopicRedriveCmd(a *app) *cobra.Command {
+	o := topicRedriveOptions{app: a}
+	c := &cobra.Command{
+		Use:   "redrive TOPIC [--to TOPIC | --to-retry-topic] [-y] [--dry-run]",
+		Short: "Write the records of a dead-letter topic back to their topics",
+		Long:  redriveHelp,
+		Example: `  millrace topic redrive orders.dlq --dry-run
+  millrace topic redrive orders.dlq --failed-group billing --to-retry-topic
+  millrace topic redrive orders.dlq --filter 'key == "alice"' -n 10 -y`,
+		Args: exactly(1, "the name of a dead-letter topic"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.Topic, o.Timeout = args[0], a.timeout
+			if err := o.check(cmd); err != nil {
+				return err
+			}
+			return o.run(cmd.Context())
+		},
+	}
+	flags := c.Flags()
+	flags.StringVar(&o.To, "to", "", "write to this topic instead")
+	flags.BoolVar(&o.ToRetryTopic, "to-retry-topic", false, "write to the failed group's first retry topic, so that no other group gets the record")
+	flags.StringVar(&o.Selection.Group, "failed-group", "", "only records on which this group failed")
+	flags.Int64VarP(&o.Limit, "num", "n", 0, "at most this many records")
+	flags.BoolVar(&o.StartOver, "start-over", false, "forget which records were redriven before")
+	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be redriven")
+	o.selection.addFlags(c)
+	commandLineOnly(c, "to", "to-retry-topic", "failed-group", "num", "start-over")
+	completeFlag(c, "to", a.completeTopics)
+	return c
+}
+
+func (o *topicRedriveOptions) check(cmd *cobra.Command) error {
+	faults := []error{o.selection.compile(o.app.Now)}
+	for _, name := range []string{"to", "failed-group"} {
+		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
+			faults = append(faults, usagef("--%s is empty", name))
+		}
+	}
+	if o.To != "" && o.ToRetryTopic {
+		faults = append(faults, usagef("--to cannot be used with --to-retry-topic"))
+	}
+	if o.To == o.Topic {
+		faults = append(faults, usagef("--to %s is the dead-letter topic itself", o.To))
+	}
+	if cmd.Flags().Changed("num") && o.Limit < 1 {
+		faults = append(faults, usagef("-n %d is less than 1", o.Limit))
+	}
+	o.Selection.Grep, o.Selection.Filter = o.selection.grep, o.selection.filter
+	if o.selection.Filter != nil && o.selection.Filter.UsesClock() {
+		o.Selection.Now = o.app.Now().UnixMilli()
+	}
+	return errors.Join(faults...)
+}
+
+func (o *topicRedriveOptions) run(ctx context.Context) error {
+	limited, done := o.app.limit(ctx)
+	defer done()
+	c, err := o.app.open(limited, client.WithKgo(
+		kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }), kgo.RecordPartitioner(inputPartitioner{})))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for _, topic := range []string{o.Topic, cmp.Or(o.To, o.Topic)} {
+		if _, err := c.Admin().Describe(limited, topic); err != nil {
+			return aboutTopic(limited, c, topic, err, listTopics)
+		}
+	}
+	job, err := redrive.Open(ctx, c, o.Options)
+	if err != nil {
+		return o.explain(err)
+	}
+	plan, err := job.Plan(ctx)
+	if err != nil {
+		return o.explain(err)
+	}
+	o.selection.Failures, o.selection.FirstFailure = plan.Failures, plan.FirstFailure
+	o.selection.noteFailures(o.app)
+	out := topicRedriveOutput{
+		DryRun: o.dryRun, Topic: o.Topic, ProgressGroup: redrive.Group(o.Topic),
+		Selected: plan.Records, NotSelected: plan.NotSelected, Summary: orEmpty(plan.Rows),
+	}
+	switch {
+	case plan.Records == 0:
+		return o.app.print(out, func(w io.Writer) { o.writeNothing(w, plan) })
+	case o.dryRun:
+		o.noteAudience(plan)
+		return errors.Join(o.app.print(out, func(w io.Writer) {
+			writeRedriveRows(w, plan.Rows)
+			fmt.Fprintf(w, "would redrive %s\n", describeRedrive(plan.Records, plan))
+		}), o.unroutable(plan))
+	case plan.Unroutable > 0:
+		return o.unroutable(plan)
+	}
+	return o.send(ctx, job, plan, out)
+}
+
+func (o *topicRedriveOptions) send(ctx context.Context, job *redrive.Job, plan *redrive.Plan, out topicRedriveOutput) error {
+	if !o.yes {
+		writeRedriveRows(o.app.Err, plan.Rows)
+	}
+	o.noteAudience(plan)
+	if err := o.app.confirm(o.yes, "Redrive "+count(plan.Records, "record")+"?"); err != nil {
+		return err
+	}
+	var tally redrive.Tally
+	stop := o.app.showProgress("redrove", plan.Records, tally.Sent.Load)
+	err := job.Send(ctx, &tally)
+	stop()
+	if out.Redriven = tally.Sent.Load(); tally.Repeats > 0 {
+		o.app.notef("the next run sends %s again that may have been written", count(tally.Repeats, "record"))
+	}
+	printErr := o.app.print(out, func(w io.Writer) {
+		if err != nil {
+			fmt.Fprintf(w, "redrove %d of %s; run the command again for the rest\n", out.Redriven, count(plan.Records, "record"))
+		} else {
+			fmt.Fprintf(w, "redrove %s\n", describeRedrive(out.Redriven, plan))
+		}
+	})
+	if err != nil && ctx.Err() != nil && tally.Repeats == 0 {
+		return &silent{exitInterrupted} // the count says the rest
+	}
+	return errors.Join(o.explain(err), printErr)
+}
+
+// describeRedrive is "3 records to topic orders", and what is left.
+func describeRedrive(records int64, plan *redrive.Plan) string {
+	var topics []string
+	for _, row := range plan.Rows {
+		if row.To != "" && !slices.Contains(topics, row.To) {
+			topics = append(topics, row.To)
+		}
+	}
+	text := count(records, "record")
+	if len(topics) == 1 {
+		text += " to topic " + escape(topics[0])
+	} else if len(topics) > 1 {
+		text += " to " + count(len(topics), "topic")
+	}
+	if plan.NotSelected > 0 {
+		text += fmt.Sprintf("; %d %s not selected", plan.NotSelected, plural(plan.NotSelected, "is", "are"))
+	}
+	return text
+}
+
+func (o *topicRedriveOptions) writeNothing(w io.Writer, plan *redrive.Plan) {
+	switch {
+	case plan.NotSelected > 0:
+		fmt.Fprintf(w, "nothing to redrive: %s %s not selected\n", count(plan.NotSelected, "record"), plural(plan.NotSelected, "is", "are"))
+	case o.StartOver:
+		fmt.Fprintf(w, "nothing to redrive: topic %s is empty\n", o.Topic)
+	default:
+		fmt.Fprintf(w, "nothing to redrive: topic %s has no record that was not redriven\n", o.Topic)
+	}
+}
+
+func (o *topicRedriveOptions) noteAudience(plan *redrive.Plan) {
+	if o.To == "" && !o.ToRetryTopic && plan.Unroutable == 0 {
+		o.app.notef("every group that reads the original topic gets %s again; with --to-retry-topic only the failed group does",
+			plural(plan.Records, "the record", "these records"))
+	}
+}
+
+// writeRedriveRows shows the most frequent errors, each cut to about what a line has room for.
+func writeRedriveRows(w io.Writer, rows []redrive.Row) {
+	shown, topics, groups := rows[:min(len(rows), redriveRows)], len("TOPIC"), len("GROUP")
+	for _, row := range shown {
+		topics, groups = max(topics, len(row.Topic)), max(groups, len(row.Group))
+	}
+	room := max(80-len("RECORDS")-topics-groups-3*2, 30)
+	t := newTable("TOPIC", "GROUP", ">RECORDS", "ERROR")
+	for _, row := range shown {
+		message, _, _ := strings.Cut(row.Error, "\n")
+		t.add(row.Topic, row.Group, row.Records, ansi.Truncate(escape(message), room, "..."))
+	}
+	t.write(w)
+	if more := len(rows) - len(shown); more > 0 {
+		fmt.Fprintf(w, "and %s; --dry-run --format json shows all\n", count(more, "more row"))
+	}
+}
+
+// unroutable is the error about the selected records that cannot be sent, if there are any.
+func (o *topicRedriveOptions) unroutable(plan *redrive.Plan) error {
+	if plan.Unroutable == 0 {
+		return nil
+	}
+	return o.explain(fmt.Errorf("nothing was redriven, because %s %s nowhere to go: %w",
+		count(plan.Unroutable, "record"), plural(plan.Unroutable, "has", "have"), plan.FirstUnroutable))
+}
+
+// explain adds what to do to an error of package redrive.
+func (o *topicRedriveOptions) explain(err error) error {
+	var lost *redrive.UnroutableError
+	switch {
+	case errors.Is(err, redrive.ErrConcurrent):
+		return advise(err, "wait for it to end, and run this command again")
+	case errors.Is(err, redrive.ErrTooManySelections):
+		return advise(err, "redrive the rest without --failed-group, --grep and --filter, or use a shorter filter")
+	case errors.Is(err, redrive.ErrBadProgress):
+		return advise(err, "--start-over forgets it, and sends every record again")
+	case !errors.As(err, &lost):
+		return err
+	case lost.Header != "":
+		return advise(err, fmt.Sprintf(`name a topic with --to, or leave such records out: --filter '(headers[%q] ?? "") != ""'`, lost.Header)).named(codeInput)
+	case lost.Reason != redrive.ErrNoTopic:
+		return advise(err, "name another topic with --to, or leave such records out with --filter").named(codeInput)
+	case o.ToRetryTopic:
+		return advise(err, "the group has no retry topic: give its client.Run the option RetryTopics, or leave --to-retry-topic out").
+			named(kerr.UnknownTopicOrPartition.Message)
+	}
+	return advise(err, "create it with: millrace topic create "+shellWord(lost.Topic)+"; or name another topic with --to").
+		named(kerr.UnknownTopicOrPartition.Message)
+}

@@ -1,0 +1,216 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/redrive"
+)
+
+// newDeadLetters creates a topic of two partitions, and its dead-letter topic NAME.dlq of one.
+func newDeadLetters(t *testing.T, name string, flags ...string) (dlq string) {
+	t.Helper()
+	newTopic(t, name, append(flags, "-p", "2")...)
+	newTopic(t, name+".dlq", "-p", "1")
+	t.Cleanup(func() { // it is there only if something was sent
+		Main([]string{"group", "delete", redrive.Group(name + ".dlq"), "-y", "-b", brokerAddress}, backgroundEnvironment())
+	})
+	return name + ".dlq"
+}
+
+// deadLetter is a line of produce -f json.
+func deadLetter(topic string, partition int, group, value string) string {
+	return fmt.Sprintf(`{"key":"k","value":%q,"headers":{"own":"h",%q:%q,%q:"%d",%q:"7",%q:%q,%q:"3",%q:"no stock"}}`+"\n", value,
+		client.HeaderErrorTopic, topic, client.HeaderErrorPartition, partition, client.HeaderErrorOffset,
+		client.HeaderErrorGroup, group, client.HeaderErrorDeliveryCount, client.HeaderErrorMessage)
+}
+
+func expectValues(t *testing.T, topic, want string) {
+	t.Helper()
+	if got := must(t, "", "consume", topic, "-e", "-f", "%v"); got != want {
+		t.Fatalf("topic %s holds %.100q, want %.100q", topic, got, want)
+	}
+}
+
+func TestRedriveRestoresRecords(t *testing.T) {
+	dlq := newDeadLetters(t, "restored")
+	must(t, deadLetter("restored", 0, "billing", "a")+deadLetter("restored", 1, "billing", "b")+deadLetter("restored", 9, "mail", "c"),
+		"produce", dlq, "-f", "json")
+	golden(t, "topic-redrive-dry.text", run(t, "", "topic", "redrive", dlq, "--dry-run"))
+	golden(t, "topic-redrive-dry.json", run(t, "", "topic", "redrive", dlq, "--dry-run", "--format", "json"))
+	run(t, "", "topic", "redrive", dlq).expect(t, exitUsage, "add -y")
+	run(t, terminal("n\n"), "topic", "redrive", dlq).expect(t, exitError, "not confirmed")
+	expectValues(t, "restored", "")
+	golden(t, "topic-redrive.text", run(t, terminal("y\n"), "topic", "redrive", dlq))
+	golden(t, "topic-redrive-again.text", run(t, "", "topic", "redrive", dlq))
+	got := sortedLines(must(t, "", "consume", "restored", "-e", "-f", `%v %p %k %h{%k=%v;}\n`))
+	if diff := cmp.Diff([]string{"a 0 k own=h;\n", "b 1 k own=h;\n", "c 0 k own=h;\n"}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	newTopic(t, "restored-other", "-p", "1")
+	must(t, "", "topic", "redrive", dlq, "-y", "--start-over", "--to", "restored-other")
+	expectValues(t, "restored-other", "abc")
+}
+
+func TestRedriveSendsEachRecordOnce(t *testing.T) {
+	dlq := newDeadLetters(t, "once")
+	add := func(values string) {
+		for i, value := range strings.Split(values, "") {
+			must(t, deadLetter("once", 0, []string{"even", "odd"}[i%2], value), "produce", dlq, "-f", "json")
+		}
+	}
+	step := func(want string, flags ...string) {
+		t.Helper()
+		must(t, "", append([]string{"topic", "redrive", dlq, "-y"}, flags...)...)
+		expectValues(t, "once", want)
+	}
+	add("01234567")
+	step("13", "--failed-group", "odd", "-n", "2")
+	step("134", "--filter", `value in 3..4 && timestamp > now() - duration("876000h")`)
+	step("13457", "--failed-group", "odd")
+	step("13457", "--failed-group", "odd")
+	add("89")
+	step("134579", "--grep", "[579]")
+	step("13457902", "-n", "2")
+	step("1345790268")
+	step("1345790268")
+}
+
+func TestRedriveLosesNothing(t *testing.T) {
+	dlq := newDeadLetters(t, "kept", "-c", "max.message.bytes=2000")
+	var large strings.Builder // it does not compress enough
+	for i := range 2000 {
+		fmt.Fprintf(&large, "%x", i*i*i*2654435761)
+	}
+	must(t, deadLetter("kept", 0, "g", "a")+`{"value":"b"}`+"\n"+deadLetter("kept-gone", 0, "g", "c")+
+		deadLetter("kept", 0, "g", large.String())+deadLetter("kept", 0, "g", "d"), "produce", dlq, "-f", "json")
+	redriven := func(flags ...string) outcome {
+		return run(t, "", append([]string{"topic", "redrive", dlq, "-y"}, flags...)...)
+	}
+	redriven().expect(t, exitError, "2 records have nowhere to go", "offset 1 has no header __dlq.errors.topic")
+	redriven("--failed-group", "g", "--dry-run").expect(t, exitError, "millrace topic create kept-gone")
+	redriven("--to-retry-topic").expect(t, exitError, "kept.g.retry.1", "RetryTopics")
+	redriven("--to", dlq, "--to-retry-topic", "-n", "0").expect(t, exitUsage, "--to cannot", "topic itself", "-n 0")
+	redriven("--filter", "offset == 4 "+strings.Repeat(" ", 4060)).expect(t, exitError, "offset.metadata.max.bytes")
+	expectValues(t, "kept", "")
+
+	newTopic(t, "kept-gone", "-p", "1")
+	for range 2 {
+		redriven("--failed-group", "g").expect(t, exitError, "offset 3", "MESSAGE_TOO_LARGE")
+		expectValues(t, "kept", "a")
+	}
+	must(t, "", "topic", "alter", "kept", "-c", "max.message.bytes=200000")
+	redriven("--failed-group", "g").expect(t, exitOK)
+	expectValues(t, "kept", "a"+large.String()+"d")
+	redriven("--to", "kept-gone").expect(t, exitOK)
+	expectValues(t, "kept-gone", "cb")
+}
+
+// pause is an empty reader that does something when it is read.
+type pause func()
+
+// Read implements io.Reader.
+func (f pause) Read([]byte) (int, error) {
+	f()
+	return 0, io.EOF
+}
+
+func TestRedriveAndWhatHappensMeanwhile(t *testing.T) {
+	dlq := newDeadLetters(t, "meanwhile")
+	add := func(value string) { must(t, deadLetter("meanwhile", 0, "g", value), "produce", dlq, "-f", "json") }
+	ask := func(meanwhile func()) outcome {
+		var said strings.Builder
+		env := backgroundEnvironment()
+		env.Terminal, env.Err, env.In = true, &said, io.MultiReader(pause(meanwhile), strings.NewReader("y\n"))
+		return outcome{code: Main([]string{"topic", "redrive", dlq, "-b", brokerAddress}, env), err: said.String()}
+	}
+	add("a")
+	ask(func() { add("b") }).expect(t, exitOK)
+	expectValues(t, "meanwhile", "a")
+	ask(func() { must(t, "", "topic", "redrive", dlq, "-y") }).expect(t, exitError, "another redrive")
+	expectValues(t, "meanwhile", "ab")
+}
+
+func TestInterruptedRedriveGoesOn(t *testing.T) {
+	dlq := newDeadLetters(t, "resumed")
+	var lines, values strings.Builder
+	for i := range 1200 {
+		lines.WriteString(deadLetter("resumed", 0, "g", fmt.Sprint(i, " ")))
+		fmt.Fprint(&values, i, " ")
+	}
+	must(t, lines.String(), "produce", dlq, "-f", "json")
+	ctx, interrupt := context.WithCancel(t.Context())
+	c, err := client.Open(ctx, []string{brokerAddress}, client.WithKgo(kgo.RecordPartitioner(inputPartitioner{}), kgo.WithHooks(onBuffered(interrupt))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	job, err := redrive.Open(ctx, c, redrive.Options{Topic: dlq, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var tally redrive.Tally
+	if err := job.Send(ctx, &tally); !errors.Is(err, context.Canceled) || tally.Sent.Load() == 0 {
+		t.Fatalf("sent %d: %v", tally.Sent.Load(), err)
+	}
+	var out topicRedriveOutput
+	if err := json.Unmarshal([]byte(must(t, "", "topic", "redrive", dlq, "-y", "--format", "json")), &out); err != nil || out.Redriven != 1200-tally.Sent.Load() {
+		t.Errorf("then %+v, %v", out, err)
+	}
+	expectValues(t, "resumed", values.String())
+}
+
+// onBuffered is called when a client takes a record to produce.
+type onBuffered func()
+
+// OnProduceRecordBuffered implements kgo.HookProduceRecordBuffered.
+func (f onBuffered) OnProduceRecordBuffered(*kgo.Record) { f() }
+
+// TestRedriveAfterRun takes a record that Run has given up on back to its handler, by both ways.
+func TestRedriveAfterRun(t *testing.T) {
+	dlq := newDeadLetters(t, "handled")
+	newTopic(t, client.RetryTopic("handled", "handler", 1), "-p", "1")
+	must(t, "v\n", "produce", "handled", "-k", "k", "-p", "1", "-H", "own:h")
+	c, err := client.Open(t.Context(), []string{brokerAddress}, client.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	seen, ended := make(chan string, 3), make(chan error, 1)
+	go func() {
+		defer close(seen)
+		ended <- c.Run(ctx, func(_ context.Context, r *client.Record) error {
+			seen <- fmt.Sprintf("%s/%d/%d %s=%s %s", r.Topic, r.Partition, r.Offset, r.Key, r.Value, r.Headers)
+			return client.Permanent(errors.New("no stock"))
+		}, client.Topics("handled"), client.Group("handler"), client.RetryTopics(time.Hour), client.DeadLetter(dlq))
+	}()
+	defer func() {
+		stop()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+		must(t, "", "group", "delete", "handler", "handler.retry", "-y")
+	}()
+	for i, flags := range [][]string{{"--to-retry-topic"}, nil, {"--dry-run"}} {
+		if got, want := <-seen, fmt.Sprintf("handled/1/%d k=v [{own h}]", i/2); got != want {
+			t.Fatalf("delivery %d is %q, want %q", i+1, got, want)
+		}
+		must(t, "", "consume", dlq, "-o", fmt.Sprint(i), "-n", "1") // waits for the dead letter
+		if said := must(t, "", append([]string{"topic", "redrive", dlq, "-y"}, flags...)...); !strings.Contains(said, " 1 record to topic handled") {
+			t.Errorf("said %s", said)
+		}
+	}
+	expectValues(t, "handled", "vv")
+}

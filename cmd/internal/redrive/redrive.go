@@ -1,0 +1,208 @@
+// Package redrive writes the records of a dead-letter topic back to where they came from.
+//
+// A [Job] reads the topic twice, up to the same end: Plan finds what would be sent and what cannot
+// be, and Send sends it. What has been sent is kept in the committed offsets of a group.
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace/millrace/client"
+)
+
+// maxErrors bounds the different error messages in a plan. They may hold an ID of each record.
+const maxErrors = 1000
+
+// OtherErrors stands in a plan for the messages beyond that bound.
+const OtherErrors = "(other errors)"
+
+// Group is the group that keeps the progress of a dead-letter topic.
+func Group(topic string) string { return "millrace-redrive." + topic }
+
+// Options say what a job sends, and where.
+type Options struct {
+	Topic        string // of the dead letters
+	To           string // in place of the topic in each record's header
+	ToRetryTopic bool   // in place of that topic, the first retry topic of the failed group
+	Selection    Selection
+	Limit        int64 // of the records to send; 0 is none
+	StartOver    bool  // forget what has been sent
+	// Timeout limits each wait for the cluster.
+	Timeout time.Duration
+}
+
+// Job is one run over a dead-letter topic.
+type Job struct {
+	Options
+	client     *client.Client
+	partitions []partition
+	stored     map[int32]kadm.Offset // what the group had when this job last looked or committed
+	targets    map[string]target
+}
+
+// partition is what a job knew of a partition when it began.
+type partition struct {
+	number   int32
+	end      int64
+	progress progress
+}
+
+// Open looks up the topic's ends and its progress. The client must write a record to the partition
+// that the record names, and choose one for partition -1.
+func Open(ctx context.Context, c *client.Client, o Options) (*Job, error) {
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	j := &Job{Options: o, client: c, targets: map[string]target{}}
+	starts, err := c.Offsets(ctx, o.Topic, client.Start())
+	if err != nil {
+		return nil, err
+	}
+	// The progress is read before the ends, so that no other run can have taken it beyond them.
+	if j.stored, err = j.fetch(ctx); err != nil {
+		return nil, err
+	}
+	ends, err := c.Offsets(ctx, o.Topic, client.End())
+	if err != nil {
+		return nil, err
+	}
+	for _, number := range slices.Sorted(maps.Keys(ends)) {
+		p := partition{number: number, end: ends[number]}
+		if stored, ok := j.stored[number]; ok && !o.StartOver {
+			if p.progress, err = parseProgress(stored.At, stored.Metadata); err != nil || stored.At > p.end {
+				return nil, fmt.Errorf("group %q, partition %d: %w", Group(o.Topic), number, ErrBadProgress)
+			}
+		}
+		p.progress.offset = max(p.progress.offset, starts[number])
+		j.partitions = append(j.partitions, p)
+	}
+	return j, nil
+}
+
+// Plan is what a job would do.
+type Plan struct {
+	Records     int64 // to send
+	NotSelected int64 // that stay for a later run
+	Rows        []Row // those to send, the most frequent first
+	// Unroutable counts those of Records that cannot be sent.
+	Unroutable      int64
+	FirstUnroutable *UnroutableError
+	// Failures counts those of NotSelected on which the filter failed.
+	Failures     int
+	FirstFailure error
+}
+
+// Row counts the dead letters that have the same origin and error.
+type Row struct {
+	Topic   string `json:"topic"`
+	Group   string `json:"group"`
+	Error   string `json:"error"`
+	To      string `json:"to"`
+	Records int64  `json:"records"`
+}
+
+// Plan reads the dead letters that have not been sent, and changes nothing.
+func (j *Job) Plan(ctx context.Context) (*Plan, error) {
+	selected, err := j.Selection.compile()
+	if err != nil {
+		return nil, err
+	}
+	plan, rows := &Plan{}, map[Row]int64{}
+	for _, p := range j.partitions {
+		err := j.scan(ctx, p, selected, func(r *client.Record, taken bool) error {
+			if !taken || j.Limit > 0 && plan.Records == j.Limit {
+				plan.NotSelected++
+				return nil
+			}
+			plan.Records++
+			row := Row{Topic: header(r, client.HeaderErrorTopic), Group: header(r, client.HeaderErrorGroup), Error: header(r, client.HeaderErrorMessage)}
+			if row.To, _ = j.destination(r); rows[row] == 0 && len(rows) >= maxErrors {
+				row.Error = OtherErrors
+			}
+			rows[row]++
+			var unroutable *UnroutableError
+			if _, _, err := j.route(ctx, r); !errors.As(err, &unroutable) {
+				return err
+			}
+			plan.Unroutable++
+			plan.FirstUnroutable = cmp.Or(plan.FirstUnroutable, unroutable)
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for row, records := range rows {
+		row.Records = records
+		plan.Rows = append(plan.Rows, row)
+	}
+	slices.SortFunc(plan.Rows, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(b.Records, a.Records), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Error, b.Error))
+	})
+	plan.Failures, plan.FirstFailure = selected.Failures, selected.FirstFailure
+	return plan, nil
+}
+
+// scan visits the dead letters of a partition that no earlier run has sent, and tells of each
+// whether it is selected.
+func (j *Job) scan(ctx context.Context, p partition, selected *matcher, visit func(r *client.Record, taken bool) error) error {
+	earlier := make([]*matcher, len(p.progress.passes))
+	for i, pass := range p.progress.passes {
+		var err error
+		if earlier[i], err = pass.compile(); err != nil {
+			return fmt.Errorf("group %q, partition %d: %w: %w", Group(j.Topic), p.number, ErrBadProgress, err)
+		}
+	}
+	return j.read(ctx, p, func(r *client.Record) error {
+		for i, pass := range p.progress.passes {
+			if r.Offset >= pass.Until {
+				continue
+			}
+			if sent, err := earlier[i].takes(r); sent || err != nil {
+				return err
+			}
+		}
+		taken, err := selected.takes(r)
+		if err != nil {
+			return err
+		}
+		return visit(r, taken)
+	})
+}
+
+// read visits the records from a partition's committed offset to the end that Open saw.
+func (j *Job) read(ctx context.Context, p partition, visit func(*client.Record) error) error {
+	if p.progress.offset >= p.end {
+		return nil
+	}
+	// The subscription would wait for ever for a partition without a leader.
+	reading, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	late := fmt.Errorf("no record of topic %q partition %d came within %v: %w", j.Topic, p.number, j.Timeout, context.DeadlineExceeded)
+	silence := time.AfterFunc(j.Timeout, func() { cancel(late) })
+	defer silence.Stop()
+	sub, err := j.client.Subscribe(reading, client.Topics(j.Topic), client.Partitions(p.number),
+		client.From(client.At(p.progress.offset)), client.Until(client.At(p.end)))
+	if err != nil {
+		return cmp.Or(context.Cause(reading), err)
+	}
+	defer sub.Close()
+	for r, err := range sub.Records(reading) {
+		if err != nil {
+			return err
+		}
+		silence.Stop()
+		if err := visit(r); err != nil {
+			return err
+		}
+		silence.Reset(j.Timeout)
+	}
+	return nil
+}

@@ -1,0 +1,206 @@
+package redrive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+)
+
+// The progress is committed after each batch, so a crash repeats at most one.
+const (
+	batchRecords = 500
+	batchBytes   = 4 << 20
+)
+
+var (
+	// ErrConcurrent stops a job that finds another one at work on its topic.
+	ErrConcurrent = errors.New("another redrive of this topic has sent records meanwhile")
+	// ErrTooManySelections stops a job, before it sends anything, that could not store its progress.
+	ErrTooManySelections = errors.New("the selections of this run and of earlier ones do not fit into offset.metadata.max.bytes")
+	// ErrBadProgress is a committed offset that no job can have stored.
+	ErrBadProgress = errors.New("the committed offset is not the progress of this topic")
+
+	errLimit = errors.New("the limit is reached")
+)
+
+// Tally is what a job has sent.
+type Tally struct {
+	Sent atomic.Int64 // acknowledged; it may be read while Send runs
+	// Repeats counts the records that were written, or may have been, and that the progress does not
+	// include because of an error. The next run sends them again.
+	Repeats int64
+}
+
+// Send sends what Plan has counted. When ctx ends it finishes the batch under way, so that no record
+// is written without being remembered.
+func (j *Job) Send(ctx context.Context, tally *Tally) error {
+	selected, err := j.Selection.compile()
+	if err != nil {
+		return err
+	}
+	if err := j.begin(ctx); err != nil {
+		return err
+	}
+	for _, p := range j.partitions {
+		s := &sender{Job: j, partition: p, tally: tally, left: math.MaxInt64}
+		err := j.scan(ctx, p, selected, func(r *client.Record, taken bool) error { return s.visit(ctx, r, taken) })
+		if err == nil {
+			err = s.flush(ctx, p.end)
+		}
+		if errors.Is(err, errLimit) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// begin commits where each partition starts, with metadata as long as it can get. So a group that
+// takes no such commit stops the job before it has sent anything.
+func (j *Job) begin(ctx context.Context) error {
+	offsets := map[int32]kadm.Offset{}
+	for _, p := range j.partitions {
+		metadata := p.progress.metadata()
+		if j.Selection != (Selection{}) && p.progress.offset < p.end {
+			longest := p.progress.after(j.Selection, p.end, p.progress.offset).metadata()
+			metadata = fmt.Sprintf("%s%*s", metadata, max(len(longest)-len(metadata), 0), "")
+		}
+		offsets[p.number] = kadm.Offset{At: p.progress.offset, Metadata: metadata}
+	}
+	if err := j.checkAlone(ctx); err != nil {
+		return err
+	}
+	return j.commit(ctx, offsets)
+}
+
+// sender sends the selected records of one partition.
+type sender struct {
+	*Job
+	partition partition
+	tally     *Tally
+	left      int64 // the first record that is not selected
+
+	batch   []*client.Record
+	offsets []int64 // of the dead letters of batch
+	bytes   int
+}
+
+func (s *sender) visit(ctx context.Context, r *client.Record, taken bool) error {
+	if !taken {
+		s.left = min(s.left, r.Offset)
+		return nil
+	}
+	out, large, err := s.route(ctx, r)
+	if err != nil {
+		return err
+	}
+	// A record that may be rejected goes alone. The others of its batch would be written, and written
+	// again by each run that fails on it.
+	if large && len(s.batch) > 0 {
+		if err := s.flush(ctx, r.Offset); err != nil {
+			return err
+		}
+	}
+	s.batch, s.offsets, s.bytes = append(s.batch, out), append(s.offsets, r.Offset), s.bytes+size(out)
+	last := s.tally.Sent.Load()+int64(len(s.batch)) == s.Limit
+	if large || last || len(s.batch) == batchRecords || s.bytes >= batchBytes {
+		err = s.flush(ctx, r.Offset+1)
+	}
+	if err == nil && last {
+		return errLimit
+	}
+	return err
+}
+
+// flush writes the batch, which has the selected records before until, and commits as far as they
+// were acknowledged without a gap.
+func (s *sender) flush(ctx context.Context, until int64) error {
+	batch, offsets := s.batch, s.offsets
+	s.batch, s.offsets, s.bytes = nil, nil, 0
+	if err := s.checkAlone(ctx); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx)
+	limited, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	err := s.client.Produce(limited, batch...)
+	acknowledged, whole := len(batch), len(batch) // whole: up to the first gap
+	var failed *client.ProduceError
+	if errors.As(err, &failed) {
+		first := failed.Failed[0]
+		acknowledged, whole, until = len(batch)-len(failed.Failed), first.Index, offsets[first.Index]
+		for _, f := range failed.Failed {
+			if errors.Is(f.Err, client.ErrOutcomeUnknown) {
+				s.tally.Repeats++
+			}
+		}
+		err = fmt.Errorf("%s: %w", place(&client.Record{Partition: s.partition.number, Offset: until}), first.Err)
+	} else if err != nil {
+		return err
+	}
+	s.tally.Sent.Add(int64(acknowledged))
+	next := s.partition.progress.after(s.Selection, until, s.left)
+	commitErr := s.commit(ctx, map[int32]kadm.Offset{s.partition.number: {At: next.offset, Metadata: next.metadata()}})
+	if commitErr != nil {
+		whole = 0
+	}
+	s.tally.Repeats += int64(acknowledged - whole)
+	return errors.Join(err, commitErr)
+}
+
+// fetch returns the group's committed offsets in the topic.
+func (j *Job) fetch(ctx context.Context) (map[int32]kadm.Offset, error) {
+	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+	defer cancel()
+	fetched, err := j.client.Admin().Kadm().FetchOffsets(ctx, Group(j.Topic))
+	if err == nil {
+		err = fetched.Error()
+	}
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("read the progress in group %q: %w", Group(j.Topic), client.Typed(err))
+	}
+	stored := map[int32]kadm.Offset{}
+	for number, o := range fetched[j.Topic] {
+		if o.At >= 0 {
+			stored[number] = kadm.Offset{At: o.At, Metadata: o.Metadata}
+		}
+	}
+	return stored, nil
+}
+
+// checkAlone fails if someone else has committed since the job last did. It is no lock: two jobs
+// that write at the same moment may both send a batch.
+func (j *Job) checkAlone(ctx context.Context) error {
+	stored, err := j.fetch(ctx)
+	if err == nil && !maps.Equal(stored, j.stored) {
+		return ErrConcurrent
+	}
+	return err
+}
+
+func (j *Job) commit(ctx context.Context, offsets map[int32]kadm.Offset) error {
+	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+	defer cancel()
+	var request kadm.Offsets
+	for number, o := range offsets {
+		request.Add(kadm.Offset{Topic: j.Topic, Partition: number, At: o.At, LeaderEpoch: -1, Metadata: o.Metadata})
+	}
+	err := j.client.Admin().Kadm().CommitAllOffsets(ctx, Group(j.Topic), request)
+	switch {
+	case errors.Is(err, kerr.OffsetMetadataTooLarge):
+		return ErrTooManySelections
+	case err != nil:
+		return fmt.Errorf("store the progress in group %q: %w", Group(j.Topic), client.Typed(err))
+	}
+	maps.Copy(j.stored, offsets)
+	return nil
+}
