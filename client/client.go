@@ -89,6 +89,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 		config: cfg, refusals: newRefusals(), sender: newSender(), warner: &warner{logger: cfg.logger},
 		closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{},
 	}
+	c.config.connections = &connections{warner: c.warner, hook: cfg.hooks.Connection, brokers: map[string]brokerState{}}
 	cfg.warn(c.warner)
 	if err := c.openProducer(); err != nil {
 		return nil, fmt.Errorf("client options: %w", err)
@@ -98,6 +99,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 		c.pings.Wait()
 		return nil, err
 	}
+	c.config.connections.opened.Store(true)
 	return c, nil
 }
 
@@ -111,11 +113,11 @@ func (c *Client) openProducer() (err error) {
 	}
 	c.linger = c.kgo.OptValue(kgo.ProducerLinger).(time.Duration)
 	c.ownPartitioner = c.kgo.OptValue(kgo.RecordPartitioner) != partitioner
-	c.ownHooks = reflect.ValueOf(c.kgo.OptValue(kgo.WithHooks)).Len() > 1 // one is the sender
+	c.ownHooks = reflect.ValueOf(c.kgo.OptValue(kgo.WithHooks)).Len() > 2 // the sender and the connections
 	c.asyncDone, c.ackDone = c.finishAsync, c.finishAck
 	c.defaultTopic = c.kgo.OptValue(kgo.DefaultProduceTopic).(string)
 	c.defaultTopicAlways = c.kgo.OptValue(kgo.DefaultProduceTopicAlways) == true
-	c.sender.lookup = c.maxMessageBytes
+	c.sender.lookup, c.sender.watchFull = c.maxMessageBytes, c.watchFullBuffer
 	c.sender.openLarge = func() (*kgo.Client, error) {
 		requestBytes := c.kgo.OptValue(kgo.BrokerMaxWriteBytes).(int32)
 		return kgo.NewClient(append([]kgo.Opt{kgo.WithLogger(c.refusals)}, c.config.largeRecordOptions(requestBytes)...)...)

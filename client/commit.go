@@ -139,6 +139,9 @@ func (lateCommitError) Unwrap() []error { return []error{ErrClosed, ErrLostParti
 
 func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
 	var err error
+	if len(records) > 0 || len(s.kgo.MarkedOffsets()) > 0 { // or no request is sent
+		defer func() { s.observeCommit(err) }()
+	}
 	if len(records) > 0 {
 		err = s.kgo.CommitRecords(ctx, records...)
 	} else {
@@ -159,6 +162,7 @@ func (s *Subscription) noteCommit(err error) {
 // later commit is likely to make up for it.
 func (s *Subscription) autoCommitted(err error) {
 	s.noteCommit(err)
+	s.observeCommit(err)
 	if err != nil && !transient(err) && !errors.Is(err, ErrLostPartitions) && !errors.Is(err, context.Canceled) && !s.isClosing() {
 		s.warnUncommitted(err)
 	}

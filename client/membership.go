@@ -36,6 +36,7 @@ func (s *Subscription) assigned(added map[string][]int32) {
 	if s.horizon != nil {
 		s.horizon.expect(added)
 	}
+	s.observeAssigned(added)
 }
 
 // takeTurn waits until the loop's body has no record, unless the subscription is closing.
@@ -68,6 +69,7 @@ func (s *Subscription) revoked(ctx context.Context, gone map[string][]int32) {
 		}
 	}
 	s.drop(gone)
+	s.observeRevoked(gone)
 }
 
 // lost is called when the member was thrown out: its commits would be refused.
@@ -77,6 +79,7 @@ func (s *Subscription) lost(gone map[string][]int32) {
 		s.client.warner.warnRarely("the member was removed from its group; records since the last commit will be read again", "group", s.config.group)
 	}
 	s.drop(gone)
+	s.observeLost(gone)
 }
 
 // drop forgets partitions that went away, and their records.

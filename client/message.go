@@ -63,7 +63,7 @@ func (t *TypedTopic[T]) Decode(record *Record) (m *Message[T], err error) {
 	case record == nil:
 		return nil, fmt.Errorf("decode: %w", errNilRecord)
 	case t.codec == nil:
-		return nil, t.sendError(errNoCodec)
+		return nil, t.named(errNoCodec)
 	case record.Value == nil:
 		return &Message[T]{Key: string(record.Key), Record: record, asked: new(atomic.Bool)}, nil
 	}
@@ -88,8 +88,8 @@ func (t *TypedTopic[T]) warnUnasked(m *Message[T]) {
 
 // Subscribe is [Client.Subscribe] for this topic.
 func (t *TypedTopic[T]) Subscribe(ctx context.Context, options ...SubscribeOption) (*Subscription, error) {
-	if t.client == nil {
-		return nil, t.sendError(errNoClient)
+	if err := t.readable(); err != nil {
+		return nil, err
 	}
 	return t.client.Subscribe(ctx, append([]SubscribeOption{Topics(t.name)}, options...)...)
 }
@@ -100,7 +100,7 @@ func (t *TypedTopic[T]) Subscribe(ctx context.Context, options ...SubscribeOptio
 func (t *TypedTopic[T]) Messages(ctx context.Context, sub *Subscription) iter.Seq2[*Message[T], error] {
 	return func(yield func(*Message[T], error) bool) {
 		if t.codec == nil { // going on would finish every record unread
-			yield(nil, t.sendError(errNoCodec))
+			yield(nil, t.named(errNoCodec))
 			return
 		}
 		for record, err := range sub.Records(ctx) {
@@ -158,4 +158,31 @@ func (t *TypedTopic[T]) BatchHandler(handle func(ctx context.Context, messages [
 		}
 		return err
 	}
+}
+
+// Run is [Client.Run] for this topic, with [TypedTopic.Handler] of handle.
+func (t *TypedTopic[T]) Run(ctx context.Context, handle func(ctx context.Context, m *Message[T]) error, options ...RunOption) error {
+	if err := t.readable(); err != nil {
+		return err
+	}
+	return t.client.Run(ctx, t.Handler(handle), append([]RunOption{Topics(t.name)}, options...)...)
+}
+
+// RunBatches is [Client.RunBatches] for this topic, with [TypedTopic.BatchHandler] of handle.
+func (t *TypedTopic[T]) RunBatches(ctx context.Context, handle func(ctx context.Context, messages []*Message[T]) error, options ...RunOption) error {
+	if err := t.readable(); err != nil {
+		return err
+	}
+	return t.client.RunBatches(ctx, t.BatchHandler(handle), append([]RunOption{Topics(t.name)}, options...)...)
+}
+
+// readable fails before anything is read: without a codec, every record would become a dead letter.
+func (t *TypedTopic[T]) readable() error {
+	switch {
+	case t.client == nil:
+		return t.named(errNoClient)
+	case t.codec == nil:
+		return t.named(errNoCodec)
+	}
+	return nil
 }

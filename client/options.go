@@ -60,11 +60,14 @@ type config struct {
 	nilTLS    bool // WithTLS was given nil
 	logger    *slog.Logger
 	hooks     Hooks
+	longWait  time.Duration
 	extra     []kgo.Opt
+
+	connections *connections // set by Open
 }
 
 func defaultConfig() config {
-	return config{clientID: "millrace-go", codec: Zstd, linger: 5 * time.Millisecond}
+	return config{clientID: "millrace-go", codec: Zstd, linger: 5 * time.Millisecond, longWait: longWait}
 }
 
 // WithClientID sets the name that brokers show for this client; default
@@ -85,9 +88,13 @@ func WithTLS(t *tls.Config) Option {
 	return optionFunc(func(c *config) { c.tls, c.nilTLS = t.Clone(), t == nil })
 }
 
-// WithLogger sets where the client logs warnings: about options and fields that have no effect, and
-// about failures that no call reports. It logs nothing else. The default, also for nil, is
-// [slog.Default]; a logger with [slog.DiscardHandler] turns the warnings off.
+// WithLogger sets where the client logs. Warnings tell of options and fields that have no effect,
+// of failures that no call reports, of unreachable brokers and of long waits. Level Info tells of
+// normal operation: rebalances, connections that were lost and regained, a full buffer. Lines that
+// repeat are rate-limited, and none holds a record's key, value or headers.
+//
+// The default, also for nil, is [slog.Default], with normal operation at level Debug. A logger with
+// [slog.DiscardHandler] turns the log off.
 func WithLogger(l *slog.Logger) Option { return optionFunc(func(c *config) { c.logger = l }) }
 
 // WithKgo passes options to franz-go, after and so over those of this package.
@@ -162,6 +169,7 @@ func (c *config) base() []kgo.Opt {
 		kgo.DialTimeout(openTimeout),
 		kgo.MetadataMinAge(metadataMinAge),
 		kgo.FetchMaxWait(fetchMaxWait),
+		kgo.WithHooks(c.connections),
 	}
 	if c.tls != nil {
 		opts = append(opts, kgo.DialTLSConfig(c.tls))

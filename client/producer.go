@@ -114,6 +114,7 @@ func orBackground(ctx context.Context) context.Context {
 // each. An answer is nil if ctx ended first.
 func (c *Client) sendAndWait(ctx context.Context, n int, next func(i int) (*outgoing, error)) []*answer {
 	answers := make(chan answer, n) // room for all: a late one waits for nobody
+	defer c.watchRecords("producing is waiting for an acknowledgement")()
 	lingering := false
 	for i := range n {
 		o, err := next(i)
@@ -355,6 +356,7 @@ func (c *Client) Flush(ctx context.Context) error {
 // flush also waits for the records that the program may have produced through Kgo. Only then is
 // franz-go's Flush awaited, because it also waits for all records that are given meanwhile.
 func (c *Client) flush(ctx context.Context) error {
+	defer c.watchRecords("a flush is waiting for records")()
 	if err := c.sender.flush(ctx); err != nil || !c.kgoShared.Load() || c.kgo.BufferedProduceRecords() == 0 {
 		return err
 	}

@@ -30,7 +30,7 @@ func (w *warnings) Write(p []byte) (int, error) {
 }
 
 func (w *warnings) option() client.Option {
-	return client.WithLogger(slog.New(slog.NewTextHandler(w, nil)))
+	return client.WithLogger(slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn})))
 }
 
 // want checks that one warning with these words was logged since the last call; none for "".

@@ -168,6 +168,7 @@ func (r reader) read(ctx context.Context) error {
 	defer stopWatching()
 	for polling.Err() == nil {
 		fetches := r.kgo.PollRecords(polling, r.dispatcher.Room(polling, r.ownedCount()))
+		r.observeFetches(fetches)
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) { r.admit(p.Records) })
 		r.kgo.AllowRebalance()
 		for err := range pollErrors(polling, fetches) {

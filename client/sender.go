@@ -26,6 +26,7 @@ type sender struct {
 	maxBytes     int64
 
 	lookup     func(ctx context.Context, topic string) (int64, error) // max.message.bytes
+	watchFull  func(topic string) (end func())                        // logs a wait for room
 	openLarge  func() (*kgo.Client, error)
 	largeMu    sync.Mutex
 	large      *kgo.Client // nil until a record needs it
@@ -100,11 +101,20 @@ func (s *sender) send(o *outgoing) bool {
 		s.enqueueAndUnlock(o)
 		return true
 	}
+	full := s.fullLocked(o)
 	s.countLocked(o)
 	o.topic.inFlight++
 	s.mu.Unlock()
+	if full { // franz-go has the same limits, and does the waiting
+		defer s.watchFull(o.sent.Topic)()
+	}
 	s.produce(s.main, o)
 	return true
+}
+
+// fullLocked reports whether the buffer lacks room for the record.
+func (s *sender) fullLocked(o *outgoing) bool {
+	return s.records >= s.maxRecords || s.bytes > s.maxBytes-o.bytes
 }
 
 // sendNow is send that ends the linger of the record's partition and of no other. It returns
@@ -206,13 +216,13 @@ func (s *sender) awaitRoomLocked(o *outgoing) (err error) {
 	if o.bytes > s.maxBytes {
 		err = tooLargeForBuffer(o, s.maxBytes)
 	}
-	for err == nil && (s.records >= s.maxRecords || s.bytes > s.maxBytes-o.bytes) {
+	for err == nil && s.fullLocked(o) {
 		if s.room == nil {
 			s.room = make(chan struct{})
 		}
 		room := s.room
 		s.mu.Unlock()
-		stop := s.stopLinger()
+		stop, end := s.stopLinger(), s.watchFull(o.sent.Topic)
 		select {
 		case <-room:
 		case <-o.ctx.Done():
@@ -220,6 +230,7 @@ func (s *sender) awaitRoomLocked(o *outgoing) (err error) {
 		case <-s.main.Context().Done():
 			err = kgo.ErrClientClosed
 		}
+		end()
 		stop()
 		s.mu.Lock()
 	}

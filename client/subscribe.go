@@ -76,6 +76,7 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 		s.kgo.Close()
 		return nil, ErrClosed
 	}
+	s.watchJoin()
 	return s, nil
 }
 

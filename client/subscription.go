@@ -62,6 +62,7 @@ type Subscription struct {
 	ended        chan struct{} // closed when Close is done
 	close        sync.Once
 	ranged       atomic.Bool
+	joined       atomic.Bool // the member is in its group
 
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read
@@ -210,6 +211,7 @@ func cancelWhenDone(ctx context.Context, cancel context.CancelFunc, done <-chan 
 // round hands out one poll; false ends the loop.
 func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, error) bool) bool {
 	fetches := s.kgo.PollRecords(polling, pollRecords)
+	s.observeFetches(fetches)
 	s.mu.Lock()
 	s.pending = fetches.Records()
 	if s.config.group != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"time"
 	"unsafe"
@@ -62,7 +63,7 @@ func (t *TypedTopic[T]) Send(ctx context.Context, value T, options ...SendOption
 // compacted topic then drops the key's earlier records; see also [Message.IsTombstone].
 func (t *TypedTopic[T]) SendTombstone(ctx context.Context, key string, options ...SendOption) (Ack, error) {
 	if key == "" {
-		return notAcknowledged, t.sendError(errors.New("a tombstone needs a key"))
+		return notAcknowledged, t.named(errors.New("a tombstone needs a key"))
 	}
 	return t.send(ctx, nil, append([]SendOption{WithKey(key)}, options...))
 }
@@ -95,7 +96,7 @@ func (t *TypedTopic[T]) SendAll(ctx context.Context, values []T, options ...Send
 	for i, value := range values {
 		r, err := t.Record(value, options...)
 		if t.client == nil {
-			err = t.sendError(errNoClient)
+			err = t.named(errNoClient)
 		}
 		if err != nil {
 			failed = append(failed, Failure{Record: &Record{Topic: t.name}, Err: err, Index: i})
@@ -167,7 +168,7 @@ func (w *warner) tellAck(done func(Ack, error), topic string, ack Ack, err error
 func (t *TypedTopic[T]) Record(value T, options ...SendOption) (*Record, error) {
 	r := &Record{}
 	if _, err := t.encode(r, nil, &value, options); err != nil {
-		return nil, t.sendError(err)
+		return nil, t.named(err)
 	}
 	return r, nil
 }
@@ -176,12 +177,12 @@ func (t *TypedTopic[T]) Record(value T, options ...SendOption) (*Record, error) 
 func (t *TypedTopic[T]) prepare(ctx context.Context, value *T, options []SendOption) (o *outgoing, err error) {
 	c := t.client
 	if c == nil {
-		return nil, t.sendError(errNoClient)
+		return nil, t.named(errNoClient)
 	}
 	o = newOutgoing(ctx)
 	if o.buffer, err = t.encode(&o.sent, o.buffer, value, options); err != nil {
 		o.release()
-		return nil, t.sendError(err)
+		return nil, t.named(err)
 	}
 	c.complete(o)
 	return o, nil
@@ -236,7 +237,7 @@ func (t *TypedTopic[T]) encode(r *Record, buffer []byte, value *T, options []Sen
 	return buffer, nil
 }
 
-func (t *TypedTopic[T]) sendError(err error) error { return fmt.Errorf("topic %q: %w", t.name, err) }
+func (t *TypedTopic[T]) named(err error) error { return fmt.Errorf("topic %q: %w", t.name, err) }
 
 // clientlessWarner logs for the topics that have no client.
 var clientlessWarner warner
@@ -248,5 +249,7 @@ func (t *TypedTopic[T]) warner() *warner {
 	return t.client.warner
 }
 
-// panicIn is the error for a panic in a function of the program.
-func panicIn(culprit string, value any) error { return fmt.Errorf("%s panicked: %v", culprit, value) }
+// panicIn is the error for a panic in a function of the program. A deferred function calls it.
+func panicIn(culprit string, value any) error {
+	return fmt.Errorf("%s: %w", culprit, &PanicError{Value: value, Stack: debug.Stack()})
+}

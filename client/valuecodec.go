@@ -8,7 +8,7 @@ import (
 )
 
 // ValueCodec turns the values of a [TypedTopic] into bytes and back. Its methods are called from
-// many goroutines. A panic in one of them becomes an error.
+// many goroutines. A panic in one of them becomes an error that wraps a [*PanicError].
 type ValueCodec[T any] interface {
 	// Append appends the encoding of v to dst and returns the result. It must not keep dst.
 	Append(dst []byte, v T) ([]byte, error)

@@ -1,0 +1,138 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// briefDial is how long a connection may take before its time-out says something about the broker,
+// and not only about a request that had little time left.
+const briefDial = time.Second
+
+// connections follows the connections of all franz-go clients of one Client, so that an outage is
+// logged once however many of them meet it.
+type connections struct {
+	warner *warner
+	hook   func(ConnectionEvent)
+	opened atomic.Bool // Open has succeeded; a failure before that is its error
+
+	mu      sync.Mutex
+	brokers map[string]brokerState // by address
+}
+
+type brokerState struct {
+	connected   time.Time // when the last connection was opened
+	down        time.Time // when one was lost or failed since then; zero if none was
+	unreachable bool      // an attempt to connect has failed since then
+}
+
+func addressOf(broker kgo.BrokerMetadata) string {
+	return net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
+}
+
+// OnBrokerConnect implements kgo.HookBrokerConnect. A connection whose first exchange fails comes
+// with an error, and franz-go also reports its end.
+func (c *connections) OnBrokerConnect(broker kgo.BrokerMetadata, took time.Duration, conn net.Conn, err error) {
+	address := addressOf(broker)
+	if conn != nil && c.hook != nil {
+		c.hook(ConnectionEvent{Address: address, Opened: true})
+	}
+	switch {
+	case err == nil:
+		c.connected(address)
+	case errors.Is(err, context.Canceled), errors.Is(err, kgo.ErrClientClosed):
+	case errors.Is(err, context.DeadlineExceeded) && took < briefDial:
+	default:
+		if c.hook != nil {
+			c.hook(ConnectionEvent{Address: address, Err: err})
+		}
+		c.failed(address, broker.NodeID < 0, took, err)
+	}
+}
+
+// OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
+func (c *connections) OnBrokerDisconnect(broker kgo.BrokerMetadata, _ net.Conn) {
+	if c.hook != nil {
+		c.hook(ConnectionEvent{Address: addressOf(broker)})
+	}
+}
+
+// OnBrokerE2E implements kgo.HookBrokerE2E. Only a request can tell a connection that broke from
+// one that the client closed.
+func (c *connections) OnBrokerE2E(broker kgo.BrokerMetadata, _ int16, request kgo.BrokerE2E) {
+	err := request.Err()
+	if err == nil || errors.Is(err, net.ErrClosed) || !c.opened.Load() {
+		return
+	}
+	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, new(*net.OpError)) {
+		return
+	}
+	address := addressOf(broker)
+	c.mu.Lock()
+	state := c.brokers[address]
+	lost := !state.connected.IsZero() && state.down.IsZero()
+	if lost {
+		state.down = time.Now()
+		c.brokers[address] = state
+	}
+	c.mu.Unlock()
+	if lost {
+		c.warner.event("the connection to a broker was lost", "address", address, "err", err)
+	}
+}
+
+func (c *connections) connected(address string) {
+	c.mu.Lock()
+	ended := c.brokers[address]
+	c.brokers[address] = brokerState{connected: time.Now()}
+	c.mu.Unlock()
+	if ended.down.IsZero() {
+		return
+	}
+	level := c.warner.eventLevel()
+	if ended.unreachable {
+		level = slog.LevelInfo // whoever saw the warning has to see its end
+	}
+	c.warner.logLimited(level, eventsPerInterval, "a broker is connected again", "address", address, "after", sinceRounded(ended.down))
+}
+
+// failed notes that a broker cannot be connected to. A seed that never responded is no news: a
+// program lists several so that one may be down. Nor is an attempt that a later one has overtaken.
+func (c *connections) failed(address string, seed bool, took time.Duration, err error) {
+	c.mu.Lock()
+	state, known := c.brokers[address]
+	if !c.opened.Load() || seed && !known || state.unreachable || time.Since(state.connected) < took {
+		c.mu.Unlock()
+		return
+	}
+	if state.down.IsZero() {
+		state.down = time.Now()
+	}
+	state.unreachable = true
+	c.brokers[address] = state
+	c.mu.Unlock()
+	c.warner.logLimited(slog.LevelWarn, eventsPerInterval, "a broker is unreachable; the client keeps trying", "address", address, "err", err)
+}
+
+// unreachable are the addresses to which the last attempt to connect has failed, sorted.
+func (c *connections) unreachable() (addresses []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for address, state := range c.brokers {
+		if state.unreachable {
+			addresses = append(addresses, address)
+		}
+	}
+	slices.Sort(addresses)
+	return addresses
+}
