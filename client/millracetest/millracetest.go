@@ -4,13 +4,13 @@
 //
 //	func TestOrders(t *testing.T) {
 //		cluster := millracetest.Start(t, millracetest.Nodes(3))
-//		c := cluster.Client()
-//		...
-//		cluster.Kill(2)    // as a crash would
-//		cluster.Restart(2) // on the same data
+//		cluster.CreateTopic("orders", 1)
+//		cluster.Send("orders", "tea")
+//		cluster.Kill(cluster.Leader("orders", 0)) // as a crash would
+//		cluster.Expect("orders", "tea")
 //	}
 //
-// Everything ends with the test. A failure to start, stop or restart fails it.
+// Everything ends with the test. A call that fails, or waits for longer than [Timeout], fails it.
 package millracetest
 
 import (
@@ -29,6 +29,10 @@ import (
 const (
 	// readyTimeout bounds how long brokers may take until they are ready.
 	readyTimeout = 60 * time.Second
+	// defaultTimeout is generous: only a test that fails waits for it.
+	defaultTimeout = 30 * time.Second
+	// pollInterval is the pause between two looks at something that a helper waits for.
+	pollInterval = 10 * time.Millisecond
 	// heartbeatInterval is how soon the members of a group hear that another has joined or left.
 	heartbeatInterval = 100 * time.Millisecond
 	// fetchMaxWait is how long a partition that is assigned or moved may wait for the fetch that a
@@ -47,6 +51,7 @@ type options struct {
 	nodes    int
 	settings map[string]string
 	logger   *slog.Logger
+	timeout  time.Duration
 }
 
 // defaultSettings spare a test the waits that serve only a cluster in production.
@@ -66,17 +71,28 @@ func Setting(key, value string) Option {
 // Logger takes the log of all brokers; default none.
 func Logger(l *slog.Logger) Option { return optionFunc(func(o *options) { o.logger = l }) }
 
+// Timeout is how long a call such as [Cluster.Send] or [Cluster.Expect] waits before it fails the
+// test; default 30 s.
+func Timeout(d time.Duration) Option { return optionFunc(func(o *options) { o.timeout = d }) }
+
 // Cluster is brokers of one test. Its methods may be called from the test's
-// goroutine; Addrs from any.
+// goroutine; Addrs from any. A subtest uses [Cluster.For].
 type Cluster struct {
-	t     testing.TB
-	nodes *inprocess.Cluster
+	t       testing.TB
+	nodes   *inprocess.Cluster
+	timeout time.Duration
+}
+
+// For returns the same brokers for a subtest: failures are reported to t, and clients end with it.
+// Parallel subtests may each have one.
+func (c *Cluster) For(t testing.TB) *Cluster {
+	return &Cluster{t: t, nodes: c.nodes, timeout: c.timeout}
 }
 
 // Start starts brokers and returns when all can serve. They end with the test.
 func Start(t testing.TB, opts ...Option) *Cluster {
 	t.Helper()
-	o := options{nodes: 1, settings: defaultSettings()}
+	o := options{nodes: 1, settings: defaultSettings(), timeout: defaultTimeout}
 	for _, opt := range opts {
 		if opt != nil {
 			opt.apply(&o)
@@ -85,9 +101,14 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	if o.nodes < 1 {
 		t.Fatalf("millracetest: %d nodes", o.nodes)
 	}
+	if o.timeout <= 0 {
+		t.Fatalf("millracetest: Timeout(%s) is not more than 0", o.timeout)
+	}
 	dir := t.TempDir() // its removal is registered first, so it comes last
-	nodes, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: make([]inprocess.Ports, o.nodes), Settings: o.settings, Logger: o.logger})
-	c := &Cluster{t: t, nodes: nodes}
+	nodes, err := inprocess.Listen(inprocess.Config{
+		Dir: dir, Disposable: true, Nodes: make([]inprocess.Ports, o.nodes), Settings: o.settings, Logger: o.logger,
+	})
+	c := &Cluster{t: t, nodes: nodes, timeout: o.timeout}
 	c.check(err)
 	t.Cleanup(func() { nodes.KillAll() })
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
@@ -112,13 +133,40 @@ func (c *Cluster) Addrs() []string { return c.nodes.KafkaAddrs() }
 // wait 50 ms for records instead of 500 ms.
 func (c *Cluster) Client(opts ...client.Option) *client.Client {
 	c.t.Helper()
-	opts = append([]client.Option{client.WithKgo(kgo.HeartbeatInterval(heartbeatInterval), kgo.FetchMaxWait(fetchMaxWait))}, opts...)
-	cl, err := client.Open(context.Background(), c.Addrs(), opts...)
-	if err != nil {
-		c.t.Fatalf("millracetest: %v", err)
-	}
+	cl := c.open(c.Addrs(), opts...)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl
+}
+
+func (c *Cluster) open(addrs []string, opts ...client.Option) *client.Client {
+	c.t.Helper()
+	opts = append([]client.Option{client.WithKgo(kgo.HeartbeatInterval(heartbeatInterval), kgo.FetchMaxWait(fetchMaxWait))}, opts...)
+	cl, err := client.Open(context.Background(), addrs, opts...)
+	c.check(err)
+	return cl
+}
+
+// connect gives a helper its time and a client of its own. A new one knows nothing outdated of a
+// cluster that the test has changed since the last call, and so has no pause to sit out.
+func (c *Cluster) connect() (_ context.Context, _ *client.Client, done func()) {
+	c.t.Helper()
+	cl := c.open(c.bestAddrs(), client.WithClientID("millracetest"), client.WithLogger(slog.New(slog.DiscardHandler)),
+		client.WithKgo(kgo.MetadataMinAge(pollInterval), kgo.RetryBackoffFn(func(int) time.Duration { return pollInterval })))
+	ctx, cancel := context.WithTimeout(context.Background(), c.timeout)
+	return ctx, cl, func() {
+		cancel()
+		cl.Close()
+	}
+}
+
+// pause waits before a helper looks again, and reports false if its time is over.
+func pause(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(pollInterval):
+		return true
+	}
 }
 
 // node finds a broker by its id.

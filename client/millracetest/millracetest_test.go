@@ -15,8 +15,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestExample(t *testing.T) { testOrders(t) }
-
 // produceAndRead writes one record and reads the whole topic.
 func produceAndRead(t *testing.T, c *client.Client, value string, want int) {
 	t.Helper()
@@ -62,7 +60,7 @@ func TestThreeNodesGoOnWithoutOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	produceAndRead(t, c, "one", 1)
-	leader := leaderOf(t, c, "t")
+	leader := cluster.Leader("t", 0)
 	cluster.Kill(leader)
 	produceAndRead(t, c, "two", 2)
 	cluster.Restart(leader)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
 )
 
@@ -18,6 +19,8 @@ import (
 type Config struct {
 	// Dir gets a data directory for each broker: n1, n2 and so on.
 	Dir string
+	// Disposable says that the data need not survive a crash of the machine, which saves the syncs.
+	Disposable bool
 	// Nodes has the ports of each broker; the first has the id 1.
 	Nodes []Ports
 	// HTTP makes the brokers serve health and metrics.
@@ -130,9 +133,11 @@ func (n *Node) Start(ctx context.Context) error {
 	c := n.cluster
 	config := server.Config{
 		DataDir: filepath.Join(c.config.Dir, fmt.Sprintf("n%d", n.ID)), NodeID: int32(n.ID),
-		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join,
+		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join, Dial: n.dial,
 		Settings: c.config.Settings, Version: c.config.Version, Logger: c.config.Logger,
-		Listen: n.listenLocked, Dial: n.dial,
+	}
+	if c.config.Disposable {
+		config.FS = unsyncedFS{vfs.OS()}
 	}
 	if n.HTTP != "" {
 		config.HTTPAddr = n.HTTP
@@ -141,7 +146,7 @@ func (n *Node) Start(ctx context.Context) error {
 		config.OnFatal = func(err error) { c.config.OnFatal(fmt.Errorf("broker %d has stopped: %w", n.ID, err)) }
 	}
 	var err error
-	if n.broker, err = server.Open(ctx, config); err != nil {
+	if n.broker, err = n.openLocked(ctx, config); err != nil {
 		return fmt.Errorf("start broker %d: %w", n.ID, err)
 	}
 	return nil

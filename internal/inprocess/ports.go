@@ -1,12 +1,15 @@
 package inprocess
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/millrace/millrace/server"
 )
 
 const (
@@ -90,18 +93,22 @@ func (n *Node) bindPort(use string, wanted int) (address string, err error) {
 	}
 }
 
-// listenLocked gives the listener that was bound for the node, or binds its address anew after a
-// restart; the system may hold the old one for a moment. Start holds n.mu.
-func (n *Node) listenLocked(network, address string) (net.Listener, error) {
-	if l, ok := n.bound[address]; ok {
-		delete(n.bound, address)
-		return l, nil
+// openLocked opens the broker; the caller holds n.mu. Its first start takes the listeners that were
+// bound for it. Later it binds its own, which refuse clients while it waits for the other brokers;
+// the system may hold the old ones for a moment.
+func (n *Node) openLocked(ctx context.Context, config server.Config) (*server.Broker, error) {
+	if len(n.bound) > 0 {
+		config.Listen = func(_, address string) (net.Listener, error) {
+			l := n.bound[address]
+			delete(n.bound, address)
+			return l, nil
+		}
 	}
 	deadline := time.Now().Add(portTimeout)
 	for {
-		l, err := net.Listen(network, address)
+		broker, err := server.Open(ctx, config)
 		if !InUse(err) || time.Now().After(deadline) {
-			return l, err
+			return broker, err
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

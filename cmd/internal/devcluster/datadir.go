@@ -53,8 +53,8 @@ type dataDir struct {
 // openDataDir makes a temporary directory if path is empty. Otherwise it takes one that is absent,
 // empty, or that of a dev cluster; with nodes 0, one of any size.
 func openDataDir(path string, nodes int) (*dataDir, error) {
-	removeLeftovers()
 	if path == "" {
+		removeLeftovers()
 		return newTemporary(cmp.Or(nodes, DefaultNodes))
 	}
 	entries, err := os.ReadDir(path)
@@ -116,7 +116,7 @@ func newTemporary(nodes int) (*dataDir, error) {
 }
 
 func (d *dataDir) takeLock() (err error) {
-	d.lock, err = vfs.OS().Lock(filepath.Join(d.path, fmt.Sprintf(lockName, d.nodes)))
+	d.lock, err = vfs.OS().Lock(d.lockPath())
 	if errors.Is(err, vfs.ErrLocked) {
 		return fmt.Errorf("%s %w", d.path, ErrDirInUse)
 	}
@@ -151,13 +151,20 @@ func (d *dataDir) close() error {
 	return d.lock.Close()
 }
 
-// abandon is close after a start that failed: a directory that it made has nothing to keep.
+// abandon is close after a start that failed. A directory that it made has nothing to keep, and one
+// in which no broker has written is left empty, for any number of brokers.
 func (d *dataDir) abandon() error {
 	if d.made {
 		return d.remove()
 	}
-	return d.lock.Close()
+	entries, err := os.ReadDir(d.path)
+	if err = cmp.Or(d.lock.Close(), err); err == nil && len(entries) == 1 {
+		return os.Remove(d.lockPath())
+	}
+	return err
 }
+
+func (d *dataDir) lockPath() string { return filepath.Join(d.path, fmt.Sprintf(lockName, d.nodes)) }
 
 // remove takes the brokers' data first and the marks last, so that a run which is killed meanwhile
 // leaves something that the next one recognizes. Windows cannot remove a locked file.

@@ -96,7 +96,7 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 	settings := defaultSettings()
 	maps.Copy(settings, config.Settings)
 	c.brokers, err = inprocess.Listen(inprocess.Config{
-		Dir: dir.path, Nodes: portsFrom(config.Port, dir.nodes), HTTP: true, Settings: settings,
+		Dir: dir.path, Disposable: dir.temporary, Nodes: portsFrom(config.Port, dir.nodes), HTTP: true, Settings: settings,
 		Version: config.Version, Logger: config.Logger, OnFatal: func(err error) { c.failed <- err },
 	})
 	if err != nil {

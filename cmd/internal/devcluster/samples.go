@@ -132,24 +132,16 @@ func (s *samples) run(ctx context.Context, sample Sample) {
 	}
 }
 
-// consume reads as the sample's group, which takes each record only once it is old enough.
+// consume reads as the sample's group, which finishes each record only once it is old enough.
 func (s *samples) consume(ctx context.Context, sample Sample) error {
-	sub, err := s.client.Subscribe(ctx, client.Topics(sample.Topic), client.Group(sample.Group), client.CommitEvery(time.Second))
-	if err != nil {
-		return err
-	}
-	defer sub.Close()
-	for record, err := range sub.Records(ctx) {
-		if err != nil {
-			return err
-		}
+	handle := func(_ context.Context, record *client.Record) error {
 		lag := time.Duration(float64(sample.lag) * (1 + 2*wave(record.Timestamp)) / 3)
 		// A user's record may have any timestamp, so the wait has a bound of its own.
-		if !sleep(ctx, min(lag-time.Since(record.Timestamp), lag)) {
-			break
-		}
+		sleep(ctx, min(lag-time.Since(record.Timestamp), lag))
+		return ctx.Err()
 	}
-	return nil
+	return s.client.Run(ctx, handle, client.Topics(sample.Topic), client.Group(sample.Group),
+		client.ByPartition(sample.partitions), client.CommitEvery(time.Second))
 }
 
 // sleep reports false if ctx ends first.

@@ -1,0 +1,180 @@
+package devcluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/internal/inprocess"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// ownTemp gives the test a temporary directory of its own, and returns it.
+func ownTemp(t *testing.T) string {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	t.Setenv("TMP", dir)
+	return dir
+}
+
+func must[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		check(t, err)
+		return v
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func names(t *testing.T, dir string) (all []string) {
+	t.Helper()
+	for _, e := range must(os.ReadDir(dir))(t) {
+		all = append(all, e.Name())
+	}
+	return all
+}
+
+// with runs f against a cluster on free ports, and closes that.
+func with(t *testing.T, config Config, f func(context.Context, *Cluster, *client.Client)) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	config.Logger = slog.New(slog.DiscardHandler)
+	cluster := must(Start(ctx, config))(t)
+	defer func() { check(t, cluster.Close()) }()
+	c := must(client.Open(ctx, []string{cluster.Nodes()[0].Kafka}))(t)
+	defer c.Close()
+	f(ctx, cluster, c)
+}
+
+func TestSamplesAreLiveAndGoWithTheCluster(t *testing.T) {
+	temp := ownTemp(t)
+	with(t, Config{Samples: true}, func(ctx context.Context, cluster *Cluster, c *client.Client) {
+		if len(cluster.Nodes()) != 3 || filepath.Dir(cluster.Dir()) != temp {
+			t.Errorf("%d brokers in %s", len(cluster.Nodes()), cluster.Dir())
+		}
+		started, live := time.Now(), map[string]bool{}
+		sub := must(c.Subscribe(ctx, client.Topics("sample.orders", "sample.clicks", "sample.customers")))(t)
+		for r, err := range sub.Records(ctx) {
+			if check(t, err); len(r.Key) == 0 || !json.Valid(r.Value) {
+				t.Fatalf("%s has the record %q: %q", r.Topic, r.Key, r.Value)
+			}
+			if r.Timestamp.After(started) {
+				live[r.Topic] = true
+			}
+			if len(live) == len(Samples) {
+				break
+			}
+		}
+		if len(live) != len(Samples) {
+			t.Errorf("new records came only in %v", live)
+		}
+		committed := func(s Sample) (partitions int) {
+			return len(must(c.Admin().Kadm().FetchOffsets(ctx, s.Group))(t)[s.Topic])
+		}
+		for _, s := range Samples[:2] {
+			for committed(s) < s.partitions {
+				sleep(ctx, 20*time.Millisecond)
+			}
+		}
+		if lag := must(c.Admin().Kadm().Lag(ctx, "sample.analytics"))(t)["sample.analytics"].Lag.Total(); lag < 20 {
+			t.Errorf("sample.analytics is %d records behind, want some seconds' worth", lag)
+		}
+	})
+	if left := names(t, temp); len(left) > 0 {
+		t.Errorf("%v is left", left)
+	}
+}
+
+func TestKeptDataComesBackOnOtherPorts(t *testing.T) {
+	ownTemp(t)
+	dir := filepath.Join(t.TempDir(), "kept")
+	with(t, Config{Dir: dir, Nodes: 2}, func(ctx context.Context, _ *Cluster, c *client.Client) {
+		check(t, c.Admin().Create(ctx, client.TopicSpec{Name: "orders"}))
+		check(t, c.Produce(ctx, &client.Record{Topic: "orders", Value: []byte("tea")}))
+		if _, err := Start(ctx, Config{Dir: dir}); !errors.Is(err, ErrDirInUse) {
+			t.Errorf("a second cluster on the directory: %v", err)
+		}
+	})
+	if _, err := Start(t.Context(), Config{Dir: dir, Nodes: 3}); !errors.As(err, new(*NodesError)) {
+		t.Errorf("three brokers on the data of two: %v", err)
+	}
+	with(t, Config{Dir: dir}, func(ctx context.Context, cluster *Cluster, c *client.Client) {
+		var values []string
+		for r, err := range must(c.Subscribe(ctx, client.Topics("orders"), client.Until(client.End())))(t).Records(ctx) {
+			check(t, err)
+			values = append(values, string(r.Value))
+		}
+		topics := must(c.Admin().List(ctx, false))(t)
+		if len(cluster.Nodes()) != 2 || len(topics) != 1 || !slices.Equal(values, []string{"tea"}) {
+			t.Errorf("%d brokers have %d topics and the records %q", len(cluster.Nodes()), len(topics), values)
+		}
+	})
+}
+
+func TestOnlyLeftoversAreRemoved(t *testing.T) {
+	temp := ownTemp(t)
+	running, killed, adopted := must(openDataDir("", 3))(t), must(openDataDir("", 3))(t), must(openDataDir("", 3))(t)
+	defer running.close()
+	check(t, adopted.lock.Close())
+	check(t, must(openDataDir(adopted.path, 0))(t).close())
+	foreign := filepath.Join(temp, temporaryPrefix+"notes")
+	check(t, os.MkdirAll(filepath.Join(foreign, "n1"), 0o755))
+	check(t, killed.lock.Close())
+
+	check(t, must(openDataDir("", 1))(t).close())
+	want := []string{filepath.Base(running.path), filepath.Base(adopted.path), filepath.Base(foreign)}
+	if slices.Sort(want); !slices.Equal(names(t, temp), want) {
+		t.Errorf("%v are left, want %v", names(t, temp), want)
+	}
+	if _, err := openDataDir(foreign, 0); !errors.Is(err, ErrForeignDir) || !slices.Equal(names(t, foreign), []string{"n1"}) {
+		t.Errorf("somebody else's directory: %v; it has %v now", err, names(t, foreign))
+	}
+}
+
+func TestAFailedStartLeavesWhatItFound(t *testing.T) {
+	temp := ownTemp(t)
+	taken := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	defer taken.Close()
+	empty := filepath.Join(temp, "empty")
+	check(t, os.Mkdir(empty, 0o755))
+	for _, dir := range []string{"", filepath.Join(temp, "new"), empty} {
+		if _, err := Start(t.Context(), Config{Dir: dir, Nodes: 1, Port: taken.Addr().(*net.TCPAddr).Port}); !inprocess.InUse(err) {
+			t.Errorf("a port in use: %v", err)
+		}
+		config := Config{Dir: dir, Nodes: 2, Settings: map[string]string{"num.partitions": "many"}, Logger: slog.New(slog.DiscardHandler)}
+		if _, err := Start(t.Context(), config); err == nil || errors.As(err, new(*NodesError)) {
+			t.Errorf("a wrong setting: %v", err)
+		}
+	}
+	if left := append(names(t, temp), names(t, empty)...); !slices.Equal(left, []string{"empty"}) {
+		t.Errorf("%v are left, want the empty directory alone", left)
+	}
+}
+
+func TestPortsAreThoseOfMakeCluster(t *testing.T) {
+	want := []inprocess.Ports{{Kafka: 9092, HTTP: 9644, RPC: 33145}, {Kafka: 10092, HTTP: 10644, RPC: 34145}, {Kafka: 11092, HTTP: 11644, RPC: 35145}}
+	if got := portsFrom(DefaultPort, 3); !slices.Equal(got, want) {
+		t.Errorf("%+v", got)
+	}
+	if last := portsFrom(MaxPort(9), 9)[8]; last != (inprocess.Ports{Kafka: 64983, HTTP: 65535}) {
+		t.Errorf("the last broker above the highest port has %+v", last)
+	}
+}
