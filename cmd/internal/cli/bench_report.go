@@ -33,7 +33,7 @@ func (out benchOutput) write(w io.Writer) {
 	if r := out.Written; r != nil {
 		fmt.Fprintf(w, ", corpus %s, compression %s, acks %s", r.Corpus, r.Compression, r.Acks)
 	}
-	fmt.Fprintf(w, "\nRECORDS      %d of %d bytes in %.2f s\n", out.Records, out.Bytes/max(out.Records, 1), out.Seconds)
+	fmt.Fprintf(w, "\nRECORDS      %d of %s in %.2f s\n", out.Records, count(out.Bytes/max(out.Records, 1), "byte"), out.Seconds)
 	fmt.Fprintf(w, "RATE         %.0f records/s, %.2f MB/s\n", out.RecordsPerSecond, out.BytesPerSecond/1e6)
 	fmt.Fprintf(w, "COMPRESSION  %.2f to 1 on the wire\n\n", out.CompressionRatio)
 	t := newTable("LATENCY-MS", ">MEAN", ">P50", ">P90", ">P99", ">P99.9", ">MAX")
@@ -51,9 +51,10 @@ func (out benchOutput) write(w io.Writer) {
 	case len(out.Latencies) == 0:
 		fmt.Fprintln(w, "\nThe run ended before anything was measured behind its warm-up.")
 	case out.Unsent > 0:
-		fmt.Fprintf(w, "\n--rate %d was not reached: %d records were never sent, and count with the time they had waited.\n", out.Rate, out.Unsent)
+		fmt.Fprintf(w, "\n--rate %d was not reached: %s never sent.\nWhat was not sent counts with the time that it had waited.\n",
+			out.Rate, count(out.Unsent, "record")+plural(out.Unsent, " was", " were"))
 	case out.Rate == 0 && out.Mode != "consume":
-		fmt.Fprintln(w, "\nAt full speed latency is mostly the wait in the client's buffer: measure it with --rate.")
+		fmt.Fprintln(w, "\nAt full speed latency is mostly the wait in the client's buffer:\nmeasure it with --rate.")
 	}
 	if !out.Complete {
 		fmt.Fprintf(w, "\nCut short, with %s under way and not counted.\n", count(int(out.Unfinished), "record"))

@@ -32,7 +32,7 @@ func (o *benchOptions) findTopic(ctx context.Context, c *client.Client) (topic c
 		return topic, false, advise(err, "leave the name out for a topic of its own, or add --append to put made-up records into this one")
 	}
 	if err != nil {
-		return topic, temporary && (!isTyped(err) || errors.Is(err, kerr.RequestTimedOut)), err
+		return topic, temporary && (!isTyped(err) || errors.Is(err, kerr.RequestTimedOut)), adviseCreation(name, err)
 	}
 	topic, err = describeNew(ctx, c.Admin(), name)
 	return topic, temporary, err

@@ -68,13 +68,16 @@ those of the first broker that is up.`,
 	list.Flags().BoolVar(&o.all, "all", false, "also the keys that have no effect and are not set")
 	get := o.command("get KEY...", "Show configurations and what they do", atLeastOne("a key"), o.show, " log.retention.ms", " max.connections --node 2")
 	set := o.command("set KEY=VALUE... [-y] [--dry-run]", "Set configurations, all or none", atLeastOne("KEY=VALUE"), o.set,
-		" log.retention.ms=2592000000 --dry-run", " max.connections=5000 --node 2")
+		" log.retention.ms=30d --dry-run", " max.connections=5000 --node 2")
 	remove := o.command("delete KEY... [-y] [--dry-run]", "Take back what was set", atLeastOne("a key"), o.delete,
 		" log.retention.ms --dry-run", " max.connections --node 2")
 	for _, sub := range []*cobra.Command{set, remove} {
 		sub.Flags().BoolVar(&o.dryRun, "dry-run", false, "only check and show what would change")
 		sub.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a change that removes records")
 	}
+	get.ValidArgsFunction = allBrokerKeys.completeNames
+	set.ValidArgsFunction, remove.ValidArgsFunction = alterBrokerKeys.completePairs, alterBrokerKeys.completeNames
+	set.Long = set.Short + ".\n\n" + unitsHelp
 	c.AddCommand(list, get, set, remove)
 	return c
 }
@@ -166,6 +169,9 @@ func (o *clusterConfigOptions) set(ctx context.Context) error {
 			return usagef("%s", err)
 		}
 	}
+	if err := o.edits.set.applyUnits(); err != nil {
+		return err
+	}
 	return o.alter(ctx)
 }
 
@@ -201,5 +207,12 @@ func (o *clusterConfigOptions) alter(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return o.app.print(out, func(w io.Writer) { writeChanges(w, out.Changes, o.dryRun) })
+	return o.app.print(out, func(w io.Writer) {
+		writeChanges(w, out.Changes, o.dryRun)
+		where := "all brokers"
+		if o.node != nil {
+			where = fmt.Sprint("broker ", *o.node)
+		}
+		writeOutcome(w, o.dryRun, "alter", "altered", count(len(o.edits.changes()), "configuration")+" of "+where)
+	})
 }

@@ -166,7 +166,7 @@ func (o *clusterDecommissionOptions) write(w io.Writer, out clusterDecommissionO
 	}
 	switch {
 	case o.dryRun:
-		fmt.Fprintf(w, "would empty broker %d of %s\n", o.broker, count(len(out.Partitions), "replica"))
+		writeOutcome(w, true, "empty", "", fmt.Sprintf("broker %d of %s", o.broker, count(len(out.Partitions), "replica")))
 	case out.Unregistered:
 		fmt.Fprintf(w, "broker %d was forgotten\n", o.broker)
 	case !out.MetadataQuorum:

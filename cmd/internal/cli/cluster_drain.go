@@ -339,7 +339,7 @@ func (o *clusterUndrainOptions) run(ctx context.Context, c *client.Client) error
 		case o.dryRun:
 			fmt.Fprintf(w, "would let broker %d lead partitions and get replicas again\n", o.broker)
 		default:
-			fmt.Fprintf(w, "broker %d is drained no more; what it should lead comes back by itself, or now with: millrace cluster leaders --elect preferred\n", o.broker)
+			fmt.Fprintf(w, "broker %d is drained no more; what it should lead comes back by itself,\nor now with: millrace cluster leaders --elect preferred\n", o.broker)
 		}
 	})
 }

@@ -66,6 +66,7 @@ same by themselves now and then, unless auto.leader.rebalance.enable is false.`,
 	c.Flags().StringSliceVar(&o.topics, "topic", nil, "only partitions of this topic, repeatable")
 	c.Flags().StringVar(&o.elect, "elect", "", "preferred: move leadership to the preferred replicas")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be moved")
+	completeFlag(c, "elect", oneOf(preferredElection))
 	return c
 }
 
@@ -125,6 +126,9 @@ func (o *clusterLeadersOptions) write(w io.Writer, out clusterLeadersOutput) {
 		t.add(p.Topic, p.Partition, p.Leader, p.Preferred)
 	}
 	t.write(w)
+	if o.dryRun {
+		writeOutcome(w, true, "elect", "", count(len(out.Partitions), "leader"))
+	}
 }
 
 // electPreferred asks for elections and notes which were held. failed are those that

@@ -62,6 +62,7 @@ are copied.`,
 	c.Flags().Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
 	c.Flags().Int32SliceVar(&o.to, "to", nil, "the brokers, the preferred leader first")
 	c.Flags().BoolVar(&o.cancel, "cancel", false, "take back what is under way, of all topics without one")
+	completeFlag(c, "to", a.completeNodes)
 	moveFlags(c, &o.dryRun, &o.parallel)
 	a.throttleFlag(c)
 	return c
@@ -206,7 +207,7 @@ func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) err
 			return err
 		}
 	}
-	return o.app.printMoves(moves, o.dryRun, "BACK-TO", "nothing to take back is under way")
+	return o.app.printMoves(moves, o.dryRun, true)
 }
 
 // move shows moves, or makes them and shows them then.
@@ -216,10 +217,14 @@ func (a *app) move(ctx context.Context, c *client.Client, what string, moves []p
 			return err
 		}
 	}
-	return a.printMoves(moves, dryRun, "TO", "everything is where it should be")
+	return a.printMoves(moves, dryRun, false)
 }
 
-func (a *app) printMoves(moves []partitionMove, dryRun bool, header, none string) error {
+func (a *app) printMoves(moves []partitionMove, dryRun, back bool) error {
+	header, none, do, did, what := "TO", "everything is where it should be", "move", "moved", "partition"
+	if back {
+		header, none, do, did, what = "BACK-TO", "nothing to take back is under way", "take back", "took back", "move"
+	}
 	return a.print(clusterMoveOutput{dryRun, moves}, func(w io.Writer) {
 		if len(moves) == 0 {
 			fmt.Fprintln(w, none)
@@ -229,6 +234,7 @@ func (a *app) printMoves(moves []partitionMove, dryRun bool, header, none string
 			header = "WOULD-GO-" + header
 		}
 		writeMoves(w, header, moves)
+		writeOutcome(w, dryRun, do, did, count(len(moves), what))
 	})
 }
 

@@ -128,12 +128,19 @@ func (a *app) defaultCompletions(c *cobra.Command) {
 		"topic": a.completeTopics, "topics": a.completeTopics, "group": a.completeGroups, "node": a.completeNodes,
 		"file": completeFiles, "output": completeFiles, "config": completeFiles, "dir": completeDirs,
 		"compression": oneOf("none", "gzip", "snappy", "lz4", "zstd"),
+		"level":       oneOf("debug", "info", "warn", "error"),
+	}
+	byWholeName := map[string]cobra.CompletionFunc{
+		"topic-config": newTopicKeys.completePairs, "broker-config": allBrokerKeys.completePairs,
+		"log-format": oneOf("auto", "text", "json"), "gone": a.completeNodes,
 	}
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		complete := byName[f.Name[strings.LastIndex(f.Name, "-")+1:]] // --to-file takes a file
-		_, isPairs := f.Value.(*pairs)
+		if exact := byWholeName[f.Name]; exact != nil {
+			complete = exact
+		}
 		_, has := c.GetFlagCompletionFunc(f.Name)
-		if complete != nil && !has && !isPairs && f.NoOptDefVal == "" && len(f.Annotations[cobra.BashCompFilenameExt]) == 0 {
+		if complete != nil && !has && f.NoOptDefVal == "" && len(f.Annotations[cobra.BashCompFilenameExt]) == 0 {
 			completeFlag(c, f.Name, complete)
 		}
 	})

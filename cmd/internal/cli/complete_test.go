@@ -53,9 +53,14 @@ func TestCompletion(t *testing.T) {
 	}
 	u := newUser(t, "current: here\nprofiles:\n  here:\n    brokers: "+brokerAddress+"\n  broken:\n")
 	for line, want := range map[string]string{
+		"topic describe tab":                   "tab-a tab-b :4",
+		"topic describe tab-a tab":             ":4",
+		"topic delete tab-a tab":               "tab-b :4",
+		"topic describe __c":                   "__consumer_offsets :4",
 		"topic create tab":                     ":4",
 		"consume tab":                          "tab-a tab-b :4",
 		"consume tab-a -g tab":                 "tab-plain :4",
+		"group describe tab":                   "tab-plain :4",
 		"cluster partitions --topic tab-a,tab": "tab-a,tab-b :4",
 		"cluster drain ":                       "1 :4",
 		"profile use ":                         "broken here :4",
@@ -66,9 +71,17 @@ func TestCompletion(t *testing.T) {
 		"debug verify ":                        ":16",
 		"topic describe -P broken tab":         ":4",
 
-		"MILLRACE_PROFILE=broken topic describe tab":                    ":4",
-		"topic describe --config DIR/absent tab":                        ":4",
-		"topic describe --timeout 20ms -b " + silentAddress(t) + " tab": ":4",
+		"MILLRACE_PROFILE=broken topic describe tab":                         ":4",
+		"topic describe --config DIR/absent tab":                             ":4",
+		"topic describe --timeout 20ms -b " + silentAddress(t) + " tab":      ":4",
+		"topic create x -c retention.ms=1d -c retention.b":                   "retention.bytes= :6",
+		"topic alter tab-a --set cleanup.policy=c":                           "cleanup.policy=compact :4",
+		"topic alter tab-a --delete segment.ms,retention.m":                  "segment.ms,retention.ms :4",
+		"topic alter tab-a --set millrace.dur":                               ":6",
+		"server -c num.part":                                                 "num.partitions= :6",
+		"cluster config set num.part":                                        ":6",
+		"cluster config get num.part":                                        "num.partitions :4",
+		"cluster config set log.retention.ms=1d log.message.timestamp.type=": "log.message.timestamp.type=CreateTime log.message.timestamp.type=LogAppendTime :4",
 	} {
 		if got := u.completed(line); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/configkeys"
 )
 
 // configEdits are keys to set and keys to delete, of topic alter and cluster config.
@@ -115,9 +117,22 @@ func writeChanges(w io.Writer, changes []configChange, dryRun bool) {
 	if len(changes) > 0 && changes[0].Topic != "" {
 		first = 0
 	}
-	t := newTable([]string{"TOPIC", "KEY", "BEFORE", after, "SOURCE"}[first:]...)
+	last := 5
+	if slices.ContainsFunc(changes, func(c configChange) bool { return c.note() != "" }) {
+		last++
+	}
+	t := newTable([]string{"TOPIC", "KEY", "BEFORE", after, "SOURCE", "NOTE"}[first:last]...)
 	for _, c := range changes {
-		t.add([]any{c.Topic, c.Key, c.Before, c.After, c.Source}[first:]...)
+		t.add([]any{c.Topic, c.Key, c.Before, c.After, c.Source, c.note()}[first:last]...)
 	}
 	t.write(w)
+}
+
+// note is a change of a time or size as people would say it.
+func (c configChange) note() string {
+	before, after := configkeys.Human(c.Key, c.Before), configkeys.Human(c.Key, c.After)
+	if before == after {
+		return after
+	}
+	return cmp.Or(before, c.Before, "none") + " to " + cmp.Or(after, c.After, "none")
 }

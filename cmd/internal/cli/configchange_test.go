@@ -42,6 +42,17 @@ func TestAlterGolden(t *testing.T) {
 		{1, "cluster config set num.partitions=3"},
 		{1, "cluster config list --node 7"},
 		{2, "cluster config set log.retention.ms"},
+		{0, "cluster config set log.segment.bytes=512MiB"},
+		{1, "cluster config set max.connections=5k log.segment.bytes=1d"},
+		{2, "topic alter b --set retention.bytes=1GB"},
+		{0, "topic alter b --set retention.ms=36h -y"},
+		{1, "topic create c -c retention.ms=1GB"},
+		{1, "topic create c a __transaction_state d/e c -c retention.ms=7d"},
+		{0, "topic create c d --if-not-exists -p 3 -c retention.ms=1w"},
+		{0, "topic create d --if-not-exists -p 3 --format json"},
+		{1, "topic create d e --format yaml"},
+		{0, "topic describe c"},
+		{2, "server -c log.retention.hours=90m"},
 	} {
 		o := runIn(t, t.Context(), environ, "", strings.Fields(step.line)...)
 		if o.code != step.code {

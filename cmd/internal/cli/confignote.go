@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/configkeys"
 )
 
 // A broker describes each key with the value that was set, so that tools which copy or compare
@@ -34,7 +36,7 @@ func inForce(config client.Config) (value string, differs bool) {
 
 func hasNoEffect(config client.Config) bool { return strings.HasPrefix(config.Doc, noEffectDoc) }
 
-// configRow is a configuration with the cells that show it.
+// configRow is a configuration with the cells that show it: its key, its value, and any others.
 type configRow struct {
 	config client.Config
 	cells  []any
@@ -47,21 +49,26 @@ func writeConfigs(w io.Writer, headers []string, rows []configRow, all bool) {
 		unused := hasNoEffect(r.config) || strings.HasPrefix(r.config.Doc, unsupportedDoc)
 		return !all && unused && r.config.Source == client.SourceDefault
 	})
-	noted := slices.ContainsFunc(shown, func(r configRow) bool { return configNote(r.config) != "" })
+	noted := slices.ContainsFunc(shown, func(r configRow) bool { return r.note() != "" })
 	if noted {
 		headers = append(headers, "NOTE")
 	}
 	t := newTable(headers...)
 	for _, r := range shown {
 		if noted {
-			r.cells = append(r.cells, configNote(r.config))
+			r.cells = append(r.cells, r.note())
 		}
 		t.add(r.cells...)
 	}
 	t.write(w)
 	if hidden := len(rows) - len(shown); hidden > 0 {
-		fmt.Fprintf(w, "\n%s without effect: see them with --all\n", count(hidden, "more key"))
+		fmt.Fprintf(w, "\n%s without effect: see %s with --all\n", count(hidden, "more key"), plural(hidden, "it", "them"))
 	}
+}
+
+// note says what the broker does with the value, or else what the value is in common units.
+func (r configRow) note() string {
+	return cmp.Or(configNote(r.config), configkeys.Human(r.config.Key, fmt.Sprint(r.cells[1])))
 }
 
 func configNote(config client.Config) string {

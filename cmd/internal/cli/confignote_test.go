@@ -11,7 +11,7 @@ func TestWhatIsInForceIsShown(t *testing.T) {
 		expect(t, exitOK, "min.insync.replicas=2 is stored, but 1 is in force", "preallocate=true is stored, but has no effect")
 	defer must(t, "", "topic", "delete", "in-force", "-y")
 	for line, patterns := range map[string][]string{
-		"topic describe in-force":               {`min.insync.replicas +2 +1 is in force\n`, `preallocate +true +no effect\n`, `more keys without effect`},
+		"topic describe in-force":               {`min.insync.replicas +2 +topic +1 is in force\n`, `preallocate +true +topic +no effect\n`, `keys at their default`},
 		"topic describe in-force --all":         {`segment.index.bytes +\d+ +no effect\n`},
 		"topic describe in-force --format json": {`"min.insync.replicas": "2"`, `"in_force": {\s+"min.insync.replicas": "1"`, `segment.index.bytes`},
 		"cluster config list --all":             {`ssl.protocol .* only the default\n`},

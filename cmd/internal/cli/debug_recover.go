@@ -82,6 +82,7 @@ any time after this.`,
 		},
 	}
 	c.Flags().Int32Var(&o.from, "from", -1, "`node` whose log is to go on; -1: the longest")
+	completeFlag(c, "from", a.completeNodes)
 	c.Flags().Int32SliceVar(&o.gone, "gone", nil, "`nodes` whose replica no process runs: they are stopped, or their disks destroyed")
 	c.Flags().Lookup("gone").DefValue = "" // else the help has an empty list
 	c.Flags().BoolVar(&o.accept, "accept-data-loss", false, "do it, though acknowledged records may be lost")
@@ -221,7 +222,7 @@ func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
 		fmt.Fprintf(w, "the partition would go on with what broker %d has, up to offset %d\n", out.Take, out.EndsAt)
 	}
 	if lost := out.Highest - out.EndsAt; out.EndsAt >= 0 && lost > 0 {
-		fmt.Fprintf(w, "another replica has %d records more, which would be lost\n", lost)
+		fmt.Fprintf(w, "another replica has %s more, which would be lost\n", count(lost, "record"))
 	}
 	fmt.Fprintln(w, "lost would be every record that was acknowledged and is not in that log; how many there are cannot be known")
 }

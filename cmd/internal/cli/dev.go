@@ -98,6 +98,9 @@ func (o *devOptions) check(given func(flag string) bool) error {
 	if o.keep {
 		o.config.Dir = cmp.Or(o.config.Dir, devKeptDir)
 	}
+	if err := o.settings.applyUnits(); err != nil {
+		return usagef("%s", err)
+	}
 	o.config.Samples, o.config.Settings, o.config.Version = !o.noSamples, o.settings.values, Version()
 	return nil
 }

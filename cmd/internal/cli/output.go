@@ -113,6 +113,17 @@ func plural[N integer](n N, one, several string) string {
 	return several
 }
 
+// writeOutcome ends the output of a change: it was made, or in a dry run it was not.
+func writeOutcome(w io.Writer, dryRun bool, do, did, what string) {
+	if dryRun {
+		fmt.Fprintf(w, "would %s %s; %s\n", do, what, nothingChanged)
+	} else {
+		fmt.Fprintf(w, "%s %s\n", did, what)
+	}
+}
+
+const nothingChanged = "nothing was changed"
+
 // table is a table for people: upper-case headers without spaces, so that awk
 // can split it, and numbers to the right.
 type table struct {

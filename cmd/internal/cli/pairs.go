@@ -1,8 +1,13 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/cmd/internal/configkeys"
 )
 
 // pairs is the value of a repeatable flag key=value. One text may hold several,
@@ -55,6 +60,23 @@ func (p *pairs) add(key, value string) bool {
 	p.keys = append(p.keys, key)
 	p.values[key] = value
 	return true
+}
+
+const unitsHelp = `A key of time takes a unit, as in 36h or 7d, and so does one of size: 1GB is 1000 MB, and 1GiB
+is 1024 MiB. A plain number is in the unit that the key names.`
+
+// applyUnits turns values such as 7d and 1GB into the numbers that brokers take. Its error has the
+// name and exit code that a broker's refusal of the value would have.
+func (p *pairs) applyUnits() error {
+	var faults []error
+	for _, key := range p.keys {
+		plain, err := configkeys.Plain(key, p.values[key])
+		p.values[key], faults = plain, append(faults, err)
+	}
+	if err := errors.Join(faults...); err != nil {
+		return advise(err, "write times and sizes like this: retention.ms=7d, retention.bytes=1GB").named(kerr.InvalidConfig.Message)
+	}
+	return nil
 }
 
 // String is the flag's default as help shows it.

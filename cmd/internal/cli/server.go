@@ -51,6 +51,9 @@ and SIGINT stop it gracefully; a second one stops it at once.`,
 			if err := checkFlagsAgainstKeys(cmd.Flags(), o.settings.values); err != nil {
 				return err
 			}
+			if err := o.settings.applyUnits(); err != nil {
+				return usagef("%s", err)
+			}
 			return o.run(cmd.Context())
 		},
 	}
@@ -65,7 +68,7 @@ and SIGINT stop it gracefully; a second one stops it at once.`,
 	flags.StringSliceVar(&o.config.Join, "join", nil, "RPC addresses of all nodes of the cluster, this one's included")
 	flags.StringVar(&o.config.FoundWithout, "found-without", "", "the RPC address of a founder that will never come")
 	flags.StringVar(&o.config.Rack, "rack", "", "the failure domain of this node")
-	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the broker, repeatable")
+	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the broker, such as log.retention.ms=7d, repeatable")
 	flags.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
 	flags.StringVar(&o.logFormat, "log-format", "auto", "text or json; auto: text if standard error is a terminal")
 	return c

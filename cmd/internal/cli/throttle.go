@@ -48,6 +48,8 @@ func showBytes(n int64) string {
 		return fmt.Sprintf("%.1f GB", float64(n)/1e9)
 	case n >= 1e6:
 		return fmt.Sprintf("%.0f MB", float64(n)/1e6)
+	case n > 0 && n < 1e3:
+		return fmt.Sprintf("%d B", n)
 	}
 	return fmt.Sprintf("%d kB", n/1e3)
 }

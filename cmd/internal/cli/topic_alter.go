@@ -54,11 +54,14 @@ go to another partition than those before.
 
 New replicas go where they spread best over brokers and racks. -r waits until that is done
 (for ever, unless --timeout is given); what was begun goes on without it, and is taken back
-with: millrace cluster move --cancel`,
-		Example: `  millrace topic alter orders --set retention.ms=2592000000 --delete segment.ms
+with: millrace cluster move --cancel
+
+` + unitsHelp,
+		Example: `  millrace topic alter orders --set retention.ms=30d --delete segment.ms
   millrace topic alter orders -p 12
   millrace topic alter '*' -r 3 --dry-run`,
-		Args: atLeastOne("the name of a topic"),
+		Args:              atLeastOne("the name of a topic"),
+		ValidArgsFunction: a.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.names = args
 			if err := o.check(cmd); err != nil {
@@ -74,6 +77,8 @@ with: millrace cluster move --cancel`,
 	c.Flags().IntVarP(&o.replicas, "replicas", "r", 0, "copies of each partition")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask before a change that removes records")
 	commandLineOnly(c, "set", "delete", "partitions", "replicas")
+	completeFlag(c, "set", alterTopicKeys.completePairs)
+	completeFlag(c, "delete", alterTopicKeys.completeNames)
 	moveFlags(c, &o.dryRun, &o.parallel)
 	c.Flags().Lookup("dry-run").Usage = "only check and show what would change"
 	a.throttleFlag(c)
@@ -101,7 +106,7 @@ func (o *topicAlterOptions) check(cmd *cobra.Command) error {
 	case o.parallel < 1:
 		return usagef("--parallel must be at least 1")
 	}
-	return nil
+	return o.edits.set.applyUnits()
 }
 
 func (o *topicAlterOptions) run(ctx context.Context) error {
@@ -131,8 +136,25 @@ func (o *topicAlterOptions) run(ctx context.Context) error {
 			writeMoves(w, "TO", o.out.Partitions)
 		case len(o.out.Changes) == 0:
 			fmt.Fprintln(w, "everything is where it should be")
+			return
 		}
+		writeOutcome(w, o.dryRun, "alter", "altered", o.altered())
 	})
+}
+
+// altered names the topics that have a change or a move.
+func (o *topicAlterOptions) altered() string {
+	var names []string
+	for _, change := range o.out.Changes {
+		names = append(names, change.Topic)
+	}
+	for _, move := range o.out.Partitions {
+		names = append(names, move.Topic)
+	}
+	if names = sortedSet(names); len(names) == 1 {
+		return "topic " + names[0]
+	}
+	return count(len(names), "topic")
 }
 
 // plan has the cluster check everything, and notes what would change.
@@ -143,7 +165,9 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 	for _, t := range o.topics {
 		var changes []configChange
 		if edits, topic := o.edits.changes(), client.TopicResource(t.Name); len(edits) > 0 {
-			if err := c.Admin().ValidateConfigs(ctx, topic, edits...); err != nil {
+			if err := c.Admin().ValidateConfigs(ctx, topic, edits...); errors.Is(err, kerr.InvalidConfig) {
+				return advise(err, listTopicKeys)
+			} else if err != nil {
 				return err
 			}
 			if changes, err = o.edits.preview(ctx, c, topic, client.SourceTopic); err != nil {
@@ -153,6 +177,8 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 		if o.resizes(t) {
 			if err := c.Admin().ValidateGrow(ctx, t.Name, o.partitions); errors.Is(err, kerr.InvalidTopicException) {
 				return advise(err, "the system's own topics keep their partitions")
+			} else if errors.Is(err, kerr.InvalidPartitions) {
+				return advise(err, "-p is how many there are to be in all, and they can only become more")
 			} else if err != nil {
 				return err
 			}

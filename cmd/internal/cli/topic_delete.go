@@ -36,9 +36,10 @@ func newTopicDeleteCmd(a *app) *cobra.Command {
 		Short: "Delete topics with all their records",
 		Example: `  millrace topic delete orders --dry-run
   millrace topic delete orders -y`,
-		Args: atLeastOne("the name of a topic"),
+		Args:              atLeastOne("the name of a topic"),
+		ValidArgsFunction: a.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.names = args
+			o.names = distinct(args)
 			return o.run(cmd.Context())
 		},
 	}
@@ -66,7 +67,10 @@ func (o *topicDeleteOptions) run(ctx context.Context) error {
 		return err
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { writeDeleted(w, "WOULD-DELETE", out.Topics) })
+		return o.app.print(out, func(w io.Writer) {
+			writeDeleted(w, "WOULD-DELETE", out.Topics)
+			writeOutcome(w, true, "delete", "", count(len(out.Topics), "topic"))
+		})
 	}
 	if !o.yes {
 		writeDeleted(o.app.Err, "DELETE", out.Topics)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -25,11 +26,15 @@ type topicDescribeOptions struct {
 
 // topicDescribeOutput is the JSON of topic describe.
 type topicDescribeOutput struct {
-	Name       string            `json:"name"`
-	ID         string            `json:"id"`
-	Configs    map[string]string `json:"configs"`
-	InForce    map[string]string `json:"in_force,omitempty"` // where that is not the value in Configs
-	Partitions []partitionOutput `json:"partitions"`
+	Name            string            `json:"name"`
+	ID              string            `json:"id"`
+	Configs         map[string]string `json:"configs"`
+	InForce         map[string]string `json:"in_force,omitempty"` // where that is not the value in Configs
+	Partitions      []partitionOutput `json:"partitions"`
+	Set             map[string]string `json:"set"`              // the part of Configs that was set on the topic
+	Records         int64             `json:"records"`          // offsets in all partitions; -1: not known now
+	Bytes           int64             `json:"bytes"`            // of the largest replica of each partition; -1: not known now
+	ReplicatedBytes int64             `json:"replicated_bytes"` // of all replicas that answered
 }
 
 type partitionOutput struct {
@@ -54,18 +59,25 @@ func newTopicDescribeCmd(a *app) *cobra.Command {
 	o := topicDescribeOptions{app: a}
 	c := &cobra.Command{
 		Use:   "describe NAME",
-		Short: "Show a topic's partitions, leaders, offsets, folders and configurations",
+		Short: "Show a topic's totals, configurations, partitions and leaders",
+		Long: `Show a topic's totals, the configurations that were set or decide how long records stay, and its
+partitions.
+
+RECORDS counts offsets, so a compacted topic may hold fewer. SIZE is what one copy of the topic
+takes on disk.`,
 		Example: `  millrace topic describe orders
+  millrace topic describe orders --all
   millrace topic describe orders --storage
   millrace topic describe orders --format json`,
-		Args: exactly(1, "the name of a topic"),
+		Args:              exactly(1, "the name of a topic"),
+		ValidArgsFunction: byPosition(a.completeTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.name = args[0]
 			return a.request(cmd.Context(), o.run)
 		},
 	}
 	c.Flags().BoolVar(&o.storage, "storage", false, "show each replica's size, segments and compression ratio, which is sampled")
-	c.Flags().BoolVar(&o.all, "all", false, "also show the keys that have no effect and are not set")
+	c.Flags().BoolVar(&o.all, "all", false, "also show the folders of the replicas and every configuration")
 	return c
 }
 
@@ -80,21 +92,19 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		return err
 	}
 	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Partitions: []partitionOutput{}}
-	out.Configs, out.InForce = map[string]string{}, map[string]string{}
-	var rows []configRow
+	out.Configs, out.InForce, out.Set = map[string]string{}, map[string]string{}, map[string]string{}
 	for _, config := range configs {
 		out.Configs[config.Key] = config.Value
 		if value, differs := inForce(config); differs {
 			out.InForce[config.Key] = value
 		}
-		rows = append(rows, configRow{config, []any{config.Key, config.Value}})
+		if config.Source == client.SourceTopic {
+			out.Set[config.Key] = config.Value
+		}
 	}
 	starts, ends := offsetsOf(ctx, admin.Kadm(), o.name)
 	dirs := dirsOf(ctx, admin.Kadm(), topic)
-	write := func(w io.Writer, out topicDescribeOutput) {
-		writeTopic(w, out)
-		writeConfigs(w, []string{"CONFIG", "VALUE"}, rows, o.all)
-	}
+	write := func(w io.Writer, out topicDescribeOutput) { o.write(w, out, configs) }
 	if o.storage {
 		addStorage(ctx, c, o.name, dirs)
 		write = writeStorage
@@ -107,7 +117,28 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 			Dirs: orEmpty(dirs[p.ID]),
 		})
 	}
+	out.addUp()
 	return o.app.print(out, func(w io.Writer) { write(w, out) })
+}
+
+// addUp sets the totals. One that lacks a partition would mislead, so it is unknown.
+func (out *topicDescribeOutput) addUp() {
+	for _, p := range out.Partitions {
+		largest := int64(-1)
+		for _, d := range p.Dirs {
+			largest, out.ReplicatedBytes = max(largest, d.Bytes), out.ReplicatedBytes+d.Bytes
+		}
+		if out.Bytes < 0 || largest < 0 {
+			out.Bytes = -1
+		} else {
+			out.Bytes += largest
+		}
+		if out.Records < 0 || p.LogStartOffset < 0 || p.HighWatermark < 0 {
+			out.Records = -1
+		} else {
+			out.Records += p.HighWatermark - p.LogStartOffset
+		}
+	}
 }
 
 // offsetsOf asks for the ends of all partitions. A partition without a leader
@@ -155,22 +186,65 @@ func folderID(id string) string {
 	return hex.EncodeToString(raw)
 }
 
-func writeTopic(w io.Writer, out topicDescribeOutput) {
-	fmt.Fprintf(w, "NAME  %s\nID    %s\n\n", out.Name, out.ID)
-	t := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR", ">LOG-START", ">HIGH-WATERMARK")
-	for _, p := range out.Partitions {
-		t.add(p.Partition, p.Leader, p.LeaderEpoch, join(p.Replicas), join(p.ISR), p.LogStartOffset, p.HighWatermark)
+// keptBy are the keys that decide how long records stay. People ask for them, set or not.
+var keptBy = []string{"cleanup.policy", "retention.ms", "retention.bytes"}
+
+func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, configs []client.Config) {
+	writeTotals(w, out)
+	var leading, rest []configRow
+	for _, config := range configs {
+		row := configRow{config, []any{config.Key, config.Value, config.Source}}
+		if _, differs := inForce(config); differs || config.Source != client.SourceDefault || slices.Contains(keptBy, config.Key) {
+			leading = append(leading, row)
+		} else {
+			rest = append(rest, row)
+		}
 	}
-	t.write(w)
+	slices.SortStableFunc(leading, func(a, b configRow) int { return cmp.Compare(a.config.Source, b.config.Source) })
+	writeConfigs(w, []string{"CONFIG", "VALUE", "SOURCE"}, leading, true)
+	fmt.Fprintln(w)
+	t := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR", ">LOG-START", ">HIGH-WATERMARK")
 	dirs := newTable(">PARTITION", ">NODE", ">BYTES", "PATH")
 	for _, p := range out.Partitions {
+		t.add(p.Partition, p.Leader, p.LeaderEpoch, join(p.Replicas), join(p.ISR), p.LogStartOffset, p.HighWatermark)
 		for _, d := range p.Dirs {
 			dirs.add(p.Partition, d.Node, d.Bytes, d.Path)
 		}
 	}
-	if len(dirs.rows) > 1 {
-		fmt.Fprintln(w)
-		dirs.write(w)
-	}
+	t.write(w)
 	fmt.Fprintln(w)
+	if !o.all {
+		fmt.Fprintf(w, "--all adds the folders, and %s at %s default\n", count(len(rest), "key"), plural(len(rest), "its", "their"))
+		return
+	}
+	if len(dirs.rows) > 1 {
+		dirs.write(w)
+		fmt.Fprintln(w)
+	}
+	for i := range rest {
+		rest[i].cells = rest[i].cells[:2]
+	}
+	writeConfigs(w, []string{"DEFAULT", "VALUE"}, rest, true)
+}
+
+func writeTotals(w io.Writer, out topicDescribeOutput) {
+	replicas := 0
+	for _, p := range out.Partitions {
+		replicas = max(replicas, len(p.Replicas))
+	}
+	records, size := fmt.Sprint(out.Records), showBytes(out.Bytes)
+	switch {
+	case out.Records < 0:
+		records = "not known: a partition does not answer"
+	case out.Records > 0 && strings.Contains(out.Configs["cleanup.policy"], "compact"):
+		records += " at most"
+	}
+	switch {
+	case out.Bytes < 0:
+		size = "not known: a partition does not answer"
+	case out.ReplicatedBytes > out.Bytes:
+		size += ", " + showBytes(out.ReplicatedBytes) + " with its replicas"
+	}
+	fmt.Fprintf(w, "NAME        %s\nID          %s\nPARTITIONS  %d\nREPLICAS    %d\nRECORDS     %s\nSIZE        %s\n\n",
+		out.Name, out.ID, len(out.Partitions), replicas, records, size)
 }

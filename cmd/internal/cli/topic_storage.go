@@ -86,5 +86,5 @@ func writeStorage(w io.Writer, out topicDescribeOutput) {
 		}
 	}
 	t.write(w)
-	fmt.Fprintf(w, "\n%s in %d of %s; RATIO is uncompressed to stored, in a sample of %s\n", showBytes(total), answered, count(replicas, "replica"), showBytes(sampled))
+	fmt.Fprintf(w, "\n%s in %d of %s\nRATIO is uncompressed to stored, in a sample of %s\n", showBytes(total), answered, count(replicas, "replica"), showBytes(sampled))
 }

@@ -65,6 +65,7 @@ freed as soon as every replica has caught up.
 	c.Flags().Int32SliceVarP(&o.partitions, "partition", "p", nil, "only this partition, repeatable")
 	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
+	completeFlag(c, "offset", oneOf("end"))
 	return c
 }
 
@@ -82,7 +83,7 @@ func (o *topicTrimOptions) run(ctx context.Context) error {
 		return err
 	}
 	if o.dryRun {
-		return o.app.print(out, func(w io.Writer) { writeTrim(w, "WOULD-MOVE-TO", out.Partitions) })
+		return o.app.print(out, func(w io.Writer) { out.write(w, "WOULD-MOVE-TO") })
 	}
 	if !o.yes {
 		writeTrim(o.app.Err, "TO", out.Partitions)
@@ -94,7 +95,16 @@ func (o *topicTrimOptions) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return o.app.print(out, func(w io.Writer) { writeTrim(w, "TO", out.Partitions) })
+	return o.app.print(out, func(w io.Writer) { out.write(w, "TO") })
+}
+
+func (out topicTrimOutput) write(w io.Writer, header string) {
+	writeTrim(w, header, out.Partitions)
+	var records int64
+	for _, p := range out.Partitions {
+		records += p.Records
+	}
+	writeOutcome(w, out.DryRun, "delete", "deleted", count(records, "record")+" of topic "+out.Topic)
 }
 
 // position is where the log is to start.

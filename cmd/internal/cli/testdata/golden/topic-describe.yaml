@@ -67,4 +67,9 @@ partitions:
       - node: 1
         path: DIR/topics/golden-text/1-ID
         bytes: BYTES
+set:
+  retention.ms: "1000000"
+records: 0
+bytes: BYTES
+replicated_bytes: BYTES
 -- err --

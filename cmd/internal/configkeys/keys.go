@@ -1,0 +1,35 @@
+// Package configkeys knows the configuration keys of topics and brokers without asking a broker:
+// their names for shell completion, and their units, so that people can write 7d and 1GB.
+package configkeys
+
+import (
+	_ "embed"
+	"strings"
+)
+
+// Key is a key that has an effect.
+type Key struct {
+	Name      string
+	OfTopic   bool     // else of a broker
+	Alterable bool     // it can be changed on an existing topic, or a running broker
+	Values    []string // if there are only a few
+	whole     bool     // it takes a whole number
+}
+
+// table has a line for each key: topic or broker, name, type, fixed or alterable, and any values.
+// TestReferenceKeys generates it.
+//
+//go:embed keys.txt
+var table string
+
+// All are the keys that have an effect.
+func All() (keys []Key) {
+	for line := range strings.Lines(table) {
+		f := strings.Fields(line)
+		keys = append(keys, Key{
+			Name: f[1], OfTopic: f[0] == "topic", Alterable: f[3] == "alterable", Values: f[4:],
+			whole: f[2] == "short" || f[2] == "int" || f[2] == "long",
+		})
+	}
+	return keys
+}
