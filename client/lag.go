@@ -58,7 +58,7 @@ type PartitionLag struct {
 // of the call: its figures are negative, and its Err and the group's say why.
 //
 // The requests are batched by broker. For the time Lag fetches the record at each distinct offset
-// at which a group is behind, and remembers its timestamp for half a minute. That needs the
+// at which a group is behind, and remembers its timestamp for up to a minute. That needs the
 // permission to read the topics; [Admin.LagInRecords] does without.
 func (a *Admin) Lag(ctx context.Context, groups ...string) ([]GroupLag, error) {
 	return a.lag(ctx, groups, true)

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -164,4 +165,49 @@ func TestLagOfSomeGroups(t *testing.T) {
 		}
 	}
 	t.Errorf("all groups: %+v, %v", lags, err)
+}
+
+// BenchmarkLag asks for 200 groups that stand at 50 distinct offsets in each of 100 partitions, and
+// reports the time of a call as a multiple of kadm's Lag, which counts only records.
+func BenchmarkLag(b *testing.B) {
+	check := func(_ any, err error) {
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	connect := func() *client.Client {
+		c, err := client.Open(b.Context(), addresses, client.WithKgo(kgo.RecordPartitioner(kgo.RoundRobinPartitioner())))
+		check(nil, err)
+		b.Cleanup(func() { c.Close() })
+		return c
+	}
+	ctx, c, topic := b.Context(), connect(), fmt.Sprint("lag-", topicCount.Add(1))
+	check(nil, c.Admin().Create(ctx, client.TopicSpec{Name: topic, Partitions: 100}))
+	records := make([]*client.Record, 100*100)
+	for i := range records {
+		records[i] = &client.Record{Topic: topic, Value: make([]byte, 100)}
+	}
+	check(nil, c.Produce(ctx, records...))
+	for g := range int64(200) {
+		check(c.Admin().Seek(ctx, fmt.Sprint(topic, "-", g), client.At(g%50), client.TopicPartitions{Topic: topic}))
+	}
+	spent := map[string]time.Duration{}
+	for b.Loop() {
+		admin, last := connect().Admin(), time.Time{}
+		lap := func(name string) { spent[name], last = spent[name]+time.Since(last), time.Now() }
+		check(admin.LagInRecords(ctx)) // sets up the connections
+		last = time.Now()
+		check(admin.Kadm().Lag(ctx))
+		lap("kadm")
+		check(admin.LagInRecords(ctx))
+		lap("records")
+		check(admin.Lag(ctx))
+		lap("first")
+		check(admin.Lag(ctx))
+		lap("again")
+	}
+	b.ReportMetric(spent["again"].Seconds()*1000/float64(b.N), "again-ms")
+	for _, name := range []string{"records", "first", "again"} {
+		b.ReportMetric(float64(spent[name])/float64(spent["kadm"]), name+"/kadm")
+	}
 }

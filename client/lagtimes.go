@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -26,7 +27,8 @@ const (
 	probesPerFetch = 512
 	// fetchesPerLeader is how many requests are on their way to one broker at a time.
 	fetchesPerLeader = 4
-	// timestampLife is how long a timestamp is remembered: compaction may remove its record.
+	// timestampLife is the least time for which a timestamp is remembered: compaction may remove its
+	// record. Each gets up to as much again, so that no one call has to fetch them all anew.
 	timestampLife = 30 * time.Second
 )
 
@@ -60,14 +62,14 @@ type timestampCache struct {
 	entries map[logOffset]cachedTimestamp
 }
 
-type cachedTimestamp struct{ timestamp, fetched time.Time }
+type cachedTimestamp struct{ timestamp, expires time.Time }
 
 // lookUp gives what is known of these offsets, and forgets what is too old.
 func (c *timestampCache) lookUp(offsets []logOffset) map[logOffset]firstRecord {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, found := time.Now(), make(map[logOffset]firstRecord, len(offsets))
-	maps.DeleteFunc(c.entries, func(_ logOffset, e cachedTimestamp) bool { return now.Sub(e.fetched) > timestampLife })
+	maps.DeleteFunc(c.entries, func(_ logOffset, e cachedTimestamp) bool { return now.After(e.expires) })
 	for _, at := range offsets {
 		if e, ok := c.entries[at]; ok {
 			found[at] = firstRecord{timestamp: e.timestamp}
@@ -82,7 +84,7 @@ func (c *timestampCache) store(at logOffset, timestamp time.Time) {
 	if c.entries == nil {
 		c.entries = map[logOffset]cachedTimestamp{}
 	}
-	c.entries[at] = cachedTimestamp{timestamp, time.Now()}
+	c.entries[at] = cachedTimestamp{timestamp, time.Now().Add(timestampLife + rand.N(timestampLife))}
 }
 
 // probe is the search for the first record at an offset or behind it.

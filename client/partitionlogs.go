@@ -90,7 +90,10 @@ func (a *Admin) locate(ctx context.Context, wanted map[topicPartition]bool) ([]*
 			if tp := (topicPartition{*t.Topic, p.Partition}); wanted[tp] {
 				log := &partitionLog{topicPartition: tp, topicID: t.TopicID, leader: p.Leader}
 				if p.Leader < 0 {
-					log.err = convert(kerr.LeaderNotAvailable, tp.topic, tp.partition)
+					log.err = &KafkaError{
+						Code: kerr.LeaderNotAvailable.Code, Name: kerr.LeaderNotAvailable.Message,
+						Message: "it has no leader", Topic: tp.topic, Partition: tp.partition,
+					}
 				}
 				logs = append(logs, log)
 			}
