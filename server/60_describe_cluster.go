@@ -44,6 +44,7 @@ func handleDescribeCluster(ctx context.Context, n *node, r *request) (kmsg.Respo
 	if body.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations
 	}
+	n.addStatus(&body.UnknownTags, &resp.UnknownTags, r.client)
 	return resp, nil
 }
 

@@ -139,6 +139,7 @@ func (b *Broker) assemble(settings *brokerSettings, s *sockets) {
 	b.node.stopping, b.node.draining = b.stopping, b.draining
 	b.node.meters = b.meters // the host has begun to count
 	b.node.groups = newGroupService(b.node)
+	b.node.status = b.status
 	b.listener = newListener(b.node, s.kafka)
 	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka.Addr().String(), RPC: s.rpc.Addr().String()}
 	if s.http != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace/millrace/internal/brokerstatus"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -67,6 +68,8 @@ type node struct {
 	copied             atomic.Int64              // record bytes of files that were read and written
 
 	sampling sync.Mutex // see addUsage
+
+	status func(*client) brokerstatus.Status // nil without a Broker around the node
 }
 
 // newNode makes a node over a cluster; the caller sets groups, stopping and draining.
