@@ -3,24 +3,27 @@ package main
 import (
 	"context"
 	"embed"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
+
+	"github.com/millrace/millrace/cmd/internal/generate"
 )
 
 // nfpm is run with go run, which keeps its dependencies out of go.mod. From v2.47 on it needs a
 // newer Go than go.mod asks for.
 const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
 
-// debianFiles are the package's description, systemd unit, configuration and scripts.
+// debianFiles are the package's description and scripts.
 //
 //go:embed debian
 var debianFiles embed.FS
 
 // debianPackage packs the staged files of a Linux platform. It adds files to the stage.
 func (r *release) debianPackage(ctx context.Context, p platform, stage string) (file, error) {
-	if err := os.CopyFS(stage, debianFiles); err != nil {
+	if err := stageDebian(stage); err != nil {
 		return file{}, err
 	}
 	version := debianVersion(r.version)
@@ -37,4 +40,16 @@ func (r *release) debianPackage(ctx context.Context, p platform, stage string) (
 	}
 	data, err := os.ReadFile(filepath.Join(stage, name))
 	return file{name, data}, err
+}
+
+// stageDebian writes debianFiles, and the unit and configuration that "millrace generate" prints.
+func stageDebian(stage string) error {
+	dir := filepath.Join(stage, "debian")
+	unit, err := generate.DefaultSystemd().Generate()
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.CopyFS(stage, debianFiles),
+		os.WriteFile(filepath.Join(dir, "millrace.service"), unit.Text, 0o644),
+		os.WriteFile(filepath.Join(dir, "millrace.yaml"), generate.Config().Text, 0o644))
 }

@@ -77,6 +77,18 @@ func TestWindowsGetsAZipFile(t *testing.T) {
 	}
 }
 
+func TestDebianSourcesAreStaged(t *testing.T) {
+	stage := t.TempDir()
+	must(t, stageDebian(stage))
+	description, err := os.ReadFile(filepath.Join(stage, "debian/nfpm.yaml"))
+	must(t, err)
+	for _, word := range strings.Fields(string(description)) {
+		if info, err := os.Stat(filepath.Join(stage, word)); strings.HasPrefix(word, "debian/") && (err != nil || info.Size() == 0) {
+			t.Errorf("the package needs %s, which is not staged", word)
+		}
+	}
+}
+
 func TestModuleWithoutLicenseIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	pkg := linkedPackage{Dir: dir, Module: &linkedModule{Path: "example.com/m", Version: "v1.0.0", Dir: dir}}

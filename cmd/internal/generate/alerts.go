@@ -1,0 +1,20 @@
+package generate
+
+// Alerts are alerting rules for Prometheus.
+type Alerts struct {
+	Job string // that scrapes the brokers of one cluster
+}
+
+// DefaultJob is the job's name in the manual's scrape configuration.
+const DefaultJob = "millrace"
+
+// Generate makes the rule file.
+func (a Alerts) Generate() (File, error) {
+	var f faults
+	f.job(a.Job)
+	return f.render("alerts.yaml", YAML, map[string]string{"Name": a.Job, "Job": `job="` + a.Job + `"`})
+}
+
+func (f *faults) job(value string) {
+	f.match("job", value, `\w[\w./-]{0,199}`, "the name of a Prometheus job, of letters, digits and _ . / -")
+}

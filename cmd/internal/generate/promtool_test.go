@@ -1,0 +1,154 @@
+//go:build external
+
+package generate
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// promtool runs in a directory that holds the rules as rules.yaml and a value as input.yaml.
+func promtool(t *testing.T, input any, stdin string, args ...string) {
+	t.Helper()
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Fatal("this test needs promtool: apt install prometheus, or on Debian 13 and later promtool")
+	}
+	text, err := yaml.Marshal(input)
+	must(t, err)
+	cmd := exec.CommandContext(t.Context(), "promtool", args...)
+	cmd.Dir, cmd.Stdin = t.TempDir(), strings.NewReader(stdin)
+	must(t, os.WriteFile(filepath.Join(cmd.Dir, "rules.yaml"), generated(t, Alerts{DefaultJob}).Text, 0o600))
+	must(t, os.WriteFile(filepath.Join(cmd.Dir, "input.yaml"), text, 0o600))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("promtool %s: %v\n%s", args, err, out)
+	}
+}
+
+func TestExternalMetricsAreWellFormed(t *testing.T) { promtool(t, nil, scrape(t), "check", "metrics") }
+
+func TestExternalRulesAreWellFormed(t *testing.T) {
+	promtool(t, nil, "", "check", "rules", "--lint-fatal", "rules.yaml")
+}
+
+func TestExternalDashboardQueriesParse(t *testing.T) {
+	dashboard := readDashboard(t)
+	values := []string{"$__rate_interval", "1m"}
+	for _, v := range dashboard.Templating.List {
+		values = append(values, "$"+v.Name, "x")
+	}
+	var rules []object
+	for _, p := range dashboard.Panels {
+		for _, target := range p.Targets {
+			expr := strings.NewReplacer(values...).Replace(target.Expr)
+			if strings.Contains(expr, "$") {
+				t.Errorf("%s uses a variable that the dashboard lacks: %s", p.Title, expr)
+			}
+			rules = append(rules, object{"record": fmt.Sprint("query", len(rules)), "expr": expr})
+		}
+	}
+	promtool(t, object{"groups": []object{{"name": "dashboard", "rules": rules}}}, "", "check", "rules", "input.yaml")
+}
+
+// series maps "BROKER METRIC [LABELS]" to promtool's notation of an hour of values, one a minute.
+type series map[string]string
+
+func histogram(metric, labels, below, bound, above string, slowPerMinute int) series {
+	bucket := func(le string) string { return fmt.Sprintf(`1 %s_bucket %sle="%s"`, metric, labels, le) }
+	all := fmt.Sprintf("0+%dx60", 1000+slowPerMinute)
+	return series{bucket(below): "0+1000x60", bucket(bound): "0+1000x60", bucket(above): all, bucket("+Inf"): all}
+}
+
+func disk(free string) series {
+	return series{"1 millrace_storage_disk_free_bytes": free,
+		"1 millrace_storage_disk_reserve_bytes": "50x60", "1 millrace_storage_disk_total_bytes": "1000x60"}
+}
+
+// gauge is in trouble for good, or for so many minutes only.
+func gauge(name string, minutes int) []series {
+	return []series{{"1 " + name: "1x60"}, {"1 " + name: fmt.Sprintf("0x10 1x%d 0x50", minutes-1)}}
+}
+
+// alertCases has for each alert series that make it fire, and then series that must not.
+func alertCases() map[string][]series {
+	const (
+		requests  = `1 millrace_kafka_requests_total api=`
+		lag       = `1 millrace_consumer_group_lag_seconds group="g",topic="t"`
+		changes   = "1 millrace_raft_leadership_changes_total"
+		refused   = "1 millrace_kafka_connections_refused_total"
+		syncs     = "millrace_storage_fsync_duration_seconds"
+		durations = "millrace_kafka_request_duration_seconds"
+	)
+	return map[string][]series{
+		"NotScraped":                {{}, {"1 up": "0x60"}},
+		"BrokerDown":                {{"1 up": "1x10 0x50", "2 up": "1x60"}, {"1 up": "1x10 0 0 1x50"}},
+		"ClusterDown":               {{"1 up": "0x60", "2 up": "0x60"}, {"1 up": "0x60", "2 up": "1x60"}},
+		"BrokerUnreachable":         append(gauge(`millrace_cluster_brokers state="down"`, 2), series{`1 millrace_cluster_brokers state="up"`: "3x60"}),
+		"NoController":              {{"1 millrace_cluster_controller": "0x60"}, {"1 millrace_cluster_controller": "1x9 0x50", "2 millrace_cluster_controller": "0x10 1x50"}},
+		"PartitionsOffline":         gauge("millrace_cluster_offline_partitions", 1),
+		"PartitionsUnderMinISR":     gauge("millrace_under_min_isr_partitions", 1),
+		"PartitionsUnderReplicated": gauge("millrace_under_replicated_partitions", 9),
+		"LeadershipChurn": {
+			{changes: "0+10x60", "1 millrace_cluster_partitions": "10x60"},
+			{changes: "0x10 10+10x5 60x45", "1 millrace_cluster_partitions": "10x60"}, // a rolling restart
+		},
+		"DiskFull":      {disk("55x60"), disk("70x60")},
+		"DiskLow":       {disk("140x60"), disk("160x60")},
+		"DiskFillingUp": {disk("900-4x60"), disk("900-1x60"), disk("60x60")},
+		"DiskSlow":      {histogram(syncs, "", "0.25", "0.5", "1", 50), histogram(syncs, "", "0.25", "0.5", "1", 5)},
+		"DataCorrupt":   gauge("millrace_storage_unhealed_ranges", 4),
+		"ProduceErrors": {
+			{requests + `"Produce",error="NONE"`: "0+100x60", requests + `"Produce",error="KAFKA_STORAGE_ERROR"`: "0+5x60"},
+			{requests + `"Produce",error="NONE"`: "0+1000x60", requests + `"Produce",error="KAFKA_STORAGE_ERROR"`: "0+5x60"},
+			{requests + `"Produce",error="NONE"`: "0x60", requests + `"JoinGroup",error="MEMBER_ID_REQUIRED"`: "0+5x60"},
+		},
+		"ProduceSlow": {
+			histogram(durations, `api="Produce",`, "0.5", "1", "2.5", 50),
+			histogram(durations, `api="Produce",`, "0.5", "1", "2.5", 5),
+			histogram(durations, `api="Fetch",`, "0.5", "1", "2.5", 50),
+		},
+		"ConnectionsRefused":       {{refused: "0+1x60"}, {refused: "0x10 100x50"}},
+		"ConsumerGroupFallsBehind": {{lag: "0+60x60"}, {lag: "9000-60x60"}, {lag: "0+1x60"}},
+		"MetricsMissing":           append(gauge(`millrace_metrics_source_late source="disk"`, 10), gauge("millrace_metrics_dropped_series", 10)[1]),
+	}
+}
+
+func (s series) input(job string) (all []object) {
+	for key, values := range s {
+		words := append(strings.Fields(key), "")
+		all = append(all, object{"values": values, "series": fmt.Sprintf(`%s{job=%q,instance="b%s",%s}`, words[1], job, words[0], words[2])})
+	}
+	return all
+}
+
+func TestExternalAlertsFireAndStayQuiet(t *testing.T) {
+	var tests []object
+	expect := func(alert, name string, input []object, fires bool) {
+		samples := []object{}
+		if fires {
+			samples = append(samples, object{"labels": "{}", "value": 1})
+		}
+		expr := fmt.Sprintf(`count(count_over_time(ALERTS{alertname=~%q, alertstate="firing"}[1h]))`, alert)
+		tests = append(tests, object{"name": alert + " " + name, "interval": "1m", "input_series": input,
+			"promql_expr_test": []object{{"expr": expr, "eval_time": "58m", "exp_samples": samples}}})
+	}
+	all, elsewhere := alertCases(), series{"1 up": "1x60"}.input(DefaultJob)
+	for _, r := range readRules(t) {
+		cases := all[strings.TrimPrefix(r.Alert, "Millrace")]
+		if len(cases) < 2 {
+			t.Fatalf("%s needs a case in which it fires, and one in which it does not", r.Alert)
+		}
+		for i, s := range cases {
+			expect(r.Alert, fmt.Sprint("case ", i), s.input(DefaultJob), i == 0)
+		}
+		elsewhere = append(elsewhere, cases[0].input("other/"+r.Alert)...)
+	}
+	expect(".+", "in another job", elsewhere, false)
+	expect("MillraceMetricsMissing", "dropped", gauge("millrace_metrics_dropped_series", 1)[0].input(DefaultJob), true)
+	promtool(t, object{"rule_files": []string{"rules.yaml"}, "tests": tests}, "", "test", "rules", "input.yaml")
+}

@@ -1,0 +1,176 @@
+# Made by "millrace generate prometheus-alerts". Name this file under rule_files in prometheus.yml.
+# The rules expect the job [[quote .Name]] to scrape every broker of one cluster.
+groups:
+  - name: [[quote .Name]]
+    rules:
+      - alert: MillraceNotScraped
+        expr: absent(up{[[.Job]]})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus has no target in the job {{ $labels.job }}.
+          description: No other alert of Millrace can fire. Check the job's name and its targets.
+
+      - alert: MillraceBrokerDown
+        expr: up{[[.Job]]} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The broker {{ $labels.instance }} does not answer scrapes.
+          description: Start it, or check that Prometheus reaches its --http-addr.
+
+      - alert: MillraceClusterDown
+        expr: max by (job) (up{[[.Job]]}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No broker answers scrapes.
+          description: Run "millrace doctor".
+
+      - alert: MillraceBrokerUnreachable
+        expr: max by (job) (millrace_cluster_brokers{[[.Job]], state="down"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A broker cannot reach {{ $value }} of the others.
+          description: Run "millrace doctor" to see which, and at what address.
+
+      - alert: MillraceNoController
+        expr: max by (job) (millrace_cluster_controller{[[.Job]]}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No scraped broker leads the metadata, so topics and settings cannot change.
+          description: Bring a majority of the brokers back.
+
+      - alert: MillracePartitionsOffline
+        expr: max by (job) (millrace_cluster_offline_partitions{[[.Job]]}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions without a leader: {{ $value }}."
+          description: They cannot be read or written. Run "millrace cluster partitions --offline".
+
+      - alert: MillracePartitionsUnderMinISR
+        expr: sum by (job) (millrace_under_min_isr_partitions{[[.Job]]}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions that reject writes for lack of replicas in sync: {{ $value }}."
+          description: Bring the brokers back that "millrace cluster health" names.
+
+      - alert: MillracePartitionsUnderReplicated
+        expr: sum by (job) (millrace_under_replicated_partitions{[[.Job]]}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Partitions with replicas out of sync: {{ $value }}."
+          description: Run "millrace cluster partitions --under-replicated".
+
+      # A restart moves each leadership twice. More than that, for longer than the window, is churn.
+      - alert: MillraceLeadershipChurn
+        expr: |-
+          sum by (job) (increase(millrace_raft_leadership_changes_total{[[.Job]]}[10m]))
+            > 3 * max by (job) (millrace_cluster_partitions{[[.Job]]})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Partitions keep changing their leaders.
+          description: Look for a broker that restarts, stalls or loses its network.
+
+      - alert: MillraceDiskFull
+        expr: |-
+          millrace_storage_disk_free_bytes{[[.Job]]} - millrace_storage_disk_reserve_bytes{[[.Job]]}
+            < 0.01 * millrace_storage_disk_total_bytes{[[.Job]]}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.instance }} has less than 1% left for records.
+          description: Enlarge the volume, shorten retention, or see "millrace topic trim --help".
+
+      - alert: MillraceDiskLow
+        expr: |-
+          millrace_storage_disk_free_bytes{[[.Job]]} - millrace_storage_disk_reserve_bytes{[[.Job]]}
+            < 0.1 * millrace_storage_disk_total_bytes{[[.Job]]}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} has less than 10% left for records.
+          description: Enlarge the volume, or shorten retention.
+
+      - alert: MillraceDiskFillingUp
+        expr: |-
+          predict_linear(millrace_storage_disk_free_bytes{[[.Job]]}[1h], 4 * 3600)
+            < millrace_storage_disk_reserve_bytes{[[.Job]]}
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: At this rate the disk of {{ $labels.instance }} is full within four hours.
+          description: Enlarge the volume, or shorten retention.
+
+      - alert: MillraceDiskSlow
+        expr: |-
+          histogram_quantile(0.99, sum by (job, instance, le) (
+            rate(millrace_storage_fsync_duration_seconds_bucket{[[.Job]]}[5m]))) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: One sync in a hundred takes more than 500 ms on {{ $labels.instance }}.
+          description: Check the disk, and what else writes to it.
+
+      - alert: MillraceDataCorrupt
+        expr: millrace_storage_unhealed_ranges{[[.Job]]} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The broker {{ $labels.instance }} has corrupt data that it could not repair.
+          description: Run "millrace cluster health" to see which partitions.
+
+      - alert: MillraceProduceErrors
+        expr: |-
+          sum by (job) (rate(millrace_kafka_requests_total{[[.Job]], api="Produce", error!="NONE"}[5m]))
+            / sum by (job) (rate(millrace_kafka_requests_total{[[.Job]], api="Produce"}[5m])) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the produce requests fail."
+          description: The label "error" of millrace_kafka_requests_total says why.
+
+      - alert: MillraceProduceSlow
+        expr: |-
+          histogram_quantile(0.99, sum by (job, instance, le) (
+            rate(millrace_kafka_request_duration_seconds_bucket{[[.Job]], api="Produce"}[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: One produce request in a hundred takes more than a second on {{ $labels.instance }}.
+          description: Compare with the duration of syncs, here and on the followers.
+
+      - alert: MillraceConnectionsRefused
+        expr: sum by (job, instance) (rate(millrace_kafka_connections_refused_total{[[.Job]]}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The broker {{ $labels.instance }} keeps refusing connections.
+          description: Its log names the limit that was reached.
+
+      # A group that works off old records is quiet while the age of its next record falls.
+      - alert: MillraceConsumerGroupFallsBehind
+        expr: |-
+          max by (job, group, topic) (millrace_consumer_group_lag_seconds{[[.Job]]}) > 300
+            and max by (job, group, topic) (deriv(millrace_consumer_group_lag_seconds{[[.Job]]}[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.
+          description: It is not catching up. See "millrace group describe", or delete it if it is unused.
+
+      - alert: MillraceMetricsMissing
+        expr: |-
+          max by (job, instance) (millrace_metrics_source_late{[[.Job]]}) > 0
+            or max by (job, instance) (millrace_metrics_dropped_series{[[.Job]]}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The broker {{ $labels.instance }} leaves series out, so other alerts may stay quiet.
+          description: Look for a disk that hangs or a leader that is away, or raise millrace.metrics.max.names.
