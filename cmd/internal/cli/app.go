@@ -201,6 +201,7 @@ func newRootCmd(a *app) *cobra.Command {
 		newGroupCmd(a), newClusterCmd(a), newBenchCmd(a), newDebugCmd(a), newVersionCmd(a),
 	)
 	root.AddCommand(newTopCmd(a))
+	root.AddCommand(newDoctorCmd(a), newGenerateCmd(a))
 	for _, c := range allCommands(root) {
 		c.DisableFlagsInUseLine = true
 		c.Flags().VisitAll(readDecimal)

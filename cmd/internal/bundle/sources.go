@@ -1,0 +1,83 @@
+package bundle
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"time"
+)
+
+// HTTP are the items of one broker's HTTP address, in the directory dir. The profiles hold stacks
+// and counts, but no memory. That is why goroutines are asked for without their arguments, and the
+// command line, which may hold secrets, not at all.
+func HTTP(dir, address string) (items []Item) {
+	for _, page := range [][2]string{
+		{"version.json", "/version"}, {"healthz.json", "/healthz"}, {"readyz.json", "/readyz?verbose"},
+		{"metrics.txt", "/metrics"}, {"goroutines.txt", "/debug/pprof/goroutine?debug=1"}, {"heap.pprof", "/debug/pprof/heap"},
+	} {
+		items = append(items, Item{dir + "/" + page[0], func(ctx context.Context) ([]byte, error) { return get(ctx, address, page[1]) }})
+	}
+	return items
+}
+
+// direct goes to the address that it is given and to no other: it knows no proxy and no redirect.
+var direct = &http.Client{
+	Transport:     &http.Transport{DisableKeepAlives: true},
+	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+}
+
+func get(ctx context.Context, address, path string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := direct.Do(request)
+	if dial, ok := errors.AsType[*net.OpError](err); ok {
+		return nil, fmt.Errorf("%s: %w", address, dial.Err)
+	} else if failed, ok := errors.AsType[*url.Error](err); ok {
+		return nil, fmt.Errorf("%s: %w", address, failed.Err)
+	}
+	defer response.Body.Close()
+	switch code := response.StatusCode; {
+	case code == http.StatusOK, code == http.StatusServiceUnavailable && request.URL.Path == "/readyz":
+		return io.ReadAll(io.LimitReader(response.Body, maxFileBytes+1))
+	case code == http.StatusForbidden:
+		return nil, errors.New("a broker gives profiles only over its loopback interface: run this on its machine, with --http-addr 127.0.0.1:PORT")
+	}
+	return nil, fmt.Errorf("%s answers %s", address, response.Status)
+}
+
+// Listing has the mode, size, time and name of each file in a directory. It opens none of them, and
+// follows no link below the directory.
+func Listing(name, dir string) Item {
+	return Item{name, func(ctx context.Context) ([]byte, error) {
+		var page bytes.Buffer
+		var unread error
+		err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+			var info fs.FileInfo
+			if err == nil {
+				info, err = entry.Info()
+			}
+			switch {
+			case ctx.Err() != nil:
+				return ctx.Err()
+			case page.Len() > maxFileBytes:
+				return fs.SkipAll
+			case err == nil:
+				fmt.Fprintf(&page, "%s %13d %s %q\n", info.Mode(), info.Size(), info.ModTime().UTC().Format(time.RFC3339), path)
+			case path == "." || !errors.Is(err, fs.ErrNotExist): // a running broker removes files
+				unread = cmp.Or(unread, fmt.Errorf("in %s: %w", dir, err))
+			}
+			return nil
+		})
+		return page.Bytes(), cmp.Or(err, unread)
+	}}
+}

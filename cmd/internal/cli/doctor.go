@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/doctor"
+	"github.com/millrace/millrace/cmd/internal/helptext"
+)
+
+type doctorOptions struct {
+	app     *app
+	dataDir string
+	local   bool
+}
+
+func newDoctorCmd(a *app) *cobra.Command {
+	o := doctorOptions{app: a}
+	c := &cobra.Command{
+		Use:   "doctor [--data-dir DIR] [--local]",
+		Short: "Check addresses, limits, disks, clocks and versions",
+		Long: `Check addresses, limits, disks, clocks and versions, and say what to do about each problem.
+
+It contacts the addresses in --brokers and those that their cluster advertises, and changes nothing there. With --data-dir it also checks a directory on this machine, in which it writes and removes one small file.
+
+The exit code is 0 if no check failed, even with warnings, 1 if one failed, and 3 if no broker answered.`,
+		Example: `  millrace doctor -b 10.0.0.1:9092
+  millrace doctor --local --data-dir /var/lib/millrace`,
+		Args: exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context()) },
+	}
+	c.Flags().StringVar(&o.dataDir, "data-dir", "", "also check this directory as a place for a broker's data")
+	c.Flags().BoolVar(&o.local, "local", false, "check only this machine, and contact no broker")
+	return c
+}
+
+func (o *doctorOptions) run(ctx context.Context) error {
+	report, err := o.examine(ctx)
+	if err != nil {
+		return err
+	}
+	width := o.app.helpWidth()
+	if !o.app.OutTerminal {
+		width = unwrapped
+	}
+	switch err := o.app.print(report, func(w io.Writer) { writeDoctorReport(w, report, width) }); {
+	case err != nil:
+		return err
+	case !o.local && len(report.Route.Seeds) == 0:
+		o.app.notef("no broker answered; name another with --brokers, or check only this machine with --local")
+		return &silent{exitUnreachable}
+	case !report.OK:
+		return &silent{exitError}
+	}
+	return nil
+}
+
+// unwrapped is a width at which each check stays on one line, for grep.
+const unwrapped = 1 << 20
+
+func (o *doctorOptions) examine(ctx context.Context) (report doctor.Report, err error) {
+	options := doctor.Options{DataDir: o.dataDir, Version: Version(), Timeout: o.app.timeout, Health: o.health}
+	if !o.local {
+		if options.Bootstrap, err = bootstrapAddresses(o.app.brokers); err != nil {
+			return report, err
+		}
+	}
+	return doctor.Run(ctx, options), ctx.Err()
+}
+
+// bootstrapAddresses reads --brokers as the SDK does for every other command. Given no time, Open
+// contacts nobody and returns the addresses in its error.
+func bootstrapAddresses(brokers []string) ([]string, error) {
+	over, cancel := context.WithDeadline(context.Background(), time.Time{})
+	defer cancel()
+	refuse := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, over.Err() })
+	_, err := client.Open(over, brokers, client.WithLogger(slog.New(slog.DiscardHandler)), client.WithKgo(refuse))
+	if unreachable, ok := errors.AsType[*client.UnreachableError](err); ok {
+		return unreachable.Addresses, nil
+	}
+	return nil, usagef("%s", strings.TrimPrefix(oneLine(err), "client options: "))
+}
+
+// requestVia is request for a cluster that the doctor has seen. It may be called concurrently.
+func (a *app) requestVia(ctx context.Context, route doctor.Route, f func(context.Context, *client.Client) error) error {
+	routed := *a
+	routed.brokers = route.Seeds
+	c, err := routed.open(ctx, client.WithKgo(kgo.RetryBackoffFn(questionPause), kgo.Dialer(route.Dial)))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return pastDeadBrokers(ctx, func() error { return f(ctx, c) })
+}
+
+func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problems []string, err error) {
+	var h healthOutput
+	err = o.app.requestVia(ctx, route, func(ctx context.Context, c *client.Client) (err error) {
+		h, err = health(ctx, c)
+		return err
+	})
+	if n := len(h.BrokersDown); n > 0 {
+		problems = append(problems, fmt.Sprintf("%s %s down or out of reach", plural(n, "broker", "brokers"), join(h.BrokersDown)))
+	}
+	for _, found := range []struct {
+		n            int
+		thing, state string
+	}{
+		{h.Leaderless, "partition", "without a leader"}, {h.UnderReplicated, "partition", "under-replicated"},
+		{len(h.DisksFull), "disk", "full"}, {len(h.Damaged), "replica", "damaged"},
+	} {
+		if found.n > 0 {
+			problems = append(problems, count(found.n, found.thing)+" "+found.state)
+		}
+	}
+	if err == nil && !h.Healthy && len(problems) == 0 {
+		problems = []string{"the cluster is not healthy"}
+	}
+	return problems, err
+}
+
+func writeDoctorReport(w io.Writer, r doctor.Report, width int) {
+	const statusWidth = len("not checked")
+	area := ""
+	for _, c := range r.Checks {
+		if c.Area != area {
+			area = c.Area
+			fmt.Fprintln(w, strings.ToUpper(area))
+		}
+		head := fmt.Sprintf("  %-*s  ", statusWidth, strings.ReplaceAll(string(c.Status), "_", " "))
+		fmt.Fprintln(w, helptext.Row(head, escape(c.Message), width))
+		if c.Hint != "" {
+			fmt.Fprintln(w, helptext.Row(strings.Repeat(" ", len(head)), "hint: "+escape(c.Hint), width))
+		}
+	}
+	fmt.Fprintf(w, "\n%s\n", doctorSummary(r))
+}
+
+func doctorSummary(r doctor.Report) string {
+	passed := len(r.Checks) - r.Failures - r.Warnings - r.NotChecked
+	return fmt.Sprintf("%s, %s, %d not checked, %d ok", count(r.Failures, "failure"), count(r.Warnings, "warning"), r.NotChecked, passed)
+}

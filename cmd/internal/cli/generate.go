@@ -1,0 +1,154 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/generate"
+)
+
+func newGenerateCmd(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:     "generate",
+		Aliases: []string{"gen"},
+		Short:   "Print files for systemd, Compose, Kubernetes, Prometheus and Grafana",
+		Long: `Print files for systemd, Compose, Kubernetes, Prometheus and Grafana.
+
+Each command writes one file to standard output and needs no cluster. With --format json or yaml it prints the same content in that syntax.`,
+		Args: cobra.ArbitraryArgs,
+		RunE: runGroup,
+	}
+	c.AddCommand(newGenerateSystemdCmd(a), newGenerateConfigCmd(a), newGenerateComposeCmd(a),
+		newGenerateKubernetesCmd(a), newGenerateAlertsCmd(a), newGenerateDashboardCmd(a))
+	return c
+}
+
+// generating makes c print the file that build returns. build fails only for wrong flags.
+func (a *app) generating(c *cobra.Command, build func() (generate.File, error)) *cobra.Command {
+	c.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return usagef("%s takes no argument: it writes to standard output", cmd.CommandPath()).
+				withHint("to save the file: " + cmd.CommandPath() + " > " + shellWord(args[0]))
+		}
+		return nil
+	}
+	c.RunE = func(*cobra.Command, []string) error {
+		file, err := build()
+		if err != nil {
+			return usagef("%s", err)
+		}
+		native := map[generate.Syntax]string{generate.YAML: "yaml", generate.JSON: "json"}[file.Syntax]
+		if a.format == "text" || a.format == native {
+			return a.write(file.Text)
+		}
+		value, err := file.Value()
+		if err != nil {
+			return err
+		}
+		return a.print(value, nil)
+	}
+	return c
+}
+
+func newGenerateSystemdCmd(a *app) *cobra.Command {
+	o := generate.DefaultSystemd()
+	c := a.generating(&cobra.Command{
+		Use:     "systemd [--data-dir DIR] [--user NAME]",
+		Aliases: []string{"systemd-unit", "unit", "service"},
+		Short:   "Print a systemd unit for a broker",
+		Long: `Print a systemd unit for a broker.
+
+Without flags it is the unit of the Debian package. The user and the configuration file must exist; "millrace generate config" prints such a file. The broker cannot see /home, /root or /tmp, and writes only to its data directory.`,
+		Example: `  millrace generate systemd > /etc/systemd/system/millrace.service
+  millrace generate systemd --binary /usr/local/bin/millrace --data-dir /srv/log`,
+	}, func() (generate.File, error) { return o.Generate() })
+	c.Flags().StringVar(&o.Binary, "binary", o.Binary, "where millrace is installed")
+	c.Flags().StringVar(&o.ConfigFile, "config-file", o.ConfigFile, "the file that the broker gets as --config")
+	c.Flags().StringVar(&o.DataDir, "data-dir", o.DataDir, "the broker's data directory")
+	completeFlag(c, "binary", completeFiles)
+	c.Flags().StringVar(&o.User, "user", o.User, "the user that runs the broker")
+	return c
+}
+
+func newGenerateConfigCmd(a *app) *cobra.Command {
+	return a.generating(&cobra.Command{
+		Use:   "config",
+		Short: "Print a broker's configuration file, with comments",
+		Example: `  millrace generate config > /etc/millrace/millrace.yaml
+  millrace generate config --format json`,
+	}, func() (generate.File, error) { return generate.Config(), nil })
+}
+
+func newGenerateComposeCmd(a *app) *cobra.Command {
+	o := generate.DefaultCompose()
+	c := a.generating(&cobra.Command{
+		Use:     "compose [--nodes N] [--image IMAGE]",
+		Aliases: []string{"docker-compose", "docker"},
+		Short:   "Print a Compose file for a cluster on one machine",
+		Long: `Print a Compose file for a cluster on one machine.
+
+A broker has one advertised address, so it serves either clients on the host or clients in containers of the same file. No image is published: build it from cmd/millrace/Dockerfile.`,
+		Example: `  millrace generate compose > compose.yaml
+  millrace generate compose --nodes 1 --clients-in containers`,
+	}, func() (generate.File, error) { return o.Generate() })
+	c.Flags().IntVar(&o.Nodes, "nodes", o.Nodes, "how many brokers")
+	c.Flags().StringVar(&o.Image, "image", o.Image, "the container image")
+	c.Flags().IntVar(&o.Port, "port", o.Port, "the first broker's port on the host; each further one adds 1000")
+	c.Flags().StringVar(&o.Clients, "clients-in", o.Clients, "where the clients run: host or containers")
+	completeFlag(c, "clients-in", oneOf(generate.OnHost, generate.InContainers))
+	return c
+}
+
+func newGenerateKubernetesCmd(a *app) *cobra.Command {
+	o := generate.DefaultKubernetes()
+	c := a.generating(&cobra.Command{
+		Use:     "kubernetes [--image IMAGE] [--namespace NAME] [--nodes N]",
+		Aliases: []string{"k8s", "kube", "statefulset"},
+		Short:   "Print a StatefulSet with its Service and disruption budget",
+		Long: `Print a StatefulSet with its Service and disruption budget.
+
+It needs Kubernetes 1.28 or later, and a node for each broker. No image is published: build it from cmd/millrace/Dockerfile, push it to your registry, and name it with --image.`,
+		Example: `  millrace generate kubernetes --image example.com/millrace:v1 > millrace.yaml
+  millrace generate kubernetes --namespace events --nodes 5 --storage 1Ti`,
+	}, func() (generate.File, error) {
+		file, err := o.Generate()
+		if err == nil && o.Image == generate.ExampleImage {
+			a.notef("the image is a placeholder: name yours with --image")
+		}
+		return file, err
+	})
+	c.Flags().IntVar(&o.Nodes, "nodes", o.Nodes, "how many brokers")
+	c.Flags().StringVar(&o.Image, "image", o.Image, "the container image")
+	c.Flags().StringVar(&o.Name, "name", o.Name, "the name of the objects")
+	c.Flags().StringVarP(&o.Namespace, "namespace", "n", "", "their namespace (default: the one that kubectl applies them to)")
+	c.Flags().StringVar(&o.Storage, "storage", o.Storage, "the size of each broker's volume")
+	c.Flags().StringVar(&o.StorageClass, "storage-class", "", "the volumes' class (default: that of the Kubernetes cluster)")
+	c.Flags().StringVar(&o.Memory, "memory", o.Memory, "the memory that each broker requests")
+	commandLineOnly(c, "storage") // in the environment and the file it is the switch of topic describe
+	return c
+}
+
+func newGenerateAlertsCmd(a *app) *cobra.Command {
+	var o generate.Alerts
+	c := a.generating(&cobra.Command{
+		Use:     "prometheus-alerts [--job NAME]",
+		Aliases: []string{"prometheus-rules", "alerts", "rules"},
+		Short:   "Print alerting rules for Prometheus",
+		Example: `  millrace generate prometheus-alerts > /etc/prometheus/millrace.yml
+  millrace generate prometheus-alerts --job events/millrace`,
+	}, func() (generate.File, error) { return o.Generate() })
+	c.Flags().StringVar(&o.Job, "job", generate.DefaultJob, "the Prometheus job that scrapes the brokers")
+	return c
+}
+
+func newGenerateDashboardCmd(a *app) *cobra.Command {
+	var o generate.Dashboard
+	c := a.generating(&cobra.Command{
+		Use:     "grafana-dashboard [--job NAME]",
+		Aliases: []string{"grafana", "dashboard"},
+		Short:   "Print a Grafana dashboard of the cluster, topics, lag and storage",
+		Example: `  millrace generate grafana-dashboard > millrace.json
+  millrace generate grafana-dashboard --job events/millrace`,
+	}, func() (generate.File, error) { return o.Generate() })
+	c.Flags().StringVar(&o.Job, "job", generate.DefaultJob, "the Prometheus job that is selected at first")
+	return c
+}

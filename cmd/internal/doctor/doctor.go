@@ -1,0 +1,176 @@
+// Package doctor checks a cluster from this machine, and this machine as a place for a broker.
+//
+// [Run] first gathers facts (survey.go, local.go) and then judges them (addresses.go, brokers.go),
+// so that the verdicts can be tested without a network. It contacts only the bootstrap addresses
+// and the Kafka addresses that the cluster behind them advertises.
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/brokerstatus"
+)
+
+// Status is the verdict of a check.
+type Status string
+
+// The verdicts. A warning is something that works now and is likely to cause trouble.
+const (
+	OK         Status = "ok"
+	Warning    Status = "warning"
+	Failure    Status = "failure"
+	NotChecked Status = "not_checked"
+)
+
+// The areas of checks, in the order of a report.
+const (
+	areaAddresses = "addresses"
+	areaHealth    = "health"
+	areaLimits    = "limits"
+	areaDisk      = "disk"
+	areaClocks    = "clocks"
+	areaVersions  = "versions"
+)
+
+var areas = []string{areaAddresses, areaHealth, areaLimits, areaDisk, areaClocks, areaVersions}
+
+// Check is one line of a report.
+type Check struct {
+	Area string `json:"area"`
+	// Name says what was checked, for scripts.
+	Name string `json:"name"`
+	// Node is the broker that the check is about, if it is about one.
+	Node    *int32 `json:"node"`
+	Status  Status `json:"status"`
+	Message string `json:"message"`
+	// Hint says what to do.
+	Hint string `json:"hint"`
+}
+
+func newCheck(area, name string) Check { return Check{Area: area, Name: name} }
+
+func (c Check) of(node int32) Check {
+	c.Node = &node
+	return c
+}
+
+func (c Check) is(status Status, format string, args ...any) Check {
+	c.Status, c.Message = status, fmt.Sprintf(format, args...)
+	return c
+}
+
+func (c Check) hint(format string, args ...any) Check {
+	c.Hint = fmt.Sprintf(format, args...)
+	return c
+}
+
+// Report is the result of [Run], and the JSON of "millrace doctor".
+type Report struct {
+	// OK says that no check failed.
+	OK         bool    `json:"ok"`
+	Failures   int     `json:"failures"`
+	Warnings   int     `json:"warnings"`
+	NotChecked int     `json:"not_checked"`
+	Checks     []Check `json:"checks"`
+
+	// Route leads to the brokers that answered. It has no seeds if none did.
+	Route Route `json:"-"`
+	// Brokers are those that answered, by id.
+	Brokers []Broker `json:"-"`
+}
+
+// Route tells a Kafka client how to get past the addresses that were found not to work.
+type Route struct {
+	Seeds []string
+	dead  map[string]error
+}
+
+// Dial connects, but fails at once for an address that did not work, where a client would wait again.
+func (r Route) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if err := r.dead[address]; err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, err)}
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+// Options say what to check.
+type Options struct {
+	// Bootstrap are addresses of brokers. Without any, only this machine is checked.
+	Bootstrap []string
+	// DataDir is a directory on this machine; empty for none.
+	DataDir string
+	// Version is that of this program.
+	Version string
+	// Timeout bounds the run. An address gets a quarter of it.
+	Timeout time.Duration
+	// Health returns what is wrong with the cluster, as "millrace cluster health" finds it.
+	Health func(context.Context, Route) (problems []string, err error)
+}
+
+// Run makes all checks.
+func Run(ctx context.Context, o Options) Report {
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	local := make(chan []Check, 1)
+	go func() { local <- checkDataDir(ctx, o.DataDir) }()
+
+	var r Report
+	if len(o.Bootstrap) > 0 {
+		s := takeSurvey(ctx, o.Bootstrap, o.Timeout/4)
+		r.Route, r.Brokers = s.route(), s.brokers()
+		r.Checks = s.checkAddresses()
+		if len(r.Route.Seeds) == 0 {
+			for _, area := range areas[1:] {
+				r.Checks = append(r.Checks, newCheck(area, "brokers").is(NotChecked, "no broker answered"))
+			}
+		} else {
+			r.Checks = slices.Concat(r.Checks, []Check{checkHealth(o.Health(ctx, r.Route))}, s.checkBrokers(o.Version))
+		}
+	}
+	if len(r.Route.Seeds) == 0 || o.DataDir != "" { // the user may be about to start a broker here
+		r.Checks = append(r.Checks, checkOwnFileLimit(brokerstatus.FileLimit()))
+	}
+	if len(o.Bootstrap) == 0 && o.DataDir == "" {
+		r.Checks = append(r.Checks, newCheck(areaDisk, "directory").is(NotChecked, "no directory was named").
+			hint("name the broker's with --data-dir"))
+	}
+	r.Checks = append(r.Checks, <-local...)
+	r.sum()
+	return r
+}
+
+func (r *Report) sum() {
+	slices.SortStableFunc(r.Checks, func(a, b Check) int { return slices.Index(areas, a.Area) - slices.Index(areas, b.Area) })
+	counts := map[Status]int{}
+	for _, c := range r.Checks {
+		counts[c.Status]++
+	}
+	r.Failures, r.Warnings, r.NotChecked = counts[Failure], counts[Warning], counts[NotChecked]
+	r.OK = r.Failures == 0
+}
+
+func checkHealth(problems []string, err error) Check {
+	c := newCheck(areaHealth, "cluster")
+	switch {
+	case err != nil:
+		return c.is(Failure, "the cluster did not tell its health: %v", err).
+			hint("correct the addresses that failed; if none did, see the brokers' logs")
+	case len(problems) > 0:
+		return c.is(Failure, "%s", strings.Join(problems, ", ")).hint("see: millrace cluster health")
+	}
+	return c.is(OK, "every partition has a leader and all its replicas")
+}
+
+// brokerList names brokers in a sentence: "broker 1", "brokers 1, 2 and 3".
+func brokerList(nodes []int32) string {
+	words := strings.Fields(strings.Trim(fmt.Sprint(nodes), "[]"))
+	if last := len(words) - 1; last > 0 {
+		return "brokers " + strings.Join(words[:last], ", ") + " and " + words[last]
+	}
+	return "broker " + strings.Join(words, "")
+}
