@@ -12,7 +12,7 @@ import (
 )
 
 // GroupOffsets are offsets by topic and partition: each is that of the next record to read. As a
-// [SeekTarget] they move just these partitions; a negative offset stands for none and moves nothing.
+// [SeekTarget] they move just these partitions; a negative offset moves nothing.
 type GroupOffsets map[string]map[int32]int64
 
 func (o GroupOffsets) set(topic string, partition int32, offset int64) {

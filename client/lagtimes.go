@@ -27,7 +27,7 @@ const (
 	probesPerFetch = 512
 	// fetchesPerLeader is how many requests are on their way to one broker at a time.
 	fetchesPerLeader = 4
-	// timestampLife is the least time for which a timestamp is remembered: compaction may remove its
+	// timestampLife is how long a timestamp is remembered at least: compaction may remove its
 	// record. Each gets up to as much again, so that no one call has to fetch them all anew.
 	timestampLife = 30 * time.Second
 )

@@ -67,7 +67,7 @@ func askBroker[R kmsg.Response](ctx context.Context, a *Admin, node int32, reque
 	return typed, Typed(err)
 }
 
-// metadata asks for the brokers and for these topics, and turns to the next broker if one is silent.
+// metadata asks for the brokers and these topics, and turns to another broker if one is silent.
 func (a *Admin) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
 	return retry(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
 		request := kmsg.NewPtrMetadataRequest()

@@ -73,7 +73,7 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 	return errors.Join(printErr, err)
 }
 
-// noteUnknownLag says why a figure is missing. That is no failure of the command: the rest is right.
+// noteUnknownLag says why a figure is missing. The command has not failed: the rest is right.
 func noteUnknownLag(w io.Writer, groups []client.GroupLag) {
 	groups = slices.DeleteFunc(slices.Clone(groups), func(g client.GroupLag) bool { return g.Err == nil })
 	if len(groups) == 0 {

@@ -100,7 +100,7 @@ func Partitions(topics []client.TopicPartitions) string {
 
 var partitionRange = regexp.MustCompile(`^(\d+)(?:-(\d+))?$`)
 
-// ParseTopics reads topics, each alone or with partitions: "orders", "orders:0,2-5", "orders:0,users".
+// ParseTopics reads topics, each alone or with partitions: "orders", "orders:0,2-5,users".
 // Within one text a number that follows a topic with partitions is another of them, so a topic
 // whose name is a number goes first.
 func ParseTopics(texts ...string) (topics []client.TopicPartitions, _ error) {
