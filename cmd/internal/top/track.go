@@ -203,8 +203,12 @@ func (t *tracker) missSample() {
 // addGroups takes over a reading of the groups. One that is not complete deletes no group: those
 // that it lacks stay, with their lag unknown.
 func (t *tracker) addGroups(at time.Time, groups []Group, complete bool) {
-	if complete || len(groups) > 0 {
-		t.snapshot.groupsTime = at
+	if !complete && len(groups) == 0 { // the screen tells the age of what it has
+		t.snapshot.Groups = slices.Clone(t.snapshot.Groups)
+		for i, g := range t.snapshot.Groups {
+			t.snapshot.Groups[i].history = extended(g.history, unknown)
+		}
+		return
 	}
 	read, histories := map[string]bool{}, map[string][]Number{}
 	for _, g := range groups {
@@ -229,7 +233,7 @@ func (t *tracker) addGroups(at time.Time, groups []Group, complete bool) {
 		}
 		lags[g.Name] = points
 	}
-	t.snapshot.Groups, t.lags = groups, lags
+	t.snapshot.Groups, t.snapshot.groupsTime, t.lags = groups, at, lags
 }
 
 // trend is where a lag is going.

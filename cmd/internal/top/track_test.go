@@ -113,7 +113,11 @@ func TestAnIncompleteListDeletesNoGroup(t *testing.T) {
 	if want := `[{"group":"b","state":"Unknown","members":null,"lag":null,"lag_seconds":null}]`; err != nil || string(text) != want {
 		t.Errorf("%v: %s", err, text)
 	}
-	if tr.addGroups(second(2), []Group{{Name: "a", Lag: 3}}, true); len(tr.snapshot.Groups) != 1 {
+	tr.addGroups(second(2), nil, false)
+	if a := tr.snapshot.Groups[0]; a.Lag != 3 || fmt.Sprint(a.history) != "[1 3 -]" || !tr.snapshot.groupsTime.Equal(second(1)) {
+		t.Errorf("after a reading that failed: %+v of %s", a, tr.snapshot.groupsTime)
+	}
+	if tr.addGroups(second(3), []Group{{Name: "a", Lag: 3}}, true); len(tr.snapshot.Groups) != 1 {
 		t.Errorf("a deleted group stays: %v", tr.snapshot.Groups)
 	}
 }
