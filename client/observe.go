@@ -44,12 +44,12 @@ func (s *Subscription) observeCommit(err error) {
 // watchJoin logs while the member waits long to be let into its group. A new group waits a few
 // seconds for more members, so a join gets twice the time of other waits.
 func (s *Subscription) watchJoin() {
-	if s.config.group == "" {
+	c, joins := s.client, s.joins.Load()
+	if s.config.group == "" || joins%2 == 1 {
 		return
 	}
-	c := s.client
 	watchWait(2*c.config.longWait, func(begin time.Time) bool {
-		if s.isClosing() || s.joined.Load() {
+		if s.isClosing() || s.joins.Load() != joins {
 			return false
 		}
 		c.warner.warnRarely("the member is still joining its group", "group", s.config.group, "waited", sinceRounded(begin), "cause",
@@ -58,8 +58,14 @@ func (s *Subscription) watchJoin() {
 	})
 }
 
+// noteMembership reports whether it is news that the member is in its group, or is not.
+func (s *Subscription) noteMembership(in bool) bool {
+	joins := s.joins.Load()
+	return in == (joins%2 == 0) && s.joins.CompareAndSwap(joins, joins+1)
+}
+
 func (s *Subscription) observeAssigned(added map[string][]int32) {
-	if !s.joined.Swap(true) && describePartitions(added) == "" {
+	if s.noteMembership(true) && describePartitions(added) == "" {
 		s.client.warner.event("the member has joined its group, and has no partitions yet", "group", s.config.group)
 	}
 	s.observeRebalance("partitions were assigned", added, RebalanceEvent{Assigned: added})
@@ -71,7 +77,7 @@ func (s *Subscription) observeRevoked(gone map[string][]int32) {
 
 func (s *Subscription) observeLost(gone map[string][]int32) {
 	s.observeRebalance("partitions were lost", gone, RebalanceEvent{Lost: gone})
-	if s.joined.Swap(false) {
+	if s.noteMembership(false) {
 		s.watchJoin()
 	}
 }

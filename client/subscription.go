@@ -62,7 +62,7 @@ type Subscription struct {
 	ended        chan struct{} // closed when Close is done
 	close        sync.Once
 	ranged       atomic.Bool
-	joined       atomic.Bool // the member is in its group
+	joins        atomic.Int64 // how often the member has joined or lost its group: odd while it is in it
 
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read
