@@ -177,17 +177,17 @@ func ExampleSubscription_Records_forward() {
 		panic(err)
 	}
 	defer c.Close()
-	for _, name := range []string{"signups", "signups-failed"} {
+	for _, name := range []string{"trials", "trials-failed"} {
 		if _, _, err := c.Admin().Ensure(ctx, client.TopicSpec{Name: name, Partitions: 1}); err != nil {
 			panic(err)
 		}
 	}
 	for _, value := range []string{`{"plan":"free"}`, `plan=free`} {
-		if err := c.Produce(ctx, &client.Record{Topic: "signups", Value: []byte(value)}); err != nil {
+		if err := c.Produce(ctx, &client.Record{Topic: "trials", Value: []byte(value)}); err != nil {
 			panic(err)
 		}
 	}
-	sub, err := c.Subscribe(ctx, client.Topics("signups"), client.Group("mailer"), client.Until(client.End()))
+	sub, err := c.Subscribe(ctx, client.Topics("trials"), client.Group("mailer"), client.Until(client.End()))
 	if err != nil {
 		panic(err)
 	}
@@ -199,7 +199,7 @@ func ExampleSubscription_Records_forward() {
 			fmt.Printf("handled %s\n", record.Value)
 			continue
 		}
-		record.Topic = "signups-failed"
+		record.Topic = "trials-failed"
 		if err := c.Produce(ctx, record); err != nil {
 			panic(err) // the record is not finished: the group reads it again
 		}
