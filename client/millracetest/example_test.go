@@ -19,7 +19,8 @@ func TestBilling(t *testing.T) {
 	cluster.CreateTopic("invoices", 1)
 	c := cluster.Client()
 	bill := func(ctx context.Context, order *client.Record) error {
-		return c.Produce(ctx, &client.Record{Topic: "invoices", Value: []byte("for " + string(order.Value))})
+		invoice := "for " + string(order.Value)
+		return c.Produce(ctx, &client.Record{Topic: "invoices", Value: []byte(invoice)})
 	}
 	go c.Run(t.Context(), bill, client.Topics("orders"), client.Group("billing"))
 
@@ -35,7 +36,8 @@ type Order struct {
 func TestTypedOrders(t *testing.T) {
 	cluster := millracetest.Start(t)
 	cluster.CreateTopic("orders", 3)
-	orders := client.NewTopic(nil, "orders", client.JSON[Order](), func(o Order) string { return o.Customer })
+	byCustomer := func(o Order) string { return o.Customer }
+	orders := client.NewTopic(nil, "orders", client.JSON[Order](), byCustomer)
 
 	millracetest.SendValues(cluster, orders, Order{"alice", 650})
 	got := millracetest.ExpectValues(cluster, orders, Order{"alice", 650})

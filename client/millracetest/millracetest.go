@@ -1,6 +1,6 @@
 // Package millracetest starts real Millrace brokers inside a test process: the
 // same constructor as the binary's, on temporary folders and free ports, nothing
-// to install.
+// to install. They do not sync records, which only a crash of the machine could tell.
 //
 //	func TestOrders(t *testing.T) {
 //		cluster := millracetest.Start(t, millracetest.Nodes(3))
@@ -16,7 +16,10 @@ package millracetest
 import (
 	"context"
 	"log/slog"
+	"net"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -147,11 +150,19 @@ func (c *Cluster) open(addrs []string, opts ...client.Option) *client.Client {
 }
 
 // connect gives a helper its time and a client of its own. A new one knows nothing outdated of a
-// cluster that the test has changed since the last call, and so has no pause to sit out.
+// cluster that the test has changed since the last call, and so has no pause to sit out. It
+// keeps to the majority, since a minority may not know a topic, or hold a request for long.
 func (c *Cluster) connect() (_ context.Context, _ *client.Client, done func()) {
 	c.t.Helper()
-	cl := c.open(c.bestAddrs(), client.WithClientID("millracetest"), client.WithLogger(slog.New(slog.DiscardHandler)),
-		client.WithKgo(kgo.MetadataMinAge(pollInterval), kgo.RetryBackoffFn(func(int) time.Duration { return pollInterval })))
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if !slices.Contains(c.bestAddrs(), address) {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	cl := c.open(c.bestAddrs(), client.WithClientID("millracetest"), client.WithLogger(slog.New(slog.DiscardHandler)), client.WithKgo(
+		kgo.Dialer(dial), kgo.MetadataMinAge(pollInterval), kgo.RequestRetries(int(c.timeout/pollInterval)+1),
+		kgo.RetryBackoffFn(func(int) time.Duration { return pollInterval })))
 	ctx, cancel := context.WithTimeout(context.Background(), c.timeout)
 	return ctx, cl, func() {
 		cancel()

@@ -22,7 +22,8 @@ func (c *Cluster) Isolate(id int) {
 
 // Split partitions the network between the brokers. Each side is a list of ids, and the brokers
 // that no side names are one more. Connections between sides are cut in both directions and new
-// ones are refused, also after a restart. Clients still reach every broker.
+// ones are refused, also after a restart. Clients still reach every broker;
+// helpers such as [Cluster.Send] use only the side of the majority, if there is one.
 //
 // A Split replaces the one before it, and lasts until [Cluster.Heal].
 func (c *Cluster) Split(sides ...[]int) {

@@ -1,6 +1,7 @@
 package millracetest
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/millrace/millrace/client"
@@ -24,9 +25,20 @@ func (c *Cluster) CreateTopic(name string, partitions int, configs ...string) {
 	}
 	ctx, cl, done := c.connect()
 	defer done()
-	if err := cl.Admin().Create(ctx, spec); err != nil {
+	err := cl.Admin().Create(ctx, spec)
+	for unanswered(err) && pause(ctx) {
+		if _, _, again := cl.Admin().Ensure(ctx, spec); ctx.Err() == nil { // the last try may have worked
+			err = again
+		}
+	}
+	if err != nil {
 		c.t.Fatalf("millracetest: %v%s", err, c.faults())
 	}
+}
+
+// unanswered is any error but a broker's definite refusal. An election of the controller passes.
+func unanswered(err error) bool {
+	return err != nil && (client.Retryable(err) || !errors.As(err, new(*client.KafkaError)))
 }
 
 // Send produces a record without a key for each value, and returns when all are acknowledged.
