@@ -120,6 +120,10 @@ func (o *devOptions) run(ctx context.Context) error {
 			a.Notify(hangups, syscall.SIGHUP)
 		}
 	}
+	asked := level.Level()
+	if asked == slog.LevelWarn { // on a busy machine starting brokers warn that they wait for each other
+		level.Set(slog.LevelError)
+	}
 	starting, cancel := context.WithTimeout(ctx, devStartTimeout)
 	defer cancel()
 	cluster, err := devcluster.Start(starting, o.config)
@@ -129,6 +133,7 @@ func (o *devOptions) run(ctx context.Context) error {
 	if err != nil {
 		return o.explain(err)
 	}
+	level.Set(asked)
 	if err = o.announce(cluster); err == nil {
 		select {
 		case <-ctx.Done():
@@ -174,7 +179,7 @@ func (o *devOptions) explain(err error) error {
 	_, setting, isSetting := strings.Cut(err.Error(), ": configuration: ")
 	switch {
 	case isSetting:
-		return usagef("--broker-config: %s", errors.New(setting))
+		return usagef("--broker-config: %s", strings.ReplaceAll(setting, "\n", "; "))
 	case errors.As(err, &nodes):
 		return usagef("--nodes %d does not fit the kept data: %s", o.nodes, err).withHint("leave --nodes out, or choose another --data-dir")
 	case inprocess.InUse(err):

@@ -15,6 +15,8 @@ const (
 	produceInterval = 500 * time.Millisecond
 	// history is how far back the records go with which a new sample topic begins.
 	history = time.Minute
+	// segmentBytes is the least that a topic may have.
+	segmentBytes = "1048576"
 	// leaveTimeout bounds how long the groups may take to leave, in a cluster that has failed.
 	leaveTimeout = 2 * time.Second
 )
@@ -40,11 +42,11 @@ var Samples = []Sample{
 	{Topic: "sample.customers", partitions: 1, compacted: true, rate: 1, event: newCustomerUpdate},
 }
 
-// spec bounds the topic on disk, with the smallest segments that there are.
+// spec bounds the topic on disk.
 func (s Sample) spec() client.TopicSpec {
-	configs := map[string]string{"segment.bytes": "1048576", "retention.bytes": "2097152"}
+	configs := map[string]string{"segment.bytes": segmentBytes, "retention.bytes": "2097152"}
 	if s.compacted {
-		configs = map[string]string{"segment.bytes": "1048576", "segment.ms": "600000", "cleanup.policy": "compact"}
+		configs = map[string]string{"segment.bytes": segmentBytes, "segment.ms": "600000", "cleanup.policy": "compact"}
 	}
 	return client.TopicSpec{Name: s.Topic, Partitions: s.partitions, Configs: configs}
 }
@@ -92,7 +94,19 @@ func startSamples(ctx context.Context, brokers []string, logger *slog.Logger) (*
 	for _, sample := range Samples {
 		s.work.Go(func() { s.run(running, sample) })
 	}
+	s.work.Go(func() { s.boundOffsets(running) })
 	return s, nil
+}
+
+// boundOffsets gives the topic of committed offsets small segments: compaction leaves the last one
+// alone, and the groups commit every second. Asking for a coordinator creates the topic.
+func (s *samples) boundOffsets(ctx context.Context) {
+	admin := s.client.Admin()
+	admin.Kadm().FindGroupCoordinators(ctx, Samples[0].Group)
+	err := admin.AlterConfigs(ctx, client.TopicResource("__consumer_offsets"), client.SetConfig("segment.bytes", segmentBytes))
+	if err != nil && ctx.Err() == nil {
+		s.logger.Info("the topic of committed offsets keeps its large segments", "err", err)
+	}
 }
 
 func (s *samples) create(ctx context.Context, sample Sample) error {
