@@ -1,0 +1,85 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/replication/transport/transporttest"
+)
+
+// virtualFounders are the configurations of three brokers for a synctest bubble.
+func virtualFounders(t *testing.T) (configs []Config) {
+	network := transporttest.New()
+	for id := int32(1); id <= 3; id++ {
+		host := fmt.Sprintf("host%d", id)
+		configs = append(configs, Config{
+			NodeID: id, DataDir: t.TempDir(), KafkaAddr: host + ":1", RPCAddr: host + ":2", HTTPAddr: noHTTP,
+			Join: []string{"host1:2", "host2:2", "host3:2"}, Dial: network.Dialer(host),
+			Listen: func(_, address string) (net.Listener, error) { return network.Listen(address) },
+		})
+	}
+	return configs
+}
+
+func openOnly(t *testing.T, config Config) *Broker {
+	t.Helper()
+	b, err := Open(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { b.Kill() })
+	return b
+}
+
+func TestWaitReadySaysWhatIsMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		configs := virtualFounders(t)
+		waitsFor := func(b *Broker, want string) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := b.WaitReady(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v; want a time-out that says %q", err, want)
+			}
+		}
+		brokers := []*Broker{openOnly(t, configs[0]), openOnly(t, configs[1])}
+		waitsFor(brokers[0], "broker 1 is not ready (context deadline exceeded): host3:2 does not answer")
+		brokers = append(brokers, openOnly(t, configs[2]))
+		for _, b := range brokers {
+			if err := b.WaitReady(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := brokers[0].WaitReady(ended); err != nil {
+			t.Errorf("a ready broker and a context that has ended: %v", err)
+		}
+		for _, b := range brokers {
+			b.Kill()
+		}
+		waitsFor(openOnly(t, configs[0]), "no quorum")
+	})
+}
+
+func TestWaitReadySaysWhyTheBrokerStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		configs := virtualFounders(t)
+		closing, failing := openOnly(t, configs[0]), openOnly(t, configs[1])
+		time.AfterFunc(time.Second, func() { closing.Close() })
+		if err := closing.WaitReady(t.Context()); fmt.Sprint(err) != "broker 1 has stopped: it was closed" {
+			t.Errorf("closed: %v", err)
+		}
+		broken := errors.New("the disk is broken")
+		failing.fatal <- broken
+		if err := failing.WaitReady(t.Context()); !errors.Is(err, broken) {
+			t.Errorf("failed: %v", err)
+		}
+	})
+}
