@@ -58,6 +58,9 @@ func filterHint(err error) string {
 			return strings.TrimSpace(nearest(name, recordfilter.Names) + " a record has " + strings.Join(recordfilter.Names, ", ") +
 				`; a field is value.NAME, and text needs quotes`)
 		}
+		if strings.HasPrefix(mistake.Rest, "-") {
+			return `a name with a dash goes in brackets: headers["content-type"]`
+		}
 		if strings.HasPrefix(mistake.Rest, "=") {
 			return "compare with ==, or with matches for a regular expression"
 		}
