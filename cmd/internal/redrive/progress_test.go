@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestProgressIsExact plays runs with any selections that end anywhere, and compares what the stored
-// progress takes for sent with what was.
+// TestProgressIsExact plays runs with any selections that end anywhere, and compares what the
+// stored progress takes for sent with what was.
 func TestProgressIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 1, 30).Draw(t, "dead letters")

@@ -39,8 +39,8 @@ type Tally struct {
 	Repeats int64
 }
 
-// Send sends what Plan has counted. When ctx ends it finishes the batch under way, so that no record
-// is written without being remembered.
+// Send sends what Plan has counted. When ctx ends it finishes the batch under way, so that no
+// record is written without being remembered.
 func (j *Job) Send(ctx context.Context, tally *Tally) error {
 	selected, err := j.Selection.compile()
 	if err != nil {
