@@ -7,6 +7,10 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
 )
 
 func TestConsumeSeveralTopics(t *testing.T) {
@@ -96,8 +100,6 @@ func TestPatternFollowsTopics(t *testing.T) {
 			f.awaitNote(t, `reading the new topic "`+topic+`"`)
 		}
 	}
-	named := follow(t, "later-b")
-	named.awaitRecords(t, "later-b")
 	must(t, "", "topic", "delete", "later-b", "-y")
 	must(t, "", "topic", "create", "later-b")
 	must(t, "again\n", "produce", "later-b")
@@ -105,7 +107,15 @@ func TestPatternFollowsTopics(t *testing.T) {
 		f.awaitRecords(t, append(all, "again")...)
 		f.awaitNote(t, `topic "later-b" was deleted`)
 	}
-	named.awaitNote(t, "hint: it was deleted while it was read")
+}
+
+// TestHintAboutADeletedTopic: the SDK's own hint is for programs, which can open a new client.
+func TestHintAboutADeletedTopic(t *testing.T) {
+	o := consumeOptions{app: &app{command: "millrace consume"}}
+	hint := o.app.hintFor(o.deleted(t.Context(), client.Typed(kerr.UnknownTopicID)))
+	if !strings.HasSuffix(hint, "run millrace consume again") {
+		t.Errorf("the hint is %q", hint)
+	}
 }
 
 func TestFilterWhileFollowing(t *testing.T) {
