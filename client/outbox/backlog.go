@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -71,4 +72,26 @@ func (o *Outbox) Discard(ctx context.Context, id string) error {
 	o.db.exec(ctx, `UPDATE {failures} SET retry_ms = 0 WHERE NOT EXISTS (SELECT 1 FROM {table} e WHERE e.seq = {failures}.seq)`)
 	o.Wake()
 	return nil
+}
+
+// Flush waits until the events that are committed now have been sent, by a relay in any process. It
+// is for a job that is about to exit, and for tests. With no relay, or an event that cannot be
+// sent, it waits until ctx ends.
+func (o *Outbox) Flush(ctx context.Context) error {
+	o.Wake()
+	last := int64(math.MaxInt64)
+	for wait := firstPoll; ; wait = min(2*wait, 250*time.Millisecond) {
+		left, err := query(ctx, o.db, column[int64], `SELECT seq FROM {table} WHERE seq <= $1 ORDER BY seq DESC LIMIT 1`, last)
+		if err == nil && len(left) == 0 {
+			return nil
+		}
+		if err == nil && sleep(ctx, wait) {
+			last = left[0]
+			continue
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("outbox: flush: events may still wait; is a relay running? Backlog tells: %w", ctx.Err())
+		}
+		return fmt.Errorf("outbox: flush: %w", explain(err))
+	}
 }

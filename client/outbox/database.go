@@ -33,6 +33,7 @@ var words = map[Dialect][]string{
 		"{empty}", "x''",
 		"{now}", "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)",
 		"{for share}", "",
+		"{in}", "IN (", "{end in}", ")",
 		"{in seqs}", "IN (SELECT value FROM json_each(?1))",
 		"{ids}", "SELECT value FROM json_each(?2)",
 	},
@@ -43,6 +44,7 @@ var words = map[Dialect][]string{
 		"{empty}", "''::bytea",
 		"{now}", "(extract(epoch FROM statement_timestamp()) * 1000)::bigint",
 		"{for share}", "FOR SHARE",
+		"{in}", "= ANY (ARRAY(", "{end in}", "))", // unlike IN, this always uses the index
 		"{in seqs}", "= ANY (ARRAY(SELECT json_array_elements_text($1::text::json)::bigint))",
 		"{ids}", "SELECT json_array_elements_text($2::text::json)",
 	},

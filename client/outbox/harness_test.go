@@ -49,6 +49,7 @@ var suite = map[string]func(*fixture){
 	"InboxDropsRepeats":           inboxDropsRepeats,
 	"InboxForgetsWhatFailed":      inboxForgetsWhatFailed,
 	"InboxWithConcurrentHandlers": inboxWithConcurrentHandlers,
+	"InboxUnderRun":               inboxUnderRun,
 	"InboxPrune":                  inboxPrune,
 }
 
@@ -120,8 +121,8 @@ func (f *fixture) relay(box *outbox.Outbox, options ...outbox.RelayOption) (stop
 		outbox.PollEvery(10 * time.Millisecond), outbox.Lease(10 * patience), outbox.Logger(slog.New(slog.NewTextHandler(&f.log, nil))),
 	}, options...)
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- box.Relay(ctx, f.c, options...) }()
+	ended, c := make(chan error), f.c
+	go func() { ended <- box.Relay(ctx, c, options...) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -255,10 +256,10 @@ func (b *logBuffer) String() string {
 }
 
 // hang starts a relay and returns when it hangs before its first statement that has this text.
-func (f *fixture) hang(text string) (resume, stop func()) {
+func (f *fixture) hang(text string) (resume func()) {
 	var reached atomic.Bool
 	resumed := make(chan struct{})
-	stop = f.relay(f.outbox(f.open(func(statement string) error {
+	f.relay(f.outbox(f.open(func(statement string) error {
 		if strings.Contains(statement, text) {
 			reached.Store(true)
 			<-resumed
@@ -268,7 +269,7 @@ func (f *fixture) hang(text string) (resume, stop func()) {
 	resume = sync.OnceFunc(func() { close(resumed) })
 	f.Cleanup(resume)
 	f.await("the relay to reach "+text, reached.Load)
-	return resume, stop
+	return resume
 }
 
 type connector struct {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/client"
@@ -84,6 +85,34 @@ func inboxForgetsWhatFailed(f *fixture) {
 	if n := f.count("effects"); n != 1 {
 		f.Errorf("%d effects, want 1", n)
 	}
+}
+
+// Run passes a record that was written straight to a retry topic as one of the original topic, at
+// an offset that another record had there.
+func inboxUnderRun(f *fixture) {
+	f.topic("t")
+	f.topic("dead")
+	var mended atomic.Bool
+	_, handler := f.inbox("billing", nil)
+	_, failing := f.inbox("billing", func() error { return errors.New("declined") })
+	ctx, cancel := context.WithCancel(f.Context())
+	ended := make(chan error)
+	defer func() { cancel(); f.must(<-ended) }()
+	go func() {
+		ended <- f.c.Run(ctx, func(ctx context.Context, r *client.Record) error {
+			if string(r.Key) == "b" && !mended.Load() {
+				return failing(ctx, r)
+			}
+			return handler(ctx, r)
+		}, client.Topics("t"), client.Group("billing"),
+			client.Retry(client.Backoff{Attempts: 1}), client.RetryTopics(time.Millisecond), client.DeadLetter("dead"))
+	}()
+	f.must(f.c.Produce(ctx, events("t", "a0", "a1", "b1")...))
+	f.await("the dead letter", func() bool { return len(f.read("dead")) == 1 })
+	mended.Store(true)
+	dead := f.read("dead")[0]
+	f.must(f.c.Produce(ctx, &client.Record{Topic: client.RetryTopic("t", "billing", 1), Key: dead.Key, Value: dead.Value}))
+	f.await("the redriven record", func() bool { return f.count("effects") == 3 })
 }
 
 func inboxWithConcurrentHandlers(f *fixture) {

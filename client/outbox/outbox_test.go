@@ -50,8 +50,12 @@ func recordsArriveAsAdded(f *fixture) {
 		f.Errorf("before the relay: %+v", b)
 	}
 
+	brief, cancel := context.WithTimeout(f.Context(), 20*time.Millisecond)
+	defer cancel()
+	mentions(f.T, box.Flush(brief), "is a relay running?")
+
 	f.relay(box)
-	f.awaitBacklog(0)
+	f.must(box.Flush(f.Context()))
 	got := f.read("t")
 	if len(firstDeliveries(got)) != 4 || len(got) != 4 {
 		f.Fatalf("%d records with %d ids, want 4", len(got), len(firstDeliveries(got)))
@@ -184,7 +188,7 @@ func addWakesTheRelay(f *fixture) {
 	f.topic("t")
 	var looks atomic.Int32
 	box := f.outbox(f.open(func(statement string) error {
-		if strings.Contains(statement, "held = 0 ORDER BY") {
+		if strings.Contains(statement, "ORDER BY held, seq") {
 			looks.Add(1)
 		}
 		return nil

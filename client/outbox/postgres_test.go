@@ -10,6 +10,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -121,7 +122,7 @@ func (p *postgres) backend() backend {
 func TestExternalPostgreSQL(t *testing.T) {
 	b := startPostgres(t).backend()
 	b.run(t, suite)
-	b.run(t, map[string]func(*fixture){"LateCommit": lateCommit})
+	b.run(t, map[string]func(*fixture){"LateCommit": lateCommit, "HeldEventsAreNotRead": heldEventsAreNotRead})
 }
 
 func lateCommit(f *fixture) {
@@ -136,6 +137,27 @@ func lateCommit(f *fixture) {
 	f.add(events("t", "a2")...)
 	f.awaitBacklog(0)
 	f.expect(f.read("t"), "a1 a2 b1 b2")
+}
+
+// The plan of the relay's own statement shows what each poll costs while many events are held.
+func heldEventsAreNotRead(f *fixture) {
+	f.topic("t")
+	var poll atomic.Pointer[string]
+	stop := f.relay(f.outbox(f.open(func(statement string) error {
+		if strings.HasPrefix(statement, "SELECT seq, size") {
+			poll.Store(&statement)
+		}
+		return nil
+	})))
+	f.await("a poll", func() bool { return poll.Load() != nil })
+	stop()
+	f.exec(`INSERT INTO millrace_outbox (id, topic, headers, timestamp_ms, added_ms, size, key_hash, held)
+		SELECT n, 't', '', 0, 0, 0, 1, (n < 10000)::int FROM generate_series(1, 30000) n; ANALYZE`)
+	var plan string
+	f.must(f.db.QueryRow("EXPLAIN (FORMAT YAML) " + *poll.Load()).Scan(&plan))
+	if !strings.Contains(plan, "millrace_outbox_ready") || strings.Contains(plan, "Sort") {
+		f.Errorf("the plan reads more than a batch:\n%s", plan)
+	}
 }
 
 func TestExternalPostgreSQLRestarts(t *testing.T) {

@@ -1,11 +1,13 @@
 package outbox_test
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,13 +38,27 @@ func relayDiesBeforeItDeletes(f *fixture) {
 func relayHangsBeforeItSends(f *fixture) {
 	f.topic("t")
 	f.add(events("t", "a1", "a2")...)
-	resume, _ := f.hang("record_value")
+	var reached atomic.Bool
+	resumed, healthy := make(chan struct{}), f.c
+	f.c = f.cluster.Client(client.WithHooks(client.Hooks{Producing: func(ctx context.Context, _ *client.Record) context.Context {
+		reached.Store(true)
+		<-resumed
+		return ctx
+	}}))
+	stop := f.relay(f.outbox(f.open(nil)))
+	resume := sync.OnceFunc(func() { close(resumed) })
+	f.Cleanup(resume)
+	f.await("the relay to hang", reached.Load)
+
+	f.c = healthy
+	f.add(events("t", "a3")...)
 	f.expireLease()
-	// The second relay hangs too, with a1 and a2 sent. Then both go on.
-	resumeSecond, _ := f.hang("DELETE")
-	f.add(events("t", "a3", "a4")...)
+	f.relay(f.box)
+	f.awaitBacklog(0)
 	resume()
-	resumeSecond()
+	f.await("the late repeat", func() bool { return len(f.read("t")) > 3 })
+	stop()
+	f.add(events("t", "a4")...)
 	f.awaitBacklog(0)
 	f.expect(firstDeliveries(f.read("t")), "a1 a2 a3 a4")
 }
@@ -52,10 +68,10 @@ func relayHangsBeforeItHolds(f *fixture) {
 	f.topic("t")
 	f.add(events("t", "a1", "a2")...)
 	f.exec(`INSERT INTO millrace_outbox_failures SELECT topic, key_hash, seq, 1, 9000000000000, 'x' FROM millrace_outbox ORDER BY seq LIMIT 1`)
-	resume, _ := f.hang("SET held = 1")
+	resume := f.hang("SET held = 1")
 	f.exec(`UPDATE millrace_outbox_failures SET retry_ms = 0`)
 	f.expireLease()
-	resumeSecond, _ := f.hang(`DELETE FROM "millrace_outbox_failures"`)
+	resumeSecond := f.hang(`DELETE FROM "millrace_outbox_failures"`)
 	resume()
 	f.awaitLog("another has taken over")
 	if n := f.count("millrace_outbox WHERE held = 1"); n != 0 {

@@ -27,8 +27,8 @@ var outboxSchema = schema{last: "_lease", statements: []string{
   key_hash     BIGINT NOT NULL,
   held         SMALLINT NOT NULL DEFAULT 0
 )`,
-	`CREATE INDEX IF NOT EXISTS "{name}_ready" ON {table} (held, seq) WHERE held = 0`,
-	`CREATE INDEX IF NOT EXISTS "{name}_held" ON {table} (topic, key_hash) WHERE held = 1`,
+	`CREATE INDEX IF NOT EXISTS "{name}_ready" ON {table} (held, seq) WHERE held < 1`,
+	`CREATE INDEX IF NOT EXISTS "{name}_held" ON {table} (topic, key_hash, held) WHERE held > 0`,
 	`CREATE TABLE IF NOT EXISTS {failures} (
   topic    TEXT NOT NULL,
   key_hash BIGINT NOT NULL,

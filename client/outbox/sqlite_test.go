@@ -62,7 +62,7 @@ func noLockWhileItSends(f *fixture) {
 func numbersAreUsedAgain(f *fixture) {
 	f.topic("t")
 	f.add(events("t", "a1")...)
-	resume, _ := f.hang("DELETE")
+	resume := f.hang("DELETE")
 	f.exec(`DELETE FROM millrace_outbox; DELETE FROM sqlite_sequence`) // as a restored backup would
 	f.add(events("t", "a2")...)
 	resume()

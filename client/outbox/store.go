@@ -22,6 +22,8 @@ import (
 // relay sends no other event that such a row covers, and marks those as held, so that it need not
 // read past them again. A held event must never be without such a row, or later ones would
 // overtake it: that is why the lease fences the statements that write marks and failures.
+//
+// "IS TRUE" keeps PostgreSQL from making a join of a subquery, which may compare all pairs of rows.
 
 const (
 	// batchEvents bounds the events that a relay reads, marks or deletes at a time.
@@ -101,15 +103,17 @@ type entry struct {
 
 const covered = `EXISTS (SELECT 1 FROM {failures} f WHERE f.topic = e.topic AND f.key_hash IN (0, e.key_hash))`
 
-// next lists the first events that are not held.
+// next lists the first events that are not held. Here and in release, the range on held and the
+// order by it leave only the partial index: with "held = 0", PostgreSQL walks the primary key past
+// every held event, each time.
 func (s *store) next(ctx context.Context) ([]entry, error) {
 	return read(ctx, s, func(e *entry) []any { return []any{&e.seq, &e.size, &e.covered} },
-		fmt.Sprintf(`SELECT seq, size, %s FROM {table} e WHERE held = 0 ORDER BY seq LIMIT %d`, covered, batchEvents))
+		fmt.Sprintf(`SELECT seq, size, %s FROM {table} e WHERE held < 1 ORDER BY held, seq LIMIT %d`, covered, batchEvents))
 }
 
 // hold marks events that a failure covers.
 func (s *store) hold(ctx context.Context, seqs []int64) error {
-	n, err := s.exec(ctx, `UPDATE {table} AS e SET held = 1 WHERE seq {in seqs} AND `+covered+` AND `+s.fence(), list(seqs))
+	n, err := s.exec(ctx, `UPDATE {table} AS e SET held = 1 WHERE seq {in seqs} AND (`+covered+`) IS TRUE AND `+s.fence(), list(seqs))
 	if err == nil && n == 0 { // the events are gone, or the lease is
 		return s.renew(ctx)
 	}
@@ -186,11 +190,12 @@ func (s *store) due(ctx context.Context, limit int) ([]failure, error) {
 // release takes the mark from some events that a failure covers, and deletes the failure once none
 // is left. It reports whether it has.
 func (s *store) release(ctx context.Context, l lane) (done bool, err error) {
-	which, args := `topic = $1 AND held = 1`, []any{l.topic}
+	which, args := `topic = $1 AND held > 0`, []any{l.topic}
 	if l.keyHash != wholeTopic {
 		which, args = which+` AND key_hash = $2`, append(args, l.keyHash)
 	}
-	n, err := s.exec(ctx, fmt.Sprintf(`UPDATE {table} SET held = 0 WHERE seq IN (SELECT seq FROM {table} WHERE %s LIMIT %d) AND %s`,
+	n, err := s.exec(ctx, fmt.Sprintf(`UPDATE {table} SET held = 0
+		WHERE seq {in}SELECT seq FROM {table} WHERE %s ORDER BY key_hash, held LIMIT %d{end in} AND %s`,
 		which, batchEvents, s.fence()), args...)
 	if err != nil || n == batchEvents {
 		return false, err
