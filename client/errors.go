@@ -149,7 +149,7 @@ var kinds = map[int16]kind{
 	kerr.InvalidTopicException.Code:              {ErrInvalidTopic, "a name has 1 to 249 letters, digits, '.', '_' or '-'", ""},
 	kerr.InvalidPartitions.Code:                  {ErrInvalidTopic, "give the topic another number of partitions", ""},
 	kerr.InvalidReplicationFactor.Code:           {ErrInvalidTopic, "no more replicas than brokers; see: millrace cluster info", ""},
-	kerr.InvalidConfig.Code:                      {ErrInvalidTopic, "see the keys that there are, and their values, with: millrace topic describe NAME", ""},
+	kerr.InvalidConfig.Code:                      {ErrInvalidTopic, "see the keys that there are, and their values, with: millrace topic describe NAME --all", ""},
 	kerr.TopicAuthorizationFailed.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.GroupAuthorizationFailed.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.ClusterAuthorizationFailed.Code:         {ErrDenied, hintCredentials, ""},

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/helptext"
 )
 
 const listConfigs = "see the keys, their values and which are read-only with: millrace cluster config list"
@@ -157,7 +158,7 @@ func (o *clusterConfigOptions) show(ctx context.Context) error {
 		writeConfigs(w, []string{"KEY", "VALUE", "SOURCE", "READ-ONLY"}, rows, o.all || len(o.keys) > 0)
 		for _, c := range out.Configs {
 			if len(o.keys) > 0 {
-				fmt.Fprintf(w, "\n%s: %s\n", c.Key, c.Doc)
+				fmt.Fprintf(w, "\n%s\n", helptext.Row("", escape(c.Key+": "+c.Doc), o.app.helpWidth()))
 			}
 		}
 	})

@@ -166,7 +166,8 @@ func (o *clusterDrainOptions) finish(out clusterDrainOutput, movable int) error 
 	err := o.app.print(out, func(w io.Writer) {
 		switch {
 		case o.dryRun:
-			fmt.Fprintf(w, "would drain broker %d: it leads %s, and %d can move to others\n", o.broker, count(out.Leaders, "partition"), movable)
+			writeOutcome(w, true, "drain", "", fmt.Sprint("broker ", o.broker))
+			fmt.Fprintf(w, "it leads %s, and %d can move to others\n", count(out.Leaders, "partition"), movable)
 		case out.down:
 			fmt.Fprintf(w, "broker %d is down; it stays drained when it is back\n", o.broker)
 		case out.Leaders == 0:
@@ -337,7 +338,7 @@ func (o *clusterUndrainOptions) run(ctx context.Context, c *client.Client) error
 		case !out.Drained:
 			fmt.Fprintf(w, "broker %d is not drained\n", o.broker)
 		case o.dryRun:
-			fmt.Fprintf(w, "would let broker %d lead partitions and get replicas again\n", o.broker)
+			writeOutcome(w, true, "let", "", fmt.Sprintf("broker %d lead partitions and get replicas again", o.broker))
 		default:
 			fmt.Fprintf(w, "broker %d is drained no more; what it should lead comes back by itself,\nor now with: millrace cluster leaders --elect preferred\n", o.broker)
 		}

@@ -47,7 +47,7 @@ are copied.`,
   millrace cluster move orders -p 0 --to 2,3,4 --dry-run
   millrace cluster move orders --to 2,3,4 --throttle 50MB
   millrace cluster move --cancel`,
-		Args: cobra.MaximumNArgs(1),
+		Args: atMostOne("the name of one topic"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				o.topic = args[0]

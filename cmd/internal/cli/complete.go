@@ -43,11 +43,11 @@ func (a *app) completeGroups(cmd *cobra.Command, args []string, typed string) ([
 }
 
 // completeNodes offers the ids of the brokers.
-func (a *app) completeNodes(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeNodes(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	return offer(a.askCluster(cmd, func(ctx context.Context, c *client.Client) []string {
 		brokers, _ := c.Admin().Kadm().ListBrokers(ctx)
 		return strings.Split(join(brokers.NodeIDs()), ",")
-	}), nil, typed)
+	}), args, typed)
 }
 
 // askCluster gives what ask finds in the cluster that the command would use, or nothing. An error

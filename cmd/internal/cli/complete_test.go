@@ -4,6 +4,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -34,10 +35,8 @@ func (u user) completed(line string) string {
 }
 
 func TestCompletion(t *testing.T) {
-	for _, name := range []string{"tab-a", "tab-b"} {
-		must(t, "", "topic", "create", name)
-		defer must(t, "", "topic", "delete", name, "-y")
-	}
+	must(t, "", "topic", "create", "tab-a", "tab-b")
+	defer must(t, "", "topic", "delete", "tab-a", "tab-b", "-y")
 	c, err := client.Open(t.Context(), []string{brokerAddress})
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +62,7 @@ func TestCompletion(t *testing.T) {
 		"group describe tab":                   "tab-plain :4",
 		"cluster partitions --topic tab-a,tab": "tab-a,tab-b :4",
 		"cluster drain ":                       "1 :4",
+		"cluster move tab-a --to 1,":           ":4",
 		"profile use ":                         "broken here :4",
 		"topic list -P h":                      "here :4",
 		"topic list --format j":                "json :4",
@@ -83,7 +83,12 @@ func TestCompletion(t *testing.T) {
 		"cluster config get num.part":                                        "num.partitions :4",
 		"cluster config set log.retention.ms=1d log.message.timestamp.type=": "log.message.timestamp.type=CreateTime log.message.timestamp.type=LogAppendTime :4",
 	} {
-		if got := u.completed(line); got != want {
+		got := u.completed(line)
+		// On a busy machine the broker may miss the second that completion waits.
+		for deadline := time.Now().Add(time.Minute); got == ":4" && got != want && time.Now().Before(deadline); {
+			got = u.completed(line)
+		}
+		if got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}

@@ -54,6 +54,9 @@ func writeConfigs(w io.Writer, headers []string, rows []configRow, all bool) {
 		headers = append(headers, "NOTE")
 	}
 	t := newTable(headers...)
+	if len(shown) > 50 { // the keys of a broker
+		t.widest = map[int]int{0: 39, 1: 10}
+	}
 	for _, r := range shown {
 		if noted {
 			r.cells = append(r.cells, r.note())

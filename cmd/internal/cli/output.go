@@ -116,19 +116,20 @@ func plural[N integer](n N, one, several string) string {
 // writeOutcome ends the output of a change: it was made, or in a dry run it was not.
 func writeOutcome(w io.Writer, dryRun bool, do, did, what string) {
 	if dryRun {
-		fmt.Fprintf(w, "would %s %s; %s\n", do, what, nothingChanged)
+		fmt.Fprintf(w, "would %s %s; nothing was changed\n", do, what)
 	} else {
 		fmt.Fprintf(w, "%s %s\n", did, what)
 	}
 }
-
-const nothingChanged = "nothing was changed"
 
 // table is a table for people: upper-case headers without spaces, so that awk
 // can split it, and numbers to the right.
 type table struct {
 	rows    [][]string
 	numeric []bool
+	// widest, if it has a column, is the longest cell that widens it. A longer one shifts the rest of
+	// its own row, so that a single path does not make all rows too long for a terminal.
+	widest map[int]int
 }
 
 // newTable takes the headers; one that begins with '>' is a column of numbers.
@@ -156,13 +157,15 @@ func (t *table) write(w io.Writer) {
 	widths := make([]int, len(t.numeric))
 	for _, row := range t.rows {
 		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+			if n := utf8.RuneCountInString(cell); t.widest[i] == 0 || n <= t.widest[i] {
+				widths[i] = max(widths[i], n)
+			}
 		}
 	}
 	for _, row := range t.rows {
 		var line strings.Builder
 		for i, cell := range row {
-			pad := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
+			pad := strings.Repeat(" ", max(widths[i]-utf8.RuneCountInString(cell), 0))
 			if t.numeric[i] {
 				line.WriteString(pad + cell + "  ")
 			} else {

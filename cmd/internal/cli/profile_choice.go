@@ -50,7 +50,8 @@ func (c *connection) settle() error {
 	if named := flags.Lookup("profile"); c.haveProfile || !named.Changed || !takesProfile(c.cmd) {
 		return nil
 	}
-	if a.profileName == "" { // a script's variable may be empty by mistake, and the current profile is another cluster
+	if a.profileName == "" {
+		// A script's variable may be empty by mistake, and the current profile be another cluster.
 		return usagef("--profile is empty").withHint(listProfiles)
 	}
 	c.haveProfile = true
@@ -76,7 +77,8 @@ func (c *connection) finish() error {
 			}
 		}
 	}
-	if c.ownTimeout { // it is another default: what waits without end unless --timeout is given still does
+	if c.ownTimeout {
+		// It is only another default: what waits without end unless --timeout is given still does.
 		c.cmd.Root().PersistentFlags().Lookup("timeout").Changed = false
 	}
 	return nil

@@ -165,9 +165,7 @@ func (o *topicAlterOptions) plan(ctx context.Context, c *client.Client) (err err
 	for _, t := range o.topics {
 		var changes []configChange
 		if edits, topic := o.edits.changes(), client.TopicResource(t.Name); len(edits) > 0 {
-			if err := c.Admin().ValidateConfigs(ctx, topic, edits...); errors.Is(err, kerr.InvalidConfig) {
-				return advise(err, listTopicKeys)
-			} else if err != nil {
+			if err := c.Admin().ValidateConfigs(ctx, topic, edits...); err != nil {
 				return err
 			}
 			if changes, err = o.edits.preview(ctx, c, topic, client.SourceTopic); err != nil {

@@ -144,23 +144,17 @@ func (o *topicCreateOptions) create(ctx context.Context, admin *client.Admin, na
 // adviseCreation says what to do about a topic that the broker has refused.
 func adviseCreation(name string, err error) error {
 	switch {
+	case isInternal(name) && errors.Is(err, kerr.InvalidRequest), name == "__consumer_offsets" && errors.Is(err, client.ErrTopicExists):
+		return advise(err, "that name is reserved for the cluster's own use: choose another")
 	case errors.Is(err, client.ErrTopicExists):
 		return advise(err, "add --if-not-exists if that is fine; see it with: millrace topic describe "+shellWord(name))
-	case errors.Is(err, kerr.InvalidRequest) && isInternal(name):
-		return advise(err, "that name is reserved for the cluster's own use: choose one that does not begin with __")
 	case errors.Is(err, kerr.InvalidTopicException):
 		return advise(err, "choose another name, of up to 249 letters, digits, '.', '_' and '-'; '.' and '_' count as the same")
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		return advise(err, "choose fewer with -r; see which brokers are up with: millrace cluster brokers")
-	case errors.Is(err, kerr.InvalidPartitions):
-		return advise(err, "choose another number with -p")
-	case errors.Is(err, kerr.InvalidConfig):
-		return advise(err, listTopicKeys)
 	}
 	return err
 }
-
-const listTopicKeys = "see the keys and values of any topic with: millrace topic describe TOPIC --all"
 
 func writeCreated(w io.Writer, topics []topicCreateResult) {
 	for _, t := range topics {

@@ -139,6 +139,8 @@ func (f *File) plainText(text []byte) ([]byte, error) {
 			return nil, &Error{f.Path, i + 1, "this line has a control character"}
 		case pastedSpace.MatchString(line):
 			return nil, &Error{f.Path, i + 1, "this line has a no-break space (U+00A0), as text from a web page may: type a space"}
+		case strings.HasPrefix(line, "```"):
+			return nil, &Error{f.Path, i + 1, "this line is Markdown around the YAML: remove it"}
 		case indentingTab.MatchString(line):
 			return nil, &Error{f.Path, i + 1, "this line is indented with a tab: YAML needs spaces"}
 		}

@@ -19,7 +19,7 @@ import (
 )
 
 // Update reads the file, lets change alter it with Put, Use and Delete, replaces it in one step and
-// gives it as it then is. It holds a lock meanwhile, for which other writers wait until their ctx ends.
+// gives it as it then is. Meanwhile other writers wait for a lock, until their ctx ends.
 func Update(ctx context.Context, path string, change func(*File) error) (*File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
