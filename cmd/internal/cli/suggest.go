@@ -21,7 +21,9 @@ func nearest(name string, candidates []string) string {
 		if len(name) >= 3 && strings.HasPrefix(c, name) {
 			d = min(d, 1)
 		}
-		if d < distance && d < len(c) {
+		// People leave a letter out more often than they add one: topc is topic, not top.
+		dropped := d == distance && best != "" && len(best) < len(name) && len(c) > len(name)
+		if (d < distance || dropped) && d < len(c) {
 			best, distance = c, d
 		}
 	}
