@@ -65,6 +65,7 @@ type decision struct {
 	cluster string   // join this cluster
 	via     []answer // members of it
 	trouble []string // or wait, for these reasons
+	soon    bool     // which are only that another node is about to found the cluster
 }
 
 // decide is the rule above, as a pure function. without is an address that need
@@ -100,7 +101,7 @@ func decide(self transport.Identity, list []string, without string, answers []an
 	if lowest == self.Node {
 		return decision{found: true, count: len(ids)}
 	}
-	return decision{trouble: []string{fmt.Sprintf("node %d at %s founds the cluster", lowest, ids[lowest].address)}}
+	return decision{soon: true, trouble: []string{fmt.Sprintf("node %d at %s founds the cluster", lowest, ids[lowest].address)}}
 }
 
 // decideJoin looks for a cluster among the answers, refused ones included.
@@ -186,13 +187,16 @@ const (
 	// minAsk and maxAsk bound the pause between two rounds of asking.
 	minAsk = 50 * time.Millisecond
 	maxAsk = 250 * time.Millisecond
+	// soonAsk is the pause once there is a founder or a cluster, when what remains to wait for is
+	// a few syncs. It grows by a quarter each round, since the node may be refused for good.
+	soonAsk = 3 * time.Millisecond
 )
 
 // enter brings a node that is no member into a cluster: its own, if it is to
 // found one. It returns when this node's instance runs.
 func (m *MetaGroup) enter() error {
 	defer m.waitNoMore()
-	for pause := minAsk; ; pause = min(2*pause, maxAsk) {
+	for pause, soon := minAsk, soonAsk; ; pause = min(2*pause, maxAsk) {
 		d := decide(m.node.Identity(), m.config.Join, m.config.FoundWithout, m.ask(m.knownAddresses()))
 		if m.ctx.Err() != nil {
 			return m.ctx.Err()
@@ -207,6 +211,9 @@ func (m *MetaGroup) enter() error {
 			}
 		default:
 			m.waitFor("%s", strings.Join(d.trouble, "; "))
+		}
+		if d.soon || d.cluster != "" {
+			pause, soon = soon, min(soon+soon/4, maxAsk)
 		}
 		if err := m.pause(pause); err != nil {
 			return err

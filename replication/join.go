@@ -247,10 +247,12 @@ func (m *MetaGroup) becomeMember(d decision) error {
 	var peers []peerEntry
 	for _, a := range d.via {
 		peers = append(peers, peerEntry{Node: a.peer.Node, Incarnation: a.peer.Incarnation, Address: a.address})
-		m.config.Mux.SetAddress(a.peer.Node, a.address)
 	}
 	if err := m.node.becomeMember(d.cluster, peers); err != nil {
 		return errors.Join(fmt.Errorf("join cluster %s: %w", d.cluster, err), stores.Close())
+	}
+	for _, p := range peers { // only now: a connection that names no cluster would be closed again
+		m.config.Mux.SetAddress(p.Node, p.Address)
 	}
 	m.logger.Info("joined a cluster", "cluster", d.cluster, "incarnation", m.node.Incarnation())
 	return m.startInstance(stores)

@@ -20,8 +20,10 @@ const (
 	// view or a peer changed.
 	leaderInterval = 100 * time.Millisecond
 	// foundingInterval is the same while the cluster is being founded, which needs
-	// several steps one after the other, and everybody waits for them.
+	// several steps one after the other, and everybody waits for them. After a change the
+	// next one is near, so the pause then begins at foundingPause and doubles.
 	foundingInterval = 10 * time.Millisecond
+	foundingPause    = time.Millisecond
 	// memberTimeout bounds one change of the members.
 	memberTimeout = 5 * time.Second
 	// defaultVoterPatience is how long a voter may be away, or behind, before its vote is
@@ -79,18 +81,19 @@ func (m *MetaGroup) lead(in *metaInstance) {
 	defer m.Watch(changed)()
 	defer m.config.Mux.WatchPeers(changed)()
 	away := absences{last: time.Now(), of: map[raft.ServerID]time.Duration{}}
-	for in.leads() {
+	for pause := foundingPause; in.leads(); {
 		if err := m.leadOnce(in, term, &away); err != nil {
 			m.logger.Debug("metadata leader", "term", term, "err", err)
 		}
 		interval := leaderInterval
 		if m.View().Founders() > 0 {
-			interval = foundingInterval
+			interval, pause = pause, min(2*pause, foundingInterval)
 		}
 		select {
 		case <-in.stopped:
 			return
 		case <-changed:
+			pause = foundingPause
 		case <-time.After(interval):
 		}
 	}

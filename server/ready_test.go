@@ -37,6 +37,31 @@ func openOnly(t *testing.T, config Config) *Broker {
 	return b
 }
 
+// On virtual time disks and network take none, so all that a start takes is pauses. A rare order of
+// goroutines leaves a connection to the next ping, so the best of some starts counts.
+func TestANewClusterWaitsForNoLongTimer(t *testing.T) {
+	var times []time.Duration
+	for len(times) < 10 {
+		synctest.Test(t, func(t *testing.T) {
+			begin := time.Now()
+			var brokers []*Broker
+			for _, config := range virtualFounders(t) {
+				brokers = append(brokers, openOnly(t, config))
+			}
+			for _, b := range brokers {
+				if err := b.WaitReady(t.Context()); err != nil || !closed(b.Ready()) {
+					t.Fatalf("WaitReady: %v; Ready is closed: %t", err, closed(b.Ready()))
+				}
+			}
+			times = append(times, time.Since(begin))
+		})
+		if times[len(times)-1] < 30*time.Millisecond {
+			return
+		}
+	}
+	t.Errorf("three brokers were ready after %v, want less than 30ms", times)
+}
+
 func TestWaitReadySaysWhatIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		configs := virtualFounders(t)

@@ -396,6 +396,7 @@ func (m *Mux) dialLocked(l *link) *attempt {
 
 // attempt dials a link and publishes the result.
 func (m *Mux) attempt(l *link, a *attempt) {
+	m.closeOutdated()
 	c, _, err := m.dialPeer(m.ctx, a.address, l.class, l.peer.node, a.hurry)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -477,7 +478,10 @@ func (m *Mux) forgetConn(c *conn) {
 	}
 	l.conn, l.err = nil, c.err
 	if time.Since(c.born) < stableAfter || errors.Is(c.err, errSilent) {
-		l.delayLocked()
+		joined := l.backoff == 0 && c.peer.Cluster == "" // most likely; so once it is dialled at once
+		if l.delayLocked(); joined {
+			l.retryAt = time.Time{}
+		}
 	} else {
 		l.backoff, l.retryAt = 0, time.Time{}
 	}

@@ -3,7 +3,9 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -24,6 +26,23 @@ const (
 
 // errSilent is why connections of a silent peer are closed.
 var errSilent = errors.New("peer is silent")
+
+// errOutdated is why connections are closed that were made under an identity that is no longer ours.
+var errOutdated = errors.New("made before the cluster id was known")
+
+// closeOutdated does before a dial what watch would do at its next tick. A node that has joined a
+// cluster dials at once, and its peers need their own connections anew before they take it in.
+func (m *Mux) closeOutdated() {
+	m.mu.Lock()
+	conns := slices.Collect(maps.Keys(m.conns))
+	m.mu.Unlock()
+	own := m.config.Identity() // after the list, so that it is no older than any of theirs
+	for _, c := range conns {
+		if c.class != probe && c.own != own {
+			c.fail(errOutdated)
+		}
+	}
+}
 
 // watch is the goroutine that pings peers, closes connections to silent ones and
 // those made under an identity that is no longer ours.
@@ -63,7 +82,7 @@ func (m *Mux) inspect(c *conn, own Identity, tick int) {
 	silence := c.silence()
 	switch {
 	case c.own != own:
-		c.fail(errors.New("made before the cluster id was known"))
+		c.fail(errOutdated)
 	case silence > limit && urgent:
 		m.closePeer(c.peer, fmt.Errorf("%w for %v", errSilent, silence.Round(time.Millisecond)))
 	case silence > limit:
