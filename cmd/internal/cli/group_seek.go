@@ -77,7 +77,7 @@ An offset that is outside the log is replaced by the nearest end, with a note.`,
 			return o.run(cmd.Context())
 		},
 	}
-	c.Flags().StringVar(&o.to, "to", "", "to `POS`: start, end, OFFSET, +N, -N, @TIME")
+	c.Flags().StringVar(&o.to, "to", "", "to POS: start, end, OFFSET, +N, -N, @TIME")
 	c.Flags().Int64Var(&o.shift, "shift", 0, "by `N` offsets from the committed ones; back if negative")
 	c.Flags().StringVar(&o.toGroup, "to-group", "", "to the offsets of another `GROUP`")
 	c.Flags().StringVar(&o.toFile, "to-file", "", "to the offsets in a `FILE`; - is standard input")
