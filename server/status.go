@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/brokerstatus"
 )
 
-// offsetCountTime bounds how long a status counts committed offsets, of which there may be millions.
+// offsetCountTime bounds how long a status counts committed offsets, of which there may be
+// millions.
 const offsetCountTime = 500 * time.Millisecond
 
 // addStatus answers the tagged fields of package brokerstatus.

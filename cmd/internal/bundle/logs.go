@@ -111,7 +111,8 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// text ends the writing and returns whole lines without secrets, with err or a note of what was cut.
+// text ends the writing and returns whole lines without secrets, with err or a note of what was
+// cut.
 func (t *tail) text(err error) ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

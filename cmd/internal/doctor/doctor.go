@@ -90,7 +90,8 @@ type Route struct {
 	dead  map[string]error
 }
 
-// Dial connects, but fails at once for an address that did not work, where a client would wait again.
+// Dial connects, but fails at once for an address that did not work, where a client would wait
+// again.
 func (r Route) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if err := r.dead[address]; err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, err)}

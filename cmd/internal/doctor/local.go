@@ -20,7 +20,8 @@ const (
 	slowSync = 50 * time.Millisecond
 )
 
-// checkDataDir gives up on a directory that hangs. The call that waits for it ends with the process.
+// checkDataDir gives up on a directory that hangs. The call that waits for it ends with the
+// process.
 func checkDataDir(ctx context.Context, dir string) []Check {
 	if dir == "" {
 		return nil

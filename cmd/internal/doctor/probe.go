@@ -53,7 +53,8 @@ type endpoint struct {
 // clock says that a broker's clock is ahead of ours by offset, give or take margin.
 type clock struct{ offset, margin time.Duration }
 
-// volume is the one of a broker's data directory. Its sizes are -1 if the broker does not tell them.
+// volume is the one of a broker's data directory. Its sizes are -1 if the broker does not tell
+// them.
 type volume struct {
 	dir         string
 	total, free int64

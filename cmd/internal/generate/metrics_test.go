@@ -23,7 +23,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// scrape returns the metrics of a broker with a topic and a group, without which many have no series.
+// scrape returns the metrics of a broker with a topic and a group, without which many have no
+// series.
 func scrape(t *testing.T) string {
 	const free = "127.0.0.1:0"
 	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), KafkaAddr: free, RPCAddr: free, HTTPAddr: free,
