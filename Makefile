@@ -5,6 +5,9 @@ LDFLAGS := -s -w -X github.com/millrace/millrace/cmd/internal/cli.version=$(VERS
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The build tags of the tests that make test leaves to other targets.
 TEST_TAGS := compat,deb,differential,external,install,interop,mounts
+# The outbox and the examples have no code for one system, and their SQLite driver takes a minute to
+# check for each.
+WITHOUT_SQLITE = $$($(GO) list ./... | grep -vE '/client/(outbox|examples)')
 
 PACKAGES   ?= ./...
 FUZZTIME   ?= 10s
@@ -46,7 +49,8 @@ cluster-clean: ## stop the three brokers and remove their data
 # none of them ends alone. make lint runs go vet.
 test: ## run the tests, with a sample of each campaign (under 4 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -timeout 15m $(GOTESTFLAGS) \
-	  ./replication ./cmd/internal/cli ./cmd/internal/localcluster ./server ./log ./...
+	  ./replication ./cmd/internal/cli ./cmd/internal/localcluster ./server ./log ./client ./...
+	$(GO) -C client/millraceotel test -count=1 -vet=off $(GOTESTFLAGS) .
 
 help: ## show this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
@@ -54,24 +58,31 @@ help: ## show this list
 
 ##@ Develop and release
 
-.PHONY: lint docs race compat test-install dist
+.PHONY: lint docs race test-external compat test-install dist
 
 lint: ## gofmt, go vet (also for darwin and windows) and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet -tags $(TEST_TAGS) ./...
 	$(GO) -C cmd/internal/interop/drivers/go vet .
+	$(GO) -C client/millraceotel vet .
 	$(GO) -C cmd/internal/crossvet vet .
 	$(GO) -C cmd/internal/crossvet build -o '$(CURDIR)/bin/crossvet' .
-	GOOS=darwin bin/crossvet ./...
-	GOOS=windows bin/crossvet ./...
+	GOOS=darwin bin/crossvet $(WITHOUT_SQLITE)
+	GOOS=windows bin/crossvet $(WITHOUT_SQLITE)
 	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./...
+	$(GO) -C client/millraceotel run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code
 	$(GO) test -count=1 -run '^TestReference' ./server ./cmd/internal/cli -update
+	$(GO) test -count=1 -run '^TestReference' ./cmd/internal/configkeys -update
 
 race: export CGO_ENABLED = 1
 race: ## run the tests of PACKAGES under the race detector (needs a C compiler)
 	$(GO) test -count=1 -race -exec "'$(CURDIR)/testdata/scripts/race-exec'" -parallel 2 -timeout 30m $(GOTESTFLAGS) $(PACKAGES)
+
+test-external: ## the outbox on PostgreSQL, top in tmux, the alerts in promtool (needs those three)
+	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) \
+	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate
 
 compat: ## check the Go API, the commands and the data folders of release 0.1.0
 	$(GO) test -count=1 -tags compat $(GOTESTFLAGS) ./cmd/internal/compat
@@ -149,7 +160,7 @@ shaken: ## look for flaky tests: run PACKAGES while goroutines are delayed at ra
 
 ##@ Measure
 
-.PHONY: idle starts catchup ratios
+.PHONY: idle starts catchup ratios sdk-ratios
 
 idle: build ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
 	@$(GO) run ./cmd/idle -millrace bin/millrace -partitions $(PARTITIONS)
@@ -164,3 +175,7 @@ catchup: build ## what a replica that lags by 10 GB costs the producers (40 GB o
 ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs
 	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server
 	$(GO) test -run '^$$' -bench RetentionStall -benchtime 1x ./log
+
+sdk-ratios: ## the speed of typed sends and of Run beside bare franz-go, and of 64 workers beside one
+	$(GO) test -run '^$$' -bench 'TypedSend|RunRatio' -benchtime 10x ./client
+	$(GO) test -run '^$$' -bench ByKeyRatio -benchtime 2x ./client
