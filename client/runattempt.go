@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"runtime/debug"
 	"time"
 
@@ -135,6 +136,8 @@ func (r *runner) call(ctx context.Context, records []*Record) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = &PanicError{Value: value, Stack: debug.Stack()}
+		} else if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() { // its methods would panic
+			err = fmt.Errorf("the handler returned a nil %T, which is not a nil error", err)
 		}
 	}()
 	if r.config.handlerTimeout > 0 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -227,6 +228,19 @@ func TestRunBatchesFindsThePoisonRecord(t *testing.T) {
 		client.DeadLetter(dead), client.Retry(client.Backoff{Attempts: 2, Max: time.Millisecond}))
 	tr.want(t, "0+3 3+3 3+3 3+1 4+1 4+1 5+1 6+2")
 	if got := everything(t, c, dead); err != nil || !strings.HasPrefix(got, "=4 ") || strings.Contains(got, "\n") || groupOffset(t, c, topic) != 8 {
+		t.Errorf("%v; dead letters: %s", err, got)
+	}
+}
+
+// TestDeadLetterOfNilPointer: an error that is a nil pointer is not nil, and its Error panics.
+func TestDeadLetterOfNilPointer(t *testing.T) {
+	var w warnings
+	c := open(t, w.option())
+	topic, dead := newTopic(t, c, 1), newTopic(t, c, 1)
+	numbers(t, c, topic, 1)
+	err := c.Run(limited(t), func(context.Context, *client.Record) error { return (*strconv.NumError)(nil) },
+		client.Topics(topic), client.Until(client.End()), client.DeadLetter(dead), quickRetry)
+	if got := everything(t, c, dead); err != nil || !strings.Contains(got, "nil *strconv.NumError") {
 		t.Errorf("%v; dead letters: %s", err, got)
 	}
 }
