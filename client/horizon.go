@@ -14,6 +14,8 @@ type horizon struct {
 	left  map[topicPartition]int64 // position, for partitions not yet at their end
 	done  chan struct{}            // closed once every assigned partition is at its end
 	over  bool                     // done is closed
+	// moving is set from when partitions are taken away until the rebalance has ended.
+	moving bool
 }
 
 func newHorizon(ends, begins map[topicPartition]int64) *horizon {
@@ -27,6 +29,7 @@ func newHorizon(ends, begins map[topicPartition]int64) *horizon {
 func (h *horizon) expect(added map[string][]int32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.moving = false
 	for topic, partitions := range added {
 		for _, p := range partitions {
 			h.left[topicPartition{topic, p}] = -1
@@ -58,8 +61,21 @@ func (h *horizon) revoke(gone map[string][]int32) {
 	for topic, partitions := range gone {
 		for _, p := range partitions {
 			delete(h.left, topicPartition{topic, p})
+			h.moving = true
 		}
 	}
+}
+
+// reopen takes back done if the member has been given more to read since, or has lost partitions
+// that may come back. It reports whether it did. Nobody may be waiting on done.
+func (h *horizon) reopen() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.left) == 0 && !h.moving {
+		return false
+	}
+	h.done, h.over, h.moving = make(chan struct{}), false, false
+	return true
 }
 
 // beyond reports whether the record lies at or after the end of its partition.

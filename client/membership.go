@@ -92,13 +92,13 @@ func (s *Subscription) drop(gone map[string][]int32) {
 		}
 	}
 	s.mu.Unlock()
+	if s.horizon != nil { // first, since Run looks at it when the tracker has no records left
+		s.horizon.revoke(gone)
+	}
 	if s.tracker != nil {
 		s.trackMu.Lock()
 		s.tracker.Remove(gone, ErrLostPartitions)
 		s.trackMu.Unlock()
-	}
-	if s.horizon != nil {
-		s.horizon.revoke(gone)
 	}
 }
 

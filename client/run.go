@@ -164,6 +164,25 @@ func (r reader) read(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(r.closing, func() { cancel(ErrClosed) })()
+	for {
+		if err := r.poll(ctx); err != nil {
+			return err
+		}
+		if r.horizon == nil && !r.isClosing() {
+			return nil
+		}
+		if !r.finished() || !r.dispatcher.Finish(ctx) {
+			return context.Cause(ctx)
+		}
+		// The horizon was done when the records were buffered. A rebalance may have dropped them.
+		if !r.horizon.reopen() {
+			return nil
+		}
+	}
+}
+
+// poll feeds the dispatcher until ctx ends, or the horizon is done.
+func (r reader) poll(ctx context.Context) error {
 	polling, stopWatching := r.watch(ctx)
 	defer stopWatching()
 	for polling.Err() == nil {
@@ -178,10 +197,7 @@ func (r reader) read(ctx context.Context) error {
 			r.client.warner.warnRarely("a fetch failed; reading goes on", "group", r.config.group, "err", err)
 		}
 	}
-	if r.finished() && r.dispatcher.Finish(ctx) || r.horizon == nil && !r.isClosing() {
-		return nil
-	}
-	return context.Cause(ctx)
+	return nil
 }
 
 // admit gives the dispatcher the records of one partition, but for control records and those beyond
@@ -212,6 +228,12 @@ func (r reader) admit(records []*Record) {
 func (r reader) shutDown() error {
 	stuck := r.drain(r.Assigned())
 	err := r.Close()
+	if err != nil && r.leftUncommitted {
+		err = fmt.Errorf("the last commit of group %q failed, so finished records will be read again: %w", r.config.group, err)
+	}
+	if len(stuck) == 0 {
+		stuck = r.dispatcher.Abandoned()
+	}
 	if len(stuck) > 0 {
 		err = errors.Join(fmt.Errorf("the handler of topic %q partition %d offset %d has not returned, although its context has ended; the record is not finished",
 			stuck[0].Topic, stuck[0].ID, stuck[0].Offset), err)

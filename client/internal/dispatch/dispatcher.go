@@ -3,7 +3,9 @@ package dispatch
 import (
 	"context"
 	"hash/maphash"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,11 +75,12 @@ type Dispatcher struct {
 	mu         sync.Mutex
 	changed    sync.Cond // something happened that Room, Drain or Finish waits for
 	partitions map[Partition]*partition
-	turns      []*partition // those with a ready lane; workers serve them round-robin
-	ready      int          // lanes in the heaps of all partitions
-	workers    int          // goroutines
-	starting   int          // workers that have not yet looked for a lane
-	flushing   bool         // batches do not wait to fill
+	abandoned  map[*lane]Unfinished // calls that still run although their partition is removed
+	turns      []*partition         // those with a ready lane; workers serve them round-robin
+	ready      int                  // lanes in the heaps of all partitions
+	workers    int                  // goroutines
+	starting   int                  // workers that have not yet looked for a lane
+	flushing   bool                 // batches do not wait to fill
 	buffer     buffer
 }
 
@@ -107,7 +110,7 @@ type partition struct {
 func New(ctx context.Context, config Config) *Dispatcher {
 	d := &Dispatcher{
 		config: config, base: context.WithoutCancel(ctx), seed: maphash.MakeSeed(),
-		partitions: map[Partition]*partition{}, buffer: newBuffer(config.MaxBytes),
+		partitions: map[Partition]*partition{}, abandoned: map[*lane]Unfinished{}, buffer: newBuffer(config.MaxBytes),
 	}
 	d.changed.L = &d.mu
 	return d
@@ -201,7 +204,7 @@ func (d *Dispatcher) Unfinished() []Unfinished {
 	d.interrupts.Add(1)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var all []Unfinished
+	all := slices.Collect(maps.Values(d.abandoned))
 	for _, p := range d.partitions {
 		all = p.appendRunning(all)
 	}
@@ -209,15 +212,30 @@ func (d *Dispatcher) Unfinished() []Unfinished {
 }
 
 func (p *partition) appendRunning(all []Unfinished) []Unfinished {
-	if p.running == 0 {
-		return all
-	}
-	for _, l := range p.lanes {
-		if e := l.current(); l.phase == running && e != nil {
-			all = append(all, Unfinished{p.name, e.offset, l.began})
-		}
+	for _, call := range p.calls {
+		all = append(all, call)
 	}
 	return all
+}
+
+// calls yields the lanes that are running, each with its first unfinished record.
+func (p *partition) calls(yield func(*lane, Unfinished) bool) {
+	if p.running == 0 {
+		return
+	}
+	for _, l := range p.lanes {
+		if e := l.current(); l.phase == running && e != nil && !yield(l, Unfinished{p.name, e.offset, l.began}) {
+			return
+		}
+	}
+}
+
+// Abandoned waits a moment for the calls of removed partitions, and returns those that still run.
+func (d *Dispatcher) Abandoned() []Unfinished {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	await(context.Background(), &d.changed, cancelGrace, func() bool { return len(d.abandoned) == 0 })
+	return slices.Collect(maps.Values(d.abandoned))
 }
 
 // Finish waits until every record is finished, or ctx ends. No batch waits to fill from now on.
@@ -304,6 +322,7 @@ func (d *Dispatcher) Remove(names map[string][]int32, cause error) {
 		delete(d.partitions, name)
 		p.beginDrain()
 		p.cancel(cause)
+		maps.Insert(d.abandoned, p.calls)
 		d.ready -= len(p.ready)
 		p.removed, p.ready, p.lanes = true, nil, nil
 		d.released(p, p.bytes)

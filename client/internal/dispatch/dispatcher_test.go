@@ -267,9 +267,15 @@ func TestDrainTimesOut(t *testing.T) {
 		// The partition comes back. The call that ends late finishes nothing of the new assignment.
 		r.Remove(partitions(0), context.Canceled)
 		r.next[0], r.started = 0, nil
+		if len(r.Unfinished()) != 1 || len(r.Abandoned()) != 1 {
+			t.Error("the call is forgotten, although it keeps its worker")
+		}
 		r.add(0, "b")
 		close(release)
 		r.want(t, "[[0]]", 0)
+		if left := r.Abandoned(); left != nil {
+			t.Errorf("abandoned: %v", left)
+		}
 	})
 }
 

@@ -161,6 +161,7 @@ func (d *Dispatcher) settle(l *lane, records []*kgo.Record, result Result) {
 		defer d.changed.Broadcast()
 	}
 	if p.removed {
+		delete(d.abandoned, l)
 		p.running--
 		return
 	}

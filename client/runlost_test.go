@@ -1,0 +1,72 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+)
+
+// expel removes the members of a group, as the timeout of their sessions would.
+func expel(t *testing.T, c *client.Client, group string) {
+	described, err := c.Admin().Kadm().DescribeGroups(limited(t), group)
+	if err != nil {
+		t.Error(err)
+	}
+	leave := kmsg.NewPtrLeaveGroupRequest()
+	leave.Group = group
+	for _, m := range described[group].Members {
+		leave.Members = append(leave.Members, kmsg.LeaveGroupRequestMember{MemberID: m.MemberID})
+	}
+	if _, err := leave.RequestWith(limited(t), c.Kgo()); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestRunUntilAfterLostPartitions: the member is removed when all records are in its buffer.
+func TestRunUntilAfterLostPartitions(t *testing.T) {
+	t.Parallel()
+	var w warnings
+	c := open(t, w.option(), quickGroups)
+	topic := newTopic(t, c, 1)
+	numbers(t, c, topic, 4)
+	var tr trail
+	err := c.Run(limited(t), func(ctx context.Context, r *client.Record) error {
+		if tr.note("%d", r.Offset); len(tr.all()) == 2 {
+			expel(t, c, topic)
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	}, client.Topics(topic), client.Group(topic), client.Until(client.End()))
+	if got := groupOffset(t, c, topic); err != nil || got != 4 {
+		t.Errorf("handled %v, committed %d: %v", tr.all(), got, err)
+	}
+}
+
+// TestRunHandlerOutlivesItsPartition: Run must not return nil while a call still runs.
+func TestRunHandlerOutlivesItsPartition(t *testing.T) {
+	t.Parallel()
+	var w warnings
+	c := open(t, w.option(), quickGroups)
+	topic := newTopic(t, c, 1)
+	numbers(t, c, topic, 1)
+	release := make(chan struct{})
+	defer close(release)
+	var lost atomic.Bool
+	stop := start(t, c, func(ctx context.Context, _ *client.Record) error {
+		expel(t, c, topic)
+		<-ctx.Done()
+		lost.Store(true)
+		<-release
+		return nil
+	}, client.Topics(topic), client.Group(topic))
+	waitUntil(t, "the partition is lost", lost.Load)
+	if err := stop(); !strings.Contains(fmt.Sprint(err), "partition 0 offset 0 has not returned") {
+		t.Error(err)
+	}
+}
