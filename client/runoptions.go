@@ -81,7 +81,8 @@ func HandlerTimeout(d time.Duration) RunOption {
 }
 
 // Batch sets how many records a batch of [Client.RunBatches] has at most, and how long its first
-// record may wait for the others. The default is 500 and 0: a batch is what is there.
+// record may wait for the others. The default is 500 and 0: a batch is what is there. A batch
+// does not wait when the buffer is full (see [MaxBufferedBytes]).
 func Batch(records int, wait time.Duration) RunOption {
 	return runOption("Batch", [2]any{records, wait}, func(c *runConfig) { c.batchRecords, c.batchWait = records, wait })
 }

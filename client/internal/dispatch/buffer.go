@@ -53,6 +53,9 @@ func (d *Dispatcher) Room(ctx context.Context, partitions int) int {
 	defer d.mu.Unlock()
 	b := &d.buffer
 	b.share = b.shared / int64(max(partitions, 1))
+	for _, p := range d.full() {
+		d.flush(p)
+	}
 	if !await(ctx, &d.changed, pauseAfter, func() bool { return len(d.full()) == 0 }) {
 		for _, p := range d.full() {
 			p.paused = true
@@ -70,11 +73,15 @@ func (d *Dispatcher) full() (full []*partition) {
 		return nil
 	}
 	for _, p := range d.partitions {
-		if !p.paused && p.bytes >= d.buffer.share && p.bytes > 0 {
+		if !p.paused && d.isFull(p) {
 			full = append(full, p)
 		}
 	}
 	return full
+}
+
+func (d *Dispatcher) isFull(p *partition) bool {
+	return d.buffer.bytes >= d.buffer.shared && p.bytes >= d.buffer.share && p.bytes > 0
 }
 
 func (d *Dispatcher) added(bytes int64, records int) {

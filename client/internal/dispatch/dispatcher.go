@@ -244,14 +244,17 @@ func (d *Dispatcher) Finish(ctx context.Context) (finished bool) {
 	defer d.mu.Unlock()
 	d.flushing = true
 	for _, p := range d.partitions {
-		for _, l := range p.lanes {
-			if l.phase == filling {
-				d.schedule(l)
-			}
-		}
+		d.flush(p)
 	}
-	d.startWorkers()
 	return await(ctx, &d.changed, Never, func() bool { return d.buffer.bytes == 0 })
+}
+
+// flush starts the batch of a partition that will get no more records for now.
+func (d *Dispatcher) flush(p *partition) {
+	if l := p.lanes[0]; l != nil && l.phase == filling { // batches are not by key
+		d.schedule(l)
+		d.startWorkers()
+	}
 }
 
 // Drain ends the work on partitions, and returns the records whose call has not returned.

@@ -207,6 +207,22 @@ func TestBatches(t *testing.T) {
 	})
 }
 
+func TestBatchLargerThanBuffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Config{Workers: 1, BatchRecords: 1 << 20, BatchWait: time.Hour, MaxBytes: 64 << 10}, func(task *Task) Result {
+			return sleep(task.Context, time.Second)
+		})
+		for begin := time.Now(); r.next[0] < 2000; time.Sleep(100 * time.Millisecond) {
+			if room := r.Room(t.Context(), 1); !r.isPaused(0) {
+				r.add(0, string(make([]byte, room)))
+			}
+			if time.Since(begin) > time.Minute {
+				t.Fatalf("after %d records, a batch waits for more than the buffer takes", r.next[0])
+			}
+		}
+	})
+}
+
 // TestDrainClosesGaps: key a is behind key b. Its records before b's are handled; those after are
 // left to the next member, so that none is handled twice.
 func TestDrainClosesGaps(t *testing.T) {

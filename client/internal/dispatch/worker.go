@@ -17,7 +17,7 @@ const (
 func (d *Dispatcher) schedule(l *lane) {
 	l.stopTimer()
 	p := l.partition
-	if len(l.queue) < d.config.BatchRecords && l.taken == 0 && l.singly == 0 && !d.flushing {
+	if len(l.queue) < d.config.BatchRecords && l.taken == 0 && l.singly == 0 && !d.flushing && !p.paused && !d.isFull(p) {
 		if left := d.config.BatchWait - time.Since(l.oldest); left > 0 {
 			d.scheduleAfter(l, filling, left)
 			return
