@@ -20,7 +20,8 @@ const (
 )
 
 // RetryTopic is the name of a group's nth retry topic for a topic, counted from 1:
-// TOPIC.GROUP.retry.N. A record that someone else writes to it is handled at once, as one of TOPIC.
+// TOPIC.GROUP.retry.N. A record that someone else writes to it is handled as one of TOPIC, with no
+// delay of its own; it still waits for the earlier records of its partition or key.
 func RetryTopic(topic, group string, n int) string {
 	return fmt.Sprintf("%s.%s.retry.%d", topic, group, n)
 }
