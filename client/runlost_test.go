@@ -28,6 +28,25 @@ func expel(t *testing.T, c *client.Client, group string) {
 	}
 }
 
+// TestRemovedMemberJoinsAgain: the loop is shown no error, which would end Run.
+func TestRemovedMemberJoinsAgain(t *testing.T) {
+	t.Parallel()
+	var w warnings
+	c := open(t, w.option(), quickGroups)
+	topic := newTopic(t, c, 1)
+	numbers(t, c, topic, 1)
+	read := 0
+	for _, err := range subscribe(t, c, client.Topics(topic), client.Group(topic), client.CommitManually()).Records(limited(t)) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if read++; read == 2 {
+			break
+		}
+		expel(t, c, topic)
+	}
+}
+
 // TestRunUntilAfterLostPartitions: the member is removed when all records are in its buffer.
 func TestRunUntilAfterLostPartitions(t *testing.T) {
 	t.Parallel()

@@ -244,7 +244,7 @@ func pollErrors(polling context.Context, fetches kgo.Fetches) iter.Seq[error] {
 			if polling.Err() != nil && errors.Is(f.Err, polling.Err()) {
 				continue
 			}
-			if err := convert(f.Err, f.Topic, f.Partition); !passing(err) && !yield(err) {
+			if !passing(f.Err) && !yield(convert(f.Err, f.Topic, f.Partition)) {
 				return
 			}
 		}
@@ -252,9 +252,11 @@ func pollErrors(polling context.Context, fetches kgo.Fetches) iter.Seq[error] {
 }
 
 // passing reports whether the group will be joined again without anybody doing
-// anything: a coordinator moved, or the member was thrown out after a pause.
+// anything: a coordinator moved, or the member was thrown out after a pause. It takes
+// franz-go's own error, since convert keeps only the Kafka error inside.
 func passing(err error) bool {
-	return errors.As(err, new(*kgo.ErrGroupSession)) && (transient(err) || errors.Is(err, ErrLostPartitions))
+	typed := Typed(err)
+	return errors.As(err, new(*kgo.ErrGroupSession)) && (Retryable(typed) || errors.Is(typed, ErrLostPartitions))
 }
 
 // hand gives the next pending record to the body and, if the body asks for
