@@ -73,6 +73,7 @@ func newConsumeCmd(a *app) *cobra.Command {
 	flags.BoolVar(&o.jsonValues, "json-values", false, "like -f json, with values that are JSON as JSON instead of as strings")
 	flags.BoolVarP(&o.exit, "exit", "e", false, "end at the end of the log")
 	o.selection.addFlags(c)
+	commandLineOnly(c, "regex", "json-values") // they change what a script's command line means
 	completeFlag(c, "offset", oneOf("start", "end"))
 	completeFlag(c, "layout", oneOf(jsonLayout))
 	kafka := addKafkaFlags(c, consumeHints)
@@ -219,7 +220,10 @@ func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, for
 		if err != nil {
 			return errors.Join(ignoreCancel(ctx, err), flush())
 		}
-		matches, _ := o.selection.Match(record) // it counts its failures
+		matches, err := o.selection.takes(record)
+		if err != nil {
+			return errors.Join(err, flush())
+		}
 		if matches {
 			if line, err = format(line[:0], record); err != nil {
 				return errors.Join(err, flush())

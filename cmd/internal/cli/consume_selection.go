@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"regexp/syntax"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/recordfilter"
 )
 
@@ -49,6 +51,17 @@ func (s *selection) compile(now func() time.Time) error {
 		}
 	}
 	return errors.Join(badGrep, badFilter)
+}
+
+// takes reports whether a record is selected. Its only error is a filter that ran out of time: the
+// record may match, so a group must not commit it.
+func (s *selection) takes(r *client.Record) (bool, error) {
+	matches, err := s.Match(r)
+	if errors.Is(err, recordfilter.ErrTooSlow) {
+		return false, advise(fmt.Errorf("--filter stops at topic %q partition %d offset %d: %w", r.Topic, r.Partition, r.Offset, err),
+			"make the expression simpler, or begin it with a cheap test, as in: key == \"alice\" && ...")
+	}
+	return matches, nil
 }
 
 func filterHint(err error) string {

@@ -9,6 +9,7 @@ package recordfilter
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -29,7 +30,7 @@ const (
 )
 
 // ErrTooSlow is the failure of an expression that has used up its time for a record. Unlike the
-// other failures it need not happen again for the same record.
+// other failures it need not happen again for the same record, so the caller should stop.
 var ErrTooSlow = fmt.Errorf("it takes more than %v", maxTime)
 
 var errTooLarge = errors.New("it builds or visits more than a million values")
@@ -63,11 +64,13 @@ type variables struct {
 type Filter struct {
 	program *vm.Program
 	machine vm.VM
-	uses    map[string]bool // the names in the expression, so that only those are decoded
+	uses    map[string]bool // the expression's variables, functions and operators
 
 	// What is left for the current record.
 	values   int
 	deadline time.Time
+
+	abandoned bool // a goroutine that ran out of time may still be using the machine
 }
 
 // SyntaxError is a mistake at a place in an expression.
@@ -145,8 +148,11 @@ func (f *Filter) Match(r *client.Record) (bool, error) {
 			v.Headers[h.Key] = text(h.Value)
 		}
 	}
-	f.values, f.deadline = maxValues, time.Time{}
-	result, err := f.machine.Run(f.program, v)
+	run := f.run
+	if f.uses["matches"] || f.uses["trim"] {
+		run = f.runOrAbandon
+	}
+	result, err := run(v)
 	if err != nil {
 		return false, failure(err)
 	}
@@ -155,6 +161,33 @@ func (f *Filter) Match(r *client.Record) (bool, error) {
 		return false, fmt.Errorf("the result is %s, not true or false", kind(result))
 	}
 	return matches, nil
+}
+
+func (f *Filter) run(v variables) (any, error) {
+	f.values, f.deadline = maxValues, time.Time{}
+	return f.machine.Run(f.program, v)
+}
+
+// runOrAbandon is run for an expression in which one step can take as long as the product of the
+// sizes of two texts. Nothing can interrupt that step, so the filter is of no use after it.
+func (f *Filter) runOrAbandon(v variables) (any, error) {
+	if f.abandoned {
+		return nil, ErrTooSlow
+	}
+	var result any
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = f.run(v)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-time.After(maxTime):
+		f.abandoned = true
+		return nil, ErrTooSlow
+	}
 }
 
 // failure is an error of the machine without its drawing of the place, and of a length for a note.
@@ -204,6 +237,27 @@ func (f *Filter) charge(value any) {
 	case map[string]any:
 		for _, member := range v {
 			f.charge(member)
+		}
+	default:
+		f.chargeOther(reflect.ValueOf(value))
+	}
+}
+
+// chargeOther is charge for the lists and maps that functions such as groupBy and toPairs build.
+func (f *Filter) chargeOther(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Slice, reflect.Array:
+		for _, element := range v.Seq2() {
+			f.charge(element.Interface())
+		}
+	case reflect.Map:
+		for key, member := range v.Seq2() {
+			f.charge(key.Interface())
+			f.charge(member.Interface())
+		}
+	case reflect.Struct:
+		if record, ok := v.Interface().(variables); ok { // $env
+			f.charge([]any{record.Key, record.Value, record.Headers})
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/client"
@@ -52,6 +53,11 @@ func TestMatch(t *testing.T) {
 		{`len(1..2000000) > 0`, "", errTooLarge.Error()},
 		{`all(value, all(value, all(value, true)))`, "[" + strings.Repeat("1,", 999) + "1]", "limit"},
 		{`len(string(reduce(1..60, [#acc, #acc], 1))) > 0`, "", "limit"},
+		{`len(reduce(1..22, fromPairs([["a", #acc], ["b", #acc]]), 1)) > 0`, "", "limit"},
+		{`len(reduce(1..22, toPairs({a: #acc, b: #acc}), 1)) > 0`, "", "limit"},
+		{`len(map(1..2000, $env)) > 0`, strings.Repeat("x", 64_000), "limit"},
+		{`len(groupBy(value.items, .sku)) == 2 && key not matches "^x" && trim(key, "k") == ""`, order, "true"},
+		{`timestamp.Add(duration("1h")).Format("15") == "12" && value?.none?.Hour() == nil`, order, "true"},
 		{`len(repeat(repeat("x", 100000), 100000)) > 0`, "", errTooLarge.Error()},
 	}
 	for _, test := range tests {
@@ -82,6 +88,24 @@ func TestTimeIsLimited(t *testing.T) {
 	f := &Filter{values: maxValues, deadline: time.Now().Add(-time.Second)}
 	if _, err := f.spend(true); !errors.Is(err, ErrTooSlow) {
 		t.Errorf("after the deadline: %v", err)
+	}
+}
+
+func TestOneLongStepIsLimited(t *testing.T) {
+	for _, source := range []string{`string(now()) not matches "x"`, `trim(string(now()), "x") != ""`} {
+		synctest.Test(t, func(t *testing.T) {
+			never := make(chan time.Time)
+			defer close(never)
+			f, err := Compile(source, func() time.Time { return <-never })
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 2 {
+				if _, err := f.Match(&client.Record{}); !errors.Is(err, ErrTooSlow) {
+					t.Errorf("%s: %v", source, err)
+				}
+			}
+		})
 	}
 }
 

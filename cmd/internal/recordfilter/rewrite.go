@@ -31,6 +31,8 @@ func (s *survey) Visit(node *ast.Node) {
 	switch n := (*node).(type) {
 	case *ast.IdentifierNode:
 		s.names[n.Value] = true
+	case *ast.BuiltinNode:
+		s.names[n.Name] = true
 	case *ast.MemberNode:
 		if !n.Method {
 			s.required[n] = [2]string{n.String(), n.Node.String()}
@@ -38,6 +40,7 @@ func (s *survey) Visit(node *ast.Node) {
 	case *ast.ChainNode: // it has a ?.
 		s.mayBeMissing(n.Node)
 	case *ast.BinaryNode:
+		s.names[n.Operator] = true
 		_, leftNil := n.Left.(*ast.NilNode)
 		_, rightNil := n.Right.(*ast.NilNode)
 		if n.Operator == "??" || leftNil || rightNil {
@@ -87,7 +90,7 @@ func (r *rewriter) Visit(node *ast.Node) {
 		}
 	case *ast.PredicateNode:
 		n.Node = call(spendFunc, n.Node)
-	case *ast.ArrayNode, *ast.MapNode:
+	case *ast.ArrayNode, *ast.MapNode, *ast.CallNode:
 		ast.Patch(node, call(spendFunc, n))
 	}
 }

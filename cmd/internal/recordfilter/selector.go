@@ -8,7 +8,7 @@ import (
 )
 
 // Selector takes the records that match a regular expression and a filter, either of which may be
-// nil. It counts those on which the filter fails.
+// nil. It counts those on which the filter fails, but for ErrTooSlow.
 type Selector struct {
 	Grep   *regexp.Regexp // for the key or the value
 	Filter *Filter
@@ -27,7 +27,7 @@ func (s *Selector) Match(r *client.Record) (bool, error) {
 		return true, nil
 	}
 	matches, err := s.Filter.Match(r)
-	if err != nil {
+	if err != nil && err != ErrTooSlow {
 		if s.Failures++; s.Failures == 1 {
 			s.FirstFailure = fmt.Errorf("topic %q partition %d offset %d: %w", r.Topic, r.Partition, r.Offset, err)
 		}
