@@ -47,6 +47,24 @@ func TestKafkasSpelling(t *testing.T) {
 	run(t, "", "topic", "produce", "spelled", "--property", "parse.key=true").expect(t, exitUsage, "read keys with a layout")
 }
 
+func TestEnvironmentDoesNotChangeWhatACommandMeans(t *testing.T) {
+	newTopic(t, "as.typed", "-p", "1")
+	newTopic(t, "as-typed", "-p", "1")
+	must(t, "other\n", "produce", "as-typed")
+	environ := []string{"MILLRACE_BROKERS=" + brokerAddress, "MILLRACE_TOMBSTONE=true", "MILLRACE_OUTPUT_FORMAT=json",
+		"MILLRACE_REGEX=true", "MILLRACE_JSON_VALUES=true", "MILLRACE_WATCH=orders", "MILLRACE_INTERVAL=5"}
+	if o := runIn(t, t.Context(), environ, "\n", "produce", "as.typed"); o.out != "" {
+		t.Errorf("produce: %+v", o)
+	}
+	if o := runIn(t, t.Context(), environ, "", "consume", "as.typed", "-e"); o.out != "\n" {
+		t.Errorf("consume: %+v", o)
+	}
+	if got := must(t, "", "consume", "as.typed", "-e", "-f", "json"); !strings.Contains(got, `"value":""`) {
+		t.Errorf("stored: %s", got)
+	}
+	runIn(t, t.Context(), environ, "", "group", "list").expect(t, 0)
+}
+
 // follower is a consume that runs until it fails or is stopped.
 type follower struct {
 	out, err safeBuffer

@@ -88,6 +88,8 @@ func newProduceCmd(a *app) *cobra.Command {
 	flags.Float64Var(&o.rate, "rate", 0, "at most this many records a second")
 	flags.StringVarP(&o.output, "output-format", "o", "", "print the partition and offset of each record: text, json, or a layout")
 	commandLineOnly(c, "rate") // a setting of that name is meant for bench
+	// These change what a script's command line stores or prints.
+	commandLineOnly(c, "tombstone", "output-format")
 	completeFlag(c, "layout", oneOf(jsonLayout))
 	completeFlag(c, "output-format", oneOf("text", jsonLayout))
 	kafka := addKafkaFlags(c, produceHints)

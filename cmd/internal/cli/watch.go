@@ -48,6 +48,7 @@ func addWatch(a *app, c *cobra.Command) *watcher {
 	w := &watcher{app: a, cmd: c}
 	c.Flags().BoolVarP(&w.on, "watch", "w", false, "look again and again, until Ctrl-C")
 	c.Flags().DurationVar(&w.interval, "interval", 2*time.Second, "with --watch: the time between two looks")
+	commandLineOnly(c, "watch", "interval") // or a health check in a script might never end
 	return w
 }
 
@@ -62,9 +63,7 @@ func checkInterval(interval time.Duration) error {
 // mend ends a watch: wrong usage, a denial, an output that takes no more.
 func (w *watcher) request(ctx context.Context, look func(context.Context, *client.Client) error) error {
 	if !w.on {
-		// An interval in the environment or a file is meant for the commands that watch.
-		inherited := slices.ContainsFunc(w.app.settings.applied, func(s appliedSetting) bool { return s.name == "--interval" })
-		if w.cmd.Flags().Changed("interval") && !inherited {
+		if w.cmd.Flags().Changed("interval") {
 			return usagef("--interval needs --watch").withHint("add --watch, or leave --interval out")
 		}
 		return w.app.request(ctx, look)
