@@ -20,6 +20,7 @@ type progressBar struct {
 	mu       sync.Mutex
 	terminal io.Writer // without escaping, which would show the carriage return
 	err      io.Writer
+	size     func() (width, height int, ok bool)
 	shown    int // the width of what is on the line
 }
 
@@ -31,6 +32,7 @@ func (a *app) showProgress(what string, total int64, done func() int64) (stop fu
 		return func() {}
 	}
 	bar := &progressBar{terminal: escaping.Writer, err: a.Err}
+	bar.size = func() (int, int, bool) { return screenSize(bar.terminal) }
 	a.Err = bar
 	begin, stopped := time.Now(), make(chan struct{})
 	var drawer sync.WaitGroup
@@ -72,6 +74,10 @@ func progressLine(what string, done, total int64, elapsed time.Duration) string 
 func (b *progressBar) draw(line string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// A line that wraps could not be overwritten.
+	if width, _, ok := b.size(); ok {
+		line, b.shown = line[:min(len(line), width-1)], min(b.shown, width-1)
+	}
 	b.drawLocked(line)
 }
 
