@@ -156,7 +156,7 @@ func newPace(perSecond float64) *rate.Limiter {
 func awaitTurn(ctx context.Context, pace *rate.Limiter) bool {
 	delay := pace.Reserve().Delay()
 	if delay == 0 {
-		return true
+		return ctx.Err() == nil // the record before may have been left out
 	}
 	select {
 	case <-time.After(delay):

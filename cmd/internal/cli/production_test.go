@@ -111,3 +111,11 @@ func TestSignalWhileReading(t *testing.T) {
 		})
 	}
 }
+
+func TestRateLeavesNoGapAfterASignal(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if awaitTurn(ctx, newPace(1000)) {
+		t.Error("a record got its turn after the end")
+	}
+}
