@@ -76,7 +76,10 @@ func (b *progressBar) draw(line string) {
 	defer b.mu.Unlock()
 	// A line that wraps could not be overwritten.
 	if width, _, ok := b.size(); ok {
-		line, b.shown = line[:min(len(line), width-1)], min(b.shown, width-1)
+		if len(line) >= width { // at a space, since a part of a number would mislead
+			line = line[:max(strings.LastIndexByte(line[:width], ' '), 0)]
+		}
+		b.shown = min(b.shown, width-1)
 	}
 	b.drawLocked(line)
 }

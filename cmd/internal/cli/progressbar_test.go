@@ -7,7 +7,7 @@ import (
 
 func TestProgressBarFitsANarrowTerminal(t *testing.T) {
 	var terminal strings.Builder
-	width := 10
+	width := 12
 	bar := &progressBar{terminal: &terminal, size: func() (int, int, bool) { return width, 24, true }}
 	bar.draw("produced: 12 records")
 	width = 5
