@@ -85,6 +85,18 @@ func ExampleInbox_Handler() {
 	}
 }
 
+func ExampleTypedHandler() {
+	type Payment struct{ Order, Cents int }
+	payments := client.NewTopic(c, "payments", client.JSON[Payment](), nil)
+	book := outbox.TypedHandler(inbox, payments, func(ctx context.Context, tx *sql.Tx, m *client.Message[Payment]) error {
+		_, err := tx.ExecContext(ctx, `UPDATE orders SET paid = paid + $1 WHERE id = $2`, m.Value.Cents, m.Value.Order)
+		return err
+	})
+	if err := c.Run(ctx, book, client.Topics(payments.Name()), client.Group("statistics")); err != nil {
+		log.Fatal(err)
+	}
+}
+
 func ExampleInbox_Prune() {
 	for range time.Tick(time.Hour) {
 		if _, err := inbox.Prune(ctx, 30*24*time.Hour); err != nil {

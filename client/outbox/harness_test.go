@@ -49,6 +49,7 @@ var suite = map[string]func(*fixture){
 	"InboxDropsRepeats":           inboxDropsRepeats,
 	"InboxForgetsWhatFailed":      inboxForgetsWhatFailed,
 	"InboxWithConcurrentHandlers": inboxWithConcurrentHandlers,
+	"InboxWithATypedTopic":        inboxWithATypedTopic,
 	"InboxUnderRun":               inboxUnderRun,
 	"InboxPrune":                  inboxPrune,
 }

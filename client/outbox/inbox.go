@@ -68,6 +68,9 @@ func (in *Inbox) CreateTables(ctx context.Context) error {
 // commits if handle returns nil, and rolls back after an error or a panic. What handle does
 // through tx therefore happens once for each record; anything else it does may happen again.
 func (in *Inbox) Handler(handle func(ctx context.Context, tx *sql.Tx, record *client.Record) error) client.Handler {
+	if handle == nil {
+		return nil // Run refuses that, whereas a panic for each record would make dead letters of all
+	}
 	return func(ctx context.Context, record *client.Record) error {
 		tx, err := in.db.db.BeginTx(ctx, nil)
 		if err != nil {
@@ -85,6 +88,20 @@ func (in *Inbox) Handler(handle func(ctx context.Context, tx *sql.Tx, record *cl
 		}
 		return nil
 	}
+}
+
+// TypedHandler is [Inbox.Handler] for a typed topic: handle gets the decoded message. A record that
+// cannot be decoded fails as in [client.TypedTopic.Handler], and is not noted.
+func TypedHandler[T any](
+	in *Inbox, topic *client.TypedTopic[T], handle func(ctx context.Context, tx *sql.Tx, m *client.Message[T]) error,
+) client.Handler {
+	if in == nil || topic == nil || handle == nil {
+		return nil
+	}
+	return in.Handler(func(ctx context.Context, tx *sql.Tx, record *client.Record) error {
+		decoding := topic.Handler(func(ctx context.Context, m *client.Message[T]) error { return handle(ctx, tx, m) })
+		return decoding(ctx, record)
+	})
 }
 
 // Claim notes a record in a transaction of the caller's, and reports whether this is the first

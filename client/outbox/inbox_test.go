@@ -87,6 +87,29 @@ func inboxForgetsWhatFailed(f *fixture) {
 	}
 }
 
+func inboxWithATypedTopic(f *fixture) {
+	inbox, _ := f.inbox("billing", nil)
+	topic := client.NewTopic(nil, "t", client.JSON[int](), nil)
+	handler := outbox.TypedHandler(inbox, topic, func(ctx context.Context, tx *sql.Tx, m *client.Message[int]) error {
+		_, err := tx.ExecContext(ctx, fmt.Sprintf(`INSERT INTO effects VALUES (%d)`, m.Value))
+		return err
+	})
+	record := withID("1", "t", 0)
+	record.Value = []byte("seven")
+	if err := handler(f.Context(), record); !client.IsPermanent(err) || !errors.As(err, new(*client.DecodeError)) {
+		f.Errorf("a record that cannot be decoded gave %v", err)
+	}
+	record.Value = []byte("7") // mended, and then repeated
+	f.must(handler(f.Context(), record))
+	f.must(handler(f.Context(), record))
+	if n := f.count("effects WHERE n = 7"); n != 1 {
+		f.Errorf("%d effects, want 1", n)
+	}
+	if inbox.Handler(nil) != nil || outbox.TypedHandler(inbox, topic, nil) != nil {
+		f.Error("a nil function gives a handler that Run would accept")
+	}
+}
+
 // Run passes a record that was written straight to a retry topic as one of the original topic, at
 // an offset that another record had there.
 func inboxUnderRun(f *fixture) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/outbox"
 )
 
 const (
@@ -20,7 +21,7 @@ type billing struct{ *service }
 
 // run reads orders until ctx ends.
 func (b billing) run(ctx context.Context, c *client.Client) error {
-	return c.Run(ctx, b.inbox.Handler(b.charge),
+	return c.Run(ctx, outbox.TypedHandler(b.inbox, orders, b.charge),
 		client.Topics(orders.Name()),
 		client.Group(billingGroup),
 		client.ByKey(4),                           // one customer holds up no other
@@ -32,11 +33,7 @@ func (b billing) run(ctx context.Context, c *client.Client) error {
 
 // charge runs in the inbox's transaction: the charge, its event and the note that the order was
 // handled are committed together.
-func (b billing) charge(ctx context.Context, tx *sql.Tx, record *client.Record) error {
-	m, err := orders.Decode(record)
-	if err != nil {
-		return client.Permanent(err)
-	}
+func (b billing) charge(ctx context.Context, tx *sql.Tx, m *client.Message[Order]) error {
 	order := m.Value
 	if err := askBank(ctx, order); err != nil {
 		b.log.Printf("billing  order %d, attempt %d: %v", order.ID, client.Attempt(ctx), err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/outbox"
 )
 
 const (
@@ -51,15 +52,11 @@ func (s shop) place(ctx context.Context, order Order) error {
 
 // run reads payments until ctx ends.
 func (s shop) run(ctx context.Context, c *client.Client) error {
-	return c.Run(ctx, s.inbox.Handler(s.markPaid), client.Topics(payments.Name()), client.Group(shopGroup))
+	return c.Run(ctx, outbox.TypedHandler(s.inbox, payments, s.markPaid), client.Topics(payments.Name()), client.Group(shopGroup))
 }
 
-func (s shop) markPaid(ctx context.Context, tx *sql.Tx, record *client.Record) error {
-	m, err := payments.Decode(record)
-	if err != nil {
-		return client.Permanent(err)
-	}
+func (s shop) markPaid(ctx context.Context, tx *sql.Tx, m *client.Message[Payment]) error {
 	s.log.Printf("shop     order %d is paid", m.Value.Order)
-	_, err = tx.ExecContext(ctx, `UPDATE orders SET paid = TRUE WHERE id = ?`, m.Value.Order)
+	_, err := tx.ExecContext(ctx, `UPDATE orders SET paid = TRUE WHERE id = ?`, m.Value.Order)
 	return err
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/examples/internal/example"
+	"github.com/millrace/millrace/client/outbox"
 )
 
 func main() { example.Main(run) }
@@ -69,7 +70,7 @@ func (s *sessionizer) catchUp(ctx context.Context, c *client.Client, path, group
 	tasks.Go(func() error { return s.outbox.Relay(ctx, c) })
 	tasks.Go(func() error {
 		defer stop()
-		err := c.Run(ctx, s.inbox.Handler(s.count),
+		err := c.Run(ctx, outbox.TypedHandler(s.inbox, s.clicks, s.count),
 			client.Topics(s.clicks.Name()), client.Group(group), client.Until(client.End()))
 		if err != nil {
 			return err

@@ -61,13 +61,9 @@ func (s *sessionizer) open(ctx context.Context, path string) (err error) {
 // count adds a click to its user's session. The clicks' own times are the clock, so a consumer that
 // is hours behind finds the same sessions. Each partition has its own clock, since one may be read
 // far ahead of another.
-func (s *sessionizer) count(ctx context.Context, tx *sql.Tx, record *client.Record) error {
-	m, err := s.clicks.Decode(record)
-	if err != nil {
-		return client.Permanent(err)
-	}
-	click := m.Value
-	ended, err := takeSessions(ctx, tx, record.Partition, click.At.Add(-maxPause))
+func (s *sessionizer) count(ctx context.Context, tx *sql.Tx, m *client.Message[Click]) error {
+	click, partition := m.Value, m.Record.Partition
+	ended, err := takeSessions(ctx, tx, partition, click.At.Add(-maxPause))
 	if err != nil {
 		return err
 	}
@@ -82,7 +78,7 @@ func (s *sessionizer) count(ctx context.Context, tx *sql.Tx, record *client.Reco
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO open_sessions VALUES (?1, ?2, ?3, ?3, 1)
 		ON CONFLICT (user) DO UPDATE SET first = min(first, ?3), last = max(last, ?3), clicks = clicks + 1`,
-		click.User, record.Partition, click.At.UnixMilli())
+		click.User, partition, click.At.UnixMilli())
 	return err
 }
 
