@@ -33,8 +33,8 @@ func (e Entry) key() string { return fmt.Sprintf("%s/%d", e.Account, e.Version) 
 func main() { example.Main(run) }
 
 func run(ctx context.Context, c *client.Client, _ string, out *log.Logger) error {
-	trail := client.NewTopic(c, "example.audit", client.JSON[Entry](), Entry.key)
-	err := example.FreshTopics(ctx, c, client.TopicSpec{Name: trail.Name(), Partitions: 1, Configs: map[string]string{
+	trail := client.NewTopic(c, example.Name("audit"), client.JSON[Entry](), Entry.key)
+	err := example.CreateTopics(ctx, c, client.TopicSpec{Name: trail.Name(), Partitions: 1, Configs: map[string]string{
 		"cleanup.policy":        "compact",
 		"max.compaction.lag.ms": "86400000", // an erased entry is due for removal after a day
 	}})

@@ -3,6 +3,7 @@ package main
 import (
 	"testing"
 
+	"github.com/millrace/millrace/client/examples/internal/example"
 	"github.com/millrace/millrace/client/examples/internal/exampletest"
 )
 
@@ -21,7 +22,7 @@ The owner of a2 asks to be forgotten:
   a2/3  privacy  earlier entries erased
 `)
 	var erased string
-	for _, r := range cluster.Read("example.audit", 9) {
+	for _, r := range cluster.Read(example.Name("audit"), 9) {
 		if r.Value == nil {
 			erased += " " + string(r.Key)
 		}

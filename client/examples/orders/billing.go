@@ -11,10 +11,7 @@ import (
 	"github.com/millrace/millrace/client/outbox"
 )
 
-const (
-	billingGroup  = "example.billing"
-	billingTables = `CREATE TABLE charges (order_id INTEGER, cents INTEGER)`
-)
+const billingTables = `CREATE TABLE charges (order_id INTEGER, cents INTEGER)`
 
 // billing charges customers for their orders.
 type billing struct{ *service }

@@ -1,6 +1,9 @@
 package main
 
-import "github.com/millrace/millrace/client"
+import (
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/examples/internal/example"
+)
 
 // Order is the event that the shop publishes.
 type Order struct {
@@ -19,8 +22,12 @@ type Payment struct {
 
 // The topics need no client: the services send only through their outboxes.
 var (
-	orders   = client.NewTopic(nil, "example.orders", client.JSON[Order](), func(o Order) string { return o.Customer })
-	payments = client.NewTopic(nil, "example.payments", client.JSON[Payment](), func(p Payment) string { return p.Customer })
+	orders   = client.NewTopic(nil, example.Name("orders"), client.JSON[Order](), func(o Order) string { return o.Customer })
+	payments = client.NewTopic(nil, example.Name("payments"), client.JSON[Payment](), func(p Payment) string { return p.Customer })
 )
 
-const deadLetters = "example.orders.dlq"
+var (
+	deadLetters  = example.Name("orders.dlq")
+	shopGroup    = example.Name("shop")
+	billingGroup = example.Name("billing")
+)

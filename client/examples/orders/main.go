@@ -23,7 +23,7 @@ import (
 func main() { example.Main(run) }
 
 func run(ctx context.Context, c *client.Client, dir string, out *log.Logger) error {
-	err := example.FreshTopics(ctx, c,
+	err := example.CreateTopics(ctx, c,
 		client.TopicSpec{Name: orders.Name(), Partitions: 2},
 		client.TopicSpec{Name: client.RetryTopic(orders.Name(), billingGroup, 1), Partitions: 2},
 		client.TopicSpec{Name: payments.Name(), Partitions: 1},

@@ -9,13 +9,10 @@ import (
 	"github.com/millrace/millrace/client/outbox"
 )
 
-const (
-	shopGroup  = "example.shop"
-	shopTables = `
-		CREATE TABLE stock (item TEXT PRIMARY KEY, count INTEGER);
-		CREATE TABLE orders (id INTEGER PRIMARY KEY, paid BOOLEAN DEFAULT FALSE);
-		INSERT INTO stock VALUES ('tea', 10), ('teapot', 1)`
-)
+const shopTables = `
+	CREATE TABLE stock (item TEXT PRIMARY KEY, count INTEGER);
+	CREATE TABLE orders (id INTEGER PRIMARY KEY, paid BOOLEAN DEFAULT FALSE);
+	INSERT INTO stock VALUES ('tea', 10), ('teapot', 1)`
 
 var errSoldOut = errors.New("sold out")
 

@@ -34,9 +34,9 @@ var traffic = [][]Click{
 }
 
 func run(ctx context.Context, c *client.Client, dir string, out *log.Logger) error {
-	clicks := client.NewTopic(c, "example.clicks", client.JSON[Click](), func(c Click) string { return c.User })
-	sessions := client.NewTopic(c, "example.sessions", client.JSON[Session](), func(s Session) string { return s.User })
-	err := example.FreshTopics(ctx, c,
+	clicks := client.NewTopic(c, example.Name("clicks"), client.JSON[Click](), func(c Click) string { return c.User })
+	sessions := client.NewTopic(c, example.Name("sessions"), client.JSON[Session](), func(s Session) string { return s.User })
+	err := example.CreateTopics(ctx, c,
 		client.TopicSpec{Name: clicks.Name(), Partitions: 3}, client.TopicSpec{Name: sessions.Name(), Partitions: 1})
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func run(ctx context.Context, c *client.Client, dir string, out *log.Logger) err
 		}
 		out.Print("A new sessionizer reads these clicks, and stops.\n\n")
 		s := &sessionizer{clicks: clicks, sessions: sessions}
-		if err := s.catchUp(ctx, c, filepath.Join(dir, "sessions.db"), group); err != nil {
+		if err := s.catchUp(ctx, c, filepath.Join(dir, "sessions.db"), example.Name("sessionizer")); err != nil {
 			return err
 		}
 	}

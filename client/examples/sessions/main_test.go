@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/client/examples/internal/example"
 	"github.com/millrace/millrace/client/examples/internal/exampletest"
 )
 
@@ -18,8 +19,8 @@ u3    09:41  09:41       1
 `)
 	// A group without commits reads every click again, as one does that crashed before its commit.
 	s := &sessionizer{
-		clicks:   client.NewTopic(nil, "example.clicks", client.JSON[Click](), nil),
-		sessions: client.NewTopic(nil, "example.sessions", client.JSON[Session](), nil),
+		clicks:   client.NewTopic(nil, example.Name("clicks"), client.JSON[Click](), nil),
+		sessions: client.NewTopic(nil, example.Name("sessions"), client.JSON[Session](), nil),
 	}
 	path := filepath.Join(dir, "sessions.db")
 	if err := s.catchUp(t.Context(), cluster.Client(), path, "crashed"); err != nil {

@@ -27,10 +27,7 @@ type Session struct {
 	Clicks int       `json:"clicks"`
 }
 
-const (
-	maxPause = 30 * time.Minute
-	group    = "example.sessionizer"
-)
+const maxPause = 30 * time.Minute
 
 // sessionizer turns clicks into sessions. It keeps nothing in memory: a map would be empty after a
 // restart, and stale after a rebalance. Members on several machines share a PostgreSQL instead.
@@ -46,7 +43,7 @@ func (s *sessionizer) open(ctx context.Context, path string) (err error) {
 	if s.db, err = sql.Open("sqlite", path+"?_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)"); err != nil {
 		return err
 	}
-	if s.inbox, err = outbox.NewInbox(s.db, outbox.SQLite, group); err != nil {
+	if s.inbox, err = outbox.NewInbox(s.db, outbox.SQLite, "sessionizer"); err != nil {
 		return err
 	}
 	if s.outbox, err = outbox.New(s.db, outbox.SQLite); err != nil {

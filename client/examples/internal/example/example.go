@@ -1,9 +1,10 @@
-// Package example is the set-up that the examples share: flags, the connection, and fresh topics.
+// Package example is the set-up that the examples share: flags, the connection, and new topics.
 package example
 
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 
 	"github.com/millrace/millrace/client"
 )
@@ -53,17 +55,22 @@ func run(story Story, brokers string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	err = story(ctx, c, dir, log.New(os.Stdout, "", 0))
-	return cmp.Or(ctx.Err(), err)
+	if err := story(ctx, c, dir, log.New(os.Stdout, "", 0)); err != nil || ctx.Err() != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	fmt.Printf("\nWhat this run has created stays in the cluster, named %s*\n", prefix)
+	return nil
 }
 
-// FreshTopics deletes what an earlier run left and creates the topics, so that every run tells the
-// same story. A real program calls Admin.Ensure instead.
-func FreshTopics(ctx context.Context, c *client.Client, specs ...client.TopicSpec) error {
+// prefix is new in each process, so that a run neither reads nor changes what is in the cluster.
+var prefix = "example." + strings.ToLower(rand.Text()[:5]) + "."
+
+// Name gives the name of a topic or a group of this run. A real program has fixed names.
+func Name(name string) string { return prefix + name }
+
+// CreateTopics fails if a topic exists. A real program calls Admin.Ensure, which accepts that.
+func CreateTopics(ctx context.Context, c *client.Client, specs ...client.TopicSpec) error {
 	for _, spec := range specs {
-		if err := c.Admin().Delete(ctx, spec.Name); err != nil && !errors.Is(err, client.ErrUnknownTopic) {
-			return err
-		}
 		if err := c.Admin().Create(ctx, spec); err != nil {
 			return err
 		}
