@@ -5,7 +5,8 @@
 //	go run ./client/examples/sessions
 //
 // A session ends when a later click arrives in its partition, so the last ones of a quiet partition
-// stay open. A click that arrives after its session has ended does not reopen it.
+// stay open. A click that arrives after its session has ended does not reopen it, but makes
+// another.
 package main
 
 import (

@@ -19,8 +19,12 @@ u3    09:41  09:41       1
 `)
 	// A group without commits reads every click again, as one does that crashed before its commit.
 	s := &sessionizer{
-		clicks:   client.NewTopic(nil, example.Name("clicks"), client.JSON[Click](), nil),
+		clicks:   client.NewTopic(cluster.Client(), example.Name("clicks"), client.JSON[Click](), func(c Click) string { return c.User }),
 		sessions: client.NewTopic(nil, example.Name("sessions"), client.JSON[Session](), nil),
+	}
+	// This click is hours before the user's open session, and so is a session of its own.
+	if _, err := s.clicks.Send(t.Context(), Click{"u1", "/late", at(11, 0)}); err != nil {
+		t.Fatal(err)
 	}
 	path := filepath.Join(dir, "sessions.db")
 	if err := s.catchUp(t.Context(), cluster.Client(), path, "crashed"); err != nil {
@@ -32,7 +36,7 @@ u3    09:41  09:41       1
 	defer s.db.Close()
 	var clicks int
 	err := s.db.QueryRow(`SELECT sum(clicks) FROM open_sessions`).Scan(&clicks)
-	if ended := len(cluster.Read(s.sessions.Name(), 4)); err != nil || clicks != 3 || ended != 4 {
-		t.Errorf("%d clicks in open sessions and %d sessions that ended, want 3 and 4: %v", clicks, ended, err)
+	if ended := len(cluster.Read(s.sessions.Name(), 5)); err != nil || clicks != 3 || ended != 5 {
+		t.Errorf("%d clicks in open sessions and %d sessions that ended, want 3 and 5: %v", clicks, ended, err)
 	}
 }

@@ -64,6 +64,18 @@ func (s *sessionizer) count(ctx context.Context, tx *sql.Tx, m *client.Message[C
 	if err != nil {
 		return err
 	}
+	result, err := tx.ExecContext(ctx, `INSERT INTO open_sessions VALUES (?1, ?2, ?3, ?3, 1)
+		ON CONFLICT (user) DO UPDATE SET first = min(first, ?3), last = max(last, ?3), clicks = clicks + 1
+		WHERE first - ?3 <= ?4`,
+		click.User, partition, click.At.UnixMilli(), maxPause.Milliseconds())
+	if err != nil {
+		return err
+	}
+	if counted, err := result.RowsAffected(); err != nil {
+		return err
+	} else if counted == 0 { // a late click, from long before the user's open session
+		ended = append(ended, Session{User: click.User, Start: click.At, End: click.At, Clicks: 1})
+	}
 	for _, session := range ended {
 		event, err := s.sessions.Record(session)
 		if err == nil {
@@ -73,10 +85,7 @@ func (s *sessionizer) count(ctx context.Context, tx *sql.Tx, m *client.Message[C
 			return err
 		}
 	}
-	_, err = tx.ExecContext(ctx, `INSERT INTO open_sessions VALUES (?1, ?2, ?3, ?3, 1)
-		ON CONFLICT (user) DO UPDATE SET first = min(first, ?3), last = max(last, ?3), clicks = clicks + 1`,
-		click.User, partition, click.At.UnixMilli())
-	return err
+	return nil
 }
 
 // takeSessions removes and returns the partition's sessions that have had no click since a time.
