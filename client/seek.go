@@ -142,10 +142,12 @@ func (a *Admin) ApplySeek(ctx context.Context, plan SeekPlan) error {
 	return fmt.Errorf("move group %q: %w", plan.Group, err)
 }
 
-// checkIdle refuses a group that has members.
+// checkIdle refuses a group that has members, and a new one without a name.
 func (a *Admin) checkIdle(ctx context.Context, group string) error {
 	groups, err := a.Groups(ctx, group)
 	switch {
+	case errors.Is(err, ErrUnknownGroup) && group == "": // the broker would create it, and no consumer could join it
+		return errors.New("move group: the group's name is empty")
 	case errors.Is(err, ErrUnknownGroup):
 		return nil
 	case err != nil:

@@ -33,3 +33,5 @@ const codeNoOffsets = "NO_COMMITTED_POSITIONS"
 
 // describeHint points to what a group has.
 func describeHint(group string) string { return "see: millrace group describe " + shellWord(group) }
+
+func stopMembersHint(group string) string { return "stop its members first; " + describeHint(group) }

@@ -83,6 +83,9 @@ func (o *groupDeleteOptions) delete(ctx context.Context, c *client.Client, out g
 	var faults []error
 	for i, g := range out.Groups {
 		if err := c.Admin().DeleteGroups(ctx, g.Group); err != nil {
+			if errors.Is(err, client.ErrGroupInUse) {
+				err = advise(err, stopMembersHint(g.Group))
+			}
 			faults = append(faults, err)
 			continue
 		}

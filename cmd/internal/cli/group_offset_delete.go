@@ -115,7 +115,7 @@ func (o *groupOffsetDeleteOptions) plan(ctx context.Context, c *client.Client, t
 		for _, t := range m.Assigned {
 			if offsets[t.Topic] != nil {
 				return nil, advise(
-					fmt.Errorf("a member of group %q reads topic %q", o.group, t.Topic), "stop its members first; "+describeHint(o.group),
+					fmt.Errorf("a member of group %q reads topic %q", o.group, t.Topic), stopMembersHint(o.group),
 				).named("GROUP_SUBSCRIBED_TO_TOPIC")
 			}
 		}

@@ -209,7 +209,7 @@ func (o *groupSeekOptions) explain(ctx context.Context, c *client.Client, err er
 	var answered *client.KafkaError
 	switch {
 	case errors.Is(err, client.ErrGroupInUse):
-		return advise(err, "stop its members first; "+describeHint(o.group))
+		return advise(err, stopMembersHint(o.group))
 	case errors.Is(err, client.ErrNoOffsets) && o.to != "":
 		return advise(err, "name the topics with --topics").named(codeNoOffsets)
 	case errors.Is(err, client.ErrNoOffsets) && o.toFile != "":
@@ -225,7 +225,11 @@ func (o *groupSeekOptions) explain(ctx context.Context, c *client.Client, err er
 		}
 		return err
 	}
-	return aboutGroup(ctx, c, source, err)
+	err = aboutGroup(ctx, c, source, err)
+	if advised, ok := err.(*hinted); ok && o.to != "" {
+		advised.hint += "; for a new group, name its topics with --topics"
+	}
+	return err
 }
 
 func writeSeek(w io.Writer, header string, offsets []groupSeekOffset) {

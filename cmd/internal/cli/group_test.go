@@ -92,6 +92,8 @@ func TestGroupSeekTargets(t *testing.T) {
 	seek("", "--shift", "1", "--topics", "other").expect(t, exitError, `no committed offset in topic "other"`)
 	seek("", "--shift", "0", "--to", "end", "--to-group", "g").expect(t, exitUsage, "--shift, --to and --to-group cannot be used together")
 	expectOffsets(t, "seeking", "0:4 1:8")
+	run(t, "", "group", "seek", "", "--to-group", "seeking", "-y").expect(t, exitError, "the group's name is empty")
+	run(t, "", "group", "seek", "newcomer", "--to", "end", "-y").expect(t, exitError, "name its topics with --topics")
 }
 
 func TestGroupOffsetDelete(t *testing.T) {
@@ -138,5 +140,6 @@ func TestGroupWithAMember(t *testing.T) {
 		t.Error(list)
 	}
 	run(t, "", "group", "seek", "reading", "--shift", "1", "--dry-run").expect(t, exitError, "cannot be moved: it has 1 member")
+	run(t, "", "group", "delete", "reading", "-y").expect(t, exitError, "see: millrace group describe reading")
 	run(t, "", "group", "offset-delete", "reading", "reading", "--dry-run").expect(t, exitError, `a member of group "reading" reads topic`)
 }
