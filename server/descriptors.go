@@ -1,10 +1,6 @@
 package server
 
-import (
-	"math"
-
-	"github.com/millrace/millrace/internal/brokerstatus"
-)
+import "math"
 
 const (
 	// segmentFiles is how many descriptors an open segment takes: its .log and .idx.
@@ -12,9 +8,6 @@ const (
 	// maxSegments bounds the open segments where descriptors do not: each costs memory.
 	maxSegments = 4096
 )
-
-// fileLimit is how many files this process may have open at a time, 0 if that is not known.
-func fileLimit() int64 { return brokerstatus.FileLimit() }
 
 // openSegments says how many segments a node may keep open, of those that are sealed
 // and as many that are written, whose process may open limit files (RLIMIT_NOFILE; 0:

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/millrace/millrace/internal/brokerstatus"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -69,7 +68,8 @@ type node struct {
 
 	sampling sync.Mutex // see addUsage
 
-	status func(*client) brokerstatus.Status // nil without a Broker around the node
+	status  func(*client) brokerStatus // nil without a Broker around the node
+	counted sharedCounts
 }
 
 // newNode makes a node over a cluster; the caller sets groups, stopping and draining.

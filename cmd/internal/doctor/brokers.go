@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/millrace/millrace/internal/brokerstatus"
 )
 
 const (
@@ -74,7 +72,7 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 	return checks
 }
 
-func checkFileLimit(node int32, s *brokerstatus.Status) Check {
+func checkFileLimit(node int32, s *brokerStatus) Check {
 	c := newCheck(areaLimits, "open_files").of(node)
 	switch {
 	case s.FileLimit <= 0:
@@ -104,7 +102,7 @@ func checkOwnFileLimit(limit int64) Check {
 func checkLimits(members []member) (checks []Check) {
 	type use struct {
 		node int32
-		brokerstatus.Limit
+		limit
 	}
 	var kinds []string
 	uses := map[string][]use{}
@@ -122,7 +120,7 @@ func checkLimits(members []member) (checks []Check) {
 		c := newCheck(areaLimits, strings.ReplaceAll(kind, " ", "_")).of(u.node)
 		text := fmt.Sprintf("%s: %d of %d", kind, u.Used, u.Max)
 		hint := fmt.Sprintf("remove the %s that are not needed, or raise %s", kind, u.Key)
-		if u.Key == brokerstatus.FileLimitKey {
+		if u.Key == fileLimitKey {
 			hint = "close the connections that are not needed, or raise the broker's limit of open files"
 		}
 		switch {

@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/millrace/millrace/internal/brokerstatus"
 )
 
 // Status is the verdict of a check.
@@ -134,7 +132,7 @@ func Run(ctx context.Context, o Options) Report {
 		}
 	}
 	if len(r.Route.Seeds) == 0 || o.DataDir != "" { // the user may be about to start a broker here
-		r.Checks = append(r.Checks, checkOwnFileLimit(brokerstatus.FileLimit()))
+		r.Checks = append(r.Checks, checkOwnFileLimit(ownFileLimit()))
 	}
 	if len(o.Bootstrap) == 0 && o.DataDir == "" {
 		r.Checks = append(r.Checks, newCheck(areaDisk, "directory").is(NotChecked, "no directory was named").

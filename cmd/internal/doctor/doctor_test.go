@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -90,6 +91,45 @@ func TestSoundBroker(t *testing.T) {
 	}
 }
 
+func TestBrokerSendsEveryFieldThatIsRead(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, server.Config{})
+	p := runProbe(t.Context(), b.KafkaAddr(), patient)
+	if p.status == nil || p.clock == nil || len(p.status.Limits) == 0 || len(p.status.Brokers) == 0 {
+		t.Fatalf("the broker sent the clock %v and the status %s", p.clock, p.statusText)
+	}
+	text, err := json.Marshal(p.status)
+	must(t, err)
+	var read, sent any
+	must(t, json.Unmarshal(text, &read))
+	must(t, json.Unmarshal(p.statusText, &sent))
+	expectWithin(t, "status", read, sent)
+
+	// No setting bounds the connections here, so the limit of open files does.
+	if l := p.status.Limits[len(p.status.Limits)-1]; p.status.FileLimit != ownFileLimit() || l.Max < p.status.FileLimit && l.Key != fileLimitKey {
+		t.Errorf("with %d files the broker sent %s", ownFileLimit(), p.statusText)
+	}
+}
+
+// expectWithin demands that each field of the JSON value part is in whole, with the same value.
+func expectWithin(t *testing.T, path string, part, whole any) {
+	t.Helper()
+	switch part := part.(type) {
+	case map[string]any:
+		for name, value := range part {
+			expectWithin(t, path+"."+name, value, whole.(map[string]any)[name])
+		}
+	case []any:
+		for i, value := range part {
+			expectWithin(t, fmt.Sprint(path, ".", i), value, whole.([]any)[i])
+		}
+	default:
+		if part == nil || part != whole {
+			t.Errorf("%s: the doctor reads %v, and the broker sent %v", path, part, whole)
+		}
+	}
+}
+
 func TestLimitsAndFullDisk(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, server.Config{Settings: map[string]string{"offsets.topic.num.partitions": "1",
@@ -103,7 +143,7 @@ func TestLimitsAndFullDisk(t *testing.T) {
 	r := examine(t, b.KafkaAddr())
 	expect(t, r.Checks, "failure: topics: 2 of 2", "raise millrace.max.topics", "warning: partitions: 5 of 6",
 		"ok: groups: 1 of", "ok: committed offsets: 2 of 10")
-	if r.OK || r.Failures != 1 || r.Brokers[0].Status.Replicas != 5 {
+	if r.OK || r.Failures != 1 || runProbe(t.Context(), b.KafkaAddr(), patient).status.Replicas != 5 {
 		t.Errorf("got %+v", r)
 	}
 

@@ -3,14 +3,13 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/millrace/millrace/internal/brokerstatus"
 )
 
 // advertisedRounds is how often the survey follows advertised addresses. Once is not enough: a
@@ -140,8 +139,8 @@ type Broker struct {
 	Node int32
 	// Kafka is where it answered; empty if it did not.
 	Kafka string
-	// Status is nil if the broker sent none.
-	Status *brokerstatus.Status
+	// Status is as the broker sent it; nil if it sent none.
+	Status json.RawMessage
 	// HTTP is where this machine reaches its HTTP listener. If it is empty, NoHTTP says why.
 	HTTP, NoHTTP string
 }
@@ -150,7 +149,7 @@ func (s *survey) brokers() (all []Broker) {
 	for _, node := range nodesOf(s.endpoints) {
 		b := Broker{Node: node, NoHTTP: "the broker did not answer"}
 		if p := s.probeOf(node); p != nil {
-			b.Kafka, b.Status = p.address, p.status
+			b.Kafka, b.Status = p.address, p.statusText
 			b.HTTP, b.NoHTTP = p.httpAddress()
 		}
 		all = append(all, b)

@@ -1,15 +1,15 @@
 //go:build linux || darwin
 
-package brokerstatus
+package server
 
 import (
 	"math"
 	"syscall"
 )
 
-// FileLimit is how many files this process may have open at a time, 0 if that is
+// fileLimit is how many files this process may have open at a time, 0 if that is
 // not known. Go's runtime has raised the soft limit to the hard one at the start.
-func FileLimit() int64 {
+func fileLimit() int64 {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return 0

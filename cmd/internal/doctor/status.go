@@ -1,0 +1,49 @@
+package doctor
+
+// What a broker sends in tagged fields of DescribeCluster (server/status.go), as far as the doctor
+// reads it. TestBrokerSendsEveryFieldThatIsRead holds the two sides together.
+
+const (
+	statusTag uint32 = 10_000 // asks for a brokerStatus, as JSON
+	clockTag  uint32 = 10_001 // asks for the wall clock, as RFC 3339 text
+)
+
+// brokerStatus is one broker's view of itself and of its cluster.
+type brokerStatus struct {
+	Node     int32  `json:"node"`
+	Version  string `json:"version"`
+	Platform string `json:"platform"`
+
+	HTTP string `json:"http"` // the address to listen on; empty for none
+	// Local and Remote are the ends of our connection as the broker sees them.
+	Local  string `json:"local"`
+	Remote string `json:"remote"`
+
+	FileLimit int64 `json:"file_limit"` // 0 if it is not known
+	// OpenSegments is how many of its Replicas the broker can write without reopening files.
+	OpenSegments int      `json:"open_segments"`
+	Replicas     int      `json:"replicas"`
+	Limits       []limit  `json:"limits"`
+	HungDisks    []string `json:"hung_disks"` // directories in which a write does not return
+	Brokers      []peer   `json:"brokers"`    // all registered ones, this one included
+}
+
+// limit is a count and the setting that bounds it.
+type limit struct {
+	Key     string `json:"key"`
+	Of      string `json:"of"` // what is counted, in the plural
+	Used    int64  `json:"used"`
+	Max     int64  `json:"max"`
+	Partial bool   `json:"partial"` // the broker stopped counting, so Used is too low
+}
+
+// fileLimitKey is the Key of the connections that the limit of open files allows.
+const fileLimitKey = "ulimit -n"
+
+// peer is a registered broker.
+type peer struct {
+	Node    int32  `json:"node"`
+	Version string `json:"version"` // with which it last registered
+	RPC     string `json:"rpc"`
+	Reached bool   `json:"reached"` // by the broker that was asked
+}
