@@ -26,7 +26,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/client/millracetest/internal/inprocess"
 )
 
 const (
@@ -108,9 +108,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 		t.Fatalf("millracetest: Timeout(%s) is not more than 0", o.timeout)
 	}
 	dir := t.TempDir() // its removal is registered first, so it comes last
-	nodes, err := inprocess.Listen(inprocess.Config{
-		Dir: dir, Disposable: true, Nodes: make([]inprocess.Ports, o.nodes), Settings: o.settings, Logger: o.logger,
-	})
+	nodes, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: o.nodes, Settings: o.settings, Logger: o.logger})
 	c := &Cluster{t: t, nodes: nodes, timeout: o.timeout}
 	c.check(err)
 	t.Cleanup(func() { nodes.KillAll() })

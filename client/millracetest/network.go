@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/client/millracetest/internal/inprocess"
 )
 
 // Isolate cuts the broker with this id off from all others, which reach each other. It is

@@ -19,7 +19,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/cmd/internal/devcluster"
-	"github.com/millrace/millrace/internal/inprocess"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -176,16 +175,17 @@ func (o *devOptions) again() string {
 // explain says what to do about a cluster that did not start.
 func (o *devOptions) explain(err error) error {
 	var nodes *devcluster.NodesError
+	var port *devcluster.PortError
 	_, setting, isSetting := strings.Cut(err.Error(), ": configuration: ")
 	switch {
 	case isSetting:
 		return usagef("--broker-config: %s", strings.ReplaceAll(setting, "\n", "; "))
 	case errors.As(err, &nodes):
 		return usagef("--nodes %d does not fit the kept data: %s", o.nodes, err).withHint("leave --nodes out, or choose another --data-dir")
-	case inprocess.InUse(err):
+	case errors.As(err, &port) && port.InUse():
 		free := devcluster.FreePort(o.config.Port, o.nodes)
 		return advise(err, fmt.Sprintf("stop the program that has it, or choose other ports: millrace dev --port %d", free)).named(codeAddress)
-	case errors.As(err, new(*inprocess.PortError)):
+	case port != nil:
 		return advise(err, "choose another --port; those below 1024 need privileges").named(codeListen)
 	case errors.Is(err, devcluster.ErrDirInUse):
 		return advise(err, "stop that one, or choose another --data-dir").named(codeFolderInUse)

@@ -164,6 +164,9 @@ func (d *dataDir) abandon() error {
 	return err
 }
 
+// of is the data directory of a broker.
+func (d *dataDir) of(id int) string { return filepath.Join(d.path, fmt.Sprintf("n%d", id)) }
+
 func (d *dataDir) lockPath() string { return filepath.Join(d.path, fmt.Sprintf(lockName, d.nodes)) }
 
 // remove takes the brokers' data first and the marks last, so that a run which is killed meanwhile
@@ -171,7 +174,7 @@ func (d *dataDir) lockPath() string { return filepath.Join(d.path, fmt.Sprintf(l
 func (d *dataDir) remove() error {
 	var errs []error
 	for id := 1; id <= d.nodes; id++ {
-		errs = append(errs, os.RemoveAll(filepath.Join(d.path, fmt.Sprintf("n%d", id))))
+		errs = append(errs, os.RemoveAll(d.of(id)))
 	}
 	if err := cmp.Or(append(errs, d.lock.Close(), os.RemoveAll(d.path))...); err != nil {
 		return fmt.Errorf("remove the data: %w", err)

@@ -9,22 +9,13 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"sync"
 
-	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/server"
 )
 
-const (
-	// DefaultNodes and MaxNodes are numbers of brokers.
-	DefaultNodes, MaxNodes = 3, 9
-	// DefaultPort is the Kafka port of the first broker.
-	DefaultPort = 9092
-
-	// portStep is the distance between the ports of one broker and those of the next.
-	portStep = 1000
-	// httpOffset and rpcOffset lead from a Kafka port to the others: 9092, 9644 and 33145.
-	httpOffset, rpcOffset = 9644 - DefaultPort, 33145 - DefaultPort
-	lastPort              = 65535
-)
+// DefaultNodes and MaxNodes are numbers of brokers.
+const DefaultNodes, MaxNodes = 3, 9
 
 // Config says what [Start] starts.
 type Config struct {
@@ -52,38 +43,19 @@ func defaultSettings() map[string]string {
 	}
 }
 
+// Node is the id and the addresses of a broker.
+type Node struct {
+	ID               int
+	Kafka, HTTP, RPC string
+}
+
 // Cluster is a running cluster.
 type Cluster struct {
 	dir     *dataDir
-	brokers *inprocess.Cluster
+	nodes   []Node
+	brokers []*server.Broker
 	samples *samples // nil without
 	failed  chan error
-}
-
-// MaxPort is the highest Config.Port that leaves room for so many brokers.
-func MaxPort(nodes int) int { return lastPort - httpOffset - (nodes-1)*portStep }
-
-func portsFrom(first, nodes int) []inprocess.Ports {
-	ports := make([]inprocess.Ports, nodes)
-	for i := 0; i < nodes && first != 0; i++ {
-		kafka := first + i*portStep
-		ports[i] = inprocess.Ports{Kafka: kafka, HTTP: kafka + httpOffset}
-		if kafka+rpcOffset <= lastPort {
-			ports[i].RPC = kafka + rpcOffset
-		}
-	}
-	return ports
-}
-
-// FreePort is a Config.Port shortly after the given one whose ports are all free now, or else 0.
-func FreePort(after, nodes int) int {
-	for port := after + 1; port <= min(after+20, MaxPort(nodes)); port++ {
-		if c, err := inprocess.Listen(inprocess.Config{Nodes: portsFrom(port, nodes), HTTP: true}); err == nil {
-			c.KillAll()
-			return port
-		}
-	}
-	return 0
 }
 
 // Start returns when the brokers serve and the sample topics have records. ctx bounds Start alone.
@@ -93,30 +65,82 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{dir: dir, failed: make(chan error, dir.nodes)}
-	settings := defaultSettings()
-	maps.Copy(settings, config.Settings)
-	c.brokers, err = inprocess.Listen(inprocess.Config{
-		Dir: dir.path, Disposable: dir.temporary, Nodes: portsFrom(config.Port, dir.nodes), HTTP: true, Settings: settings,
-		Version: config.Version, Logger: config.Logger, OnFatal: func(err error) { c.failed <- err },
-	})
-	if err != nil {
-		return nil, errors.Join(err, dir.abandon())
-	}
-	err = c.brokers.StartAll(ctx)
-	if err == nil && config.Samples {
-		if c.samples, err = startSamples(ctx, c.brokers.KafkaAddrs(), config.Logger); err != nil {
-			err = fmt.Errorf("create the samples: %w", err)
-		}
-	}
-	if err != nil {
-		c.brokers.KillAll()
+	if err := c.start(ctx, config); err != nil {
+		c.end((*server.Broker).Kill)
 		return nil, errors.Join(err, dir.abandon())
 	}
 	return c, nil
 }
 
-// Nodes are the brokers.
-func (c *Cluster) Nodes() []*inprocess.Node { return c.brokers.Nodes() }
+func (c *Cluster) start(ctx context.Context, config Config) (err error) {
+	bound := listeners{}
+	defer bound.close()
+	if c.nodes, err = bound.bindAll(portsFrom(config.Port, c.dir.nodes)); err != nil {
+		return err
+	}
+	var join, addrs []string
+	for _, n := range c.nodes {
+		if addrs = append(addrs, n.Kafka); len(c.nodes) > 1 {
+			join = append(join, n.RPC)
+		}
+	}
+	settings := defaultSettings()
+	maps.Copy(settings, config.Settings)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, n := range c.nodes {
+		broker, err := server.Open(ctx, server.Config{
+			DataDir: c.dir.of(n.ID), NodeID: int32(n.ID), KafkaAddr: n.Kafka, HTTPAddr: n.HTTP, RPCAddr: n.RPC,
+			Join: join, Listen: bound.take, Settings: settings, Version: config.Version, Logger: config.Logger,
+			OnFatal: func(err error) {
+				c.failed <- fmt.Errorf("broker %d has stopped: %w", n.ID, err)
+				cancel() // the others may be waiting for this one
+			},
+		})
+		if err != nil {
+			return c.failure(fmt.Errorf("start broker %d: %w", n.ID, err))
+		}
+		c.brokers = append(c.brokers, broker)
+	}
+	for _, broker := range c.brokers {
+		if err := broker.WaitReady(ctx); err != nil {
+			return c.failure(err)
+		}
+	}
+	if config.Samples {
+		if c.samples, err = startSamples(ctx, addrs, config.Logger); err != nil {
+			return c.failure(fmt.Errorf("create the samples: %w", err))
+		}
+	}
+	return nil
+}
+
+// failure is why a broker has stopped, if one has, and otherwise err.
+func (c *Cluster) failure(err error) error {
+	select {
+	case err = <-c.failed:
+	default:
+	}
+	return err
+}
+
+// end ends all brokers at once.
+func (c *Cluster) end(how func(*server.Broker) error) error {
+	errs := make([]error, len(c.brokers))
+	var work sync.WaitGroup
+	for i, broker := range c.brokers {
+		work.Go(func() {
+			if err := how(broker); err != nil {
+				errs[i] = fmt.Errorf("stop broker %d: %w", i+1, err)
+			}
+		})
+	}
+	work.Wait()
+	return errors.Join(errs...)
+}
+
+// Nodes are the brokers, by id.
+func (c *Cluster) Nodes() []Node { return c.nodes }
 
 // Dir is the directory of the data.
 func (c *Cluster) Dir() string { return c.dir.path }
@@ -130,8 +154,8 @@ func (c *Cluster) Close() error {
 		c.samples.close()
 	}
 	if c.dir.temporary {
-		c.brokers.KillAll() // what fails here concerns data that is about to go
+		c.end((*server.Broker).Kill) // what fails here concerns data that is about to go
 		return c.dir.close()
 	}
-	return cmp.Or(c.brokers.StopAll(), c.dir.close())
+	return cmp.Or(c.end((*server.Broker).Close), c.dir.close())
 }

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/internal/inprocess"
+	"github.com/millrace/millrace/cmd/internal/localcluster"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -156,7 +156,8 @@ func TestAFailedStartLeavesWhatItFound(t *testing.T) {
 	empty := filepath.Join(temp, "empty")
 	check(t, os.Mkdir(empty, 0o755))
 	for _, dir := range []string{"", filepath.Join(temp, "new"), empty} {
-		if _, err := Start(t.Context(), Config{Dir: dir, Nodes: 1, Port: taken.Addr().(*net.TCPAddr).Port}); !inprocess.InUse(err) {
+		_, err := Start(t.Context(), Config{Dir: dir, Nodes: 1, Port: taken.Addr().(*net.TCPAddr).Port})
+		if port, ok := errors.AsType[*PortError](err); !ok || !port.InUse() {
 			t.Errorf("a port in use: %v", err)
 		}
 		config := Config{Dir: dir, Nodes: 2, Settings: map[string]string{"num.partitions": "many"}, Logger: slog.New(slog.DiscardHandler)}
@@ -170,11 +171,10 @@ func TestAFailedStartLeavesWhatItFound(t *testing.T) {
 }
 
 func TestPortsAreThoseOfMakeCluster(t *testing.T) {
-	want := []inprocess.Ports{{Kafka: 9092, HTTP: 9644, RPC: 33145}, {Kafka: 10092, HTTP: 10644, RPC: 34145}, {Kafka: 11092, HTTP: 11644, RPC: 35145}}
-	if got := portsFrom(DefaultPort, 3); !slices.Equal(got, want) {
+	if got := portsFrom(DefaultPort, 3); !slices.Equal(got, localcluster.StandardPorts()) {
 		t.Errorf("%+v", got)
 	}
-	if last := portsFrom(MaxPort(9), 9)[8]; last != (inprocess.Ports{Kafka: 64983, HTTP: 65535}) {
+	if last := portsFrom(MaxPort(9), 9)[8]; last != (localcluster.Ports{Kafka: 64983, HTTP: 65535}) {
 		t.Errorf("the last broker above the highest port has %+v", last)
 	}
 }

@@ -1,5 +1,5 @@
-// Package inprocess runs the brokers of a cluster in one process, on the loopback interface. It is
-// what package millracetest and the command millrace dev have in common.
+// Package inprocess runs the brokers of package millracetest in one process, on the loopback
+// interface. It kills and restarts them, and cuts the network between them.
 package inprocess
 
 import (
@@ -19,18 +19,11 @@ import (
 type Config struct {
 	// Dir gets a data directory for each broker: n1, n2 and so on.
 	Dir string
-	// Disposable says that the data need not survive a crash of the machine, which saves the syncs.
-	Disposable bool
-	// Nodes has the ports of each broker; the first has the id 1.
-	Nodes []Ports
-	// HTTP makes the brokers serve health and metrics.
-	HTTP bool
-	// Settings, Version and Logger are those of every broker; see [server.Config].
+	// Nodes is the number of brokers; the first has the id 1.
+	Nodes int
+	// Settings and Logger are those of every broker; see [server.Config].
 	Settings map[string]string
-	Version  string
 	Logger   *slog.Logger
-	// OnFatal is told of a broker that stops by itself; it may be nil.
-	OnFatal func(error)
 }
 
 // Cluster is brokers, running or not. Its methods, and those of its nodes, may be called
@@ -46,8 +39,8 @@ type Cluster struct {
 type Node struct {
 	// ID is the broker's id.
 	ID int
-	// Kafka, RPC and HTTP are its addresses, which a restart keeps. HTTP is empty for none.
-	Kafka, RPC, HTTP string
+	// Kafka and RPC are its addresses, which a restart keeps.
+	Kafka, RPC string
 
 	cluster *Cluster
 
@@ -57,16 +50,20 @@ type Node struct {
 }
 
 // Listen binds the ports of all brokers, so that each knows where the others will be and nobody
-// can take them. It starts none. The error for a port is a [*PortError].
+// can take them. It starts none.
 func Listen(config Config) (*Cluster, error) {
 	c := &Cluster{config: config}
-	for i, ports := range config.Nodes {
+	for i := range config.Nodes {
 		n := &Node{ID: i + 1, cluster: c, bound: map[string]net.Listener{}}
 		c.nodes = append(c.nodes, n)
-		if err := n.bind(ports); err != nil {
+		var err error
+		if n.Kafka, err = n.bind(); err == nil {
+			n.RPC, err = n.bind()
+		}
+		if err != nil {
 			return nil, errors.Join(err, c.KillAll())
 		}
-		if len(config.Nodes) > 1 {
+		if config.Nodes > 1 {
 			c.join = append(c.join, n.RPC)
 		}
 	}
@@ -109,9 +106,6 @@ func (c *Cluster) StartAll(ctx context.Context) error {
 // KillAll ends all brokers as a crash would, and gives all ports back.
 func (c *Cluster) KillAll() error { return c.each((*Node).Kill) }
 
-// StopAll ends all brokers gracefully, and gives all ports back.
-func (c *Cluster) StopAll() error { return c.each((*Node).Stop) }
-
 // each calls f for all nodes at once.
 func (c *Cluster) each(f func(*Node) error) error {
 	errs := make([]error, len(c.nodes))
@@ -134,16 +128,7 @@ func (n *Node) Start(ctx context.Context) error {
 	config := server.Config{
 		DataDir: filepath.Join(c.config.Dir, fmt.Sprintf("n%d", n.ID)), NodeID: int32(n.ID),
 		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join, Dial: n.dial,
-		Settings: c.config.Settings, Version: c.config.Version, Logger: c.config.Logger,
-	}
-	if c.config.Disposable {
-		config.FS = unsyncedFS{vfs.OS()}
-	}
-	if n.HTTP != "" {
-		config.HTTPAddr = n.HTTP
-	}
-	if c.config.OnFatal != nil {
-		config.OnFatal = func(err error) { c.config.OnFatal(fmt.Errorf("broker %d has stopped: %w", n.ID, err)) }
+		Settings: c.config.Settings, Logger: c.config.Logger, FS: unsyncedFS{vfs.OS()},
 	}
 	var err error
 	if n.broker, err = n.openLocked(ctx, config); err != nil {
