@@ -191,13 +191,21 @@ func (r reader) poll(ctx context.Context) error {
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) { r.admit(p.Records) })
 		r.kgo.AllowRebalance()
 		for err := range pollErrors(polling, fetches) {
-			if !Retryable(err) && !errors.As(err, new(*kgo.ErrDataLoss)) {
+			if endsRun(err) {
 				return err
 			}
 			r.client.warner.warnRarely("a fetch failed; reading goes on", "group", r.config.group, "err", err)
 		}
 	}
 	return nil
+}
+
+// endsRun reports whether an error of a poll is final. franz-go goes on by itself after a loss of
+// data, and after a connection has failed in any way. Of the errors of a group's session, only a
+// broker's answer is final, and convert has made that a KafkaError.
+func endsRun(err error) bool {
+	return !Retryable(err) && !errors.As(err, new(*kgo.ErrDataLoss)) &&
+		!errors.As(err, new(*kgo.ErrGroupSession)) && !errors.As(err, new(*kgo.ErrFirstReadEOF))
 }
 
 // admit gives the dispatcher the records of one partition, but for control records and those beyond

@@ -3,10 +3,14 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
@@ -86,6 +90,56 @@ func TestRunHandlerOutlivesItsPartition(t *testing.T) {
 	}, client.Topics(topic), client.Group(topic))
 	waitUntil(t, "the partition is lost", lost.Load)
 	if err := stop(); !strings.Contains(fmt.Sprint(err), "partition 0 offset 0 has not returned") {
+		t.Error(err)
+	}
+}
+
+// TestRunBehindProxy: while its broker is down, a proxy such as Docker's accepts connections and
+// closes them. franz-go takes that for a mistake about TLS.
+func TestRunBehindProxy(t *testing.T) {
+	t.Parallel()
+	proxy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer proxy.Close()
+	go func() {
+		for conn, err := proxy.Accept(); err == nil; conn, err = proxy.Accept() {
+			conn.(*net.TCPConn).CloseWrite()
+			io.Copy(io.Discard, conn)
+			conn.Close()
+		}
+	}()
+	var down atomic.Bool
+	var connections sync.Map
+	dial := kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		if connections.Store(conn, nil); !down.Load() {
+			return conn, nil
+		}
+		conn.Close()
+		return new(net.Dialer).DialContext(ctx, network, proxy.Addr().String())
+	})
+	var w warnings
+	c := open(t, w.option(), quickGroups)
+	topic := newTopic(t, c, 1)
+	var last atomic.Value
+	stop := start(t, c, func(_ context.Context, r *client.Record) error { last.Store(string(r.Key)); return nil },
+		client.Topics(topic), client.Group(topic), client.SubscribeKgo(dial))
+	keyed(t, c, topic, "a")
+	waitUntil(t, "the first record", func() bool { return last.Load() == "a" })
+	down.Store(true)
+	for conn := range connections.Range {
+		conn.(net.Conn).Close()
+	}
+	waitUntil(t, "a log line", func() bool { return w.has("reading goes on") })
+	down.Store(false)
+	keyed(t, c, topic, "b")
+	waitUntil(t, "the second record", func() bool { return last.Load() == "b" })
+	if err := stop(); err != nil {
 		t.Error(err)
 	}
 }
