@@ -50,8 +50,8 @@ func newTopicCreateCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME... [-p PARTITIONS] [-r REPLICAS] [-c key=value]... [--if-not-exists]",
 		Short: "Create topics",
-		Long: `Create topics, all with the same flags. If one of several fails, the others are still
-created, and the exit code is 1.
+		Long: `Create topics, all with the same flags. If the cluster refuses one of several, the
+others are still created, and the command fails. --timeout is for all of them together.
 
 ` + unitsHelp,
 		Example: `  millrace topic create orders
@@ -87,25 +87,30 @@ func (o *topicCreateOptions) check(cmd *cobra.Command) error {
 func (o *topicCreateOptions) run(ctx context.Context, admin *client.Admin, names []string) error {
 	var out topicCreateOutput
 	var failed error
-	for _, name := range names {
+	for i, name := range names {
 		result, err := o.create(ctx, admin, name)
-		if err != nil && len(names) == 1 {
+		if err == nil {
+			out.Topics = append(out.Topics, result)
+			continue
+		}
+		if len(names) == 1 {
 			return err
 		}
-		if err != nil {
-			_, result.Error = classify(err)
-			failed = &silent{exitError}
-			message := oneLine(err)
-			if !strings.Contains(message, fmt.Sprintf("%q", name)) {
-				message = fmt.Sprintf("topic %q: %s", name, message)
-			}
-			o.app.printError(result.Error, message, o.app.hintFor(err))
-		}
+		var code int
+		code, result.Error = classify(err)
 		out.Topics = append(out.Topics, result)
-		if errors.Is(context.Cause(ctx), errInterrupted) {
-			failed = &silent{exitInterrupted}
+		if !strings.Contains(err.Error(), fmt.Sprintf("%q", name)) {
+			err = fmt.Errorf("topic %q: %w", name, err)
+		}
+		if code == exitUnreachable || ctx.Err() != nil { // the others would fail in the same way
+			for _, untried := range names[i+1:] {
+				out.Topics = append(out.Topics, topicCreateResult{topicOutput: topicOutput{Name: untried}, Error: result.Error})
+			}
+			failed = stoppedCreating(err, len(names)-i-1)
 			break
 		}
+		o.app.printError(result.Error, oneLine(err), o.app.hintFor(err))
+		failed = &silent{code}
 	}
 	if i := slices.IndexFunc(out.Topics, func(t topicCreateResult) bool { return t.Created }); i >= 0 {
 		o.app.noteIgnored(ctx, admin, out.Topics[i].Name, o.configs.values)
@@ -117,6 +122,15 @@ func (o *topicCreateOptions) run(ctx context.Context, admin *client.Admin, names
 		return err
 	}
 	return failed
+}
+
+// stoppedCreating is the error of a list of topics whose end was not reached. The topic of err may
+// exist all the same.
+func stoppedCreating(err error, untried int) error {
+	if untried > 0 {
+		err = fmt.Errorf("%w; %s not tried", err, count(untried, "more topic")+plural(untried, " was", " were"))
+	}
+	return advise(err, "repeat the command with --if-not-exists; many topics need a longer --timeout")
 }
 
 func (o *topicCreateOptions) create(ctx context.Context, admin *client.Admin, name string) (result topicCreateResult, err error) {
@@ -132,7 +146,11 @@ func (o *topicCreateOptions) create(ctx context.Context, admin *client.Admin, na
 		return result, adviseCreation(name, err)
 	}
 	for _, d := range differences {
-		o.app.notef("topic %s has %s=%s, not %s; change that with: millrace topic alter", name, d.What, d.Have, d.Want)
+		if d.Have == "" { // also for a key that is mistyped: the broker checks only those of a new topic
+			o.app.notef("topic %s has no %s; see its keys with: millrace topic describe %[1]s --all", name, d.What)
+		} else {
+			o.app.notef("topic %s has %s=%s, not %s; change that with: millrace topic alter", name, d.What, d.Have, d.Want)
+		}
 	}
 	topic, err := describeNew(ctx, admin, name)
 	if err == nil {
