@@ -55,7 +55,7 @@ func writeConfigs(w io.Writer, headers []string, rows []configRow, all bool) {
 	}
 	t := newTable(headers...)
 	if len(shown) > 50 { // the keys of a broker
-		t.widest = map[int]int{0: 39, 1: 10}
+		t.widest = map[int]int{0: 38, 1: 10} // 80 columns in all
 	}
 	for _, r := range shown {
 		if noted {

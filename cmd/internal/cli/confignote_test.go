@@ -28,3 +28,12 @@ func TestWhatIsInForceIsShown(t *testing.T) {
 		t.Errorf("keys without effect are listed:\n%s", printed)
 	}
 }
+
+func TestBrokerKeysFitATerminal(t *testing.T) {
+	for line := range strings.Lines(must(t, "", "cluster", "config", "list")) {
+		line = strings.TrimSuffix(line, "\n")
+		if len(line) > 80 && strings.Contains(line, "   ") {
+			t.Errorf("padded to %d columns: %s", len(line), line)
+		}
+	}
+}

@@ -127,8 +127,8 @@ func writeOutcome(w io.Writer, dryRun bool, do, did, what string) {
 type table struct {
 	rows    [][]string
 	numeric []bool
-	// widest, if it has a column, is the longest cell that widens it. A longer one shifts the rest of
-	// its own row, so that a single path does not make all rows too long for a terminal.
+	// widest, if it has a column, is the longest cell that widens it. A longer one takes its room
+	// from the padding in its own row, so that one path does not make all rows too long for a terminal.
 	widest map[int]int
 }
 
@@ -164,16 +164,30 @@ func (t *table) write(w io.Writer) {
 	}
 	for _, row := range t.rows {
 		var line strings.Builder
-		for i, cell := range row {
-			pad := strings.Repeat(" ", max(widths[i]-utf8.RuneCountInString(cell), 0))
-			if t.numeric[i] {
-				line.WriteString(pad + cell + "  ")
+		for i, n := range padding(row, widths) {
+			if pad := strings.Repeat(" ", n); t.numeric[i] {
+				line.WriteString(pad + row[i] + "  ")
 			} else {
-				line.WriteString(cell + pad + "  ")
+				line.WriteString(row[i] + pad + "  ")
 			}
 		}
 		fmt.Fprintln(w, strings.TrimRight(line.String(), " "))
 	}
+}
+
+// padding is the number of spaces that fill each cell. What cells are too long is taken from the
+// others, from the left.
+func padding(row []string, widths []int) []int {
+	pads, excess := make([]int, len(row)), 0
+	for i, cell := range row {
+		room := widths[i] - utf8.RuneCountInString(cell)
+		pads[i], excess = max(room, 0), excess+max(-room, 0)
+	}
+	for i, pad := range pads {
+		taken := min(pad, excess)
+		pads[i], excess = pad-taken, excess-taken
+	}
+	return pads
 }
 
 // join is a list of numbers for a table cell.

@@ -110,4 +110,7 @@ func TestHuman(t *testing.T) {
 			t.Errorf("%s is shown as %s, which reads as %s", pair, got, back)
 		}
 	}
+	if got := Human("log.cleaner.io.max.bytes.per.second", "1.34217728E8"); got != "128MiB/s" {
+		t.Errorf("a double: got %q", got)
+	}
 }

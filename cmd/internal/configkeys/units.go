@@ -131,6 +131,9 @@ func (m measure) read(text string) (n *big.Int, why string) {
 func Human(key, value string) string {
 	m, ok := measureOf(key)
 	n, err := strconv.ParseInt(value, 10, 64)
+	if f, notFloat := strconv.ParseFloat(value, 64); err != nil && notFloat == nil && f >= 1 && f < math.MaxInt64 {
+		n, err = int64(f), nil // brokers print a key of type double as Java does: 1.34217728E8
+	}
 	switch {
 	case !ok || err != nil:
 		return ""
