@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"sync"
@@ -98,7 +99,7 @@ func (s *sender) send(o *outgoing) bool {
 		return false
 	}
 	if !s.directLocked(o.topic, o) {
-		s.enqueueAndUnlock(o)
+		s.enqueueAndUnlock(o, nil)
 		return true
 	}
 	full := s.fullLocked(o)
@@ -109,6 +110,17 @@ func (s *sender) send(o *outgoing) bool {
 		defer s.watchFull(o.sent.Topic)()
 	}
 	s.produce(s.main, o)
+	return true
+}
+
+// fail is send for a record that must not be sent: its done gets err, on another goroutine.
+func (s *sender) fail(o *outgoing, err error) bool {
+	s.mu.Lock()
+	if !s.acceptLocked(o) {
+		s.mu.Unlock()
+		return false
+	}
+	s.enqueueAndUnlock(o, err)
 	return true
 }
 
@@ -184,8 +196,9 @@ func (s *sender) countLocked(o *outgoing) {
 }
 
 // enqueueAndUnlock puts the record into the queue of its topic once the buffer has room for it.
-func (s *sender) enqueueAndUnlock(o *outgoing) {
-	err := s.awaitRoomLocked(o)
+// If err is not nil, the record fails with it when its turn comes.
+func (s *sender) enqueueAndUnlock(o *outgoing, err error) {
+	err = cmp.Or(err, s.awaitRoomLocked(o))
 	s.countLocked(o)
 	t := o.topic
 	t.queue = append(t.queue, queued{o, err})

@@ -124,21 +124,32 @@ func (t *TypedTopic[T]) SendAll(ctx context.Context, values []T, options ...Send
 }
 
 // SendAsync encodes a value and returns once it is buffered, so that many share a batch. done gets
-// the outcome, under the rules of [Client.ProduceAsync]: it must not block, [Client.Flush] waits
-// for it, and if it is nil a failure is logged. For a value that cannot be encoded, done is called
-// before SendAsync returns.
+// the outcome, also of a value that cannot be encoded, under the rules of [Client.ProduceAsync]:
+// callbacks run one at a time and must not block, [Client.Flush] waits for them, and if done is nil
+// a failure is logged.
 func (t *TypedTopic[T]) SendAsync(ctx context.Context, value T, done func(Ack, error), options ...SendOption) {
-	o, err := t.prepare(orBackground(ctx), &value, options)
+	c, ctx := t.client, orBackground(ctx)
+	o, err := t.prepare(ctx, &value, options)
 	if err != nil {
-		t.warner().tellAck(done, t.name, notAcknowledged, err)
+		if c == nil || !c.failAsync(ctx, t.name, done, err) {
+			t.warner().tellAck(done, t.name, notAcknowledged, err)
+		}
 		return
 	}
-	c := t.client
 	o.done, o.acked, o.recycle = c.ackDone, done, !c.ownHooks
 	if !c.sender.send(o) {
 		c.produced(o, ErrClosed)
 		c.warner.tellAck(done, t.name, notAcknowledged, ErrClosed)
 	}
+}
+
+// failAsync has the sender report a value that could not be encoded, or returns false if the client
+// is closed. SendAsync cannot wait for the callback's turn itself: a callback may be its caller.
+func (c *Client) failAsync(ctx context.Context, topic string, done func(Ack, error), err error) bool {
+	o := newOutgoing(ctx)
+	o.sent.Topic, o.acked = topic, done
+	o.done = func(o *outgoing, err error) { c.callAcked(o, notAcknowledged, err) }
+	return c.sender.fail(o, err)
 }
 
 // finishAck reports the outcome of a record of SendAsync.
@@ -150,6 +161,10 @@ func (c *Client) finishAck(o *outgoing, err error) {
 	} else if o.acked == nil {
 		return
 	}
+	c.callAcked(o, ack, err)
+}
+
+func (c *Client) callAcked(o *outgoing, ack Ack, err error) {
 	c.beginCallback(o, o.acked != nil)
 	defer c.endCallback()
 	c.warner.tellAck(o.acked, o.sent.Topic, ack, err)

@@ -171,6 +171,9 @@ func TestTypedSendFailures(t *testing.T) {
 		wantErrorWith(t, err, test.words...)
 		err = nil
 		test.topic.SendAsync(ctx, "x", func(_ client.Ack, failure error) { err = failure }, test.options...)
+		if err := c.Flush(ctx); err != nil {
+			t.Fatal(err)
+		}
 		wantErrorWith(t, err, test.words...)
 		if ack.Offset != -1 {
 			t.Errorf("%q: %+v", test.words, ack)
@@ -189,6 +192,26 @@ func TestTypedSendFailures(t *testing.T) {
 	}
 	w.want(t, "SendAsync has no callback")
 	wantLines(t, stored(t, c, name))
+}
+
+// TestSendAsyncCallbacksDoNotOverlap: programs count outcomes without a lock, and send from
+// callbacks. Both must also work for a value that cannot be encoded.
+func TestSendAsyncCallbacksDoNotOverlap(t *testing.T) {
+	c, ctx := open(t), limited(t)
+	topic := invoices(t, c)
+	var lines []string
+	topic.SendAsync(ctx, invoice{"a", 1}, func(client.Ack, error) {
+		topic.SendAsync(ctx, invoice{"b", math.NaN()}, func(ack client.Ack, err error) {
+			wantErrorWith(t, err, topic.Name(), "NaN")
+			lines = append(lines, fmt.Sprint("b has offset ", ack.Offset))
+		})
+		lines = append(lines, "a ends")
+	})
+	if err := c.Flush(ctx); err != nil {
+		t.Fatal(err)
+	}
+	wantLines(t, lines, "a ends", "b has offset -1")
+	wantLines(t, stored(t, c, topic.Name()), `a={"customer":"a","total":1}`)
 }
 
 func TestTypedSendEndsWithItsContext(t *testing.T) {
