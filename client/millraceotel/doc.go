@@ -1,5 +1,6 @@
 // Package millraceotel reports a Millrace client to OpenTelemetry. It is a module of its own, so
-// that package client links none of OpenTelemetry. One option turns it on:
+// that package client links none of OpenTelemetry. Name both in one go get, since this module does
+// not choose a version of package client. One option turns it on:
 //
 //	c, err := client.Open(ctx, addresses, millraceotel.Option())
 //

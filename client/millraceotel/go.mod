@@ -3,7 +3,7 @@ module github.com/millrace/millrace/client/millraceotel
 go 1.26.0
 
 require (
-	github.com/millrace/millrace v0.0.0
+	github.com/millrace/millrace v0.0.0-00010101000000-000000000000
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
@@ -48,4 +48,6 @@ require (
 	google.golang.org/protobuf v1.36.12 // indirect
 )
 
+// Go ignores this line in a user's program. The version required above is the lowest there is, so
+// that the one which the program requires wins, also if it is that of a commit without a tag.
 replace github.com/millrace/millrace => ../..

@@ -66,14 +66,38 @@ func TestMakeInstallFromClone(t *testing.T) {
 // come from the user's cache, so nothing is downloaded for it and nothing is left behind.
 func TestGoInstallLatest(t *testing.T) {
 	t.Parallel()
+	bin := t.TempDir()
+	run(t, t.TempDir(), append(userOf(t, publish(t)), "GOBIN="+bin), "go", "install", mainPackage+"@latest")
+	checkInstalled(t, filepath.Join(bin, "millrace"))
+}
+
+// The manual's command gets the nested module, whose replace directive does not count for a user.
+// Without a tag both modules have the versions of a commit, which are below v0.0.0.
+func TestGoGetOpenTelemetry(t *testing.T) {
+	t.Parallel()
+	run(t, filepath.Join(checkout, "client", "millraceotel"), nil, "go", "mod", "download")
+	_, command, found := strings.Cut(read(t, filepath.Join(checkout, "docs", "sdk", "observability.md")), "\ngo get ")
+	if !found {
+		t.Fatal("the manual has no go get")
+	}
+	command, _, _ = strings.Cut(command, "\n")
+	repository, program := t.TempDir(), t.TempDir()
+	run(t, repository, isolatedGit, "git", "clone", "--quiet", "--bare", "--no-tags", publish(t), ".")
+	environ := userOf(t, fileURL(repository))
+	run(t, program, environ, "go", "mod", "init", "program")
+	run(t, program, environ, strings.Fields("go get "+command)...)
+	run(t, program, environ, "go", "build", module+"/client/millraceotel")
+}
+
+// userOf is the environment in which the go command finds the module in that repository.
+func userOf(t *testing.T, repository string) []string {
+	t.Helper()
 	run(t, checkout, nil, "go", "mod", "download")
 	userCache := strings.TrimSpace(run(t, checkout, nil, "go", "env", "GOMODCACHE"))
-	bin := t.TempDir()
-	environ := slices.Concat(isolatedGit, []string{
+	return slices.Concat(isolatedGit, []string{
 		"GIT_CONFIG_COUNT=1",
-		"GIT_CONFIG_KEY_0=url." + publish(t) + ".insteadOf",
+		"GIT_CONFIG_KEY_0=url." + repository + ".insteadOf",
 		"GIT_CONFIG_VALUE_0=https://" + module,
-		"GOBIN=" + bin,
 		"GOMODCACHE=" + t.TempDir(),
 		"GOPROXY=" + fileURL(filepath.Join(userCache, "cache", "download")),
 		"GONOPROXY=" + module,
@@ -81,8 +105,6 @@ func TestGoInstallLatest(t *testing.T) {
 		"GOFLAGS=-modcacherw -trimpath", // -trimpath lets the build cache serve another module cache
 		"CGO_ENABLED=0",
 	})
-	run(t, t.TempDir(), environ, "go", "install", mainPackage+"@latest")
-	checkInstalled(t, filepath.Join(bin, "millrace"))
 }
 
 // isolatedGit keeps git from the user's configuration and from the network.
