@@ -85,8 +85,8 @@
 // Errors of a broker are [*KafkaError] and match both the sentinels of this
 // package and those of franz-go's kerr with [errors.Is]; [Retryable] says
 // whether the same call may succeed later; [Hint] says what a person could do.
-// Options and fields that have no effect, and failures that no call reports, are
-// logged as warnings through log/slog (see [WithLogger]).
+// Unreachable brokers, long waits, options that have no effect, and failures that no call reports
+// are logged as warnings through log/slog (see [WithLogger]). [WithHooks] feeds metrics and traces.
 //
 // # The layer below
 //

@@ -10,10 +10,12 @@ import (
 // nil, is called from many goroutines, and must not block, panic or call the client.
 type Hooks struct {
 	// Producing is called for each record before it is buffered, with the context of the call. It
-	// must not keep the record. InjectTrace and Produced get the context that it returns.
+	// must not keep the record, nor write into its key, value or headers, which may be the caller's:
+	// [SetHeader] is safe. InjectTrace and Produced get the context that it returns.
 	Producing func(ctx context.Context, record *Record) context.Context
 	// InjectTrace writes the trace context of ctx into the record's headers, with [SetHeader]. It is
-	// called after Producing on the copy that is sent, and by [Client.InjectTrace].
+	// called after Producing on the copy that is sent, and by [Client.InjectTrace]. Neither hook may
+	// reuse the bytes of a header that it has set.
 	InjectTrace func(ctx context.Context, record *Record)
 	// Produced is called once for each record that Producing would see, when it is acknowledged or
 	// has failed. That may be after a call whose context ended has returned.

@@ -96,7 +96,8 @@ func (t *TypedTopic[T]) Subscribe(ctx context.Context, options ...SubscribeOptio
 
 // Messages is [Subscription.Records] with each record decoded. A record that cannot be decoded is a
 // turn with a [*DecodeError], under the rule of every turn: going on finishes the record, so the
-// group does not read it again; leaving the loop does not.
+// group does not read it again; leaving the loop does not. With [FinishManually] the program has to
+// finish the error's Record too, or the commits of its partition stop there.
 func (t *TypedTopic[T]) Messages(ctx context.Context, sub *Subscription) iter.Seq2[*Message[T], error] {
 	return func(yield func(*Message[T], error) bool) {
 		if t.codec == nil { // going on would finish every record unread
