@@ -48,13 +48,13 @@ func (s *Subscription) watchJoin() {
 	if s.config.group == "" || joins%2 == 1 {
 		return
 	}
-	watchWait(2*c.config.longWait, func(begin time.Time) bool {
+	watchWait(2*c.config.longWait, func(begin time.Time) time.Duration {
 		if s.isClosing() || s.joins.Load() != joins {
-			return false
+			return 0
 		}
 		c.warner.warnRarely("the member is still joining its group", "group", s.config.group, "waited", sinceRounded(begin), "cause",
 			c.config.connections.cause("the group may be waiting for a member that is busy, or that died and whose session has not timed out"))
-		return true
+		return warningInterval
 	})
 }
 

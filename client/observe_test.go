@@ -222,13 +222,18 @@ func TestLongWaitsAreLogged(t *testing.T) {
 	f, ctx := &frost{}, limited(t)
 	admin := open(t)
 	name := newTopic(t, admin, 1)
-	c := open(t, client.WithLogger(log.logger()), client.LongWait(10*time.Millisecond), client.WithKgo(kgo.Dialer(f.dial), kgo.MaxBufferedRecords(1)))
+	// The first look at the wait comes before the record is buffered, as it may on a busy machine.
+	late := client.WithHooks(client.Hooks{Producing: func(ctx context.Context, _ *client.Record) context.Context {
+		time.Sleep(30 * time.Millisecond)
+		return ctx
+	}})
+	c := open(t, late, client.WithLogger(log.logger()), client.LongWait(10*time.Millisecond), client.WithKgo(kgo.Dialer(f.dial), kgo.MaxBufferedRecords(1)))
 	topic := client.NewTopic(c, name, client.String(), nil)
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	f.freeze()
 	defer f.thaw()
-	waiting.Go(func() { topic.Send(ctx, "x") })
+	waiting.Go(func() { c.Produce(ctx, &client.Record{Topic: name}) })
 	log.await(t, "level=WARN", "waiting for an acknowledgement", "topics="+name, "records=1", "no response")
 	waiting.Go(func() { c.Flush(ctx) })
 	log.await(t, "level=WARN", "a flush is waiting", "topics="+name)

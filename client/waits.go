@@ -12,9 +12,9 @@ const longWait = 5 * time.Second
 
 func sinceRounded(t time.Time) time.Duration { return time.Since(t).Round(time.Millisecond) }
 
-// watchWait calls report once a wait has lasted for first, and then every warningInterval until
-// report returns false or end is called. No report runs after end has returned.
-func watchWait(first time.Duration, report func(begin time.Time) (goOn bool)) (end func()) {
+// watchWait calls report once a wait has lasted for first, and again after the time that report
+// returns, until that is 0 or end is called. No report runs after end has returned.
+func watchWait(first time.Duration, report func(begin time.Time) (next time.Duration)) (end func()) {
 	var wait struct {
 		sync.Mutex
 		timer *time.Timer // nil once the wait has ended
@@ -25,8 +25,11 @@ func watchWait(first time.Duration, report func(begin time.Time) (goOn bool)) (e
 	wait.timer = time.AfterFunc(first, func() {
 		wait.Lock()
 		defer wait.Unlock()
-		if wait.timer != nil && report(begin) {
-			wait.timer.Reset(warningInterval)
+		if wait.timer == nil {
+			return
+		}
+		if next := report(begin); next > 0 {
+			wait.timer.Reset(next)
 		}
 	})
 	return func() {
@@ -39,12 +42,14 @@ func watchWait(first time.Duration, report func(begin time.Time) (goOn bool)) (e
 
 // watchRecords logs the message while a call waits long for the outcome of records.
 func (c *Client) watchRecords(message string) (end func()) {
-	return watchWait(c.config.longWait, func(begin time.Time) bool {
-		if topics, records := c.sender.waitingTopics(); records > 0 {
-			c.warner.warnRarely(message, "topics", strings.Join(topics, ","),
-				"records", records, "waited", sinceRounded(begin), "cause", c.waitCause(topics, begin))
+	return watchWait(c.config.longWait, func(begin time.Time) time.Duration {
+		topics, records := c.sender.waitingTopics()
+		if records == 0 { // the call has not handed over its record yet
+			return c.config.longWait
 		}
-		return true
+		c.warner.warnRarely(message, "topics", strings.Join(topics, ","),
+			"records", records, "waited", sinceRounded(begin), "cause", c.waitCause(topics, begin))
+		return warningInterval
 	})
 }
 

@@ -31,9 +31,9 @@ func TestLogIsRateLimited(t *testing.T) {
 func TestWatchWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reports := make(chan time.Duration, 10)
-		report := func(begin time.Time) bool {
+		report := func(begin time.Time) time.Duration {
 			reports <- time.Since(begin)
-			return true
+			return warningInterval
 		}
 		watchWait(longWait, report)() // a short wait
 		end := watchWait(longWait, report)
