@@ -2,6 +2,7 @@ package millracetest_test
 
 import (
 	"context"
+	"net"
 	"slices"
 	"testing"
 	"time"
@@ -83,4 +84,18 @@ func TestGroupsDoNotWait(t *testing.T) {
 			t.Errorf("the heartbeat interval is %v", interval)
 		}
 	}
+}
+
+// Tests rely on this when they open a client right after StartNode: Open does not try twice.
+func TestAStartingBrokerDoesNotRefuseClients(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t, millracetest.Nodes(2))
+	cluster.Kill(1)
+	cluster.Kill(2)
+	cluster.StartNode(1) // it cannot serve without the other
+	conn, err := net.Dial("tcp", cluster.Addrs()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
 }

@@ -1,15 +1,12 @@
 package inprocess
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"syscall"
 	"time"
-
-	"github.com/millrace/millrace/server"
 )
 
 const (
@@ -35,22 +32,19 @@ func (n *Node) bind() (address string, err error) {
 	return "", fmt.Errorf("listen on any of %d ports: %w", portTries, err)
 }
 
-// openLocked opens the broker; the caller holds n.mu. Its first start takes the listeners that were
-// bound for it. Later it binds its own, which refuse clients while it waits for the other brokers;
-// the system may hold the old ones for a moment.
-func (n *Node) openLocked(ctx context.Context, config server.Config) (*server.Broker, error) {
-	if len(n.bound) > 0 {
-		config.Listen = func(_, address string) (net.Listener, error) {
-			l := n.bound[address]
-			delete(n.bound, address)
-			return l, nil
-		}
+// listenLocked gives the listener that was bound for the node, or binds its address anew after a
+// restart; the system may hold the old one for a moment. The caller holds n.mu. Clients of such a
+// listener wait for a starting broker instead of being refused, so a test need not.
+func (n *Node) listenLocked(network, address string) (net.Listener, error) {
+	if l, ok := n.bound[address]; ok {
+		delete(n.bound, address)
+		return l, nil
 	}
 	deadline := time.Now().Add(portTimeout)
 	for {
-		broker, err := server.Open(ctx, config)
+		l, err := net.Listen(network, address)
 		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
-			return broker, err
+			return l, err
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
