@@ -14,9 +14,10 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Two empty files say what a directory is. The lock file has the number of brokers in its name, and
-// is locked while they run. A directory is removed only if it has temporaryMark, which is written
-// under the lock, or if the start that made it fails.
+// Two files say what a directory is. The lock file has the number of brokers in its name, and is
+// locked while they run. temporaryMark is written under the lock and holds the directory's name, so
+// that a copy does not count. A directory is removed only if it has that mark, or if the start that
+// made it fails.
 const (
 	lockName        = "dev-nodes-%d.lock"
 	temporaryMark   = "dev-temporary"
@@ -57,14 +58,19 @@ func openDataDir(path string, nodes int) (*dataDir, error) {
 		removeLeftovers()
 		return newTemporary(cmp.Or(nodes, DefaultNodes))
 	}
+	path = filepath.Clean(path) // as filepath.Join will; "absent/../dir" is not absent
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	mkdirErr := os.Mkdir(path, 0o755)
 	entries, err := os.ReadDir(path)
-	d := &dataDir{path: path, made: errors.Is(err, fs.ErrNotExist)}
-	if d.made {
-		err = os.MkdirAll(path, 0o755)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = cmp.Or(mkdirErr, err)
 	}
 	if err != nil {
 		return nil, err
 	}
+	d := &dataDir{path: path, made: mkdirErr == nil}
 	have := nodesOf(entries)
 	switch {
 	case have == 0 && slices.ContainsFunc(entries, isContent):
@@ -76,8 +82,8 @@ func openDataDir(path string, nodes int) (*dataDir, error) {
 	if err := d.takeLock(); err != nil {
 		return nil, err
 	}
-	// Who names what a killed run has left wants to keep it.
-	if err := os.Remove(filepath.Join(path, temporaryMark)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	// A user who names the directory of a killed run wants to keep it.
+	if err := os.Remove(d.markPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	return d, nil
@@ -109,7 +115,7 @@ func newTemporary(nodes int) (*dataDir, error) {
 	if err := d.takeLock(); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(path))
 	}
-	if err := os.WriteFile(filepath.Join(path, temporaryMark), nil, 0o644); err != nil {
+	if err := os.WriteFile(d.markPath(), []byte(filepath.Base(path)), 0o644); err != nil {
 		return nil, errors.Join(err, d.remove())
 	}
 	return d, nil
@@ -133,14 +139,19 @@ func removeLeftovers() {
 		}
 		d := &dataDir{path: filepath.Join(os.TempDir(), e.Name())}
 		entries, _ := os.ReadDir(d.path)
-		if d.nodes = nodesOf(entries); d.nodes == 0 || !hasFile(entries, temporaryMark) || d.takeLock() != nil {
+		if d.nodes = nodesOf(entries); d.nodes == 0 || !hasFile(entries, temporaryMark) || !d.marked() || d.takeLock() != nil {
 			continue
 		}
 		// A run that keeps the directory may have come and gone before the lock was taken.
-		_, err := os.Stat(filepath.Join(d.path, temporaryMark))
-		d.temporary = err == nil
+		d.temporary = d.marked()
 		d.close()
 	}
+}
+
+// marked reports whether the directory was made as a temporary one, under this name.
+func (d *dataDir) marked() bool {
+	name, err := os.ReadFile(d.markPath())
+	return err == nil && string(name) == filepath.Base(d.path)
 }
 
 // close unlocks the directory, and removes it if it is temporary.
@@ -169,15 +180,20 @@ func (d *dataDir) of(id int) string { return filepath.Join(d.path, fmt.Sprintf("
 
 func (d *dataDir) lockPath() string { return filepath.Join(d.path, fmt.Sprintf(lockName, d.nodes)) }
 
+func (d *dataDir) markPath() string { return filepath.Join(d.path, temporaryMark) }
+
 // remove takes the brokers' data first and the marks last, so that a run which is killed meanwhile
-// leaves something that the next one recognizes. Windows cannot remove a locked file.
+// leaves something that the next one recognizes. Windows cannot remove a locked file. What somebody
+// else has put into the directory stays, and with it the directory.
 func (d *dataDir) remove() error {
 	var errs []error
 	for id := 1; id <= d.nodes; id++ {
 		errs = append(errs, os.RemoveAll(d.of(id)))
 	}
-	if err := cmp.Or(append(errs, d.lock.Close(), os.RemoveAll(d.path))...); err != nil {
+	errs = append(errs, d.lock.Close(), os.RemoveAll(d.markPath()), os.RemoveAll(d.lockPath()))
+	if err := cmp.Or(errs...); err != nil {
 		return fmt.Errorf("remove the data: %w", err)
 	}
+	os.Remove(d.path)
 	return nil
 }

@@ -178,3 +178,40 @@ func TestPortsAreThoseOfMakeCluster(t *testing.T) {
 		t.Errorf("the last broker above the highest port has %+v", last)
 	}
 }
+
+func TestWhatOthersMadeStays(t *testing.T) {
+	temp := ownTemp(t)
+	note := func(dir string) {
+		check(t, os.MkdirAll(dir, 0o755))
+		check(t, os.WriteFile(filepath.Join(dir, "notes"), nil, 0o644))
+	}
+	onlyNote := func(what, dir string) {
+		t.Helper()
+		if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) != 1 || filepath.Base(left[0]) != "notes" {
+			t.Errorf("%s has %v, want the notes alone", what, left)
+		}
+	}
+
+	foreign := filepath.Join(temp, "foreign")
+	note(foreign)
+	if d, err := openDataDir(temp+"/absent/../foreign", 1); err == nil {
+		d.abandon()
+	}
+	onlyNote("a directory that is named through an absent one", foreign)
+
+	for _, path := range []string{"", filepath.Join(temp, "new")} {
+		d := must(openDataDir(path, 1))(t)
+		note(d.path)
+		check(t, d.abandon())
+		onlyNote("a directory to which the user has added", d.path)
+	}
+
+	running := must(openDataDir("", 1))(t)
+	backup := running.path + ".bak"
+	check(t, os.CopyFS(backup, os.DirFS(running.path)))
+	check(t, running.close())
+	removeLeftovers()
+	if _, err := os.Stat(backup); err != nil {
+		t.Errorf("the user's copy of a temporary directory: %v", err)
+	}
+}
