@@ -478,7 +478,9 @@ func (m *Mux) forgetConn(c *conn) {
 	}
 	l.conn, l.err = nil, c.err
 	if time.Since(c.born) < stableAfter || errors.Is(c.err, errSilent) {
-		joined := l.backoff == 0 && c.peer.Cluster == "" // most likely; so once it is dialled at once
+		// A peer that had no cluster has most likely closed the connection because it joined one,
+		// so the first new attempt does not wait.
+		joined := l.backoff == 0 && c.peer.Cluster == ""
 		if l.delayLocked(); joined {
 			l.retryAt = time.Time{}
 		}
