@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/devcluster"
 	"github.com/millrace/millrace/segment"
 )
@@ -29,6 +30,12 @@ const (
 	devStartTimeout = time.Minute
 )
 
+// devOwnKeys are the broker configurations that millrace dev sets, with the flag that decides each.
+var devOwnKeys = map[string]string{
+	"listeners": "--port", "advertised.listeners": "--port", "log.dir": "--data-dir", "log.dirs": "--data-dir",
+	"node.id": "--nodes", "broker.id": "--nodes",
+}
+
 type devOptions struct {
 	app       *app
 	config    devcluster.Config
@@ -37,6 +44,7 @@ type devOptions struct {
 	noSamples bool
 	settings  pairs
 	logLevel  string
+	level     slog.LevelVar
 }
 
 func newDevCmd(a *app) *cobra.Command {
@@ -88,6 +96,14 @@ func (o *devOptions) check(given func(flag string) bool) error {
 	if given("data-dir") && given("keep") && !o.keep {
 		faults = append(faults, "--data-dir keeps the data, which contradicts --keep=false")
 	}
+	if o.level.UnmarshalText([]byte(o.logLevel)) != nil {
+		faults = append(faults, fmt.Sprintf("--log-level %q is not one of debug, info, warn and error", o.logLevel))
+	}
+	for _, key := range o.settings.keys {
+		if flag, ok := devOwnKeys[key]; ok {
+			faults = append(faults, fmt.Sprintf("--broker-config %s differs for each broker and follows from %s", key, flag))
+		}
+	}
 	if len(faults) > 0 {
 		return usagef("%s", strings.Join(faults, "; "))
 	}
@@ -107,11 +123,8 @@ func (o *devOptions) check(given func(flag string) bool) error {
 // run serves until a signal comes or a broker fails.
 func (o *devOptions) run(ctx context.Context) error {
 	a := o.app
-	var level slog.LevelVar
-	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
-		return usagef("--log-level %q is not one of debug, info, warn and error", o.logLevel)
-	}
-	o.config.Logger = slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: &level}))
+	level := &o.level
+	o.config.Logger = slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: level}))
 	hangups := make(chan os.Signal, 1)
 	if a.Notify != nil {
 		a.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed pipe must not end the process before it has cleaned up
@@ -193,6 +206,8 @@ func (o *devOptions) explain(err error) error {
 		return advise(err, "name a new or empty directory with --data-dir").named(codeFolder)
 	case errors.Is(err, segment.ErrNewerFormat):
 		return adviseNewer(err)
+	case errors.As(err, new(*client.KafkaError)): // only the samples ask the brokers
+		return advise(err, "change --broker-config, or start with --no-samples")
 	case errors.As(err, new(*fs.PathError)):
 		return advise(err, "name a directory that can be written with --data-dir").named(codeFolder)
 	}

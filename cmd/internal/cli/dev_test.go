@@ -112,6 +112,8 @@ func TestDevMistakes(t *testing.T) {
 		{[]string{"--nodes", "1", "--port", port}, exitError, []string{"port " + port + ", the Kafka port of broker 1", "millrace dev --port "}},
 		{[]string{"--port", "0", "--data-dir", foreign}, exitError, []string{"was not made by millrace dev", "--data-dir"}},
 		{[]string{"--port", "0", "-c", "num.partitions=many"}, exitUsage, []string{"error: --broker-config: ", "num.partitions"}},
+		{[]string{"--port", "0", "-c", "listeners=PLAINTEXT://127.0.0.1:1", "--log-level", "loud"}, exitUsage, []string{"follows from --port", "--log-level"}},
+		{[]string{"--port", "0", "--nodes", "1", "-c", "default.replication.factor=3"}, exitError, []string{"create the samples", "--no-samples"}},
 	} {
 		o := run(t, "", append([]string{"dev"}, row.args...)...)
 		if o.code != row.code || o.out != "" || slices.ContainsFunc(row.want, func(want string) bool { return !strings.Contains(o.err, want) }) {

@@ -1,6 +1,7 @@
 package devcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -87,7 +88,7 @@ func startSamples(ctx context.Context, brokers []string, logger *slog.Logger) (*
 	s.work.Wait()
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
-	if err := errors.Join(errs...); err != nil {
+	if err := cmp.Or(errs...); err != nil { // the others are most likely the same
 		s.close()
 		return nil, err
 	}
