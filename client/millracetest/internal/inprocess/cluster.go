@@ -127,11 +127,11 @@ func (n *Node) Start(ctx context.Context) error {
 	c := n.cluster
 	config := server.Config{
 		DataDir: filepath.Join(c.config.Dir, fmt.Sprintf("n%d", n.ID)), NodeID: int32(n.ID),
-		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join, Listen: n.listenLocked, Dial: n.dial,
+		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join, Dial: n.dial,
 		Settings: c.config.Settings, Logger: c.config.Logger, FS: unsyncedFS{vfs.OS()},
 	}
 	var err error
-	if n.broker, err = server.Open(ctx, config); err != nil {
+	if n.broker, err = n.openLocked(ctx, config); err != nil {
 		return fmt.Errorf("start broker %d: %w", n.ID, err)
 	}
 	return nil

@@ -1,12 +1,16 @@
 package inprocess
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"syscall"
 	"time"
+
+	"github.com/millrace/millrace/server"
 )
 
 const (
@@ -32,20 +36,31 @@ func (n *Node) bind() (address string, err error) {
 	return "", fmt.Errorf("listen on any of %d ports: %w", portTries, err)
 }
 
-// listenLocked gives the listener that was bound for the node, or binds its address anew after a
-// restart; the system may hold the old one for a moment. The caller holds n.mu. Clients of such a
-// listener wait for a starting broker instead of being refused, so a test need not.
+// openLocked opens the broker; the caller holds n.mu. After a restart the system may hold the old
+// ports for a moment.
+//
+// With a Listen function clients wait for a starting broker, so that a test need not. One that a
+// partition may keep from starting refuses them instead, and they turn to the other brokers.
+func (n *Node) openLocked(ctx context.Context, config server.Config) (*server.Broker, error) {
+	cutOff := func(other *Node) bool { return !n.cluster.Reaches(n.ID, other.ID) }
+	if !slices.ContainsFunc(n.cluster.nodes, cutOff) {
+		config.Listen = n.listenLocked
+	}
+	deadline := time.Now().Add(portTimeout)
+	for {
+		broker, err := server.Open(ctx, config)
+		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
+			return broker, err
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// listenLocked gives the listener that was bound for the first start, or else a new one.
 func (n *Node) listenLocked(network, address string) (net.Listener, error) {
 	if l, ok := n.bound[address]; ok {
 		delete(n.bound, address)
 		return l, nil
 	}
-	deadline := time.Now().Add(portTimeout)
-	for {
-		l, err := net.Listen(network, address)
-		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
-			return l, err
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	return net.Listen(network, address)
 }
