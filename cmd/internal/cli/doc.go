@@ -23,5 +23,5 @@
 //   - Each flag is also an environment variable MILLRACE_FLAG_NAME and a key of
 //     the file named by --config: flag, then environment, then file, then default.
 //     A profile ranks below the source that names it; see profile_choice.go.
-//     Only what topic alter and cluster config are to change must be on the command line.
+//     What one command is to change or select must be on the command line; see commandLineOnly.
 package cli

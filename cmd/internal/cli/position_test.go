@@ -81,7 +81,7 @@ func TestOffsetsThatAreNotThere(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"consume", "bounded", "-e", "-o", "99"}, "note: offset 99 is outside the log of topic \"bounded\" partition 0 (0 to 0), taking 0; so for 1 more partitions\n"},
+		{[]string{"consume", "bounded", "-e", "-o", "99"}, "note: offset 99 is outside the log of topic \"bounded\" partition 0 (0 to 0), taking 0; so for 1 more partition\n"},
 		{[]string{"consume", "bounded", "-e", "-o", "3:", "-p", "1"}, "note: offset 3 is outside the log of topic \"bounded\" partition 1 (0 to 2), taking 2\n"},
 		{[]string{"consume", "bounded", "-e", "-o", "2", "-p", "1"}, ""},
 		{[]string{"consume", "bounded", "-e", "-o", "-9"}, ""},
@@ -93,7 +93,7 @@ func TestOffsetsThatAreNotThere(t *testing.T) {
 		if o.code != 0 || o.err != test.want {
 			t.Errorf("millrace %s: exit %d, said %q, want %q", strings.Join(test.args, " "), o.code, o.err, test.want)
 		}
-		if test.args[0] == "group" && strings.Count(o.out, "bounded") != 2 {
+		if test.args[0] == "group" && strings.Count(o.out, "\nbounded ") != 2 {
 			t.Errorf("millrace %s: not one row a partition:\n%s", strings.Join(test.args, " "), o.out)
 		}
 	}
