@@ -2,13 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"net"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,6 +12,7 @@ import (
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/doctor"
 	"github.com/millrace/millrace/cmd/internal/helptext"
+	"github.com/millrace/millrace/cmd/internal/profile"
 )
 
 type doctorOptions struct {
@@ -71,24 +68,11 @@ const unwrapped = 1 << 20
 func (o *doctorOptions) examine(ctx context.Context) (report doctor.Report, err error) {
 	options := doctor.Options{DataDir: o.dataDir, Version: Version(), Timeout: o.app.timeout, Health: o.health}
 	if !o.local {
-		if options.Bootstrap, err = bootstrapAddresses(o.app.brokers); err != nil {
-			return report, err
+		if options.Bootstrap, err = profile.ParseBrokers(o.app.brokers); err != nil {
+			return report, usagef("%s", err)
 		}
 	}
 	return doctor.Run(ctx, options), ctx.Err()
-}
-
-// bootstrapAddresses reads --brokers as the SDK does for every other command. Given no time, Open
-// contacts nobody and returns the addresses in its error.
-func bootstrapAddresses(brokers []string) ([]string, error) {
-	over, cancel := context.WithDeadline(context.Background(), time.Time{})
-	defer cancel()
-	refuse := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, over.Err() })
-	_, err := client.Open(over, brokers, client.WithLogger(slog.New(slog.DiscardHandler)), client.WithKgo(refuse))
-	if unreachable, ok := errors.AsType[*client.UnreachableError](err); ok {
-		return unreachable.Addresses, nil
-	}
-	return nil, usagef("%s", strings.TrimPrefix(oneLine(err), "client options: "))
 }
 
 // requestVia is request for a cluster that the doctor has seen. It may be called concurrently.

@@ -151,7 +151,7 @@ func (o *profileOptions) put(cmd *cobra.Command, base func(*profile.File) (profi
 	for i := range brokers {
 		brokers[i] = strings.TrimSpace(brokers[i])
 	}
-	if err := profile.CheckBrokers(brokers); err != nil && o.typed("brokers") {
+	if _, err := profile.ParseBrokers(brokers); err != nil && o.typed("brokers") {
 		return profileOutput{}, usagef("%s", err).withHint("write -b HOST:PORT, and separate several with commas")
 	}
 	file, err := a.updateProfiles(cmd.Context(), func(file *profile.File) error {

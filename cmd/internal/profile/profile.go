@@ -73,16 +73,17 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckBrokers rejects the addresses that a client would reject. It connects to none.
-func CheckBrokers(addresses []string) error {
-	ended, cancel := context.WithCancel(context.Background())
-	cancel()
-	noDial := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, context.Canceled })
-	_, err := client.Open(ended, addresses, client.WithKgo(noDial), client.WithLogger(slog.New(slog.DiscardHandler)))
-	if err == nil || errors.Is(err, context.Canceled) {
-		return nil
+// ParseBrokers returns the addresses as a client reads them, or the error with which it rejects
+// them. Given no time, Open contacts nobody and names the addresses in its error.
+func ParseBrokers(addresses []string) ([]string, error) {
+	over, cancel := context.WithDeadline(context.Background(), time.Time{})
+	defer cancel()
+	noDial := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, over.Err() })
+	_, err := client.Open(over, addresses, client.WithKgo(noDial), client.WithLogger(slog.New(slog.DiscardHandler)))
+	if unreachable, ok := errors.AsType[*client.UnreachableError](err); ok {
+		return unreachable.Addresses, nil
 	}
-	return errors.New(strings.ReplaceAll(strings.TrimPrefix(err.Error(), "client options: "), "\n", "; "))
+	return nil, errors.New(strings.ReplaceAll(strings.TrimPrefix(err.Error(), "client options: "), "\n", "; "))
 }
 
 // readProfile reads one entry under "profiles".
@@ -131,7 +132,7 @@ func (f *File) Check(p Profile) error {
 	if p.Fault != nil {
 		return p.Fault
 	}
-	if err := CheckBrokers(p.Brokers); err != nil {
+	if _, err := ParseBrokers(p.Brokers); err != nil {
 		return &Error{f.Path, f.lines[p.Name], fmt.Sprintf("profile %q: %s", p.Name, err)}
 	}
 	return nil
