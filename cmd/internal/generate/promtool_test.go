@@ -126,29 +126,46 @@ func (s series) input(job string) (all []object) {
 	return all
 }
 
+// TestExternalAlertsFireAndStayQuiet gives each case a job and a copy of its alert, so that one test
+// of promtool holds them all: promtool takes half a second for each of its tests.
 func TestExternalAlertsFireAndStayQuiet(t *testing.T) {
-	var tests []object
-	expect := func(alert, name string, input []object, fires bool) {
+	var rules, checks []object
+	input := series{"1 up": "1x60"}.input(DefaultJob)
+	expect := func(alert string, fires bool) {
 		samples := []object{}
 		if fires {
 			samples = append(samples, object{"labels": "{}", "value": 1})
 		}
 		expr := fmt.Sprintf(`count(count_over_time(ALERTS{alertname=~%q, alertstate="firing"}[1h]))`, alert)
-		tests = append(tests, object{"name": alert + " " + name, "interval": "1m", "input_series": input,
-			"promql_expr_test": []object{{"expr": expr, "eval_time": "58m", "exp_samples": samples}}})
+		checks = append(checks, object{"expr": expr, "eval_time": "58m", "exp_samples": samples})
 	}
-	all, elsewhere := alertCases(), series{"1 up": "1x60"}.input(DefaultJob)
-	for _, r := range readRules(t) {
-		cases := all[strings.TrimPrefix(r.Alert, "Millrace")]
-		if len(cases) < 2 {
+	try := func(index int, job string, s series, fires bool) {
+		var file struct{ Groups []struct{ Rules []object } }
+		must(t, yaml.Unmarshal(generated(t, Alerts{job}).Text, &file))
+		rule := file.Groups[0].Rules[index]
+		rule["alert"] = job
+		rules, input = append(rules, rule), append(input, s.input(job)...)
+		expect(job, fires)
+	}
+	all := alertCases()
+	for index, r := range readRules(t) {
+		name := strings.TrimPrefix(r.Alert, "Millrace")
+		if len(all[name]) < 2 {
 			t.Fatalf("%s needs a case in which it fires, and one in which it does not", r.Alert)
 		}
-		for i, s := range cases {
-			expect(r.Alert, fmt.Sprint("case ", i), s.input(DefaultJob), i == 0)
+		for i, s := range all[name] {
+			try(index, fmt.Sprint(name, "_case", i), s, i == 0)
 		}
-		elsewhere = append(elsewhere, cases[0].input("other/"+r.Alert)...)
+		if name == "MetricsMissing" {
+			try(index, name+"_dropped", gauge("millrace_metrics_dropped_series", 1)[0], true)
+		}
 	}
-	expect(".+", "in another job", elsewhere, false)
-	expect("MillraceMetricsMissing", "dropped", gauge("millrace_metrics_dropped_series", 1)[0].input(DefaultJob), true)
-	promtool(t, object{"rule_files": []string{"rules.yaml"}, "tests": tests}, "", "test", "rules", "input.yaml")
+	expect("Millrace.+", false) // the rules of the default job ignore all other jobs
+
+	text, err := yaml.Marshal(object{"groups": []object{{"name": "cases", "rules": rules}}})
+	must(t, err)
+	cases := filepath.Join(t.TempDir(), "cases.yaml")
+	must(t, os.WriteFile(cases, text, 0o600))
+	promtool(t, object{"rule_files": []string{"rules.yaml", cases},
+		"tests": []object{{"interval": "1m", "input_series": input, "promql_expr_test": checks}}}, "", "test", "rules", "input.yaml")
 }
