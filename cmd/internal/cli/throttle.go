@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/printable"
 )
 
 // byteUnits are the units in which people give bytes, those with a longer name first.
@@ -41,18 +42,7 @@ func parseBytes(text string) (int64, error) {
 	return 0, fmt.Errorf("%q is no number of bytes: want one such as 50MB, 1.5GiB or 1000000", text)
 }
 
-// showBytes is a number of bytes for people.
-func showBytes(n int64) string {
-	switch {
-	case n >= 1e9:
-		return fmt.Sprintf("%.1f GB", float64(n)/1e9)
-	case n >= 1e6:
-		return fmt.Sprintf("%.0f MB", float64(n)/1e6)
-	case n > 0 && n < 1e3:
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%d kB", n/1e3)
-}
+func showBytes(n int64) string { return printable.Size(n) }
 
 // minThrottle is the lowest rate, in bytes a second, that brokers put in force.
 const minThrottle = 64 << 10

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/printable"
 )
 
 const (
@@ -156,7 +158,7 @@ func checkVolumes(m member) (checks []Check) {
 }
 
 func (v volume) check(c Check, owner string) Check {
-	free := fmt.Sprintf("%s has %s of %s free", owner, showSize(v.free), showSize(v.total))
+	free := fmt.Sprintf("%s has %s of %s free", owner, printable.Size(v.free), printable.Size(v.total))
 	switch {
 	case v.full != "":
 		return c.is(Failure, "%s rejects records for lack of space in %s: %s", owner, v.dir, v.full).hint(hintSpace)
@@ -282,13 +284,4 @@ func showDuration(d time.Duration) time.Duration {
 		return d.Round(time.Millisecond)
 	}
 	return d.Round(time.Microsecond)
-}
-
-// showSize has the decimal units of the other commands.
-func showSize(bytes int64) string {
-	n, units := float64(bytes)/1e6, []string{"MB", "GB", "TB", "PB"}
-	for ; n >= 1000 && len(units) > 1; n /= 1000 {
-		units = units[1:]
-	}
-	return fmt.Sprintf("%.1f %s", n, units[0])
 }

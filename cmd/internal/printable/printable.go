@@ -1,4 +1,5 @@
-// Package printable keeps text that other programs chose from acting on a terminal.
+// Package printable keeps text that other programs chose from acting on a terminal, and writes
+// sizes for people.
 package printable
 
 import (
