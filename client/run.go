@@ -208,8 +208,7 @@ func endsRun(err error) bool {
 		!errors.As(err, new(*kgo.ErrGroupSession)) && !errors.As(err, new(*kgo.ErrFirstReadEOF))
 }
 
-// admit gives the dispatcher the records of one partition, but for control records and those beyond
-// the horizon.
+// admit gives the dispatcher the records of one partition, but for those beyond the horizon.
 func (r reader) admit(records []*Record) {
 	var last *Record
 	if r.horizon != nil {
@@ -225,7 +224,7 @@ func (r reader) admit(records []*Record) {
 		last = records[len(records)-1]
 	}
 	at := positionOf(last).record() // the handler may change the record once it is added
-	r.dispatcher.Add(slices.DeleteFunc(records, func(record *Record) bool { return record.Attrs.IsControl() }))
+	r.dispatcher.Add(records)
 	r.dispatcher.Skip(&at)
 	if r.horizon != nil {
 		r.horizon.advance(&at)

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -12,8 +13,6 @@ import (
 )
 
 const (
-	// maxRoom bounds the records of one poll, so that the workers start while the rest is added.
-	maxRoom = 1000
 	// pauseAfter is how long Room waits for a full partition before it pauses that. A pause is not
 	// free: franz-go drops what it has fetched of the partition.
 	pauseAfter = 50 * time.Millisecond
@@ -48,6 +47,8 @@ func recordBytes(r *kgo.Record) int64 {
 
 // Room returns how many records the next poll may take, at least one. While a partition is full it
 // waits a moment, and then pauses that partition. partitions is how many are being read.
+//
+// It offers all the room there is, because franz-go fetches again only when its buffer is empty.
 func (d *Dispatcher) Room(ctx context.Context, partitions int) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,7 +65,7 @@ func (d *Dispatcher) Room(ctx context.Context, partitions int) int {
 		}
 	}
 	free := max(b.shared-b.bytes, b.share/2)
-	return int(min(max(free/b.average, 1), maxRoom))
+	return int(min(max(free/b.average, 1), math.MaxInt32))
 }
 
 // full returns the partitions that are fetched and must not get more records.
@@ -86,7 +87,7 @@ func (d *Dispatcher) isFull(p *partition) bool {
 
 func (d *Dispatcher) added(bytes int64, records int) {
 	b := &d.buffer
-	b.bytes, b.average = b.bytes+bytes, bytes/int64(records)
+	b.bytes, b.average = b.bytes+bytes, max(bytes/int64(records), recordOverhead)
 	if b.unswept += bytes; b.unswept >= b.shared {
 		b.unswept = 0
 		d.sweep()

@@ -116,8 +116,8 @@ func New(ctx context.Context, config Config) *Dispatcher {
 	return d
 }
 
-// Add takes records in the order of their offsets, and starts work on them. It never waits: the
-// caller asks [Dispatcher.Room] first.
+// Add takes records of one partition in the order of their offsets, and starts work on all but the
+// control records. It never waits: the caller asks [Dispatcher.Room] first.
 func (d *Dispatcher) Add(records []*kgo.Record) {
 	if len(records) == 0 {
 		return
@@ -125,33 +125,35 @@ func (d *Dispatcher) Add(records []*kgo.Record) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var (
-		p     *partition
+		p     = d.partition(partitionOf(records[0]))
 		l     *lane
 		bytes int64
 		now   = time.Now()
 	)
-	for _, r := range records {
-		if p == nil || p.name != partitionOf(r) {
-			p, l = d.partition(partitionOf(r)), nil
+	for i, r := range records {
+		if r.Attrs.IsControl() {
+			continue
 		}
 		if key := d.laneKey(r); l == nil || l.key != key {
-			l = p.lane(key)
+			if l = p.lane(key); !d.config.ByKey {
+				l.queue = slices.Grow(l.queue, len(records)-i)
+			}
 		}
 		if len(l.queue) == l.taken {
 			l.oldest = now
 		}
 		e := entry{record: r, offset: r.Offset, epoch: r.LeaderEpoch, bytes: recordBytes(r)}
-		l.queue = append(l.queue, e)
-		p.next, p.bytes, bytes = after(r), p.bytes+e.bytes, bytes+e.bytes
+		l.queue, bytes = append(l.queue, e), bytes+e.bytes
 		if l.phase == idle || l.phase == filling && len(l.queue) >= d.config.BatchRecords {
 			d.schedule(l)
 		}
 	}
+	p.next, p.bytes = after(records[len(records)-1]), p.bytes+bytes
 	d.added(bytes, len(records))
 	d.startWorkers()
 }
 
-// Skip notes a record that needs no work, such as a transaction marker.
+// Skip notes a position at which there is no record to work on.
 func (d *Dispatcher) Skip(r *kgo.Record) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

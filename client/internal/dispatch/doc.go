@@ -7,7 +7,9 @@
 //	d := dispatch.New(ctx, dispatch.Config{Workers: 8, ByKey: true, Handle: handle, ...})
 //	for {
 //		room := d.Room(ctx, partitions)
-//		d.Add(poll(room))
+//		for records := range poll(room) {
+//			d.Add(records)
+//		}
 //		commit(d.Offsets())
 //	}
 //
