@@ -186,7 +186,7 @@ func TestOneBrokerBecomesThree(t *testing.T) {
 	g.join[2], g.join[3] = []string{g.RPCAddr(1)}, []string{g.RPCAddr(1)}
 	g.start(2)
 	g.start(3)
-	if out := g.run("topic", "alter", "*", "-r", "3", "--dry-run"); strings.Count(out, growingTopic) != growingPartitions {
+	if out := g.run("topic", "alter", "*", "-r", "3", "--dry-run"); strings.Count(out, "\n"+growingTopic) != growingPartitions {
 		t.Errorf("the dry run:\n%s", out)
 	}
 	g.run("topic", "alter", "*", "-r", "3")
