@@ -14,6 +14,8 @@ FUZZTIME   ?= 10s
 PARTITIONS ?= 1000
 SEEDS      ?= 1000
 SEED       ?= 0
+SYSTEMS    ?= darwin windows
+BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded
 
 export CGO_ENABLED = 0
 # With the same flags everywhere, the binary, the tests and what they build share compiled packages.
@@ -60,15 +62,17 @@ help: ## show this list
 
 .PHONY: lint docs race test-external compat test-install dist
 
-lint: ## gofmt, go vet (also for darwin and windows) and staticcheck
+# The analyzers spend much of their time collecting garbage.
+lint: export GOGC = 400
+lint: export GOMEMLIMIT = 4GiB
+lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet -tags $(TEST_TAGS) ./...
 	$(GO) -C cmd/internal/interop/drivers/go vet .
 	$(GO) -C client/millraceotel vet .
 	$(GO) -C cmd/internal/crossvet vet .
 	$(GO) -C cmd/internal/crossvet build -o '$(CURDIR)/bin/crossvet' .
-	GOOS=darwin bin/crossvet $(WITHOUT_SQLITE)
-	GOOS=windows bin/crossvet $(WITHOUT_SQLITE)
+	set -e; for system in $(SYSTEMS); do GOOS=$$system bin/crossvet $(WITHOUT_SQLITE); done
 	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./...
 	$(GO) -C client/millraceotel run $(STATICCHECK) .
 
@@ -120,8 +124,8 @@ simulate: ## whole clusters on virtual time, with faults: SEEDS (1000), from SEE
 
 planted: export GOMAXPROCS = 1
 planted: export GODEBUG = asyncpreemptoff=1
-planted: ## put each planted bug into the product and let the simulator find it
-	@set -e; for bug in commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded; do \
+planted: ## put each of the planted BUGS into the product and let the simulator find it
+	@set -e; for bug in $(BUGS); do \
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -timeout 60m -v -tags plantedbug -run TestPlantedBugIsFound ./cmd/internal/simulation -seed 1; \
 	done
 
