@@ -9,14 +9,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // LowSpaceTag is a tagged field of Millrace's own on a directory of DescribeLogDirs. It is there
 // while the broker refuses records for lack of space, and holds a line for people.
-const LowSpaceTag = RecoverTag + 16
+const LowSpaceTag = tags.LowSpace
 
 // UnhealedTag is another, while replicas stay damaged: a list of replication.Unhealed, as JSON.
-const UnhealedTag = LowSpaceTag + 1
+const UnhealedTag = tags.Unhealed
 
 // DescribeLogDirs (key 35). Version 2 is flexible, 3 adds an error code of the
 // whole, 4 the size of the volume, 5 whether the directory is cordoned, which that of a drained
@@ -88,7 +89,7 @@ func appendLogs(all []kmsg.DescribeLogDirsResponseDirTopic, n *node, t *metadata
 
 // UsageTag is a tagged field of Millrace's own. A DescribeLogDirs that has it gets a log.Usage, as
 // JSON, in the same field of each partition.
-const UsageTag uint32 = 10_000
+const UsageTag = tags.Usage
 
 // What one request may cost: places that are sampled in a topic (but one in each partition) and in a
 // partition, and time.

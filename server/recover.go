@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // What `millrace debug recover-partition` asks of a broker: ElectLeaders of a kind of its
@@ -27,7 +28,7 @@ const (
 	// RecoverElection is the kind of election.
 	RecoverElection int8 = 100
 	// RecoverTag is the number of the tagged field, far above any of Kafka's.
-	RecoverTag uint32 = 10_000
+	RecoverTag = tags.Recover
 )
 
 // RecoverRequest is the operator's word. Brokers are named by their ids.
