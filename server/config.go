@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/logging"
 )
 
 // Config says how a broker runs. Open copies it, fills in the defaults named
@@ -110,7 +111,7 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	c.Logger = brokerLogger(c.Logger, c.NodeID)
+	c.Logger = logging.New(c.Logger, c.NodeID)
 	if c.OnFatal == nil {
 		c.OnFatal = func(error) {}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/logging"
 )
 
 // sendfileSlots bounds the sendfile calls under way on a node.
@@ -28,7 +29,7 @@ type node struct {
 	settings *brokerSettings // as started; dynamic keys are read from current
 	live     *liveSettings
 	logger   *slog.Logger
-	levels   *logLevels // of logger
+	levels   *logging.Levels // of logger
 	now      func() time.Time
 	random   func(n int) int
 	// advertised is what clients are told as this broker's address; empty: the
@@ -90,7 +91,7 @@ func newNode(c cluster, settings *brokerSettings, logger *slog.Logger) *node {
 	n.refusals = newRefusals(func() time.Time { return n.now() })
 	n.topics = newTopicCache(n.current)
 	n.ids = newProducerIDs(c)
-	n.levels = levelsOf(logger)
+	n.levels = logging.LevelsOf(logger)
 	settings.logIneffective(logger)
 	return n
 }

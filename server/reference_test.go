@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/logging"
 )
 
 var updateReference = flag.Bool("update", false, "write the pages under docs/reference anew")
@@ -154,11 +156,7 @@ func TestReferenceConfiguration(t *testing.T) {
 	p.byReason((*configKey).whyIgnored)
 	p.line("%s", markdown(rejectedIntro))
 	p.byReason(func(k *configKey) string { return k.unsupported })
-	var levels []string
-	for _, named := range namedLevels {
-		levels = append(levels, named.name)
-	}
-	p.line(markdown(otherRejections), quoted(internalKeys...), quoted(loggerNames...), quoted(levels...))
+	p.line(markdown(otherRejections), quoted(internalKeys...), quoted(logging.Loggers()...), quoted(logging.LevelNames()...))
 	p.check(t, "configuration.md")
 }
 

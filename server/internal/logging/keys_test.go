@@ -1,4 +1,4 @@
-package server
+package logging
 
 import (
 	"go/ast"
@@ -6,13 +6,32 @@ import (
 	"go/token"
 	"go/types"
 	"io/fs"
-	"path/filepath"
+	"os"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// wrongLogKeys are those that no call may use, and what to do instead.
+// brokerSources returns the source of every package that runs in a broker, at any depth and without
+// tests, by its path in the module.
+func brokerSources(t *testing.T) map[string][]byte {
+	module, sources := os.DirFS("../../.."), map[string][]byte{}
+	for _, dir := range []string{"server", "replication", "log", "segment"} {
+		err := fs.WalkDir(module, dir, func(name string, _ fs.DirEntry, err error) error {
+			if err == nil && path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") {
+				sources[name], err = fs.ReadFile(module, name)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return sources
+}
+
+// wrongLogKeys maps the keys that no call may use to what to do instead.
 var wrongLogKeys = map[string]string{
 	"time": "slog adds it", "level": "slog adds it", "msg": "slog adds it", "component": "the broker adds it",
 	"node": "the broker adds its own; another is a peer", "node_id": "say peer", "broker": "say peer",
@@ -69,20 +88,15 @@ func TestLogKeys(t *testing.T) {
 		}
 		return true
 	}
-	for _, dir := range []string{".", "../replication", "../log", "../segment"} {
-		err := filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
-			if err != nil || filepath.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") || name == "logging.go" {
-				return err
-			}
-			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)
-			if err == nil {
-				ast.Inspect(file, inspect)
-			}
-			return err
-		})
+	for name, source := range brokerSources(t) {
+		if name == "server/internal/logging/logging.go" { // adds the broker's own keys
+			continue
+		}
+		file, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
+		ast.Inspect(file, inspect)
 	}
 	if calls < 100 {
 		t.Errorf("only %d calls were found", calls)

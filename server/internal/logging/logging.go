@@ -1,0 +1,82 @@
+// Package logging builds a broker's logger. It adds the keys "node" and "component" to every line,
+// and filters lines by the [Levels] that an operator sets while the broker runs.
+//
+//	logger := logging.New(slog.Default(), 1)
+//	logger.Info("started") // node=1 component=server
+//	logging.LevelsOf(logger).Set(map[string]string{"replication": "DEBUG"})
+//
+// The broker passes this one logger down to all layers, and the handler derives the component from
+// the calling package. Callers add the other keys that operators filter by (topic, partition, err),
+// and must spell them as TestLogKeys demands.
+package logging
+
+import (
+	"context"
+	"log/slog"
+	"path"
+	"runtime"
+	"strings"
+)
+
+// New returns a logger that writes to logger's handler and adds the node and the component.
+func New(logger *slog.Logger, node int32) *slog.Logger {
+	return slog.New(handler{logger.Handler(), &Levels{initial: logger}}).With("node", node)
+}
+
+// componentOf returns the component of the package with that import path. It is the package's name,
+// except that an internal package belongs to the package that it is internal to: operators filter
+// and set levels by component, so the value must not change when code moves.
+func componentOf(importPath string) string {
+	owner, internal, _ := strings.Cut(importPath, "/internal/")
+	component := path.Base(owner)
+	if top, _, _ := strings.Cut(internal, "/"); component == "server" && top == "coordinator" {
+		return "groups"
+	}
+	return component
+}
+
+// packageOf returns the import path in a function's name as the runtime reports it.
+func packageOf(function string) string {
+	last := strings.LastIndexByte(function, '/') + 1
+	name, _, _ := strings.Cut(function[last:], ".")
+	return function[:last+len(name)]
+}
+
+// handler adds the component and applies the dynamic levels. If each layer added its own component
+// with Logger.With, a line would carry the key once for every layer above the one that logs.
+type handler struct {
+	slog.Handler
+	levels *Levels
+}
+
+// Enabled implements slog.Handler. The component is not known yet, so it reports whether any
+// component logs at that level.
+func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
+	altered := h.levels.altered.Load()
+	if altered == nil {
+		return h.Handler.Enabled(ctx, level)
+	}
+	return level >= altered.lowest
+}
+
+// Handle implements slog.Handler.
+func (h handler) Handle(ctx context.Context, r slog.Record) error {
+	caller, _ := runtime.CallersFrames([]uintptr{r.PC}).Next()
+	component := componentOf(packageOf(caller.Function))
+	if altered := h.levels.altered.Load(); altered != nil && r.Level < altered.of(component).level {
+		return nil
+	}
+	r = r.Clone()
+	r.AddAttrs(slog.String("component", component))
+	return h.Handler.Handle(ctx, r)
+}
+
+// WithAttrs implements slog.Handler.
+func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return handler{h.Handler.WithAttrs(attrs), h.levels}
+}
+
+// WithGroup implements slog.Handler.
+func (h handler) WithGroup(name string) slog.Handler {
+	return handler{h.Handler.WithGroup(name), h.levels}
+}

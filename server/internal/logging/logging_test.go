@@ -1,0 +1,52 @@
+package logging
+
+import (
+	"log/slog"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestInternalPackagesKeepTheirOwnersComponent(t *testing.T) {
+	for function, want := range map[string]string{
+		"server.Open": "server",
+		"server/internal/network.(*conn).read.func1":      "server",
+		"server/internal/api/produce.(*Handler).Begin":    "server",
+		"server/internal/coordinator.(*Runtime[...]).Run": "groups",
+		"server/internal/coordinator/store.Open":          "groups",
+		"server/groups.(*Coordinator).Join":               "groups",
+		"server/groups/internal/classic.New":              "groups",
+		"replication/internal/replica.(*Replica).Propose": "replication",
+		"replication/internal/coordinator.Run":            "replication",
+		"replication/transport.(*Mux).accept":             "transport",
+		"log.(*Log).Append":                               "log",
+	} {
+		if got := componentOf(packageOf("github.com/millrace/millrace/" + function)); got != want {
+			t.Errorf("%s logs as %q, want %q", function, got, want)
+		}
+	}
+}
+
+func TestLinesHaveNodeAndComponentOnce(t *testing.T) {
+	var lines strings.Builder
+	New(slog.New(slog.NewTextHandler(&lines, nil)), 7).With("topic", "t").Info("hello")
+	if want := " msg=hello node=7 topic=t component=server\n"; !strings.HasSuffix(lines.String(), want) {
+		t.Errorf("logged %q, want it to end with %q", lines.String(), want)
+	}
+}
+
+// Every component of the broker that logs has a logger, and no other has.
+func TestLoggersAreTheComponents(t *testing.T) {
+	logs, found := regexp.MustCompile(`\.(Debug|Info|Warn|Error)\("`), []string{Root}
+	for name, source := range brokerSources(t) {
+		if logs.Match(source) {
+			found = append(found, componentOf(path.Dir(name)))
+		}
+	}
+	slices.Sort(found)
+	if found = slices.Compact(found); !slices.Equal(found, Loggers()) {
+		t.Errorf("Loggers returns %v, want %v", Loggers(), found)
+	}
+}
