@@ -38,14 +38,14 @@ demo: build ## 3 brokers, 50,000 real events, a killed leader, nothing lost
 	@$(GO) build -o bin/demo ./cmd/demo
 	@bin/demo -millrace bin/millrace
 
-cluster: build ## start three brokers, with their data under .cluster/
-	@$(GO) run ./cmd/cluster -millrace bin/millrace -dir .cluster up
+cluster: build lab ## start three brokers, with their data under .cluster/
+	@bin/lab cluster -millrace bin/millrace -dir .cluster up
 
-cluster-down: ## stop the three brokers gracefully; their data stays
-	@$(GO) run ./cmd/cluster -dir .cluster down
+cluster-down: lab ## stop the three brokers gracefully; their data stays
+	@bin/lab cluster -dir .cluster down
 
-cluster-clean: ## stop the three brokers and remove their data
-	@$(GO) run ./cmd/cluster -dir .cluster clean
+cluster-clean: lab ## stop the three brokers and remove their data
+	@bin/lab cluster -dir .cluster clean
 
 # Many tests wait for timers, so four packages run at a time. The slowest are named first, so that
 # none of them ends alone. make lint runs go vet.
@@ -60,7 +60,10 @@ help: ## show this list
 
 ##@ Develop and release
 
-.PHONY: lint docs race test-external compat test-install dist
+.PHONY: lab lint docs race test-external compat test-install dist
+
+lab: ## build bin/lab, the program behind make cluster and most long tests
+	@$(GO) build -buildvcs=false -o bin/lab ./cmd/lab
 
 # The analyzers spend much of their time collecting garbage.
 lint: export GOGC = 400
@@ -129,21 +132,20 @@ planted: ## put each of the planted BUGS into the product and let the simulator 
 	  MILLRACE_PLANTED_BUG=$$bug $(GO) test -count=1 -timeout 60m -v -tags plantedbug -run TestPlantedBugIsFound ./cmd/internal/simulation -seed 1; \
 	done
 
-soak: build ## kill, stop and restart brokers under load, for 10 minutes or more
-	$(GO) run ./cmd/soak -millrace bin/millrace
+soak: build lab ## kill, stop and restart brokers under load, for 10 minutes or more
+	bin/lab soak -millrace bin/millrace
 
-chaos: build ## network, disk and process faults, about 20 minutes (Linux, root, nftables)
-	@$(GO) build -o bin/chaos ./cmd/chaos
-	@bin/chaos -millrace bin/millrace $(if $(ONLY),-only $(ONLY))
+chaos: build lab ## network, disk and process faults, about 20 minutes (Linux, root, nftables)
+	@bin/lab chaos -millrace bin/millrace $(if $(ONLY),-only $(ONLY))
 
-rolling: build ## ten rolling restarts under load: no client error, no gap above 1 s
-	@$(GO) run ./cmd/strain -millrace bin/millrace rolling
+rolling: build lab ## ten rolling restarts under load: no client error, no gap above 1 s
+	@bin/lab stress -millrace bin/millrace rolling
 
-slow-clients: build ## 5,000 clients that trickle or never read; too few descriptors (Linux)
-	@$(GO) run ./cmd/strain -millrace bin/millrace $(if $(ONLY),-only '$(ONLY)') crowds descriptors
+slow-clients: build lab ## 5,000 clients that trickle or never read; too few descriptors (Linux)
+	@bin/lab stress -millrace bin/millrace $(if $(ONLY),-only '$(ONLY)') crowds descriptors
 
-storage-torture: ## crash the storage engine at every point; leave out each sync in turn
-	@GO=$(GO) $(GO) run ./cmd/torture $(if $(ONLY),-only '$(ONLY)')
+storage-torture: lab ## crash the storage engine at every point; leave out each sync in turn
+	@GO=$(GO) bin/lab torture $(if $(ONLY),-only '$(ONLY)')
 
 proof: ## produce a gigabyte and prove that the segment files are the log
 	$(GO) test -count=1 -run TestSegmentsAreTheLog -v ./cmd/internal/durability -proof-megabytes 1024
@@ -166,15 +168,14 @@ shaken: ## look for flaky tests: run PACKAGES while goroutines are delayed at ra
 
 .PHONY: idle starts catchup ratios sdk-ratios
 
-idle: build ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
-	@$(GO) run ./cmd/idle -millrace bin/millrace -partitions $(PARTITIONS)
+idle: build lab ## what PARTITIONS (1000) idle partitions cost three brokers (Linux)
+	@bin/lab idle -millrace bin/millrace -partitions $(PARTITIONS)
 
-starts: build ## how long a start takes with 2, 5 and 10 GB (15 GB of disk)
-	@$(GO) run ./cmd/starts -millrace bin/millrace
+starts: build lab ## how long a start takes with 2, 5 and 10 GB (15 GB of disk)
+	@bin/lab starts -millrace bin/millrace
 
-catchup: build ## what a replica that lags by 10 GB costs the producers (40 GB of disk)
-	@$(GO) build -o bin/catchup ./cmd/catchup
-	@bin/catchup -millrace bin/millrace
+catchup: build lab ## what a replica that lags by 10 GB costs the producers (40 GB of disk)
+	@bin/lab catchup -millrace bin/millrace
 
 ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs
 	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server

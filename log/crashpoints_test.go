@@ -28,7 +28,7 @@ func depth(short, full int64) int64 {
 	return short
 }
 
-// cases is a counter for the cases of a class. Package cmd/torture adds them up, and has
+// cases is a counter for the cases of a class. Package cmd/lab/internal/torture adds them up, and has
 // the minimum of each class.
 func cases(t *testing.T, class string) *int {
 	n := new(int)

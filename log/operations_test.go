@@ -14,7 +14,7 @@ import (
 )
 
 // The operations of the package comment, each with all its crash points. A new one needs a
-// scene here, and its class a minimum in cmd/torture.
+// scene here, and its class a minimum in cmd/lab/internal/torture.
 
 // sized are drafts of one record each, of so many bytes.
 func sized(term segment.Term, sizes ...int) (drafts []draft) {

@@ -8,7 +8,7 @@
 // the metadata group's store (metamodel). Clients offer batches to replicas and read
 // from them as a broker's handlers do; the group coordinators are the real ones
 // (server/groups). The Kafka protocol, rebalances and processes are the business of
-// cmd/internal/durability and cmd/soak.
+// cmd/internal/durability and lab soak.
 //
 // # What is where
 //

@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// The variables of the environment by which a mutation test (cmd/torture) steers all
+// The variables of the environment by which a mutation test (lab torture) steers all
 // disks of a test process. A stack is written as the places of its calls, FILE:LINE,
 // from the innermost on, with spaces between them.
 const (

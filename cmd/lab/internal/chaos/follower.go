@@ -1,0 +1,107 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/cmd/internal/durability"
+)
+
+// returnLimit is how soon a follower that was away must get entries: a fifth of a second,
+// and what the questions take.
+const returnLimit = 300 * time.Millisecond
+
+// sizes asks a broker how many bytes its replicas of a topic have, by partition. It
+// connects anew: what was connected to a broker without a cable is slow to notice that
+// it has one again.
+func (s *stage) sizes(ctx context.Context, n int, name string) (map[int32]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, questionLimit)
+	defer cancel()
+	// What is lost on the way is not sent again for a second.
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()[n-1]), kgo.DialTimeout(50*time.Millisecond), kgo.RequestRetries(0))
+	if err != nil {
+		return nil, fmt.Errorf("open client: %w", err)
+	}
+	defer client.Close()
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	// The address and not the number: that would need metadata first.
+	resp, err := req.RequestWith(ctx, client.SeedBrokers()[0])
+	if err != nil {
+		return nil, fmt.Errorf("sizes of the replicas on broker %d: %w", n, err)
+	}
+	sizes := map[int32]int64{}
+	for _, dir := range resp.Dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if t.Topic == name {
+					sizes[p.Partition] = p.Size
+				}
+			}
+		}
+	}
+	return sizes, nil
+}
+
+// absentFollower pulls a broker's cable for a minute. What was written meanwhile comes
+// at once when it is back, whatever the others had come to think of it.
+func absentFollower(ctx context.Context, s *stage) error {
+	leader, err := s.leader(ctx, topic, 0)
+	if err != nil {
+		return err
+	}
+	n := s.others(leader)[0]
+	goOn := s.load.Pause() // so that what it holds is known
+	var since time.Time
+	rest(ctx, time.Second)
+	before, err := s.sizes(ctx, n, topic)
+	if err == nil {
+		since = time.Now()
+		err = s.plug(n, false)
+	}
+	goOn()
+	if err == nil {
+		err = s.replaced(ctx, since, n)
+	}
+	if err != nil {
+		return err
+	}
+	s.outlived(ctx, since, "a broker fell silent")
+	rest(ctx, time.Minute)
+	since = time.Now()
+	if err := s.plug(n, true); err != nil {
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, healLimit)
+	defer cancel()
+	for first := false; ; {
+		now, err := s.sizes(waiting, n, topic)
+		more := 0
+		for p, size := range now {
+			if size > before[p] {
+				more++
+			}
+		}
+		if more > 0 && !first {
+			first = true
+			s.note("first entries for a follower after its return", time.Since(since))
+		}
+		if more == partitions {
+			break
+		}
+		if !rest(waiting, 5*time.Millisecond) {
+			return errors.Join(fmt.Errorf("a follower that is back got entries of %d partitions: %w", more, waiting.Err()), err)
+		}
+	}
+	s.note("entries of every partition after its return", time.Since(since))
+	if took := time.Since(since); took > returnLimit {
+		s.faults.Add(durability.LV, "a follower that was away got entries after %s", took.Round(time.Millisecond))
+	}
+	return nil
+}

@@ -1,0 +1,231 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/millrace/millrace/cmd/internal/durability"
+)
+
+// needlessLimit is how many elections a fault may cause that leaves a majority in
+// reach of its leader, in all partitions together.
+const needlessLimit = 1
+
+// oneWayLimit is how many a link may cause that is dead in one direction.
+const oneWayLimit = 3
+
+// farAway is the worst network on which leaders are to stay what they are.
+var farAway = weather{delay: 100 * time.Millisecond, jitter: 50 * time.Millisecond, loss: 5}
+
+// needless judges elections that nothing made necessary.
+func (s *stage) needless(elections int, during string) { s.elected(elections, needlessLimit, during) }
+
+// keepsLeaders plays a fault that is no reason for an election, and judges those that it caused.
+func (s *stage) keepsLeaders(ctx context.Context, during string, play func() error) error {
+	before, err := s.elections(ctx)
+	if err != nil {
+		return err
+	}
+	if err := play(); err != nil {
+		return err
+	}
+	after, err := s.elections(ctx)
+	if err = errors.Join(err, ctx.Err()); err != nil { // a fault that was cut short proves nothing
+		return err
+	}
+	s.needless(after-before, during)
+	return nil
+}
+
+// elected holds the number of elections against what a fault may cause.
+func (s *stage) elected(elections, limit int, during string) {
+	s.tell("elections in all partitions while "+during, "%d", elections)
+	if elections > limit {
+		s.faults.Add(durability.CE, "%d elections while %s", elections, during)
+	}
+}
+
+func isolatedLeader(ctx context.Context, s *stage) error {
+	for i := range 3 {
+		n, err := s.leader(ctx, topic, i)
+		if err != nil {
+			return err
+		}
+		links := apart([]int{n}, s.others(n))
+		if err := s.world.lose(100, links...); err != nil {
+			return err
+		}
+		since := time.Now()
+		if _, err := s.leader(ctx, topic, i, n); err != nil {
+			return err
+		}
+		s.note("another leader after the cut", time.Since(since))
+		s.resumed(ctx, since, "the leader was cut off")
+		rest(ctx, 3*time.Second)
+		if err := s.world.lose(0, links...); err != nil {
+			return err
+		}
+		rest(ctx, time.Second)
+		if missing := s.waitInStep(ctx); missing != "" {
+			s.faults.Add(durability.LV, "%s", missing)
+		}
+	}
+	return nil
+}
+
+func partialCut(ctx context.Context, s *stage) error {
+	for i := range 3 {
+		a, b := 1+i, 1+(i+1)%3
+		if err := s.world.lose(100, both(a, b)...); err != nil {
+			return err
+		}
+		since := time.Now()
+		s.resumed(ctx, since, "two brokers lost sight of each other")
+		rest(ctx, 3*time.Second)
+		before, err := s.elections(ctx)
+		if err != nil {
+			return err
+		}
+		rest(ctx, 4*time.Second)
+		after, err := s.elections(ctx)
+		if err != nil {
+			return err
+		}
+		s.needless(after-before, "two brokers had lost sight of each other")
+		if err := s.world.lose(0, both(a, b)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func oneWayCuts(ctx context.Context, s *stage) error {
+	before, err := s.elections(ctx)
+	if err != nil {
+		return err
+	}
+	for a := 1; a <= 3; a++ {
+		for b := 1; b <= 3; b++ {
+			if a == b {
+				continue
+			}
+			if err := s.world.lose(100, link{a, b}); err != nil {
+				return err
+			}
+			since := time.Now()
+			s.resumed(ctx, since, "one direction was cut")
+			rest(ctx, 2*time.Second)
+			if err := s.world.lose(0, link{a, b}); err != nil {
+				return err
+			}
+			rest(ctx, 500*time.Millisecond)
+			after, err := s.elections(ctx)
+			if err != nil {
+				return err
+			}
+			s.elected(after-before, oneWayLimit, fmt.Sprintf("broker %d did not reach broker %d", a, b))
+			before = after
+		}
+	}
+	return nil
+}
+
+func flappingLink(ctx context.Context, s *stage) error {
+	leader, err := s.leader(ctx, topic, 0)
+	if err != nil {
+		return err
+	}
+	links := both(leader, s.others(leader)[0])
+	for range 15 {
+		if err := s.world.lose(100, links...); err != nil {
+			return err
+		}
+		rest(ctx, time.Second)
+		if err := s.world.lose(0, links...); err != nil {
+			return err
+		}
+		rest(ctx, time.Second)
+	}
+	return nil
+}
+
+func movingMinority(ctx context.Context, s *stage) error {
+	for i := range 6 {
+		n := 1 + i%3
+		links := apart([]int{n}, s.others(n))
+		if err := s.world.lose(100, links...); err != nil {
+			return err
+		}
+		since := time.Now()
+		s.resumed(ctx, since, "the minority moved")
+		rest(ctx, 4*time.Second)
+		if err := s.world.lose(0, links...); err != nil {
+			return err
+		}
+		rest(ctx, 300*time.Millisecond) // the next majority has hardly met
+	}
+	return nil
+}
+
+func farApart(ctx context.Context, s *stage) error {
+	for _, p := range s.proxies {
+		p.set(weather{delay: 50 * time.Millisecond, jitter: 25 * time.Millisecond})
+	}
+	rest(ctx, 5*time.Second) // what the change itself does is not counted
+	return s.keepsLeaders(ctx, "the brokers were far apart", func() error {
+		for _, p := range s.proxies {
+			p.set(farAway)
+		}
+		rest(ctx, 45*time.Second)
+		return nil
+	})
+}
+
+func flippedBytes(ctx context.Context, s *stage) error {
+	for _, p := range s.proxies {
+		p.set(weather{flips: 2_000})
+	}
+	rest(ctx, 25*time.Second)
+	flips := int64(0)
+	for _, p := range s.proxies {
+		p.set(weather{})
+		flips += p.flipped.Load()
+	}
+	s.tell("bits flipped between brokers", "%d", flips)
+	if flips == 0 {
+		s.faults.Add(durability.CE, "no bit was flipped: nothing was shown")
+	}
+	return nil
+}
+
+func silentMachine(ctx context.Context, s *stage) error {
+	for i := range 3 {
+		n, err := s.leader(ctx, topic, i)
+		if err != nil {
+			return err
+		}
+		since := time.Now()
+		if err := errors.Join(s.plug(n, false), s.replaced(ctx, since, n)); err != nil {
+			return err
+		}
+		s.outlived(ctx, since, "a broker fell silent")
+		rest(ctx, 3*time.Second)
+		if err := s.plug(n, true); err != nil {
+			return err
+		}
+		if missing := s.waitInStep(ctx); missing != "" {
+			s.faults.Add(durability.LV, "%s", missing)
+		}
+	}
+	return nil
+}
+
+// cutClients needs nothing but time: every connection of the load is brittle.
+func cutClients(ctx context.Context, s *stage) error {
+	rest(ctx, 20*time.Second)
+	return nil
+}

@@ -1,0 +1,220 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+const (
+	// uncommitted is how many entries an old leader has that nobody else ever got.
+	uncommitted = 20_000
+	// floodPartitions take them. A leader hands raft a thousand entries that are not
+	// committed yet, and no more.
+	floodPartitions = 20
+	// floodRounds is how often it must be shown, floodTries how often it is tried: an old
+	// leader takes entries for two seconds, and a machine may be too busy for so many.
+	floodRounds, floodTries = 3, 8
+	// floodTime is longer than any leader goes on that is cut off.
+	floodTime = 3 * time.Second
+	// inStepLimit is how soon the old leader must have forgotten them.
+	inStepLimit = time.Second
+)
+
+// overtakenLeader cuts a leader off that clients still reach, and gives it thousands of
+// entries that it can commit no more. The others elect a new leader and go on; when the
+// link is back the old one has to give all of them up, and to hold what it missed.
+func overtakenLeader(ctx context.Context, s *stage) error {
+	for try, shown := 0, 0; shown < floodRounds; try++ {
+		if try == floodTries {
+			return fmt.Errorf("%d of %d leaders took %d entries before they stepped down: too little was shown", shown, try, uncommitted)
+		}
+		had, took, err := s.overtake(ctx, fmt.Sprintf("flood-%d", try), 1+try%s.cluster.Nodes())
+		if err != nil {
+			return err
+		}
+		if had < uncommitted {
+			s.tell("uncommitted entries of an old leader, which are too few", "%d", had)
+			continue
+		}
+		shown++
+		s.note(fmt.Sprintf("old leader with %d uncommitted entries in step", uncommitted), took)
+		if took > inStepLimit {
+			s.faults.Add(durability.LV, "an old leader with %d uncommitted entries was in step after %s", had, took.Round(time.Millisecond))
+		}
+	}
+	return nil
+}
+
+// overtake does it once: how many uncommitted entries there were, and how long after the
+// links were healed the old leader's logs were those of the new ones.
+func (s *stage) overtake(ctx context.Context, name string, old int) (had int, took time.Duration, err error) {
+	goOn := s.load.Pause()
+	defer goOn()
+	if err := s.createLedBy(ctx, name, old); err != nil {
+		return 0, 0, err
+	}
+	before, err := s.tails(name, old)
+	if err != nil {
+		return 0, 0, err
+	}
+	links := apart([]int{old}, s.others(old))
+	if err := s.world.lose(100, links...); err != nil {
+		return 0, 0, err
+	}
+	if err := flood(ctx, s.cluster.Addrs()[old-1], floodRequests(name)); err != nil {
+		return 0, 0, err
+	}
+	if err := s.writeElsewhere(ctx, name, old); err != nil {
+		return 0, 0, err
+	}
+	after, err := s.tails(name, old)
+	if err != nil {
+		return 0, 0, err
+	}
+	for p := range after {
+		had += after[p].Frames - before[p].Frames
+	}
+	since := time.Now()
+	if err := s.world.lose(0, links...); err != nil {
+		return 0, 0, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, healLimit)
+	defer cancel()
+	for {
+		got, err := s.tails(name, old)
+		want, missing := s.tails(name, s.others(old)[0])
+		if err = errors.Join(err, missing); err == nil && slices.Equal(got, want) {
+			return had, time.Since(since), nil
+		}
+		if !rest(waiting, 5*time.Millisecond) {
+			return 0, 0, fmt.Errorf("the old leader's logs end with %+v, the others' with %+v: %w", got, want, errors.Join(err, waiting.Err()))
+		}
+	}
+}
+
+// createLedBy makes a topic of which one broker leads every partition.
+func (s *stage) createLedBy(ctx context.Context, name string, leader int) error {
+	asking, cancel := context.WithTimeout(ctx, leaderLimit)
+	defer cancel()
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.TimeoutMillis = int32(leaderLimit.Milliseconds())
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
+	for p := range int32(floodPartitions) {
+		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
+		a.Partition, a.Replicas = p, []int32{int32(leader)}
+		for _, n := range s.others(leader) {
+			a.Replicas = append(a.Replicas, int32(n))
+		}
+		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
+	}
+	req.Topics = append(req.Topics, t)
+	resp, err := req.RequestWith(asking, s.client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	}
+	if err != nil {
+		return fmt.Errorf("create topic %s: %w", name, err)
+	}
+	for {
+		st, err := s.look(asking, name)
+		if err == nil && !slices.ContainsFunc(st.leaders, func(n int) bool { return n != leader }) {
+			return nil
+		}
+		s.electPreferred(asking, name, floodPartitions)
+		if !rest(asking, 20*time.Millisecond) {
+			return errors.Join(fmt.Errorf("broker %d does not lead all of %s, but %v", leader, name, st.leaders), err)
+		}
+	}
+}
+
+// tails are the ends of a broker's replicas of a topic, by partition.
+func (s *stage) tails(name string, n int) ([]durability.Tail, error) {
+	replicas, err := durability.FindReplicas(vfs.OS(), s.cluster.DataDir(n), n, name)
+	if err != nil {
+		return nil, err
+	}
+	tails := make([]durability.Tail, floodPartitions)
+	for _, r := range replicas {
+		if tails[r.Partition], err = r.Tail(); err != nil {
+			return nil, err
+		}
+	}
+	return tails, nil
+}
+
+// writeElsewhere has the new leaders commit something that the old one does not have.
+func (s *stage) writeElsewhere(ctx context.Context, name string, old int) error {
+	writing, cancel := context.WithTimeout(ctx, leaderLimit)
+	defer cancel()
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()[s.others(old)[0]-1]), kgo.DialTimeout(questionLimit),
+		kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		return fmt.Errorf("open client: %w", err)
+	}
+	defer client.Close()
+	for p := range int32(floodPartitions) {
+		if _, err := s.leader(ctx, name, int(p), old); err != nil {
+			return err
+		}
+		record := &kgo.Record{Topic: name, Partition: p, Value: []byte("committed")}
+		if err := client.ProduceSync(writing, record).FirstErr(); err != nil {
+			return fmt.Errorf("write to the new leader: %w", err)
+		}
+	}
+	return nil
+}
+
+// floodRequests are produce requests that want no answer, with one batch for each
+// partition, which makes an entry of its own.
+func floodRequests(name string) []byte {
+	frame := segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Value: []byte("never committed")}}, segment.BuildOptions{})
+	req := kmsg.NewPtrProduceRequest()
+	req.SetVersion(8)
+	req.Acks, req.TimeoutMillis = 0, 1000
+	t := kmsg.NewProduceRequestTopic()
+	t.Topic = name
+	for n := range int32(floodPartitions) {
+		p := kmsg.NewProduceRequestTopicPartition()
+		p.Partition, p.Records = n, frame
+		t.Partitions = append(t.Partitions, p)
+	}
+	req.Topics = append(req.Topics, t)
+	one := kmsg.NewRequestFormatter(kmsg.FormatterClientID("flood")).AppendRequest(nil, req, 1)
+	var all []byte
+	for range uncommitted/floodPartitions + 200 {
+		all = append(all, one...)
+	}
+	return all
+}
+
+// flood sends all requests as fast as the broker reads them. It closes the connection
+// once it leads no more.
+func flood(ctx context.Context, addr string, requests []byte) error {
+	var d net.Dialer
+	c, err := d.DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return fmt.Errorf("flood: %w", err)
+	}
+	defer c.Close()
+	if err := c.SetDeadline(time.Now().Add(floodTime)); err != nil {
+		return fmt.Errorf("flood: %w", err)
+	}
+	c.Write(requests)        // how far it came is seen in the log
+	c.Read(make([]byte, 16)) // until the broker refuses one, and closes
+	return nil
+}

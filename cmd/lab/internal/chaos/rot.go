@@ -1,0 +1,84 @@
+//go:build linux
+
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// helicalRot damages every replica under the load, each broker's in another third. Nobody reads
+// there any more: the scrubbers find it. That the files are equal again is seen at the end.
+func helicalRot(ctx context.Context, s *stage) error {
+	rest(ctx, 3*time.Second)
+	since := time.Now()
+	for _, n := range s.others() {
+		files, err := filepath.Glob(filepath.Join(s.cluster.DataDir(n), "topics", topic, "*", "*.log"))
+		for _, name := range files {
+			err = errors.Join(err, flipAt(name, (float64(n)-0.75)/float64(s.scenario.count())))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, n := range s.others() {
+		var m map[string]float64
+		for ; m["corruptions_total"] < partitions || m["unhealed_ranges"] > 0; rest(ctx, 100*time.Millisecond) {
+			var err error
+			if m, err = s.storageMetrics(ctx, n); err != nil {
+				return fmt.Errorf("wait for broker %d to heal: %w", n, err)
+			}
+		}
+		damaged, fetched := m["damaged_bytes_total"], m["heal_fetched_bytes_total"]
+		s.tell(fmt.Sprintf("broker %d", n), "%.0f bytes damaged, %.0f fetched", damaged, fetched)
+		if fetched > 2*damaged || m["replaced_replicas_total"] > 0 {
+			return fmt.Errorf("broker %d has fetched too much: %v", n, m)
+		}
+	}
+	s.note("all healed", time.Since(since))
+	return nil
+}
+
+// flipAt flips a bit behind a share of the frames in a file.
+func flipAt(name string, share float64) error {
+	file, err := os.OpenFile(name, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	data, err := io.ReadAll(file)
+	if at := int64(float64(len(bytes.TrimRight(data, "\x00"))) * share); err == nil && at > 0 {
+		_, err = file.WriteAt([]byte{data[at] ^ 1}, at)
+	}
+	return errors.Join(err, file.Close())
+}
+
+// storageMetrics are a broker's, without their prefix.
+func (s *stage) storageMetrics(ctx context.Context, n int) (map[string]float64, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.cluster.HTTPAddr(n)+"/metrics", nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // past any proxy
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	metrics := map[string]float64{}
+	for line := range strings.Lines(string(text)) {
+		var name string
+		var value float64
+		if _, err := fmt.Sscanf(line, "millrace_storage_%s %g", &name, &value); err == nil {
+			metrics[name] = value
+		}
+	}
+	return metrics, err
+}

@@ -1,0 +1,120 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/millrace/millrace/cmd/internal/durability"
+)
+
+// scenario is one line of the fault catalogue.
+type scenario struct {
+	// number is the line's: C crash, D disk, N network, T clock and pause, M
+	// membership, K clients. F is failover: what is promised beside the catalogue.
+	number string
+	title  string
+	// brokers is how many there are; 0 means three.
+	brokers int
+	// replicas is how many each partition has; 0 means one on every broker.
+	replicas int
+	// volumes: every broker's folder is on a disk of its own, which can be filled
+	// and frozen.
+	volumes bool
+	// proxied: brokers reach each other through proxies, which can delay and damage.
+	proxied bool
+	// brittle: connections of clients break, now and then, before an answer is read.
+	brittle bool
+	// rate is what each of the producers sends, in records a second; 0 means 1,500.
+	rate int
+	// commitInterval is that of durability.Target.
+	commitInterval time.Duration
+	// limit bounds the whole scenario; 0 means scenarioLimit.
+	limit time.Duration
+	// onRequest: it takes too long for a full round, and is played only when it is named.
+	onRequest bool
+	// args are further arguments of every broker.
+	args []string
+	// play does it. Everything is healed after it, whatever it leaves.
+	play func(ctx context.Context, s *stage) error
+}
+
+// scenarios are all, in the order in which they are played.
+var scenarios = []scenario{
+	{number: "C1", title: "SIGKILL of a leader every few seconds", play: killLeaders},
+	{number: "C2", title: "SIGKILL of all brokers at once, restart in random order", play: killAll},
+	{number: "C5", title: "five brokers: two paused, one killed, then the other two paused", brokers: 5, play: pausedMajorities},
+	{number: "C6", title: "SIGKILL during recovery, twenty times in a row", play: killWhileRecovering},
+	{number: "C7", title: "SIGTERM of a leader", play: stopLeaders},
+	{number: "C8", title: "SIGKILL of the group's coordinator between commits", play: killCoordinators},
+	{number: "C10", title: "rolling restart, six rounds", play: rollingRestart},
+	{number: "D3", title: "the leader's disk is full, then has space again", volumes: true, play: fullLeader},
+	{number: "D4", title: "a follower's disk is full, then has space again", volumes: true, play: fullFollower},
+	{number: "D10", title: "bits flip in another third of the logs of each broker", args: []string{"-c", "millrace.scrub.interval.ms=1000"}, play: helicalRot},
+	{number: "D15", title: "the leader's disk hangs", volumes: true, play: hungLeader},
+	{number: "D16", title: "a follower's disk hangs for half a minute", volumes: true, play: hungFollower},
+	{number: "D17", title: "every sync takes up to 200 ms, on all disks", volumes: true, rate: 200, play: slowDisks},
+	{number: "N1", title: "the leader is cut from its followers; clients still reach it", play: isolatedLeader},
+	{number: "N2", title: "two brokers cannot reach each other; both reach the third", play: partialCut},
+	{number: "N3", title: "frames are lost in one direction, each in turn", play: oneWayCuts},
+	{number: "N4", title: "a link flaps, a second on and a second off", play: flappingLink},
+	{number: "N5", title: "the minority moves every few seconds", play: movingMinority},
+	{number: "N6", title: "100 ms delay with 50 ms jitter and 5% loss between brokers", proxied: true, rate: 200, play: farApart},
+	{number: "N7", title: "bytes between brokers are flipped", proxied: true, play: flippedBytes},
+	{number: "N8", title: "a broker vanishes without a word", play: silentMachine},
+	{number: "N11", title: "clients are cut between request and answer", brittle: true, play: cutClients},
+	{number: "T2", title: "the leader is paused for 30 s and wakes up replaced", play: pausedLeader},
+	{number: "T3", title: "all brokers are paused for a minute", play: pauseAll},
+	{number: "T5", title: "one core for everything, and busy neighbours", play: starved},
+	{number: "M4", title: "a broker is replaced while it is cut off, and comes back", brokers: 4, replicas: 3, play: removedBroker},
+	{number: "M5", title: "replicas are moved by several at once, while leaders are killed", brokers: 4, replicas: 3, play: quarrelledMoves},
+	{number: "M6", title: "a dead broker is replaced, another dies meanwhile", brokers: 4, replicas: 3, play: replacedBroker},
+	{number: "M7", title: "leadership moves on and on, with kills in between", play: movingLeadership},
+	{number: "M9", title: "five replicas, three, one, three and five again", brokers: 5, play: changingFactor},
+	{number: "M11", title: "a broker of another cluster answers at a known address", play: foreignBroker},
+	{number: "M12", title: "a broker starts with a full disk, and again with space", volumes: true, play: startWithFullDisk},
+	{number: "K8", title: "a hundred SIGKILLs of leaders; a consumer that began at the end", rate: 300, limit: 7 * time.Minute, play: killHundredLeaders},
+	{number: "F1", title: "a follower is away for a minute", play: absentFollower},
+	{number: "F2", title: "an old leader has 20,000 entries that nobody else got", play: overtakenLeader},
+	{
+		number: "F3", title: "ten minutes of delay and loss, slow syncs and one core, all at once",
+		proxied: true, volumes: true, rate: 100, commitInterval: 2 * time.Second,
+		limit: hardshipLasts + scenarioLimit, onRequest: true, play: hardship,
+	},
+}
+
+// list prints what there is.
+func list(w io.Writer) {
+	for _, sc := range scenarios {
+		fmt.Fprintf(w, "%-4s %s\n", sc.number, sc.title)
+	}
+	printLeftOut(w)
+}
+
+// result is what became of a scenario.
+type result struct {
+	scenario scenario
+	began    time.Time
+	took     time.Duration
+	figures  []figure
+	counts   durability.Counts
+	err      error
+}
+
+// print prints one row, and below it the figures or the reason.
+func (r result) print(w io.Writer) {
+	verdict := "ok"
+	if r.err != nil {
+		verdict = "FAILED"
+	}
+	fmt.Fprintf(w, "%-4s %-6s %5.1f s  %8d acknowledged  %s\n", r.scenario.number, verdict, r.took.Seconds(), r.counts.Acknowledged, r.scenario.title)
+	for _, f := range r.figures {
+		fmt.Fprintf(w, "       %s\n", f)
+	}
+	if r.err != nil {
+		fmt.Fprintf(w, "       %v\n", r.err)
+	}
+}

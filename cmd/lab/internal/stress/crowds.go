@@ -1,0 +1,235 @@
+package stress
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
+)
+
+const (
+	// budgetMiB is the default of millrace.request.memory.bytes. The whole process may grow by
+	// that much: connections and garbage count too.
+	budgetMiB = 256
+	// calmFor and crowdedFor are how long is measured without a crowd and with it. The broker
+	// looks for clients that stall twice in the latter.
+	calmFor, crowdedFor = 3 * time.Second, 7 * time.Second
+	requests            = 64 // that a client sends at once
+	widePartitions      = 500
+	smallPartitions     = 32
+)
+
+// habit is what each client of a crowd does. None ever reads.
+type habit struct {
+	name     string
+	sends    []byte
+	trickles bool // a byte a second after that
+}
+
+func habits() []habit {
+	begin := func(size uint32, sent int) []byte {
+		return append(binary.BigEndian.AppendUint32(nil, size), make([]byte, sent)...)
+	}
+	often := func(req kmsg.Request, version int16) []byte {
+		req.SetVersion(version)
+		return bytes.Repeat(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1), requests)
+	}
+	fetch := func(topic string, partitions int32) []byte {
+		req := kmsg.NewPtrFetchRequest()
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: topic}}
+		for number := range partitions {
+			p := kmsg.NewFetchRequestTopicPartition()
+			p.Partition, p.PartitionMaxBytes = number, 1<<20
+			req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
+		}
+		return often(req, 11)
+	}
+	inflated := fetch("packed", 1)
+	return []habit{
+		{"a byte a second", begin(1<<20, 0), true},
+		{"announce 100 MiB", begin(100<<20, 5000), false},
+		{"stop half way", begin(140_000, 70_000), false},
+		{"unread: sendfile", fetch("file", 1), false},
+		{"unread: from memory", fetch("wide", smallPartitions), false},
+		{"unread: inflated", inflated, false},
+		{"unread: one inflated", inflated[:len(inflated)/requests], false},
+		{"unread: metadata", often(kmsg.NewPtrMetadataRequest(), 8), false},
+	}
+}
+
+// crowd is connections of bad clients.
+type crowd []net.Conn
+
+// arrive adds n, as fast as that goes, each of which sends something.
+func (c *crowd) arrive(ctx context.Context, address string, n int, sends []byte) error {
+	dialer := net.Dialer{Timeout: 20 * time.Second, KeepAlive: -1}
+	for range n {
+		conn, err := dialer.DialContext(ctx, "tcp", address)
+		if err == nil {
+			*c = append(*c, conn)
+			_, err = conn.Write(sends)
+		}
+		if err != nil {
+			return fmt.Errorf("after %d connections: %w", len(*c), err)
+		}
+	}
+	return nil
+}
+
+// accepted waits until a broker has taken all connections from its queue: it answers a later one.
+func accepted(address string) error {
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	err = conn.SetDeadline(time.Now().Add(time.Minute))
+	_, unsent := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
+	_, unanswered := conn.Read(make([]byte, 1))
+	return errors.Join(err, unsent, unanswered)
+}
+
+// stay lets time pass, in which each may send a byte a second.
+func (c *crowd) stay(ctx context.Context, d time.Duration, trickle bool) {
+	if !trickle {
+		command.Sleep(ctx, d)
+		return
+	}
+	for began, sent := time.Now(), 0; time.Since(began) < d && command.Sleep(ctx, time.Millisecond); {
+		for ; sent < int(time.Since(began).Seconds()*float64(len(*c))); sent++ {
+			_, _ = (*c)[sent%len(*c)].Write([]byte{0}) // the broker may have closed it
+		}
+	}
+}
+
+// leave resets all connections, so that their ports are free at once.
+func (c *crowd) leave() {
+	for _, conn := range *c {
+		_ = conn.(*net.TCPConn).SetLinger(0)
+		conn.Close()
+	}
+}
+
+// crowds lets one crowd after the other loose, each on a fresh process.
+func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
+	if err := stockUp(ctx, c); err != nil {
+		return err
+	}
+	fmt.Printf("From writing %d KiB to reading them, in ms, beside %d clients; growth of the broker's peak memory\n", probeBytes>>10, o.clients)
+	fmt.Printf("%-20s %13s %21s %20s %10s %5s\n", "", "alone p50/p99", "they come: s, p50/p99", "there p50/p99/max", "new client", "MiB")
+	var faults []error
+	for _, h := range habits() {
+		if !strings.Contains(h.name, o.only) {
+			continue
+		}
+		faults = append(faults, judge(ctx, o, c, h))
+	}
+	if len(faults) == 0 {
+		return fmt.Errorf("no crowd has %q in its name", o.only)
+	}
+	return errors.Join(faults...)
+}
+
+// judge goes by the median of three sieges for the delay, so it ends when two agree: without any
+// crowd, one p99 is five times another. Every other fault counts at once.
+func judge(ctx context.Context, o options, c *localcluster.Cluster, h habit) error {
+	for verdicts := map[bool]int{}; verdicts[false] < 2; {
+		if err := restart(ctx, c, 1, 0); err != nil {
+			return err
+		}
+		doubled, err := besiege(ctx, o, c, h)
+		if err != nil {
+			return err
+		}
+		if verdicts[doubled]++; verdicts[true] == 2 {
+			return fmt.Errorf("%s: the delay has more than doubled", h.name)
+		}
+	}
+	return nil
+}
+
+// stockUp makes the topics, with about a megabyte for each way of sending records.
+func stockUp(ctx context.Context, c *localcluster.Cluster) error {
+	for name, partitions := range map[string]int32{probeTopic: 2, "file": 1, "packed": 1, "wide": widePartitions} {
+		if err := createTopic(ctx, c, name, partitions, nil); err != nil {
+			return err
+		}
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	if err != nil {
+		return fmt.Errorf("open client: %w", err)
+	}
+	defer client.Close()
+	records := []*kgo.Record{{Topic: "file", Value: noise(900_000)}, {Topic: "packed", Value: bytes.Repeat(noise(30_000), 30)}}
+	for p := range int32(smallPartitions) {
+		records = append(records, &kgo.Record{Topic: "wide", Partition: p, Value: noise(30_000)})
+	}
+	return client.ProduceSync(ctx, records...).FirstErr()
+}
+
+// besiege measures one crowd and prints its row.
+func besiege(ctx context.Context, o options, c *localcluster.Cluster, h habit) (doubled bool, err error) {
+	address := c.Addrs()[0]
+	good, err := newProbe(ctx, address, 0)
+	if err != nil {
+		return false, err
+	}
+	defer good.Close()
+	var bad crowd
+	defer bad.leave()
+	var refused error
+	alone, err1 := good.measure(ctx, func() { command.Sleep(ctx, calmFor) })
+	before, err2 := memory(c.Pid(1), "VmRSS")
+	began := time.Now()
+	coming, err3 := good.measure(ctx, func() {
+		refused = errors.Join(bad.arrive(ctx, address, o.clients, h.sends), accepted(address))
+	})
+	came := time.Since(began)
+	there, err4 := good.measure(ctx, func() { bad.stay(ctx, crowdedFor, h.trickles) })
+	if err := errors.Join(err1, err2, err3, err4, refused); err != nil {
+		return false, fmt.Errorf("%s: %w", h.name, err)
+	}
+	began = time.Now()
+	newcomer, err := newProbe(ctx, address, 1)
+	if err != nil {
+		return false, fmt.Errorf("%s: %w", h.name, err)
+	}
+	defer newcomer.Close()
+	first := time.Since(began)
+	peak, err := memory(c.Pid(1), "VmHWM")
+	fmt.Printf("%-20s %6.2f %6.2f %7.1f %6.2f %6.1f %6.2f %6.2f %6.1f %10d %5d\n", h.name, alone.at(50), alone.at(99),
+		came.Seconds(), coming.at(50), coming.at(99), there.at(50), there.at(99), there.at(100), first.Milliseconds(), peak-before)
+	if first > maxGap {
+		err = errors.Join(err, fmt.Errorf("%s: a new client needed %s", h.name, first))
+	}
+	if peak-before > budgetMiB {
+		err = errors.Join(err, fmt.Errorf("%s: the broker has grown by more than %d MiB", h.name, budgetMiB))
+	}
+	return there.at(50) > 2*alone.at(50) || there.at(99) > 2*alone.at(99), err
+}
+
+// memory is a figure of /proc/PID/status, in MiB.
+func memory(pid int, name string) (int64, error) {
+	var kib int64
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err == nil {
+		_, behind, _ := strings.Cut(string(status), name+":")
+		_, err = fmt.Sscan(behind, &kib)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("measure memory (this needs Linux): %w", err)
+	}
+	return kib >> 10, nil
+}

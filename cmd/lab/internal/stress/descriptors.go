@@ -1,0 +1,48 @@
+package stress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
+)
+
+// fewFiles is the broker's limit of open files, and how many connections each of its ports gets.
+const fewFiles = 512
+
+func withFewFiles(_ int, line []string) []string {
+	return append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, fewFiles), "sh"}, line...)
+}
+
+// descriptors floods all three ports of a broker while it begins segment after segment.
+func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error {
+	return underLoad(ctx, c, func(s *stock) error {
+		var flood crowd
+		defer flood.leave()
+		for _, address := range []string{c.Addrs()[0], c.HTTPAddr(1), c.RPCAddr(1)} {
+			if err := flood.arrive(ctx, address, fewFiles, nil); err != nil {
+				return err
+			}
+		}
+		most := 0
+		for i := 0; i < 50 && command.Sleep(ctx, 100*time.Millisecond); i++ {
+			files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", c.Pid(1)))
+			if err != nil {
+				return fmt.Errorf("count the broker's files: %w", err)
+			}
+			most = max(most, len(files))
+		}
+		s.judge(ctx, fmt.Sprintf("%d connections", len(flood)))
+		fmt.Printf("at most %d of %d descriptors were in use\n", most, fewFiles)
+		log, err := os.ReadFile(c.LogFile(1))
+		if most >= fewFiles || !strings.Contains(string(log), "descriptors are running out") {
+			return errors.Join(err, errors.New("the broker has to keep descriptors for its files, and to say that clients wait"))
+		}
+		return nil
+	})
+}

@@ -1,0 +1,88 @@
+package stress
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	probeTopic = "probe"
+	// probeBytes is large enough that request and answer need memory of the budget.
+	probeBytes = 16 << 10
+	// probeEvery is the time from one record to the next.
+	probeEvery = 4 * time.Millisecond
+)
+
+// probe is a good client, which writes a record and reads it back.
+type probe struct {
+	*kgo.Client
+	value []byte
+}
+
+// newProbe connects one, and lets it do that once.
+func newProbe(ctx context.Context, address string, partition int32) (*probe, error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(probeTopic), kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		return nil, fmt.Errorf("open client: %w", err)
+	}
+	p := &probe{client, noise(probeBytes)}
+	first, err := p.ProduceSync(ctx, &kgo.Record{Partition: partition, Value: p.value}).First()
+	if err == nil {
+		p.AddConsumePartitions(map[string]map[int32]kgo.Offset{probeTopic: {partition: kgo.NewOffset().At(first.Offset)}})
+		err = p.PollFetches(ctx).Err()
+	}
+	if err != nil {
+		p.Close()
+		return nil, fmt.Errorf("a new good client: %w", err)
+	}
+	return p, nil
+}
+
+// delays are times from writing a record to reading it, in ascending order.
+type delays []time.Duration
+
+// at is a percentile in milliseconds.
+func (d delays) at(percent int) float64 { return d[(len(d)-1)*percent/100].Seconds() * 1000 }
+
+// measure uses partition 0 for as long as during runs. A long delay also counts for the records
+// that were due meanwhile; else a broker that stands still would be measured once.
+func (p *probe) measure(ctx context.Context, during func()) (d delays, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		during()
+	}()
+	defer func() { <-done }()
+	for {
+		began := time.Now()
+		if err = p.ProduceSync(ctx, &kgo.Record{Value: p.value}).FirstErr(); err == nil {
+			err = p.PollFetches(ctx).Err()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the good client: %w", err)
+		}
+		took := time.Since(began)
+		for late := took; late > 0; late -= probeEvery {
+			d = append(d, late)
+		}
+		select {
+		case <-done:
+			slices.Sort(d)
+			return d, nil
+		case <-time.After(probeEvery - took):
+		}
+	}
+}
+
+// noise cannot be compressed.
+func noise(n int) []byte {
+	b := make([]byte, n)
+	rand.Read(b)
+	return b
+}

@@ -1,0 +1,132 @@
+package stress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"time"
+
+	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+const (
+	loadTopic      = "load"
+	loadPartitions = 6
+	loadRate       = 2500 // records a second, of each of two producers
+	// maxGap is how long a partition may do nothing for a client.
+	maxGap = time.Second
+	// longAway is how long brokers stay down in every other round: a client that merely waits
+	// for one to come back must not pass.
+	longAway = 1200 * time.Millisecond
+)
+
+// stock is clients as their library makes them: two producers, a consumer, and a group of
+// two. Only its commits are more frequent, ten a second, so that every stop meets some.
+type stock struct {
+	load   *durability.Load
+	faults *durability.Faults
+	reader *durability.Reader
+	group  *durability.Group
+}
+
+// gapNames are the columns of stock.gaps.
+var gapNames = [...]string{"producers", "consumer", "group", "commits"}
+
+// underLoad plays while such clients are at work, and then checks every record.
+func underLoad(ctx context.Context, c *localcluster.Cluster, play func(*stock) error) (err error) {
+	// Segments end all the time, which takes new files.
+	if err := createTopic(ctx, c, loadTopic, loadPartitions, map[string]*string{"segment.ms": new("2000")}); err != nil {
+		return err
+	}
+	s := &stock{faults: durability.NewFaults()}
+	s.load = durability.NewLoad(durability.Target{Seeds: c.Addrs(), Topic: loadTopic, Partitions: loadPartitions,
+		ValueBytes: 1024, Rate: loadRate, Stock: true}, durability.NewLedger(1, s.faults), s.faults)
+	defer s.load.Close()
+	defer func() { err = errors.Join(err, s.faults.Err()) }()
+	if s.reader, err = s.load.Reader("the consumer", false); err != nil {
+		return err
+	}
+	s.group, err = s.load.Group("stress", 2)
+	if err = errors.Join(err, s.load.Producer(), s.load.Producer()); err != nil {
+		return err
+	}
+	s.gaps(ctx) // all have begun
+	fmt.Printf("%-22s", "longest gap, ms")
+	for _, name := range gapNames {
+		fmt.Printf(" %9s", name)
+	}
+	fmt.Println()
+	if err := play(s); err != nil {
+		return err
+	}
+	return s.verify(ctx, c)
+}
+
+// gaps waits until every partition has served every kind of client again, and returns the
+// longest gaps since it was called before.
+func (s *stock) gaps(ctx context.Context) (longest [len(gapNames)]time.Duration) {
+	now := time.Now()
+	for i, g := range []*durability.Gaps{s.load.Gaps(), s.reader.Given, s.group.Given, s.group.Commits} {
+		if _, quiet := g.WaitResumed(ctx, now); len(quiet) > 0 {
+			s.faults.Add(durability.LV, "%s: nothing more of partitions %v", gapNames[i], quiet)
+		}
+		longest[i] = g.TakeRecent()
+	}
+	return longest
+}
+
+// judge prints a row of gaps, and holds them against the limit.
+func (s *stock) judge(ctx context.Context, when string) {
+	fmt.Printf("%-22s", when)
+	for i, gap := range s.gaps(ctx) {
+		fmt.Printf(" %9d", gap.Milliseconds())
+		if gap > maxGap {
+			s.faults.Add(durability.LV, "%s, %s: a gap of %s", when, gapNames[i], gap.Round(time.Millisecond))
+		}
+	}
+	fmt.Println()
+}
+
+// verify lets the consumers finish, stops the brokers and reads their files.
+func (s *stock) verify(ctx context.Context, c *localcluster.Cluster) error {
+	s.load.StopProducers()
+	ends, err := s.load.Ends(ctx)
+	if err != nil {
+		return err
+	}
+	s.load.WaitRead(ctx, ends, []*durability.Reader{s.reader}, s.group)
+	s.load.Close()
+	if err := c.Close(ctx); err != nil {
+		return err
+	}
+	folders := map[int]string{}
+	for n := 1; n <= c.Nodes(); n++ {
+		folders[n] = c.DataDir(n)
+	}
+	records, _, err := s.load.Ledger().CheckFolders(vfs.OS(), folders, loadTopic, c.Nodes(), ends)
+	fmt.Printf("%d records acknowledged, %d checked in the files of the replicas, %d errors shown by clients\n",
+		s.load.Ledger().Counts().Acknowledged, records, s.faults.Counts()[durability.CE])
+	return err
+}
+
+// rolling restarts one broker after the other, as the README says it is done.
+func rolling(ctx context.Context, o options, c *localcluster.Cluster) error {
+	return underLoad(ctx, c, func(s *stock) error {
+		for round := range o.rounds {
+			for n := 1; n <= c.Nodes(); n++ {
+				if err := restart(ctx, c, n, time.Duration(round%2)*longAway); err != nil {
+					return err
+				}
+				health := exec.CommandContext(ctx, o.binary, "cluster", "health", "--exit-when-healthy", "--brokers", c.Addrs()[n-1])
+				if out, err := health.CombinedOutput(); err != nil {
+					return fmt.Errorf("cluster health: %w: %s", err, out)
+				}
+				s.judge(ctx, fmt.Sprintf("round %d, broker %d", round+1, n))
+			}
+		}
+		return nil
+	})
+}
