@@ -121,7 +121,7 @@ func TestLoadFollowsTheEnd(t *testing.T) {
 		p.log.append(segment.Build([]segment.Record{{Key: []byte("k")}}, segment.BuildOptions{}), term)
 	}
 	commit()
-	succeeded(t, offsetsStore{n.node}.Load(t.Context(), 0, term, func(segment.Record) error {
+	succeeded(t, offsetsStore(n.cluster).Load(t.Context(), 0, term, func(segment.Record) error {
 		if seen++; seen == 1 {
 			commit()
 		}

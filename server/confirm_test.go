@@ -111,7 +111,7 @@ func TestUnconfirmedCoordinator(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.topic(t, offsetsTopic, 1, nil)
 	p := n.cluster.partition(offsetsTopic, 0)
-	store := offsetsStore{n.node}
+	store := offsetsStore(n.cluster)
 	for _, row := range []struct {
 		name      string
 		number    int32
@@ -125,7 +125,7 @@ func TestUnconfirmedCoordinator(t *testing.T) {
 		{"no such partition", 7, 5, false, groups.ErrNotCoordinator},
 	} {
 		p.overtaken.Store(row.overtaken)
-		if err := store.confirm(t.Context(), row.number, row.term); !errors.Is(err, row.want) {
+		if err := store.Confirm(t.Context(), row.number, row.term); !errors.Is(err, row.want) {
 			t.Errorf("%s: %v, want %v", row.name, err, row.want)
 		}
 	}

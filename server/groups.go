@@ -2,8 +2,7 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,20 +10,13 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
-const (
-	// loadBytes is how much of a coordinator's log is read at a time.
-	loadBytes = 1 << 20
-	// loadInflated bounds a batch of a coordinator's log once inflated; our own
-	// are never compressed.
-	loadInflated = 100 << 20
-	// maxGroupWrite bounds one write of a coordinator: a group's state, or one commit. It leaves
-	// room below maxBatchBytes. The topic's max.message.bytes applies to producers only.
-	maxGroupWrite = 48 << 20
-)
+// maxGroupWrite bounds one write of a coordinator: a group's state, or one commit. It leaves room
+// below maxBatchBytes. The topic's max.message.bytes applies to producers only.
+const maxGroupWrite = 48 << 20
 
 // groupService connects the group coordinators with the connections on one side
 // and the partitions of __consumer_offsets on the other.
@@ -58,15 +50,10 @@ func newGroupService(n *node) groupService {
 	if metadataBytes == 0 {
 		metadataBytes = -1 // likewise
 	}
+	store := offsetsStore(n.cluster)
 	return groupService{stopping: n.stopping, coordinator: groups.New(groups.Config{
-		Store: offsetsStore{n},
-		Partitions: func() int32 {
-			t, ok := n.cluster.View().TopicNamed(offsetsTopic)
-			if !ok {
-				return 0
-			}
-			return int32(len(t.Partitions))
-		},
+		Store:      store,
+		Partitions: store.Partitions,
 		Topics: func(name string) (groups.Topic, bool) {
 			return coordinatedTopic(n.cluster.View().TopicNamed(name))
 		},
@@ -78,7 +65,7 @@ func newGroupService(n *node) groupService {
 			defer cancel()
 			return n.cluster.CaughtUp(ctx)
 		},
-		Confirm:               offsetsStore{n}.confirm,
+		Confirm:               store.Confirm,
 		NextConnection:        func() uint64 { return n.accepted.Load() + 1 },
 		Logger:                n.logger,
 		InitialRebalanceDelay: delay,
@@ -135,44 +122,27 @@ func (g groupService) follow(n *node, stop <-chan struct{}) {
 	changed := make(chan struct{}, 1)
 	defer n.leaders.watch(changed)()
 	defer n.cluster.WatchMetadata(changed)()
-	led := map[int32]segment.Term{}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { g.watchTopics(n, stop) })
+	offsetsStore(n.cluster).Follow(g.coordinator, changed, stop)
+}
+
+// watchTopics calls dropTopics for each new view of the metadata, until stop.
+func (g groupService) watchTopics(n *node, stop <-chan struct{}) {
+	changed := make(chan struct{}, 1)
+	defer n.cluster.WatchMetadata(changed)()
 	topics := map[segment.TopicID]*metadata.Topic{}
 	var index uint64
 	for {
-		view := n.cluster.View()
-		if view.Index() != index {
+		if view := n.cluster.View(); view.Index() != index {
 			index = view.Index()
 			g.dropTopics(n, view, topics)
 		}
-		g.lead(n, view, led)
 		select {
 		case <-changed:
 		case <-stop:
 			return
-		}
-	}
-}
-
-// lead compares what this node leads with what the coordinators were told.
-func (g groupService) lead(n *node, view *metadata.View, led map[int32]segment.Term) {
-	t, ok := view.TopicNamed(offsetsTopic)
-	if !ok {
-		return
-	}
-	for i := range t.Partitions {
-		number := int32(i)
-		var now replication.Leadership
-		if p, ok := n.cluster.Partition(t.ID, number); ok && n.cluster.ReplicaFailed(t.ID, number) == nil {
-			now = p.Leadership()
-		}
-		term, leads := led[number]
-		switch {
-		case now.Ready && (!leads || term != now.Term):
-			led[number] = now.Term
-			g.coordinator.Lead(number, now.Term)
-		case !now.Ready && leads:
-			delete(led, number)
-			g.coordinator.Resign(number)
 		}
 	}
 }
@@ -200,129 +170,27 @@ func (g groupService) dropTopics(n *node, view *metadata.View, known map[segment
 	}
 }
 
-// offsetsStore is the log of __consumer_offsets as the coordinators need it.
-type offsetsStore struct{ node *node }
-
-// find returns this node's replica, if it leads in that term.
-func (s offsetsStore) find(number int32, term segment.Term) (partition, error) {
-	t, ok := s.node.cluster.View().TopicNamed(offsetsTopic)
-	if !ok {
-		return nil, fmt.Errorf("find partition %d: %w", number, groups.ErrNotCoordinator)
-	}
-	p, ok := s.node.cluster.Partition(t.ID, number)
-	if !ok || s.node.cluster.ReplicaFailed(t.ID, number) != nil {
-		return nil, fmt.Errorf("find partition %d: %w", number, groups.ErrNotCoordinator)
-	}
-	if l := p.Leadership(); !l.Ready || l.Term != term {
-		return nil, fmt.Errorf("partition %d in term %d: %w", number, term, groups.ErrNotCoordinator)
-	}
-	return p, nil
+// offsetsStore returns the store over this broker's replicas of __consumer_offsets.
+func offsetsStore(c cluster) *coordinator.TopicStore {
+	return coordinator.NewTopicStore(coordinatorCluster{c}, offsetsTopic)
 }
 
-// confirm is groups.Config.Confirm.
-func (s offsetsStore) confirm(ctx context.Context, number int32, term segment.Term) error {
-	p, err := s.find(number, term)
-	if err != nil {
-		return err
-	}
-	if confirm(ctx, p, term) != nil {
-		return fmt.Errorf("partition %d in term %d: %w", number, term, groups.ErrNotCoordinator)
-	}
-	return nil
+// coordinatorCluster adapts a cluster to coordinator.Cluster.
+type coordinatorCluster struct{ cluster }
+
+func (c coordinatorCluster) Replica(topic segment.TopicID, number int32) (coordinator.Replica, bool) {
+	p, ok := c.Partition(topic, number)
+	return coordinatorReplica{p}, ok && c.ReplicaFailed(topic, number) == nil
 }
 
-// Append implements groups.Store. The guard holds the batch to the term in which
-// the coordinator decided what is in it.
-func (s offsetsStore) Append(ctx context.Context, number int32, term segment.Term, records []segment.Record) error {
-	p, err := s.find(number, term)
-	if err != nil {
-		return err
-	}
-	frame := segment.Build(records, segment.BuildOptions{})
-	if len(frame) > maxBatchBytes {
-		return fmt.Errorf("batch of %d bytes: %w", len(frame), groups.ErrRefused)
-	}
-	proposal := p.Propose(ctx, frame, replication.Guard{Term: term})
-	select {
-	case <-proposal.Done():
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", groups.ErrUnknownOutcome, context.Cause(ctx))
-	}
-	_, err = proposal.Result()
-	var void *replication.VoidError
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, replication.ErrUnknownOutcome):
-		return fmt.Errorf("%w: %w", groups.ErrUnknownOutcome, err)
-	case errors.As(err, &void), errors.Is(err, replication.ErrNotLeader), errors.Is(err, replication.ErrClosed):
-		return fmt.Errorf("%w: %w", groups.ErrNotCoordinator, err)
-	case errors.Is(err, vfs.ErrNoSpace):
-		return fmt.Errorf("%w: %w", groups.ErrRefused, err)
-	default:
-		return fmt.Errorf("%w: %w", groups.ErrUnknownOutcome, err)
-	}
+// coordinatorReplica adapts a partition to coordinator.Replica.
+type coordinatorReplica struct{ partition }
+
+func (r coordinatorReplica) Propose(ctx context.Context, frame []byte, guard replication.Guard) coordinator.Proposal {
+	return r.partition.Propose(ctx, frame, guard)
 }
 
-// Load implements groups.Store.
-func (s offsetsStore) Load(ctx context.Context, number int32, term segment.Term, each func(segment.Record) error) error {
-	p, err := s.find(number, term)
-	if err != nil {
-		return err
-	}
-	records := p.Log()
-	// To the end as it is by then: a write of unknown outcome may yet be committed, and
-	// compaction remove the record before it.
-	for next := records.StartOffset(); next < records.HighWatermark(); {
-		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("load partition %d: %w", number, err)
-		}
-		if next, err = loadSlice(records, next, records.HighWatermark(), each); err != nil {
-			return fmt.Errorf("load partition %d: %w", number, err)
-		}
-	}
-	_, err = s.find(number, term) // still, so that all of it was this term's log
-	return err
-}
-
-// loadSlice delivers the records of one slice and returns where the next begins.
-func loadSlice(records partitionLog, from, limit segment.Offset, each func(segment.Record) error) (segment.Offset, error) {
-	slice, err := records.Read(from, limit, loadBytes, true)
-	if err != nil {
-		return from, err
-	}
-	defer slice.Release()
-	if slice.Next <= from {
-		return from, fmt.Errorf("read at offset %d of %d made no progress", from, limit)
-	}
-	frames, err := sliceBytes(&slice, 0, make([]byte, slice.Length))
-	if err != nil {
-		return from, err
-	}
-	for len(frames) > 0 {
-		h, err := segment.DecodeHeader(frames)
-		if err != nil {
-			return from, err
-		}
-		if h.FrameSize() > len(frames) {
-			return from, fmt.Errorf("batch at offset %d is cut short", h.BaseOffset)
-		}
-		batch, err := segment.Records(frames[:h.FrameSize()], loadInflated)
-		if err != nil {
-			return from, err
-		}
-		frames = frames[h.FrameSize():]
-		for _, record := range batch {
-			if record.Offset < from {
-				continue
-			}
-			if err := each(record); err != nil {
-				return from, err
-			}
-		}
-	}
-	return slice.Next, nil
-}
+func (r coordinatorReplica) Log() coordinator.Log { return r.partition.Log() }
 
 // close ends the coordinators.
 func (g groupService) close() error { return g.coordinator.Close() }

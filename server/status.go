@@ -49,7 +49,7 @@ type statusLimit struct {
 	Of      string `json:"of"` // what is counted, in the plural
 	Used    int64  `json:"used"`
 	Max     int64  `json:"max"`
-	Partial bool   `json:"partial"` // the broker stopped counting
+	Partial bool   `json:"partial"` // the broker stopped counting; only older brokers do
 }
 
 // fileLimitKey is the Key of the connections that the limit of open files allows.
@@ -105,27 +105,21 @@ func (b *Broker) status(c *client) brokerStatus {
 	if byFiles := int64(openConnections(files)); byFiles < connections.Max {
 		connections.Key, connections.Max = fileLimitKey, byFiles
 	}
-	offsets := limit("millrace.max.committed.offsets", "committed offsets", counts.offsets)
-	offsets.Partial = counts.moreOffsets
+	groups, offsets := n.groups.coordinator.Counts()
 	s.Limits = []statusLimit{
 		limit("millrace.max.topics", "topics", view.TopicCount()), limit("millrace.max.partitions", "partitions", counts.partitions),
-		limit("millrace.max.groups", "groups", counts.groups), offsets, connections,
+		limit("millrace.max.groups", "groups", groups),
+		limit("millrace.max.committed.offsets", "committed offsets", offsets), connections,
 	}
 	return s
 }
 
-const (
-	// offsetCountTime bounds how long a broker counts committed offsets, of which there may be
-	// millions.
-	offsetCountTime = 500 * time.Millisecond
-	// countReuse is for how many times the duration of a count its result is reused.
-	countReuse = 10
-)
+// countReuse is for how many times the duration of a count its result is reused.
+const countReuse = 10
 
 // statusCounts is the part of a status whose cost grows with what the cluster holds.
 type statusCounts struct {
-	partitions, replicas, groups, offsets int
-	moreOffsets                           bool
+	partitions, replicas int
 }
 
 func (n *node) count() (c statusCounts) {
@@ -137,21 +131,11 @@ func (n *node) count() (c statusCounts) {
 			}
 		}
 	}
-	groups := n.groups.coordinator.Summaries()
-	c.groups = len(groups)
-	begin := time.Now()
-	for _, group := range groups {
-		if c.moreOffsets = time.Since(begin) > offsetCountTime; c.moreOffsets {
-			break
-		}
-		c.offsets += len(n.groups.coordinator.UnconfirmedOffsets(group.ID))
-	}
 	return c
 }
 
 // sharedCounts lets one request count at a time, and gives its result to those that follow soon.
-// However many clients ask, a broker then spends less than a tenth of its time on counting, during
-// which commits wait for the locks of their groups.
+// However many clients ask, a broker then spends less than a tenth of its time on counting.
 type sharedCounts struct {
 	mu    sync.Mutex
 	last  statusCounts

@@ -2,9 +2,9 @@ package groups
 
 import (
 	"context"
-	"errors"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // Store is the replicated log of the partitions of __consumer_offsets, as this
@@ -32,13 +32,13 @@ type Store interface {
 var (
 	// ErrNotCoordinator says that this node no longer leads the partition in the
 	// term of the call; nothing was written.
-	ErrNotCoordinator = errors.New("groups: not the coordinator of this partition")
+	ErrNotCoordinator = coordinator.ErrNotCoordinator
 	// ErrRefused says that the batch was not appended and will not be, although
 	// this node still leads: no space, or a batch over a limit.
-	ErrRefused = errors.New("groups: write refused")
+	ErrRefused = coordinator.ErrRejected
 	// ErrUnknownOutcome says that the batch may or may not be in the log, now or
 	// later.
-	ErrUnknownOutcome = errors.New("groups: outcome of the write is unknown")
+	ErrUnknownOutcome = coordinator.ErrUnknownOutcome
 )
 
 // Topic is what the coordinator asks the metadata about a topic.

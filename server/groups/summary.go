@@ -25,6 +25,12 @@ func (c *Coordinator) Summaries() (all []Summary) {
 	return all
 }
 
+// Counts returns the numbers that Config.MaxGroups and Config.MaxCommittedOffsets bound. It takes no
+// lock.
+func (c *Coordinator) Counts() (groups, offsets int) {
+	return int(c.groupCount.Load()), int(c.offsetCount.Load())
+}
+
 // UnconfirmedOffsets is Offsets without the question to the other replicas: it never waits, and may
 // be out of date. There are none where Offsets would fail.
 func (c *Coordinator) UnconfirmedOffsets(group string) []Position {

@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -12,8 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server/groups"
 )
 
@@ -36,15 +33,14 @@ type coordinators struct {
 
 // coordinate begins the coordinators of a process.
 func (n *node) coordinate(p *process) *coordinators {
-	store := positionsStore{n, p}
-	c := &coordinators{stop: make(chan struct{}), Coordinator: groups.New(groups.Config{
-		Store: store, Partitions: func() int32 { return 1 }, Confirm: store.confirm, Logger: p.logger, AppendTimeout: maxPatience,
-	})}
+	cfg := groups.HostConfig(p.host)
+	cfg.Logger, cfg.AppendTimeout = p.logger, maxPatience
+	c := &coordinators{stop: make(chan struct{}), Coordinator: groups.New(cfg)}
 	c.done.Go(func() {
 		var led replication.Leadership
 		for ; !closed(c.stop); time.Sleep(followEvery) {
 			var now replication.Leadership
-			if r := store.replica(); r != nil {
+			if r := p.offsetsReplica(); r != nil {
 				now = r.Leadership()
 			}
 			switch {
@@ -66,90 +62,14 @@ func (c *coordinators) end() {
 	_ = c.Close()
 }
 
-// positionsStore is the log of positionsTopic as a broker gives it to the coordinators.
-type positionsStore struct {
-	node    *node
-	process *process
-}
-
-// replica is the process's own, nil if it does not run.
-func (s positionsStore) replica() *replication.Partition {
-	t, ok := s.process.host.Meta().View().TopicNamed(positionsTopic)
+// offsetsReplica returns the process's replica of the offsets topic, or nil if it has none.
+func (p *process) offsetsReplica() *replication.Partition {
+	t, ok := p.host.Meta().View().TopicNamed(positionsTopic)
 	if !ok {
 		return nil
 	}
-	r, _ := s.process.host.Partition(t.ID, 0)
+	r, _ := p.host.Partition(t.ID, 0)
 	return r
-}
-
-// find is the replica, if it leads in that term.
-func (s positionsStore) find(term segment.Term) (*replication.Partition, error) {
-	r := s.replica()
-	if r == nil || !r.Leadership().Ready || r.Leadership().Term != term {
-		return nil, groups.ErrNotCoordinator
-	}
-	return r, nil
-}
-
-// confirm is groups.Config.Confirm.
-func (s positionsStore) confirm(ctx context.Context, _ int32, term segment.Term) error {
-	r, err := s.find(term)
-	if err != nil {
-		return err
-	}
-	return r.Confirm(ctx, term)
-}
-
-// Append implements groups.Store.
-func (s positionsStore) Append(ctx context.Context, _ int32, term segment.Term, records []segment.Record) error {
-	r, err := s.find(term)
-	if err != nil {
-		return err
-	}
-	_, err = answer(ctx, r.Propose(ctx, segment.Build(records, segment.BuildOptions{}), replication.Guard{Term: term}))
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, replication.ErrUnknownOutcome):
-		return fmt.Errorf("%w: %w", groups.ErrUnknownOutcome, err)
-	case errors.Is(err, vfs.ErrNoSpace):
-		return fmt.Errorf("%w: %w", groups.ErrRefused, err)
-	case definite(err):
-		return fmt.Errorf("%w: %w", groups.ErrNotCoordinator, err)
-	default:
-		return fmt.Errorf("%w: %w", groups.ErrUnknownOutcome, err)
-	}
-}
-
-// Load implements groups.Store.
-func (s positionsStore) Load(ctx context.Context, _ int32, term segment.Term, each func(segment.Record) error) error {
-	r, err := s.find(term)
-	if err != nil {
-		return err
-	}
-	for from, end := r.Log().StartOffset(), r.Log().HighWatermark(); from < end; {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		records, next, err := readSome(r, from, end)
-		if err != nil {
-			return err
-		}
-		if next <= from {
-			return errors.New("a read of the positions made no progress")
-		}
-		for _, record := range records {
-			if record.Offset < from {
-				continue
-			}
-			if err := each(record); err != nil {
-				return err
-			}
-		}
-		from = next
-	}
-	_, err = s.find(term) // still, so that all of it was this term's log
-	return err
 }
 
 // commit commits and fetches the position of one group.
@@ -181,7 +101,7 @@ func (c *client) coordinator() *process {
 		if any {
 			return p
 		}
-		if r := (positionsStore{process: p}).replica(); r != nil && r.Leadership().Leader {
+		if r := p.offsetsReplica(); r != nil && r.Leadership().Leader {
 			return p
 		}
 	}

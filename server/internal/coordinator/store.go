@@ -1,0 +1,38 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+
+	"github.com/millrace/millrace/segment"
+)
+
+// Store is the replicated log of an internal topic. For one partition and term, a Runtime makes one
+// call at a time.
+type Store interface {
+	// Append writes the records as one batch after all earlier batches. It returns nil once the
+	// batch is durable on a majority and a Replay in the same term would deliver it. It must reject
+	// the batch if the partition's term has changed when the batch takes its place in the log
+	// (docs/internals/raft.md#checks-at-append).
+	//
+	// ErrNotCoordinator and ErrRejected promise that the batch is not in the log and never will be.
+	// Any other error is an unknown outcome. Append must return soon after ctx ends.
+	Append(ctx context.Context, partition int32, term segment.Term, records []segment.Record) error
+	// Replay calls each for every record from the log start to the high watermark, in order, with
+	// the header of the record's batch. It stops at the first error of each and returns it. It
+	// returns ErrNotCoordinator unless this broker was the ready leader in term throughout.
+	Replay(ctx context.Context, partition int32, term segment.Term, each func(segment.Header, segment.Record) error) error
+}
+
+// The errors of a Store, which may wrap them. Package groups has released these values, so their
+// texts keep its prefix.
+var (
+	// ErrNotCoordinator reports that this broker does not lead the partition in the given term.
+	// Nothing was written.
+	ErrNotCoordinator = errors.New("groups: not the coordinator of this partition")
+	// ErrRejected reports that the batch was not appended although this broker still leads: the
+	// disk is full, or the batch is too large.
+	ErrRejected = errors.New("groups: write refused")
+	// ErrUnknownOutcome reports that the batch may or may not be in the log, now or later.
+	ErrUnknownOutcome = errors.New("groups: outcome of the write is unknown")
+)

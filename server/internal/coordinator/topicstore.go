@@ -1,0 +1,177 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+const (
+	// maxBatchBytes bounds a batch so that it fits a frame between brokers. The topic's
+	// max.message.bytes applies to producers only.
+	maxBatchBytes = 60 << 20
+	// readBytes is how much of the log Replay reads at a time.
+	readBytes = 1 << 20
+	// maxInflatedBytes bounds a decompressed batch. Append never compresses.
+	maxInflatedBytes = 100 << 20
+	// confirmTimeout bounds how long Confirm waits for a majority.
+	confirmTimeout = time.Second
+)
+
+// TopicStore is the Store over this broker's replicas of an internal topic. It is safe for
+// concurrent use.
+type TopicStore struct {
+	cluster Cluster
+	topic   string
+}
+
+// NewTopicStore returns the store of a topic, which need not exist yet.
+func NewTopicStore(cluster Cluster, topic string) *TopicStore {
+	return &TopicStore{cluster, topic}
+}
+
+// Partitions returns the topic's number of partitions, or 0 while it does not exist.
+func (s *TopicStore) Partitions() int32 {
+	t, ok := s.cluster.View().TopicNamed(s.topic)
+	if !ok {
+		return 0
+	}
+	return int32(len(t.Partitions))
+}
+
+// leader returns this broker's replica of a partition if it is the ready leader in term.
+func (s *TopicStore) leader(partition int32, term segment.Term) (Replica, error) {
+	var r Replica
+	t, ok := s.cluster.View().TopicNamed(s.topic)
+	if ok {
+		r, ok = s.cluster.Replica(t.ID, partition)
+	}
+	if !ok {
+		return nil, fmt.Errorf("find partition %d: %w", partition, ErrNotCoordinator)
+	}
+	if l := r.Leadership(); !l.Ready || l.Term != term {
+		return nil, fmt.Errorf("partition %d in term %d: %w", partition, term, ErrNotCoordinator)
+	}
+	return r, nil
+}
+
+// Confirm returns nil if a majority confirms that this broker still leads the partition in term,
+// and ErrNotCoordinator otherwise (docs/internals/failover.md#leader-confirmation).
+func (s *TopicStore) Confirm(ctx context.Context, partition int32, term segment.Term) error {
+	r, err := s.leader(partition, term)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	if r.Confirm(ctx, term) != nil {
+		return fmt.Errorf("partition %d in term %d: %w", partition, term, ErrNotCoordinator)
+	}
+	return nil
+}
+
+// Append implements Store. The guard ties the batch to the term in which the coordinator decided
+// its content.
+func (s *TopicStore) Append(ctx context.Context, partition int32, term segment.Term, records []segment.Record) error {
+	r, err := s.leader(partition, term)
+	if err != nil {
+		return err
+	}
+	frame := segment.Build(records, segment.BuildOptions{})
+	if len(frame) > maxBatchBytes {
+		return fmt.Errorf("batch of %d bytes: %w", len(frame), ErrRejected)
+	}
+	proposal := r.Propose(ctx, frame, replication.Guard{Term: term})
+	select {
+	case <-proposal.Done():
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
+	}
+	_, err = proposal.Result()
+	var void *replication.VoidError
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, replication.ErrUnknownOutcome):
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+	case errors.As(err, &void), errors.Is(err, replication.ErrNotLeader), errors.Is(err, replication.ErrClosed):
+		return fmt.Errorf("%w: %w", ErrNotCoordinator, err)
+	case errors.Is(err, vfs.ErrNoSpace):
+		return fmt.Errorf("%w: %w", ErrRejected, err)
+	default:
+		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+	}
+}
+
+// Replay implements Store.
+func (s *TopicStore) Replay(ctx context.Context, partition int32, term segment.Term, each func(segment.Header, segment.Record) error) error {
+	r, err := s.leader(partition, term)
+	if err != nil {
+		return err
+	}
+	l := r.Log()
+	// Read the high watermark anew each time: a write of unknown outcome may still be committed,
+	// and compaction may then remove the record that it replaces.
+	for next := l.StartOffset(); next < l.HighWatermark(); {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("load partition %d: %w", partition, err)
+		}
+		if next, err = replaySlice(l, next, l.HighWatermark(), each); err != nil {
+			return fmt.Errorf("load partition %d: %w", partition, err)
+		}
+	}
+	_, err = s.leader(partition, term) // so that all of it was this term's log
+	return err
+}
+
+// Load is Replay without the batch headers.
+func (s *TopicStore) Load(ctx context.Context, partition int32, term segment.Term, each func(segment.Record) error) error {
+	return s.Replay(ctx, partition, term, func(_ segment.Header, r segment.Record) error { return each(r) })
+}
+
+// replaySlice delivers the records of one read and returns the offset at which to continue.
+func replaySlice(l Log, from, limit segment.Offset, each func(segment.Header, segment.Record) error) (segment.Offset, error) {
+	slice, err := l.Read(from, limit, readBytes, true)
+	if err != nil {
+		return from, err
+	}
+	defer slice.Release()
+	if slice.Next <= from {
+		return from, fmt.Errorf("read at offset %d of %d made no progress", from, limit)
+	}
+	frames := slice.Bytes
+	if slice.File != nil {
+		frames = make([]byte, slice.Length)
+		if _, err := slice.File.ReadAt(frames, slice.Position); err != nil {
+			return from, fmt.Errorf("read segment: %w", err)
+		}
+	}
+	for len(frames) > 0 {
+		h, err := segment.DecodeHeader(frames)
+		if err != nil {
+			return from, err
+		}
+		if h.FrameSize() > len(frames) {
+			return from, fmt.Errorf("batch at offset %d is cut short", h.BaseOffset)
+		}
+		batch, err := segment.Records(frames[:h.FrameSize()], maxInflatedBytes)
+		if err != nil {
+			return from, err
+		}
+		frames = frames[h.FrameSize():]
+		for _, record := range batch {
+			if record.Offset < from {
+				continue
+			}
+			if err := each(h, record); err != nil {
+				return from, err
+			}
+		}
+	}
+	return slice.Next, nil
+}
