@@ -11,9 +11,8 @@ import (
 	"strings"
 )
 
-// minima are the classes, and how many cases each must have: some four fifths of what it
-// has, so that a test that ends early, or is not run any more, does not pass for one
-// that found nothing.
+// minima are the classes, and how many cases each must have: about four fifths of what it has, so
+// that a test that ends early or no longer runs is not mistaken for one that found no bug.
 var minima = map[string]int{
 	"EIO: checkpoint":     7,
 	"EIO: data":           48,
@@ -78,7 +77,7 @@ var minima = map[string]int{
 // casesLine is what t.Attr("cases", "NUMBER CLASS") prints.
 var casesLine = regexp.MustCompile(`(?m)^=== ATTR +\S+ cases (\d+) (.+)$`)
 
-// countCases runs the tests that tell of cases at their full depth.
+// countCases runs the tests that report cases at full depth.
 func countCases(ctx context.Context, tests []*test) error {
 	counts := map[string]int{}
 	for _, t := range tests {

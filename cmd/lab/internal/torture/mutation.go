@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,18 +13,18 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// leastNoticed is to the sites what minima are to the cases.
+// leastNoticed is how many sites a full run must notice, so that sites cannot drop out unseen.
 const leastNoticed = 120
 
-// site is what one run leaves out.
+// site is what one run omits.
 type site struct {
 	place  string          // of its outermost call
 	pieces map[string]bool // of stacks, for crashfs.EnvOmit
-	tests  []*test         // that reach it and cut the power; none if it is never hit
+	tests  []*test         // that reach it and simulate a power loss; none if it is never hit
 }
 
 // findSites returns, by name, the sites that the tests hit, and one without pieces for
-// each call of a sync or a helper that is part of none.
+// each call of a sync or a helper that no test hits.
 func findSites(src source, tests []*test) map[string]*site {
 	sites, hit := map[string]*site{}, map[string]bool{}
 	for _, t := range tests {
@@ -61,7 +61,7 @@ func (s *site) omit(ctx context.Context) (string, error) {
 		if err == nil {
 			continue
 		}
-		if !strings.Contains(out, "--- FAIL: "+t.name) { // killed, or out of time: it has noticed nothing
+		if !strings.Contains(out, "--- FAIL: "+t.name) { // killed, or timed out: that proves nothing
 			return "", fmt.Errorf("%v came to no verdict: %w\n%s", t, err, out)
 		}
 		return t.String(), nil
@@ -69,7 +69,7 @@ func (s *site) omit(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// judge says what became of a site, given the test that failed without it.
+// judge returns the verdict on a site, given the test that failed without it.
 func (s *site) judge(name, failing string) (verdict string, ok bool) {
 	switch hit := len(s.pieces) > 0; {
 	case !hit && slices.Contains(systemCalls, name):
@@ -82,13 +82,21 @@ func (s *site) judge(name, failing string) (verdict string, ok bool) {
 	return failing, true
 }
 
-// mutate leaves out each site whose name matches, and prints who notices.
-func mutate(ctx context.Context, tests []*test, only *regexp.Regexp) error {
-	src, err := readSource(os.DirFS("."))
-	if err != nil {
-		return fmt.Errorf("read the source: %w", err)
+// listSites prints the sites whose names match, and their number followed by noun.
+func listSites(w io.Writer, sites map[string]*site, only *regexp.Regexp, noun string) {
+	listed := 0
+	for _, name := range slices.Sorted(maps.Keys(sites)) {
+		if only.MatchString(name) {
+			fmt.Fprintf(w, "%-54s %s\n", name, strings.TrimPrefix(sites[name].place, module))
+			listed++
+		}
 	}
-	sites, noticed := findSites(src, tests), 0
+	fmt.Fprintln(w, listed, noun)
+}
+
+// mutate omits each site whose name matches, and prints which test notices.
+func mutate(ctx context.Context, sites map[string]*site, only *regexp.Regexp) error {
+	noticed := 0
 	var failures []error
 	fmt.Printf("%3s %-31s %-54s %s\n", "", "PLACE", "SYNC LEFT OUT", "FAILING TEST")
 	for i, name := range slices.Sorted(maps.Keys(sites)) {

@@ -1,36 +1,20 @@
 package torture
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 )
 
-// syncNames are the methods and system calls that sync.
-var syncNames = []string{"Sync", "SyncDir", "Fsync", "Fdatasync", "Syncfs"}
-
-// systemCalls are the syncs of the real file system, in whose place the crashing one
-// stands. See vfs.TestSyncsReachTheKernel and make strace-proof.
-var systemCalls = []string{"vfs.syncData Fdatasync", "vfs.syncData Sync", "vfs.syncDir Sync", "vfs.osVolume.Sync Syncfs"}
-
-// helpers sync on behalf of their callers. A site is a sync together with the calls that
-// lead to it through helpers, from the first function that is none: so the manifest of a
-// roll and that of a trim are two sites for the file, and two for its name.
-var helpers = []string{
-	"vfs.writeNew", "vfs.replaceFile", "vfs.syncName", "vfs.PlaceFile", "vfs.WriteFile", "vfs.CopyFile", "vfs.Rewrite",
-	"segment.writeHeader", "segment.Writer.limitRounds",
-	"segment.syncs.inTurn", "segment.syncs.now", "segment.syncs.rest",
-	"segment.IndexFile.Sync", "segment.IndexFile.shorten", "segment.Reader.Sync", "segment.Reader.SyncFrames",
-	"log.writeManifest", "log.placeManifest", "log.Log.listLocked", "log.Log.list", "log.Log.syncPart",
-}
-
-// line is a line within a function of the product.
+// line is a source line that calls a function.
 type line struct {
-	function string // as in helpers
+	function string // the enclosing function, written as in helpers
 	callee   string // the sync or helper that it calls, if any
 	nth      string // "#2" for the function's second call of that, and so on
 }
@@ -38,41 +22,50 @@ type line struct {
 func (l line) syncs() bool    { return slices.Contains(syncNames, l.callee) }
 func (l line) inHelper() bool { return slices.Contains(helpers, l.function) }
 
-// String has no line number, so that it outlasts changes around it.
+// String has no line number, so that edits nearby do not rename the site.
 func (l line) String() string { return l.function + " " + l.callee + l.nth }
 
-// source are the lines by their places, as stacks name them.
+// source maps places, as stacks name them (FILE:LINE), to their lines.
 type source map[string]line
 
-// readSource parses the packages, with the files of all systems and without tests.
-func readSource(root fs.FS) (source, error) {
+// readSource parses the packages whose directories include accepts, with the files of all systems
+// and without tests.
+func readSource(root fs.FS, include func(dir string) bool) (source, error) {
+	files, err := goFiles(root)
+	if err != nil {
+		return nil, err
+	}
 	s, positions := source{}, token.NewFileSet()
-	for _, dir := range packages {
-		names, err := fs.Glob(root, dir+"/*.go")
+	for name, text := range files {
+		if isTestFile(name) || !include(path.Dir(name)) {
+			continue
+		}
+		file, err := parser.ParseFile(positions, module+name, text, parser.SkipObjectResolution)
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range names {
-			if strings.HasSuffix(name, "_test.go") {
-				continue
-			}
-			text, err := fs.ReadFile(root, name)
-			if err != nil {
-				return nil, err
-			}
-			file, err := parser.ParseFile(positions, module+name, text, parser.SkipObjectResolution)
-			if err != nil {
-				return nil, err
-			}
-			for _, d := range file.Decls {
-				s.add(positions, file.Name.Name, d)
-			}
+		for _, d := range file.Decls {
+			s.add(positions, file.Name.Name, d)
 		}
 	}
 	return s, nil
 }
 
-// add notes the lines of a declaration that call anything.
+// dirOf returns the directory of a place, relative to the repository.
+func dirOf(place string) string { return path.Dir(strings.TrimPrefix(place, module)) }
+
+// syncingDirs returns the directories of the packages that call a sync or a helper.
+func (s source) syncingDirs() map[string]bool {
+	dirs := map[string]bool{}
+	for place, l := range s {
+		if l.callee != "" {
+			dirs[dirOf(place)] = true
+		}
+	}
+	return dirs
+}
+
+// add records the lines of a declaration that call anything.
 func (s source) add(positions *token.FileSet, pkg string, d ast.Decl) {
 	function, owner, receiver, seen := pkg, pkg, "", map[string]int{}
 	if f, ok := d.(*ast.FuncDecl); ok {
@@ -103,13 +96,13 @@ func (s source) add(positions *token.FileSet, pkg string, d ast.Decl) {
 		switch n := n.(type) {
 		case *ast.CallExpr:
 			callee := lastName(n.Fun)
-			helper := namesHelper(pkg, callee)
-			if isMethodOf(receiver, n.Fun) { // here the type is known
+			helper := mayBeHelper(pkg, qualifier(n.Fun), callee)
+			if receiver != "" && qualifier(n.Fun) == receiver { // here the type is known
 				helper = slices.Contains(helpers, owner+"."+callee)
 			}
 			note(n.Lparen, callee, helper)
 		case *ast.SelectorExpr:
-			if slices.Contains(syncNames, n.Sel.Name) { // handed on as a value, too
+			if slices.Contains(syncNames, n.Sel.Name) { // also when passed as a value
 				note(n.Sel.Pos(), n.Sel.Name, false)
 			}
 		}
@@ -117,17 +110,17 @@ func (s source) add(positions *token.FileSet, pkg string, d ast.Decl) {
 	})
 }
 
-// isMethodOf reports whether e has the form receiver.name.
-func isMethodOf(receiver string, e ast.Expr) bool {
-	selector, ok := e.(*ast.SelectorExpr)
-	if !ok {
-		return false
+// qualifier returns a of a.b, and "" for any other expression.
+func qualifier(e ast.Expr) string {
+	if selector, ok := e.(*ast.SelectorExpr); ok {
+		if x, ok := selector.X.(*ast.Ident); ok {
+			return x.Name
+		}
 	}
-	x, ok := selector.X.(*ast.Ident)
-	return ok && x.Name == receiver
+	return ""
 }
 
-// lastName is c of a.b.c and of *c.
+// lastName returns c of a.b.c and of *c.
 func lastName(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.Ident:
@@ -140,10 +133,15 @@ func lastName(e ast.Expr) string {
 	return ""
 }
 
-// namesHelper reports whether a package can mean a helper by a name.
-func namesHelper(pkg, name string) bool {
-	return slices.ContainsFunc(helpers, func(h string) bool {
-		return strings.HasSuffix(h, "."+name) && (token.IsExported(name) || strings.HasPrefix(h, pkg+"."))
+// mayBeHelper reports whether a call of qualifier.name in package pkg can mean a helper. It has no
+// type information, so a method matches by its name alone.
+func mayBeHelper(pkg, qualifier, name string) bool {
+	return slices.ContainsFunc(helpers, func(helper string) bool {
+		owner, rest, _ := strings.Cut(helper, ".")
+		if _, method, isMethod := strings.Cut(rest, "."); isMethod {
+			return method == name && (owner == pkg || token.IsExported(name))
+		}
+		return rest == name && owner == cmp.Or(qualifier, pkg)
 	})
 }
 
@@ -165,7 +163,7 @@ func (s source) split(stack []string) (pieces [][]string) {
 	return pieces
 }
 
-// name is that of a piece's site: its outermost call, and the sync in which that ends.
+// name returns the name of a piece's site: its outermost call, and the sync that it ends in.
 func (s source) name(piece []string) string {
 	sync, outer := s[piece[0]], s[piece[len(piece)-1]]
 	if len(piece) == 1 {

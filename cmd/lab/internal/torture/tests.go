@@ -19,13 +19,13 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// test is a test function, and what it did when no sync was left out.
+// test is a test function, and what it did when no sync was omitted.
 type test struct {
 	dir, binary, name string
 
 	stacks  [][]string // of its syncs
-	crashes bool       // it cuts the power
-	counts  bool       // it tells of cases
+	crashes bool       // it simulates a power loss
+	counts  bool       // it reports cases
 	cost    time.Duration
 }
 
@@ -39,51 +39,69 @@ func (t *test) run(ctx context.Context, env ...string) (output string, err error
 	return string(out), err
 }
 
+// casesAttr is how a test reports its cases; see casesLine.
+const casesAttr = `.Attr("cases"`
+
 var (
 	testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`)
-	countsCases  = regexp.MustCompile(`\b(cases|wrecksOf)\(t, |\.Attr\("cases"`)
+	// function matches a top-level function of several lines, in a file that gofmt has formatted.
+	function = regexp.MustCompile(`(?ms)^func (?:\([^)]*\) )?(\w+)[^\n]*[{,(]$.*?^}$`)
 )
-
-// mounting is the folder of the tests on real file systems.
-const mounting = "cmd/internal/volumes"
 
 func canMount() bool { return runtime.GOOS == "linux" && os.Geteuid() == 0 }
 
-// choose finds the names of the tests, by folder: all of the engine, and elsewhere, where
-// all would take too long, those in files that count cases.
-func choose(root fs.FS) (map[string][]string, error) {
-	chosen := map[string][]string{}
-	return chosen, fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(name, "_test.go") || name[0] == '.' {
-			return err
+// chooseTests returns the names of the tests to use, by directory: all tests of the packages that
+// sync, and elsewhere those in the files that count cases.
+func chooseTests(root fs.FS, syncing map[string]bool) (map[string][]string, error) {
+	files, err := goFiles(root)
+	if err != nil {
+		return nil, err
+	}
+	chosen, marks := map[string][]string{}, countingMarks(files)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		dir, text := path.Dir(name), files[name]
+		if !isTestFile(name) || strings.HasPrefix(dir, "cmd/lab/") { // its tests only quote such code
+			continue
 		}
-		text, err := fs.ReadFile(root, name)
-		dir := path.Dir(name)
-		if err != nil || !slices.Contains(engine, dir) && !countsCases.Match(text) {
-			return err
+		whole := syncing[dir] && !slices.Contains(countingOnly, dir)
+		if !whole && !slices.ContainsFunc(marks, func(mark string) bool { return strings.Contains(text, mark) }) {
+			continue
 		}
-		for _, match := range testFunction.FindAllStringSubmatch(string(text), -1) {
-			if !strings.HasPrefix(match[1], "TestModel") { // they draw their steps anew each time
+		for _, match := range testFunction.FindAllStringSubmatch(text, -1) {
+			if !strings.HasPrefix(match[1], randomTests) {
 				chosen[dir] = append(chosen[dir], match[1])
 			}
 		}
-		return nil
-	})
+	}
+	return chosen, nil
 }
 
-// survey builds the tests into a folder and runs each once. It returns them with the
-// cheapest first, which decides who is named for a site, and no verdict.
-func survey(ctx context.Context, into, within string, named *regexp.Regexp) ([]*test, error) {
-	chosen, err := choose(os.DirFS("."))
-	if err != nil {
-		return nil, fmt.Errorf("look for tests: %w", err)
-	}
-	var tests []*test
-	for _, dir := range slices.Sorted(maps.Keys(chosen)) {
-		if !strings.HasPrefix(dir, within) || dir == mounting && !canMount() {
+// countingMarks returns the strings that mark a file as counting cases: casesAttr, and the start of
+// a call of each function that contains it.
+func countingMarks(files map[string]string) []string {
+	marks := []string{casesAttr}
+	for name, text := range files {
+		if !strings.Contains(text, casesAttr) || strings.HasPrefix(name, "cmd/lab/") {
 			continue
 		}
-		binary := filepath.Join(into, path.Base(dir)+".test")
+		for _, match := range function.FindAllStringSubmatch(text, -1) {
+			if strings.Contains(match[0], casesAttr) {
+				marks = append(marks, match[1]+"(t, ")
+			}
+		}
+	}
+	return marks
+}
+
+// survey builds the chosen tests into a directory and runs each once. It returns the cheapest
+// first. That order decides which test is named for a site, but never a verdict.
+func survey(ctx context.Context, chosen map[string][]string, into, within string, named *regexp.Regexp) ([]*test, error) {
+	var tests []*test
+	for _, dir := range slices.Sorted(maps.Keys(chosen)) {
+		if !strings.HasPrefix(dir, within) || dir == mountTests && !canMount() {
+			continue
+		}
+		binary := filepath.Join(into, strings.ReplaceAll(dir, "/", "-")+".test")
 		build := exec.CommandContext(ctx, cmp.Or(os.Getenv("GO"), "go"), "test", "-c", "-trimpath", "-tags=mounts", "-o", binary, "./"+dir)
 		if out, err := build.CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("build the tests of %s: %w\n%s", dir, err, out)
@@ -103,25 +121,25 @@ func survey(ctx context.Context, into, within string, named *regexp.Regexp) ([]*
 	return tests, nil
 }
 
-// observe finds out what the test does.
+// observe runs the test with all syncs in place, and records what it does.
 func (t *test) observe(ctx context.Context) error {
-	if t.dir == mounting { // it has no crashing file system
+	if t.dir == mountTests { // it has no crashing file system
 		t.counts = true
 		return nil
 	}
 	begun := time.Now()
 	out, err := t.run(ctx, crashfs.EnvReport+"=1")
 	t.cost = time.Since(begun)
-	var said strings.Builder
+	var output strings.Builder
 	for line := range strings.Lines(out) {
 		if stack, ok := strings.CutPrefix(line, crashfs.ReportSync); ok {
 			t.stacks = append(t.stacks, strings.Fields(stack))
 		} else {
-			said.WriteString(line)
+			output.WriteString(line)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%v fails with all syncs in place: %w\n%s", t, err, &said)
+		return fmt.Errorf("%v fails with all syncs in place: %w\n%s", t, err, &output)
 	}
 	t.crashes, t.counts = strings.Contains(out, crashfs.ReportCrash), casesLine.MatchString(out)
 	return nil

@@ -2,8 +2,9 @@ package torture
 
 import (
 	"maps"
-	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -23,7 +24,7 @@ func roll() {
 func compact() { writeManifest() }
 func later() { run(fsys.SyncDir) }
 func (c *cache) add() { c.list() }
-`)}})
+`)}}, isMutated)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,16 +80,40 @@ func TestMinima(t *testing.T) {
 	}
 }
 
-// The campaign would say so too, after seven minutes.
-func TestSystemCallsAreInTheSource(t *testing.T) {
-	src, err := readSource(os.DirFS("../../../.."))
+// TestSubpackagesAreMutated: a sync that moves to a new package stays a site, and the tests of that
+// package are used.
+func TestSubpackagesAreMutated(t *testing.T) {
+	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
+	test := func(name, body string) *fstest.MapFile {
+		return file("package p\nfunc " + name + "(t *testing.T) {\n" + body + "\n}\n")
+	}
+	root := fstest.MapFS{
+		"replication/a.go":                    file("package replication\nfunc a() { f.Sync() }"),
+		"replication/slow_test.go":            test("TestSlow", ""),
+		"replication/counts_test.go":          test("TestCounts", `tally(t, "class")`),
+		"replication/tally_test.go":           file("package p\nfunc tally(t *testing.T, c string) {\nt" + casesAttr + ", c)\n}\n"),
+		"replication/internal/deep/a.go":      file("package deep\nfunc a() {\nvfs.WriteFile()\nos.WriteFile()\n}"),
+		"replication/internal/deep/a_test.go": test("TestDeep", ""),
+		"replication/internal/deep/b_test.go": test(randomTests, ""),
+		"replication/internal/pure/a_test.go": test("TestPure", ""),
+		"replication/internal/deeptest/a.go":  file("package deeptest\nfunc a() { f.Sync() }"),
+		"replication/testdata/a.go":           file("not Go"),
+	}
+	src, err := readSource(root, isMutated)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sites := findSites(src, nil)
-	for _, name := range systemCalls {
-		if sites[name] == nil {
-			t.Errorf("%s is listed as a system call, and is no site", name)
-		}
+	var out strings.Builder
+	listSites(&out, findSites(src, nil), regexp.MustCompile(""), "calls")
+	want := "deep.a WriteFile replication/internal/deep/a.go:3 replication.a Sync replication/a.go:2 2 calls"
+	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
+		t.Errorf("listed %q, want %q", got, want)
+	}
+	chosen, err := chooseTests(root, src.syncingDirs())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(map[string][]string{"replication": {"TestCounts"}, "replication/internal/deep": {"TestDeep"}}, chosen); diff != "" {
+		t.Error(diff)
 	}
 }
