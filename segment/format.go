@@ -124,6 +124,9 @@ const (
 	FormatAdditions1 Format = 22
 	// FormatSnapshot9 is a state of the metadata that says which partitions were added.
 	FormatSnapshot9 Format = 23
+	// FormatLevel2 is cluster level 2: the commands 24 and 25 of the metadata log, and a state of
+	// the metadata that holds the level.
+	FormatLevel2 Format = 24
 
 	// NewestFormat is the last of the list, and what this program writes into a data folder's
 	// FORMAT. New ones go above it.

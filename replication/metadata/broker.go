@@ -26,7 +26,7 @@ type Broker struct {
 	KafkaAddress string
 	// Rack is its failure domain, empty when it has none.
 	Rack string
-	// Version is the version of its program.
+	// Version is its release and the levels that it supports; see [SplitVersion].
 	Version string
 	// Index is where in the metadata log it registered last.
 	Index uint64
@@ -89,7 +89,7 @@ type RegisterBroker struct {
 	KafkaAddress string
 	// Rack is its failure domain, empty when it has none.
 	Rack string
-	// Version is the version of its program.
+	// Version is its release and the levels that it supports; see [JoinVersion].
 	Version string
 }
 
@@ -110,6 +110,9 @@ func (r *RegisterBroker) fields(c *coder) {
 func (r *RegisterBroker) apply(d *draft) Result {
 	if r.Node < 0 || r.Incarnation == 0 || r.Session == 0 {
 		return refuse(Malformed, "node %d, incarnation %s, session %d", r.Node, r.Incarnation, r.Session)
+	}
+	if refusal := d.checkVersion(r.Node, r.Version); refusal.Code != OK {
+		return refusal // before the checks of the disk, see checkVersion
 	}
 	if other, ok := (*View)(&d.View).BrokerOf(r.Incarnation); ok && other.Node != r.Node {
 		return refuse(DuplicateNode, "incarnation %s is registered as node %d: the data folder was copied", r.Incarnation, other.Node)

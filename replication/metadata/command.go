@@ -37,6 +37,8 @@ const (
 	numberReplaceConfigs      number = 30
 	numberAddPartitions       number = 22
 	numberAnnouncePartitions  number = 23
+	numberSetLevel            number = 24
+	numberConfirmLevel        number = 25
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -51,11 +53,12 @@ type Command interface {
 
 // spec is one row of the table of commands.
 type spec struct {
-	version uint8          // the layout that this program writes; it reads all from 1 on
+	version uint8          // the newest layout; all from 1 on can be read
 	blank   func() Command // what the body is decoded into
 }
 
-// commands is the table of everything that can be in the log.
+// commands is the table of everything that can be in the log. The table of levels says when each
+// may be written.
 var commands = map[number]spec{
 	numberFound:               {2, func() Command { return new(Found) }},
 	numberRegisterBroker:      {1, func() Command { return new(RegisterBroker) }},
@@ -78,6 +81,8 @@ var commands = map[number]spec{
 	numberBrokerFilled:        {1, func() Command { return new(BrokerFilled) }},
 	numberAddPartitions:       {1, func() Command { return new(AddPartitions) }},
 	numberAnnouncePartitions:  {1, func() Command { return new(AnnouncePartitions) }},
+	numberSetLevel:            {1, func() Command { return new(SetLevel) }},
+	numberConfirmLevel:        {1, func() Command { return new(ConfirmLevel) }},
 }
 
 // The envelope of a command:
@@ -116,7 +121,8 @@ type Origin struct {
 	Done uint64
 }
 
-// EncodeCommand is the command as an entry of the metadata log.
+// EncodeCommand encodes a command as an entry of the metadata log, in its newest layout. What is
+// meant for the log of a cluster must go through [View.EncodeCommand], which follows its level.
 func EncodeCommand(o Origin, cmd Command) ([]byte, error) {
 	return encode(o, cmd.number(), commands[cmd.number()].version, 0, cmd.fields)
 }

@@ -48,6 +48,8 @@ var goldenCommands = map[string]Command{
 	"replica_stopped": &ReplicaStopped{Topic: topicID(7), Partition: 3, Begun: 78, NodeIncarnation: 0xa1a2a3a4a5a6a7a8, Term: 13,
 		End: ReplicaEnd{Node: 1, Incarnation: 0x91, LastTerm: 12, LastIndex: 4711}},
 	"broker_configs": &AlterBrokerConfigs{Node: EveryBroker, Set: map[string]string{"a": "1", "b": ""}, Remove: []string{"c", "d"}},
+	"set_level":      &SetLevel{Level: 2},
+	"confirm_level":  &ConfirmLevel{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8, Level: 2},
 	"broker_filled":  &BrokerFilled{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8},
 }
 

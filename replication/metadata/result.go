@@ -60,13 +60,22 @@ const (
 	BeingRecovered Code = 20
 	// ConfigsChanged are configurations that were made from others than there are now.
 	ConfigsChanged Code = 21
+	// LevelTooLow is a feature that needs a higher cluster level than the target.
+	LevelTooLow Code = 22
+	// LevelPending is a feature of the target level, which is not in force yet.
+	LevelPending Code = 23
+	// InvalidLevel is a level below the target, or one that some broker does not support.
+	InvalidLevel Code = 24
+	// BrokerAway is an upgrade that cannot be finalized because a broker does not respond.
+	BrokerAway Code = 25
 )
 
 var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "topic exists", "unknown topic",
 	"invalid topic name", "invalid partitions", "invalid replicas", "stale broker", "other cluster",
 	"duplicate node id", "retired incarnation", "rolled-back disk", "the cluster is being founded",
 	"drained broker", "unknown broker", "the broker holds replicas", "the replicas were changed", "the partition is being recovered",
-	"the configurations were changed"}
+	"the configurations were changed", "cluster level too low", "cluster level not in force yet", "invalid cluster level",
+	"a broker is away"}
 
 // String is the code in words.
 func (c Code) String() string {

@@ -11,7 +11,7 @@ import (
 // A snapshot is the whole state:
 //
 //	0   8  "MRMETA" and two zero bytes
-//	8   4  version, 9
+//	8   4  version: 9 at level 1, 10 at level 2
 //	12  8  length of the body
 //	20     body
 //	    4  CRC32C of everything before
@@ -22,15 +22,18 @@ import (
 //	(in order of their names) | deletions | last terms (u32 length, name, u64 term)
 //	| sessions (i32 node, session) | version 3: u64 incarnations of unregistered brokers
 //	| version 7: configurations of brokers (i32 node, configs as in codeTopic)
+//	| version 10: i32 level in force, i32 target level, u64 incarnations that have confirmed it
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
-	snapshotVersion = 9
+	snapshotVersion = 10 // the newest
 	snapshotHeader  = 20
 )
 
-// WriteSnapshot writes the view in full. Equal views have equal bytes.
+// WriteSnapshot writes the view in full, in the version of its target level. Equal views have
+// equal bytes.
 func (v *View) WriteSnapshot(w io.Writer) error {
-	c := coder{buf: make([]byte, snapshotHeader, 4096), version: snapshotVersion}
+	version := levels[v.TargetLevel()].snapshot
+	c := coder{buf: make([]byte, snapshotHeader, 4096), version: version}
 	p := v.pieces()
 	p.code(&c)
 	if err := c.finish(); err != nil {
@@ -41,7 +44,7 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 		return fmt.Errorf("encode metadata snapshot: %d bytes, at most %d", len(b), MaxSnapshot-checksumSize)
 	}
 	copy(b, snapshotMagic)
-	binary.BigEndian.PutUint32(b[8:], snapshotVersion)
+	binary.BigEndian.PutUint32(b[8:], uint32(version))
 	binary.BigEndian.PutUint64(b[12:], uint64(len(b)-snapshotHeader))
 	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	if _, err := w.Write(b); err != nil {
@@ -116,6 +119,8 @@ type pieces struct {
 	sessions       []nodeSession
 	retired        []Incarnation
 	configs        []brokerConfigs
+	level, target  Level
+	confirmed      []Incarnation
 }
 
 func (p *pieces) code(c *coder) {
@@ -136,10 +141,16 @@ func (p *pieces) code(c *coder) {
 	if c.version >= 7 {
 		list(c, &p.configs, 4+4, codeBrokerConfigs)
 	}
+	if c.version >= 10 {
+		codeLevel(c, &p.level)
+		codeLevel(c, &p.target)
+		list(c, &p.confirmed, 8, code64[Incarnation])
+	}
 }
 
 func (v *View) pieces() pieces {
-	p := pieces{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID}
+	p := pieces{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
+		level: v.Level(), target: v.TargetLevel(), confirmed: v.confirmed}
 	for b := range v.brokers.values() {
 		p.brokers = append(p.brokers, *b)
 	}
@@ -169,7 +180,11 @@ func (p *pieces) view() (*View, error) {
 	if p.founders > MaxFounders {
 		return nil, fmt.Errorf("read metadata snapshot: %w: %d founders, at most %d", ErrCorrupt, p.founders, MaxFounders)
 	}
-	d := draft{View{index: p.index, cluster: p.cluster, founders: p.founders, nextProducerID: p.nextProducerID}}
+	if p.level < 0 || p.level > p.target {
+		return nil, fmt.Errorf("read metadata snapshot: %w: level %d with target %d", ErrCorrupt, p.level, p.target)
+	}
+	d := draft{View{index: p.index, cluster: p.cluster, founders: p.founders, nextProducerID: p.nextProducerID,
+		level: p.level, targetLevel: p.target, confirmed: p.confirmed}}
 	for i := range p.brokers {
 		d.brokers = d.brokers.put(nodeKey(p.brokers[i].Node), &p.brokers[i])
 	}

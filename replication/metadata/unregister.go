@@ -51,6 +51,7 @@ func (u *UnregisterBroker) apply(d *draft) Result {
 			d.confirm(gone, u.Node)
 		}
 	}
+	d.settleLevel()
 	return Result{}
 }
 

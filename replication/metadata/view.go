@@ -26,6 +26,10 @@ type View struct {
 	retired        table[Incarnation] // of unregistered brokers, by itself
 	// configs are those of brokers, by node, and of EveryBroker.
 	configs table[map[string]string]
+	// level is in force and targetLevel was last set; 0 stands for BaseLevel. While they differ,
+	// confirmed lists the disks that have confirmed the target.
+	level, targetLevel Level
+	confirmed          []Incarnation
 }
 
 // draft is the next view while a command makes it.

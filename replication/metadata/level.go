@@ -1,0 +1,150 @@
+package metadata
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/segment"
+)
+
+// Level says which formats, commands and RPCs the brokers of a cluster may use. A broker reads
+// everything up to [NewestLevel], and writes only what the cluster's level allows, so that brokers
+// of an earlier release can still run beside it or replace it. See
+// docs/internals/metadata.md#cluster-levels.
+type Level int32
+
+const (
+	// BaseLevel is that of release 0.1.0, and of every cluster that has applied no [SetLevel].
+	BaseLevel Level = 1
+	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
+	NewestLevel Level = 2
+)
+
+// levelSpec is what one level brings.
+type levelSpec struct {
+	// format is the number in the FORMAT file of a data directory at this level: the highest
+	// format of any file in it.
+	format segment.Format
+	// snapshot is the version in which snapshots are written.
+	snapshot uint8
+	// commands are the new commands and the new layouts of earlier ones, with their versions.
+	commands map[number]uint8
+	// methods are the numbers of the new RPC methods (transport.Method).
+	methods []uint8
+	// frameKind and voidCode are the highest that a partition's log may hold.
+	frameKind segment.Kind
+	voidCode  segment.VoidCode
+}
+
+// levels is the table of levels. A row never changes once it is released. Kafka APIs and
+// configuration keys name their level in their own tables.
+var levels = [NewestLevel + 1]levelSpec{
+	1: {
+		format:   segment.FormatSnapshot9,
+		snapshot: 9,
+		commands: map[number]uint8{
+			numberFound: 2, numberRegisterBroker: 1, numberCreateTopic: 1, numberDeleteTopic: 1,
+			numberConfirmDelete: 1, numberAlterTopicConfigs: 1, numberAllocateProducerIDs: 1,
+			numberFoundWithout: 1, numberEndFounding: 1, numberReplaceReplicas: 1,
+			numberReplicasLeft: 1, numberAlterAssignment: 1, numberUnregisterBroker: 1,
+			numberDrainBroker: 1, numberRecoverPartition: 1, numberBrokerFilled: 1,
+			numberBrokerConfigs: 1, numberReplicaStopped: 1, numberAddPartitions: 1,
+			numberAnnouncePartitions: 1, numberReplaceConfigs: 1,
+		},
+		methods: []uint8{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19,
+			24, 25, 28, 29, 32, 33, 40, 41, 48, 49},
+		frameKind: 6,
+		voidCode:  6,
+	},
+	2: {
+		format:    segment.FormatLevel2,
+		snapshot:  10,
+		commands:  map[number]uint8{numberSetLevel: 1, numberConfirmLevel: 1},
+		frameKind: 6,
+		voidCode:  6,
+	},
+}
+
+// Format returns the number that the FORMAT file of a data directory holds at this level, which
+// must be from [BaseLevel] to [NewestLevel].
+func (l Level) Format() segment.Format { return levels[l].format }
+
+// layout returns the version in which a command is written at this level. If the level lacks the
+// command, the version is 0 and needed is the first level that has it.
+func (l Level) layout(n number) (version uint8, needed Level) {
+	for at := NewestLevel; at >= BaseLevel; at-- {
+		switch v, ok := levels[at].commands[n]; {
+		case ok && at <= l:
+			return v, l
+		case ok:
+			needed = at
+		}
+	}
+	return 0, needed
+}
+
+// levelsSuffix precedes the highest supported level in a registered version. Brokers announce
+// their levels in that text because release 0.1.0 stores it without reading it.
+const levelsSuffix = " levels=1-"
+
+// JoinVersion returns the text for [RegisterBroker.Version] of a release that supports the levels
+// up to highest.
+func JoinVersion(release string, highest Level) string {
+	return fmt.Sprintf("%s%s%d", release, levelsSuffix, highest)
+}
+
+// SplitVersion is the inverse of [JoinVersion]. A version that names no levels supports only
+// [BaseLevel].
+func SplitVersion(version string) (release string, highest Level) {
+	i := strings.LastIndex(version, levelsSuffix)
+	if i < 0 {
+		return version, BaseLevel
+	}
+	n, err := strconv.ParseUint(version[i+len(levelsSuffix):], 10, 15)
+	if err != nil || Level(n) < BaseLevel {
+		return version, BaseLevel
+	}
+	return version[:i], Level(n)
+}
+
+// Level returns the level in force: every broker has confirmed it, so its features may be used.
+func (v *View) Level() Level { return max(v.level, BaseLevel) }
+
+// TargetLevel returns the level of the last [SetLevel]. It is above [View.Level] until all brokers
+// have confirmed it. No broker that lacks the target level can take part.
+func (v *View) TargetLevel() Level { return max(v.targetLevel, BaseLevel) }
+
+// Require returns nil if a level is in force. Otherwise it returns a *[Refusal] that says what to
+// do: [LevelPending] if a retry may succeed, else [LevelTooLow]. what names the feature that needs
+// the level. A level of 0 needs nothing.
+func (v *View) Require(level Level, what string) error {
+	switch {
+	case level <= v.Level():
+		return nil
+	case level <= v.TargetLevel():
+		return refuse(LevelPending, "%s needs cluster level %d, which not all brokers have confirmed yet; "+
+			"see: millrace cluster upgrade status", what, level).Err()
+	}
+	return refuse(LevelTooLow, "%s needs cluster level %d, and the cluster is at level %d; "+
+		"upgrade all brokers, then run: millrace cluster upgrade finalize", what, level, v.Level()).Err()
+}
+
+// EncodeCommand encodes a command in the layout of the cluster's level. It returns the error of
+// [View.Require] for a command that the level lacks, since such a command would stop every broker
+// of an earlier release. Levels never fall, so a view that lags errs on the safe side.
+func (v *View) EncodeCommand(o Origin, cmd Command) ([]byte, error) {
+	level := v.Level()
+	switch cmd.(type) {
+	case *SetLevel: // the leader checks the brokers before it appends this
+		level = NewestLevel
+	case *ConfirmLevel:
+		level = v.TargetLevel()
+	}
+	version, needed := level.layout(cmd.number())
+	if version == 0 {
+		name := strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*metadata.")
+		return nil, v.Require(needed, "the metadata command "+name)
+	}
+	return encode(o, cmd.number(), version, 0, cmd.fields)
+}
