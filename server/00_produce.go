@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // Produce (key 0). Announced from version 0, because librdkafka takes a higher
@@ -89,7 +90,7 @@ func beginProduce(ctx context.Context, n *node, r *request) func(context.Context
 				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1})
 		}
 	}
-	r.client.produce.send(ctx, p, n.current().linger)
+	r.client.produce.send(ctx, p, n.current().Linger)
 	return func(ctx context.Context) (kmsg.Response, error) { return p.finish(ctx, r) }
 }
 
@@ -154,13 +155,13 @@ func (p *producing) find(item *produceItem, named map[seat]bool) {
 		return
 	}
 	named[s] = true
-	settings := p.node.topics.get(item.topic)
+	settings := p.node.live.Topic(item.topic)
 	assigned := &item.topic.Partitions[item.number]
 	replicas := len(assigned.Replicas)
-	if p.body.Acks != -1 || settings.minInSync <= replicas/2+1 || !l.Ready {
+	if p.body.Acks != -1 || settings.MinInSync <= replicas/2+1 || !l.Ready {
 		return // Raft asks for a majority by itself
 	}
-	if need := minInSyncOf(settings.minInSync, assigned.Needed()); need > replicas/2+1 && item.partition.InSync() < need {
+	if need := configs.EffectiveMinInSync(settings.MinInSync, assigned.Needed()); need > replicas/2+1 && item.partition.InSync() < need {
 		item.failure = fail(kerr.NotEnoughReplicas, fmt.Sprintf("min.insync.replicas is %d; the partition has %d replicas, %d in sync",
 			need, replicas, item.partition.InSync()))
 	}
@@ -212,7 +213,7 @@ func (p *producing) prepareItem(ctx context.Context, item *produceItem) {
 		return
 	}
 	defer func() { <-p.node.processor }()
-	batch, f := prepareBatch(item.frame, p.node.topics.get(item.topic), p.node.now())
+	batch, f := prepareBatch(item.frame, p.node.live.Topic(item.topic), p.node.now())
 	item.header, item.record = batch.header, batch.record
 	if item.failure = f; f != nil || !item.keepsGrowth(int64(len(batch.frame)-len(item.frame))) {
 		return

@@ -198,7 +198,7 @@ func (f *fetching) logs() []partitionLog {
 func (f *fetching) collect(ctx context.Context) {
 	f.view = f.node.cluster.View()
 	f.results, f.bytes, f.claimed, f.failed = f.results[:0], 0, 0, false
-	left := f.node.settings.fetchMaxBytes
+	left := f.node.settings.FetchMaxBytes
 	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
 		left = int64(max(f.body.MaxBytes, 0))
 	}
@@ -250,7 +250,7 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 || f.memory.lacks > 0 {
 		return nil
 	}
-	portion := min(limit, f.node.current().partitionBytes+int64(max(f.body.MinBytes, 0)))
+	portion := min(limit, f.node.current().PartitionBytes+int64(max(f.body.MinBytes, 0)))
 	slice, err := records.Read(want.offset, result.watermark, portion, f.bytes == 0)
 	if err == nil && portion < limit && slice.Next < result.watermark && sliceSize(&slice) < int64(max(f.body.MinBytes, 1)) {
 		// A large batch may be next. Neither is it to starve behind other partitions, nor the fetch to wait for it.
@@ -266,7 +266,7 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 	}
 	result.topic, result.slice = topic, slice
 	result.size = sliceSize(&slice)
-	if failure := f.inflate(result, f.node.topics.get(topic), limit); failure != nil {
+	if failure := f.inflate(result, f.node.live.Topic(topic), limit); failure != nil {
 		result.size = 0
 		result.dropSlice()
 		return failure

@@ -44,7 +44,7 @@ func handleMetadata(ctx context.Context, n *node, r *request) (kmsg.Response, er
 			topics = append(topics, describeTopic(n, t, body.IncludeTopicAuthorizedOperations))
 		}
 	}
-	mayCreate := n.settings.autoCreate && (body.Version < 4 || body.AllowAutoTopicCreation)
+	mayCreate := n.settings.AutoCreate && (body.Version < 4 || body.AllowAutoTopicCreation)
 	// Each topic once, as in Kafka: else a request of a megabyte is answered with gigabytes.
 	seen := map[topicRef]bool{}
 	for _, want := range body.Topics {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // CreateTopics (key 19). Version 4 lets -1 stand for the broker's defaults, 5
@@ -84,7 +85,7 @@ func createTopic(ctx context.Context, n *node, want *kmsg.CreateTopicsRequestTop
 		return failure
 	}
 	answer.TopicID, answer.NumPartitions, answer.ReplicationFactor = t.ID, int32(len(t.Partitions)), int16(replicasOf(t.Partitions))
-	answer.Configs = createdConfigs(want.Topic, t.Configs, n.current())
+	answer.Configs = n.current().DescribeNewTopic(t.Configs, internalTopic(want.Topic))
 	return nil
 }
 
@@ -124,10 +125,7 @@ func (n *node) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) 
 		if c.Value == nil {
 			return nil, fail(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)
 		}
-		spec.configs[c.Name] = trimValue(*c.Value) // of two the last one counts, as in Kafka
-		if key, ok := findKey(topicKeys, c.Name); ok && key.check(spec.configs[c.Name]) == nil {
-			spec.configs[c.Name] = key.stored(spec.configs[c.Name])
-		}
+		spec.configs[c.Name] = configs.StoredTopicValue(c.Name, *c.Value) // of two the last one counts, as in Kafka
 	}
 	if len(want.ReplicaAssignment) == 0 {
 		return spec, nil

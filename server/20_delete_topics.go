@@ -95,9 +95,9 @@ func deleteTopic(ctx context.Context, n *node, view *metadata.View, version int1
 	answer.Topic, answer.TopicID = &t.Name, t.ID
 	const disabled = "Topic deletion is disabled: delete.topic.enable is false on this broker"
 	switch {
-	case !n.settings.deleteTopics && version < 3: // its clients do not know the other code
+	case !n.settings.DeleteTopics && version < 3: // its clients do not know the other code
 		return fail(kerr.InvalidRequest, disabled)
-	case !n.settings.deleteTopics:
+	case !n.settings.DeleteTopics:
 		return fail(kerr.TopicDeletionDisabled, disabled)
 	case internalTopic(t.Name):
 		return fail(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))

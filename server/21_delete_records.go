@@ -80,7 +80,7 @@ func (n *node) deletable(name string) (*metadata.Topic, *failure) {
 	if t.Internal {
 		return nil, fail(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own", t.Name))
 	}
-	if policy := policyOf(t, n.live.at(view)); !policy.Delete && policy.Compaction != nil { // as in Kafka, an empty one allows it
+	if policy := n.live.At(view).Policy(t); !policy.Delete && policy.Compaction != nil { // as in Kafka, an empty one allows it
 		return nil, fail(kerr.PolicyViolation, fmt.Sprintf("the cleanup.policy of %s does not delete", t.Name))
 	}
 	return t, nil

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // AlterConfigs (key 33). Version 2 brings flexible encoding. Keys that are not named return
@@ -14,7 +16,7 @@ func handleAlterConfigs(ctx context.Context, n *node, r *request) (kmsg.Response
 	for i, want := range body.Resources {
 		all[i] = alteration{configResource: configResource{want.ResourceType, want.ResourceName}, whole: true}
 		for _, c := range want.Configs {
-			all[i].edits = append(all[i].edits, configEdit{Name: c.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: c.Value})
+			all[i].edits = append(all[i].edits, configs.Edit{Name: c.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: c.Value})
 		}
 	}
 	resp := kmsg.NewPtrAlterConfigsResponse()

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -46,7 +47,7 @@ func handleDescribeLogDirs(ctx context.Context, n *node, r *request) (kmsg.Respo
 	for _, t := range body.Topics {
 		wanted[t.Topic] = append(wanted[t.Topic], t.Partitions...)
 	}
-	for _, name := range sortedKeys(wanted) {
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if t, ok := view.TopicNamed(name); ok && len(wanted[name]) > 0 {
 			slices.Sort(wanted[name])
 			dir.Topics = appendLogs(dir.Topics, n, t, slices.Compact(wanted[name]))

@@ -36,7 +36,7 @@ func handleDescribeTopicPartitions(ctx context.Context, n *node, r *request) (km
 		}
 		return resp, nil
 	}
-	room := max(min(body.ResponsePartitionLimit, int32(n.settings.number("max.request.partition.size.limit"))), 1)
+	room := max(min(body.ResponsePartitionLimit, int32(n.settings.Number("max.request.partition.size.limit"))), 1)
 	for _, name := range names[at:] {
 		t, ok := view.TopicNamed(name)
 		if !ok {

@@ -103,7 +103,7 @@ func TestCreateTopics(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			got := n.call(t, row.req).(*kmsg.CreateTopicsResponse).Topics[0]
 			if row.want == nil {
-				if got.ErrorCode != 0 || got.TopicID == [16]byte{} || len(got.Configs) != describedCount(topicKeys) {
+				if got.ErrorCode != 0 || got.TopicID == [16]byte{} || len(got.Configs) != describedTopicKeys() {
 					t.Fatalf("%+v", got)
 				}
 				return
@@ -492,7 +492,7 @@ func TestDescribeConfigs(t *testing.T) {
 		req.Resources = append(req.Resources, r)
 		return n.call(t, req).(*kmsg.DescribeConfigsResponse).Resources[0]
 	}
-	if got := ask(kmsg.ConfigResourceTypeTopic, "t"); got.ErrorCode != 0 || len(got.Configs) != describedCount(topicKeys) {
+	if got := ask(kmsg.ConfigResourceTypeTopic, "t"); got.ErrorCode != 0 || len(got.Configs) != describedTopicKeys() {
 		t.Fatalf("%d keys, code %d", len(got.Configs), got.ErrorCode)
 	}
 	own := ask(kmsg.ConfigResourceTypeTopic, "t", "segment.bytes").Configs[0]
@@ -589,84 +589,6 @@ func TestEveryVersionIsAnswered(t *testing.T) {
 	}
 }
 
-func TestBrokerSettings(t *testing.T) {
-	_, err := newBrokerSettings(map[string]string{"num.partitons": "3", "log.retention.hours": "soon", "millrace.drained": "true", "max.connections": "-3"})
-	if err == nil {
-		t.Fatal("accepted")
-	}
-	for _, want := range []string{`did you mean "num.partitions"?`, "log.retention.hours", "millrace.drained cannot be set", "max.connections"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is not in: %v", want, err)
-		}
-	}
-	s, err := newBrokerSettings(map[string]string{"socket.request.max.bytes": "1073741824"})
-	if err != nil || s.requestMemory < int64(s.requestMaxBytes) {
-		t.Fatalf("%v: a request must fit the budget", err)
-	}
-}
-
-// TestBalanceSettings: leadership goes back by itself unless that is turned off.
-func TestBalanceSettings(t *testing.T) {
-	for _, row := range []struct {
-		set  map[string]string
-		want replication.Balance
-	}{
-		{nil, replication.Balance{Interval: 5 * time.Minute, Percentage: 10}},
-		{map[string]string{"leader.imbalance.check.interval.seconds": "7", "leader.imbalance.per.broker.percentage": "0"}, replication.Balance{Interval: 7 * time.Second}},
-		{map[string]string{"auto.leader.rebalance.enable": "false"}, replication.Balance{}},
-	} {
-		s, err := newBrokerSettings(row.set)
-		if err != nil || s.balance != row.want {
-			t.Errorf("%v: %+v, %v, want %+v", row.set, s.balance, err, row.want)
-		}
-	}
-}
-
-func TestRebalanceSettings(t *testing.T) {
-	usual := replication.Rebalance{Fill: true, InternalFactor: 3, Quiet: 30 * time.Second, Bytes: 1 << 30}
-	with := func(change func(*replication.Rebalance)) replication.Rebalance { r := usual; change(&r); return r }
-	for _, row := range []struct {
-		key, value string
-		want       replication.Rebalance
-	}{
-		{"num.partitions", "1", usual},
-		{"millrace.rebalance.enable", "false", replication.Rebalance{}},
-		{"millrace.rebalance.bytes", "5", with(func(r *replication.Rebalance) { r.Bytes = 5 })},
-		{"millrace.rebalance.replace.after.ms", "60000", with(func(r *replication.Rebalance) { r.ReplaceAfter = time.Minute })},
-		{"default.replication.factor", "1", with(func(r *replication.Rebalance) { r.InternalFactor = 1 })},
-		{"offsets.topic.replication.factor", "5", with(func(r *replication.Rebalance) { r.InternalFactor = 5 })},
-	} {
-		s, err := newBrokerSettings(map[string]string{row.key: row.value})
-		if err != nil || s.rebalance != row.want {
-			t.Errorf("%s=%s: %+v, %v, want %+v", row.key, row.value, s.rebalance, err, row.want)
-		}
-	}
-}
-
-// Every key's default passes its own check, and names are unique.
-func TestConfigKeys(t *testing.T) {
-	for what, keys := range map[string][]configKey{"topic": topicKeys, "broker": brokerKeys} {
-		names := map[string]bool{}
-		for i := range keys {
-			k := &keys[i]
-			if names[k.name] || k.doc == "" {
-				t.Errorf("%s %s: twice, or without documentation", what, k.name)
-			}
-			names[k.name] = true
-			if k.value != "" || k.kind == kmsg.ConfigTypeList {
-				if err := k.check(k.value); err != nil {
-					t.Errorf("%s: default: %v", what, err)
-				}
-			}
-			for _, s := range k.broker {
-				if _, ok := findKey(brokerKeys, s.key); !ok {
-					t.Errorf("%s: no broker key %s", k.name, s.key)
-				}
-			}
-		}
-	}
-}
-
 func TestSoftwareName(t *testing.T) {
 	for name, want := range map[string]bool{"kgo": true, "apache-kafka-java": true, "a.b-1": true, "": false, "-a": false, "a.": false,
 		"a b": false, "a\nb": false, strings.Repeat("x", 129): true} {
@@ -677,19 +599,6 @@ func TestSoftwareName(t *testing.T) {
 	for _, name := range codecClients {
 		if !regexp.MustCompile(`^[a-z][a-z-]*$`).MatchString(name) {
 			t.Errorf("%q is not in the form that names are compared in", name)
-		}
-	}
-}
-
-func TestConfigValidatesAtOnce(t *testing.T) {
-	_, err := Open(context.Background(), Config{NodeID: -1, KafkaAddr: "nonsense", Advertise: "host:0", Join: []string{"a:1", "a:1"},
-		FoundWithout: "b:1", Settings: map[string]string{"nope": "1"}})
-	if err == nil {
-		t.Fatal("opened")
-	}
-	for _, want := range []string{"node id -1", `Kafka address "nonsense"`, `advertised address "host:0"`, "given twice", `"b:1"`, `"nope"`} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is not in: %v", want, err)
 		}
 	}
 }

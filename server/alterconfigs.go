@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // AlterConfigs and IncrementalAlterConfigs change each resource wholly or not at all. A broker
@@ -24,8 +25,6 @@ const (
 	// alterCatchUpWait bounds the wait for current metadata. These requests carry no time-out, and
 	// what a client has given up must not be begun minutes later.
 	alterCatchUpWait = 5 * time.Second
-	// typingMistake is how many edits away from a key an unknown name counts as its misspelling.
-	typingMistake = 2
 )
 
 // configResource is something that has configurations; a broker without a name is all brokers.
@@ -34,13 +33,10 @@ type configResource struct {
 	name string
 }
 
-// configEdit is one operation on one key.
-type configEdit = kmsg.IncrementalAlterConfigsRequestResourceConfig
-
 // alteration is what a request wants of one resource.
 type alteration struct {
 	configResource
-	edits []configEdit
+	edits []configs.Edit
 	// whole says that keys which are not named return to their defaults, if they can be altered.
 	whole bool
 }
@@ -196,100 +192,12 @@ func (n *node) planTopicConfigs(view *metadata.View, a alteration) ([]metadata.C
 	if failure != nil {
 		return nil, failure
 	}
-	broker, configs := n.live.at(view), map[string]string{}
-	for name, value := range t.Configs {
-		if !a.whole || whyReadOnly(t.Internal, name) != "" {
-			configs[name] = value
-		}
-	}
-	inForce := func(name string) string { return topicValue(name, t.Configs, broker) }
-	if failure := a.edit(configs, topicKeys, inForce); failure != nil {
-		return nil, failure
-	}
-	for _, e := range a.edits { // tools send back what they have read: that is no change
-		_, had := t.Configs[e.Name]
-		value, has := configs[e.Name]
-		if why := whyReadOnly(t.Internal, e.Name); why != "" && (has && !sameValue(e.Name, value, inForce(e.Name)) || had && !has) {
-			return nil, fail(kerr.InvalidConfig, e.Name+" is read-only: "+why)
-		}
-	}
-	if maps.Equal(configs, t.Configs) {
-		return nil, nil
-	}
-	if err := checkLags(configs, broker); err != nil {
+	edited, err := n.live.At(view).EditTopic(t, a.edits, a.whole)
+	if err != nil {
 		return nil, fail(kerr.InvalidConfig, err.Error())
 	}
-	return []metadata.Command{&metadata.ReplaceConfigs{Topic: t.ID, Seen: t.Configs, Configs: configs}}, nil
-}
-
-// sameValue reports whether a value of a known topic key is a spelling of the canonical one.
-func sameValue(name, value, canonical string) bool {
-	key, _ := findKey(topicKeys, name)
-	return key.canonical(value) == canonical
-}
-
-// internalKeys are the keys that internal topics follow. The others can be altered too, as in
-// Kafka, and have no effect there.
-var internalKeys = []string{"segment.bytes", "segment.ms", "segment.jitter.ms", "delete.retention.ms", "min.cleanable.dirty.ratio",
-	"min.compaction.lag.ms", "max.compaction.lag.ms", "millrace.fetch.inflate"}
-
-// whyReadOnly says why a key of a topic cannot be altered; nothing if it can.
-func whyReadOnly(internal bool, name string) string {
-	switch {
-	case internal && name == "cleanup.policy":
-		return "internal topics are always compacted, and nothing expires from them"
-	case name == "millrace.durability":
-		// Each replica would follow when it hears of it. One that lags in the metadata would go on
-		// acknowledging without a sync, after fsync was promised.
-		return "it is chosen when a topic is created; create another topic with it"
+	if maps.Equal(edited, t.Configs) {
+		return nil, nil
 	}
-	return ""
-}
-
-// edit applies the edits to configs. A list is edited from the value in force, where Kafka takes
-// the built-in default: appending must not bring back a "delete" that the cluster has switched off.
-func (a alteration) edit(configs map[string]string, keys []configKey, inForce func(name string) string) *failure {
-	for _, e := range a.edits {
-		key, known := findKey(keys, e.Name)
-		switch remove := e.Op == kmsg.IncrementalAlterConfigOpDelete; {
-		// Tools delete keys of other versions of Kafka, MirrorMaker all that a topic has by default.
-		// A misspelt key is rejected, or the value that was meant would stay in force unnoticed.
-		case remove && (known || nearestKey(keys, e.Name, typingMistake) == ""):
-			delete(configs, e.Name)
-			continue
-		case !known:
-			return fail(kerr.InvalidConfig, unknownKey(keys, strings.ToLower(a.kind.String()), e.Name).Error())
-		case e.Op != kmsg.IncrementalAlterConfigOpSet && key.kind != typeList:
-			return fail(kerr.InvalidConfig, e.Name+" is no list: it can be set and deleted")
-		}
-		value := trimValue(*e.Value)
-		var err error
-		if e.Op == kmsg.IncrementalAlterConfigOpSet || len(key.oneOf) > 0 {
-			err = key.check(value) // to subtract a misspelt "delete" must not leave it in force
-		}
-		if err == nil && e.Op != kmsg.IncrementalAlterConfigOpSet {
-			value = editList(inForce(e.Name), value, e.Op == kmsg.IncrementalAlterConfigOpAppend)
-			err = key.check(value)
-		}
-		if err != nil {
-			return fail(kerr.InvalidConfig, err.Error())
-		}
-		configs[e.Name] = key.stored(value)
-	}
-	return nil
-}
-
-// editList adds items to a list or takes them away; none is in the result twice.
-func editList(list, items string, add bool) string {
-	skip := map[string]bool{}
-	for _, item := range splitList(items) {
-		skip[item] = !add
-	}
-	var result []string
-	for _, item := range splitList(list + "," + items) {
-		if !skip[item] {
-			result, skip[item] = append(result, item), true
-		}
-	}
-	return strings.Join(result, ",")
+	return []metadata.Command{&metadata.ReplaceConfigs{Topic: t.ID, Seen: t.Configs, Configs: edited}}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // prepared is a batch that may enter the log.
@@ -23,8 +24,8 @@ type prepared struct {
 // prepareBatch checks a batch of a client as docs/internals/request-handling.md says, and brings it
 // into the form in which it is stored: the append time, if the topic wants it, and the codec. It
 // does not keep or change more of the frame than that.
-func prepareBatch(frame []byte, s *topicSettings, now time.Time) (prepared, *failure) {
-	limits := s.limits
+func prepareBatch(frame []byte, s *configs.Topic, now time.Time) (prepared, *failure) {
+	limits := s.Limits
 	limits.Now = now
 	p := prepared{frame: frame, appended: -1, record: -1}
 	if len(frame) == 0 {
@@ -45,11 +46,11 @@ func prepareBatch(frame []byte, s *topicSettings, now time.Time) (prepared, *fai
 	if f := recode(&p, s); f != nil {
 		return p, f
 	}
-	if s.appendTime {
+	if s.AppendTime {
 		p.appended = now.UnixMilli()
 		segment.SetAppendTime(p.frame, p.appended)
 	}
-	if max := s.limits.MaxBatchBytes; len(p.frame) > max {
+	if max := s.Limits.MaxBatchBytes; len(p.frame) > max {
 		return p, fail(kerr.MessageTooLarge, "larger than max.message.bytes in the codec of the topic")
 	}
 	return p, nil
@@ -101,19 +102,19 @@ func checkFailure(frame []byte, err error) *failure {
 // recode compresses a batch, or changes its codec, where the topic says so:
 // compression.type has Kafka's meaning; with producer, a batch that came
 // uncompressed is compressed by millrace.compression if that makes it smaller.
-func recode(p *prepared, s *topicSettings) *failure {
+func recode(p *prepared, s *configs.Topic) *failure {
 	have := p.header.Attributes.Codec()
-	if s.stored == "producer" {
-		if have != segment.CodecNone || s.atRest == segment.CodecNone {
+	if s.KeepCodec {
+		if have != segment.CodecNone || s.AtRest == segment.CodecNone {
 			return nil
 		}
-		return compress(p, s.atRest)
+		return compress(p, s.AtRest)
 	}
-	want := codecNames[s.stored]
+	want := s.Codec
 	if want == have {
 		return nil
 	}
-	out, err := segment.Recode(p.frame, want, s.level, s.inflatedBytes)
+	out, err := segment.Recode(p.frame, want, s.Level, s.InflatedBytes)
 	if err != nil {
 		return batchFailure(err)
 	}

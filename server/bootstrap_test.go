@@ -11,11 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // unregisteredNode is a single broker whose port has opened before it has registered.
 func unregisteredNode(t *testing.T) (*node, *fakeCluster) {
-	settings, err := newBrokerSettings(nil)
+	settings, err := configs.NewBroker(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

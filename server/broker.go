@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 const (
@@ -100,20 +101,20 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 }
 
 // hostConfig is the configuration of the layer below.
-func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Config {
+func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Config {
 	c := &b.config
 	rpc, kafka := b.advertiser.defaults()
-	live := &liveSettings{node: metadata.NodeID(c.NodeID), started: settings}
+	live := configs.NewDynamic(metadata.NodeID(c.NodeID), settings)
 	config := replication.Config{
 		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
 		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
 		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
-		OpenFiles: openSegments(fileLimit()), Balance: settings.balance, Rebalance: settings.rebalance, Scrub: settings.scrub, Logger: c.Logger,
-		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return policyOf(t, live.at(v)) },
-		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.at(v).cleaner() },
-		RetentionInterval: settings.retentionCheck, RetentionWait: settings.retentionWait,
-		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.copyRates(metadata.NodeID(c.NodeID), v) },
-		DiskReserve: settings.number("millrace.disk.reserve"),
+		OpenFiles: openSegments(fileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
+		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return live.At(v).Policy(t) },
+		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.At(v).Cleaner() },
+		RetentionInterval: settings.RetentionCheck, RetentionWait: settings.RetentionWait,
+		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.CopyRates(metadata.NodeID(c.NodeID), v) },
+		DiskReserve: settings.Number("millrace.disk.reserve"),
 		Observer:    b.meters,
 		Fatal: func(err error) {
 			select {
@@ -129,7 +130,7 @@ func (b *Broker) hostConfig(s *sockets, settings *brokerSettings) replication.Co
 }
 
 // assemble puts the handlers over the host and starts the broker's goroutines.
-func (b *Broker) assemble(settings *brokerSettings, s *sockets) {
+func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.node = newNode(hostCluster{b.host}, settings, b.config.Logger)
 	b.node.advertised, b.node.rack = b.advertiser.named, b.config.Rack
 	b.node.listen, b.node.dataDir = s.kafka.Addr().String(), b.config.DataDir

@@ -6,43 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
-
-func TestCompactionPolicy(t *testing.T) {
-	type keys = map[string]string
-	for name, tt := range map[string]struct {
-		topic, broker     keys
-		internal, deletes bool
-		want              *log.Compaction
-	}{
-		"delete": {deletes: true},
-		"empty":  {topic: keys{"cleanup.policy": ""}},
-		"both": {topic: keys{"cleanup.policy": "compact, delete", "retention.ms": "4000"}, deletes: true,
-			want: &log.Compaction{DirtyRatio: 0.5, DeleteRetention: 24 * time.Hour, MergeBytes: 1 << 30, MergeSpan: time.Second}},
-		"broker": {broker: keys{"log.cleanup.policy": "compact", "log.cleaner.min.cleanable.ratio": "0.1", "log.cleaner.delete.retention.ms": maxLong,
-			"log.cleaner.min.compaction.lag.ms": "1000", "log.cleaner.max.compaction.lag.ms": "60000"},
-			want: &log.Compaction{DirtyRatio: 0.1, MinLag: time.Second, MaxLag: time.Minute, DeleteRetention: forEver * time.Millisecond, MergeBytes: 1 << 30}},
-		"internal": {topic: keys{"delete.retention.ms": "0"}, internal: true,
-			want: &log.Compaction{DirtyRatio: 0.5, DeleteRetention: time.Hour, MergeBytes: 1 << 30, RollBytes: internalRollBytes}},
-	} {
-		settings, err := newBrokerSettings(tt.broker)
-		succeeded(t, err)
-		got := policyOf(&metadata.Topic{Configs: tt.topic, Internal: tt.internal}, settings)
-		if diff := cmp.Diff(tt.want, got.Compaction); diff != "" || got.Delete != tt.deletes {
-			t.Errorf("%s: deletes %v %s", name, got.Delete, diff)
-		}
-	}
-}
 
 // bytesOf is the size of a topic's files, as far as they stand still.
 func bytesOf(config Config, topic string) (total int64) {
@@ -105,7 +76,7 @@ func TestCompactionKeysThatAreRefused(t *testing.T) {
 			t.Errorf("%v: %+v", tt.configs, failure)
 		}
 	}
-	if _, err := newBrokerSettings(map[string]string{"log.cleaner.min.compaction.lag.ms": "10", "log.cleaner.max.compaction.lag.ms": "9"}); err == nil {
+	if _, err := configs.NewBroker(map[string]string{"log.cleaner.min.compaction.lag.ms": "10", "log.cleaner.max.compaction.lag.ms": "9"}); err == nil {
 		t.Error("a broker takes defaults with which no topic can be created")
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 )
 
@@ -79,6 +80,18 @@ type Config struct {
 // noHTTP as HTTPAddr turns the HTTP listener off.
 const noHTTP = "none"
 
+// withSettings fills the fields that Settings give under Kafka's names. A field that differs from
+// its default must agree with its key.
+func (c Config) withSettings() (Config, error) {
+	s, err := c.startup().Merge(c.Settings, Config{}.withDefaults().startup())
+	c.NodeID, c.DataDir, c.KafkaAddr, c.Advertise, c.Rack = s.NodeID, s.DataDir, s.KafkaAddr, s.Advertise, s.Rack
+	return c, err
+}
+
+func (c Config) startup() configs.Startup {
+	return configs.Startup{NodeID: c.NodeID, DataDir: c.DataDir, KafkaAddr: c.KafkaAddr, Advertise: c.Advertise, Rack: c.Rack, Joins: len(c.Join) > 0}
+}
+
 // withDefaults copies the configuration and fills it in.
 func (c Config) withDefaults() Config {
 	text := func(s *string, value string) {
@@ -119,13 +132,13 @@ func (c Config) withDefaults() Config {
 }
 
 // validate reports everything that is wrong.
-func (c *Config) validate() (*brokerSettings, error) {
+func (c *Config) validate() (*configs.Broker, error) {
 	var faults []error
 	if c.NodeID < 0 {
 		faults = append(faults, fmt.Errorf("node id %d: want 0 or more", c.NodeID))
 	}
 	faults = append(faults, c.addressFaults()...)
-	settings, err := newBrokerSettings(c.Settings)
+	settings, err := configs.NewBroker(c.Settings)
 	if err != nil {
 		faults = append(faults, err)
 	}

@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // alteredTopic is a topic of one partition on three real brokers.
@@ -185,8 +187,8 @@ func TestConfigsTakeEffect(t *testing.T) {
 			var set, unset []string
 			for _, edit := range strings.Fields(effect.edits) {
 				name, value, _ := strings.Cut(edit, "=")
-				key, _ := findKey(topicKeys, name)
-				set, unset = append(set, key.broker[0].key+"="+value), append(unset, key.broker[0].key)
+				key := brokerKeyOf[name]
+				set, unset = append(set, key+"="+value), append(unset, key)
 			}
 			a := alteredTopic{t, brokers, "plain"}
 			a.edit("", set...)
@@ -247,8 +249,18 @@ func appendAtOnce(t *testing.T, addrs []string) {
 	}
 	for _, w := range wires {
 		w.mustEdit(t, "plain") // waits for the metadata however long it takes
-		if value, _, _ := strings.Cut(w.config(t, "plain", key), "@"); len(splitList(value)) != each*len(wires) {
+		if value, _, _ := strings.Cut(w.config(t, "plain", key), "@"); len(configs.SplitList(value)) != each*len(wires) {
 			t.Errorf("the list is %s", value)
 		}
 	}
 }
+
+// brokerKeyOf maps a topic key to the strongest broker key that sets its default.
+var brokerKeyOf = func() map[string]string {
+	keys := map[string]string{}
+	s := new(configs.Broker).With(map[string]string{"log.retention.ms": "1", "log.roll.ms": "1"}, nil) // these have no default
+	for _, d := range s.DescribeTopic(&metadata.Topic{}) {
+		keys[d.Name] = d.ConfigSynonyms[0].Name
+	}
+	return keys
+}()

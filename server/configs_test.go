@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // resourceNamed is a broker if the name is empty or begins with a digit, else a topic.
@@ -27,7 +28,7 @@ func editRequest(resource string, edits ...string) *kmsg.IncrementalAlterConfigs
 	r.ResourceType = resourceNamed(resource)
 	for _, text := range edits {
 		key, value, set := strings.Cut(text, "=")
-		e := configEdit{Name: strings.TrimRight(key, "+-"), Value: &value}
+		e := configs.Edit{Name: strings.TrimRight(key, "+-"), Value: &value}
 		switch {
 		case !set:
 			e.Op, e.Value = kmsg.IncrementalAlterConfigOpDelete, nil
@@ -103,28 +104,6 @@ func TestConfigPrecedence(t *testing.T) {
 	}
 }
 
-// TestDefaultsAgree: both tables say the same of a key and its default.
-func TestDefaultsAgree(t *testing.T) {
-	accepted := func(k *configKey) string {
-		low := k.low
-		if k.least != nil {
-			low = *k.least
-		}
-		return fmt.Sprint(k.kind, low, k.high, k.oneOf, k.ignored(), k.number(maxInt))
-	}
-	for i, key := range topicKeys {
-		if got := effective(&topicKeys[i], nil, &brokerSettings{}).value; got != key.value {
-			t.Errorf("%s is %s, by the broker's key %s", key.name, key.value, got)
-		}
-		if len(key.broker) == 0 {
-			continue
-		}
-		if b, _ := findKey(brokerKeys, key.broker[0].key); accepted(b) != accepted(&key) {
-			t.Errorf("%s and %s take different values", key.name, b.name)
-		}
-	}
-}
-
 func TestListsAreEdited(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.topic(t, "t", 1, nil)
@@ -169,7 +148,7 @@ func TestAlterationsThatChangeNothing(t *testing.T) {
 		{offsetsTopic, "cleanup.policy+=delete", "INVALID_CONFIG", "read-only"},
 		{"", "log.retention.hours=1", "INVALID_REQUEST", "alter log.retention.ms"},
 		{"1", "node.id=2", "INVALID_REQUEST", "read-only"},
-		{"", overridesKey + "=127.0.0.1:0", "INVALID_CONFIG", "take it back"},
+		{"", configs.OverridesKey + "=127.0.0.1:0", "INVALID_CONFIG", "take it back"},
 		{"", "listener.name.plaintext.max.connections=1", "INVALID_CONFIG", "take it back"},
 		{"", "listener.name.other.max.connections=9", "INVALID_CONFIG", "set max.connections"},
 		{"", "max.connections=0", "INVALID_CONFIG", "take it back"},
@@ -191,8 +170,8 @@ func TestKafkasOtherKeysCanBeDeleted(t *testing.T) {
 	n.topic(t, "t", 1, nil)
 	w := dial(t, n.addr)
 	defer w.close()
-	w.mustEdit(t, "1", leaderRateKey+"=100000", followerRateKey+"=100000")
-	w.mustEdit(t, "1", leaderRateKey, followerRateKey, "replica.alter.log.dirs.io.max.bytes.per.second")
+	w.mustEdit(t, "1", configs.LeaderRateKey+"=100000", configs.FollowerRateKey+"=100000")
+	w.mustEdit(t, "1", configs.LeaderRateKey, configs.FollowerRateKey, "replica.alter.log.dirs.io.max.bytes.per.second")
 	w.mustEdit(t, "t", "local.retention.ms", "retention.ms=5", "remote.storage.enable")
 	view := n.cluster.View()
 	topic, _ := view.TopicNamed("t")
@@ -255,7 +234,7 @@ func TestDescriptionsAreBounded(t *testing.T) {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1", ConfigNames: []string{}})
 	}
 	got := newTestNode(t, 1, nil).call(t, req).(*kmsg.DescribeConfigsResponse).Resources
-	if last := got[maxDescriptions]; len(got[0].Configs) != describedCount(brokerKeys) || len(last.Configs) > 0 || last.ErrorCode != kerr.InvalidRequest.Code {
+	if last := got[maxDescriptions]; len(got[0].Configs) != describedBrokerKeys() || len(last.Configs) > 0 || last.ErrorCode != kerr.InvalidRequest.Code {
 		t.Errorf("%d keys first, then %d with code %d", len(got[0].Configs), len(last.Configs), last.ErrorCode)
 	}
 }
@@ -270,23 +249,6 @@ func TestConnectionLimitsAreAltered(t *testing.T) {
 		n.call(t, kmsg.NewPtrApiVersionsRequest())
 		first.close()
 		second.close()
-	}
-}
-
-// TestExtremeTimes: 0 switches off what it is said to, and the largest number is not taken for
-// "unset", with which retention and compaction would run at their usual pace.
-func TestExtremeTimes(t *testing.T) {
-	s, err := newBrokerSettings(map[string]string{"millrace.scrub.interval.ms": "0", "millrace.produce.linger.max.ms": "0",
-		"log.retention.check.interval.ms": maxLong, "millrace.retention.wait.ms": maxLong, "millrace.rebalance.quiet.ms": maxLong,
-		"log.cleaner.backoff.ms": maxLong, "millrace.cleaner.horizon.interval.ms": maxLong})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s.scrub.Interval != 0 || s.linger != 0 {
-		t.Errorf("0 is a scrub every %v and a linger of %v", s.scrub.Interval, s.linger)
-	}
-	if least := min(s.retentionCheck, s.retentionWait, s.rebalance.Quiet, s.cleaner().Interval, s.cleaner().Horizons); least.Hours() < 365*24 {
-		t.Errorf("the longest time is %v", least)
 	}
 }
 

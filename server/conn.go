@@ -91,7 +91,7 @@ func newConn(n *node, c net.Conn) *conn {
 		node: n, net: c, ctx: ctx, cancel: cancel,
 		client: &client{local: c.LocalAddr().String(), remote: c.RemoteAddr().String(), number: n.accepted.Add(1)},
 		logger: n.logger.With("client", c.RemoteAddr().String()),
-		calls:  make(chan *call, n.settings.inFlight),
+		calls:  make(chan *call, n.settings.InFlight),
 		began:  time.Now(),
 	}
 	made.client.pressed = func() bool { return made.underWay.Load() > 1 }
@@ -136,7 +136,7 @@ func (c *conn) read() (err error) {
 	defer c.recover(&err)
 	reader := bufio.NewReaderSize(c.net, readBuffer)
 	var ordered chan struct{} // call.done of the last request that later ones must not overtake
-	for wait := handshakeTimeout; ; wait = c.node.settings.idle {
+	for wait := handshakeTimeout; ; wait = c.node.settings.Idle {
 		next, err := c.readCall(reader, wait)
 		if err != nil {
 			return err

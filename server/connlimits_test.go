@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 func TestLimitsByAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newPipedNode(t, 0, map[string]string{"max.connections.per.ip": "2", overridesKey: "10.0.0.2:3, [0::1]:1,::2:0"})
+		n := newPipedNode(t, 0, map[string]string{"max.connections.per.ip": "2", configs.OverridesKey: "10.0.0.2:3, [0::1]:1,::2:0"})
 		for host, want := range map[string]int{"10.0.0.1": 2, "10.0.0.2": 3, "::1": 1, "::2": 0} {
 			before := n.ln.connections()
 			for range 4 {
@@ -23,14 +25,14 @@ func TestLimitsByAddress(t *testing.T) {
 				t.Errorf("%d connections of %s, want %d", got, host, want)
 			}
 		}
-		if n.said("config=max.connections.per.ip limit=2") != 2 || n.said("config="+overridesKey) != 8 {
+		if n.said("config=max.connections.per.ip limit=2") != 2 || n.said("config="+configs.OverridesKey) != 8 {
 			t.Errorf("the log says:\n%s", &n.lines)
 		}
-		n.connect().mustEdit(t, "", overridesKey+"=[::2]:1")
+		n.connect().mustEdit(t, "", configs.OverridesKey+"=[::2]:1")
 		n.connectFrom("::2").request(t, kmsg.NewPtrApiVersionsRequest())
 	})
 	for _, bad := range []string{"10.0.0.1", "10.0.0.1:", "10.0.0.1:-1", ":1", "7", "somehost:1"} {
-		if _, err := newBrokerSettings(map[string]string{overridesKey: bad}); err == nil {
+		if _, err := configs.NewBroker(map[string]string{configs.OverridesKey: bad}); err == nil {
 			t.Errorf("%q is taken", bad)
 		}
 	}
@@ -56,7 +58,7 @@ func TestClientsLeaveDescriptorsForStorage(t *testing.T) {
 // A crowd is let in at the rate in force, and nobody is refused for it.
 func TestConnectionsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newPipedNode(t, 0, map[string]string{overridesKey: "::2:0"})
+		n := newPipedNode(t, 0, map[string]string{configs.OverridesKey: "::2:0"})
 		for _, pause := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
 			began := time.Now()
 			for range 1 + acceptBurst + 5 {
@@ -66,7 +68,7 @@ func TestConnectionsArePaced(t *testing.T) {
 			if took := time.Since(began).Round(time.Microsecond); took != 5*pause {
 				t.Errorf("five beyond the burst were in after %s, want %s", took, 5*pause)
 			}
-			n.connect().mustEdit(t, "", creationRateKey+"=10")
+			n.connect().mustEdit(t, "", "max.connection.creation.rate=10")
 			elapse(time.Minute)
 		}
 	})

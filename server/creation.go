@@ -16,14 +16,12 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 const (
 	// maxPartitions is the most partitions of a topic.
 	maxPartitions = metadata.MaxPartitions
-	// defaultFactor is the replication factor of a topic in a cluster that is
-	// large enough.
-	defaultFactor = 3
 	// createTries is how often a creation is placed anew when a broker's disk was
 	// replaced, or it was drained, in between.
 	createTries = 3
@@ -66,13 +64,8 @@ func (n *node) plan(view *metadata.View, spec *topicSpec) (*metadata.CreateTopic
 }
 
 // checkNewConfigs rejects a configuration that a new topic cannot have.
-func (n *node) checkNewConfigs(view *metadata.View, configs map[string]string) *failure {
-	for _, name := range sortedKeys(configs) {
-		if err := checkTopicConfig(name, configs[name]); err != nil {
-			return fail(kerr.InvalidConfig, err.Error())
-		}
-	}
-	if err := checkLags(configs, n.live.at(view)); err != nil {
+func (n *node) checkNewConfigs(view *metadata.View, values map[string]string) *failure {
+	if err := n.live.At(view).CheckNewTopic(values); err != nil {
 		return fail(kerr.InvalidConfig, err.Error())
 	}
 	return nil
@@ -124,7 +117,7 @@ func (n *node) place(view *metadata.View, spec *topicSpec) ([][]metadata.NodeID,
 	}
 	partitions, factor := spec.partitions, int(spec.factor)
 	if partitions == -1 {
-		partitions = n.settings.partitions
+		partitions = n.settings.Partitions
 	}
 	if factor == -1 {
 		factor = n.defaultFactor(view)
@@ -166,10 +159,10 @@ func (n *node) place(view *metadata.View, spec *topicSpec) ([][]metadata.NodeID,
 // Brokers that are drained count: while too few others are left a topic is refused,
 // rather than to have fewer replicas for good.
 func (n *node) defaultFactor(view *metadata.View) int {
-	if n.settings.replication > 0 {
-		return int(n.settings.replication)
+	if n.settings.ReplicationFactor > 0 {
+		return int(n.settings.ReplicationFactor)
 	}
-	return max(min(defaultFactor, view.BrokerCount()), 1)
+	return max(min(configs.DefaultFactor, view.BrokerCount()), 1)
 }
 
 // placeable is how many brokers can be given replicas.
@@ -281,7 +274,7 @@ func (c *creations) offsets(ctx context.Context, n *node) (*metadata.Topic, *fai
 	if t, ok := n.cluster.View().TopicNamed(offsetsTopic); ok {
 		return t, nil
 	}
-	return c.once(ctx, n, &topicSpec{name: offsetsTopic, partitions: n.settings.offsetPartitions, factor: n.settings.offsetReplicas,
+	return c.once(ctx, n, &topicSpec{name: offsetsTopic, partitions: n.settings.OffsetPartitions, factor: n.settings.OffsetReplicas,
 		configs: map[string]string{"cleanup.policy": "compact", "compression.type": "producer", "segment.bytes": "104857600"}})
 }
 

@@ -13,9 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -69,75 +67,6 @@ func TestDeleteRecords(t *testing.T) {
 			if got := (outcome{sp.LowWatermark, sp.ErrorCode}); got != tt.want || resp.Topics[0].Topic != tt.topic || sp.Partition != tt.partition {
 				t.Errorf("version %d, %s/%d to %d: %+v, want %+v", version, tt.topic, tt.partition, tt.offset, got, tt.want)
 			}
-		}
-	}
-}
-
-// TestPolicyOf: a topic's value, then the broker's, strongest unit first, then Kafka's
-// default; nothing ever expires from an internal topic.
-func TestPolicyOf(t *testing.T) {
-	const week = 7 * 24 * time.Hour
-	for name, tt := range map[string]struct {
-		topic, broker map[string]string
-		internal      bool
-		want          replication.Policy
-	}{
-		"defaults": {want: replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Delete: true, Retention: log.Retention{Age: week, Bytes: -1}}},
-		"topic": {
-			topic:  map[string]string{"retention.ms": "5", "retention.bytes": "6", "segment.ms": "7", "segment.bytes": "2097152"},
-			broker: map[string]string{"log.retention.ms": "1", "log.retention.bytes": "2", "log.roll.ms": "3", "log.segment.bytes": "1048576"},
-			want: replication.Policy{SegmentBytes: 2 << 20, SegmentAge: 7 * time.Millisecond, Delete: true,
-				Retention: log.Retention{Age: 5 * time.Millisecond, Bytes: 6}},
-		},
-		"broker": {
-			broker: map[string]string{"log.retention.minutes": "1", "log.retention.hours": "2", "log.retention.bytes": "2", "log.roll.hours": "3", "log.segment.bytes": "1048576"},
-			want: replication.Policy{SegmentBytes: 1 << 20, SegmentAge: 3 * time.Hour, Delete: true,
-				Retention: log.Retention{Age: time.Minute, Bytes: 2}},
-		},
-		"for ever": {
-			topic: map[string]string{"retention.ms": "-1", "segment.ms": maxLong},
-			want:  replication.Policy{SegmentBytes: 1 << 30, Delete: true, Retention: log.Retention{Age: -1, Bytes: -1}},
-		},
-		"nothing": {
-			topic: map[string]string{"retention.ms": "0", "retention.bytes": "0"},
-			want:  replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Delete: true, Retention: log.Retention{}},
-		},
-		"compact": {
-			broker: map[string]string{"log.cleanup.policy": "compact"},
-			want:   replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Retention: log.Retention{Age: week, Bytes: -1}},
-		},
-		"internal": {
-			topic: map[string]string{"cleanup.policy": "delete"}, internal: true,
-			want: replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Retention: log.Retention{Age: week, Bytes: -1}},
-		},
-		"replicated": {
-			topic: map[string]string{"millrace.durability": "replicated"},
-			want: replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Delete: true, FlushInterval: time.Second,
-				Retention: log.Retention{Age: week, Bytes: -1}},
-		},
-		"replicated, flushed": {
-			topic:  map[string]string{"millrace.durability": "replicated"},
-			broker: map[string]string{"log.flush.interval.ms": "50"},
-			want: replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Delete: true, FlushInterval: 50 * time.Millisecond,
-				Retention: log.Retention{Age: week, Bytes: -1}},
-		},
-		"replicated, flushed at once": {
-			topic: map[string]string{"millrace.durability": "replicated", "flush.ms": "0"},
-			want:  replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Delete: true, Retention: log.Retention{Age: week, Bytes: -1}},
-		},
-		"replicated, internal": {
-			topic: map[string]string{"millrace.durability": "replicated"}, internal: true,
-			want: replication.Policy{SegmentBytes: 1 << 30, SegmentAge: week, Retention: log.Retention{Age: week, Bytes: -1}},
-		},
-	} {
-		settings, err := newBrokerSettings(tt.broker)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := policyOf(&metadata.Topic{Configs: tt.topic, Internal: tt.internal}, settings)
-		got.Compaction = nil // see TestCompactionPolicy
-		if diff := cmp.Diff(tt.want, got); diff != "" {
-			t.Errorf("%s: %s", name, diff)
 		}
 	}
 }

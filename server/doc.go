@@ -36,8 +36,6 @@
 //   - vacancies.go, farewell.go      clients of a leader that is gone, or going
 //   - creation.go            new topics, asked for or automatic
 //   - recover.go             a partition that has lost the majority of its replicas
-//   - configkey.go, brokerconfig.go, topicconfig.go   the configuration keys; compaction.go those of the cleaner
-//   - configsource.go, livesettings.go, alterconfigs.go   which value holds, and how it is changed
 //   - cluster.go, host.go    what the handlers need of the layer below
 //   - groups.go              the coordinators of package groups, wired up
 //   - errors.go              errors and the Kafka codes they become

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // alterRequest sets keys of a broker; a value of "-" deletes one.
@@ -144,7 +145,7 @@ func TestDrainedIsTold(t *testing.T) {
 			t.Errorf("broker %q, %v: %q of %v, code %d", row.broker, row.keys, value, source, code)
 		}
 	}
-	if _, err := newBrokerSettings(map[string]string{"millrace.drained": "true"}); err == nil || !strings.Contains(err.Error(), "cannot be set here") {
+	if _, err := configs.NewBroker(map[string]string{"millrace.drained": "true"}); err == nil || !strings.Contains(err.Error(), "cannot be set here") {
 		t.Errorf("-c sets it: %v", err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,7 +32,7 @@ func electRequest(kind int8, topics map[string][]int32) *kmsg.ElectLeadersReques
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.SetVersion(2)
 	req.ElectionType, req.TimeoutMillis = kind, 10_000
-	for _, name := range sortedKeys(topics) {
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		t := kmsg.NewElectLeadersRequestTopic()
 		t.Topic, t.Partitions = name, topics[name]
 		req.Topics = append(req.Topics, t)

@@ -8,13 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // A message that quotes the client must fit the 16 bits that older versions have for its length.
 func TestMessagesFitOlderVersions(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	long := strings.Repeat("€", math.MaxInt16/3)
-	alter := editRequest("", overridesKey+"="+long)
+	alter := editRequest("", configs.OverridesKey+"="+long)
 	alter.Version = 0
 	altered := n.call(t, alter).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
 	created := n.call(t, &kmsg.CreateTopicsRequest{Version: 4, Topics: []kmsg.CreateTopicsRequestTopic{

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // fakeCluster is a cluster with the real state machine of the metadata and
@@ -520,7 +521,7 @@ type testNode struct {
 // newTestNode starts a node; settings are broker configurations.
 func newTestNode(t testing.TB, brokers int, settings map[string]string) *testNode {
 	t.Helper()
-	parsed, err := newBrokerSettings(settings)
+	parsed, err := configs.NewBroker(settings)
 	if err != nil {
 		t.Fatal(err)
 	}

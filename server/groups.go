@@ -15,7 +15,7 @@ import (
 )
 
 // maxGroupWrite bounds one write of a coordinator: a group's state, or one commit. It leaves room
-// below maxBatchBytes. The topic's max.message.bytes applies to producers only.
+// below configs.MaxBatchBytes. The topic's max.message.bytes applies to producers only.
 const maxGroupWrite = 48 << 20
 
 // groupService connects the group coordinators with the connections on one side
@@ -41,12 +41,12 @@ func growsWithGroup(key int16) bool {
 // follow says so.
 func newGroupService(n *node) groupService {
 	s := n.settings
-	ms := func(name string) time.Duration { return time.Duration(s.number(name)) * time.Millisecond }
+	ms := func(name string) time.Duration { return time.Duration(s.Number(name)) * time.Millisecond }
 	delay := ms("group.initial.rebalance.delay.ms")
 	if delay == 0 {
 		delay = -1 // 0 would be the default
 	}
-	metadataBytes := int(s.number("offset.metadata.max.bytes"))
+	metadataBytes := int(s.Number("offset.metadata.max.bytes"))
 	if metadataBytes == 0 {
 		metadataBytes = -1 // likewise
 	}
@@ -71,14 +71,14 @@ func newGroupService(n *node) groupService {
 		InitialRebalanceDelay: delay,
 		MinSessionTimeout:     ms("group.min.session.timeout.ms"),
 		MaxSessionTimeout:     ms("group.max.session.timeout.ms"),
-		MaxMemberBytes:        s.number("millrace.group.memory.bytes"),
-		MaxGroupSize:          int(s.number("group.max.size")),
-		MaxGroups:             int(s.number("millrace.max.groups")),
-		MaxCommittedOffsets:   int(s.number("millrace.max.committed.offsets")),
-		MaxGroupStateBytes:    int(s.number("millrace.group.state.max.bytes")),
+		MaxMemberBytes:        s.Number("millrace.group.memory.bytes"),
+		MaxGroupSize:          int(s.Number("group.max.size")),
+		MaxGroups:             int(s.Number("millrace.max.groups")),
+		MaxCommittedOffsets:   int(s.Number("millrace.max.committed.offsets")),
+		MaxGroupStateBytes:    int(s.Number("millrace.group.state.max.bytes")),
 		MaxMetadataBytes:      metadataBytes,
 		MaxAppendBytes:        maxGroupWrite,
-		Retention:             time.Duration(max(s.number("offsets.retention.minutes"), 0)) * time.Minute,
+		Retention:             time.Duration(max(s.Number("offsets.retention.minutes"), 0)) * time.Minute,
 	})}
 }
 
@@ -159,7 +159,7 @@ func (g groupService) dropTopics(n *node, view *metadata.View, known map[segment
 		}
 	}
 	if gone {
-		n.topics.prune(view)
+		n.live.Prune(view)
 		n.meters.prune(n.cluster)
 	}
 	if len(known) == view.TopicCount() {

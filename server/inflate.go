@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // codecClients are the names, as sent in ApiVersions, of client libraries that
@@ -79,9 +80,9 @@ const (
 // that. What does not fit into maxBytes or the node's memory budget is left for the next
 // fetch; a batch above the topic's limit is sent as stored, so that the client
 // names the codec it lacks.
-func (f *fetching) inflate(result *fetchResult, s *topicSettings, maxBytes int64) *failure {
-	if result.size == 0 || s.inflate == "auto" && f.body.Version >= zstdVersion && decodesAll(f.client.software) ||
-		s.inflate == "never" && f.body.Version >= zstdVersion {
+func (f *fetching) inflate(result *fetchResult, s *configs.Topic, maxBytes int64) *failure {
+	if result.size == 0 || s.Inflate == "auto" && f.body.Version >= zstdVersion && decodesAll(f.client.software) ||
+		s.Inflate == "never" && f.body.Version >= zstdVersion {
 		return nil
 	}
 	// The headers first: records that need no inflating stay in their file.
@@ -134,7 +135,7 @@ type storedBatch struct {
 }
 
 // batchAt looks at the header of the batch at a position of a result.
-func (f *fetching) batchAt(result *fetchResult, at int64, s *topicSettings) (storedBatch, *failure) {
+func (f *fetching) batchAt(result *fetchResult, at int64, s *configs.Topic) (storedBatch, *failure) {
 	var room [segment.StatedPrefix]byte
 	head, err := sliceBytes(&result.slice, at, room[:min(int64(len(room)), result.size-at)])
 	if err != nil {
@@ -145,7 +146,7 @@ func (f *fetching) batchAt(result *fetchResult, at int64, s *topicSettings) (sto
 		f.node.logger.Error("a slice of the log is not made of whole batches", "position", result.slice.Position+at, "err", err)
 		return storedBatch{}, fail(kerr.KafkaStorageError, "")
 	}
-	want, failure := f.inflates(h.Attributes.Codec(), s.inflate)
+	want, failure := f.inflates(h.Attributes.Codec(), s.Inflate)
 	return storedBatch{at, int64(h.FrameSize()), segment.StatedSize(head, h.Attributes.Codec()), want}, failure
 }
 
@@ -155,13 +156,13 @@ var errFetchLimit = errors.New("the batch does not fit into the response")
 // addBatch appends a batch to out, inflated or as it is, if it then takes at most space bytes. Memory is taken before it
 // is used: for what is read from the file, and for what may come out; the answer
 // keeps only what did come out. nil ends the answer, for lack of memory.
-func (f *fetching) addBatch(result *fetchResult, s *topicSettings, b storedBatch, out []byte, space int64) ([]byte, error) {
+func (f *fetching) addBatch(result *fetchResult, s *configs.Topic, b storedBatch, out []byte, space int64) ([]byte, error) {
 	read := int64(0)
 	if result.slice.File != nil {
 		read = b.size
 	}
 	// One answer at a time may be larger than its budget, but not by any amount.
-	limit := min(s.inflatedBytes, f.node.settings.requestMemory/2-read-segment.HeaderSize)
+	limit := min(s.InflatedBytes, f.node.settings.RequestMemory/2-read-segment.HeaderSize)
 	if b.inflate && b.stated > space && b.stated <= limit {
 		return nil, errFetchLimit
 	}

@@ -45,7 +45,7 @@ func TestInflateTakesMemoryFirst(t *testing.T) {
 	p.fill(stored)
 	f := &fetching{node: n.node, body: fetchRequest(12, fetchTopicOf("t", topic.ID, 0)), client: &client{}}
 	f.memory.claim = n.memory.claim(&f.client.account, forAnswers)
-	settings := n.topics.get(topic)
+	settings := n.live.Topic(topic)
 	inflate := func() (fetchResult, uint64) {
 		t.Helper()
 		slice, err := p.log.Read(0, 1, 1<<20, true)

@@ -5,30 +5,26 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
-// describedCount is how many keys of a table are described while none is set.
-func describedCount(keys []configKey) (n int) {
-	for i := range keys {
-		if !keys[i].hidden {
-			n++
-		}
-	}
-	return n
+// defaultKeys describes the keys of a topic and of a broker that set none.
+func defaultKeys() (topic, broker []configs.Description) {
+	s := new(configs.Broker)
+	return s.DescribeTopic(&metadata.Topic{}), s.Describe(metadata.NewState().View(), 1, configs.Startup{DataDir: "/data"})
 }
 
 // described returns all keys of a resource by name.
-func (n *testNode) described(t *testing.T, kind kmsg.ConfigResourceType, name string) map[string]describedKey {
+func (n *testNode) described(t *testing.T, kind kmsg.ConfigResourceType, name string) map[string]configs.Description {
 	t.Helper()
 	req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: true, IncludeDocumentation: true,
 		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}}
-	got, keys := n.call(t, req).(*kmsg.DescribeConfigsResponse).Resources[0], map[string]describedKey{}
+	got, keys := n.call(t, req).(*kmsg.DescribeConfigsResponse).Resources[0], map[string]configs.Description{}
 	if got.ErrorCode != 0 {
 		t.Fatalf("describe %v %q: %s", kind, name, strOf(got.ErrorMessage))
 	}
@@ -65,7 +61,7 @@ func TestDescribedValuesAreAccepted(t *testing.T) {
 	if got, says := n.altered(t, editRequest("1", edits...)); got != "OK" || len(edits) < 80 {
 		t.Errorf("alter %d keys of the broker: %s", len(edits), says)
 	}
-	if _, err := newBrokerSettings(settings); err != nil || len(settings) < 300 {
+	if _, err := configs.NewBroker(settings); err != nil || len(settings) < 300 {
 		t.Errorf("start with %d keys: %v", len(settings), err)
 	}
 	if _, err := (Config{Settings: settings}).withSettings(); err != nil {
@@ -79,8 +75,8 @@ func TestValuesReadBackAsInKafka(t *testing.T) {
 	n.topic(t, offsetsTopic, 1, map[string]string{"cleanup.policy": "compact"})
 	w := dial(t, n.addr)
 	defer w.close()
-	if got := w.config(t, "1", "num.io.threads"); n.settings.autoCreate || !strings.HasPrefix(got, "16@static") {
-		t.Errorf("creation on demand is %v, num.io.threads %s", n.settings.autoCreate, got)
+	if got := w.config(t, "1", "num.io.threads"); n.settings.AutoCreate || !strings.HasPrefix(got, "16@static") {
+		t.Errorf("creation on demand is %v, num.io.threads %s", n.settings.AutoCreate, got)
 	}
 	for _, row := range [][3]string{
 		{"t", "remote.storage.enable=FALSE", "false"},
@@ -143,26 +139,14 @@ func TestRetentionIsStoredAsOlderBrokersReadIt(t *testing.T) {
 	}
 }
 
-func TestCapsAreInForce(t *testing.T) {
-	s, err := newBrokerSettings(map[string]string{"message.max.bytes": maxInt, "socket.request.max.bytes": maxInt,
-		"log.cleaner.io.max.bytes.per.second": "1.7976931348623157E308", "log.cleaner.dedupe.buffer.size": maxLong, creationRateKey: "0",
-		"log.retention.hours": "-3", "default.replication.factor": "65537", "offsets.retention.minutes": maxInt, "log.roll.jitter.hours": "1"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	policy := policyOf(&metadata.Topic{}, s)
-	got := fmt.Sprint(settingsOf(nil, false, s).limits.MaxBatchBytes, s.requestMaxBytes, s.cleaner().Rate, s.cleaner().MapBytes, s.creationRate,
-		policy.Retention.Age, policy.SegmentJitter, s.replication, time.Duration(s.number("offsets.retention.minutes"))*time.Minute)
-	if want := "62914560 1073741824 " + maxLong + " 2147483647 1 -1ns 1h0m0s 32767 876000h0m0s"; got != want {
-		t.Errorf("in force are\n%s, want\n%s", got, want)
-	}
+func TestCapsApplyToProduce(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	n.topic(t, "none", 1, map[string]string{"max.message.bytes": "0"})
 	if got := n.produceOne(t, produceRequest("none", 0, batchOf(1))); got.ErrorCode != kerr.MessageTooLarge.Code {
 		t.Errorf("max.message.bytes=0: code %d", got.ErrorCode)
 	}
-	n.topic(t, "laptop", 1, map[string]string{minInSyncKey: "2"})
-	n.topic(t, "all", 1, map[string]string{minInSyncKey: "5"}, 1, 2, 3)
+	n.topic(t, "laptop", 1, map[string]string{"min.insync.replicas": "2"})
+	n.topic(t, "all", 1, map[string]string{"min.insync.replicas": "5"}, 1, 2, 3)
 	for _, row := range []struct {
 		topic  string
 		inSync int32
@@ -175,34 +159,23 @@ func TestCapsAreInForce(t *testing.T) {
 	}
 }
 
-// To ignore these would remove records that the operator wants kept.
-func TestCompactionCanBeTurnedOff(t *testing.T) {
-	compacted := map[string]string{"cleanup.policy": "compact"}
-	for setting, want := range map[[2]string]bool{{"log.cleaner.enable", "false"}: false, {"log.cleaner.threads", "0"}: false, {"log.cleaner.threads", "4"}: true} {
-		s, err := newBrokerSettings(map[string]string{setting[0]: setting[1]})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := policyOf(&metadata.Topic{Configs: compacted}, s).Compaction != nil; got != want {
-			t.Errorf("%v: compaction is %v", setting, got)
-		}
-		if policyOf(&metadata.Topic{Configs: compacted, Internal: true}, s).Compaction == nil {
-			t.Errorf("%v: an internal topic is not compacted", setting)
-		}
-	}
-}
-
 func TestPromisesAreRejectedAndSecretsNotEchoed(t *testing.T) {
 	const secret = "hunter2"
 	names := []string{"listener.name.ssl.ssl.key.password", "listener.name.sasl_ssl.plain.sasl.jaas.config"}
-	for _, key := range rejectedBrokerKeys {
-		names = append(names, key.name)
+	_, keys := defaultKeys()
+	for _, key := range keys {
+		if strings.HasPrefix(*key.Documentation, "Accepts only its default") {
+			names = append(names, key.Name)
+		}
+	}
+	if len(names) < 60 {
+		t.Fatalf("only %d keys are rejected", len(names))
 	}
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 1024, nil)
 		c, index := n.connect(), n.cluster.View().Index()
 		for _, name := range names {
-			_, err := newBrokerSettings(map[string]string{name: secret})
+			_, err := configs.NewBroker(map[string]string{name: secret})
 			got := c.request(t, editRequest("1", name+"="+secret)).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
 			for _, says := range []string{fmt.Sprint(err), strOf(got.ErrorMessage)} {
 				if strings.Contains(says, secret) || !strings.Contains(says, name) || !strings.Contains(says, "Millrace ") {
@@ -214,7 +187,7 @@ func TestPromisesAreRejectedAndSecretsNotEchoed(t *testing.T) {
 			t.Errorf("something was stored, or logged:\n%s", &n.lines)
 		}
 	})
-	if err := checkTopicConfig("remote.storage.enable", "true"); err == nil || !strings.Contains(err.Error(), "no tiered storage") {
+	if err := new(configs.Broker).CheckNewTopic(map[string]string{"remote.storage.enable": "true"}); err == nil || !strings.Contains(err.Error(), "no tiered storage") {
 		t.Errorf("remote.storage.enable=true: %v", err)
 	}
 }
@@ -234,9 +207,9 @@ func TestOnlyListedAddressesConnect(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	for _, step := range [][2]string{
 		{"max.connections.per.ip=0", "INVALID_CONFIG"},
-		{"max.connections.per.ip=0 " + overridesKey + "=127.0.0.1:50", "OK"},
-		{overridesKey, "INVALID_CONFIG"},
-		{"max.connections.per.ip " + overridesKey, "OK"},
+		{"max.connections.per.ip=0 " + configs.OverridesKey + "=127.0.0.1:50", "OK"},
+		{configs.OverridesKey, "INVALID_CONFIG"},
+		{"max.connections.per.ip " + configs.OverridesKey, "OK"},
 	} {
 		if got, says := n.altered(t, editRequest("", strings.Fields(step[0])...)); got != step[1] {
 			t.Errorf("%s: %s (%s)", step[0], got, says)
@@ -248,58 +221,20 @@ func TestCordonDrains(t *testing.T) {
 	n := newTestNode(t, 2, nil)
 	n.node.dataDir = "/data"
 	for _, step := range [][4]string{
-		{"1", cordonedKey + "=/data/", "OK", "/data/ true"},
+		{"1", configs.CordonedKey + "=/data/", "OK", "/data/ true"},
 		{"1", "log.roll.ms=5", "OK", "/data/ true"},
-		{"1", cordonedKey, "OK", " false"},
-		{"1", cordonedKey + "+=*", "OK", "* true"},
-		{"1", drainedKey, "OK", " false"},
-		{"1", drainedKey + "=True", "OK", " true"},
-		{"1", cordonedKey + "=", "OK", " true"}, // it takes back only its own mark
-		{"1", cordonedKey + "=/other", "INVALID_REQUEST", " true"},
-		{"", cordonedKey + "=*", "INVALID_REQUEST", " true"},
+		{"1", configs.CordonedKey, "OK", " false"},
+		{"1", configs.CordonedKey + "+=*", "OK", "* true"},
+		{"1", configs.DrainedKey, "OK", " false"},
+		{"1", configs.DrainedKey + "=True", "OK", " true"},
+		{"1", configs.CordonedKey + "=", "OK", " true"}, // it takes back only its own mark
+		{"1", configs.CordonedKey + "=/other", "INVALID_REQUEST", " true"},
+		{"", configs.CordonedKey + "=*", "INVALID_REQUEST", " true"},
 	} {
 		got, says := n.altered(t, editRequest(step[0], step[1]))
-		state := fmt.Sprint(*n.described(t, kmsg.ConfigResourceTypeBroker, "1")[cordonedKey].Value, " ", n.cluster.View().Drained(1))
+		state := fmt.Sprint(*n.described(t, kmsg.ConfigResourceTypeBroker, "1")[configs.CordonedKey].Value, " ", n.cluster.View().Drained(1))
 		if got != step[2] || state != step[3] {
 			t.Errorf("%v: %s (%s), then %q", step, got, says, state)
-		}
-	}
-}
-
-func TestStartupKeys(t *testing.T) {
-	const both = "controller.listener.names=CONTROLLER listeners=PLAINTEXT://:9192,CONTROLLER://:9193 "
-	for _, row := range []struct {
-		config         Config
-		settings, want string
-	}{
-		{Config{NodeID: 1}, both + "node.id=7 log.dirs=/d broker.rack=a advertised.listeners=PLAINTEXT://h:1,CONTROLLER://h:2 process.roles=broker,controller",
-			"7 /d :9192 h:1 a"},
-		{Config{DataDir: "./millrace-data"}, "log.dir=/d broker.id=3", "3 /d"},
-		{Config{NodeID: 2, DataDir: "/d"}, "node.id=2 broker.id=-1 log.dirs=/d log.dir=/e", "2 /d"},
-		{Config{}, "listeners=in://:1,out://:2 inter.broker.listener.name=IN listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT", "0  :2"},
-		{Config{Join: []string{"a:1"}}, "process.roles=broker controller.quorum.voters=1@a:1,2@b:1", "0"},
-		{Config{NodeID: 2}, "node.id=3", "node.id is 3, but --node-id is 2"},
-		{Config{}, "node.id=0 broker.id=3", "broker.id is 3, but node.id is 0"},
-		{Config{DataDir: "/d"}, "log.dirs=/e", `but --data-dir is "/d"`},
-		{Config{}, "log.dirs=/d,/e", "2 folders"},
-		{Config{}, "listeners=SSL://:9093", "no TLS"},
-		{Config{}, both + "listener.security.protocol.map=CONTROLLER:SSL", "no TLS"},
-		{Config{}, "listeners=A://:1", "A is not in listener.security.protocol.map"},
-		{Config{}, "listeners=PLAINTEXT://:1,B://:2 listener.security.protocol.map=B:PLAINTEXT", "keep one"},
-		{Config{}, "listeners=localhost:9092", "want NAME://host:port"},
-		{Config{}, "controller.quorum.voters=1@a:1,2@b:1", "--join"},
-		{Config{}, "process.roles=broker", "--join"},
-		{Config{}, "process.roles=controller", "has no broker"},
-	} {
-		row.config.Settings = map[string]string{}
-		for _, pair := range strings.Fields(row.settings) {
-			key, value, _ := strings.Cut(pair, "=")
-			row.config.Settings[key] = value
-		}
-		c, err := row.config.withSettings()
-		got := strings.TrimSpace(fmt.Sprintln(c.NodeID, c.DataDir, c.KafkaAddr, c.Advertise, c.Rack))
-		if err == nil && got != row.want || err != nil && (!strings.Contains(err.Error(), row.want) || row.want == "0") {
-			t.Errorf("%s: %q, %v; want %s", row.settings, got, err, row.want)
 		}
 	}
 }
@@ -319,3 +254,6 @@ func TestGroupsAndClientMetricsHaveNoKeys(t *testing.T) {
 		}
 	}
 }
+
+func describedTopicKeys() int  { keys, _ := defaultKeys(); return len(keys) }
+func describedBrokerKeys() int { _, keys := defaultKeys(); return len(keys) }

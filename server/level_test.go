@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // proseBatch is one that the codecs make the smaller the longer they search.
@@ -21,18 +22,18 @@ func proseBatch() []byte {
 }
 
 func TestCompressionLevels(t *testing.T) {
-	broker, err := newBrokerSettings(nil)
+	broker, err := configs.NewBroker(nil)
 	succeeded(t, err)
 	for codec, levels := range map[string][]string{"gzip": {"1", "-1", "9"}, "lz4": {"9", "17"}, "zstd": {"-131072", "22"}} {
 		stored := func(sent []byte, level string) int {
-			configs := map[string]string{"compression.type": codec, "compression." + codec + ".level": level}
-			got, failure := prepareBatch(bytes.Clone(sent), settingsOf(configs, false, broker), time.Now())
+			values := map[string]string{"compression.type": codec, "compression." + codec + ".level": level}
+			got, failure := prepareBatch(bytes.Clone(sent), broker.Topic(values, false), time.Now())
 			if failure != nil {
 				t.Fatal(failure)
 			}
 			h, err := segment.Check(got.frame, segment.Limits{})
 			succeeded(t, err)
-			if plain, _ := segment.Inflate(got.frame, 1<<20); h.Attributes.Codec() != codecNames[codec] || !bytes.Equal(plain, sent) {
+			if plain, _ := segment.Inflate(got.frame, 1<<20); h.Attributes.Codec().String() != codec || !bytes.Equal(plain, sent) {
 				t.Errorf("%s at %s: stored as %v, or with other records", codec, level, h.Attributes.Codec())
 			}
 			return len(got.frame)

@@ -97,7 +97,7 @@ func (l *listener) accept() {
 // once, each with its first request, would stand in line for the processors with the clients that
 // are at work. The price is that a good newcomer waits behind them in the system's queue.
 func (l *listener) pace() {
-	l.arrivals.SetLimit(rate.Limit(l.node.current().creationRate))
+	l.arrivals.SetLimit(rate.Limit(l.node.current().CreationRate))
 	if wait := l.arrivals.Reserve().Delay(); wait > 0 {
 		select {
 		case <-time.After(wait):
@@ -122,7 +122,7 @@ func (l *listener) take(c net.Conn) (served bool) {
 	}
 	cn := newConn(l.node, c)
 	l.mu.Lock()
-	key, limit := l.node.current().connectionLimit(host, len(l.mu.conns), l.mu.hosts[host])
+	key, limit := l.node.current().ConnectionLimit(host, len(l.mu.conns), l.mu.hosts[host])
 	refuse := l.mu.stopping || key != ""
 	if !refuse {
 		l.mu.conns[cn] = struct{}{}

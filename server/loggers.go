@@ -3,12 +3,14 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 )
 
@@ -17,7 +19,7 @@ import (
 // stops, and only that broker can be asked.
 
 // describeLoggers lists the loggers of the broker with that id, which must be this one.
-func (n *node) describeLoggers(broker string) (all []describedKey, _ *failure) {
+func (n *node) describeLoggers(broker string) (all []configs.Description, _ *failure) {
 	if !n.isSelf(broker) {
 		return nil, n.askItself(broker)
 	}
@@ -50,7 +52,7 @@ func (n *node) alterLoggers(c *client, a alteration, validate bool) *failure {
 	if validate || len(changes) == 0 {
 		return nil
 	}
-	for _, logger := range sortedKeys(changes) { // first, since the change may silence this line
+	for _, logger := range slices.Sorted(maps.Keys(changes)) { // first, since the change may silence this line
 		to := cmp.Or(changes[logger], "that of "+logging.Root)
 		n.logger.Warn("altering the level of a logger", "logger", logger, "to", to, "client", c.remote)
 	}
@@ -59,7 +61,7 @@ func (n *node) alterLoggers(c *client, a alteration, validate bool) *failure {
 }
 
 // editedLevel checks one edit and returns the level that it sets, or "" if it deletes one.
-func editedLevel(e configEdit) (string, *failure) {
+func editedLevel(e configs.Edit) (string, *failure) {
 	remove := e.Op == kmsg.IncrementalAlterConfigOpDelete
 	loggers, levels := logging.Loggers(), logging.LevelNames()
 	switch {

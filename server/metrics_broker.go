@@ -1,6 +1,10 @@
 package server
 
-import "runtime"
+import (
+	"runtime"
+
+	"github.com/millrace/millrace/server/internal/configs"
+)
 
 // The layers below keep plain numbers, which are read when somebody asks. Metrics named cluster_
 // are the whole cluster as this broker sees it; all others are this broker's share, and add up.
@@ -32,7 +36,7 @@ func (b *Broker) clusterMetrics(s *sample) {
 			case leader.Node == own:
 				led++
 				underReplicated += oneIf(len(leader.InSync) < p.Needed())
-				underMin += oneIf(len(leader.InSync) < minInSyncOf(n.topics.get(t).minInSync, p.Needed()))
+				underMin += oneIf(len(leader.InSync) < configs.EffectiveMinInSync(n.live.Topic(t).MinInSync, p.Needed()))
 			}
 		}
 	}
@@ -53,7 +57,7 @@ func (b *Broker) clusterMetrics(s *sample) {
 // are too many.
 func (b *Broker) replicaMetrics(s *sample) {
 	const seriesOfTopic = 4
-	held, room := b.host.Holdings(), b.node.settings.number(maxNamesKey)
+	held, room := b.host.Holdings(), b.node.settings.Number(maxNamesKey)
 	s.gauge("replication_max_lag_records", "The most records that a follower lacks of a partition led here; an estimate beyond 512 batches.", held.MaxLag)
 	for t := range b.node.cluster.View().Topics() {
 		size, here := held.Bytes[t.ID]

@@ -48,7 +48,7 @@ func (b *Broker) exportedGroups() (exported []groups.Summary, dropped int) {
 	slices.SortFunc(all, func(x, y groups.Summary) int {
 		return cmp.Or(cmp.Compare(min(y.Members, 1), min(x.Members, 1)), cmp.Compare(x.ID, y.ID))
 	})
-	n := min(len(all), int(b.node.settings.number(maxNamesKey)))
+	n := min(len(all), int(b.node.settings.Number(maxNamesKey)))
 	return all[:n], len(all) - n
 }
 
@@ -77,7 +77,7 @@ type groupTopic struct{ group, topic string }
 // positions are the committed ones of the series for which there is room.
 func (l *groupLag) positions(s *sample) map[groupTopic][]replication.Position {
 	n := l.broker.node
-	view, room := n.cluster.View(), lagsPerName*int(n.settings.number(maxNamesKey))
+	view, room := n.cluster.View(), lagsPerName*int(n.settings.Number(maxNamesKey))
 	all := map[groupTopic][]replication.Position{}
 	exported, _ := l.broker.exportedGroups()
 	for _, g := range exported {

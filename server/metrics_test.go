@@ -286,7 +286,7 @@ func (s scraper) create(b *Broker, name string, replicas ...[]int32) {
 	s.Helper()
 	request := createRequest(name, -1, -1)
 	if name == "strict" {
-		request = createRequest(name, -1, -1, minInSyncKey, "3")
+		request = createRequest(name, -1, -1, "min.insync.replicas", "3")
 	}
 	for i, nodes := range replicas {
 		t := &request.Topics[0]

@@ -29,25 +29,25 @@ func TestEffectiveMinInSync(t *testing.T) {
 	} {
 		settings, created := map[string]string{}, createRequest("t", 1, c.replicas)
 		if c.broker != "" {
-			settings[minInSyncKey] = c.broker
+			settings["min.insync.replicas"] = c.broker
 		}
 		if c.set != "" {
-			created = createRequest("t", 1, c.replicas, minInSyncKey, c.set)
+			created = createRequest("t", 1, c.replicas, "min.insync.replicas", c.set)
 		}
 		n := newTestNode(t, 5, settings)
 		for _, got := range n.call(t, created).(*kmsg.CreateTopicsResponse).Topics[0].Configs {
-			if got.Name == minInSyncKey && !strings.HasPrefix(c.want, *got.Value+"@") {
+			if got.Name == "min.insync.replicas" && !strings.HasPrefix(c.want, *got.Value+"@") {
 				t.Errorf("%+v: created with %s", c, *got.Value)
 			}
 		}
 		w := dial(t, n.addr)
-		text := w.config(t, "t", minInSyncKey)
+		text := w.config(t, "t", "min.insync.replicas")
 		w.close()
-		_, told, _ := strings.Cut(strings.TrimSuffix(text, "@default]"), effectivePrefix+minInSyncKey+"=")
+		_, told, _ := strings.Cut(strings.TrimSuffix(text, "@default]"), "millrace.effective."+"min.insync.replicas"+"=")
 		if !strings.HasPrefix(text, c.want) || told != c.inForce {
 			t.Errorf("%+v: described as %s", c, text)
 		}
-		doc := *n.described(t, kmsg.ConfigResourceTypeTopic, "t")[minInSyncKey].Documentation
+		doc := *n.described(t, kmsg.ConfigResourceTypeTopic, "t")["min.insync.replicas"].Documentation
 		if strings.HasPrefix(doc, fmt.Sprintf("In force for this topic: %s.", c.inForce)) != (c.inForce != "") {
 			t.Errorf("%+v: documented as %s", c, doc)
 		}

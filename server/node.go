@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 )
 
@@ -26,8 +27,8 @@ const sendfileSlots = 64
 // first connection and then only read; each points at a type that guards itself.
 type node struct {
 	cluster  cluster
-	settings *brokerSettings // as started; dynamic keys are read from current
-	live     *liveSettings
+	settings *configs.Broker // as started; dynamic keys are read from current
+	live     *configs.Live
 	logger   *slog.Logger
 	levels   *logging.Levels // of logger
 	now      func() time.Time
@@ -48,7 +49,6 @@ type node struct {
 	processor chan struct{} // slots for checking and compressing batches
 	searches  chan struct{} // slots for searches by time
 	frames    framePool
-	topics    *topicCache
 	refusals  *refusals
 	meters    *meters
 	sessions  *sessionCache
@@ -74,25 +74,24 @@ type node struct {
 }
 
 // newNode makes a node over a cluster; the caller sets groups, stopping and draining.
-func newNode(c cluster, settings *brokerSettings, logger *slog.Logger) *node {
+func newNode(c cluster, settings *configs.Broker, logger *slog.Logger) *node {
 	n := &node{
 		cluster: c, settings: settings, logger: logger, now: time.Now, random: rand.IntN,
-		memory:    newMemory(settings.requestMemory, openSegments(fileLimit())),
+		memory:    newMemory(settings.RequestMemory, openSegments(fileLimit())),
 		sendSlots: make(chan struct{}, sendfileSlots),
 		processor: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		searches:  make(chan struct{}, searchSlots),
-		live:      &liveSettings{node: c.Node(), started: settings},
-		sessions:  newSessionCache(settings.sessionSlots),
+		live:      configs.NewLive(c.Node(), settings, c.View),
+		sessions:  newSessionCache(settings.SessionSlots),
 		leaders:   newPulse(),
 		meters:    newMeters(table[:]),
 		creating:  newCreations(),
 		apis:      table[:],
 	}
 	n.refusals = newRefusals(func() time.Time { return n.now() })
-	n.topics = newTopicCache(n.current)
 	n.ids = newProducerIDs(c)
 	n.levels = logging.LevelsOf(logger)
-	settings.logIneffective(logger)
+	settings.LogIneffective(logger)
 	return n
 }
 
@@ -265,52 +264,6 @@ func bounded(ctx context.Context, timeoutMillis int32, limit time.Duration) (con
 	return context.WithTimeout(ctx, min(max(d, 100*time.Millisecond), limit))
 }
 
-// topicCache keeps the parsed settings of topics. A topic in a View never
-// changes: a change of configuration makes another one, and with it a new entry. So
-// it is with the settings of the broker, which are the defaults.
-type topicCache struct {
-	broker func() *brokerSettings
-	mu     sync.RWMutex
-	byID   map[segment.TopicID]cachedTopic
-}
-
-type cachedTopic struct {
-	topic    *metadata.Topic
-	broker   *brokerSettings
-	settings *topicSettings
-}
-
-func newTopicCache(broker func() *brokerSettings) *topicCache {
-	return &topicCache{broker: broker, byID: map[segment.TopicID]cachedTopic{}}
-}
-
-// get returns the settings of a topic.
-func (c *topicCache) get(t *metadata.Topic) *topicSettings {
-	c.mu.RLock()
-	entry := c.byID[t.ID]
-	c.mu.RUnlock()
-	broker := c.broker()
-	if entry.topic == t && entry.broker == broker {
-		return entry.settings
-	}
-	settings := settingsOf(t.Configs, t.Internal, broker)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.byID[t.ID] = cachedTopic{t, broker, settings}
-	return settings
-}
-
-// prune forgets topics that are gone.
-func (c *topicCache) prune(view *metadata.View) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for id := range c.byID {
-		if _, ok := view.Topic(id); !ok {
-			delete(c.byID, id)
-		}
-	}
-}
-
 // pulse wakes everybody who waits for something that may have changed.
 type pulse struct {
 	mu       sync.Mutex
@@ -357,3 +310,6 @@ func (p *pulse) run(c cluster, stop <-chan struct{}) {
 		}
 	}
 }
+
+// current are the settings in force now.
+func (n *node) current() *configs.Broker { return n.live.Broker() }

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // batchOf is a batch of one record that says which it is.
@@ -424,7 +425,7 @@ func TestStoredCodec(t *testing.T) {
 		{"compression.type uncompressed", map[string]string{"compression.type": "uncompressed"}, segment.CodecZstd, segment.CodecNone},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			broker, err := newBrokerSettings(nil)
+			broker, err := configs.NewBroker(nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -435,7 +436,7 @@ func TestStoredCodec(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got, failure := prepareBatch(sent, settingsOf(row.configs, false, broker), time.Now())
+			got, failure := prepareBatch(sent, broker.Topic(row.configs, false), time.Now())
 			if failure != nil {
 				t.Fatal(failure)
 			}
@@ -454,11 +455,11 @@ func TestStoredCodec(t *testing.T) {
 // With LogAppendTime the leader's clock counts, and what the producer says is
 // not judged.
 func TestLogAppendTime(t *testing.T) {
-	broker, err := newBrokerSettings(nil)
+	broker, err := configs.NewBroker(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings := settingsOf(map[string]string{"message.timestamp.type": "LogAppendTime"}, false, broker)
+	settings := broker.Topic(map[string]string{"message.timestamp.type": "LogAppendTime"}, false)
 	future := segment.Build([]segment.Record{{Timestamp: time.Now().Add(1000 * time.Hour).UnixMilli(), Value: bytes.Repeat([]byte("x"), 500)}}, segment.BuildOptions{})
 	now := time.UnixMilli(1_700_000_000_000)
 	got, failure := prepareBatch(future, settings, now)

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -48,7 +49,7 @@ func (n *testNode) reassigned(t *testing.T, req *kmsg.AlterPartitionAssignmentsR
 func (n *testNode) moves(t *testing.T, topics map[string][]int32) (lines []string) {
 	t.Helper()
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	for _, name := range sortedKeys(topics) {
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		topic := kmsg.NewListPartitionReassignmentsRequestTopic()
 		topic.Topic, topic.Partitions = name, topics[name]
 		req.Topics = append(req.Topics, topic)

@@ -71,7 +71,7 @@ func (c *conn) readHead(reader *bufio.Reader, idle time.Duration) (size int, p p
 	if err != nil {
 		return 0, 0, err
 	}
-	if size, err = frameLength([4]byte(prefix), c.node.settings.requestMaxBytes); err != nil {
+	if size, err = frameLength([4]byte(prefix), c.node.settings.RequestMaxBytes); err != nil {
 		return 0, 0, err
 	}
 	head, err := c.peek(reader, len(prefix)+2)

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // scene is one play of a script, on virtual time. Its broker is the first of five, hostN:9092 in
@@ -89,7 +90,7 @@ func (script *apiScript) play(t *testing.T, version int16, change func(kmsg.Requ
 }
 
 func newScene(t *testing.T) *scene {
-	settings, err := newBrokerSettings(map[string]string{"millrace.compression": "none", "group.initial.rebalance.delay.ms": "0",
+	settings, err := configs.NewBroker(map[string]string{"millrace.compression": "none", "group.initial.rebalance.delay.ms": "0",
 		"max.request.partition.size.limit": "4", "offset.metadata.max.bytes": "10"})
 	if err != nil {
 		t.Fatal(err)

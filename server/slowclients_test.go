@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // pipedNode is a node on virtual time, whose clients come through pipes. It is its own
@@ -37,7 +38,7 @@ func (p pipeFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(p.
 
 // newPipedNode starts one that may open so many files.
 func newPipedNode(t *testing.T, files int64, set map[string]string) *pipedNode {
-	settings, err := newBrokerSettings(set)
+	settings, err := configs.NewBroker(set)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +46,7 @@ func newPipedNode(t *testing.T, files int64, set map[string]string) *pipedNode {
 	n := &pipedNode{arrivals: make(chan net.Conn, 10), failures: make(chan error)}
 	n.testNode = &testNode{node: newNode(c, settings, slog.New(slog.NewTextHandler(n, nil))), cluster: c}
 	n.stopping, n.draining = t.Context(), t.Context()
-	n.memory = newMemory(settings.requestMemory, openSegments(files))
+	n.memory = newMemory(settings.RequestMemory, openSegments(files))
 	n.ln = newListener(n.node, n)
 	n.ln.files = func() int64 { return files }
 	if err := n.ln.start(); err != nil {
@@ -195,7 +196,7 @@ func TestSlowClientsHoldNobodyUp(t *testing.T) {
 					go n.connect().Write(row.sends)
 					elapse(time.Millisecond)
 				}
-				if used := n.memory.inUse(); used > n.settings.requestMemory*3/16 || (used > 0) != row.holds {
+				if used := n.memory.inUse(); used > n.settings.RequestMemory*3/16 || (used > 0) != row.holds {
 					t.Errorf("the crowd holds %d bytes", used)
 				}
 				newcomer, began := n.connect(), time.Now()

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // A broker tells "millrace doctor" what the Kafka protocol has no fields for in tagged fields of
@@ -96,10 +98,10 @@ func (b *Broker) status(c *client) brokerStatus {
 	s.Replicas = counts.replicas
 	settings := n.current()
 	limit := func(key, of string, used int) statusLimit {
-		return statusLimit{Key: key, Of: of, Used: int64(used), Max: settings.number(key)}
+		return statusLimit{Key: key, Of: of, Used: int64(used), Max: settings.Number(key)}
 	}
 	connections := limit("max.connections", "connections", b.listener.connections())
-	if own := limit(ownListener+"max.connections", "connections", int(connections.Used)); own.Max < connections.Max {
+	if own := limit(configs.OwnListener+"max.connections", "connections", int(connections.Used)); own.Max < connections.Max {
 		connections = own
 	}
 	if byFiles := int64(openConnections(files)); byFiles < connections.Max {

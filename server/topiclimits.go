@@ -39,11 +39,11 @@ func (l *topicLimits) reserve(n *node, id segment.TopicID, partitions int) (rele
 	}
 	want := &growingTopic{id, partitions}
 	newTopics, newPartitions := want.adds(view)
-	if limit := settings.number("millrace.max.topics"); newTopics > 0 && int64(topics) >= limit {
+	if limit := settings.Number("millrace.max.topics"); newTopics > 0 && int64(topics) >= limit {
 		return nil, fail(kerr.PolicyViolation, fmt.Sprintf(
 			"the cluster has %d topics and millrace.max.topics is %d: delete topics or raise that broker setting", topics, limit))
 	}
-	if limit := settings.number("millrace.max.partitions"); int64(total+newPartitions) > limit {
+	if limit := settings.Number("millrace.max.partitions"); int64(total+newPartitions) > limit {
 		return nil, fail(kerr.PolicyViolation, fmt.Sprintf(
 			"the cluster has %d partitions, and %d more would exceed millrace.max.partitions, which is %d: delete topics or raise that broker setting",
 			total, newPartitions, limit))

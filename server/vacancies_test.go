@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/configs"
 )
 
 // lead has a broker lead a partition in a term, or nobody.
@@ -143,7 +144,7 @@ func (c *countedCluster) Leader(topic segment.TopicID, number int32) (replicatio
 
 func newQuietNode(t *testing.T) quietNode {
 	t.Helper()
-	settings, err := newBrokerSettings(nil)
+	settings, err := configs.NewBroker(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 var update = flag.Bool("update", false, "write keys.txt anew")
 
-// TestReferenceKeys holds keys.txt to the reference page, which a test of package server holds to
+// TestReferenceKeys holds keys.txt to the reference page, which a test of package configs holds to
 // the tables of the broker.
 func TestReferenceKeys(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/configuration.md")

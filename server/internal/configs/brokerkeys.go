@@ -1,15 +1,9 @@
-package server
+package configs
 
 import (
-	"errors"
-	"fmt"
-	"log/slog"
-	"maps"
 	"math"
-	"slices"
-	"time"
 
-	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 // brokerKeys are the configuration keys of a broker: all of Kafka 4.3, and those of our own, which
@@ -26,20 +20,20 @@ var effectiveBrokerKeys = []configKey{
 	{name: "compression.type", kind: typeString, value: "producer", oneOf: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"}, doc: "Default of the topic key."},
 	{name: "compression.zstd.level", kind: typeInt, value: "3", low: -131072, high: 22, doc: "Default of the topic key of this name."},
 	{name: "connections.max.idle.ms", kind: typeLong, value: "600000", low: anyNumber, doc: "How long a connection may be idle, in milliseconds; 0 or less: for ever."},
-	{name: cordonedKey, kind: typeList, shared: true, doc: "Set to * or the data folder while the broker runs, it drains the broker, as millrace.drained does."},
+	{name: CordonedKey, kind: typeList, shared: true, doc: "Set to * or the data folder while the broker runs, it drains the broker, as millrace.drained does."},
 	{name: "default.replication.factor", kind: typeInt, value: "-1", low: anyNumber, least: capAt(-1), most: capAt(math.MaxInt16), doc: "Replicas of a topic that is created without a number; -1: three, or as many as there are brokers."},
 	{name: "delete.topic.enable", kind: typeBoolean, value: "true", doc: "Whether topics can be deleted."},
 	{name: "fetch.max.bytes", kind: typeInt, value: "57671680", low: 1024, doc: "The most bytes in the response to one fetch, whatever it asks for."},
-	{name: followerRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker receives as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
+	{name: FollowerRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker receives as segment files for replicas that are new or far behind. Altered with IncrementalAlterConfigs, for one broker or all; without, millrace.seeding.rate."},
 	{name: "group.initial.rebalance.delay.ms", kind: typeInt, value: "3000", low: anyNumber, least: capAt(0), doc: "How long a new group waits for more members before its first assignment, in milliseconds."},
 	{name: "group.max.session.timeout.ms", kind: typeInt, value: "1800000", low: anyNumber, least: capAt(1), doc: "The longest session time-out a group member may ask for, in milliseconds."},
 	{name: "group.max.size", kind: typeInt, value: maxInt, low: 1, doc: "The most members of a group."},
 	{name: "group.min.session.timeout.ms", kind: typeInt, value: "6000", low: anyNumber, least: capAt(1), doc: "The shortest session time-out a group member may ask for, in milliseconds."},
 	{name: "leader.imbalance.check.interval.seconds", kind: typeLong, value: "300", low: 1, most: capAt(math.MaxInt32), doc: "How often this broker looks for leaderships to hand back to preferred replicas."},
 	{name: "leader.imbalance.per.broker.percentage", kind: typeInt, value: "10", low: 0, high: 100, doc: "How much of what a broker should lead may be led by others before anything is handed back to it."},
-	{name: leaderRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker sends to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
-	{name: ownListener + creationRateKey, kind: typeInt, value: maxInt, least: capAt(1), dynamic: true, hidden: true, doc: "As max.connection.creation.rate, since a broker has one listener. The lower of the two counts."},
-	{name: ownListener + "max.connections", kind: typeInt, value: maxInt, dynamic: true, hidden: true, doc: "As max.connections, since a broker has one listener. The lower of the two counts."},
+	{name: LeaderRateKey, kind: typeLong, shared: true, least: capAt(minCopyRate), doc: "How many bytes a second a broker sends to replicas that are new or far behind, beside what is written meanwhile; one that writers wait for is not slowed down. Altered with IncrementalAlterConfigs, for one broker or all, and with cluster move --throttle; without, millrace.seeding.rate."},
+	{name: OwnListener + creationRateKey, kind: typeInt, value: maxInt, least: capAt(1), dynamic: true, hidden: true, doc: "As max.connection.creation.rate, since a broker has one listener. The lower of the two counts."},
+	{name: OwnListener + "max.connections", kind: typeInt, value: maxInt, dynamic: true, hidden: true, doc: "As max.connections, since a broker has one listener. The lower of the two counts."},
 	{name: "log.cleaner.backoff.ms", kind: typeLong, value: "15000", dynamic: true, doc: "The pause between two checks for logs to compact, in milliseconds."},
 	{name: "log.cleaner.dedupe.buffer.size", kind: typeLong, value: "134217728", low: 1 << 10, most: capAt(math.MaxInt32), dynamic: true, doc: "The most memory for keys while a log is compacted, in bytes: 34,952 keys a MiB. More keys take more passes."},
 	{name: "log.cleaner.delete.retention.ms", kind: typeLong, value: "86400000", doc: "Default of the topic key delete.retention.ms."},
@@ -69,10 +63,10 @@ var effectiveBrokerKeys = []configKey{
 	{name: creationRateKey, kind: typeInt, value: "1000", least: capAt(1), dynamic: true, doc: "The most new client connections in a second; more wait. Kafka has no limit by default."},
 	{name: "max.connections", kind: typeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time."},
 	{name: "max.connections.per.ip", kind: typeInt, value: maxInt, dynamic: true, doc: "The most client connections at a time from one address."},
-	{name: overridesKey, kind: typeString, validate: checkOverrides, dynamic: true, doc: "Other limits than max.connections.per.ip for some IP addresses, such as 10.0.0.7:200,[::1]:0."},
+	{name: OverridesKey, kind: typeString, validate: checkOverrides, dynamic: true, doc: "Other limits than max.connections.per.ip for some IP addresses, such as 10.0.0.7:200,[::1]:0."},
 	{name: "max.incremental.fetch.session.cache.slots", kind: typeInt, value: "1000", doc: "The most incremental fetch sessions kept."},
 	{name: "max.request.partition.size.limit", kind: typeInt, value: "2000", low: 1, doc: "The most partitions in one response to DescribeTopicPartitions."},
-	{name: "message.max.bytes", kind: typeInt, value: "1048588", most: capAt(maxBatchBytes), doc: "Default of the topic key max.message.bytes."},
+	{name: "message.max.bytes", kind: typeInt, value: "1048588", most: capAt(MaxBatchBytes), doc: "Default of the topic key max.message.bytes."},
 	{name: "millrace.batch.inflated.max.bytes", kind: typeLong, value: "104857600", low: 1 << 10, high: 1 << 31, doc: "Default of the topic key of this name."},
 	{name: "millrace.cleaner.horizon.interval.ms", kind: typeLong, value: "60000", low: 1, doc: "The least time between two entries by which a leader lets compaction go ahead, in milliseconds; for half of it a log that was copied from is left alone. Lower it in tests."},
 	{name: "millrace.compression", kind: typeString, value: "zstd", oneOf: []string{"none", "zstd", "lz4", "snappy", "gzip"}, doc: "Default of the topic key of this name."},
@@ -94,179 +88,25 @@ var effectiveBrokerKeys = []configKey{
 	{name: "millrace.request.memory.bytes", kind: typeLong, value: "268435456", low: 1 << 20, doc: "The memory that requests and responses in flight may hold together, in bytes: half of it for Produce, 3/16 for other requests, 5/16 for responses. Connections wait when their part is used up; one thing at a time may be larger than its part. Never less than socket.request.max.bytes."},
 	{name: "millrace.requests.in.flight", kind: typeInt, value: "64", low: 1, high: 10_000, doc: "Requests of one connection that may wait for their responses before the broker stops reading from it."},
 	{name: "millrace.retention.wait.ms", kind: typeLong, value: "3600000", low: 1000, doc: "How long retention and DeleteRecords keep files for a replica that is away, in milliseconds. One that comes back later gets a copy of the segments instead of the entries that it missed."},
-	{name: maxNamesKey, kind: typeInt, value: "2000", low: 0, doc: "How many topics, and how many groups, have series of their own in /metrics; lag is told for five times as many pairs of them."},
+	{name: "millrace.metrics.max.names", kind: typeInt, value: "2000", low: 0, doc: "How many topics, and how many groups, have series of their own in /metrics; lag is told for five times as many pairs of them."},
 	{name: "millrace.scrub.interval.ms", kind: typeLong, value: "604800000", low: 0, doc: "How often the broker reads all files of its replicas to find and repair corruption, in milliseconds; 0: never."},
 	{name: "millrace.scrub.rate", kind: typeLong, value: "8388608", low: 1024, doc: "How fast a scrub reads at most, in bytes a second. The default is enough for 4 TB a week."},
 	{name: "millrace.seeding.rate", kind: typeLong, value: "67108864", low: minCopyRate, doc: "How fast replicas that are new or far behind are brought up to date, in bytes a second: one limit for all that this broker sends, and one for all that it receives. While brokers run: leader.replication.throttled.rate and follower.replication.throttled.rate."},
 	{name: "min.insync.replicas", kind: typeInt, value: "1", low: 1, doc: "Default of the topic key of this name."},
-	{name: "num.partitions", kind: typeInt, value: "1", low: 1, most: capAt(maxPartitions), doc: "Partitions of a topic that is created without a number."},
+	{name: "num.partitions", kind: typeInt, value: "1", low: 1, most: capAt(metadata.MaxPartitions), doc: "Partitions of a topic that is created without a number."},
 	{name: "offset.metadata.max.bytes", kind: typeInt, value: "4096", low: anyNumber, least: capAt(0), most: capAt(math.MaxInt16), doc: "The longest text that may be stored with a committed offset."},
 	{name: "offsets.retention.minutes", kind: typeInt, value: "-1", low: -1, most: capAt(100 * 365 * 24 * 60), doc: "How long the committed offsets of a group without members are kept, in minutes; -1: as long as its topics exist."},
-	{name: "offsets.topic.num.partitions", kind: typeInt, value: "16", low: 1, most: capAt(maxPartitions), doc: "Partitions of __consumer_offsets."},
+	{name: "offsets.topic.num.partitions", kind: typeInt, value: "16", low: 1, most: capAt(metadata.MaxPartitions), doc: "Partitions of __consumer_offsets."},
 	{name: "offsets.topic.replication.factor", kind: typeShort, value: "-1", low: -1, doc: "Replicas of __consumer_offsets; -1: as default.replication.factor."},
 	{name: "socket.request.max.bytes", kind: typeInt, value: "104857600", low: 1, least: capAt(1 << 10), most: capAt(1 << 30), doc: "The largest request accepted, in bytes; other than Produce, JoinGroup, SyncGroup and OffsetCommit, 8 MiB at most."},
 }
 
-func checkOverrides(value string) error {
-	_, err := parseOverrides(value)
-	return err
-}
-
-// brokerSettings is a broker's configuration at one time. It never changes: see liveSettings.
-type brokerSettings struct {
-	set map[string]string // what -c set
-	own map[string]string // altered for this broker
-	all map[string]string // altered for all brokers
-
-	autoCreate       bool
-	deleteTopics     bool
-	partitions       int32
-	replication      int16
-	partitionBytes   int64 // of a fetch
-	fetchMaxBytes    int64
-	requestMaxBytes  int32
-	requestMemory    int64
-	inFlight         int
-	linger           time.Duration
-	idle             time.Duration // 0: for ever
-	retentionCheck   time.Duration
-	maxConnections   int
-	maxPerAddress    int
-	creationRate     int            // of connections, in a second
-	addressLimits    map[string]int // instead of maxPerAddress
-	sessionSlots     int
-	offsetPartitions int32
-	offsetReplicas   int16
-	balance          replication.Balance
-	rebalance        replication.Rebalance
-	scrub            replication.Scrub
-	retentionWait    time.Duration
-	seedRate         int64 // bytes a second
-}
-
-// newBrokerSettings checks what was set, and reports all faults at once.
-func newBrokerSettings(set map[string]string) (*brokerSettings, error) {
-	var faults []error
-	set = maps.Clone(set)
-	for _, name := range sortedKeys(set) {
-		set[name] = trimValue(set[name])
-		key, ok := findKey(brokerKeys, name)
-		switch {
-		case !ok:
-			faults = append(faults, unknownKey(brokerKeys, "broker", name))
-		case name == drainedKey && key.canonical(set[name]) != key.value, name == cordonedKey && set[name] != "":
-			faults = append(faults, errors.New(name+" cannot be set here: the cluster keeps it; when the broker runs, use: millrace cluster drain"))
-		default:
-			if err := key.check(set[name]); err != nil {
-				faults = append(faults, err)
-			}
-		}
-	}
-	if len(faults) > 0 {
-		return nil, errors.Join(faults...)
-	}
-	s := &brokerSettings{set: set}
-	if err := checkLags(nil, s); err != nil {
-		return nil, fmt.Errorf("the defaults in log.cleaner.*: %w", err)
-	}
-	s.parse()
-	return s, nil
-}
-
-// logIneffective logs each setting of the start that has no effect, or is capped.
-func (s *brokerSettings) logIneffective(logger *slog.Logger) {
-	for _, name := range sortedKeys(s.set) {
-		key, _ := findKey(brokerKeys, name)
-		if key.ignored() {
-			logger.Warn("a setting has no effect", "config", name, "reason", key.whyIgnored())
-		} else if inForce, differs := key.capped(s.set[name]); differs {
-			logger.Warn("a setting is capped", "config", name, "set", s.set[name], "in_force", inForce)
-		}
-	}
-}
-
-// parse fills the fields from values that were checked.
-func (s *brokerSettings) parse() {
-	s.autoCreate = s.text("auto.create.topics.enable") == "true"
-	s.deleteTopics = s.text("delete.topic.enable") == "true"
-	s.partitions = int32(s.number("num.partitions"))
-	s.replication = int16(s.number("default.replication.factor"))
-	s.partitionBytes = s.number("millrace.fetch.partition.max.bytes")
-	s.fetchMaxBytes = s.number("fetch.max.bytes")
-	s.requestMaxBytes = int32(s.number("socket.request.max.bytes"))
-	s.requestMemory = max(s.number("millrace.request.memory.bytes"), int64(s.requestMaxBytes))
-	s.linger = s.duration("millrace.produce.linger.max.ms")
-	s.inFlight = int(s.number("millrace.requests.in.flight"))
-	if idle := s.number("connections.max.idle.ms"); idle > 0 {
-		s.idle = milliseconds(idle)
-	}
-	s.retentionCheck = s.duration("log.retention.check.interval.ms")
-	s.retentionWait = s.duration("millrace.retention.wait.ms")
-	s.scrub = replication.Scrub{Interval: s.duration("millrace.scrub.interval.ms"), Rate: s.number("millrace.scrub.rate")}
-	s.seedRate = s.number("millrace.seeding.rate")
-	s.creationRate = int(min(s.number(creationRateKey), s.number(ownListener+creationRateKey)))
-	s.maxConnections = int(min(s.number("max.connections"), s.number(ownListener+"max.connections")))
-	s.maxPerAddress = int(s.number("max.connections.per.ip"))
-	s.addressLimits, _ = parseOverrides(s.text(overridesKey)) // it was checked
-	s.sessionSlots = int(s.number("max.incremental.fetch.session.cache.slots"))
-	s.offsetPartitions = int32(s.number("offsets.topic.num.partitions"))
-	s.offsetReplicas = int16(s.number("offsets.topic.replication.factor"))
-	if s.text("auto.leader.rebalance.enable") == "true" {
-		s.balance = replication.Balance{Interval: time.Duration(s.number("leader.imbalance.check.interval.seconds")) * time.Second,
-			Percentage: int(s.number("leader.imbalance.per.broker.percentage"))}
-	}
-	if s.text("millrace.rebalance.enable") == "true" {
-		s.rebalance = replication.Rebalance{Fill: true, InternalFactor: s.internalFactor(), Quiet: s.duration("millrace.rebalance.quiet.ms"),
-			Bytes: s.number("millrace.rebalance.bytes")}
-		if after := s.number("millrace.rebalance.replace.after.ms"); after >= 0 {
-			s.rebalance.ReplaceAfter = milliseconds(after)
-		}
-	}
-}
-
-// internalFactor is how many replicas internal topics get in a cluster that is large
-// enough.
-func (s *brokerSettings) internalFactor() int {
-	for _, set := range []int16{s.offsetReplicas, s.replication} {
-		if set > 0 {
-			return int(set)
-		}
-	}
-	return defaultFactor
-}
-
-// text is the value of a key, set or default, in its canonical spelling.
-func (s *brokerSettings) text(name string) string {
-	key, _ := findKey(brokerKeys, name)
-	for _, values := range []map[string]string{s.own, s.all, s.set} {
-		if value, ok := values[name]; ok {
-			return key.canonical(value)
-		}
-	}
-	return key.value
-}
-
-// number is the value in force of a numeric key; 0 if it has none.
-func (s *brokerSettings) number(name string) int64 {
-	key, _ := findKey(brokerKeys, name)
-	return key.number(s.text(name))
-}
-
-// longestPause is as good as for ever, and can still be added to and multiplied.
-const longestPause = 10 * 365 * 24 * time.Hour
-
-// duration is the value of a key in milliseconds. It is 0 only if that is: those who get it take
-// 0 for "off", or for their default.
-func (s *brokerSettings) duration(name string) time.Duration {
-	return time.Duration(min(s.number(name), longestPause.Milliseconds())) * time.Millisecond
-}
-
-// sortedKeys returns a map's keys in order.
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
-}
+const (
+	// DrainedKey says whether a broker is drained. It is a mark on one broker in the metadata, and
+	// cannot be set for all brokers.
+	DrainedKey = "millrace.drained"
+	// CordonedKey is Kafka's way to keep new replicas off a broker. It sets the same mark.
+	CordonedKey = "cordoned.log.dirs"
+	// DefaultFactor is the default replication factor in a cluster with enough brokers.
+	DefaultFactor = 3
+)

@@ -1,8 +1,8 @@
-package server
+package configs
 
 import "slices"
 
-// rejected says why keys accept no value but their default.
+// rejected marks keys that accept only their default, with the reason.
 func rejected(why string, keys []configKey) []configKey {
 	for i := range keys {
 		keys[i].unsupported, keys[i].doc = why, "Accepts only its default: "+why+"."

@@ -1,4 +1,4 @@
-package server
+package configs
 
 import (
 	"math"
@@ -12,56 +12,56 @@ import (
 type setting struct {
 	value  string
 	source kmsg.ConfigSource
-	// chain lists every place that gives a value, strongest first.
-	chain []link
+	// chain lists every source that gives a value, strongest first.
+	chain []sourced
 }
 
-// link is one place that gives a value.
-type link struct {
+// sourced is the value that one source gives.
+type sourced struct {
 	name   string
 	value  string
 	source kmsg.ConfigSource
 }
 
-// chain lists the values of broker keys that mean the same, each in its own unit, in Kafka's
-// order: altered for this broker, altered for all, set at the start, the default.
+// chain lists the values of synonymous broker keys, each in its own unit, in Kafka's order: dynamic
+// for this broker, dynamic for all brokers, static, default.
 //
-// Kafka leaves out what comes before the first link with the strongest name, and so calls
-// retention.ms a default when log.retention.hours is set. Here the chain is always whole.
-func (s *brokerSettings) chain(synonyms []synonym) (chain []link) {
+// Kafka omits the entries before the first one with the strongest name, and so calls retention.ms a
+// default when log.retention.hours is set. This chain is always complete.
+func (s *Broker) chain(synonyms []synonym) (chain []sourced) {
 	add := func(values map[string]string, source kmsg.ConfigSource) {
 		for _, synonym := range synonyms {
 			if value, ok := values[synonym.key]; ok {
-				chain = append(chain, link{synonym.key, value, source})
+				chain = append(chain, sourced{synonym.key, value, source})
 			}
 		}
 	}
-	add(s.own, kmsg.ConfigSourceDynamicBrokerConfig)
-	add(s.all, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
-	add(s.set, kmsg.ConfigSourceStaticBrokerConfig)
+	add(s.perBroker, kmsg.ConfigSourceDynamicBrokerConfig)
+	add(s.clusterWide, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	add(s.static, kmsg.ConfigSourceStaticBrokerConfig)
 	for _, synonym := range synonyms {
 		if key, _ := findKey(brokerKeys, synonym.key); !key.noDefault() {
-			chain = append(chain, link{key.name, key.value, kmsg.ConfigSourceDefaultConfig})
+			chain = append(chain, sourced{key.name, key.value, kmsg.ConfigSourceDefaultConfig})
 		}
 	}
 	return chain
 }
 
-// resolve is the value of a broker key; its chain has the weaker keys of the same meaning too.
-func (s *brokerSettings) resolve(key *configKey) setting {
+// resolve returns the setting of a broker key. Its chain includes the key's weaker synonyms.
+func (s *Broker) resolve(key *configKey) setting {
 	synonyms := []synonym{{key: key.name}}
 	if topicKey, place := defaultOf(key.name); topicKey != nil {
 		synonyms = topicKey.broker[place:]
 	}
 	chain := s.chain(synonyms)
-	if i := slices.IndexFunc(chain, func(l link) bool { return l.name == key.name }); i >= 0 {
+	if i := slices.IndexFunc(chain, func(l sourced) bool { return l.name == key.name }); i >= 0 {
 		return setting{key.canonical(chain[i].value), chain[i].source, chain}
 	}
 	return setting{source: kmsg.ConfigSourceDefaultConfig, chain: chain}
 }
 
-// defaultOf is the topic key to which a broker key gives its default, and its place among those
-// that do; nil if there is none.
+// defaultOf returns the topic key whose default a broker key sets, and the broker key's rank among
+// the synonyms. It returns nil and -1 if there is none.
 func defaultOf(name string) (*configKey, int) {
 	for i := range topicKeys {
 		if place := slices.IndexFunc(topicKeys[i].broker, func(s synonym) bool { return s.key == name }); place >= 0 {
@@ -72,13 +72,13 @@ func defaultOf(name string) (*configKey, int) {
 }
 
 // effective resolves a topic key: the topic's own value, else the broker's.
-func effective(key *configKey, configs map[string]string, broker *brokerSettings) setting {
+func effective(key *configKey, configs map[string]string, broker *Broker) setting {
 	s := setting{chain: broker.chain(key.broker)}
 	if len(s.chain) == 0 && !key.noDefault() {
-		s.chain = []link{{key.name, key.value, kmsg.ConfigSourceDefaultConfig}}
+		s.chain = []sourced{{key.name, key.value, kmsg.ConfigSourceDefaultConfig}}
 	}
 	if value, ok := configs[key.name]; ok {
-		s.chain = slices.Insert(s.chain, 0, link{key.name, key.canonical(value), kmsg.ConfigSourceDynamicTopicConfig})
+		s.chain = slices.Insert(s.chain, 0, sourced{key.name, key.canonical(value), kmsg.ConfigSourceDynamicTopicConfig})
 	}
 	if len(s.chain) == 0 {
 		return setting{source: kmsg.ConfigSourceDefaultConfig}

@@ -1,4 +1,4 @@
-package server
+package configs
 
 import (
 	"fmt"
@@ -13,36 +13,37 @@ import (
 )
 
 const (
-	// internalRollBytes is what a partition of an internal topic gathers before it is compacted,
-	// whatever segment.bytes says: a coordinator reads all of it before it serves.
+	// internalRollBytes is the segment size at which an internal topic rolls for compaction,
+	// whatever segment.bytes says: a coordinator replays the whole partition before it serves.
 	internalRollBytes = 32 << 10
-	// internalTombstones is the least time that tombstones of an internal topic stay. A coordinator
-	// that loads, and has read a position, must still find the tombstone behind it.
+	// internalTombstones is the minimum retention of tombstones in an internal topic. A loading
+	// coordinator that has read a committed offset must still find the tombstone after it.
 	internalTombstones = time.Hour
-	// mergeShare is the part of retention.ms by which merging segments may put off their end.
+	// mergeShare is the fraction of retention.ms by which merging segments may delay their
+	// deletion.
 	mergeShare = 4
-	// forEver is the longest time, in milliseconds, that compaction tells from a longer one.
-	forEver = 200 * 365 * 24 * 3600 * 1000
+	// forever is the longest finite time for compaction, in milliseconds.
+	forever = 200 * 365 * 24 * 3600 * 1000
 )
 
-// compactionOf is how a topic with the rest of this policy is compacted, nil if it is not.
-// Internal topics always are.
-func compactionOf(topic *metadata.Topic, broker *brokerSettings, policy replication.Policy) *log.Compaction {
+// compactionOf returns the compaction settings for a topic with that policy, or nil if the topic is
+// not compacted. Internal topics always are.
+func compactionOf(topic *metadata.Topic, broker *Broker, policy replication.Policy) *log.Compaction {
 	get := func(name string) string { return topicValue(name, topic.Configs, broker) } // checked: it can be parsed
-	enabled := broker.text("log.cleaner.enable") == "true" && broker.number("log.cleaner.threads") > 0
-	if !topic.Internal && (!enabled || !slices.Contains(splitList(get("cleanup.policy")), "compact")) {
+	enabled := broker.text("log.cleaner.enable") == "true" && broker.Number("log.cleaner.threads") > 0
+	if !topic.Internal && (!enabled || !slices.Contains(SplitList(get("cleanup.policy")), "compact")) {
 		return nil
 	}
 	duration := func(name string) time.Duration {
 		n, _ := strconv.ParseInt(get(name), 10, 64)
-		return time.Duration(min(n, forEver)) * time.Millisecond
+		return time.Duration(min(n, forever)) * time.Millisecond
 	}
 	c := &log.Compaction{MinLag: duration("min.compaction.lag.ms"), DeleteRetention: duration("delete.retention.ms"), MergeBytes: policy.SegmentBytes}
 	c.DirtyRatio, _ = strconv.ParseFloat(get("min.cleanable.dirty.ratio"), 64)
 	if math.IsNaN(c.DirtyRatio) { // Kafka accepts it, and no share is ever above it
 		c.DirtyRatio = 1
 	}
-	if lag := duration("max.compaction.lag.ms"); lag < forEver*time.Millisecond {
+	if lag := duration("max.compaction.lag.ms"); lag < forever*time.Millisecond {
 		c.MaxLag = max(lag, c.MinLag) // a default may have changed since checkLags: records stay
 	}
 	if policy.Delete && policy.Retention.Age >= 0 {
@@ -54,9 +55,9 @@ func compactionOf(topic *metadata.Topic, broker *brokerSettings, policy replicat
 	return c
 }
 
-// checkLags refuses a topic's configuration whose two lags, set or by default, contradict each
-// other, as Kafka does.
-func checkLags(configs map[string]string, broker *brokerSettings) error {
+// checkLags rejects a topic configuration whose effective minimum and maximum compaction lags
+// contradict each other, as Kafka does.
+func checkLags(configs map[string]string, broker *Broker) error {
 	least, _ := strconv.ParseInt(topicValue("min.compaction.lag.ms", configs, broker), 10, 64)
 	most, _ := strconv.ParseInt(topicValue("max.compaction.lag.ms", configs, broker), 10, 64)
 	if most < least {
@@ -65,12 +66,12 @@ func checkLags(configs map[string]string, broker *brokerSettings) error {
 	return nil
 }
 
-// cleaner is how this broker compacts.
-func (s *brokerSettings) cleaner() replication.Cleaner {
+// Cleaner returns the broker's compaction settings.
+func (s *Broker) Cleaner() replication.Cleaner {
 	return replication.Cleaner{
 		Interval: max(s.duration("log.cleaner.backoff.ms"), time.Millisecond), // 0 would keep a processor busy
 		Horizons: s.duration("millrace.cleaner.horizon.interval.ms"),
-		Rate:     s.number("log.cleaner.io.max.bytes.per.second"),
-		MapBytes: s.number("log.cleaner.dedupe.buffer.size"),
+		Rate:     s.Number("log.cleaner.io.max.bytes.per.second"),
+		MapBytes: s.Number("log.cleaner.dedupe.buffer.size"),
 	}
 }

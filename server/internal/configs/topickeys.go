@@ -1,15 +1,4 @@
-package server
-
-import (
-	"math"
-	"strconv"
-	"time"
-
-	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment"
-)
+package configs
 
 // topicKeys are the configuration keys of a topic: Kafka's names, units and
 // defaults, and those of our own, which carry the prefix millrace.
@@ -34,7 +23,7 @@ var topicKeys = sortedTable([]configKey{
 	{name: "local.retention.bytes", kind: typeLong, value: "-2", low: -2, broker: []synonym{{key: "log.local.retention.bytes"}}, doc: noEffect + lacksTieredStorage + "."},
 	{name: "local.retention.ms", kind: typeLong, value: "-2", low: -2, broker: []synonym{{key: "log.local.retention.ms"}}, doc: noEffect + lacksTieredStorage + "."},
 	{name: "max.compaction.lag.ms", kind: typeLong, value: maxLong, low: 1, broker: []synonym{{key: "log.cleaner.max.compaction.lag.ms"}}, doc: "The age in milliseconds at which a record makes compaction due, also in the segment being written; at least min.compaction.lag.ms."},
-	{name: "max.message.bytes", kind: typeInt, value: "1048588", most: capAt(maxBatchBytes), broker: []synonym{{key: "message.max.bytes"}},
+	{name: "max.message.bytes", kind: typeInt, value: "1048588", most: capAt(MaxBatchBytes), broker: []synonym{{key: "message.max.bytes"}},
 		doc: "The largest record batch accepted, in bytes, as sent and as stored."},
 	{name: "message.timestamp.after.max.ms", kind: typeLong, value: "3600000", broker: []synonym{{key: "log.message.timestamp.after.max.ms"}}, doc: "How far a record's timestamp may lie in the future, in milliseconds."},
 	{name: "message.timestamp.before.max.ms", kind: typeLong, value: maxLong, broker: []synonym{{key: "log.message.timestamp.before.max.ms"}}, doc: "How far a record's timestamp may lie in the past, in milliseconds."},
@@ -62,9 +51,9 @@ var topicKeys = sortedTable([]configKey{
 	{name: "unclean.leader.election.enable", kind: typeBoolean, value: "false", broker: []synonym{{key: "unclean.leader.election.enable"}}, doc: "Has no effect: a replica that misses acknowledged records is never elected."},
 })
 
-// maxBatchBytes caps max.message.bytes: a batch must fit a request and a frame
+// MaxBatchBytes caps max.message.bytes: a batch must fit a request and a frame
 // of the replication protocol.
-const maxBatchBytes = 60 << 20
+const MaxBatchBytes = 60 << 20
 
 // checkTopicConfig checks one key of a topic's configuration.
 func checkTopicConfig(name, value string) error {
@@ -75,129 +64,20 @@ func checkTopicConfig(name, value string) error {
 	return key.check(value)
 }
 
-// topicSettings is a topic's configuration as the request path needs it.
-type topicSettings struct {
-	limits        segment.Limits // Now is set for each batch
-	appendTime    bool
-	stored        string // compression.type
-	level         int    // of that codec
-	atRest        segment.Codec
-	inflate       string // millrace.fetch.inflate
-	minInSync     int
-	inflatedBytes int64
-}
+// internalKeys are the keys that internal topics follow. The others can be altered too, as in
+// Kafka, and have no effect there.
+var internalKeys = []string{"segment.bytes", "segment.ms", "segment.jitter.ms", "delete.retention.ms", "min.cleanable.dirty.ratio",
+	"min.compaction.lag.ms", "max.compaction.lag.ms", "millrace.fetch.inflate"}
 
-// minInSyncOf is the min.insync.replicas in force for a partition with that many replicas. Raft
-// commits nothing without a majority, and Kafka never asks for more replicas than there are.
-func minInSyncOf(set, replicas int) int { return min(max(set, replicas/2+1), replicas) }
-
-// policyOf is a topic's configuration as its logs need it. Nothing expires from an
-// internal topic: what it holds is in force until something newer replaces it.
-func policyOf(topic *metadata.Topic, broker *brokerSettings) replication.Policy {
-	number := func(name string) int64 {
-		n, err := strconv.ParseInt(topicValue(name, topic.Configs, broker), 10, 64)
-		if err != nil {
-			return -1
-		}
-		return n
+// whyReadOnly returns why a topic key cannot be altered, or "" if it can.
+func whyReadOnly(internal bool, name string) string {
+	switch {
+	case internal && name == "cleanup.policy":
+		return "internal topics are always compacted, and nothing expires from them"
+	case name == "millrace.durability":
+		// Each replica would switch when it applies the change. One that lags in the metadata would
+		// keep acknowledging without a sync after fsync was promised.
+		return "it is chosen when a topic is created; create another topic with it"
 	}
-	policy := replication.Policy{
-		SegmentBytes: number("segment.bytes"),
-		SegmentAge:   milliseconds(number("segment.ms")),
-		Retention:    log.Retention{Age: -1, Bytes: number("retention.bytes")},
-	}
-	if n := number("segment.jitter.ms"); n > 0 {
-		policy.SegmentJitter = milliseconds(n)
-	}
-	if topicValue("millrace.durability", topic.Configs, broker) == "replicated" && !topic.Internal {
-		policy.FlushInterval = flushInterval(number("flush.ms"))
-	}
-	if n := number("retention.ms"); n == 0 {
-		policy.Retention.Age = 0
-	} else if age := milliseconds(n); n > 0 && age > 0 {
-		policy.Retention.Age = age
-	}
-	for _, name := range splitList(topicValue("cleanup.policy", topic.Configs, broker)) {
-		policy.Delete = policy.Delete || name == "delete" && !topic.Internal
-	}
-	policy.Compaction = compactionOf(topic, broker, policy)
-	return policy
-}
-
-// flushInterval is flush.ms as topics of millrace.durability=replicated have it. Kafka's
-// default leaves it to the system when records reach the disk; here that is a second.
-func flushInterval(n int64) time.Duration {
-	if n == 0 {
-		return 0
-	}
-	if d := milliseconds(n); d > 0 && n > 0 {
-		return d
-	}
-	return time.Second
-}
-
-// topicValue is the value of a topic key in force. The values were checked when they
-// were set; one that this version does not understand counts as its default.
-func topicValue(name string, configs map[string]string, broker *brokerSettings) string {
-	key, ok := findKey(topicKeys, name)
-	if !ok {
-		return ""
-	}
-	value := effective(key, configs, broker).value
-	if key.check(value) != nil {
-		return key.value
-	}
-	return key.canonical(value)
-}
-
-// codecNames maps the names of configurations to codecs.
-var codecNames = map[string]segment.Codec{
-	"none": segment.CodecNone, "uncompressed": segment.CodecNone, "gzip": segment.CodecGzip,
-	"snappy": segment.CodecSnappy, "lz4": segment.CodecLZ4, "zstd": segment.CodecZstd,
-}
-
-// settingsOf reads a topic's configuration.
-func settingsOf(configs map[string]string, internal bool, broker *brokerSettings) *topicSettings {
-	get := func(name string) string { return topicValue(name, configs, broker) }
-	number := func(name string) int64 {
-		n, err := strconv.ParseInt(get(name), 10, 64)
-		if err != nil {
-			return 0
-		}
-		return n
-	}
-	s := &topicSettings{
-		appendTime:    get("message.timestamp.type") == "LogAppendTime",
-		stored:        get("compression.type"),
-		atRest:        codecNames[get("millrace.compression")],
-		inflate:       get("millrace.fetch.inflate"),
-		minInSync:     int(number("min.insync.replicas")),
-		inflatedBytes: number("millrace.batch.inflated.max.bytes"),
-	}
-	s.level = int(number("compression." + s.stored + ".level"))
-	if internal { // stays as it is written: the coordinators' own format
-		s.stored, s.atRest = "producer", segment.CodecNone
-	}
-	s.limits = segment.Limits{
-		MaxBatchBytes:    int(min(max(number("max.message.bytes"), 1), maxBatchBytes)), // 0 would be no limit
-		MaxInflatedBytes: s.inflatedBytes,
-		Before:           milliseconds(number("message.timestamp.before.max.ms")),
-		After:            milliseconds(number("message.timestamp.after.max.ms")),
-	}
-	for _, policy := range splitList(get("cleanup.policy")) {
-		s.limits.RequireKeys = s.limits.RequireKeys || policy == "compact"
-	}
-	if s.appendTime { // the producer's timestamps are replaced, and not judged
-		s.limits.Before, s.limits.After = 0, 0
-	}
-	return s
-}
-
-// milliseconds turns a configured number into a duration; what does not fit one
-// (more than 292 years) is no limit.
-func milliseconds(n int64) time.Duration {
-	if n > math.MaxInt64/int64(time.Millisecond) {
-		return 0
-	}
-	return max(time.Duration(n)*time.Millisecond, 1)
+	return ""
 }

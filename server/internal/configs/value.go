@@ -1,4 +1,4 @@
-package server
+package configs
 
 import (
 	"errors"
@@ -17,8 +17,8 @@ func trimValue(value string) string {
 	return strings.TrimFunc(value, func(r rune) bool { return r <= ' ' || unicode.IsSpace(r) })
 }
 
-// stored is a checked value as it goes into the cluster's metadata. A broker of version 0.1.0 takes
-// the default for a value that it cannot read, and the default of these keys deletes records.
+// stored returns a valid value in the form that the metadata stores. A broker of version 0.1.0 uses
+// the default for a value that it cannot parse, and the default of these keys deletes records.
 func (k *configKey) stored(value string) string {
 	switch {
 	case k.name == "log.retention.ms" && k.uncapped(value) < -1:
@@ -87,7 +87,7 @@ func formatDouble(f float64) string {
 	return withFraction(digits) + "E" + strconv.Itoa(n)
 }
 
-// number is what is in force of a numeric value that was checked; 0 for an empty one.
+// number returns the effective value of a valid number, after the caps, or 0 for an empty string.
 func (k *configKey) number(value string) int64 {
 	if value == "" {
 		return 0
@@ -115,14 +115,14 @@ func (k *configKey) uncapped(value string) int64 {
 	return int64(max(f, math.MinInt64))
 }
 
-// capped returns the number in force, if the key's caps make it another than the value.
+// capped returns the effective value of a number, and whether a cap changed it.
 func (k *configKey) capped(value string) (inForce int64, differs bool) {
 	inForce = k.number(value)
 	return inForce, inForce != k.uncapped(value)
 }
 
-// splitList splits a list value; empty text is the empty list.
-func splitList(value string) []string {
+// SplitList splits a list value; empty text is the empty list.
+func SplitList(value string) []string {
 	var items []string
 	for item := range strings.SplitSeq(value, ",") {
 		if item = trimValue(item); item != "" {

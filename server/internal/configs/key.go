@@ -1,4 +1,4 @@
-package server
+package configs
 
 import (
 	"cmp"
@@ -13,9 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// configKey defines one configuration key, of a topic or of a broker. The tables
-// of keys (topicKeys, brokerKeys) are what DescribeConfigs shows, what
-// CreateTopics and -c check against, and what the reference page is made from.
+// configKey defines one key of a topic or a broker.
 type configKey struct {
 	name  string
 	kind  kmsg.ConfigType
@@ -27,7 +25,7 @@ type configKey struct {
 	low, high int64
 	// notZero takes 0 out of those bounds.
 	notZero bool
-	// least and most cap the number in force. Values beyond them are accepted, because Kafka
+	// least and most cap the effective value. Values beyond them are accepted, because Kafka
 	// accepts them, and read back as they were set.
 	least, most *int64
 	// validate checks a value that has a syntax of its own.
@@ -43,12 +41,12 @@ type configKey struct {
 	// broker names the broker keys that set the default of a topic key, strongest
 	// first.
 	broker []synonym
-	// fixed marks a key that stands for a field of Config: see Config.withSettings.
+	// fixed marks a key that stands for a field of Startup.
 	fixed bool
 	// shared marks a broker key that is kept in the cluster's metadata: every broker
 	// knows its value for each broker, and any can alter it.
 	shared bool
-	// dynamic marks a broker key that is read from node.current at each use.
+	// dynamic marks a broker key that is read from Live.Broker at each use.
 	dynamic bool
 }
 
@@ -68,7 +66,7 @@ const (
 // anyNumber as a key's low accepts every negative number of its type.
 const anyNumber = math.MinInt64
 
-// capAt is a key's least or most.
+// capAt returns a value for a key's least or most.
 func capAt(n int64) *int64 { return &n }
 
 // alterable reports whether a broker key can be altered while brokers run. The defaults of topics
@@ -78,15 +76,15 @@ func (k *configKey) alterable() bool {
 	return k.dynamic || k.shared || place == 0
 }
 
-// noDefault reports a key that clients are told as null while it is not set.
+// noDefault reports whether the key is described as null while it is not set.
 func (k *configKey) noDefault() bool {
 	return k.value == "" && (k.nullable || k.kind != typeString && k.kind != typeList)
 }
 
-// ignored reports a key that is accepted and has no effect.
+// ignored reports whether the key is accepted but has no effect.
 func (k *configKey) ignored() bool { return strings.HasPrefix(k.doc, noEffect) }
 
-// whyIgnored is the reason in the documentation of such a key; empty for any other.
+// whyIgnored returns the documented reason why the key has no effect, or "" if it has one.
 func (k *configKey) whyIgnored() string {
 	if !k.ignored() {
 		return ""
@@ -94,7 +92,7 @@ func (k *configKey) whyIgnored() string {
 	return strings.TrimSuffix(strings.TrimPrefix(k.doc, noEffect), ".")
 }
 
-// documentation is what clients are told of a key: its meaning and its caps.
+// documentation returns the text for DescribeConfigs: the key's meaning and its caps.
 func (k *configKey) documentation() string {
 	doc := k.doc
 	if k.least != nil {
@@ -118,7 +116,7 @@ const (
 	maxInt  = "2147483647"
 )
 
-// check reports what is wrong with a value, in words for the user.
+// check validates a value. Its errors are meant for the user.
 func (k *configKey) check(value string) error {
 	if len(value) > math.MaxInt16 { // older versions of DescribeConfigs could not carry it
 		return fmt.Errorf("%s has a value of %d bytes: want at most %d", k.name, len(value), math.MaxInt16)
@@ -145,7 +143,7 @@ func (k *configKey) check(value string) error {
 			return fmt.Errorf("%s=%.80q: want a number from %d to %d", k.name, value, k.low, k.high)
 		}
 	case typeList:
-		for _, item := range splitList(value) {
+		for _, item := range SplitList(value) {
 			if len(k.oneOf) > 0 && !slices.Contains(k.oneOf, item) {
 				return fmt.Errorf("%s=%.80q: want a list of %s", k.name, value, strings.Join(k.oneOf, ", "))
 			}
@@ -185,7 +183,7 @@ func (k *configKey) checkNumber(value string) error {
 	return nil
 }
 
-// bounds are the lowest and the highest whole number that the key accepts.
+// bounds returns the lowest and the highest integer that the key accepts.
 func (k *configKey) bounds() (low, high int64) {
 	high = math.MaxInt64
 	switch k.kind {
@@ -216,10 +214,10 @@ func findKey(keys []configKey, name string) (*configKey, bool) {
 // listenerPrefix begins the name of a broker key that Kafka applies to one listener.
 const listenerPrefix = "listener.name."
 
-// ownListener is that prefix for the one listener of a broker.
-const ownListener = listenerPrefix + "plaintext."
+// OwnListener is the prefix of the keys for the broker's only listener.
+const OwnListener = listenerPrefix + "plaintext."
 
-// unknownKey is the error for a name that is no key, with the nearest one.
+// unknownKey returns the error for an unknown name, which suggests the nearest key.
 func unknownKey(keys []configKey, what, name string) error {
 	if rest, ok := strings.CutPrefix(name, listenerPrefix); ok && what == "broker" {
 		_, base, _ := strings.Cut(rest, ".")
@@ -239,8 +237,7 @@ func unknownKey(keys []configKey, what, name string) error {
 	return errors.New(text)
 }
 
-// nearestKey is the key that an unknown name may stand for, at most that many edits away; empty
-// if there is none.
+// nearestKey returns the key that an unknown name may stand for, within that edit distance, or "".
 func nearestKey(keys []configKey, name string, distance int) (best string) {
 	// Topics and brokers have other names for the same thing.
 	if key, _ := defaultOf(name); key != nil {
@@ -263,7 +260,7 @@ func nearestKey(keys []configKey, name string, distance int) (best string) {
 // longestKey is a length that no key reaches; longer text is similar to none.
 const longestKey = 128
 
-// editDistance is the Levenshtein distance of two short texts.
+// editDistance returns the Levenshtein distance of two short strings.
 func editDistance(a, b string) int {
 	if len(a) > longestKey || len(b) > longestKey {
 		return longestKey

@@ -1,8 +1,8 @@
-package server
+package configs
 
 import "slices"
 
-// noEffect begins the documentation of every key that is accepted and changes nothing.
+// noEffect starts the documentation of every key that is accepted and changes nothing.
 const noEffect = "Has no effect: "
 
 // Features of Kafka that several keys belong to.
@@ -181,7 +181,7 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "fetch.purgatory.purge.interval.requests", kind: typeInt, value: "1000", low: anyNumber},
 		{name: "group.coordinator.background.threads", kind: typeInt, value: "2", low: 1},
 		{name: "group.coordinator.threads", kind: typeInt, value: "4", low: 1},
-		{name: ownListener + "num.network.threads", kind: typeInt, value: "3", low: 1, dynamic: true, hidden: true},
+		{name: OwnListener + "num.network.threads", kind: typeInt, value: "3", low: 1, dynamic: true, hidden: true},
 		{name: "num.io.threads", kind: typeInt, value: "8", low: 1, dynamic: true},
 		{name: "num.network.threads", kind: typeInt, value: "3", low: 1, dynamic: true},
 		{name: "num.recovery.threads.per.data.dir", kind: typeInt, value: "2", low: 1, dynamic: true},

@@ -1,4 +1,4 @@
-package server
+package configs
 
 import (
 	"errors"
@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// startupKeys are Kafka's keys for who a broker is, where it keeps its data and how it is reached.
-// Config has fields for these things, and the command line has flags.
+// startupKeys are Kafka's keys for a broker's identity, data directory and addresses. See Startup.
 var startupKeys = []configKey{
 	{name: "advertised.listeners", kind: typeList, fixed: true, nullable: true, doc: "Where clients reach this broker, as --advertise: PLAINTEXT://host:port."},
 	{name: "broker.id", kind: typeInt, fixed: true, low: anyNumber, doc: "As node.id, for older tools."},
@@ -34,12 +33,17 @@ const quorumDoc = noEffect + "--join names the brokers of a cluster, and must be
 // plaintext is the only security protocol, and the usual name of a listener that has it.
 const plaintext = "PLAINTEXT"
 
-// withSettings fills the fields that Settings give under Kafka's names. A field that has another
-// value than its default must agree with its key. The defaults are those of withDefaults and of
-// the command line.
-func (c Config) withSettings() (Config, error) {
-	get := func(name string) string { return trimValue(c.Settings[name]) }
-	standard := Config{}.withDefaults()
+// Startup holds what a broker can be given both by a flag and by one of Kafka's keys.
+type Startup struct {
+	NodeID                              int32
+	DataDir, KafkaAddr, Advertise, Rack string
+	Joins                               bool // the broker was given --join
+}
+
+// Merge returns c with the values that the static configs give. A field that differs from its value
+// in defaults must agree with its key.
+func (c Startup) Merge(static map[string]string, defaults Startup) (Startup, error) {
+	get := func(name string) string { return trimValue(static[name]) }
 	var faults []error
 	fill := func(field *string, standard, flag, key, value string, err error) {
 		switch {
@@ -57,9 +61,9 @@ func (c Config) withSettings() (Config, error) {
 		dirs = "log.dir"
 	}
 	dir, err := oneDir(get(dirs))
-	fill(&c.DataDir, standard.DataDir, "--data-dir", dirs, dir, err)
+	fill(&c.DataDir, defaults.DataDir, "--data-dir", dirs, dir, err)
 	address, err := clientListener(get("listeners"), get)
-	fill(&c.KafkaAddr, standard.KafkaAddr, "--kafka-addr", "listeners", address, err)
+	fill(&c.KafkaAddr, defaults.KafkaAddr, "--kafka-addr", "listeners", address, err)
 	address, err = clientListener(get("advertised.listeners"), get)
 	fill(&c.Advertise, "", "--advertise", "advertised.listeners", address, err)
 	fill(&c.Rack, "", "--rack", "broker.rack", get("broker.rack"), nil)
@@ -68,19 +72,36 @@ func (c Config) withSettings() (Config, error) {
 	for _, key := range []string{"node.id", "broker.id"} {
 		id, err := strconv.ParseInt(get(key), 10, 32)
 		if err != nil || id < 0 {
-			continue // not set, or newBrokerSettings reports it
+			continue // not set, or NewBroker reports it
 		}
 		if chosen && c.NodeID != int32(id) {
 			faults = append(faults, fmt.Errorf("%s is %d, but %s is %d; leave one of them out", key, id, by, c.NodeID))
 		}
 		c.NodeID, chosen, by = int32(id), true, key
 	}
-	return c, errors.Join(append(faults, checkRoles(get, len(c.Join) > 0))...)
+	return c, errors.Join(append(faults, checkRoles(get, c.Joins))...)
+}
+
+// value returns the value of a fixed key.
+func (c Startup) value(name string) string {
+	switch name {
+	case "node.id", "broker.id":
+		return strconv.Itoa(int(c.NodeID))
+	case "broker.rack":
+		return c.Rack
+	case "log.dirs", "log.dir":
+		return c.DataDir
+	case "listeners":
+		return "PLAINTEXT://" + c.KafkaAddr
+	case "advertised.listeners":
+		return "PLAINTEXT://" + c.Advertise
+	}
+	return ""
 }
 
 // oneDir reads a value of log.dirs.
 func oneDir(value string) (string, error) {
-	dirs := slices.Compact(splitList(value))
+	dirs := slices.Compact(SplitList(value))
 	if len(dirs) > 1 {
 		return "", fmt.Errorf("%d folders, but a broker has one; join the disks into one volume, or run a broker for each", len(dirs))
 	}
@@ -90,7 +111,7 @@ func oneDir(value string) (string, error) {
 // checkRoles rejects the keys of a member of a cluster if the broker would run alone.
 func checkRoles(get func(name string) string, joins bool) error {
 	const join = "give the RPC addresses of all brokers with --join"
-	roles := splitList(get("process.roles"))
+	roles := SplitList(get("process.roles"))
 	if len(roles) > 0 && !slices.Contains(roles, "broker") {
 		return errors.New("process.roles has no broker, but every node of Millrace stores partitions; leave it out")
 	}
@@ -101,7 +122,7 @@ func checkRoles(get func(name string) string, joins bool) error {
 		return errors.New("process.roles has no controller, but this broker would be a cluster of its own; " + join)
 	}
 	for _, key := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
-		if n := len(splitList(get(key))); n > 1 {
+		if n := len(SplitList(get(key))); n > 1 {
 			return fmt.Errorf("%s names %d nodes, but this broker would be a cluster of its own; %s", key, n, join)
 		}
 	}
@@ -111,9 +132,9 @@ func checkRoles(get func(name string) string, joins bool) error {
 // clientListener finds the address for clients in a list of NAME://host:port; empty if it has none.
 func clientListener(list string, get func(name string) string) (string, error) {
 	protocols := protocolMap(get("listener.security.protocol.map"))
-	controllers := splitList(strings.ToUpper(get("controller.listener.names")))
+	controllers := SplitList(strings.ToUpper(get("controller.listener.names")))
 	addresses := map[string]string{}
-	for _, item := range splitList(list) {
+	for _, item := range SplitList(list) {
 		name, address, ok := strings.Cut(item, "://")
 		if _, _, err := net.SplitHostPort(address); !ok || err != nil {
 			return "", fmt.Errorf("%.80q: want NAME://host:port, such as PLAINTEXT://:9092", item)
@@ -149,7 +170,7 @@ func clientListener(list string, get func(name string) string) (string, error) {
 // protocolMap reads a value of listener.security.protocol.map.
 func protocolMap(value string) map[string]string {
 	protocols := map[string]string{}
-	for _, item := range splitList(strings.ToUpper(value)) {
+	for _, item := range SplitList(strings.ToUpper(value)) {
 		name, protocol, _ := strings.Cut(item, ":")
 		protocols[trimValue(name)] = trimValue(protocol)
 	}

@@ -1,0 +1,56 @@
+package configs
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+func TestCompactionPolicy(t *testing.T) {
+	type keys = map[string]string
+	for name, tt := range map[string]struct {
+		topic, broker     keys
+		internal, deletes bool
+		want              *log.Compaction
+	}{
+		"delete": {deletes: true},
+		"empty":  {topic: keys{"cleanup.policy": ""}},
+		"both": {topic: keys{"cleanup.policy": "compact, delete", "retention.ms": "4000"}, deletes: true,
+			want: &log.Compaction{DirtyRatio: 0.5, DeleteRetention: 24 * time.Hour, MergeBytes: 1 << 30, MergeSpan: time.Second}},
+		"broker": {broker: keys{"log.cleanup.policy": "compact", "log.cleaner.min.cleanable.ratio": "0.1", "log.cleaner.delete.retention.ms": maxLong,
+			"log.cleaner.min.compaction.lag.ms": "1000", "log.cleaner.max.compaction.lag.ms": "60000"},
+			want: &log.Compaction{DirtyRatio: 0.1, MinLag: time.Second, MaxLag: time.Minute, DeleteRetention: forever * time.Millisecond, MergeBytes: 1 << 30}},
+		"internal": {topic: keys{"delete.retention.ms": "0"}, internal: true,
+			want: &log.Compaction{DirtyRatio: 0.5, DeleteRetention: time.Hour, MergeBytes: 1 << 30, RollBytes: internalRollBytes}},
+	} {
+		settings, err := NewBroker(tt.broker)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := settings.Policy(&metadata.Topic{Configs: tt.topic, Internal: tt.internal})
+		if diff := cmp.Diff(tt.want, got.Compaction); diff != "" || got.Delete != tt.deletes {
+			t.Errorf("%s: deletes %v %s", name, got.Delete, diff)
+		}
+	}
+}
+
+// To ignore these would remove records that the operator wants kept.
+func TestCompactionCanBeTurnedOff(t *testing.T) {
+	compacted := map[string]string{"cleanup.policy": "compact"}
+	for setting, want := range map[[2]string]bool{{"log.cleaner.enable", "false"}: false, {"log.cleaner.threads", "0"}: false, {"log.cleaner.threads", "4"}: true} {
+		s, err := NewBroker(map[string]string{setting[0]: setting[1]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Policy(&metadata.Topic{Configs: compacted}).Compaction != nil; got != want {
+			t.Errorf("%v: compaction is %v", setting, got)
+		}
+		if s.Policy(&metadata.Topic{Configs: compacted, Internal: true}).Compaction == nil {
+			t.Errorf("%v: an internal topic is not compacted", setting)
+		}
+	}
+}

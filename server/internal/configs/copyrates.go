@@ -1,0 +1,34 @@
+package configs
+
+import (
+	"strconv"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// The replication throttles are dynamic and have Kafka's names. Kafka applies them to the replicas
+// listed in a topic's configuration, which its reassignment tool maintains. Here they apply to
+// exactly the replicas that are new or far behind.
+const (
+	LeaderRateKey   = "leader.replication.throttled.rate"
+	FollowerRateKey = "follower.replication.throttled.rate"
+	// minCopyRate is the lowest rate in bytes per second. Below it, copying the data of one request
+	// would outlast every timeout.
+	minCopyRate = 64 << 10
+)
+
+// CopyRates returns how many bytes per second a broker sends to replicas that are being copied, and
+// receives for its own: the dynamic value if there is one, else the static one.
+func (s *Broker) CopyRates(node metadata.NodeID, view *metadata.View) (send, receive int64) {
+	rate := func(key string) int64 {
+		value, _, altered := view.BrokerConfig(node, key)
+		if !altered {
+			value = s.static[key]
+		}
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
+			return max(n, minCopyRate)
+		}
+		return s.seedRate
+	}
+	return rate(LeaderRateKey), rate(FollowerRateKey)
+}

@@ -1,0 +1,143 @@
+package configs
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+)
+
+// Topic is an immutable snapshot of the topic keys that Produce and Fetch apply.
+type Topic struct {
+	Limits        segment.Limits // the caller sets Now in a copy, for each batch
+	AppendTime    bool           // message.timestamp.type is LogAppendTime
+	KeepCodec     bool           // compression.type is producer
+	Codec         segment.Codec  // compression.type, unless KeepCodec
+	Level         int            // the compression level for Codec
+	AtRest        segment.Codec  // millrace.compression
+	Inflate       string         // millrace.fetch.inflate
+	MinInSync     int            // min.insync.replicas as set; see EffectiveMinInSync
+	InflatedBytes int64          // millrace.batch.inflated.max.bytes
+}
+
+// Topic parses a topic's configs, with the defaults of s.
+func (s *Broker) Topic(configs map[string]string, internal bool) *Topic {
+	get := func(name string) string { return topicValue(name, configs, s) }
+	number := func(name string) int64 {
+		n, err := strconv.ParseInt(get(name), 10, 64)
+		if err != nil {
+			return 0
+		}
+		return n
+	}
+	compression := get("compression.type")
+	t := &Topic{
+		AppendTime:    get("message.timestamp.type") == "LogAppendTime",
+		KeepCodec:     compression == "producer",
+		Codec:         codecNames[compression],
+		Level:         int(number("compression." + compression + ".level")),
+		AtRest:        codecNames[get("millrace.compression")],
+		Inflate:       get("millrace.fetch.inflate"),
+		MinInSync:     int(number("min.insync.replicas")),
+		InflatedBytes: number("millrace.batch.inflated.max.bytes"),
+	}
+	if internal { // the coordinators' records are stored as written
+		t.KeepCodec, t.AtRest = true, segment.CodecNone
+	}
+	t.Limits = segment.Limits{
+		MaxBatchBytes:    int(min(max(number("max.message.bytes"), 1), MaxBatchBytes)), // 0 would be no limit
+		MaxInflatedBytes: t.InflatedBytes,
+		Before:           milliseconds(number("message.timestamp.before.max.ms")),
+		After:            milliseconds(number("message.timestamp.after.max.ms")),
+	}
+	for _, policy := range SplitList(get("cleanup.policy")) {
+		t.Limits.RequireKeys = t.Limits.RequireKeys || policy == "compact"
+	}
+	if t.AppendTime { // the producer's timestamps are replaced, so they are not checked
+		t.Limits.Before, t.Limits.After = 0, 0
+	}
+	return t
+}
+
+// codecNames maps the names of configurations to codecs.
+var codecNames = map[string]segment.Codec{
+	"none": segment.CodecNone, "uncompressed": segment.CodecNone, "gzip": segment.CodecGzip,
+	"snappy": segment.CodecSnappy, "lz4": segment.CodecLZ4, "zstd": segment.CodecZstd,
+}
+
+// EffectiveMinInSync returns the effective min.insync.replicas for a partition with that many
+// replicas. Raft commits nothing without a majority, and Kafka never asks for more replicas than
+// there are.
+func EffectiveMinInSync(set, replicas int) int { return min(max(set, replicas/2+1), replicas) }
+
+// Policy returns a topic's configuration as its logs need it. Nothing expires from an internal
+// topic: a record there is valid until a newer one replaces it.
+func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
+	number := func(name string) int64 {
+		n, err := strconv.ParseInt(topicValue(name, topic.Configs, s), 10, 64)
+		if err != nil {
+			return -1
+		}
+		return n
+	}
+	policy := replication.Policy{
+		SegmentBytes: number("segment.bytes"),
+		SegmentAge:   milliseconds(number("segment.ms")),
+		Retention:    log.Retention{Age: -1, Bytes: number("retention.bytes")},
+	}
+	if n := number("segment.jitter.ms"); n > 0 {
+		policy.SegmentJitter = milliseconds(n)
+	}
+	if topicValue("millrace.durability", topic.Configs, s) == "replicated" && !topic.Internal {
+		policy.FlushInterval = flushInterval(number("flush.ms"))
+	}
+	if n := number("retention.ms"); n == 0 {
+		policy.Retention.Age = 0
+	} else if age := milliseconds(n); n > 0 && age > 0 {
+		policy.Retention.Age = age
+	}
+	for _, name := range SplitList(topicValue("cleanup.policy", topic.Configs, s)) {
+		policy.Delete = policy.Delete || name == "delete" && !topic.Internal
+	}
+	policy.Compaction = compactionOf(topic, s, policy)
+	return policy
+}
+
+// flushInterval converts flush.ms for a topic with millrace.durability=replicated. Kafka's default
+// leaves syncing to the operating system; here it means one second.
+func flushInterval(n int64) time.Duration {
+	if n == 0 {
+		return 0
+	}
+	if d := milliseconds(n); d > 0 && n > 0 {
+		return d
+	}
+	return time.Second
+}
+
+// topicValue returns the effective value of a topic key. Values are validated when they are set;
+// one that this version cannot parse counts as the default.
+func topicValue(name string, configs map[string]string, broker *Broker) string {
+	key, ok := findKey(topicKeys, name)
+	if !ok {
+		return ""
+	}
+	value := effective(key, configs, broker).value
+	if key.check(value) != nil {
+		return key.value
+	}
+	return key.canonical(value)
+}
+
+// milliseconds converts a configured number to a duration. A value that overflows it (more than 292
+// years) becomes 0, which means no limit.
+func milliseconds(n int64) time.Duration {
+	if n > math.MaxInt64/int64(time.Millisecond) {
+		return 0
+	}
+	return max(time.Duration(n)*time.Millisecond, 1)
+}
