@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// members is how many replicas a partition has. Every third cluster has one node more,
-	// so that replicas can move.
+	// members is the replication factor. Every third cluster has one more node, so that replicas
+	// can move.
 	members = 3
 	dataDir = "/data"
 	topic   = "events"
@@ -32,40 +32,40 @@ const (
 	flushInterval = time.Second
 )
 
-// timings of raft, short enough that a run sees many elections.
+// timings are raft's, short enough that a run sees many elections.
 var timings = replication.Timings{Heartbeat: 500 * time.Millisecond, Commit: 50 * time.Millisecond}
 
-// cluster is whole nodes in this process.
+// cluster is a set of whole nodes in this process.
 type cluster struct {
 	trace   *trace
 	faults  *durability.Faults
 	network *transporttest.Network
 	nodes   []*node
 	topic   *metadata.Topic
-	// replicated: the topic is of millrace.durability=replicated.
+	// replicated is set if the topic has millrace.durability=replicated.
 	replicated bool
-	deaths     atomic.Int64 // at crash points
-	// disordered: while there are faults, requests overtake each other and arrive twice.
+	deaths     atomic.Int64 // counts the crash points that were hit
+	// disordered is set if requests are reordered and duplicated while faults are injected.
 	disordered bool
 	disorder   disorder
 }
 
 // node is a machine: its disk, and the process that runs on it, if any.
 type node struct {
-	cluster *cluster
-	id      metadata.NodeID
-	disk    *crashfs.FS
-	full    atomic.Bool // its disk has no space: a process may give up for that
-	robbed  bool        // its disk, or replicas' folders or votes, were taken away once
+	cluster  *cluster
+	id       metadata.NodeID
+	disk     *crashfs.FS
+	full     atomic.Bool // the disk is full, so a process may fail
+	lostData bool        // it has lost its disk, replica directories or votes in this run
 
-	falls sync.WaitGroup // processes that died at a crash point and are being joined
+	crashing sync.WaitGroup // joins the processes that died at a crash point
 
 	mu      sync.Mutex
-	process *process // that clients reach
-	running *process // that uses the disk: from before its start until it has stopped
+	process *process // the process that clients reach
+	running *process // the process that uses the disk, also while it starts and stops
 	logs    []*logBuffer
-	boots   int       // of the machine
-	down    time.Time // when its power was cut last
+	boots   int       // counts the machine's power losses
+	down    time.Time // the time of the last power loss
 }
 
 // process is one run of a broker's replication.
@@ -74,9 +74,9 @@ type process struct {
 	groups *coordinators
 	log    *logBuffer
 	logger *slog.Logger
-	dead   atomic.Bool // the machine or the process is gone: nobody hears of it any more
+	dead   atomic.Bool // the process has crashed or stopped; what it does now is ignored
 
-	failed atomic.Bool // it cannot go on for lack of space: a broker would have ended
+	failed atomic.Bool // it ran out of space; a real broker would have exited
 }
 
 // logBuffer keeps the warnings of a process.
@@ -85,7 +85,7 @@ type logBuffer struct {
 	b  bytes.Buffer
 }
 
-// maxLog bounds what is kept of a process's log in bytes.
+// maxLog is how many bytes of a process's log are kept.
 const maxLog = 64 << 10
 
 // Write implements io.Writer.
@@ -98,7 +98,7 @@ func (l *logBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String is what was written.
+// String returns what was written.
 func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,16 +112,16 @@ func (n *node) address() string { return n.host() + ":1" }
 // String names the node in traces.
 func (n *node) String() string { return fmt.Sprintf("node %d", n.id) }
 
-// bootFS names the boot of the machine that a disk is mounted in.
+// bootFS is a mounted disk with the boot ID of its machine.
 type bootFS struct {
 	*crashfs.Mount
 	boot string
 }
 
-// BootID changes with each power cut.
+// BootID changes with each power loss.
 func (b bootFS) BootID() string { return b.boot }
 
-// policy is a topic's configuration as far as the simulator has any.
+// policy translates the few topic configurations that the simulator uses.
 func policy(_ *metadata.View, t *metadata.Topic) replication.Policy {
 	p := replication.Policy{SegmentBytes: 1 << 30}
 	if size, err := strconv.ParseInt(t.Configs["segment.bytes"], 10, 64); err == nil {
@@ -136,7 +136,7 @@ func policy(_ *metadata.View, t *metadata.Topic) replication.Policy {
 	return p
 }
 
-// newCluster makes the machines, with empty disks.
+// newCluster creates the machines, with empty disks.
 func newCluster(seed uint64, tr *trace, faults *durability.Faults) *cluster {
 	c := &cluster{trace: tr, faults: faults, network: transporttest.New()}
 	size := metadata.NodeID(members)
@@ -149,27 +149,27 @@ func newCluster(seed uint64, tr *trace, faults *durability.Faults) *cluster {
 	return c
 }
 
-// current is the process that runs, nil without one.
+// current returns the running process, or nil.
 func (n *node) current() *process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.process
 }
 
-// start runs a process on what the disk holds. One that meets a crash point meanwhile is
-// down when start returns.
+// start starts a process on the node's disk. If the process hits a crash point while it starts, the
+// node is down when start returns.
 func (n *node) start() error {
 	if n.current() != nil {
 		return nil
 	}
-	n.falls.Wait()
+	n.crashing.Wait()
 	listener, err := n.cluster.network.Listen(n.address())
 	if err != nil {
 		return err
 	}
 	p := &process{log: &logBuffer{}}
 	p.logger = slog.New(slog.NewTextHandler(p.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	fsys := n.begin(p)
+	fsys := n.mount(p)
 	if p.host, err = replication.Open(context.Background(), n.config(p, fsys, listener)); err != nil {
 		if p.dead.Load() {
 			return nil
@@ -180,7 +180,7 @@ func (n *node) start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if p.dead.Load() {
-		n.falls.Go(p.close)
+		n.crashing.Go(p.close)
 		return nil
 	}
 	n.process = p
@@ -188,15 +188,15 @@ func (n *node) start() error {
 	return nil
 }
 
-// begin gives the disk to a process.
-func (n *node) begin(p *process) vfs.FS {
+// mount gives the disk to a process.
+func (n *node) mount(p *process) vfs.FS {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.running, n.logs = p, append(n.logs, p.log)
 	return bootFS{n.disk.Mount(), strconv.Itoa(n.boots)}
 }
 
-// config is that of a process.
+// config returns the configuration of a process.
 func (n *node) config(p *process, fsys vfs.FS, listener net.Listener) replication.Config {
 	var list []string
 	for _, peer := range n.cluster.nodes {
@@ -224,8 +224,8 @@ func (n *node) config(p *process, fsys vfs.FS, listener net.Listener) replicatio
 	}
 }
 
-// dialer is how a process reaches others: not at all once it is dead, which its
-// goroutines may not have noticed.
+// dialer returns a process's dial function. It fails once the process is dead, which the process's
+// goroutines may not have noticed yet.
 func (n *node) dialer(p *process) func(context.Context, string) (net.Conn, error) {
 	dial := n.cluster.network.Dialer(n.host())
 	return func(ctx context.Context, address string) (net.Conn, error) {
@@ -241,20 +241,20 @@ func (n *node) dialer(p *process) func(context.Context, string) (net.Conn, error
 	}
 }
 
-// crash ends the process, and leaves of what was not synced what the options say.
-// It is silent from this moment on; its goroutines are joined before crash returns.
+// crash ends the process; the options say how much unsynced data survives. The process is silent
+// from this moment on, and its goroutines are joined before crash returns.
 func (n *node) crash(o crashfs.CrashOptions) {
-	p := n.stopHearing()
+	p := n.detach()
 	if p == nil {
 		return
 	}
 	n.cluster.network.Kill(n.host())
-	n.lose(o)
+	n.crashDisk(o)
 	p.close()
 }
 
-// lose leaves of what was not synced what the options say.
-func (n *node) lose(o crashfs.CrashOptions) {
+// crashDisk drops the unsynced data that the options do not keep.
+func (n *node) crashDisk(o crashfs.CrashOptions) {
 	if o.Keep != crashfs.KeepEverything {
 		n.mu.Lock()
 		n.boots++
@@ -264,21 +264,21 @@ func (n *node) lose(o crashfs.CrashOptions) {
 	n.disk.Crash(o)
 }
 
-// lastDown is when the node's power was cut last.
+// lastDown returns the time of the node's last power loss.
 func (n *node) lastDown() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.down
 }
 
-// close joins what the process began. Its disk is gone, and everything fails.
+// close joins the process's goroutines. Its disk is gone, so all its I/O fails.
 func (p *process) close() {
 	p.groups.end()
 	_ = p.host.Close()
 }
 
-// stopHearing takes the process from the node and marks it dead.
-func (n *node) stopHearing() *process {
+// detach takes the process from the node and marks it dead.
+func (n *node) detach() *process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p := n.process
@@ -302,7 +302,7 @@ func (n *node) shutdown() error {
 	defer cancel()
 	p.groups.end()
 	err := p.host.Shutdown(ctx)
-	n.stopHearing()
+	n.detach()
 	p.dead.Store(true)
 	n.cluster.network.Kill(n.host())
 	return err
@@ -324,7 +324,7 @@ func (c *cluster) ready(limit time.Duration) error {
 	return nil
 }
 
-// create makes a topic, the partitions of which begin on different nodes.
+// create creates a topic whose partitions start on different nodes.
 func (c *cluster) create(name string, partitions int, configs map[string]string, incarnation func() uint64) (*metadata.Topic, error) {
 	var created *metadata.Topic
 	id := segment.NewTopicID()
@@ -351,7 +351,7 @@ func (c *cluster) create(name string, partitions int, configs map[string]string,
 	return created, nil
 }
 
-// replica is a node's replica, nil if it does not run.
+// replica returns the node's replica of a partition, or nil if it is not running.
 func (n *node) replica(partition int32) (*replication.Partition, *process) {
 	return n.replicaOf(n.cluster.topic.ID, partition)
 }
@@ -369,8 +369,8 @@ func (n *node) replicaOf(topic segment.TopicID, partition int32) (*replication.P
 	return here, p
 }
 
-// complete reports whether a partition's group is known here to have the replicas that it
-// is to have, this node's among them, all with a vote.
+// complete reports whether, in this node's metadata, the partition has all its assigned replicas as
+// voters.
 func (n *node) complete(partition int32) bool {
 	p := n.current()
 	if p == nil {
@@ -380,7 +380,7 @@ func (n *node) complete(partition int32) bool {
 	return ok && topic.Partitions[partition].IsSettled()
 }
 
-// leader is a node whose replica believes to lead, nil if none does.
+// leader returns the node that believes it leads the partition in the highest term, or nil.
 func (c *cluster) leader(partition int32) *node {
 	var best *node
 	var term segment.Term

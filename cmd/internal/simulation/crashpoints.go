@@ -7,25 +7,25 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// A crash that comes by the clock finds everybody waiting: the virtual clock goes on only
-// when nobody has anything to do. So no file is ever half written then, and no file is
-// renamed whose directory is not synced. A crash point comes at a call to the disk instead,
-// whatever the process is at: an election, a seed, a trim, its own start.
+// A timed crash finds every goroutine blocked, because the virtual clock only advances when all of
+// them are. So it never sees a half-written file, or a rename whose directory is not yet synced. A
+// crash point fires at a disk operation instead, whatever the process is doing: an election, a
+// snapshot transfer, a trim, its own start.
 
-// crashPointMet is how Result.Steps counts those that were come to.
+// crashPointMet is the key under which Result.Steps counts the crash points that fired.
 const crashPointMet = "a node dies at a call to its disk"
 
-// places are parts of the paths that crash points are at; the first is all of them.
+// places are the path substrings that a crash point can be limited to; the first matches any path.
 var places = []string{
 	"", ".log", ".idx", ".hdr", "manifest", "checkpoint", "votes.log", "node.json", "raft.model", "/topics/", "seed",
 }
 
-// mostCalls is a bound of the logarithm (base 2) of how many calls a crash point lets pass.
+// mostCalls bounds the base-2 logarithm of how many operations a crash point lets pass.
 const mostCalls = 9
 
-// arm has a node die at some call to its disk from now on, until the returned function is
-// called: its machine, or the process alone.
-func (m *mischief) arm(n *node) (disarm func()) {
+// arm makes a node's machine, or only its process, crash at some later disk operation. The returned
+// function cancels that.
+func (m *nemesis) arm(n *node) (disarm func()) {
 	f := crashfs.Fault{Op: crashfs.OpChange, PathContains: places[m.rng.IntN(len(places))], Nth: 1 + m.rng.IntN(1<<m.rng.IntN(mostCalls))}
 	alone := m.rng.IntN(4) == 0
 	when := "before"
@@ -34,7 +34,7 @@ func (m *mischief) arm(n *node) (disarm func()) {
 		if alone || !m.mayLose(n) {
 			o.Keep, how = crashfs.KeepEverything, "the process is killed"
 		}
-		if n.fall(o) {
+		if n.crashInIO(o) {
 			m.deaths.Add(1)
 			m.trace.add("%s: %s %s call %d to %q", n, how, when, f.Nth, f.PathContains)
 		}
@@ -45,10 +45,10 @@ func (m *mischief) arm(n *node) (disarm func()) {
 	return n.disk.Inject(f).Remove
 }
 
-// fall ends the running process from within one of its own calls to the disk; false if it
-// was over already. Whoever starts or stops the process just now joins it, else fall has it
-// done.
-func (n *node) fall(o crashfs.CrashOptions) bool {
+// crashInIO ends the running process from within one of its own disk operations, and returns false
+// if it had already ended. If start or shutdown is in progress, that call joins the process;
+// otherwise a new goroutine does.
+func (n *node) crashInIO(o crashfs.CrashOptions) bool {
 	n.mu.Lock()
 	p := n.running
 	if p == nil {
@@ -57,24 +57,24 @@ func (n *node) fall(o crashfs.CrashOptions) bool {
 	}
 	p.dead.Store(true)
 	if n.process == p {
-		n.falls.Go(p.close)
+		n.crashing.Go(p.close)
 	}
 	n.process, n.running = nil, nil
 	n.mu.Unlock()
 	n.cluster.network.Kill(n.host())
-	n.lose(o)
+	n.crashDisk(o)
 	return true
 }
 
-// rearm ends the last crash point and sets another one, or none, for what comes next.
-func (m *mischief) rearm() {
+// rearm cancels the last crash point, and half of the time arms a new one.
+func (m *nemesis) rearm() {
 	m.disarm()
 	if m.rng.IntN(2) == 0 {
 		m.armed = m.arm(m.victim())
 	}
 }
 
-func (m *mischief) disarm() {
+func (m *nemesis) disarm() {
 	if m.armed != nil {
 		m.armed()
 		m.armed = nil
@@ -82,7 +82,7 @@ func (m *mischief) disarm() {
 }
 
 // crashStarts crashes a node, and again while it recovers from that.
-func (m *mischief) crashStarts() error {
+func (m *nemesis) crashStarts() error {
 	n := m.victim()
 	m.end(n)
 	for range 1 + m.rng.IntN(5) {
@@ -97,8 +97,8 @@ func (m *mischief) crashStarts() error {
 	return n.start()
 }
 
-// moveLeaders has leaderships given away, one soon after the other.
-func (m *mischief) moveLeaders() error {
+// moveLeaders transfers leaderships in quick succession.
+func (m *nemesis) moveLeaders() error {
 	for range 1 + m.rng.IntN(12) {
 		p, to := int32(m.rng.IntN(len(m.topic.Partitions))), m.nodes[m.rng.IntN(len(m.nodes))]
 		if asked := m.nodes[m.rng.IntN(len(m.nodes))].current(); asked != nil {

@@ -7,13 +7,12 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// slowSyncs makes every sync of the segments of one node take so long, until the
-// returned function is called. Only of these: a goroutine that waits for a sync.Mutex keeps
-// the virtual clock from going on, and an index holds one over its syncs, as does the
-// model of the metadata store.
+// slowSyncs makes every sync of a node's segment files take d, until the returned function is
+// called. Other files are spared: a goroutine that waits for a sync.Mutex stops the virtual clock,
+// and both an index and the model of the metadata store hold one while they sync.
 func (n *node) slowSyncs(d time.Duration) (remove func()) {
 	var faults []*crashfs.Injected
-	for digit := range 10 { // the names of segments end so
+	for digit := range 10 { // a segment's name ends in a digit
 		faults = append(faults, n.disk.Inject(crashfs.Fault{
 			Op: crashfs.OpSync, PathEnds: fmt.Sprintf("%d.log", digit), Repeat: true, Do: func() { time.Sleep(d) },
 		}))
@@ -25,11 +24,11 @@ func (n *node) slowSyncs(d time.Duration) (remove func()) {
 	}
 }
 
-// slowDisk makes the syncs of one node take long, or so long that the disk counts as hung.
-func (m *mischief) slowDisk() error {
+// slowDisk makes the syncs of one node slow, sometimes so slow that the disk counts as hung.
+func (m *nemesis) slowDisk() error {
 	n := m.victim()
 	d := time.Duration(1+m.rng.IntN(400)) * time.Millisecond
-	if m.rng.IntN(4) == 0 && !m.replicated { // whose power cuts are spaced by what a sync takes
+	if m.rng.IntN(4) == 0 && !m.replicated { // there, syncedAfter assumes that syncs are short
 		d = time.Duration(1000+m.rng.IntN(9000)) * time.Millisecond
 	}
 	m.trace.add("syncs of %s take %v", n, d)
@@ -40,9 +39,9 @@ func (m *mischief) slowDisk() error {
 	return nil
 }
 
-// fullDisk leaves one node a little space and takes it back some time later: a process
-// that could not go on without is started again, as an operator would.
-func (m *mischief) fullDisk() error {
+// fullDisk leaves one node little free space, and restores it some time later. It restarts a
+// process that failed for lack of space, as an operator would.
+func (m *nemesis) fullDisk() error {
 	n := m.victim()
 	free := int64(m.rng.IntN(64 << 10))
 	m.trace.add("%s has space for %d more bytes", n, free)

@@ -10,49 +10,50 @@ import (
 	"time"
 )
 
-// Requests that overtake each other and arrive twice (faults N9). No stream does that to its
-// bytes, so it is done to whole frames, above the stream. A broker meets the like when it works
-// through what a broken connection has left while the next one brings the same again.
+// This file reorders and duplicates requests (fault N9). No stream does that to its bytes, so it is
+// done to whole frames, above the stream. A real broker sees the same when it works through what a
+// broken connection left behind while the next connection delivers it again.
 
 const (
-	// One request of heldOneIn is held for up to longestHold, and those behind it pass.
+	// One request in heldOneIn is held for up to longestHold, and later ones overtake it.
 	heldOneIn   = 20
 	longestHold = 50 * time.Millisecond
-	// One of repeatedOneIn arrives again within latestRepeat: some elections later.
+	// One request in repeatedOneIn arrives again within latestRepeat, which is several elections
+	// later.
 	repeatedOneIn = 10
 	latestRepeat  = 3 * time.Second
 
-	// What a report calls them.
+	// The keys under which Result.Steps counts them.
 	requestHeld     = "a request is held, and others pass"
 	requestRepeated = "a request arrives twice"
 )
 
-// What must be known here of the protocol of package transport.
+// The parts of package transport's protocol that this file relies on.
 const (
-	handshakeWrites = 2  // of the side that dials: hello and verdict
+	handshakeWrites = 2  // by the dialing side: its hello and its verdict
 	frameHead       = 24 // bytes; it begins with u32 length of the body | u8 type
 	frameRequest    = 1
 )
 
-// disorder is that of all connections of a cluster.
+// disorder is the state that all connections of a cluster share.
 type disorder struct {
 	on             atomic.Bool
 	held, repeated atomic.Int64
 }
 
-// disorderedConn is the side of a connection that dialled. One goroutine writes to it.
+// disorderedConn is the dialing side of a connection. One goroutine writes to it.
 type disorderedConn struct {
 	net.Conn
 	disorder *disorder
 	writes   int
 	partial  bytes.Buffer // the beginning of a frame
 
-	turn   chan struct{} // to write a frame; who waits for a mutex stops the virtual clock
+	turn   chan struct{} // the write lock; waiting for a mutex would stop the virtual clock
 	closed chan struct{}
 	once   sync.Once
 }
 
-// wrap takes a connection that was dialled and not used yet.
+// wrap wraps a newly dialed connection.
 func (d *disorder) wrap(conn net.Conn) net.Conn {
 	return &disorderedConn{Conn: conn, disorder: d, turn: make(chan struct{}, 1), closed: make(chan struct{})}
 }
@@ -75,7 +76,7 @@ func (c *disorderedConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// pass draws what becomes of a frame.
+// pass decides at random whether a frame is sent now, late or twice.
 func (c *disorderedConn) pass(frame []byte) error {
 	if frame[4] != frameRequest || !c.disorder.on.Load() {
 		return c.send(frame)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestDisorder: frames stay whole however they are written, none is lost, some come late and
-// some twice.
+// TestDisorder: frames stay whole however they are written, none is lost, some arrive late and some
+// twice.
 func TestDisorder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const requests, size = 1000, frameHead + 2

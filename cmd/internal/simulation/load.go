@@ -16,20 +16,19 @@ import (
 )
 
 const (
-	// inFlight is how many batches an idempotent producer has under way.
+	// inFlight is how many batches an idempotent producer has in flight.
 	inFlight = 5
-	// maxPatience is how long a client waits for an answer at most. Some wait less than
-	// a leader takes to notice that it is alone, and ask it again.
+	// maxPatience is a client's longest request timeout. Some timeouts are shorter than a leader
+	// takes to notice that it is isolated, so that the client retries on the same leader.
 	maxPatience = 1500 * time.Millisecond
 	// firstProducerID keeps Kafka's producer ids apart from the ledger's numbers.
 	firstProducerID = 1000
-	// maxInflated bounds a batch that is read back in bytes.
+	// maxInflated bounds the decompressed bytes of a batch that is read back.
 	maxInflated = 1 << 20
 )
 
-// load is the clients of a run. They speak to replicas as a broker's handlers do:
-// they offer batches to one that believes to lead, and read up to the high
-// watermark of one that is ready.
+// load is the clients of a run. They call replicas as a broker's handlers do: they propose batches
+// to a replica that believes it leads, and read up to the high watermark of one that is ready.
 type load struct {
 	cluster   *cluster
 	run       uint32
@@ -39,8 +38,8 @@ type load struct {
 	clock     atomic.Int64
 	clients   atomic.Int64
 	wait      sync.WaitGroup
-	finish    chan struct{} // closed: begin nothing new
-	giveUp    chan struct{} // closed: end now
+	finish    chan struct{} // closed to let the clients finish what is in flight
+	giveUp    chan struct{} // closed to stop the clients at once
 	burst     atomic.Bool   // do not pause between batches
 }
 
@@ -55,7 +54,7 @@ func newLoad(c *cluster, run uint32, ledger *durability.Ledger, partitions int) 
 	return l
 }
 
-// start begins the clients, each with a random number generator of its own.
+// start starts the clients, each with its own random number generator.
 func (l *load) start(seed uint64) {
 	for p := range l.histories {
 		for range 2 {
@@ -87,12 +86,12 @@ func (l *load) client(seed uint64, run func(*client)) {
 	l.wait.Go(func() { run(c) })
 }
 
-// client is one of them, a goroutine.
+// client is one goroutine of the load.
 type client struct {
 	*load
 	id   int
 	rng  *rand.Rand
-	next int64 // its next event
+	next int64 // the sequence number of its next event
 }
 
 func closed(ch <-chan struct{}) bool {
@@ -113,7 +112,7 @@ func (c *client) pause() {
 	time.Sleep(d)
 }
 
-// patience is how long the client waits this time.
+// patience returns a random request timeout.
 func (c *client) patience() time.Duration {
 	if c.rng.IntN(2) == 0 {
 		return maxPatience
@@ -121,13 +120,13 @@ func (c *client) patience() time.Duration {
 	return time.Duration(20+c.rng.IntN(200)) * time.Millisecond
 }
 
-// target is a replica that believes to lead: mostly the one of the highest term,
-// now and then any, as a client with old metadata would ask.
+// target picks a replica that believes it leads: usually the one with the highest term, but
+// sometimes any, as a client with stale metadata would.
 func (c *client) target(partition int32) (*replication.Partition, *process) {
 	nodes := c.cluster.nodes
 	first := c.rng.IntN(len(nodes))
 	switch c.rng.IntN(8) {
-	case 0: // which may refuse it
+	case 0: // which may reject the request
 		return nodes[first].replica(partition)
 	case 1, 2:
 	default:
@@ -152,14 +151,14 @@ func (c *client) event(partition int32) durability.Event {
 // value stands for an event in the histories.
 func value(e durability.Event) uint64 { return uint64(e.Producer)<<40 | uint64(e.Sequence) }
 
-// batch is the event's batch, the producer's if it is not nil.
+// batch encodes an event as a batch, an idempotent one if producer is not nil.
 func (c *client) batch(e durability.Event, producer *segment.Producer) []byte {
 	size := durability.MinValue + int(e.Sequence*37%200)
 	return segment.Build([]segment.Record{{Value: e.Value(c.run, size)}}, segment.BuildOptions{Producer: producer})
 }
 
-// idempotent keeps batches under way and, after a failure, sends everything that
-// is unanswered again, in order, until it was told to finish and has all answers.
+// idempotent keeps several batches in flight. After a failure it resends all unacknowledged ones in
+// order. It returns when it was told to finish and has all responses.
 func (c *client) idempotent(partition int32) {
 	c.ledger.Open(c.id, partition, true)
 	var window []durability.Event
@@ -181,8 +180,7 @@ func (c *client) idempotent(partition int32) {
 	}
 }
 
-// send offers the window and returns how many of its first batches were
-// acknowledged.
+// send proposes the batches of the window, and returns how many at its start were acknowledged.
 func (c *client) send(partition int32, window []durability.Event) (settled int) {
 	for _, e := range window {
 		c.histories[partition].called(c.id, value(e))
@@ -199,7 +197,7 @@ func (c *client) send(partition int32, window []durability.Event) (settled int) 
 		proposals = append(proposals, r.Propose(ctx, c.batch(e, producer), replication.Guard{}))
 	}
 	for i, proposal := range proposals {
-		result, err := answer(ctx, proposal)
+		result, err := await(ctx, proposal)
 		if err != nil {
 			return settled
 		}
@@ -210,8 +208,7 @@ func (c *client) send(partition int32, window []durability.Event) (settled int) 
 	return settled
 }
 
-// plain sends each batch once, so that a definite error can be held against the
-// log.
+// plain sends each batch only once, so that a definite error can be checked against the log.
 func (c *client) plain(partition int32) {
 	c.ledger.Open(c.id, partition, false)
 	for !closed(c.finish) {
@@ -223,7 +220,7 @@ func (c *client) plain(partition int32) {
 		e := c.event(partition)
 		c.histories[partition].called(c.id, value(e))
 		ctx, cancel := context.WithTimeout(context.Background(), c.patience())
-		result, err := answer(ctx, r.Propose(ctx, c.batch(e, nil), replication.Guard{}))
+		result, err := await(ctx, r.Propose(ctx, c.batch(e, nil), replication.Guard{}))
 		cancel()
 		switch {
 		case err == nil:
@@ -231,23 +228,23 @@ func (c *client) plain(partition int32) {
 			c.histories[partition].appended(value(e), int64(result.Base))
 		case definite(err):
 			c.ledger.Refused(e)
-			c.histories[partition].refused(value(e))
+			c.histories[partition].rejected(value(e))
 		default:
 			c.ledger.Unknown(e)
 		}
 	}
 }
 
-// definite reports an error that promises that the batch never comes to be in the log:
-// those that a broker answers with another code than that of an unknown outcome.
+// definite reports whether err guarantees that the batch never enters the log. For these errors a
+// broker responds with a code other than that of an unknown outcome.
 func definite(err error) bool {
 	var void *replication.VoidError
 	return errors.As(err, &void) || errors.Is(err, replication.ErrNotLeader) ||
 		errors.Is(err, replication.ErrClosed) || errors.Is(err, vfs.ErrNoSpace)
 }
 
-// answer waits for a proposal's outcome; what comes too late is unknown.
-func answer(ctx context.Context, p *replication.Proposal) (replication.Result, error) {
+// await waits for a proposal's outcome. After a timeout the outcome is unknown.
+func await(ctx context.Context, p *replication.Proposal) (replication.Result, error) {
 	select {
 	case <-p.Done():
 		return p.Result()
@@ -264,16 +261,16 @@ func (c *client) read(partition int32) {
 	}
 }
 
-// confirmed asks the replica's group whether it leads, as a broker does before it
-// answers with the end of a log.
+// confirmed confirms the replica's leadership with its group, as a broker does before it responds
+// with the end of a log.
 func confirmed(r *replication.Partition, role replication.Leadership, patience time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	return r.Confirm(ctx, role.Term) == nil
 }
 
-// readOnce reads the last count records of a ready leader and notes the reading;
-// false if there was none, or it lost its role or its life meanwhile.
+// readOnce reads the last count records from a ready leader, and records the read in the history.
+// It returns false if there is no such leader, or if the leader stepped down or died meanwhile.
 func (c *client) readOnce(partition int32, count int64) bool {
 	call := c.clock.Add(1)
 	r, p := c.target(partition)
@@ -294,7 +291,7 @@ func (c *client) readOnce(partition int32, count int64) bool {
 		last = 0
 		records, next, err := readSome(r, from, end)
 		if err != nil || next <= from {
-			return false // it was stopped meanwhile; the replicas' files are read in the end
+			return false // it was stopped meanwhile; its files are checked at the end
 		}
 		for _, record := range records {
 			if record.Offset < from || record.Offset >= end {

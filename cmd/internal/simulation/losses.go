@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// loseReplica takes from one node, once a run, what a replica consists of, or the whole
-// disk, while one of the others is down: for it to speak as its old self would give the two
-// that are up a majority without what the third knows. Its process is down too, or goes on
-// with files that have no names any more, until it notices, dies, or both.
-func (m *mischief) loseReplica() error {
+// loseReplica deletes one node's replica files or its whole disk, once a run, while another node is
+// down. If the victim then voted as its old self, the two running nodes would form a majority
+// without the data that only the third has. The victim's process is either down too, or keeps
+// running on unlinked files until it notices, dies, or both.
+func (m *nemesis) loseReplica() error {
 	if m.hasLost() || !m.complete() {
-		return nil // another one might be the last copy
+		return nil // a second loss might take the last copy
 	}
 	p := int32(m.rng.IntN(len(m.topic.Partitions)))
 	leader := m.leader(p)
@@ -32,13 +32,13 @@ func (m *mischief) loseReplica() error {
 	}
 	m.trace.add("%s is away", behind)
 	m.end(behind)
-	m.sleep(100, 1000) // the leader and the loser go on
+	m.sleep(100, 1000) // the leader and the victim keep running
 	running := !whole && m.rng.IntN(3) == 0
 	if !running {
 		m.end(loser)
 		m.end(leader)
 	}
-	loser.robbed = true
+	loser.lostData = true
 	if err := take(); err != nil {
 		return err
 	}
@@ -58,9 +58,9 @@ func (m *mischief) loseReplica() error {
 	return leader.start()
 }
 
-// loss draws what a node is to lose. take does it; a whole disk can only be replaced while
-// no process runs on it.
-func (m *mischief) loss(n *node) (take func() error, whole bool, err error) {
+// loss picks what a node loses, and returns take, which destroys it. A whole disk can only be
+// replaced while no process runs on it.
+func (m *nemesis) loss(n *node) (take func() error, whole bool, err error) {
 	switch m.rng.IntN(5) {
 	case 0:
 		return m.takeAway(n, "topics/"+topic), false, nil
@@ -75,9 +75,9 @@ func (m *mischief) loss(n *node) (take func() error, whole bool, err error) {
 	return take, true, err
 }
 
-// takeAway removes files or folders from the data folder, for good: half of what a removal
-// took would come back with a power cut, as files that somebody damaged.
-func (m *mischief) takeAway(n *node, names ...string) func() error {
+// takeAway durably removes files or directories from the data directory. Otherwise a power loss
+// could bring half of them back, which would look like corruption.
+func (m *nemesis) takeAway(n *node, names ...string) func() error {
 	return func() error {
 		for _, name := range names {
 			path := filepath.Join(dataDir, name)
@@ -90,14 +90,14 @@ func (m *mischief) takeAway(n *node, names ...string) func() error {
 	}
 }
 
-// rollBack copies a disk as a crash leaves it, and lets the node go on for a while with the
-// original; take puts the copy in its place, as whoever restores a virtual machine does.
-// All others must have heard of the process in between, since it is by that that a copy is
-// known: two disks of three that know nothing of it are two that are lost.
-func (m *mischief) rollBack(n *node) (take func() error, err error) {
+// rollBack copies a disk as a crash would leave it, and lets the node run on the original for a
+// while. take then swaps the copy in, as restoring a virtual machine does. All other nodes must
+// have heard of the process in between, because that is how a stale copy is detected: two disks of
+// three that know nothing of it are as good as two lost disks.
+func (m *nemesis) rollBack(n *node) (take func() error, err error) {
 	m.disarm()
 	m.end(n)
-	n.falls.Wait()
+	n.crashing.Wait()
 	old := n.disk.Clone(m.rng.Int64())
 	m.trace.add("the disk of %s is copied", n)
 	m.heal()

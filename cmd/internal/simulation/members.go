@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// view is the newest picture of the metadata that a running node has, nil without one.
+// view returns the newest metadata that any running node has, or nil.
 func (c *cluster) view() *metadata.View {
 	var newest *metadata.View
 	for _, n := range c.nodes {
@@ -22,13 +22,12 @@ func (c *cluster) view() *metadata.View {
 	return newest
 }
 
-// hasLost reports whether a node's replicas were taken away.
+// hasLost reports whether any node has lost its replicas.
 func (c *cluster) hasLost() bool {
-	return slices.ContainsFunc(c.nodes, func(n *node) bool { return n.robbed })
+	return slices.ContainsFunc(c.nodes, func(n *node) bool { return n.lostData })
 }
 
-// complete reports whether every partition has, and is known to have, all its replicas, with
-// votes.
+// complete reports whether the metadata shows every partition with all its replicas as voters.
 func (c *cluster) complete() bool {
 	for p := range c.topic.Partitions {
 		if !c.settled(int32(p)) || len(c.holders(int32(p))) != members {
@@ -38,7 +37,7 @@ func (c *cluster) complete() bool {
 	return true
 }
 
-// holders are the nodes that are to have a replica of a partition.
+// holders returns the nodes that are assigned a replica of the partition.
 func (c *cluster) holders(partition int32) (nodes []*node) {
 	view := c.view()
 	if view == nil {
@@ -54,7 +53,7 @@ func (c *cluster) holders(partition int32) (nodes []*node) {
 	return nodes
 }
 
-// settled reports whether the replicas of a partition are known to be as they are to be.
+// settled reports whether the metadata shows that the partition's replicas match its assignment.
 func (c *cluster) settled(partition int32) bool {
 	view := c.view()
 	if view == nil {
@@ -64,9 +63,8 @@ func (c *cluster) settled(partition int32) bool {
 	return ok && t.Partitions[partition].IsSettled()
 }
 
-// assign asks for the replicas of a partition, on these nodes; false if nobody took
-// that within a while.
-func (m *mischief) assign(partition int32, nodes []*node) bool {
+// assign assigns the partition to these nodes. It returns false if the change timed out.
+func (m *nemesis) assign(partition int32, nodes []*node) bool {
 	var ids []metadata.NodeID
 	for _, n := range nodes {
 		ids = append(ids, n.id)
@@ -82,18 +80,18 @@ func (m *mischief) assign(partition int32, nodes []*node) bool {
 	})
 }
 
-// hasReplicasOn reports whether a partition is to have its replicas on these nodes.
+// hasReplicasOn reports whether the partition is assigned to these nodes.
 func hasReplicasOn(p metadata.Partition, ids []metadata.NodeID) bool {
 	return len(p.Replicas) == len(ids) && !slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return !slices.Contains(ids, r.Node) })
 }
 
-// changePatience is how long the metadata group may take for a change.
-const changePatience = 5 * time.Second
+// changeTimeout is how long the metadata group may take for a change.
+const changeTimeout = 5 * time.Second
 
-// change asks the running nodes, one after the other, for a change of the metadata, until
-// one of them sees that it is made: command is nil then. False if none did in time.
+// change proposes a metadata change through each running node in turn, until command returns nil
+// because it sees the change made. It returns false after changeTimeout.
 func (c *cluster) change(command func(*metadata.View) metadata.Command) bool {
-	for limit := time.Now().Add(changePatience); time.Now().Before(limit); time.Sleep(10 * time.Millisecond) {
+	for limit := time.Now().Add(changeTimeout); time.Now().Before(limit); time.Sleep(10 * time.Millisecond) {
 		for _, n := range c.nodes {
 			p := n.current()
 			if p == nil {
@@ -107,7 +105,7 @@ func (c *cluster) change(command func(*metadata.View) metadata.Command) bool {
 			_, _, err := p.host.Meta().Change(ctx, cmd)
 			cancel()
 			if err == nil {
-				command(p.host.Meta().View()) // so that it sees what came of it
+				command(p.host.Meta().View()) // so that command sees the outcome
 				return true
 			}
 		}
@@ -115,12 +113,11 @@ func (c *cluster) change(command func(*metadata.View) metadata.Command) bool {
 	return false
 }
 
-// replaceReplica takes a replica of a partition out of its group and lets a new one come
-// in its place, which holds nothing: what was trimmed meanwhile it can only get as a
-// seed. Other faults come while it is on its way.
-func (m *mischief) replaceReplica() error {
+// replaceReplica removes a replica from its group and adds an empty one in its place. The new one
+// needs a snapshot transfer for what was trimmed meanwhile. Other faults hit while it catches up.
+func (m *nemesis) replaceReplica() error {
 	if m.hasLost() || !m.complete() {
-		return nil // a group of two would stand still without the one that is lost
+		return nil // a group of two would stall without the lost replica
 	}
 	if err := m.startAll(); err != nil {
 		return err
@@ -149,9 +146,9 @@ func (m *mischief) replaceReplica() error {
 	return nil
 }
 
-// moveReplica has a replica move to a node that has none, and now and then changes its mind
-// before that is done, or after.
-func (m *mischief) moveReplica(p int32, nodes []*node, leaves int) error {
+// moveReplica moves a replica to a node that has none, and sometimes changes the assignment again
+// before or after the move completes.
+func (m *nemesis) moveReplica(p int32, nodes []*node, leaves int) error {
 	for range 1 + m.rng.IntN(3) {
 		spare := m.nodes[slices.IndexFunc(m.nodes, func(n *node) bool { return !slices.Contains(nodes, n) })]
 		m.trace.add("the replica of partition %d on %s moves to %s", p, nodes[leaves], spare)
@@ -163,9 +160,9 @@ func (m *mischief) moveReplica(p int32, nodes []*node, leaves int) error {
 	return nil
 }
 
-// bringBack asks for as many replicas of every partition as there are to be, where a fault has
-// kept one from coming back.
-func (m *mischief) bringBack() error {
+// restoreReplicas restores the replication factor of every partition where a fault kept a replica
+// from being added back.
+func (m *nemesis) restoreReplicas() error {
 	for i := range m.topic.Partitions {
 		nodes := m.holders(int32(i))
 		if len(nodes) == members {

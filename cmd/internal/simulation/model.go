@@ -11,10 +11,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// history is what the clients of one partition did and were told, for porcupine.
-// Times are not the clock's: the virtual clock stands still while the cluster
-// works, and two operations of one instant would count as concurrent. They are
-// numbers of one counter, which orders all calls and returns of the process.
+// history records what the clients of one partition did and were told, for porcupine. Its times are
+// not clock times: the virtual clock stands still while the cluster works, and two operations at
+// one instant would count as concurrent. They come from one counter, which orders all calls and
+// returns in the process.
 type history struct {
 	clock *atomic.Int64
 
@@ -22,36 +22,35 @@ type history struct {
 	ops  []porcupine.Operation
 	open map[uint64]openAppend // of unknown outcome so far, by value
 
-	starts []porcupine.Operation // trims, and readings of the log start
+	starts []porcupine.Operation // trims, and reads of the log start
 	seen   map[uint64]int64      // what was read before it was trimmed, by value
-	final  map[uint64]int64      // that, and what a replica held in the end
+	final  map[uint64]int64      // seen, plus what a replica held at the end
 }
 
-// openAppend is an append that was called and not answered.
+// openAppend is an append that has no response yet.
 type openAppend struct {
 	client int
 	call   int64
 }
 
-// input is an operation on a partition: an append of a value, or a reading of the
-// end.
+// input is an operation on a partition: an append of a value, or a read of the log's end.
 type input struct {
 	append bool
 	value  uint64 // of an append
 }
 
-// output is what a client was told, or what the log's end state says of an append
-// that was never answered.
+// output is what a client was told. For an append without a response, it comes from the final state
+// of the log.
 type output struct {
-	end  int64  // the offset of an append; the high watermark of a reading
-	last uint64 // of a reading: the value below end
+	end  int64  // the offset of an append; the high watermark of a read
+	last uint64 // for a read: the value just below end
 }
 
-// unread is the last value of a reading that found all of the log trimmed.
+// unread is the last value of a read that found the whole log trimmed.
 const unread = math.MaxUint64
 
-// state is a partition as its clients see it: so many records, the last of which
-// is this. What lies below the last one is held by the ledger, offset by offset.
+// state is a partition as its clients see it: the number of records, and the last one. The ledger
+// checks the earlier records, offset by offset.
 type state struct {
 	end  int64
 	last uint64
@@ -61,8 +60,8 @@ func newHistory(clock *atomic.Int64) *history {
 	return &history{clock: clock, open: map[uint64]openAppend{}, seen: map[uint64]int64{}}
 }
 
-// called notes that an append begins, unless it is a repetition: to its client the
-// repetitions of a batch are one operation.
+// called records that an append begins, unless it is a retry: to its client, all attempts of a
+// batch are one operation.
 func (h *history) called(client int, value uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +70,7 @@ func (h *history) called(client int, value uint64) {
 	}
 }
 
-// appended notes an acknowledgement.
+// appended records an acknowledgment.
 func (h *history) appended(value uint64, offset int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -80,15 +79,14 @@ func (h *history) appended(value uint64, offset int64) {
 	h.add(o.client, o.call, h.clock.Add(1), input{append: true, value: value}, output{end: offset})
 }
 
-// refused notes a definite error: the append did nothing, and the ledger sees that
-// it did not.
-func (h *history) refused(value uint64) {
+// rejected records a definite error: the append had no effect, which the ledger verifies.
+func (h *history) rejected(value uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.open, value)
 }
 
-// read notes a reading of the end that began at call.
+// read records a read of the log's end that began at call.
 func (h *history) read(client int, call, end int64, last uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -99,18 +97,17 @@ func (h *history) add(client int, call, back int64, in input, out output) {
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Call: call, Return: back, Input: in, Output: out})
 }
 
-// sightings is a copy of seen.
+// sightings returns a copy of seen.
 func (h *history) sightings() map[uint64]int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return maps.Clone(h.seen)
 }
 
-// complete decides about the appends that were never answered, by what the log
-// held in the end: one that is there took effect, at some time after its call; one
-// that is not never did, since a log only grows, and what is trimmed from its
-// beginning was read by who trimmed it. It loses no violation: a log's
-// end is a reading of all of it.
+// complete resolves the appends that never got a response, by what the log held at the end. One
+// that is there took effect at some time after its call. One that is not never did, since a log
+// only grows, and the client that trims it first reads what it trims. This hides no violation: the
+// final log is a read of all of it.
 func (h *history) complete() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -146,8 +143,7 @@ var model = porcupine.Model{
 func (h *history) linearizable(limit time.Duration) (operations int, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	// Illegal histories are cut down to a prefix that fails, so that the message says
-	// where to look.
+	// An illegal history is shortened to a failing prefix, so that the message says where to look.
 	result := porcupine.CheckOperationsTimeout(model, h.ops, limit)
 	switch result {
 	case porcupine.Ok:
@@ -158,8 +154,8 @@ func (h *history) linearizable(limit time.Duration) (operations int, err error) 
 	return len(h.ops), fmt.Errorf("not linearizable: %s", h.suspects())
 }
 
-// suspects finds readings that no order can explain by themselves: one that ends
-// below what was acknowledged, or read, before it began.
+// suspects finds reads that no order can explain: those that end below what was acknowledged, or
+// read, before they began.
 func (h *history) suspects() string {
 	for _, r := range h.ops {
 		if r.Input.(input).append {

@@ -64,8 +64,8 @@ func TestModelKnowsWhatIsWrong(t *testing.T) {
 	}
 }
 
-// TestUnansweredAppend: what was never answered took effect if, and where, the log
-// holds it in the end, but not before it was sent.
+// TestUnansweredAppend: an append without a response took effect if, and where, the final log holds
+// it, but not before it was sent.
 func TestUnansweredAppend(t *testing.T) {
 	for name, c := range map[string]struct {
 		final map[uint64]int64

@@ -9,11 +9,11 @@ import (
 	"github.com/millrace/millrace/segment/planted"
 )
 
-// enoughForBugs is by how many seeds every planted bug must be found.
+// enoughForBugs is the number of seeds within which every planted bug must be found.
 const enoughForBugs = 400
 
-// TestPlantedBugIsFound runs seeds on a product with the bug that
-// MILLRACE_PLANTED_BUG names, and wants one to fail; the oracle is the same as ever.
+// TestPlantedBugIsFound runs seeds with the bug that MILLRACE_PLANTED_BUG names switched on, and
+// expects one to fail. The oracle is unchanged.
 func TestPlantedBugIsFound(t *testing.T) {
 	bug := os.Getenv(planted.Variable)
 	if !planted.Chosen() {

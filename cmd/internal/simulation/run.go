@@ -13,30 +13,30 @@ import (
 )
 
 const (
-	// recovery is how long, by the virtual clock, a healed cluster may take until all
-	// of it serves: raft's longest pause after failures is 10 s.
+	// recovery is how much virtual time a healed cluster may take until all of it serves: raft's
+	// longest backoff is 10 s.
 	recovery = 90 * time.Second
-	// checkLimit is how long, by the real clock, porcupine may think.
+	// checkLimit is how much real time porcupine may take.
 	checkLimit = 20 * time.Second
 )
 
 // Result is what a run did.
 type Result struct {
-	// Counts are the outcomes of produce.
+	// Counts are the outcomes of the produced batches.
 	Counts durability.Counts
-	// Operations is how many of them and of the reads were checked for linearizability.
+	// Operations is how many appends and reads were checked for linearizability.
 	Operations int
-	// Longest is how many of them the longest history has.
+	// Longest is the number of operations in the longest history.
 	Longest int
-	// Commits is how many commits and fetches of groups were checked likewise.
+	// Commits is how many offset commits and fetches were checked for linearizability.
 	Commits int
 	// Trims is how many trims were confirmed.
 	Trims int
 	// Steps counts the faults by their names.
 	Steps map[string]int
-	// Trace is what happened, a line an event.
+	// Trace has a line for each event.
 	Trace string
-	// Err is every promise that was broken, nil if none was.
+	// Err joins every violation that was found. It is nil if there was none.
 	Err error
 
 	histories []*history
@@ -44,9 +44,8 @@ type Result struct {
 	logs      string
 }
 
-// simulate is one run; it must be called in a bubble of testing/synctest. The
-// histories are still to be judged, outside of the bubble, since porcupine's time
-// limit is real.
+// simulate performs one run. It must be called in a testing/synctest bubble. The caller then checks
+// the histories outside the bubble, because porcupine's time limit is in real time.
 func simulate(seed uint64) *Result {
 	s := &simulation{
 		seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), trace: newTrace(), faults: durability.NewFaults(),
@@ -70,11 +69,11 @@ func simulate(seed uint64) *Result {
 	}
 }
 
-// judge checks the histories of a run that ended.
+// judge checks the histories of a finished run.
 func (r *Result) judge() {
 	for p, h := range r.histories {
 		if h.final == nil {
-			continue // the run failed before anybody could say what became of the unknown
+			continue // the run failed before the unknown outcomes could be resolved
 		}
 		n, err := h.linearizable(checkLimit)
 		r.Operations += n
@@ -108,15 +107,15 @@ type simulation struct {
 	cluster *cluster
 	load    *load
 	table   *table         // nil in a run without compaction
-	steps   map[string]int // what was done to it, by name
-	holders [][]*node      // by partition: who has a replica in the end
+	steps   map[string]int // counts the injected faults by name
+	holders [][]*node      // by partition: the nodes that have a replica at the end
 	logs    string
 }
 
-// run does all of it: a cluster, load, faults, healing, and the checks.
+// run starts a cluster and its load, injects faults, heals them, and verifies the result.
 func (s *simulation) run(partitions int) error {
 	s.cluster.latency()
-	m := &mischief{cluster: s.cluster, load: s.load, rng: s.rng, count: s.steps}
+	m := &nemesis{cluster: s.cluster, load: s.load, rng: s.rng, count: s.steps}
 	if err := m.startAll(); err != nil {
 		return err
 	}
@@ -145,7 +144,7 @@ func (s *simulation) run(partitions int) error {
 	if err := m.startAll(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.settled("the last fault"), m.bringBack()); err != nil {
+	if err := errors.Join(s.settled("the last fault"), m.restoreReplicas()); err != nil {
 		return err
 	}
 	if err := s.endLoad(); err != nil {
@@ -173,7 +172,7 @@ func (s *simulation) settled(after string) error {
 	return nil
 }
 
-// endLoad lets the clients have their answers.
+// endLoad waits until the clients have their responses.
 func (s *simulation) endLoad() error {
 	close(s.load.finish)
 	done := make(chan struct{})
@@ -190,18 +189,18 @@ func (s *simulation) endLoad() error {
 	}
 }
 
-// verify holds the replicas against the ledger: as they agree among themselves,
-// as a power cut of all leaves them, and as they serve after it.
-func (s *simulation) verify(m *mischief) error {
-	ends, err := s.inStep()
+// verify checks the replicas against the ledger three times: once they agree, as a power loss on
+// all nodes leaves them, and as they serve after it.
+func (s *simulation) verify(m *nemesis) error {
+	ends, err := s.awaitInSync()
 	if err != nil {
 		return err
 	}
 	if s.cluster.replicated {
-		time.Sleep(settles)
+		time.Sleep(syncedAfter)
 	}
 	s.trace.add("the power of all is cut, at the end")
-	s.cluster.cutAll(crashfs.CrashOptions{})
+	s.cluster.crashAll(crashfs.CrashOptions{})
 	replicas, err := s.replicas()
 	if err != nil {
 		return err
@@ -216,7 +215,7 @@ func (s *simulation) verify(m *mischief) error {
 		s.faults.Add(durability.LV, "after the last power cut: %v", err)
 		return err
 	}
-	if err := errors.Join(s.lastReadings(ends), s.lastPassing(m.passing), s.table.last()); err != nil {
+	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last()); err != nil {
 		return err
 	}
 	s.stopNodes()
@@ -232,9 +231,9 @@ func (s *simulation) verify(m *mischief) error {
 	return nil
 }
 
-// inStep waits until the groups are what they are to be, lost replicas replaced, and all
-// have applied the same, and returns the high watermarks.
-func (s *simulation) inStep() ([]int64, error) {
+// awaitInSync waits until every partition has its assigned replicas, with lost ones replaced, and
+// all of them have applied the same entries. It returns the high watermarks.
+func (s *simulation) awaitInSync() ([]int64, error) {
 	ends := make([]int64, len(s.load.histories))
 	s.holders = make([][]*node, len(ends))
 	for limit := time.Now().Add(recovery); ; time.Sleep(20 * time.Millisecond) {
@@ -275,9 +274,9 @@ func (s *simulation) agree(ends []int64) bool {
 	return true
 }
 
-// lastReadings reads everything of every partition from its leader, and decides by
-// that about what was never answered.
-func (s *simulation) lastReadings(ends []int64) error {
+// lastReads reads every partition in full from its leader, which resolves the appends of unknown
+// outcome.
+func (s *simulation) lastReads(ends []int64) error {
 	for p, end := range ends {
 		c := &client{load: s.load, id: int(s.load.clients.Add(1)), rng: s.rng}
 		limit := time.Now().Add(recovery)
@@ -292,7 +291,7 @@ func (s *simulation) lastReadings(ends []int64) error {
 	return s.lastPositions()
 }
 
-// lastPositions fetches every group's position once more.
+// lastPositions fetches every group's committed offset once more.
 func (s *simulation) lastPositions() error {
 	for _, h := range s.load.positions {
 		c := &client{load: s.load, id: int(s.load.clients.Add(1)), rng: s.rng}
@@ -309,7 +308,7 @@ func (s *simulation) lastPositions() error {
 	return nil
 }
 
-// replicas finds the folders of all partitions where these have their replicas.
+// replicas finds each partition's directories on the nodes that hold its replicas.
 func (s *simulation) replicas() ([][]durability.Replica, error) {
 	byPartition := make([][]durability.Replica, len(s.load.histories))
 	for _, n := range s.cluster.nodes {
@@ -359,10 +358,10 @@ func (s *simulation) stop() {
 
 func (s *simulation) stopNodes() {
 	for _, n := range s.cluster.nodes {
-		if p := n.stopHearing(); p != nil {
+		if p := n.detach(); p != nil {
 			s.cluster.network.Kill(n.host())
 			p.close()
 		}
-		n.falls.Wait()
+		n.crashing.Wait()
 	}
 }

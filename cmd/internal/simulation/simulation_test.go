@@ -21,16 +21,16 @@ var (
 )
 
 const (
-	// stuck is how long, by the real clock, a run may take: hundreds of times what it
-	// does take, since the machine may be busy, and a cluster that does not recover is
-	// written to for 90 s of the virtual clock.
+	// stuck is how much real time a run may take. It is hundreds of times the usual, since the
+	// machine may be busy, and a cluster that does not recover is written to for 90 s of virtual
+	// time.
 	stuck = 5 * time.Minute
-	// minOperations is how many operations of clients must be checked in a run, on
-	// average: below that the clusters did not do their work, and that nothing was found
-	// means nothing. minCommits is the same for the groups' positions.
+	// minOperations is how many client operations must be checked in an average run. With fewer,
+	// the clusters did too little for a pass to mean anything. minCommits is the same for committed
+	// offsets.
 	minOperations = 1000
 	minCommits    = 300
-	// manySeeds is of how many runs each kind of fault must happen in some.
+	// manySeeds is the number of runs within which each kind of fault must occur.
 	manySeeds = 100
 	// minLongest is how many operations porcupine must have explained in one history.
 	minLongest = 10_000
@@ -55,9 +55,8 @@ func run(t *testing.T, seed uint64) *Result {
 	return result
 }
 
-// watch ends the program when a run does not end: a goroutine that waits for a
-// mutex keeps the virtual clock from going on, and testing/synctest does not see
-// it.
+// watch exits the program if a run hangs. A goroutine that waits for a mutex stops the virtual
+// clock, and testing/synctest does not detect that.
 func watch(seed uint64, done <-chan struct{}) {
 	select {
 	case <-done:
@@ -176,7 +175,7 @@ func (s *tally) add(r *Result) {
 	}
 }
 
-// String is a report.
+// String returns a report.
 func (s *tally) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d runs in %v: %d batches acknowledged, %d refused, %d unknown; %d trims; %d commits and fetches, and %d operations linearizable, %d in one history",
@@ -187,8 +186,7 @@ func (s *tally) String() string {
 	return b.String()
 }
 
-// idle is an error when the clusters did so little that the runs, however many, prove
-// nothing.
+// idle returns an error if the clusters did so little that the runs, however many, prove nothing.
 func (s *tally) idle() error {
 	if s.operations < s.runs*minOperations || s.commits < s.runs*minCommits {
 		return fmt.Errorf("%d operations, and %d commits and fetches of groups, in %d runs; must be %d and %d each on average",
@@ -197,7 +195,7 @@ func (s *tally) idle() error {
 	return nil
 }
 
-// enough fails when many runs left something out.
+// enough fails the test if many runs still left something out.
 func (s *tally) enough(t *testing.T) {
 	t.Helper()
 	if s.longest < minLongest {

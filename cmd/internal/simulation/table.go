@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// tableTopic is compacted all the time. It has one writer, so that what is at an offset
-	// follows from the offset: see row.
+	// tableTopic is compacted continuously. It has one writer, so that each record follows from its
+	// offset: see row.
 	tableTopic = "table"
 	tablePause = 100 * time.Millisecond
-	// tableLives is how many keys live at a time.
+	// tableLives is how many keys are live at a time.
 	tableLives = 8
 )
 
@@ -31,8 +31,8 @@ var (
 	cleaner = replication.Cleaner{Interval: 300 * time.Millisecond, Horizons: time.Second, MapBytes: 256}
 )
 
-// row is the record at an offset. A key is set, set again, deleted and never used again, so
-// that nothing hides one that has come back.
+// row returns the record at an offset. A key is set, set again, deleted and never used again, so
+// that no later write can hide a resurrected value.
 func row(offset segment.Offset) segment.Record {
 	n := int(offset)
 	r := segment.Record{Key: []byte(strconv.Itoa(n/3 - n%3*tableLives/2))}
@@ -42,7 +42,7 @@ func row(offset segment.Offset) segment.Record {
 	return r
 }
 
-// rows are the values of the keys that live.
+// rows are the values of the live keys.
 type rows map[string]string
 
 func (s rows) apply(r segment.Record) {
@@ -58,7 +58,7 @@ type table struct {
 	acked atomic.Int64 // records
 }
 
-// startTable makes the topic, and writes to it and checks it until the load ends.
+// startTable creates the topic, and writes to it and checks it until the load ends.
 func (s *simulation) startTable() error {
 	t, err := s.cluster.create(tableTopic, 1, nil, s.rng.Uint64)
 	if err != nil {
@@ -75,14 +75,14 @@ func (s *simulation) startTable() error {
 	return nil
 }
 
-// write offers the next record to those who believe that they lead.
+// write proposes the next record to the replicas that believe they lead.
 func (t *table) write() {
 	for _, n := range t.nodes {
 		if r, _ := n.replicaOf(t.id, 0); r != nil && r.Leadership().Leader {
 			next := segment.Offset(t.acked.Load())
 			batch := segment.Build([]segment.Record{row(next)}, segment.BuildOptions{Producer: &segment.Producer{ID: 1, Sequence: int32(next)}})
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			result, err := answer(ctx, r.Propose(ctx, batch, replication.Guard{}))
+			result, err := await(ctx, r.Propose(ctx, batch, replication.Guard{}))
 			if cancel(); err != nil {
 				continue
 			}
@@ -93,9 +93,9 @@ func (t *table) write() {
 	}
 }
 
-// check reads a node's replica, which must show no value that is replaced or deleted where it
-// stands. It may lack one, after a seed, whose successor it has yet to get. whole says that it
-// lacks nothing, and is compacted.
+// check reads a node's replica, which must show no value that is overwritten or deleted as of its
+// log end. After a snapshot transfer it may lack a value whose successor it has yet to receive.
+// whole reports that it lacks nothing, and is compacted.
 func (t *table) check(n *node) (whole bool) {
 	r, _ := n.replicaOf(t.id, 0)
 	if r == nil {
@@ -114,7 +114,7 @@ func (t *table) check(n *node) (whole bool) {
 		from, count = next, count+len(records)
 	}
 	if r.Log() != l || l.HighWatermark() != end {
-		return false // it has not stood still
+		return false // the log changed during the read
 	}
 	for offset := range end {
 		want.apply(row(offset))

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// trace is what happened in a run, in order, by the virtual clock.
+// trace lists the events of a run in order, with their virtual times.
 type trace struct {
 	began time.Time
 
@@ -15,17 +15,17 @@ type trace struct {
 	lines []string
 }
 
-// newTrace begins one; it must be called in the run's bubble.
+// newTrace starts a trace. It must be called in the run's bubble.
 func newTrace() *trace { return &trace{began: time.Now()} }
 
-// add notes an event.
+// add records an event.
 func (t *trace) add(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lines = append(t.lines, fmt.Sprintf("%9.3fs  ", time.Since(t.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// String is the whole of it, a line an event.
+// String returns a line for each event.
 func (t *trace) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

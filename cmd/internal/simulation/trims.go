@@ -15,14 +15,14 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// segmentBytes bounds the size in bytes of small segments, of which a run makes many.
+// The size bounds, in bytes, of small segments, of which a run creates many.
 const (
 	leastSegment = 8 << 10
 	mostSegment  = 136 << 10
 )
 
-// configs are those of the topic. Half of the runs have segments so small that they
-// are rolled, and trims remove some; the others keep a divergent end in one file.
+// configs returns the topic's configuration. Half of the runs have segments so small that they
+// roll, and trims remove some; the others keep a divergent tail in one file.
 func (s *simulation) configs() map[string]string {
 	configs := map[string]string{}
 	if s.cluster.replicated {
@@ -40,8 +40,8 @@ func (s *simulation) configs() map[string]string {
 
 // trim moves a partition's start now and then, as DeleteRecords and retention do.
 func (c *client) trim(partition int32) {
-	var seen segment.Offset    // what it has read all of
-	pace := 1 + c.rng.IntN(12) // a seed of a new replica is of what trims have left
+	var seen segment.Offset    // everything below it has been read
+	pace := 1 + c.rng.IntN(12) // decides how much log a new replica's snapshot has
 	for !closed(c.finish) {
 		time.Sleep(time.Duration(pace*(50+c.rng.IntN(600))) * time.Millisecond)
 		if r, p := c.target(partition); r != nil {
@@ -50,8 +50,8 @@ func (c *client) trim(partition int32) {
 	}
 }
 
-// trimOnce reads what it then asks to trim: an append that was never answered may be
-// among it, and nobody could say later whether it took effect.
+// trimOnce reads the records that it then trims. An append without a response may be among them,
+// and afterward there would be no telling whether it took effect.
 func (c *client) trimOnce(partition int32, r *replication.Partition, p *process, seen segment.Offset) segment.Offset {
 	role := r.Leadership()
 	end := r.Log().HighWatermark()
@@ -89,15 +89,15 @@ func (c *client) trimOnce(partition int32, r *replication.Partition, p *process,
 	return seen
 }
 
-// sawAt notes that a record is, or was, at an offset, whatever becomes of it.
+// sawAt records that a value was at an offset, even if it is trimmed later.
 func (h *history) sawAt(value uint64, offset int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.seen[value] = offset
 }
 
-// trimmed notes a trim, answered now or never: one that was not may take effect
-// whenever, or never, which is the same as after everything else.
+// trimmed records a trim, with or without a response. One without may take effect at any time or
+// never, which is the same as after everything else.
 func (h *history) trimmed(client int, call, start int64, answered bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,14 +108,14 @@ func (h *history) trimmed(client int, call, start int64, answered bool) {
 	h.starts = append(h.starts, porcupine.Operation{ClientId: client, Call: call, Return: back, Input: startInput{trim: true, start: start}})
 }
 
-// began notes a reading of the log start that began at call.
+// began records a read of the log start that began at call.
 func (h *history) began(client int, call, start int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.starts = append(h.starts, porcupine.Operation{ClientId: client, Call: call, Return: h.clock.Add(1), Input: startInput{start: start}})
 }
 
-// trims is how many were confirmed.
+// trims returns how many trims were confirmed.
 func (h *history) trims() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -128,7 +128,7 @@ func (h *history) trims() int {
 	return n
 }
 
-// startInput is a trim, or a reading with what it saw.
+// startInput is a trim, or a read with its result.
 type startInput struct {
 	trim  bool
 	start int64
@@ -146,8 +146,7 @@ var startModel = porcupine.Model{
 	},
 }
 
-// startLinearizable checks the trims and the readings of the log start, which are an
-// object of their own.
+// startLinearizable checks the trims and the reads of the log start, which form a separate object.
 func (h *history) startLinearizable(limit time.Duration) (operations int, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -160,8 +159,8 @@ func (h *history) startLinearizable(limit time.Duration) (operations int, err er
 	return len(h.starts), errors.New("log start not linearizable: " + h.startSuspects())
 }
 
-// startSuspects finds a reading that lies below a trim, or another reading, before it,
-// or that nobody asked for.
+// startSuspects finds a read of the log start that is below an earlier trim or read, or that no
+// trim asked for.
 func (h *history) startSuspects() string {
 	for _, r := range h.starts {
 		in := r.Input.(startInput)

@@ -56,8 +56,8 @@ func TestStartModel(t *testing.T) {
 	}
 }
 
-// TestTrimmedUnanswered: an append that was never answered took effect if its record
-// was read before it was trimmed; a reading of nothing says nothing of the last one.
+// TestTrimmedUnanswered: an append without a response took effect if its record was read before it
+// was trimmed; a read of an empty log says nothing about the last record.
 func TestTrimmedUnanswered(t *testing.T) {
 	for _, read := range []bool{true, false} {
 		h := newHistory(new(atomic.Int64))
