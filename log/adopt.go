@@ -42,7 +42,7 @@ func Adopt(o Options, incarnation uint64) error {
 	if err == nil || errors.Is(err, ErrNoSpace) && !errors.Is(err, segment.ErrSync) {
 		return err
 	}
-	return &FatalError{Dir: o.Dir, Op: "adopt log", Err: noSyncSpace(err)}
+	return &FatalError{Dir: o.Dir, Op: "adopt log", Err: hideNoSpace(err)}
 }
 
 // stageCheckpoint makes a staging folder that holds a checkpoint alone, durably.
@@ -57,5 +57,5 @@ func stageCheckpoint(o Options, c *checkpoint) error {
 	if err := vfs.WriteFile(o.FS, filepath.Join(folder, checkpointName), c.encode()); err != nil {
 		return err
 	}
-	return noSyncSpace(o.FS.SyncDir(o.Dir))
+	return hideNoSpace(o.FS.SyncDir(o.Dir))
 }

@@ -13,12 +13,12 @@ import (
 type Append struct {
 	log   *Log
 	begun segment.Index
-	next  place
-	lists
+	next  logPosition
+	appendBuffers
 	// configurations are those among the entries.
 	configurations []configuration
 	idempotent     bool // producer state was changed
-	lasting        bool // there is one among them that must be synced now
+	mustSync       bool // there is one among them that must be synced now
 	unsynced       bool // some were written that are to be synced later
 	done           bool
 }
@@ -27,14 +27,14 @@ type Append struct {
 func (l *Log) Begin() *Append {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := &Append{log: l, begun: l.end.index, next: l.end, lists: l.spare}
-	l.spare = lists{}
+	a := &Append{log: l, begun: l.end.index, next: l.end, appendBuffers: l.spare}
+	l.spare = appendBuffers{}
 	return a
 }
 
-// lists are what an append collects, an element an entry. Their memory goes from
+// appendBuffers are what an append collects, an element an entry. Their memory goes from
 // one append to the next.
-type lists struct {
+type appendBuffers struct {
 	entries []entry
 	frames  [][]byte
 	backing []int
@@ -46,15 +46,15 @@ const maxSpare = 1024
 // end marks the append as ended and keeps the memory of its lists.
 func (a *Append) end() {
 	a.done = true
-	s := a.lists
-	a.lists = lists{}
+	s := a.appendBuffers
+	a.appendBuffers = appendBuffers{}
 	if cap(s.entries) > maxSpare {
 		return
 	}
 	clear(s.entries)
 	clear(s.frames)
 	a.log.mu.Lock()
-	a.log.spare = lists{entries: s.entries[:0], frames: s.frames[:0], backing: s.backing[:0]}
+	a.log.spare = appendBuffers{entries: s.entries[:0], frames: s.frames[:0], backing: s.backing[:0]}
 	a.log.mu.Unlock()
 }
 
@@ -64,17 +64,17 @@ func (a *Append) NextIndex() segment.Index { return a.next.index }
 // NextOffset is the base offset of the next entry.
 func (a *Append) NextOffset() segment.Offset { return a.next.offset }
 
-// Judge compares a batch's producer id, epoch and sequence numbers with the state
+// CheckSequence compares a batch's producer id, epoch and sequence numbers with the state
 // at the end of the log, the entries staged so far included. A batch without a
 // producer id is Accepted.
-func (a *Append) Judge(h segment.Header) Verdict {
+func (a *Append) CheckSequence(h segment.Header) Verdict {
 	b := batchOf(h)
 	if b.id < 0 {
 		return Verdict{Accepted, -1}
 	}
 	a.log.mu.RLock()
 	defer a.log.mu.RUnlock()
-	return a.log.producers.judge(b)
+	return a.log.producers.checkSequence(b)
 }
 
 // Knows reports whether there is state of a producer at the end of the log, the
@@ -103,7 +103,7 @@ func (a *Append) Stage(e Entry) error {
 		backing = cap(e.Frame)
 	}
 	a.backing = append(a.backing, backing)
-	a.lasting = a.lasting || lasting(e.Kind)
+	a.mustSync = a.mustSync || mustSync(e.Kind)
 	if e.Kind == segment.KindConfiguration {
 		a.configurations = append(a.configurations, configuration{index: e.Index, content: slices.Clone(content)})
 	}
@@ -196,8 +196,8 @@ func (a *Append) write() error {
 	if a.done || a.begun != l.LastIndex()+1 {
 		return mismatch("the log was changed since the append began, or it has ended")
 	}
-	if l.tail.cut {
-		if err := l.makeCut(); err != nil {
+	if l.tail.truncatePending {
+		if err := l.truncateFiles(); err != nil {
 			return err
 		}
 	}
@@ -217,11 +217,11 @@ func (a *Append) write() error {
 // undo cuts back what a failed commit wrote, also of rounds that were synced.
 func (a *Append) undo(cause error) error {
 	l := a.log
-	l.tail.cut = true
+	l.tail.truncatePending = true
 	if l.fatal.Load() != nil {
 		return cause
 	}
-	if err := l.makeCut(); err != nil && l.fatal.Load() != nil {
+	if err := l.truncateFiles(); err != nil && l.fatal.Load() != nil {
 		return err
 	}
 	return cause
@@ -233,7 +233,7 @@ func (a *Append) undo(cause error) error {
 func (a *Append) round(from int) (to int, err error) {
 	l := a.log
 	now := l.options.Clock()
-	if !l.roomFor(len(a.frames[from])) || l.aged(now) || l.begins(&a.entries[from]) {
+	if !l.roomFor(len(a.frames[from])) || l.aged(now) || l.forcesRoll(&a.entries[from]) {
 		if err := l.roll(a, from); err != nil {
 			return 0, err
 		}
@@ -242,15 +242,15 @@ func (a *Append) round(from int) (to int, err error) {
 	position, size, chain, offset := w.End().Position, int64(0), w.End().Chain, w.End().Offset
 	for to = from; to < len(a.frames); to++ {
 		n := int64(len(a.frames[to]))
-		if to > from && (size+n > l.options.RoundBytes || position+size+n > l.rolling.Load().Bytes || l.begins(&a.entries[to])) {
+		if to > from && (size+n > l.options.RoundBytes || position+size+n > l.rolling.Load().Bytes || l.forcesRoll(&a.entries[to])) {
 			break
 		}
-		a.entries[to].part = l.tail.chain[len(l.tail.chain)-1]
+		a.entries[to].seg = l.tail.chain[len(l.tail.chain)-1]
 		a.entries[to].position = position + size
 		a.entries[to].chain, chain = chain, segment.Chained(chain, a.frames[to])
 		size += n
 	}
-	if l.defers() && !a.lasting && !l.late() {
+	if l.syncsAsync() && !a.mustSync && !l.flushOverdue() {
 		err = w.WriteUnsynced(a.frames[from:to], now)
 		a.unsynced = true
 	} else {
@@ -260,7 +260,7 @@ func (a *Append) round(from int) (to int, err error) {
 		return 0, l.fail("append", err)
 	}
 	if w.End().Offset > offset {
-		a.entries[from].part.appended.Store(l.options.Elapsed() + 1)
+		a.entries[from].seg.appended.Store(l.options.Elapsed() + 1)
 	}
 	l.steps.Add(1)
 	return to, nil
@@ -287,13 +287,13 @@ func (a *Append) publish() {
 	}
 	l.entries = append(l.entries, a.entries...)
 	l.configurations = append(l.configurations, a.configurations...)
-	if chain := l.tail.chain; l.parts[len(l.parts)-1] != chain[len(chain)-1] {
-		l.parts = current(chain, l.parts)
+	if chain := l.tail.chain; l.segments[len(l.segments)-1] != chain[len(chain)-1] {
+		l.segments = current(chain, l.segments)
 		l.rolled = true
 	}
 	l.written = timesOf(l.tail.writer)
-	l.end = place{
-		part: l.parts[len(l.parts)-1], position: end.Position, index: end.Index, offset: end.Offset, term: end.Term, chain: end.Chain,
+	l.end = logPosition{
+		seg: l.segments[len(l.segments)-1], position: end.Position, index: end.Index, offset: end.Offset, term: end.Term, chain: end.Chain,
 	}
 	l.mu.Unlock()
 	for i, frame := range a.frames {
@@ -301,6 +301,6 @@ func (a *Append) publish() {
 		l.options.Cache.put(key, frame, a.backing[i])
 	}
 	if a.unsynced {
-		l.deferred() // only now: a flush before this did not see a segment that was begun
+		l.noteUnsynced() // only now: a flush before this did not see a segment that was begun
 	}
 }

@@ -151,7 +151,7 @@ func TestCutOrder(t *testing.T) {
 	mustAppend(t, l, batchOfRecords(1, 1, 5000, 2, 0))
 	mustAppend(t, l, batchOfRecords(1, 1, 100, 3, 0))
 	trace := disk.Trace()
-	must(t, l.CutFrom(2))
+	must(t, l.TruncateSuffix(2))
 	if got := calls(trace.Events()); len(got) != 0 {
 		t.Errorf("CutFrom changed the disk: %v", got)
 	}
@@ -171,7 +171,7 @@ func TestCutAcrossSegments(t *testing.T) {
 		all = append(all, mustAppend(t, l, batchOfRecords(1, 1, 3000, uint64(i), 0))...)
 	}
 	before := len(names(t, disk, ".log"))
-	must(t, l.CutFrom(4))
+	must(t, l.TruncateSuffix(4))
 	must(t, checkInvariants(l, all[:3]))
 	trace := disk.Trace()
 	all = append(all[:3:3], mustAppend(t, l, batchOfRecords(2, 1, 50, 99, 0))...)
@@ -316,7 +316,7 @@ func TestBase(t *testing.T) {
 	}
 	all := mustAppend(t, l, batchOfRecords(8, 2, 50, 1, 0))
 	must(t, checkInvariants(l, all))
-	must(t, l.CutFrom(501))
+	must(t, l.TruncateSuffix(501))
 	if l.LastIndex() != 500 || l.LastTerm() != 7 {
 		t.Errorf("emptied: last index %d of term %d", l.LastIndex(), l.LastTerm())
 	}
@@ -339,7 +339,7 @@ func TestRealFiles(t *testing.T) {
 	for i := range 30 {
 		all = append(all, mustAppend(t, l, batchOfRecords(1, 2, 400, uint64(i), int64(i)), batchOfRecords(1, 1, 1500, uint64(i), int64(i)))...)
 	}
-	must(t, l.CutFrom(41))
+	must(t, l.TruncateSuffix(41))
 	all = append(all[:40:40], mustAppend(t, l, batchOfRecords(2, 1, 40_000, 77, 0))...)
 	if _, err := l.Apply(l.LastIndex()); err != nil {
 		t.Fatal(err)

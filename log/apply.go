@@ -60,12 +60,12 @@ func (l *Log) applyLocked(i segment.Index) error {
 		if e.trim != nil {
 			l.trimLocked(*e.trim)
 		}
-		l.uncoveredLocked(int64(e.size)+entryCost, e.kind == segment.KindRecords)
+		l.addUncheckpointedLocked(int64(e.size)+entryCost, e.kind == segment.KindRecords)
 		if e.horizon != nil {
 			l.horizon = max(l.horizon, min(e.horizon.Through, l.applied-1))
 		}
-		l.appliedAt = place{
-			part: e.part, position: e.position + int64(e.size), index: l.applied + 1, offset: e.next, term: e.term,
+		l.appliedAt = logPosition{
+			seg: e.seg, position: e.position + int64(e.size), index: l.applied + 1, offset: e.next, term: e.term,
 		}
 	}
 	l.committed = max(l.committed, l.applied)

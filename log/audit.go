@@ -15,8 +15,8 @@ import (
 //
 // It takes no lock, and a broker may use the folder meanwhile, see segment.Confirm.
 func Audit(ctx context.Context, o Options) (segment.Audit, error) {
-	a := auditor{options: o, sound: map[sealedAs]segment.Audit{}}
-	found := segment.Confirm(func() segment.Audit { return a.look(ctx) })
+	a := auditor{options: o, verified: map[sealKey]segment.Audit{}}
+	found := segment.Confirm(func() segment.Audit { return a.auditOnce(ctx) })
 	if _, err := o.FS.Stat(o.Dir); errors.Is(err, fs.ErrNotExist) || ctx.Err() != nil {
 		return segment.Audit{}, errors.Join(ctx.Err(), err)
 	}
@@ -25,19 +25,19 @@ func Audit(ctx context.Context, o Options) (segment.Audit, error) {
 
 // auditor looks at one folder.
 type auditor struct {
-	options Options
-	sound   map[sealedAs]segment.Audit // sealed segments without a finding are read once
-	found   segment.Audit              // in this look
+	options  Options
+	verified map[sealKey]segment.Audit // sealed segments without a finding are read once
+	found    segment.Audit             // in this look
 }
 
-// sealedAs names the frames of a sealed segment.
-type sealedAs struct {
+// sealKey names the frames of a sealed segment.
+type sealKey struct {
 	base  segment.Offset
 	chain uint32
 }
 
-// look reads the folder once.
-func (a *auditor) look(ctx context.Context) segment.Audit {
+// auditOnce reads the folder once.
+func (a *auditor) auditOnce(ctx context.Context) segment.Audit {
 	a.found = segment.Audit{Files: 1}
 	m, err := readManifest(a.options.FS, a.options.Dir)
 	switch {
@@ -48,7 +48,7 @@ func (a *auditor) look(ctx context.Context) segment.Audit {
 	case m.switching || m.swapping != nil:
 		a.found.Note(a.options.Dir, -1, segment.FindingUnfinished, "files that were copied, compacted or repaired are being moved in; they were read where they are")
 		fsys := a.options.FS
-		a.options.FS = arriving{fsys, m}
+		a.options.FS = pendingSwapFS{fsys, m}
 		a.listed(ctx, m)
 		a.options.FS = fsys
 	default:
@@ -84,31 +84,31 @@ func (a *auditor) listed(ctx context.Context, m *manifest) {
 	}
 	// All headers first: frames take long to read, and the manifest would be old by then.
 	whole := a.headers(l, m)
-	var checkpoint startPlace
+	var checkpoint replayStart
 	if c != nil {
-		if checkpoint, err = l.placeOf(c); err != nil && whole {
+		if checkpoint, err = l.locateCheckpoint(c); err != nil && whole {
 			a.failed(checkpointName, err)
 		}
 	}
-	for n := 0; n < len(l.parts) && ctx.Err() == nil; n++ {
-		at := startPlace{n: n}
+	for n := 0; n < len(l.segments) && ctx.Err() == nil; n++ {
+		at := replayStart{n: n}
 		if n == checkpoint.n {
 			at = checkpoint
 		}
 		o := at.options(l, nil)
 		o.Visit = nil
-		a.frames(l.parts[n].header, o)
+		a.frames(l.segments[n].header, o)
 	}
 }
 
 // headers gives a log the segments whose headers can be read, and reports whether that is all.
 func (a *auditor) headers(l *Log, m *manifest) (whole bool) {
-	var before *part
+	var before *logSegment
 	for n, s := range m.segments {
 		a.found.Files++
-		p, err := l.readPart(s, n == len(m.segments)-1)
+		p, err := l.loadSegment(s, n == len(m.segments)-1)
 		if err == nil {
-			l.parts = append(l.parts, p)
+			l.segments = append(l.segments, p)
 			if before != nil {
 				err = p.follows(before)
 			}
@@ -117,7 +117,7 @@ func (a *auditor) headers(l *Log, m *manifest) (whole bool) {
 			a.failed(segment.HeaderName(s.base), err)
 		}
 	}
-	return len(l.parts) == len(m.segments)
+	return len(l.segments) == len(m.segments)
 }
 
 // frames reads a segment, unless it is known to be sound.
@@ -126,13 +126,13 @@ func (a *auditor) frames(h *segment.FileHeader, o segment.RecoverOptions) {
 		a.found.Add(segment.AuditSegment(a.options.FS, a.options.Dir, h, o))
 		return
 	}
-	key := sealedAs{h.BaseOffset, h.Seal.Chain}
-	found, known := a.sound[key]
+	key := sealKey{h.BaseOffset, h.Seal.Chain}
+	found, known := a.verified[key]
 	if !known {
 		found = segment.AuditSegment(a.options.FS, a.options.Dir, h, o)
 	}
 	if len(found.Findings) == 0 {
-		a.sound[key] = found
+		a.verified[key] = found
 	}
 	a.found.Add(found)
 }

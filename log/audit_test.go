@@ -153,7 +153,7 @@ func TestAuditSaysWhatAndWhere(t *testing.T) {
 	}
 }
 
-func TestAuditJudgesTheEndAsOpenDoes(t *testing.T) {
+func TestAuditClassifiesTheEndAsOpenDoes(t *testing.T) {
 	for want, spoiled := range map[string][]byte{"unfinished 00.log 2048": make([]byte, 512), "uncertain 00.log 2048": {0}} {
 		disk, o := auditedLog(t, 2, 0)
 		l := open(t, o)
@@ -180,7 +180,7 @@ func TestAuditBesideAWriter(t *testing.T) {
 	}
 	for name, change := range map[string]func(*Log){
 		"append": func(l *Log) { grow(l, 3) },
-		"cut":    func(l *Log) { must(t, l.CutFrom(51)); grow(l, 1) },
+		"cut":    func(l *Log) { must(t, l.TruncateSuffix(51)); grow(l, 1) },
 		"roll and trim": func(l *Log) {
 			grow(l, 30)
 			mustAppend(t, l, trimDraft(2, 20, 50))

@@ -10,7 +10,7 @@ import (
 // TailCache keeps the frames that a node's logs appended last, for the followers
 // and consumers that are close behind. It is bounded by the memory that its
 // frames keep alive, not by their length, and drops the oldest first. A log adds
-// frames after their sync and takes them out before CutFrom returns. All methods
+// frames after their sync and takes them out before TruncateSuffix returns. All methods
 // may be called concurrently; a nil cache holds nothing.
 type TailCache struct {
 	capacity int64

@@ -138,7 +138,7 @@ func (l *Log) Checkpoint() Checkpoint {
 func (l *Log) AppliedState() Checkpoint {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.appliedPlaceLocked()
+	return l.appliedCheckpointLocked()
 }
 
 // WriteCheckpoint makes the applied state durable, so that the next start begins
@@ -152,13 +152,13 @@ func (l *Log) WriteCheckpoint() (err error) {
 	defer func() {
 		if err != nil { // the Checkpointer tries again, also if nothing more is applied
 			l.mu.Lock()
-			l.uncoveredLocked(0, true)
+			l.addUncheckpointedLocked(0, true)
 			l.mu.Unlock()
 		}
 	}()
 	l.markEnd()
 	// What it names must be on the disk. That may take long, so nobody waits for it.
-	if err := l.syncPart(s.at, (*segment.Reader).SyncFrames); err != nil {
+	if err := l.syncSegment(s.at, (*segment.Reader).SyncFrames); err != nil {
 		return err
 	}
 	l.checkpointing.Lock()
@@ -172,7 +172,7 @@ func (l *Log) WriteCheckpoint() (err error) {
 // snapshot is the applied state on its way to the disk.
 type snapshot struct {
 	*checkpoint
-	at      *part // that holds its last entry
+	at      *logSegment // that holds its last entry
 	start   segment.Offset
 	through segment.Index
 }
@@ -180,8 +180,8 @@ type snapshot struct {
 func (l *Log) takeSnapshot() snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.coveredLocked()
-	return snapshot{checkpoint: l.appliedStateLocked(), at: l.appliedAt.part, start: l.start, through: l.through}
+	l.resetUncheckpointedLocked()
+	return snapshot{checkpoint: l.appliedStateLocked(), at: l.appliedAt.seg, start: l.start, through: l.through}
 }
 
 // writeCheckpoint makes a snapshot durable whose frames are, under l.checkpointing.
@@ -190,12 +190,12 @@ func (l *Log) writeCheckpoint(s snapshot) error {
 		return nil // nothing was applied since, or another one was faster
 	}
 	// A start from this checkpoint does not see the trims before it again.
-	if err := l.listTrim(s.start, s.through); err != nil {
+	if err := l.persistTrim(s.start, s.through); err != nil {
 		return err
 	}
 	// The index entries of its frames may not be synced. Those of sealed segments were,
 	// with the seal.
-	if err := l.syncPart(s.at, (*segment.Reader).Sync); err != nil {
+	if err := l.syncSegment(s.at, (*segment.Reader).Sync); err != nil {
 		return err
 	}
 	if err := vfs.WriteFile(l.options.FS, filepath.Join(l.options.Dir, checkpointName), s.encode()); err != nil {
@@ -209,7 +209,7 @@ func (l *Log) writeCheckpoint(s snapshot) error {
 	return nil
 }
 
-func (l *Log) appliedPlaceLocked() Checkpoint {
+func (l *Log) appliedCheckpointLocked() Checkpoint {
 	c := Checkpoint{Index: l.applied, Term: l.appliedAt.term, HighWatermark: l.highWatermark}
 	if configuration, ok := l.configurationAtLocked(l.applied); ok {
 		c.Configuration, c.ConfigurationIndex = configuration.content, configuration.index
@@ -220,7 +220,7 @@ func (l *Log) appliedPlaceLocked() Checkpoint {
 // appliedStateLocked is what a checkpoint of this moment holds.
 func (l *Log) appliedStateLocked() *checkpoint {
 	at := l.appliedAt
-	c := &checkpoint{Checkpoint: l.appliedPlaceLocked(), incarnation: l.identity.Incarnation, base: at.part.base, position: at.position}
+	c := &checkpoint{Checkpoint: l.appliedCheckpointLocked(), incarnation: l.identity.Incarnation, base: at.seg.base, position: at.position}
 	for _, t := range l.terms {
 		if t.Index <= l.applied {
 			c.terms = append(c.terms, t)

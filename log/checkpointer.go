@@ -28,9 +28,9 @@ const (
 // is too slow for that, Apply writes them itself at the limit, which holds producers back.
 // A log that gets no records costs it nothing. All methods may be called concurrently.
 type Checkpointer struct {
-	limit int64
-	bytes atomic.Int64 // the sum of Log.sinceCheckpoint
-	poke  chan struct{}
+	limit  int64
+	bytes  atomic.Int64 // the sum of Log.sinceCheckpoint
+	wakeup chan struct{}
 
 	mu  sync.Mutex         // a leaf: Log.mu is held around it
 	due map[*Log]time.Time // the logs that have applied records since their checkpoints
@@ -38,7 +38,7 @@ type Checkpointer struct {
 
 // NewCheckpointer makes one, which writes nothing before Run.
 func NewCheckpointer() *Checkpointer {
-	return &Checkpointer{limit: checkpointerBytes, poke: make(chan struct{}, 1), due: map[*Log]time.Time{}}
+	return &Checkpointer{limit: checkpointerBytes, wakeup: make(chan struct{}, 1), due: map[*Log]time.Time{}}
 }
 
 // Run writes checkpoints until stop is closed. failed is told of a *FatalError, from any
@@ -49,7 +49,7 @@ func (c *Checkpointer) Run(stop <-chan struct{}, failed func(error)) {
 		select {
 		case <-stop:
 			return
-		case <-c.poke:
+		case <-c.wakeup:
 		case <-again:
 		}
 		writeCheckpoints(c.choose(), stop, failed)
@@ -108,7 +108,7 @@ func writeCheckpoints(logs []*Log, stop <-chan struct{}, failed func(error)) {
 			defer func() { <-slots }()
 			if err := l.WriteCheckpoint(); errors.As(err, new(*FatalError)) {
 				l.mu.Lock()
-				l.coveredLocked() // it never will be, and is not to be tried again
+				l.resetUncheckpointedLocked() // it never will be, and is not to be tried again
 				l.mu.Unlock()
 				failed(err)
 			}
@@ -118,14 +118,14 @@ func writeCheckpoints(logs []*Log, stop <-chan struct{}, failed func(error)) {
 
 func (c *Checkpointer) wake() {
 	select {
-	case c.poke <- struct{}{}:
+	case c.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// uncoveredLocked counts bytes that were applied behind the checkpoint. Only records make one
+// addUncheckpointedLocked counts bytes that were applied behind the checkpoint. Only records make one
 // due by age: an election adds a few bytes to every log of a node, which no start would notice.
-func (l *Log) uncoveredLocked(bytes int64, records bool) {
+func (l *Log) addUncheckpointedLocked(bytes int64, records bool) {
 	if l.closed {
 		return
 	}
@@ -147,8 +147,8 @@ func (l *Log) uncoveredLocked(bytes int64, records bool) {
 	}
 }
 
-// coveredLocked notes that a checkpoint of everything applied is on its way.
-func (l *Log) coveredLocked() {
+// resetUncheckpointedLocked notes that a checkpoint of everything applied is on its way.
+func (l *Log) resetUncheckpointedLocked() {
 	if c := l.options.Checkpointer; c != nil {
 		c.bytes.Add(-l.sinceCheckpoint)
 		c.mu.Lock()

@@ -61,15 +61,15 @@ func (l *Log) Compact(c Compaction, with Cleaning) error {
 	}
 }
 
-// pass is one walk over the front of the log, with one map of keys.
-type pass struct {
+// cleanerPass is one walk over the front of the log, with one map of keys.
+type cleanerPass struct {
 	Compaction
 	Cleaning
 	log *Log
 	// The keys are those from clean to end, which comes closer if they are too many.
 	clean, end segment.Offset
 	keys       *keyMap
-	groups     [][]*part               // each becomes one segment
+	groups     [][]*logSegment         // each becomes one segment
 	last       segment.Offset          // the last record of the log
 	newest     map[segment.Offset]bool // the last batch of each producer that is remembered
 	unpaced    int                     // bytes
@@ -77,18 +77,18 @@ type pass struct {
 
 // plan is the next pass; it has no groups if nothing is due. What is below goal is due because
 // an earlier pass had set out for it.
-func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segment.Offset) *pass {
+func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segment.Offset) *cleanerPass {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	b := l.backlogLocked(c, with.Now, horizon)
-	p := &pass{Compaction: c, Cleaning: with, log: l, clean: b.clean, end: b.clean, last: l.highWatermark - 1}
+	b := l.cleanableLocked(c, with.Now, horizon)
+	p := &cleanerPass{Compaction: c, Cleaning: with, log: l, clean: b.clean, end: b.clean, last: l.highWatermark - 1}
 	if b.due || b.clean < goal {
 		p.end = b.end
 	}
-	for len(b.parts) > 0 && b.parts[len(b.parts)-1].base >= p.end {
-		b.parts = b.parts[:len(b.parts)-1]
+	for len(b.segments) > 0 && b.segments[len(b.segments)-1].base >= p.end {
+		b.segments = b.segments[:len(b.segments)-1]
 	}
-	for rest := b.parts; len(rest) > 0; {
+	for rest := b.segments; len(rest) > 0; {
 		n := c.mergeable(rest)
 		if p.clean < p.end || n > 1 || p.purgeDue(rest[0]) {
 			p.groups = append(p.groups, slices.Clone(rest[:n]))
@@ -99,9 +99,9 @@ func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segm
 }
 
 // mergeable is how many of the first segments become one, at least one.
-func (c Compaction) mergeable(parts []*part) int {
+func (c Compaction) mergeable(segments []*logSegment) int {
 	size, oldest, newest := int64(0), int64(math.MaxInt64), int64(math.MinInt64)
-	for n, p := range parts {
+	for n, p := range segments {
 		seal := p.header.Seal
 		size += seal.Length
 		// A clock may have gone back, so the later segment need not have the later time.
@@ -111,24 +111,24 @@ func (c Compaction) mergeable(parts []*part) int {
 			return n
 		}
 	}
-	return len(parts)
+	return len(segments)
 }
 
-// overstay is by how many milliseconds tombstones are older than they have to become.
-func (p *pass) overstay(run segment.TombstoneRun) int64 {
+// pastRetention is by how many milliseconds tombstones are older than they have to become.
+func (p *cleanerPass) pastRetention(run segment.TombstoneRun) int64 {
 	return p.Now.UnixMilli() - run.Since - p.DeleteRetention.Milliseconds()
 }
 
 // purgeDue reports whether a compacted segment is written again for its tombstones alone:
 // when all of them may go, or some have stayed twice their time. Not for each run that
 // expires, which may be once a minute.
-func (p *pass) purgeDue(s *part) bool {
+func (p *cleanerPass) purgeDue(s *logSegment) bool {
 	some, all := false, true
 	for _, run := range s.header.Compacted.Tombstones {
 		if run.First >= min(p.last, p.end) {
 			break
 		}
-		over := p.overstay(run)
+		over := p.pastRetention(run)
 		if over > p.DeleteRetention.Milliseconds() {
 			return true
 		}
@@ -139,20 +139,20 @@ func (p *pass) purgeDue(s *part) bool {
 
 // run makes the pass. It goes from the front to the back, and each swap is durable before the
 // next begins: so wherever it ends, what a segment says of the log before it is true.
-func (p *pass) run() error {
-	l, parts := p.log, slices.Concat(p.groups...)
+func (p *cleanerPass) run() error {
+	l, segments := p.log, slices.Concat(p.groups...)
 	if err := p.pause(); err != nil {
 		return err
 	}
 	// The next start, and raft, must not look for entries in a compacted segment.
-	if l.Checkpoint().Index <= l.sealOf(parts[len(parts)-1]).LastIndex {
+	if l.Checkpoint().Index <= l.sealOf(segments[len(segments)-1]).LastIndex {
 		if err := l.WriteCheckpoint(); err != nil {
 			return err
 		}
 	}
 	p.newest = l.newestBatches()
 	p.keys = newKeyMap(int64(p.end-p.clean), p.MapBytes)
-	for _, s := range parts {
+	for _, s := range segments {
 		if max(s.base, p.clean) < min(l.sealOf(s).NextOffset, p.end) {
 			if err := p.read(s, p.noteKeys); err != nil {
 				return err
@@ -160,7 +160,7 @@ func (p *pass) run() error {
 		}
 	}
 	for _, group := range p.groups {
-		group = slices.DeleteFunc(group, func(s *part) bool { return s.base >= p.end })
+		group = slices.DeleteFunc(group, func(s *logSegment) bool { return s.base >= p.end })
 		if len(group) == 0 {
 			break
 		}
@@ -172,7 +172,7 @@ func (p *pass) run() error {
 }
 
 // sealOf is the seal of a segment that no cut can reach.
-func (l *Log) sealOf(p *part) *segment.Seal {
+func (l *Log) sealOf(p *logSegment) *segment.Seal {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return p.header.Seal
@@ -193,7 +193,7 @@ func (l *Log) newestBatches() map[segment.Offset]bool {
 
 // noteKeys puts the keys of a batch into the map. When that is full the segment is read to its
 // end all the same: only there its offsets are proven.
-func (p *pass) noteKeys(h segment.Header, frame []byte) error {
+func (p *cleanerPass) noteKeys(h segment.Header, frame []byte) error {
 	if h.NextOffset() <= p.clean || h.BaseOffset >= p.end {
 		return nil
 	}
@@ -210,7 +210,7 @@ func (p *pass) noteKeys(h segment.Header, frame []byte) error {
 }
 
 // read goes through the batches of a segment at the caller's pace, see segment.Reader.EachBatch.
-func (p *pass) read(s *part, visit func(segment.Header, []byte) error) error {
+func (p *cleanerPass) read(s *logSegment, visit func(segment.Header, []byte) error) error {
 	l := p.log
 	open, err := l.files.acquire(l, s)
 	if err != nil {
@@ -233,7 +233,7 @@ func (p *pass) read(s *part, visit func(segment.Header, []byte) error) error {
 const stepRoom = 2 << 20
 
 // pause lets Reclaim and Close in. After ErrClosed the folder may be somebody else's.
-func (p *pass) pause() (err error) {
+func (p *cleanerPass) pause() (err error) {
 	p.log.reclaiming.Unlock()
 	if p.Pace != nil {
 		err = p.Pace(p.unpaced)

@@ -123,7 +123,7 @@ func TestCompactionKeepsLastBatchOfProducer(t *testing.T) {
 		t.Errorf("the second batch is %+v", h)
 	}
 	b.restart()
-	if got := b.Begin().Judge(h); got != (Verdict{Duplicate, 3}) {
+	if got := b.Begin().CheckSequence(h); got != (Verdict{Duplicate, 3}) {
 		t.Errorf("sent again it is %+v", got)
 	}
 	if s, err := b.Read(1, 3, 1, true); err != nil || s.Next != 3 || s.Length > 0 {
@@ -340,8 +340,8 @@ func TestMergeKeepsAges(t *testing.T) {
 			b.wait(step)
 			b.seal(batch)
 		}
-		if b.leaves(0, 1, 2); len(b.parts)-1 != want {
-			t.Errorf("three segments, %v apart, have become %d", step, len(b.parts)-1)
+		if b.leaves(0, 1, 2); len(b.segments)-1 != want {
+			t.Errorf("three segments, %v apart, have become %d", step, len(b.segments)-1)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestReadersDuringAppends(t *testing.T) {
 		func() error { return replicateAll(l) },
 		func() error { return askAll(l) },
 		func() error { return l.WriteCheckpoint() },
-		func() error { o.Files.Rest(); return nil },
+		func() error { o.Files.CloseIdle(); return nil },
 	} {
 		readers.Go(func() {
 			for {
@@ -46,7 +46,7 @@ func TestReadersDuringAppends(t *testing.T) {
 		switch {
 		case i%7 == 3 && l.LastIndex() > l.Applied():
 			term++
-			must(t, l.CutFrom(l.Applied()+1+(l.LastIndex()-l.Applied())/2))
+			must(t, l.TruncateSuffix(l.Applied()+1+(l.LastIndex()-l.Applied())/2))
 		case i%5 == 4:
 			if _, err := l.Apply(l.Applied() + (l.LastIndex()-l.Applied()+1)/2); err != nil {
 				t.Fatal(err)

@@ -14,7 +14,7 @@ func TestUncommittedConfiguration(t *testing.T) {
 	l := create(t, o)
 	defer func() { _ = l.Close() }()
 	fill := func(term segment.Term) {
-		for before := len(l.parts); len(l.parts) < before+2; {
+		for before := len(l.segments); len(l.segments) < before+2; {
 			mustAppend(t, l, batchOfRecords(term, 2, 900, 1, 0))
 		}
 	}
@@ -47,7 +47,7 @@ func TestUncommittedConfiguration(t *testing.T) {
 	must(t, err)
 	fill(1)
 	check("before the cut", proposed)
-	must(t, l.CutFrom(proposed))
+	must(t, l.TruncateSuffix(proposed))
 	fill(2)
 	_, err = l.Apply(l.LastIndex())
 	must(t, err)

@@ -18,31 +18,31 @@ func Create(o Options) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := makeFolder(o.FS, o.Dir); err != nil {
+	if err := makeReplicaDir(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("create log: %w", err)
 	}
-	if err := clearFolder(o.FS, o.Dir, o.Base.Offset); err != nil {
+	if err := clearDir(o.FS, o.Dir, o.Base.Offset); err != nil {
 		return nil, fmt.Errorf("create log: %w", err)
 	}
-	l, err := fillFolder(o)
+	l, err := initDir(o)
 	if err != nil {
 		return nil, fmt.Errorf("create log: %w", err)
 	}
 	return l, nil
 }
 
-// makeFolder makes a folder and its parents and the names of those it made
+// makeReplicaDir makes a folder and its parents and the names of those it made
 // durable. The two next parents (topic and topics) are synced in any case: an
 // earlier Create may have been killed before it did so.
-func makeFolder(fsys vfs.FS, dir string) error {
+func makeReplicaDir(fsys vfs.FS, dir string) error {
 	if there, err := exists(fsys, filepath.Join(dir, manifestName)); err != nil || there {
 		return errors.Join(err, existsError(there, dir))
 	}
-	return makeFolders(fsys, dir)
+	return makeDirs(fsys, dir)
 }
 
-// makeFolders is makeFolder of one that may hold a replica.
-func makeFolders(fsys vfs.FS, dir string) error {
+// makeDirs is makeReplicaDir of one that may hold a replica.
+func makeDirs(fsys vfs.FS, dir string) error {
 	var parents []string
 	for child := filepath.Clean(dir); filepath.Dir(child) != child; child = filepath.Dir(child) {
 		there, err := exists(fsys, child)
@@ -72,8 +72,8 @@ func existsError(there bool, dir string) error {
 	return fmt.Errorf("%s holds a replica: %w", dir, fs.ErrExist)
 }
 
-// clearFolder removes what an earlier Create may have made before it crashed.
-func clearFolder(fsys vfs.FS, dir string, base segment.Offset) error {
+// clearDir removes what an earlier Create may have made before it crashed.
+func clearDir(fsys vfs.FS, dir string, base segment.Offset) error {
 	names, err := fsys.List(dir)
 	if err != nil {
 		return fmt.Errorf("list folder: %w", err)
@@ -105,8 +105,8 @@ func clearFile(fsys vfs.FS, dir, name string, base segment.Offset) error {
 	return fsys.Remove(path)
 }
 
-// fillFolder writes the files of an empty log, the manifest last, and returns the log.
-func fillFolder(o Options) (*Log, error) {
+// initDir writes the files of an empty log, the manifest last, and returns the log.
+func initDir(o Options) (*Log, error) {
 	b := o.Base
 	header := &segment.FileHeader{
 		Cluster: o.Identity.Cluster, TopicID: o.Identity.TopicID, Partition: o.Identity.Partition,
@@ -133,8 +133,8 @@ func fillFolder(o Options) (*Log, error) {
 		return nil, errors.Join(err, w.Close())
 	}
 	l := newLog(o, m)
-	p := &part{base: b.Offset, index: b.Index + 1, header: header, modified: o.Clock()}
-	l.parts = []*part{p}
+	p := &logSegment{base: b.Offset, index: b.Index + 1, header: header, modified: o.Clock()}
+	l.segments = []*logSegment{p}
 	if _, err = l.startState(c); err == nil {
 		err = l.writeTo(p, w)
 	}

@@ -32,7 +32,7 @@
 //	append.go      Begin, Stage, Commit: the end of the log
 //	flush.go       Flusher: appends that are synced later
 //	roll.go        closing a segment and beginning the next; rolling.go says when
-//	truncate.go    CutFrom, and the cut on the disk
+//	truncate.go    TruncateSuffix, and the cut on the disk
 //	trim.go        the log start moves: trims applied, and their space freed; trimahead.go
 //	retention.go   what has expired; when segments were appended to
 //	horizon.go     Compaction: what may be compacted, and when it is due
@@ -57,7 +57,7 @@
 //
 // # Who calls what
 //
-// The end of the log (Begin to Commit or Abort, CutFrom) belongs to one goroutine
+// The end of the log (Begin to Commit or Abort, TruncateSuffix) belongs to one goroutine
 // at a time: raft's main goroutine, in StoreLogs and DeleteRange. Apply belongs to
 // one goroutine at a time as well: raft's state machine. Everything else may be
 // called from anywhere at any time. There are no goroutines of its own: whoever hears
@@ -89,7 +89,7 @@
 // and a roll seals, which syncs. Once everything is synced and appends are to be synced
 // again, and after each Open, the header gets a round limit again, durably.
 //
-// Rest. A file that is written is closed while nobody uses it (FileCache.Rest), and
+// Rest. A file that is written is closed while nobody uses it (FileCache.CloseIdle), and
 // opened again by whoever does. Linux reports a write-back that failed to the
 // descriptors that are open then, and may forget it when the file is in memory no more:
 // who closes a file before its sync may never hear of it. So frames rest only when
@@ -110,7 +110,7 @@
 // removed. An unlisted segment that holds data cannot come from a crash: that is
 // corruption, and nothing is removed.
 //
-// Cut. CutFrom only notes it: readers do not see the suffix any more, and the disk
+// Cut. TruncateSuffix only notes it: readers do not see the suffix any more, and the disk
 // still has it. The next Commit makes it before it writes: if the cut reaches into
 // an earlier segment, first the manifest that ends with that one and names the
 // others as dropped, then that segment's header without the seal; then the index

@@ -48,7 +48,7 @@ type entry struct {
 	base     segment.Offset
 	next     segment.Offset
 	position int64
-	part     *part
+	seg      *logSegment
 	void     *segment.Void
 	trim     *segment.Trim
 	horizon  *segment.Horizon

@@ -14,7 +14,7 @@ import (
 // busyCommit cuts into a sealed segment and appends over two segments: every kind
 // of change of the disk that a commit makes.
 func busyCommit(l *Log) error {
-	if err := l.CutFrom(6); err != nil {
+	if err := l.TruncateSuffix(6); err != nil {
 		return err
 	}
 	_, err := appendTo(l, batchOfRecords(2, 1, 3000, 100, 0), batchOfRecords(2, 1, 3000, 101, 0), batchOfRecords(2, 1, 5000, 102, 0))
@@ -325,7 +325,7 @@ func TestNoSpaceToCutTheIndex(t *testing.T) {
 	for i := range uint64(20) { // entries of the index, not applied
 		mustAppend(t, l, batchOfRecords(1, 1, 5000, i, 1))
 	}
-	must(t, l.CutFrom(3))
+	must(t, l.TruncateSuffix(3))
 	fault := disk.Inject(crashfs.Fault{Op: crashfs.OpTruncate, PathContains: ".idx", Err: vfs.ErrNoSpace})
 	if _, err := appendTo(l, batchOfRecords(2, 1, 100, 50, 1)); !errors.Is(err, ErrNoSpace) || fault.Fired() != 1 {
 		t.Fatalf("error %v, fired %d", err, fault.Fired())
@@ -377,7 +377,7 @@ func TestRoundLimitIsInherited(t *testing.T) {
 		mustAppend(t, l, batchOfRecords(1, 1, 1500, i, 0))
 	}
 	var limits []int64
-	for _, p := range l.parts {
+	for _, p := range l.segments {
 		limits = append(limits, p.header.RoundLimit)
 	}
 	want := []int64{128 << 10, 64 << 10, 32 << 10, 16 << 10, 8 << 10, 4 << 10, 4 << 10}

@@ -29,20 +29,20 @@ type FileCache struct {
 	limit   int
 	located locatedCache
 
-	mu    sync.Mutex
-	open  int        // handles that count: not those being written
-	idle  *list.List // of *handle without users; the back was used last
-	awake *list.List // of *restingFile that are open and belong to a handle
+	mu        sync.Mutex
+	open      int        // handles that count: not those being written
+	idle      *list.List // of *handle without users; the back was used last
+	openFiles *list.List // of *lazyFile that are open and belong to a handle
 }
 
 // NewFileCache makes a cache of at most limit open segments of each kind (two
 // descriptors each).
 func NewFileCache(limit int) *FileCache {
-	return &FileCache{limit: limit, idle: list.New(), awake: list.New()}
+	return &FileCache{limit: limit, idle: list.New(), openFiles: list.New()}
 }
 
-// part is one segment of a log, as long as the log has it.
-type part struct {
+// logSegment is one segment of a log, as long as the log has it.
+type logSegment struct {
 	base   segment.Offset
 	index  segment.Index // of its first entry
 	header *segment.FileHeader
@@ -75,18 +75,18 @@ type part struct {
 // but for reader and written, which do not change.
 type handle struct {
 	reader  *segment.Reader
-	written bool           // opened by the writer, so that its index may need a sync
-	files   []*restingFile // of a segment that is, or was, written
-	writing bool           // one of the users is the writer
+	written bool        // opened by the writer, so that its index may need a sync
+	files   []*lazyFile // of a segment that is, or was, written
+	writing bool        // one of the users is the writer
 	users   int
-	recent  bool // used since FileCache.Rest looked
+	recent  bool // used since FileCache.CloseIdle looked
 	dropped bool // closed when the last user is gone
 	counted bool // part of FileCache.open
-	place   *list.Element
+	elem    *list.Element
 }
 
 // acquire opens a segment, or finds it open, and keeps it open until release.
-func (c *FileCache) acquire(l *Log, p *part) (*handle, error) {
+func (c *FileCache) acquire(l *Log, p *logSegment) (*handle, error) {
 	if h, err := c.use(p); h != nil || err != nil {
 		return h, err
 	}
@@ -109,7 +109,7 @@ func (c *FileCache) acquire(l *Log, p *part) (*handle, error) {
 	}
 	reader, err := segment.OpenReader(l.options.FS, l.options.Dir, header)
 	if refused, ok := errors.AsType[*fs.PathError](err); ok && segment.Unreadable(err) && filepath.Base(refused.Path) == segment.LogName(p.base) {
-		err = damagedFile(segment.LogName(p.base), refused.Err.Error())
+		err = corruptFileError(segment.LogName(p.base), refused.Err.Error())
 	}
 	if err != nil {
 		return nil, l.corruption(fmt.Errorf("open segment %d: %w", p.base, err))
@@ -129,13 +129,13 @@ func (c *FileCache) acquire(l *Log, p *part) (*handle, error) {
 }
 
 // use adds a user to an open handle, and opens its files if they rest; nil without one.
-func (c *FileCache) use(p *part) (*handle, error) {
+func (c *FileCache) use(p *logSegment) (*handle, error) {
 	for {
-		h := c.enter(p)
+		h := c.retain(p)
 		if h == nil {
 			return nil, nil
 		}
-		if usable, err := c.wake(h); usable {
+		if usable, err := c.reopen(h); usable {
 			return h, nil
 		} else if err != nil {
 			return nil, err
@@ -143,32 +143,32 @@ func (c *FileCache) use(p *part) (*handle, error) {
 	}
 }
 
-// enter adds a user to a handle.
-func (c *FileCache) enter(p *part) *handle {
+// retain adds a user to a handle.
+func (c *FileCache) retain(p *logSegment) *handle {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := p.handle
 	if h == nil || h.dropped {
 		return nil
 	}
-	if h.place != nil {
-		c.idle.Remove(h.place)
-		h.place = nil
+	if h.elem != nil {
+		c.idle.Remove(h.elem)
+		h.elem = nil
 	}
 	h.users++
 	h.recent = true
 	return h
 }
 
-// wake opens the files of a handle that the caller has entered, so that none of them
+// reopen opens the files of a handle that the caller has entered, so that none of them
 // rests before it is released. If the handle cannot be used it is released.
 //
 // Names are given up, and used anew, only after the segment was dropped. So if it is not
 // yet, what was opened is this segment's. If it is, whatever was found says nothing, and the
 // caller looks again, as if it had come later.
-func (c *FileCache) wake(h *handle) (usable bool, err error) {
+func (c *FileCache) reopen(h *handle) (usable bool, err error) {
 	for _, f := range h.files {
-		if err = f.wake(); err != nil {
+		if err = f.reopen(); err != nil {
 			err = fmt.Errorf("open segment again: %w", err)
 			break
 		}
@@ -200,7 +200,7 @@ func (c *FileCache) release(h *handle) {
 			h.counted = true
 			c.open++
 		}
-		h.place = c.idle.PushBack(h)
+		h.elem = c.idle.PushBack(h)
 		stale = c.evictLocked()
 	}
 	c.mu.Unlock()
@@ -209,11 +209,11 @@ func (c *FileCache) release(h *handle) {
 
 // adopt makes a writer's files the open handle of its segment, with the writer as
 // a user.
-func (c *FileCache) adopt(p *part, reader *segment.Reader) *handle {
+func (c *FileCache) adopt(p *logSegment, reader *segment.Reader) *handle {
 	h := &handle{reader: reader, written: true, writing: true, users: 1}
 	c.mu.Lock()
 	for _, file := range reader.Files() {
-		if f, rests := file.(*restingFile); rests {
+		if f, rests := file.(*lazyFile); rests {
 			f.handle = h
 			h.files = append(h.files, f)
 		}
@@ -221,23 +221,23 @@ func (c *FileCache) adopt(p *part, reader *segment.Reader) *handle {
 	p.handle = h
 	c.mu.Unlock()
 	for _, f := range h.files {
-		c.woke(f)
+		c.noteOpened(f)
 	}
 	return h
 }
 
-// abandon ends the writer's use of its handle.
-func (c *FileCache) abandon(h *handle) {
+// releaseWriter ends the writer's use of its handle.
+func (c *FileCache) releaseWriter(h *handle) {
 	c.mu.Lock()
 	h.writing = false
 	c.mu.Unlock()
 	c.release(h)
 }
 
-// Rest closes the files that were not used since it was called before, of sealed
+// CloseIdle closes the files that were not used since it was called before, of sealed
 // segments and of those that are written, so that an idle partition has none open. Its
 // cost is that of the open ones. Whoever owns the cache calls it every few seconds.
-func (c *FileCache) Rest() {
+func (c *FileCache) CloseIdle() {
 	c.mu.Lock()
 	var stale []*handle
 	for e := c.idle.Front(); e != nil; {
@@ -249,29 +249,29 @@ func (c *FileCache) Rest() {
 		}
 		stale = append(stale, c.evictOneLocked(h))
 	}
-	var quiet []*restingFile
-	for e := c.awake.Front(); e != nil; e = e.Next() {
-		if f := e.Value.(*restingFile); !f.used.Swap(false) {
+	var quiet []*lazyFile
+	for e := c.openFiles.Front(); e != nil; e = e.Next() {
+		if f := e.Value.(*lazyFile); !f.used.Swap(false) {
 			quiet = append(quiet, f)
 		}
 	}
 	c.mu.Unlock()
 	closeAll(stale)
 	for _, f := range quiet {
-		f.rest()
+		f.closeIfIdle()
 	}
 }
 
-// listLocked notes that a file is open, if it may rest one day.
-func (c *FileCache) listLocked(f *restingFile) {
-	if f.place == nil && f.handle != nil {
-		f.place = c.awake.PushBack(f)
+// trackLocked notes that a file is open, if it may rest one day.
+func (c *FileCache) trackLocked(f *lazyFile) {
+	if f.elem == nil && f.handle != nil {
+		f.elem = c.openFiles.PushBack(f)
 	}
 }
 
-// mayRest takes a file from the list of those that are open, unless a reader uses it.
+// mayClose takes a file from the list of those that are open, unless a reader uses it.
 // Its lock is held, so that nobody begins to before it is closed.
-func (c *FileCache) mayRest(f *restingFile) bool {
+func (c *FileCache) mayClose(f *lazyFile) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h := f.handle; h == nil || h.users > 1 || h.users == 1 && !h.writing {
@@ -282,22 +282,22 @@ func (c *FileCache) mayRest(f *restingFile) bool {
 }
 
 // forget takes a file that is closed from the list.
-func (c *FileCache) forget(f *restingFile) {
+func (c *FileCache) forget(f *lazyFile) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetLocked(f)
 }
 
-func (c *FileCache) forgetLocked(f *restingFile) {
-	if f.place != nil {
-		c.awake.Remove(f.place)
-		f.place = nil
+func (c *FileCache) forgetLocked(f *lazyFile) {
+	if f.elem != nil {
+		c.openFiles.Remove(f.elem)
+		f.elem = nil
 	}
 }
 
 // drop forgets a segment's handle: its files are closed when nobody uses them any
 // more.
-func (c *FileCache) drop(p *part) {
+func (c *FileCache) drop(p *logSegment) {
 	c.mu.Lock()
 	h := p.handle
 	p.handle = nil
@@ -307,9 +307,9 @@ func (c *FileCache) drop(p *part) {
 		if h.counted {
 			c.open--
 		}
-		if h.place != nil {
-			c.idle.Remove(h.place)
-			h.place = nil
+		if h.elem != nil {
+			c.idle.Remove(h.elem)
+			h.elem = nil
 			stale = append(stale, h)
 		}
 	}
@@ -319,14 +319,14 @@ func (c *FileCache) drop(p *part) {
 
 // retire forgets a segment that was trimmed: who uses its files goes on, and nobody
 // opens them again.
-func (c *FileCache) retire(p *part) {
+func (c *FileCache) retire(p *logSegment) {
 	c.mu.Lock()
 	p.gone = true
 	c.mu.Unlock()
 	c.drop(p)
 }
 
-func (c *FileCache) isGone(p *part) bool {
+func (c *FileCache) isGone(p *logSegment) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return p.gone
@@ -343,8 +343,8 @@ func (c *FileCache) evictLocked() []*handle {
 
 // evictOneLocked takes out a handle without users; the caller closes it.
 func (c *FileCache) evictOneLocked(h *handle) *handle {
-	c.idle.Remove(h.place)
-	h.place, h.dropped = nil, true // its part opens the files again
+	c.idle.Remove(h.elem)
+	h.elem, h.dropped = nil, true // its part opens the files again
 	c.open--
 	return h
 }

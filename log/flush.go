@@ -89,8 +89,8 @@ func (f *Flusher) add(l *Log, at time.Time) {
 	}
 }
 
-// deferral is how a log does without a sync for each append.
-type deferral struct {
+// asyncFlush is how a log does without a sync for each append.
+type asyncFlush struct {
 	interval atomic.Int64 // time.Duration; 0: it syncs each append
 	// due is when the flusher was to sync what was not synced first; nil without. It keeps the
 	// monotonic clock: a disk that hangs must be noticed also where the other one was set back.
@@ -99,75 +99,75 @@ type deferral struct {
 	appends atomic.Uint64
 }
 
-// flushPatience is how long a flush may be late before appends wait for the disk once more. Else a
+// maxFlushDelay is how long a flush may be late before appends wait for the disk once more. Else a
 // disk that hangs, or is too slow, would have ever more to lose, and nobody would notice: it is the
 // wait of an append that makes a leader give up (docs/internals/failover.md#hung-disks).
-const flushPatience = time.Second
+const maxFlushDelay = time.Second
 
 // SetFlushInterval changes Options.FlushInterval of a log that is used. It returns at
 // once. A Commit that begins afterwards goes by it: if that syncs again, it syncs
 // everything before as well, before it returns.
 func (l *Log) SetFlushInterval(d time.Duration) {
-	if before := l.deferral.interval.Swap(int64(d)); before != int64(d) && l.options.Flusher != nil {
+	if before := l.async.interval.Swap(int64(d)); before != int64(d) && l.options.Flusher != nil {
 		l.options.Flusher.add(l, time.Now()) // also where nothing more is appended
 	}
 }
 
-// defers reports whether appends are synced later, by the flusher.
-func (l *Log) defers() bool { return l.options.Flusher != nil && l.deferral.interval.Load() > 0 }
+// syncsAsync reports whether appends are synced later, by the flusher.
+func (l *Log) syncsAsync() bool { return l.options.Flusher != nil && l.async.interval.Load() > 0 }
 
-// late reports whether the flusher should have synced the log long ago.
-func (l *Log) late() bool {
-	due := l.deferral.due.Load()
-	return due != nil && time.Since(*due) > flushPatience
+// flushOverdue reports whether the flusher should have synced the log long ago.
+func (l *Log) flushOverdue() bool {
+	due := l.async.due.Load()
+	return due != nil && time.Since(*due) > maxFlushDelay
 }
 
-// deferred notes an append that was not synced.
-func (l *Log) deferred() {
-	l.deferral.appends.Add(1)
-	l.flushIn(time.Duration(l.deferral.interval.Load()))
+// noteUnsynced notes an append that was not synced.
+func (l *Log) noteUnsynced() {
+	l.async.appends.Add(1)
+	l.flushIn(time.Duration(l.async.interval.Load()))
 }
 
 // flushIn has the log synced after a while, unless it is going to be already.
 func (l *Log) flushIn(after time.Duration) {
-	if at := time.Now().Add(after); l.deferral.due.CompareAndSwap(nil, &at) {
+	if at := time.Now().Add(after); l.async.due.CompareAndSwap(nil, &at) {
 		l.options.Flusher.add(l, at)
 	}
 }
 
 // flush makes durable what was committed before the call. Appends go on meanwhile.
 func (l *Log) flush() error {
-	appends := l.deferral.appends.Load()
+	appends := l.async.appends.Load()
 	err := l.usable()
 	switch {
 	case err != nil:
-	case l.defers():
+	case l.syncsAsync():
 		l.mu.RLock()
-		p := l.end.part
+		p := l.end.seg
 		l.mu.RUnlock()
-		err = l.syncPart(p, (*segment.Reader).SyncFrames)
+		err = l.syncSegment(p, (*segment.Reader).SyncFrames)
 	default:
-		err = l.endDeferring()
+		err = l.endAsyncFlush()
 	}
 	if err != nil {
 		// The segment was cut in this moment, say. Another flush must come, or appends would
 		// take this one for late, and sync themselves, for ever; until it has succeeded
 		// they are right to.
 		if l.usable() == nil {
-			l.options.Flusher.add(l, time.Now().Add(flushPatience))
+			l.options.Flusher.add(l, time.Now().Add(maxFlushDelay))
 		}
 		return err
 	}
 	// In this order: an append that found a flush under way is seen here.
-	l.deferral.due.Store(nil)
-	if l.deferral.appends.Load() != appends {
-		l.flushIn(time.Duration(l.deferral.interval.Load()))
+	l.async.due.Store(nil)
+	if l.async.appends.Load() != appends {
+		l.flushIn(time.Duration(l.async.interval.Load()))
 	}
 	return nil
 }
 
-// syncPart syncs the segment being written; one that was sealed has been synced.
-func (l *Log) syncPart(p *part, sync func(*segment.Reader) error) error {
+// syncSegment syncs the segment being written; one that was sealed has been synced.
+func (l *Log) syncSegment(p *logSegment, sync func(*segment.Reader) error) error {
 	if p.sealed.Load() {
 		return nil
 	}
@@ -186,14 +186,14 @@ func (l *Log) syncPart(p *part, sync func(*segment.Reader) error) error {
 	return nil
 }
 
-// endDeferring has the next start expect everything on the disk.
-func (l *Log) endDeferring() error {
+// endAsyncFlush has the next start expect everything on the disk.
+func (l *Log) endAsyncFlush() error {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
-	if l.defers() || l.tail.writer == nil { // another change, or a cut, which syncs
+	if l.syncsAsync() || l.tail.writer == nil { // another change, or a cut, which syncs
 		return nil
 	}
 	return l.expectSynced()
@@ -216,7 +216,7 @@ func (l *Log) expectSynced() error {
 // the kernel may drop frames that were acknowledged, and a log that just ends earlier looks
 // whole. That a crash of the machine loses the file does not matter: the header speaks then.
 func (l *Log) suspectEnd() {
-	if l.deferral.appends.Load() == 0 {
+	if l.async.appends.Load() == 0 {
 		return
 	}
 	file, err := l.options.FS.Create(filepath.Join(l.options.Dir, lostName))
@@ -228,10 +228,10 @@ func (l *Log) suspectEnd() {
 	}
 }
 
-// lasting reports whether an entry is synced before it is answered in every log. They
+// mustSync reports whether an entry is synced before it is answered in every log. They
 // say who votes, and what may be removed: a manifest, a checkpoint and a vote rest on
 // them.
-func lasting(kind segment.Kind) bool {
+func mustSync(kind segment.Kind) bool {
 	switch kind {
 	case segment.KindRecords, segment.KindNoop, segment.KindBarrier, segment.KindVoid:
 		return false

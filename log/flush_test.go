@@ -70,9 +70,9 @@ func TestFlusher(t *testing.T) {
 	})
 }
 
-// TestFlushOfLastingEntries: a configuration is on the disk when it is answered, and with
+// TestFlushOfEntriesThatMustSync: a configuration is on the disk when it is answered, and with
 // it all before it.
-func TestFlushOfLastingEntries(t *testing.T) {
+func TestFlushOfEntriesThatMustSync(t *testing.T) {
 	flushed(t, func(t *testing.T, disk *crashfs.FS, l *Log, _ *error) {
 		mustAppend(t, l, batchOfRecords(1, 1, 100, 1, 0))
 		mustAppend(t, l, internalFrame(1, segment.KindConfiguration, "c"))
@@ -161,8 +161,8 @@ func TestFlushBesideARoll(t *testing.T) {
 	must(t, l.flush())
 	a.publish()
 	a.end()
-	if len(l.parts) != 2 || l.deferral.due.Load() == nil {
-		t.Errorf("%d segments, the next flush at %v", len(l.parts), l.deferral.due.Load())
+	if len(l.segments) != 2 || l.async.due.Load() == nil {
+		t.Errorf("%d segments, the next flush at %v", len(l.segments), l.async.due.Load())
 	}
 	must(t, l.Close())
 }
@@ -179,7 +179,7 @@ func TestCutAfterFlushing(t *testing.T) {
 	}
 	l.SetFlushInterval(0)
 	must(t, l.flush())
-	must(t, l.CutFrom(2))
+	must(t, l.TruncateSuffix(2))
 	mustAppend(t, l, batchOfRecords(2, 1, 100, 9, 0))
 	disk.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
 	_ = l.Close()
@@ -195,7 +195,7 @@ func TestCutAfterFlushing(t *testing.T) {
 func TestFlushBesideACut(t *testing.T) {
 	flushed(t, func(t *testing.T, disk *crashfs.FS, l *Log, _ *error) {
 		mustAppend(t, l, batchOfRecords(1, 1, 100, 0, 0))
-		p := l.end.part
+		p := l.end.seg
 		was := p.handle
 		hold := func(h *handle) {
 			l.files.mu.Lock()
@@ -226,7 +226,7 @@ func TestFlushThatHangs(t *testing.T) {
 		disk.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: ".log", Stall: resume})
 		time.Sleep(time.Second + time.Millisecond)
 		mustAppend(t, l, batchOfRecords(1, 1, 100, 2, 0))
-		time.Sleep(flushPatience)
+		time.Sleep(maxFlushDelay)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)

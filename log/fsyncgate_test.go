@@ -104,12 +104,12 @@ func TestUnsyncedCutOfTheIndex(t *testing.T) {
 	l := create(t, o)
 	mustAppend(t, l, batchOfRecords(1, 1, 3000, 1, 1))
 	mustAppend(t, l, batchOfRecords(1, 1, 3000, 2, 1)) // an index entry before it
-	must(t, l.CutFrom(2))
+	must(t, l.TruncateSuffix(2))
 	mustAppend(t, l, internalFrame(1, segment.KindNoop, "")) // the entry stays, and would not be due
 	must(t, l.Close())
 	o.CleanStop = true
 	l = open(t, o)
-	must(t, l.CutFrom(1))
+	must(t, l.TruncateSuffix(1))
 	fault := disk.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: ".idx", Err: crashfs.ErrCrashed}) // killed before it
 	if _, err := appendTo(l, internalFrame(2, segment.KindNoop, "")); err == nil || fault.Fired() != 1 {
 		t.Fatalf("error %v, fired %d", err, fault.Fired())
@@ -117,7 +117,7 @@ func TestUnsyncedCutOfTheIndex(t *testing.T) {
 	_ = l.Close()
 	o.CleanStop, o.SameBoot = false, true
 	l = open(t, o)
-	must(t, l.CutFrom(1))
+	must(t, l.TruncateSuffix(1))
 	all := mustAppend(t, l, internalFrame(2, segment.KindNoop, ""))
 	must(t, powerCut(t, disk, l, o, all))
 }

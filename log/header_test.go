@@ -30,7 +30,7 @@ func TestSegmentHeaders(t *testing.T) {
 			}
 		}
 	}
-	for n, p := range l.parts {
+	for n, p := range l.segments {
 		h, err := segment.ReadHeader(disk, testDir, p.base)
 		must(t, err)
 		want := &segment.FileHeader{
@@ -49,17 +49,17 @@ func TestSegmentHeaders(t *testing.T) {
 		if diff := cmp.Diff(want, h); diff != "" {
 			t.Errorf("segment %d: %s", n, diff)
 		}
-		if (h.Seal == nil) != (n == len(l.parts)-1) {
-			t.Errorf("segment %d of %d: seal %v", n, len(l.parts), h.Seal)
+		if (h.Seal == nil) != (n == len(l.segments)-1) {
+			t.Errorf("segment %d of %d: seal %v", n, len(l.segments), h.Seal)
 		}
 		if h.Seal != nil {
 			last := all[h.Seal.LastIndex-1]
-			if h.Seal.NextOffset != last.next || h.Seal.LastTerm != last.term || h.Seal.NextOffset != l.parts[n+1].base {
+			if h.Seal.NextOffset != last.next || h.Seal.LastTerm != last.term || h.Seal.NextOffset != l.segments[n+1].base {
 				t.Errorf("segment %d: seal %+v, its last entry %+v", n, h.Seal, last)
 			}
 		}
 	}
-	if len(l.parts) < 5 {
-		t.Errorf("%d segments", len(l.parts))
+	if len(l.segments) < 5 {
+		t.Errorf("%d segments", len(l.segments))
 	}
 }

@@ -21,103 +21,103 @@ const (
 	maxSegmentBytes = 2 << 30
 )
 
-// Log is one replica's log of one partition; see the package comment for who may
-// call what, and when.
+// Log is one replica's log of one partition. The package comment says which goroutine may call
+// which method. The fields are grouped by the lock that guards them, outermost lock first.
 type Log struct {
+	// Set before the log is shared, and constant afterward.
 	options  Options
 	identity Identity
 	files    *FileCache
 	recovery Recovery
-	fatal    atomic.Pointer[FatalError]
-	steps    atomic.Uint64 // see Steps
-	swaps    atomic.Uint64 // of compacted segments; counted under mu
-	deferral deferral
-	damages  damages
-	heals    atomic.Uint64 // how often files of a segment were replaced by Heal
-	rolling  atomic.Pointer[Rolling]
-	given    atomic.Pointer[time.Time] // see LastSeedRead
 
-	// append is held while the end of the files changes.
-	append diskLock
-	tail   tail
-
-	// checkpointing is held while a checkpoint is written.
-	checkpointing diskLock
-	// checkpointDamaged has the next one written though nothing was applied; guarded by checkpointing.
-	checkpointDamaged bool
-
-	// reclaiming is held while Reclaim or Compact works; stopping asks it to end early.
-	reclaiming diskLock
-	stopping   atomic.Bool
-	// marked says that the manifest on the disk may name a swap that is over; under reclaiming.
-	marked bool
-	// listing is held while the manifest is written, and guards listed.
-	listing diskLock
-	listed  listed
-
-	// walking remembers where the last lookup on the disk ended.
-	walking struct {
+	// Atomic, or with a leaf lock of their own.
+	fatal        atomic.Pointer[FatalError] // the first fatal error; it is never cleared
+	stopping     atomic.Bool                // set by Close to end Reclaim, Compact and Scrub early
+	steps        atomic.Uint64              // see Steps
+	swaps        atomic.Uint64              // compacted segments swapped in; incremented under mu
+	heals        atomic.Uint64              // how often Heal replaced the files of a segment
+	rolling      atomic.Pointer[Rolling]    // see SetRolling
+	lastSeedRead atomic.Pointer[time.Time]  // see LastSeedRead
+	async        asyncFlush                 // see Options.FlushInterval
+	corrupt      corruptSet                 // the files that Heal must check
+	// lastLookup is where the last lookup on disk ended, so that the next can continue there.
+	lastLookup struct {
 		sync.Mutex
-		part   *part
+		seg    *logSegment
 		cursor segment.Cursor
 	}
 
-	mu     sync.RWMutex
-	closed bool
-	spare  lists          // memory for the next append
-	start  segment.Offset // first offset that consumers see
-	// through is the last entry that trims allow to remove.
-	through segment.Index
-	// unlinking says that files of trimmed segments may still be there.
-	unlinking bool
-	// horizon is the last entry that may be compacted, compacted the last that was.
-	horizon, compacted segment.Index
-	// parts are the segments in order; the last one counts up to end.
-	parts []*part
-	// end is behind the last entry.
-	end place
-	// entries are those from firstEntry on; at least all that are not applied.
-	entries    []entry
-	firstEntry segment.Index
-	// cuts counts the calls of CutFrom that changed something.
-	cuts           uint64
+	// reclaiming is held by Reclaim, Compact and Heal while they remove or replace files. It guards
+	// this group.
+	reclaiming diskLock
+	swapMarked bool // the manifest on disk may still name a swap that has finished
+
+	// append is held while the end of the files changes. It guards this group.
+	append diskLock
+	tail   tail
+
+	// checkpointing is held while a checkpoint is written. It guards this group.
+	checkpointing     diskLock
+	checkpointDamaged bool // the file is corrupt: rewrite it even if nothing new was applied
+
+	// manifestLock is held while the manifest is written. It guards this group.
+	manifestLock diskLock
+	manifest     manifestState
+
+	// mu guards all remaining fields, which are what readers see. It is never held during I/O.
+	mu          sync.RWMutex
+	closed      bool
+	spare       appendBuffers // reused by the next append
+	subscribers map[*subscription]struct{}
+
+	// The segments, and the start of the log (mu).
+	segments  []*logSegment  // in order; the last one is valid up to end
+	start     segment.Offset // log start offset
+	through   segment.Index  // last entry that applied trims allow to be removed
+	unlinking bool           // files of trimmed segments may still exist
+	horizon   segment.Index  // last entry that may be compacted
+	compacted segment.Index  // last entry that was compacted
+
+	// The end of the log (mu).
+	end            logPosition   // just after the last entry
+	entries        []entry       // from firstEntry on; includes every unapplied entry
+	firstEntry     segment.Index // index of entries[0]
+	truncations    uint64        // calls of TruncateSuffix that removed something
+	written        times         // timestamps and append times of the active segment
 	terms          []segment.TermStart
 	configurations []configuration
 	producers      *producerTable
 
+	// The applied state (mu).
 	applied       segment.Index
-	appliedAt     place
-	committed     segment.Index // known to be committed, maybe not applied
+	appliedAt     logPosition   // just after the last applied entry
+	committed     segment.Index // known to be committed, perhaps not yet applied
 	highWatermark segment.Offset
-	durable       Checkpoint
-	// written is what is known of the times in the last segment.
-	written times
-	// sinceCheckpoint is how many bytes were applied since the last checkpoint.
-	sinceCheckpoint int64
-	// checkpointAwaited says that the Checkpointer knows of them.
-	checkpointAwaited bool
-	// rolled says that a segment was closed since.
-	rolled      bool
-	subscribers map[*subscription]struct{}
+
+	// The last checkpoint, and what makes the next one due (mu).
+	durable           Checkpoint
+	sinceCheckpoint   int64 // bytes applied since
+	checkpointAwaited bool  // the Checkpointer has scheduled the next one
+	rolled            bool  // a segment was sealed since
 }
 
-// listed is what the manifest on the disk says.
-type listed struct {
+// manifestState is what the manifest on the disk says.
+type manifestState struct {
 	start    segment.Offset
 	through  segment.Index
-	segments []*part
-	// cut are the segments that a cut dropped, trimmed those that a trim did, whose
+	segments []*logSegment
+	// truncated are the segments that a cut dropped, trimmed those that a trim did, whose
 	// files may still be there.
-	cut     []segment.Offset
-	trimmed []*part
+	truncated []segment.Offset
+	trimmed   []*logSegment
 	// swapping is the compacted segment whose files are being moved in.
 	swapping *segment.Offset
 }
 
-// place is between two entries.
-type place struct {
-	part     *part // the segment of the entry before, or the first segment
-	position int64 // in it, in bytes
+// logPosition is between two entries.
+type logPosition struct {
+	seg      *logSegment // the segment of the entry before, or the first segment
+	position int64       // in it, in bytes
 	index    segment.Index
 	offset   segment.Offset
 	term     segment.Term // of the entry before
@@ -127,7 +127,7 @@ type place struct {
 // tail is the end of the files. It is guarded by Log.append.
 type tail struct {
 	// chain are the segments on the disk, as the manifest lists them.
-	chain []*part
+	chain []*logSegment
 	// dropped are segments that a cut took out of the manifest and whose files may
 	// still be there.
 	dropped []segment.Offset
@@ -135,8 +135,8 @@ type tail struct {
 	writer *segment.Writer
 	// handle is the writer's use of its open files.
 	handle *handle
-	// cut says that the files hold more than the log: the next Commit cuts first.
-	cut bool
+	// truncatePending says that the files hold more than the log: the next Commit cuts first.
+	truncatePending bool
 }
 
 // withDefaults checks options and fills in what was left out.
@@ -207,7 +207,7 @@ func (l *Log) fail(op string, err error) error {
 		l.suspectFor(err)
 	}
 	if errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrNoSpace) {
-		err = lack(err)
+		err = asNoSpace(err)
 	}
 	if errors.Is(err, ErrNoSpace) && !errors.Is(err, segment.ErrSync) {
 		return err
@@ -258,30 +258,30 @@ func (l *Log) Close() error {
 	if closed {
 		return nil
 	}
-	err := l.settle()
+	err := l.syncForClose()
 	l.mu.Lock()
 	l.closed = true
-	l.coveredLocked()
-	parts := l.parts
+	l.resetUncheckpointedLocked()
+	segments := l.segments
 	l.mu.Unlock()
 	l.notify()
 	l.options.Cache.forget(l)
 	if l.tail.handle != nil {
-		l.files.abandon(l.tail.handle)
+		l.files.releaseWriter(l.tail.handle)
 	}
-	for _, p := range append(parts[:len(parts):len(parts)], l.tail.chain...) {
+	for _, p := range append(segments[:len(segments):len(segments)], l.tail.chain...) {
 		l.files.drop(p)
 	}
 	return err
 }
 
-// settle makes everything durable that a next start would have to find out.
-func (l *Log) settle() error {
+// syncForClose makes everything durable that a next start would have to find out.
+func (l *Log) syncForClose() error {
 	if err := l.fatal.Load(); err != nil {
 		return err
 	}
 	if l.tail.writer != nil {
-		if !l.tail.cut {
+		if !l.tail.truncatePending {
 			l.tail.writer.Mark()
 		}
 		if err := l.tail.writer.Settle(); err != nil {
@@ -327,7 +327,7 @@ func (l *Log) Dir() string { return l.options.Dir }
 func (l *Log) FirstIndex() segment.Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.parts[0].index
+	return l.segments[0].index
 }
 
 // LastIndex is the index of the last entry; the base where there is none.
@@ -363,15 +363,15 @@ func (l *Log) Size() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	size := l.end.position
-	for _, p := range l.parts[:len(l.parts)-1] {
+	for _, p := range l.segments[:len(l.segments)-1] {
 		size += p.header.Seal.Length
 	}
 	return size
 }
 
 // lengthLocked is how much of a segment is part of the log, in bytes.
-func (l *Log) lengthLocked(p *part) int64 {
-	if p == l.parts[len(l.parts)-1] {
+func (l *Log) lengthLocked(p *logSegment) int64 {
+	if p == l.segments[len(l.segments)-1] {
 		return l.end.position
 	}
 	return p.header.Seal.Length
@@ -380,9 +380,9 @@ func (l *Log) lengthLocked(p *part) int64 {
 // appliedLocked is how much of a segment is applied, in bytes. Behind that, a cut may
 // be followed by other frames at any time, so that whoever reads the files without the
 // lock must stop there: what it finds may be half of the old ones.
-func (l *Log) appliedLocked(p *part) int64 {
+func (l *Log) appliedLocked(p *logSegment) int64 {
 	switch at := &l.appliedAt; {
-	case p == at.part:
+	case p == at.seg:
 		return at.position
 	case p.index > l.applied:
 		return 0

@@ -39,7 +39,7 @@ func (l *Log) Payload(i segment.Index) ([]byte, error) {
 	if info.Kind == segment.KindRecords || info.Size == 0 {
 		return nil, fmt.Errorf("log: entry %d is no internal frame", i)
 	}
-	h, err := l.files.acquire(l, at.part)
+	h, err := l.files.acquire(l, at.seg)
 	if err != nil {
 		return nil, err
 	}
@@ -57,15 +57,15 @@ func (l *Log) Payload(i segment.Index) ([]byte, error) {
 func (l *Log) Behind(i segment.Index) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	n, behind := len(l.parts)-1, int64(0)
-	for ; n > 0 && l.parts[n].index > i; n-- {
-		behind += l.lengthLocked(l.parts[n])
+	n, behind := len(l.segments)-1, int64(0)
+	for ; n > 0 && l.segments[n].index > i; n-- {
+		behind += l.lengthLocked(l.segments[n])
 	}
-	p, length, next := l.parts[n], l.lengthLocked(l.parts[n]), l.end.index
-	if n+1 < len(l.parts) {
-		next = l.parts[n+1].index
+	p, length, next := l.segments[n], l.lengthLocked(l.segments[n]), l.end.index
+	if n+1 < len(l.segments) {
+		next = l.segments[n+1].index
 	}
-	if e := l.entryLocked(i); e != nil && e.part == p {
+	if e := l.entryLocked(i); e != nil && e.seg == p {
 		return behind + length - e.position - int64(e.size)
 	}
 	if i < p.index {
@@ -79,7 +79,7 @@ func (l *Log) Behind(i segment.Index) int64 {
 
 // location is where a frame is.
 type location struct {
-	part     *part
+	seg      *logSegment
 	position int64
 	end      int64 // how much of the segment counts
 }
@@ -91,27 +91,27 @@ func (l *Log) find(i segment.Index) (EntryInfo, location, error) {
 		l.mu.RUnlock()
 		return EntryInfo{}, location{}, ErrClosed
 	}
-	first := l.parts[0]
+	first := l.segments[0]
 	switch e := l.entryLocked(i); {
 	case e != nil:
-		info, at := e.info(i), location{part: e.part, position: e.position, end: l.lengthLocked(e.part)}
+		info, at := e.info(i), location{seg: e.seg, position: e.position, end: l.lengthLocked(e.seg)}
 		l.mu.RUnlock()
 		return info, at, nil
 	case i+1 == first.index:
 		info := EntryInfo{Index: i, Term: first.header.PrevTerm, Kind: segment.KindNoop, Base: first.base, Next: first.base}
 		l.mu.RUnlock()
-		return info, location{part: first}, nil
+		return info, location{seg: first}, nil
 	case i < first.index || i >= l.end.index:
 		l.mu.RUnlock()
 		return EntryInfo{}, location{}, ErrNotFound
 	}
-	n := sort.Search(len(l.parts), func(n int) bool { return l.parts[n].index > i }) - 1
-	at := location{part: l.parts[n], end: l.lengthLocked(l.parts[n])}
+	n := sort.Search(len(l.segments), func(n int) bool { return l.segments[n].index > i }) - 1
+	at := location{seg: l.segments[n], end: l.lengthLocked(l.segments[n])}
 	l.mu.RUnlock()
-	if at.part.compacted {
-		return findCompacted(at.part, i)
+	if at.seg.compacted {
+		return findCompacted(at.seg, i)
 	}
-	if known, ok := l.files.located.get(l, at.part, i); ok {
+	if known, ok := l.files.located.get(l, at.seg, i); ok {
 		at.position = known.position
 		return known.info, at, nil
 	}
@@ -125,7 +125,7 @@ const nearby = 64
 // findOnDisk looks an entry up that is applied and no longer in memory, so that it
 // cannot be cut meanwhile.
 func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, error) {
-	h, err := l.files.acquire(l, at.part)
+	h, err := l.files.acquire(l, at.seg)
 	if errors.Is(err, errTrimmed) { // it may be the last of what is gone, which still answers
 		return l.find(i)
 	}
@@ -134,9 +134,9 @@ func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, err
 	}
 	defer l.files.release(h)
 
-	l.walking.Lock()
-	last, same := l.walking.cursor, l.walking.part == at.part
-	l.walking.Unlock()
+	l.lastLookup.Lock()
+	last, same := l.lastLookup.cursor, l.lastLookup.seg == at.seg
+	l.lastLookup.Unlock()
 	stop := func(c segment.Cursor, _ segment.Header) bool { return c.Index == i }
 	var c segment.Cursor
 	var header segment.Header
@@ -146,23 +146,23 @@ func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, err
 		c, header, err = h.reader.Locate(at.end, func(e segment.IndexEntry) bool { return e.Index <= i }, stop)
 	}
 	if errors.Is(err, io.EOF) {
-		err = &segment.DamageError{File: segment.LogName(at.part.base), Position: c.Position, Detail: fmt.Sprintf("it ends before entry %d", i)}
+		err = &segment.DamageError{File: segment.LogName(at.seg.base), Position: c.Position, Detail: fmt.Sprintf("it ends before entry %d", i)}
 	}
 	if term, known := l.TermOf(i); err == nil && known && header.Term() != term { // raft would take it for another history
-		err = &segment.DamageError{File: segment.LogName(at.part.base), Position: c.Position, Detail: fmt.Sprintf("entry %d is not of term %d", i, term)}
+		err = &segment.DamageError{File: segment.LogName(at.seg.base), Position: c.Position, Detail: fmt.Sprintf("entry %d is not of term %d", i, term)}
 	}
 	if err != nil {
 		return EntryInfo{}, at, l.corruption(err)
 	}
-	l.walking.Lock()
-	l.walking.part, l.walking.cursor = at.part, c
-	l.walking.Unlock()
+	l.lastLookup.Lock()
+	l.lastLookup.seg, l.lastLookup.cursor = at.seg, c
+	l.lastLookup.Unlock()
 	at.position = c.Position
 	info, err := describe(h.reader, c, header, at.end)
 	if err != nil {
 		return EntryInfo{}, at, l.corruption(err)
 	}
-	l.files.located.put(l, located{info: info, part: at.part, position: at.position})
+	l.files.located.put(l, located{info: info, seg: at.seg, position: at.position})
 	return info, at, nil
 }
 
@@ -193,7 +193,7 @@ func describe(r *segment.Reader, c segment.Cursor, header segment.Header, end in
 // *CorruptionError. The bytes are not to be changed.
 func (l *Log) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []EntryInfo, error) {
 	l.mu.RLock()
-	cuts := l.cuts
+	cuts := l.truncations
 	infos, at := l.recentLocked(first, count, maxBytes)
 	l.mu.RUnlock()
 	var frames []byte
@@ -204,7 +204,7 @@ func (l *Log) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []E
 		frames, infos, err = l.readStored(first, count, maxBytes)
 	}
 	l.mu.RLock()
-	changed := l.cuts != cuts
+	changed := l.truncations != cuts
 	l.mu.RUnlock()
 	if changed {
 		return nil, nil, ErrChanged
@@ -224,13 +224,13 @@ func (l *Log) recentLocked(first segment.Index, count, maxBytes int) ([]EntryInf
 	if e == nil || l.closed {
 		return nil, location{}
 	}
-	at := location{part: e.part, position: e.position, end: l.lengthLocked(e.part)}
+	at := location{seg: e.seg, position: e.position, end: l.lengthLocked(e.seg)}
 	var infos []EntryInfo
 	size := 0
 	for i := first; i < l.end.index; i++ {
 		e := l.entryLocked(i)
 		size += int(e.size)
-		if len(infos) > 0 && (len(infos) >= count || size > maxBytes || e.part != at.part) {
+		if len(infos) > 0 && (len(infos) >= count || size > maxBytes || e.seg != at.seg) {
 			break
 		}
 		infos = append(infos, e.info(i))
@@ -262,14 +262,14 @@ func (l *Log) readKnown(infos []EntryInfo, at location) ([]byte, error) {
 // CRC, but not heal it here; and it would make a misplaced frame part of its own chain.
 func (l *Log) check(frames []byte, at location, infos []EntryInfo) error {
 	l.mu.RLock()
-	end := l.anchorLocked(at.part, max(infos[len(infos)-1].Index+1, l.firstEntry))
+	end := l.anchorLocked(at.seg, max(infos[len(infos)-1].Index+1, l.firstEntry))
 	l.mu.RUnlock()
-	h, err := l.files.acquire(l, at.part)
+	h, err := l.files.acquire(l, at.seg)
 	if err != nil {
 		return l.corruption(err)
 	}
 	defer l.files.release(h)
-	defer l.suspectIndex(at.part, h)
+	defer l.suspectIndex(at.seg, h)
 	_, err = h.reader.Check(at.position, frames, end)
 	return l.corruption(err)
 }
@@ -280,7 +280,7 @@ func (l *Log) expect(frames []byte, at location, infos ...EntryInfo) error {
 	for _, info := range infos {
 		h, err := segment.DecodeHeader(rest)
 		if err != nil || h.Term() != info.Term || h.BaseOffset != info.Base || h.FrameSize() != info.Size {
-			return l.corruption(&segment.DamageError{File: segment.LogName(at.part.base), Position: position,
+			return l.corruption(&segment.DamageError{File: segment.LogName(at.seg.base), Position: position,
 				Detail: fmt.Sprintf("entry %d of term %d, offset %d is not there", info.Index, info.Term, info.Base)})
 		}
 		rest = rest[info.Size:]
@@ -300,7 +300,7 @@ func (l *Log) readStored(first segment.Index, count, maxBytes int) ([]byte, []En
 		return nil, nil, ErrNotFound
 	}
 	size := int(min(int64(max(info.Size, maxBytes)), at.end-at.position))
-	frames, err := l.readRange(at, l.files.located.wholeFrames(l, at.part, info, size), vfs.ReadOnce)
+	frames, err := l.readRange(at, l.files.located.wholeFrames(l, at.seg, info, size), vfs.ReadOnce)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -315,7 +315,7 @@ func (l *Log) readStored(first segment.Index, count, maxBytes int) ([]byte, []En
 			break
 		}
 		if err != nil || e.base != next {
-			return nil, nil, l.corruption(&segment.DamageError{File: segment.LogName(at.part.base),
+			return nil, nil, l.corruption(&segment.DamageError{File: segment.LogName(at.seg.base),
 				Position: at.position + int64(used), Detail: fmt.Sprintf("entry %d of offset %d is not there: %v", i, next, err)})
 		}
 		infos, used, next = append(infos, e.info(i)), used+n, e.next
@@ -365,14 +365,14 @@ func (l *Log) cached(infos []EntryInfo) []byte {
 
 // readRange reads a range of one segment, with ReadAt or one like it.
 func (l *Log) readRange(at location, size int, read func(vfs.File, []byte, int64) (int, error)) ([]byte, error) {
-	h, err := l.files.acquire(l, at.part)
+	h, err := l.files.acquire(l, at.seg)
 	if err != nil {
 		return nil, l.corruption(err)
 	}
 	defer l.files.release(h)
 	frames := make([]byte, size)
 	if _, err := read(h.reader.File(), frames, at.position); err != nil {
-		return nil, l.corruption(unread(at.part, at.position, err))
+		return nil, l.corruption(readError(at.seg, at.position, err))
 	}
 	return frames, nil
 }

@@ -109,7 +109,7 @@ func (m *machine) commit(t *rapid.T, drafts []draft) {
 		t.Fatal(err)
 	default:
 		m.visible, m.longer = after, nil
-		if m.interval == 0 || slices.ContainsFunc(list, func(s stored) bool { return lasting(s.kind) }) {
+		if m.interval == 0 || slices.ContainsFunc(list, func(s stored) bool { return mustSync(s.kind) }) {
 			m.synced = len(after)
 		}
 	}
@@ -139,7 +139,7 @@ func (m *machine) least() int {
 	if m.killed { // the page cache has them all
 		return len(m.visible)
 	}
-	sealed := m.l.parts[len(m.l.parts)-1].index - 1
+	sealed := m.l.segments[len(m.l.segments)-1].index - 1
 	return min(len(m.visible), max(m.synced, int(max(sealed, m.l.durable.Index))))
 }
 
@@ -174,7 +174,7 @@ func (m *machine) cut(t *rapid.T) {
 	}
 	first := m.applied + segment.Index(rapid.IntRange(1, int(last-m.applied)).Draw(t, "first"))
 	m.longer = append(m.longer, m.visible)
-	if err := m.l.CutFrom(first); err != nil {
+	if err := m.l.TruncateSuffix(first); err != nil {
 		t.Fatal(err)
 	}
 	m.visible = m.visible[:first-1]
@@ -233,8 +233,8 @@ func (m *machine) reclaim(t *rapid.T) {
 		t.Fatalf("%d segments were left, %v", left, err)
 	}
 	for _, name := range files {
-		if base, ours := segment.ParseName(name); ours && base < m.l.parts[0].base {
-			t.Fatalf("%s is left of a trimmed segment, the first is %d", name, m.l.parts[0].base)
+		if base, ours := segment.ParseName(name); ours && base < m.l.segments[0].base {
+			t.Fatalf("%s is left of a trimmed segment, the first is %d", name, m.l.segments[0].base)
 		}
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestLackPasses has each call of a commit in turn fail for lack of space, or of
+// TestResourceShortageIsTransient has each call of a commit in turn fail for lack of space, or of
 // descriptors: once, or until the commit has given up. The log is what it was before, with
 // the cut, also in what retention goes by, and takes the same entries when the lack is over.
-func TestLackPasses(t *testing.T) {
+func TestResourceShortageIsTransient(t *testing.T) {
 	for op, lack := range map[crashfs.Op]error{
 		crashfs.OpCreate: vfs.ErrNoSpace, crashfs.OpPreallocate: vfs.ErrNoSpace, crashfs.OpWrite: vfs.ErrNoSpace,
 		crashfs.OpTruncate: vfs.ErrNoSpace, crashfs.OpRename: vfs.ErrNoSpace, crashfs.OpOpen: syscall.EMFILE,

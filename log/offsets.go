@@ -12,7 +12,7 @@ import (
 
 // segmentView is one segment as a search sees it.
 type segmentView struct {
-	part   *part
+	seg    *logSegment
 	length int64
 	max    int64          // at least its largest timestamp
 	whole  bool           // sealed, and wholly between log start and limit: max is exact
@@ -24,7 +24,7 @@ type segmentView struct {
 func (l *Log) views(ts int64, limit segment.Offset) iter.Seq[segmentView] {
 	return func(yield func(segmentView) bool) {
 		for v, ok := l.viewAfter(-1, ts, limit); ok && yield(v); {
-			v, ok = l.viewAfter(v.part.base, ts, limit)
+			v, ok = l.viewAfter(v.seg.base, ts, limit)
 		}
 	}
 }
@@ -33,17 +33,17 @@ func (l *Log) views(ts int64, limit segment.Offset) iter.Seq[segmentView] {
 func (l *Log) viewAfter(base segment.Offset, ts int64, limit segment.Offset) (segmentView, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	first := sort.Search(len(l.parts), func(n int) bool {
-		return l.parts[n].base > base && (n+1 == len(l.parts) || l.parts[n+1].newestBefore >= ts)
+	first := sort.Search(len(l.segments), func(n int) bool {
+		return l.segments[n].base > base && (n+1 == len(l.segments) || l.segments[n+1].newestBefore >= ts)
 	})
-	for _, p := range l.parts[first:] {
+	for _, p := range l.segments[first:] {
 		if p.base >= limit {
 			break
 		}
 		if l.boundsLocked(p).next <= l.start {
 			continue // not removed yet
 		}
-		v := segmentView{part: p, length: l.appliedLocked(p), max: math.MaxInt64, start: l.start}
+		v := segmentView{seg: p, length: l.appliedLocked(p), max: math.MaxInt64, start: l.start}
 		if seal := p.header.Seal; seal != nil {
 			v.max = seal.MaxTimestamp
 			v.whole = seal.Length == v.length && seal.NextOffset <= limit && p.base >= l.start
@@ -56,7 +56,7 @@ func (l *Log) viewAfter(base segment.Offset, ts int64, limit segment.Offset) (se
 }
 
 // newestThrough is newestBefore of the segment that follows a sealed one.
-func (p *part) newestThrough() int64 { return max(p.newestBefore, p.header.Seal.MaxTimestamp) }
+func (p *logSegment) newestThrough() int64 { return max(p.newestBefore, p.header.Seal.MaxTimestamp) }
 
 // OffsetForTime is the first record below limit whose timestamp (milliseconds) is
 // not before ts: its offset and timestamp, and whether there is one. limit is the
@@ -85,7 +85,7 @@ func (l *Log) offsetForTime(ts int64, limit segment.Offset) (segment.Offset, int
 
 // searchTime is OffsetForTime in one segment.
 func (l *Log) searchTime(v segmentView, ts int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
-	h, err := l.files.acquire(l, v.part)
+	h, err := l.files.acquire(l, v.seg)
 	if err != nil {
 		return 0, 0, false, err
 	}
@@ -96,7 +96,7 @@ func (l *Log) searchTime(v segmentView, ts int64, limit segment.Offset) (segment
 			return c.Offset >= limit || candidate(header, ts, v.start)
 		})
 	if err == nil || errors.Is(err, io.EOF) { // a batch whose timestamp has rotted was passed
-		if err := h.reader.Vouch(at, l.appliedAnchor(v.part)); err != nil {
+		if err := h.reader.Vouch(at, l.appliedAnchor(v.seg)); err != nil {
 			return 0, 0, false, err
 		}
 	}
@@ -183,13 +183,13 @@ func (l *Log) maxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, e
 // newest is the largest timestamp below limit in a segment that goes on behind it:
 // the index has it up to its last entry below, the headers from there on.
 func (l *Log) newest(v segmentView, limit segment.Offset) (timestamp int64, found bool, err error) {
-	h, err := l.files.acquire(l, v.part)
+	h, err := l.files.acquire(l, v.seg)
 	if err != nil {
 		return 0, false, err
 	}
 	defer l.files.release(h)
-	if v.part.base < v.start {
-		return newestBehind(h.reader, v, limit)
+	if v.seg.base < v.start {
+		return newestAfterStart(h.reader, v, limit)
 	}
 	at, _, err := h.reader.Locate(v.length,
 		func(e segment.IndexEntry) bool { return e.Offset <= limit },
@@ -200,10 +200,10 @@ func (l *Log) newest(v segmentView, limit segment.Offset) (timestamp int64, foun
 	return at.MaxTimestamp, at.MaxTimestamp >= 0, err
 }
 
-// newestBehind is newest in a segment in which the log starts: the index counts what
+// newestAfterStart is newest in a segment in which the log starts: the index counts what
 // is before that too, so it goes through the headers behind it, and into the batch in
 // which the log starts.
-func newestBehind(r *segment.Reader, v segmentView, limit segment.Offset) (timestamp int64, found bool, err error) {
+func newestAfterStart(r *segment.Reader, v segmentView, limit segment.Offset) (timestamp int64, found bool, err error) {
 	timestamp = -1
 	var straddles segment.Cursor
 	_, _, err = r.Locate(v.length,

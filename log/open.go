@@ -48,7 +48,7 @@ func Open(o Options) (*Log, error) {
 		return nil, fmt.Errorf("open log: %w", l.corruption(err))
 	}
 	for _, name := range left.temporary {
-		if err := segment.FinishMend(o.FS, o.Dir, name); err != nil {
+		if err := segment.FinishPeerRepair(o.FS, o.Dir, name); err != nil {
 			return nil, fmt.Errorf("open log: finish the healing of a segment: %w", err)
 		}
 	}
@@ -58,7 +58,7 @@ func Open(o Options) (*Log, error) {
 	}
 	claim := func() error { return l.claim(m, c, left) }
 	if err := l.recover(m, c, claim); err != nil {
-		for _, p := range l.parts {
+		for _, p := range l.segments {
 			l.files.drop(p)
 		}
 		return nil, fmt.Errorf("open log: %w", l.corruption(err))
@@ -70,7 +70,7 @@ func Open(o Options) (*Log, error) {
 func newLog(o Options, m *manifest) *Log {
 	l := &Log{options: o, identity: m.identity, files: o.Files, start: m.start, through: m.through, subscribers: map[*subscription]struct{}{}}
 	l.SetRolling(Rolling{Bytes: o.SegmentBytes, Age: o.SegmentAge})
-	l.deferral.interval.Store(int64(o.FlushInterval))
+	l.async.interval.Store(int64(o.FlushInterval))
 	return l
 }
 
@@ -90,11 +90,11 @@ func matches(want, got Identity) error {
 // calls claim when nothing more can be found wrong, before it changes anything.
 func (l *Log) recover(m *manifest, c *checkpoint, claim func() error) error {
 	for i, s := range m.segments {
-		p, err := l.openPart(s, i == len(m.segments)-1)
+		p, err := l.openSegment(s, i == len(m.segments)-1)
 		if err != nil {
 			return err
 		}
-		if err := l.addPart(p); err != nil {
+		if err := l.addSegment(p); err != nil {
 			return err
 		}
 	}
@@ -102,8 +102,8 @@ func (l *Log) recover(m *manifest, c *checkpoint, claim func() error) error {
 	if err != nil {
 		return err
 	}
-	last := len(l.parts) - 1
-	for ; at.n < last; at = (startPlace{n: at.n + 1}) {
+	last := len(l.segments) - 1
+	for ; at.n < last; at = (replayStart{n: at.n + 1}) {
 		if err := l.follow(at); err != nil {
 			return err
 		}
@@ -111,21 +111,21 @@ func (l *Log) recover(m *manifest, c *checkpoint, claim func() error) error {
 	return l.recoverLast(at, claim)
 }
 
-// openPart reads a segment's header. A file of frames that is missing, or not as long as the seal
+// openSegment reads a segment's header. A file of frames that is missing, or not as long as the seal
 // says, is left to Heal, unless it is the last.
-func (l *Log) openPart(s segmentRef, last bool) (*part, error) {
-	p, err := l.readPart(s, last)
+func (l *Log) openSegment(s segmentRef, last bool) (*logSegment, error) {
+	p, err := l.loadSegment(s, last)
 	if err != nil {
 		return nil, err
 	}
 	info, err := l.options.FS.Stat(filepath.Join(l.options.Dir, segment.LogName(s.base)))
 	switch seal := p.header.Seal; {
 	case errors.Is(err, fs.ErrNotExist):
-		err = damagedFile(segment.LogName(s.base), "it is missing")
+		err = corruptFileError(segment.LogName(s.base), "it is missing")
 	case err != nil:
 		return nil, fmt.Errorf("open segment: %w", err)
 	case seal != nil && info.Size() != seal.Length:
-		err = damagedFile(segment.LogName(s.base), fmt.Sprintf("it has %d bytes, its seal says %d", info.Size(), seal.Length))
+		err = corruptFileError(segment.LogName(s.base), fmt.Sprintf("it has %d bytes, its seal says %d", info.Size(), seal.Length))
 	default:
 		p.modified = info.ModTime().UnixMilli()
 	}
@@ -136,65 +136,65 @@ func (l *Log) openPart(s segmentRef, last bool) (*part, error) {
 	return p, nil
 }
 
-// readPart is a segment as its header file says. All but the last must be sealed.
-func (l *Log) readPart(s segmentRef, last bool) (*part, error) {
+// loadSegment is a segment as its header file says. All but the last must be sealed.
+func (l *Log) loadSegment(s segmentRef, last bool) (*logSegment, error) {
 	name := segment.HeaderName(s.base)
 	h, err := segment.ReadHeader(l.options.FS, l.options.Dir, s.base)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, segment.ErrFormat) || errors.Is(err, vfs.ErrTooLarge) {
-		return nil, damagedFile(name, err.Error())
+		return nil, corruptFileError(name, err.Error())
 	}
 	if err != nil {
 		return nil, err
 	}
 	if h.TopicID != l.identity.TopicID || h.Partition != l.identity.Partition || h.BaseIndex != s.index {
-		return nil, damagedFile(name, "it is of another partition, or of another base index")
+		return nil, corruptFileError(name, "it is of another partition, or of another base index")
 	}
 	if !last && h.Seal == nil {
-		return nil, damagedFile(name, "it is not sealed, and others follow it")
+		return nil, corruptFileError(name, "it is not sealed, and others follow it")
 	}
-	p := &part{base: s.base, index: s.index, header: h, compacted: h.Compacted != nil}
+	p := &logSegment{base: s.base, index: s.index, header: h, compacted: h.Compacted != nil}
 	p.sealed.Store(!last)
 	if !last {
-		p.header = slim(h)
+		p.header = withoutState(h)
 	}
 	return p, nil
 }
 
-// damagedFile is damage to a file as a whole.
-func damagedFile(name, detail string) error {
+// corruptFileError is damage to a file as a whole.
+func corruptFileError(name, detail string) error {
 	return &segment.DamageError{File: name, Position: -1, Detail: detail}
 }
 
-// slim is a header without what only the segment's own end needs: sealed segments
+// withoutState is a header without what only the segment's own end needs: sealed segments
 // must not cost memory for each producer.
-func slim(h *segment.FileHeader) *segment.FileHeader {
+func withoutState(h *segment.FileHeader) *segment.FileHeader {
 	s := *h
 	s.Configuration, s.Terms, s.Producers = nil, nil, nil
 	return &s
 }
 
-// addPart adds a segment that must go on where the one before ends.
-func (l *Log) addPart(p *part) error {
-	if n := len(l.parts); n > 0 {
-		if err := p.follows(l.parts[n-1]); err != nil {
+// addSegment adds a segment that must go on where the one before ends.
+func (l *Log) addSegment(p *logSegment) error {
+	if n := len(l.segments); n > 0 {
+		if err := p.follows(l.segments[n-1]); err != nil {
 			return err
 		}
-		p.newestBefore = l.parts[n-1].newestThrough()
+		p.newestBefore = l.segments[n-1].newestThrough()
 	}
 	if p.compacted {
 		l.compacted = p.header.Seal.LastIndex
 	}
-	l.parts = append(l.parts, p)
+	l.segments = append(l.segments, p)
 	return nil
 }
 
 // follows is an error unless a segment begins where a sealed one ends.
-func (p *part) follows(before *part) error {
+func (p *logSegment) follows(before *logSegment) error {
 	seal := before.header.Seal
 	if p.base == seal.NextOffset && p.index == seal.LastIndex+1 && p.header.PrevTerm == seal.LastTerm {
 		return nil
 	}
-	return damagedFile(segment.HeaderName(p.base),
+	return corruptFileError(segment.HeaderName(p.base),
 		fmt.Sprintf("it begins at offset %d, index %d, after term %d; the segment before ends at offset %d, index %d, term %d",
 			p.base, p.index, p.header.PrevTerm, seal.NextOffset, seal.LastIndex, seal.LastTerm))
 }

@@ -79,9 +79,9 @@ func batchOf(h segment.Header) batch {
 // sequenceMask wraps sequence numbers: after math.MaxInt32 comes 0 (KIP-98).
 const sequenceMask = math.MaxInt32
 
-// fold makes a batch that is in the log part of its producer's state. Whether it
+// applyBatch makes a batch that is in the log part of its producer's state. Whether it
 // should be there was judged before it got there.
-func fold(s *segment.ProducerState, b batch) {
+func applyBatch(s *segment.ProducerState, b batch) {
 	if b.epoch < s.Epoch {
 		return // accepted by a leader that had forgotten the newer epoch
 	}
@@ -110,12 +110,12 @@ func nextSequence(s *segment.ProducerState) int32 {
 	return int32((int64(last.First) + int64(last.Records)) & sequenceMask)
 }
 
-// judge compares a batch with its producer's state, nil where there is none. The
+// checkSequence compares a batch with its producer's state, nil where there is none. The
 // rules are Kafka's (ProducerAppendInfo and ProducerStateEntry), with two
 // differences: a duplicate whose place is forgotten is told from a gap, and it is
 // so only where its records are known to have been accepted, since clients take
 // that answer for success.
-func judge(s *segment.ProducerState, b batch) Verdict {
+func checkSequence(s *segment.ProducerState, b batch) Verdict {
 	no := segment.Offset(-1)
 	switch {
 	case s == nil:
@@ -182,14 +182,14 @@ func (t *producerTable) evict() {
 	}
 }
 
-func (t *producerTable) judge(b batch) Verdict {
+func (t *producerTable) checkSequence(b batch) Verdict {
 	if s, ok := t.tail[b.id]; ok {
-		return judge(&s.ProducerState, b)
+		return checkSequence(&s.ProducerState, b)
 	}
 	if s, ok := t.applied[b.id]; ok {
-		return judge(s.Value.(*segment.ProducerState), b)
+		return checkSequence(s.Value.(*segment.ProducerState), b)
 	}
-	return judge(nil, b)
+	return checkSequence(nil, b)
 }
 
 // knows reports whether there is state of a producer at the end of the log.
@@ -212,7 +212,7 @@ func (t *producerTable) add(b batch) {
 		}
 		t.tail[b.id] = s
 	}
-	fold(&s.ProducerState, b)
+	applyBatch(&s.ProducerState, b)
 	s.unapplied++
 }
 
@@ -234,7 +234,7 @@ func (t *producerTable) apply(b batch) {
 		t.applied[b.id] = at
 		t.evict()
 	}
-	fold(at.Value.(*segment.ProducerState), b)
+	applyBatch(at.Value.(*segment.ProducerState), b)
 }
 
 // reset makes the end of the log the applied state and these entries after it.

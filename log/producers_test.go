@@ -10,9 +10,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestJudge: one row for each rule about sequence numbers. The state is what the
+// TestCheckSequence: one row for each rule about sequence numbers. The state is what the
 // batches before left, at the offsets 0, 1, ... of their records.
-func TestJudge(t *testing.T) {
+func TestCheckSequence(t *testing.T) {
 	type seq struct {
 		epoch   int16
 		first   int32
@@ -58,7 +58,7 @@ func TestJudge(t *testing.T) {
 				next += segment.Offset(b.records)
 			}
 			b := batch{id: 7, epoch: c.batch.epoch, first: c.batch.first, records: c.batch.records}
-			if got := table.judge(b); got != c.want {
+			if got := table.checkSequence(b); got != c.want {
 				t.Errorf("at the end of the log: %+v, must be %+v", got, c.want)
 			}
 			next = 0
@@ -69,7 +69,7 @@ func TestJudge(t *testing.T) {
 			if len(table.tail) != 0 {
 				t.Errorf("%d producers at the end of the log after all was applied", len(table.tail))
 			}
-			if got := newProducerTable(10, table.snapshot()).judge(b); got != c.want {
+			if got := newProducerTable(10, table.snapshot()).checkSequence(b); got != c.want {
 				t.Errorf("applied, from a checkpoint: %+v, must be %+v", got, c.want)
 			}
 		})
@@ -91,15 +91,15 @@ func TestProducersAreCapped(t *testing.T) {
 	}
 }
 
-// TestJudgeInAppend judges against entries staged in the same append, follows
+// TestCheckSequenceInAppend judges against entries staged in the same append, follows
 // aborts and cuts, and keeps the state over rolls and starts.
-func TestJudgeInAppend(t *testing.T) {
+func TestCheckSequenceInAppend(t *testing.T) {
 	disk := crashfs.New(1)
 	l := create(t, smallOptions(disk.Mount()))
 	verdict := func(a *Append, d draft) Verdict {
 		h, err := segment.DecodeHeader(d.frame)
 		must(t, err)
-		return a.Judge(h)
+		return a.CheckSequence(h)
 	}
 	first, second := producerBatch(1, 5, 0, 0, 2), producerBatch(1, 5, 0, 2, 3)
 
@@ -128,7 +128,7 @@ func TestJudgeInAppend(t *testing.T) {
 	if v := verdict(l.Begin(), second); v != (Verdict{Duplicate, 2}) {
 		t.Errorf("duplicate of an unapplied entry: %+v", v)
 	}
-	must(t, l.CutFrom(2))
+	must(t, l.TruncateSuffix(2))
 	if v := verdict(l.Begin(), second); v.Outcome != Accepted {
 		t.Errorf("after the cut: %+v", v)
 	}
@@ -153,7 +153,7 @@ func TestJudgeInAppend(t *testing.T) {
 		t.Error(diff)
 	}
 	// The header of the second segment has the state as of its start.
-	h, err := segment.ReadHeader(disk, testDir, l.parts[1].base)
+	h, err := segment.ReadHeader(disk, testDir, l.segments[1].base)
 	must(t, err)
 	if len(h.Producers) != 1 || h.Producers[0].Count != 2 {
 		t.Errorf("producers in the header: %+v", h.Producers)

@@ -41,8 +41,8 @@ func (s *Slice) Release() {
 	}
 }
 
-// standsIn reports batches without any record, as a repair leaves them.
-func (s *Slice) standsIn() bool {
+// onlyPlaceholders reports batches without any record, as a repair leaves them.
+func (s *Slice) onlyPlaceholders() bool {
 	for rest := s.Bytes; len(rest) > 0; rest = rest[segment.HeaderSize:] {
 		if h, err := segment.DecodeHeader(rest); err != nil || h.FrameSize() != segment.HeaderSize {
 			return false
@@ -57,7 +57,7 @@ const smallRead = 32 << 10
 
 // extent is a range of one segment that begins with a batch of records.
 type extent struct {
-	part     *part
+	seg      *logSegment
 	length   int64 // how much of the segment counts
 	position int64
 	size     int64
@@ -86,7 +86,7 @@ func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (Sli
 		case errors.Is(err, errTrimmed): // either the start has moved, or a swap has put another there
 		case err == nil && s.Length == 0 && s.Next > from:
 			from = s.Next
-		case err == nil && s.standsIn() && s.Next < min(limit, l.HighWatermark()):
+		case err == nil && s.onlyPlaceholders() && s.Next < min(limit, l.HighWatermark()):
 			from = s.Next
 		default:
 			return s, err
@@ -136,11 +136,11 @@ func (l *Log) recentExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 		return extent{}, false
 	}
 	e := &l.entries[n]
-	x := extent{part: e.part, length: l.lengthLocked(e.part), position: e.position, first: e.base, next: e.base}
+	x := extent{seg: e.seg, length: l.lengthLocked(e.seg), position: e.position, first: e.base, next: e.base}
 	for ; n < len(l.entries); n++ {
 		e := &l.entries[n]
 		size := x.size + int64(e.size)
-		if e.kind != segment.KindRecords || e.part != x.part || e.next > limit || size > maxBytes && (x.size > 0 || !minOne) {
+		if e.kind != segment.KindRecords || e.seg != x.seg || e.next > limit || size > maxBytes && (x.size > 0 || !minOne) {
 			break
 		}
 		x.size, x.next = size, e.next
@@ -153,14 +153,14 @@ func (l *Log) recentExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 // may still be in the range.
 func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bool) (extent, error) {
 	l.mu.RLock()
-	n := sort.Search(len(l.parts), func(n int) bool { return l.parts[n].base > from }) - 1
+	n := sort.Search(len(l.segments), func(n int) bool { return l.segments[n].base > from }) - 1
 	if n < 0 {
 		l.mu.RUnlock()
 		return extent{}, fmt.Errorf("%w: %d was trimmed", ErrOffsetOutOfRange, from)
 	}
-	x := extent{part: l.parts[n], length: l.appliedLocked(l.parts[n])}
+	x := extent{seg: l.segments[n], length: l.appliedLocked(l.segments[n])}
 	l.mu.RUnlock()
-	h, err := l.files.acquire(l, x.part)
+	h, err := l.files.acquire(l, x.seg)
 	if err != nil {
 		return extent{}, err
 	}
@@ -169,10 +169,10 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	at, header, err := h.reader.Locate(x.length,
 		func(e segment.IndexEntry) bool { return e.Offset <= from },
 		func(_ segment.Cursor, header segment.Header) bool {
-			emptied := x.part.compacted && header.NumRecords == 0 && header.NextOffset() < limit
+			emptied := x.seg.compacted && header.NumRecords == 0 && header.NextOffset() < limit
 			return header.NextOffset() > from && !emptied
 		})
-	if x.part.compacted && errors.Is(err, io.EOF) {
+	if x.seg.compacted && errors.Is(err, io.EOF) {
 		return extent{skip: at.Offset}, nil
 	}
 	if err == nil && header.BaseOffset >= limit { // the gap reaches that far
@@ -180,7 +180,7 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	}
 	if err != nil {
 		if errors.Is(err, io.EOF) {
-			err = &segment.DamageError{File: segment.LogName(x.part.base), Position: at.Position, Detail: fmt.Sprintf("it ends before offset %d", from)}
+			err = &segment.DamageError{File: segment.LogName(x.seg.base), Position: at.Position, Detail: fmt.Sprintf("it ends before offset %d", from)}
 		}
 		return extent{}, err
 	}
@@ -215,16 +215,16 @@ func (l *Log) slice(x extent) (Slice, error) {
 		}
 	}
 	heals := l.heals.Load()
-	h, err := l.files.acquire(l, x.part)
+	h, err := l.files.acquire(l, x.seg)
 	if err != nil {
 		return Slice{}, err
 	}
-	defer l.suspectIndex(x.part, h)
+	defer l.suspectIndex(x.seg, h)
 	if small {
 		defer l.files.release(h)
-		return copySlice(h.reader, x, l.appliedAnchor(x.part))
+		return copySlice(h.reader, x, l.appliedAnchor(x.seg))
 	}
-	internal, found, err := h.reader.Verify(&x.part.checks, x.position, x.position+x.size, l.appliedAnchor(x.part), time.Now())
+	internal, found, err := h.reader.Verify(&x.seg.checks, x.position, x.position+x.size, l.appliedAnchor(x.seg), time.Now())
 	if l.heals.Load() != heals { // this may be the old file, and the checks those of the new one
 		l.files.release(h)
 		return l.slice(x)
@@ -237,7 +237,7 @@ func (l *Log) slice(x extent) (Slice, error) {
 		x.size, x.next = internal.Position-x.position, internal.Offset
 	}
 	return Slice{
-		File: awake(h.reader.File()), Position: x.position, Length: x.size, First: x.first, Next: x.next,
+		File: underlying(h.reader.File()), Position: x.position, Length: x.size, First: x.first, Next: x.next,
 		release: func() { l.files.release(h) },
 	}, nil
 }
@@ -246,7 +246,7 @@ func (l *Log) slice(x extent) (Slice, error) {
 func copySlice(r *segment.Reader, x extent, end segment.IndexEntry) (Slice, error) {
 	frames := make([]byte, x.size)
 	if _, err := r.File().ReadAt(frames, x.position); err != nil {
-		return Slice{}, unread(x.part, x.position, err)
+		return Slice{}, readError(x.seg, x.position, err)
 	}
 	internal, err := r.Check(x.position, frames, end)
 	if err != nil {
@@ -258,8 +258,8 @@ func copySlice(r *segment.Reader, x extent, end segment.IndexEntry) (Slice, erro
 	return Slice{Bytes: frames, Length: int64(len(frames)), First: x.first, Next: x.next}, nil
 }
 
-// unread is the error of a read of frames that a segment must have.
-func unread(p *part, position int64, err error) error {
+// readError is the error of a read of frames that a segment must have.
+func readError(p *logSegment, position int64, err error) error {
 	if errors.Is(err, io.EOF) {
 		return &segment.DamageError{File: segment.LogName(p.base), Position: position, Detail: "the file ends too early"}
 	}

@@ -114,16 +114,16 @@ func TestCutIsSeenAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, first := range []segment.Index{1, 2} {
-		if err := l.CutFrom(first); !errors.Is(err, ErrCommitted) {
+		if err := l.TruncateSuffix(first); !errors.Is(err, ErrCommitted) {
 			t.Errorf("cut of applied entry %d: %v", first, err)
 		}
 	}
 	l.NoteCommitted(3)
-	if err := l.CutFrom(3); !errors.Is(err, ErrCommitted) {
+	if err := l.TruncateSuffix(3); !errors.Is(err, ErrCommitted) {
 		t.Errorf("cut of committed entry 3: %v", err)
 	}
-	must(t, l.CutFrom(5)) // behind the end
-	must(t, l.CutFrom(4))
+	must(t, l.TruncateSuffix(5)) // behind the end
+	must(t, l.TruncateSuffix(4))
 	must(t, checkInvariants(l, all[:3]))
 	if _, err := l.Info(4); err != ErrNotFound { //nolint:errorlint // raft compares identity
 		t.Errorf("info of a cut entry: %v", err)
@@ -146,7 +146,7 @@ func TestReadEntriesWhileCut(t *testing.T) {
 	l := create(t, smallOptions(disk.Mount()))
 	defer l.Close()
 	mustAppend(t, l, batchOfRecords(1, 1, 500, 1, 0), batchOfRecords(1, 1, 500, 2, 0))
-	fault := disk.Inject(crashfs.Fault{Op: crashfs.OpRead, PathContains: ".log", Do: func() { must(t, l.CutFrom(2)) }})
+	fault := disk.Inject(crashfs.Fault{Op: crashfs.OpRead, PathContains: ".log", Do: func() { must(t, l.TruncateSuffix(2)) }})
 	if _, _, err := l.ReadEntries(1, 10, 1<<20); !errors.Is(err, ErrChanged) {
 		t.Errorf("error %v", err)
 	}

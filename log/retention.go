@@ -28,18 +28,18 @@ func timesOf(w *segment.Writer) times {
 func (l *Log) recoverTimes() error {
 	w := l.tail.writer
 	if first, _ := w.Appended(); first == 0 && w.End().Offset > w.Header().BaseOffset {
-		last := l.end.part.modified
+		last := l.end.seg.modified
 		if last <= 0 {
 			last = l.options.Clock()
 		}
 		record, err := firstTimestamp(w)
-		if localDamage(l.corruption(err)) { // no reason not to start
+		if isLocalCorruption(l.corruption(err)) { // no reason not to start
 			record = -1
 		} else if err != nil {
 			return err
 		}
-		if n := len(l.parts); n > 1 {
-			record = max(record, l.parts[n-2].header.Seal.LastAppend)
+		if n := len(l.segments); n > 1 {
+			record = max(record, l.segments[n-2].header.Seal.LastAppend)
 		}
 		if record < 0 {
 			record = last
@@ -89,13 +89,13 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 	defer l.mu.RUnlock()
 	start = l.start
 	spare := -r.Bytes // what is there beyond what is to be kept
-	for _, p := range l.parts {
+	for _, p := range l.segments {
 		if l.boundsLocked(p).next > start {
 			spare += l.lengthLocked(p)
 		}
 	}
 	appends := l.appendTimes(now)
-	for n, p := range l.parts {
+	for n, p := range l.segments {
 		b := l.boundsLocked(p)
 		b.times.last = l.lastAppendLocked(n, &appends)
 		appends.earlier = max(appends.earlier, b.times.last)
@@ -144,15 +144,15 @@ func (l *Log) lastAppendLocked(n int, t *appendTimes) int64 {
 	believed := func(at int64) bool {
 		return at >= t.earlier-clockSlack && at <= t.now && (at >= clockUnset || t.now < clockUnset)
 	}
-	last := l.boundsLocked(l.parts[n]).times.last
-	if at := l.parts[n].appended.Load(); at != 0 && at+t.apart > last+clockSlack {
+	last := l.boundsLocked(l.segments[n]).times.last
+	if at := l.segments[n].appended.Load(); at != 0 && at+t.apart > last+clockSlack {
 		last = min(at+t.apart, t.now)
 	}
 	if believed(last) {
 		return last
 	}
-	for t.doubted = max(t.doubted, n+1); t.doubted < len(l.parts); t.doubted++ {
-		if first := l.boundsLocked(l.parts[t.doubted]).times.first; first > 0 && believed(first) {
+	for t.doubted = max(t.doubted, n+1); t.doubted < len(l.segments); t.doubted++ {
+		if first := l.boundsLocked(l.segments[t.doubted]).times.first; first > 0 && believed(first) {
 			return first
 		}
 	}
@@ -167,8 +167,8 @@ type bounds struct {
 }
 
 // boundsLocked are those of a segment, from memory.
-func (l *Log) boundsLocked(p *part) bounds {
-	if seal := p.header.Seal; seal != nil && p != l.parts[len(l.parts)-1] {
+func (l *Log) boundsLocked(p *logSegment) bounds {
+	if seal := p.header.Seal; seal != nil && p != l.segments[len(l.segments)-1] {
 		return bounds{seal.NextOffset, seal.LastIndex, times{max: seal.MaxTimestamp, first: seal.FirstAppend, last: seal.LastAppend}}
 	}
 	return bounds{l.end.offset, l.end.index - 1, l.written}
@@ -191,8 +191,8 @@ func (t times) expired(age time.Duration, now time.Time) bool {
 func (l *Log) Trimmable(through segment.Index) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	first := l.parts[0]
+	first := l.segments[0]
 	seal := first.header.Seal
-	return len(l.parts) > 1 && seal != nil && seal.NextOffset <= l.start &&
+	return len(l.segments) > 1 && seal != nil && seal.NextOffset <= l.start &&
 		seal.LastIndex > l.through && seal.LastIndex <= min(through, l.applied)
 }

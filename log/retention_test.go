@@ -26,8 +26,8 @@ func TestExpired(t *testing.T) {
 		clock = int64(100+10*n) * hour
 		mustAppend(t, l, batchOfRecords(1, 1, 4000, uint64(n), ts), batchOfRecords(1, 1, 4000, uint64(n), ts))
 	}
-	if _, err := l.Apply(10); err != nil || len(l.parts) != 5 {
-		t.Fatal(err, len(l.parts))
+	if _, err := l.Apply(10); err != nil || len(l.segments) != 5 {
+		t.Fatal(err, len(l.segments))
 	}
 	size := l.Size()
 	for name, tt := range map[string]struct {
@@ -95,8 +95,8 @@ func TestExpiredAfterClockJumps(t *testing.T) {
 			// Without a timestamp that says how old they are.
 			mustAppend(t, l, batchOfRecords(1, 1, 4000, uint64(n), -1), batchOfRecords(1, 1, 4000, uint64(n), -1))
 		}
-		if _, err := l.Apply(l.LastIndex()); err != nil || len(l.parts) != len(tt.appended) {
-			t.Fatal(err, len(l.parts))
+		if _, err := l.Apply(l.LastIndex()); err != nil || len(l.segments) != len(tt.appended) {
+			t.Fatal(err, len(l.segments))
 		}
 		now := time.UnixMilli(today + tt.later*day)
 		if start, _ := l.Expired(Retention{7 * 24 * time.Hour, -1}, now, l.Applied()); start != tt.start {
@@ -191,8 +191,8 @@ func TestSegmentAge(t *testing.T) {
 		t.Helper()
 		clock += d.Milliseconds()
 		mustAppend(t, l, drafts...)
-		if len(l.parts) != want {
-			t.Errorf("%d segments, want %d", len(l.parts), want)
+		if len(l.segments) != want {
+			t.Errorf("%d segments, want %d", len(l.segments), want)
 		}
 	}
 	advance(0, 1, internalFrame(1, segment.KindNoop, ""))
@@ -227,8 +227,8 @@ func TestRetentionOfManySegments(t *testing.T) {
 		all = append(all, mustAppend(t, l, batchOfRecords(1, 1, 500, i, 0))...)
 	}
 	all = append(all, mustAppend(t, l, trimDraft(1, segments, segments))...)
-	if _, err := l.Apply(segments + 1); err != nil || len(l.parts) != segments+1 {
-		t.Fatal(err, len(l.parts))
+	if _, err := l.Apply(segments + 1); err != nil || len(l.segments) != segments+1 {
+		t.Fatal(err, len(l.segments))
 	}
 	trace := disk.Trace()
 	going := make(chan struct{})
@@ -257,7 +257,7 @@ func TestRetentionOfManySegments(t *testing.T) {
 	if manifests, syncs := trace.Count(crashfs.OpRename, manifestName), trace.Count(crashfs.OpSyncDir, ""); manifests > 10+3 || syncs > 10*4+6 {
 		t.Errorf("%d manifests and %d syncs of the folder for 10 closed segments and %d removed", manifests, syncs, segments)
 	}
-	if n := len(names(t, disk, ".log")); n != len(l.parts) {
-		t.Errorf("%d files of frames for %d segments", n, len(l.parts))
+	if n := len(names(t, disk, ".log")); n != len(l.segments) {
+		t.Errorf("%d files of frames for %d segments", n, len(l.segments))
 	}
 }

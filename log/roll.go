@@ -8,7 +8,7 @@ import (
 
 // roll closes the segment being written and begins the next with entry n of an
 // append. The package comment has the order and what a crash leaves. After an
-// error the last segment may be closed and no other begun; makeCut opens it again.
+// error the last segment may be closed and no other begun; truncateFiles opens it again.
 func (l *Log) roll(a *Append, n int) error {
 	header := l.nextHeader(a, n)
 	w := l.tail.writer
@@ -18,10 +18,10 @@ func (l *Log) roll(a *Append, n int) error {
 	l.steps.Add(1)
 	old := l.tail.chain[len(l.tail.chain)-1]
 	l.mu.Lock()
-	old.header = slim(w.Header())
+	old.header = withoutState(w.Header())
 	l.mu.Unlock()
 	old.sealed.Store(true)
-	l.files.abandon(l.tail.handle) // from now on it is closed when others are needed more
+	l.files.releaseWriter(l.tail.handle) // from now on it is closed when others are needed more
 	l.tail.writer, l.tail.handle = nil, nil
 
 	// A roll that failed before may have left files of this name; they are not listed.
@@ -30,22 +30,22 @@ func (l *Log) roll(a *Append, n int) error {
 	}
 	next, err := segment.Create(l.files.writing(l.options.FS), l.options.Dir, header)
 	if err != nil {
-		return l.unbegin(header.BaseOffset, l.fail("begin segment", err))
+		return l.abortRoll(header.BaseOffset, l.fail("begin segment", err))
 	}
 	l.steps.Add(1)
-	p := &part{base: header.BaseOffset, index: header.BaseIndex, header: header, newestBefore: old.newestThrough()}
+	p := &logSegment{base: header.BaseOffset, index: header.BaseIndex, header: header, newestBefore: old.newestThrough()}
 	chain := append(l.tail.chain[:len(l.tail.chain):len(l.tail.chain)], p)
-	if err := l.list(chain, nil); err != nil {
-		return l.unbegin(header.BaseOffset, errors.Join(err, next.Close()))
+	if err := l.writeSegmentList(chain, nil); err != nil {
+		return l.abortRoll(header.BaseOffset, errors.Join(err, next.Close()))
 	}
-	l.tail.chain, l.tail.dropped = l.kept(chain), nil
+	l.tail.chain, l.tail.dropped = l.liveSegments(chain), nil
 	l.tail.writer, l.tail.handle = next, l.files.adopt(p, next.Reader())
 	return nil
 }
 
-// unbegin removes the empty files of a roll that lacked space, since the next one may be at another
+// abortRoll removes the empty files of a roll that lacked space, since the next one may be at another
 // offset, and returns its error. After a FatalError they stay: the manifest may list them.
-func (l *Log) unbegin(base segment.Offset, cause error) error {
+func (l *Log) abortRoll(base segment.Offset, cause error) error {
 	if l.fatal.Load() != nil {
 		return cause
 	}
@@ -55,19 +55,19 @@ func (l *Log) unbegin(base segment.Offset, cause error) error {
 	return cause
 }
 
-// list writes the manifest for a chain of segments, of which those that were
+// writeSegmentList writes the manifest for a chain of segments, of which those that were
 // trimmed meanwhile are left out.
-func (l *Log) list(chain []*part, cut []segment.Offset) error {
-	l.listing.Lock()
-	defer l.listing.Unlock()
-	next := l.listed
-	next.segments, next.cut = current(chain, next.segments), cut
-	return l.listLocked(next)
+func (l *Log) writeSegmentList(chain []*logSegment, cut []segment.Offset) error {
+	l.manifestLock.Lock()
+	defer l.manifestLock.Unlock()
+	next := l.manifest
+	next.segments, next.truncated = current(chain, next.segments), cut
+	return l.writeManifestLocked(next)
 }
 
-// listLocked replaces the manifest, under Log.listing. What trims that are applied
+// writeManifestLocked replaces the manifest, under Log.listing. What trims that are applied
 // say goes with it.
-func (l *Log) listLocked(next listed) error {
+func (l *Log) writeManifestLocked(next manifestState) error {
 	l.mu.RLock()
 	next.start, next.through = l.start, l.through
 	l.mu.RUnlock()
@@ -75,7 +75,7 @@ func (l *Log) listLocked(next listed) error {
 	for _, p := range next.segments {
 		m.segments = append(m.segments, segmentRef{base: p.base, index: p.index})
 	}
-	m.dropped = append(m.dropped, next.cut...)
+	m.dropped = append(m.dropped, next.truncated...)
 	for _, p := range next.trimmed {
 		m.dropped = append(m.dropped, p.base)
 	}
@@ -83,15 +83,15 @@ func (l *Log) listLocked(next listed) error {
 		return l.fail("list segments", err)
 	}
 	l.steps.Add(1)
-	l.listed = next
+	l.manifest = next
 	return nil
 }
 
-// kept is a chain without the segments that were trimmed or swapped.
-func (l *Log) kept(chain []*part) []*part {
+// liveSegments is a chain without the segments that were trimmed or swapped.
+func (l *Log) liveSegments(chain []*logSegment) []*logSegment {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return current(chain, l.parts)
+	return current(chain, l.segments)
 }
 
 // nextHeader is the header of a segment that begins with entry n of an append: the
@@ -107,7 +107,7 @@ func (l *Log) nextHeader(a *Append, n int) *segment.FileHeader {
 		Terms:      append([]segment.TermStart(nil), l.terms...),
 		Producers:  l.producers.after(l.unappliedLocked(), a.entries[:n]),
 	}
-	if l.defers() { // else the first append would have to say so, in a header of its own
+	if l.syncsAsync() { // else the first append would have to say so, in a header of its own
 		h.RoundLimit = segment.NoRoundLimit
 	}
 	for i := range a.entries[:n] {

@@ -24,8 +24,8 @@ func (l *Log) trimLocked(t segment.Trim) {
 // begins in a later segment.
 func (l *Log) trimmableLocked(checkpoint segment.Index) int {
 	n := 0
-	for ; n < len(l.parts)-1; n++ {
-		seal := l.parts[n].header.Seal
+	for ; n < len(l.segments)-1; n++ {
+		seal := l.segments[n].header.Seal
 		if seal == nil || seal.NextOffset > l.start || seal.LastIndex > l.through ||
 			seal.LastIndex >= min(checkpoint, l.applied) {
 			break
@@ -34,14 +34,14 @@ func (l *Log) trimmableLocked(checkpoint segment.Index) int {
 	return n
 }
 
-// listTrim makes the manifest say at least this start and this last entry.
-func (l *Log) listTrim(start segment.Offset, through segment.Index) error {
-	l.listing.Lock()
-	defer l.listing.Unlock()
-	if l.listed.start >= start && l.listed.through >= through {
+// persistTrim makes the manifest say at least this start and this last entry.
+func (l *Log) persistTrim(start segment.Offset, through segment.Index) error {
+	l.manifestLock.Lock()
+	defer l.manifestLock.Unlock()
+	if l.manifest.start >= start && l.manifest.through >= through {
 		return nil
 	}
-	return l.listLocked(l.listed)
+	return l.writeManifestLocked(l.manifest)
 }
 
 // Reclaim frees the space of what was trimmed: a checkpoint behind it where the last
@@ -81,24 +81,24 @@ func (l *Log) Reclaimed() bool {
 // dropTrimmed takes the segments that may go out of the manifest, then out of the
 // log. Their files stay until removeTrimmed or the next start.
 func (l *Log) dropTrimmed() error {
-	l.listing.Lock()
-	defer l.listing.Unlock()
+	l.manifestLock.Lock()
+	defer l.manifestLock.Unlock()
 	l.mu.RLock()
 	n := l.trimmableLocked(l.durable.Index)
-	gone := l.parts[:n:n]
+	gone := l.segments[:n:n]
 	l.mu.RUnlock()
 	if n == 0 {
 		return nil
 	}
-	next := l.listed
+	next := l.manifest
 	next.segments = next.segments[n:]
 	next.trimmed = append(next.trimmed[:len(next.trimmed):len(next.trimmed)], gone...)
-	if err := l.listLocked(next); err != nil {
+	if err := l.writeManifestLocked(next); err != nil {
 		return err
 	}
 	l.mu.Lock()
-	l.parts, l.unlinking = l.parts[n:], true
-	if first := l.parts[0].index; l.firstEntry < first {
+	l.segments, l.unlinking = l.segments[n:], true
+	if first := l.segments[0].index; l.firstEntry < first {
 		l.entries = append([]entry(nil), l.entries[first-l.firstEntry:]...)
 		l.firstEntry = first
 	}
@@ -113,9 +113,9 @@ func (l *Log) dropTrimmed() error {
 // no lock that an append or a reader waits for: with thousands of them, and large
 // ones, it takes its time. When that is durable, the manifest forgets their names.
 func (l *Log) removeTrimmed() error {
-	l.listing.Lock()
-	gone := l.listed.trimmed
-	l.listing.Unlock()
+	l.manifestLock.Lock()
+	gone := l.manifest.trimmed
+	l.manifestLock.Unlock()
 	if len(gone) == 0 {
 		return nil
 	}
@@ -141,17 +141,17 @@ func (l *Log) removeTrimmed() error {
 	l.mu.Lock()
 	l.unlinking = false
 	l.mu.Unlock()
-	l.listing.Lock()
-	defer l.listing.Unlock()
-	next := l.listed
+	l.manifestLock.Lock()
+	defer l.manifestLock.Unlock()
+	next := l.manifest
 	next.trimmed = nil // only Reclaim, Compact and Close add to them, which exclude each other
-	return l.listLocked(next)
+	return l.writeManifestLocked(next)
 }
 
-// begins reports whether an entry begins a new segment: a trim of all the records
+// forcesRoll reports whether an entry begins a new segment: a trim of all the records
 // before it, so that their segment can be removed too, or a horizon that says so. Every
 // replica decides this from the entries alone.
-func (l *Log) begins(e *entry) bool {
+func (l *Log) forcesRoll(e *entry) bool {
 	asks := e.trim != nil && e.trim.Start >= e.base || e.horizon != nil && e.horizon.Roll
 	return asks && e.base > l.tail.writer.Header().BaseOffset
 }

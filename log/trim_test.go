@@ -47,8 +47,8 @@ func TestTrim(t *testing.T) {
 	}
 	must(t, l.Reclaim())
 	first := l.FirstIndex()
-	if first != 9 || l.parts[0].base != 8 {
-		t.Errorf("first index %d, base %d", first, l.parts[0].base)
+	if first != 9 || l.segments[0].base != 8 {
+		t.Errorf("first index %d, base %d", first, l.segments[0].base)
 	}
 	must(t, checkInvariants(l, kept(l, all)))
 	for _, o := range []Options{smallOptions(disk.Mount()), smallOptions(disk.Mount())} {
@@ -106,7 +106,7 @@ func TestTrimStaysAboveTheCheckpoint(t *testing.T) {
 		l.mu.RLock()
 		n := l.trimmableLocked(checkpoint)
 		l.mu.RUnlock()
-		if n < len(l.parts) && n > 0 && l.parts[n-1].header.Seal.LastIndex >= checkpoint {
+		if n < len(l.segments) && n > 0 && l.segments[n-1].header.Seal.LastIndex >= checkpoint {
 			t.Errorf("%d segments may go below checkpoint %d", n, checkpoint)
 		}
 		if want := min(int(checkpoint-1)/4, 6); n != want {
@@ -132,7 +132,7 @@ func TestTrimmedReaders(t *testing.T) {
 	if s.File == nil {
 		t.Fatal("the slice is no range of a file")
 	}
-	old := l.parts[0]
+	old := l.segments[0]
 	mustAppend(t, l, trimDraft(1, 2, 2))
 	if _, err := l.Apply(3); err != nil {
 		t.Fatal(err)
@@ -253,7 +253,7 @@ func TestRollAndCutAfterTrim(t *testing.T) {
 	for i := range 9 {
 		all = append(all, mustAppend(t, l, batchOfRecords(2, 1, 1900, uint64(i), 0))...)
 	}
-	must(t, l.CutFrom(28))
+	must(t, l.TruncateSuffix(28))
 	all = append(all[:27], mustAppend(t, l, batchOfRecords(3, 1, 5000, 50, 0), batchOfRecords(3, 1, 5000, 51, 0))...)
 	must(t, checkInvariants(l, kept(l, all)))
 	disk.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
@@ -274,7 +274,7 @@ func TestCutAfterTrim(t *testing.T) {
 		all = append(all, mustAppend(t, l, batchOfRecords(2, 1, 1900, uint64(i), 0))...)
 	}
 	must(t, l.Reclaim())
-	must(t, l.CutFrom(28))
+	must(t, l.TruncateSuffix(28))
 	all = append(all[:27], mustAppend(t, l, batchOfRecords(3, 1, 100, 50, 0))...)
 	disk.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
 	_ = l.Close()
@@ -316,8 +316,8 @@ func reclaimInAppend(t *testing.T, files string, nth int) (fired bool) {
 	}
 	check("reclaimed at")
 	all = append(all, mustAppend(t, l, batchOfRecords(1, 1, 7900, 62, 0))...) // closes one more
-	if len(l.tail.chain) != len(l.parts) {
-		t.Errorf("%d segments are kept for the next roll, the log has %d", len(l.tail.chain), len(l.parts))
+	if len(l.tail.chain) != len(l.segments) {
+		t.Errorf("%d segments are kept for the next roll, the log has %d", len(l.tail.chain), len(l.segments))
 	}
 	disk.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
 	_ = l.Close()
@@ -392,8 +392,8 @@ func TestOffsetsAfterTrim(t *testing.T) {
 	}
 	check()
 	mustAppend(t, l, batchOfRecords(1, 1, 9000, 1, 1)) // closes the segment
-	if _, err := l.Apply(6); err != nil || len(l.parts) != 2 {
-		t.Fatal(err, len(l.parts))
+	if _, err := l.Apply(6); err != nil || len(l.segments) != 2 {
+		t.Fatal(err, len(l.segments))
 	}
 	check()
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// CutFrom takes the entries from an index on out of the log. Readers, Info,
+// TruncateSuffix takes the entries from an index on out of the log. Readers, Info,
 // ReadEntries and the tail cache see that at once; on the disk the next Commit
 // does it, in one step with what it appends. Until then, a crash brings the
 // entries back. An index that is applied, or known to be committed, is
 // ErrCommitted; one behind the end does nothing. Not while an append is open.
-func (l *Log) CutFrom(first segment.Index) error {
+func (l *Log) TruncateSuffix(first segment.Index) error {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.usable(); err != nil {
@@ -31,8 +31,8 @@ func (l *Log) CutFrom(first segment.Index) error {
 		gone = append(gone, cacheKey{log: l, index: i, term: l.entryLocked(i).term})
 	}
 	l.options.Cache.remove(gone)
-	l.cutLocked(first)
-	l.tail.cut = true
+	l.truncateLocked(first)
+	l.tail.truncatePending = true
 	return nil
 }
 
@@ -44,23 +44,23 @@ func (l *Log) NoteCommitted(i segment.Index) {
 	l.mu.Unlock()
 }
 
-// cutLocked makes an unapplied entry the one behind the end.
-func (l *Log) cutLocked(first segment.Index) {
-	l.cuts++
+// truncateLocked makes an unapplied entry the one behind the end.
+func (l *Log) truncateLocked(first segment.Index) {
+	l.truncations++
 	end := l.appliedAt
 	if first > l.applied+1 {
 		before := l.entryLocked(first - 1)
-		end = place{
-			part: before.part, position: before.position + int64(before.size), index: first, offset: before.next, term: before.term,
+		end = logPosition{
+			seg: before.seg, position: before.position + int64(before.size), index: first, offset: before.next, term: before.term,
 		}
 	}
-	end.chain = l.anchorLocked(end.part, first).Chain
+	end.chain = l.anchorLocked(end.seg, first).Chain
 	l.end = end
 	keep := l.entries[:first-l.firstEntry]
 	clear(l.entries[len(keep):])
 	l.entries = keep
-	for n := len(l.parts); n > 1 && l.parts[n-1] != l.end.part; n-- {
-		l.parts = l.parts[: n-1 : n-1]
+	for n := len(l.segments); n > 1 && l.segments[n-1] != l.end.seg; n-- {
+		l.segments = l.segments[: n-1 : n-1]
 	}
 	for n := len(l.terms); n > 0 && l.terms[n-1].Index >= first; n-- {
 		l.terms = l.terms[: n-1 : n-1]
@@ -71,49 +71,49 @@ func (l *Log) cutLocked(first segment.Index) {
 	l.producers.reset(l.unappliedLocked())
 }
 
-// makeCut brings the files in line with the log. The package comment has the order
+// truncateFiles brings the files in line with the log. The package comment has the order
 // and what a crash leaves. After ErrNoSpace it is still to be made.
-func (l *Log) makeCut() error {
+func (l *Log) truncateFiles() error {
 	l.mu.RLock()
 	to := l.end
 	l.mu.RUnlock()
 	t := &l.tail
-	if t.chain[len(t.chain)-1] != to.part {
-		if err := l.dropParts(to.part); err != nil {
+	if t.chain[len(t.chain)-1] != to.seg {
+		if err := l.dropSegments(to.seg); err != nil {
 			return err
 		}
 	}
-	if t.writer == nil || to.part.sealed.Load() {
+	if t.writer == nil || to.seg.sealed.Load() {
 		if err := l.reopen(to); err != nil {
 			return err
 		}
-	} else if err := l.cutWriter(to); err != nil {
+	} else if err := l.truncateActive(to); err != nil {
 		return err
 	}
 	if t.writer.End().Chain != to.chain { // later index entries would vouch for the damage
-		return l.corruption(damagedFile(segment.LogName(to.part.base), "the frames before a cut do not fit the chained checksum"))
+		return l.corruption(corruptFileError(segment.LogName(to.seg.base), "the frames before a cut do not fit the chained checksum"))
 	}
-	t.cut = false
+	t.truncatePending = false
 	return nil
 }
 
-// failCut is fail for a cut, which has to read what it keeps. Damage there is the end of this
+// failTruncate is fail for a cut, which has to read what it keeps. Damage there is the end of this
 // replica, not of the process.
-func (l *Log) failCut(op string, err error) error {
+func (l *Log) failTruncate(op string, err error) error {
 	if errors.As(err, new(*segment.DamageError)) {
 		return l.corruption(err)
 	}
 	return l.fail(op, err)
 }
 
-// cutWriter cuts within the segment being written.
-func (l *Log) cutWriter(to place) error {
+// truncateActive cuts within the segment being written.
+func (l *Log) truncateActive(to logPosition) error {
 	w := l.tail.writer
 	cursor := w.End()
 	if cursor.Position != to.position {
 		var err error
 		if cursor, err = w.CursorAt(to.position, to.term); err != nil {
-			return l.failCut("cut segment", err)
+			return l.failTruncate("cut segment", err)
 		}
 	}
 	if err := w.Cut(cursor); err != nil {
@@ -122,9 +122,9 @@ func (l *Log) cutWriter(to place) error {
 	return nil
 }
 
-// dropParts takes the segments behind one out of the manifest and removes their
+// dropSegments takes the segments behind one out of the manifest and removes their
 // files.
-func (l *Log) dropParts(last *part) error {
+func (l *Log) dropSegments(last *logSegment) error {
 	t := &l.tail
 	keep := len(t.chain)
 	for t.chain[keep-1] != last {
@@ -135,12 +135,12 @@ func (l *Log) dropParts(last *part) error {
 	for _, p := range gone {
 		dropped = append(dropped, p.base)
 	}
-	if err := l.list(t.chain[:keep], dropped); err != nil {
+	if err := l.writeSegmentList(t.chain[:keep], dropped); err != nil {
 		return err
 	}
 	t.chain, t.dropped = t.chain[:keep:keep], dropped
 	if t.handle != nil {
-		l.files.abandon(t.handle)
+		l.files.releaseWriter(t.handle)
 	}
 	t.writer, t.handle = nil, nil
 	for _, p := range gone {
@@ -153,33 +153,33 @@ func (l *Log) dropParts(last *part) error {
 }
 
 // reopen makes a sealed segment the one being written again, cut at a place.
-func (l *Log) reopen(to place) error {
+func (l *Log) reopen(to logPosition) error {
 	// Nobody opens it meanwhile: an index that is shorter than the seal says would
 	// be made anew under the writer's feet.
-	to.part.opening.Lock()
-	defer to.part.opening.Unlock()
-	header, err := segment.ReadHeader(l.options.FS, l.options.Dir, to.part.base)
+	to.seg.opening.Lock()
+	defer to.seg.opening.Unlock()
+	header, err := segment.ReadHeader(l.options.FS, l.options.Dir, to.seg.base)
 	if errors.Is(err, segment.ErrFormat) {
-		err = damagedFile(segment.HeaderName(to.part.base), err.Error())
+		err = corruptFileError(segment.HeaderName(to.seg.base), err.Error())
 	}
 	if err != nil {
-		return l.failCut("open segment again", lack(err))
+		return l.failTruncate("open segment again", asNoSpace(err))
 	}
 	if header.Seal == nil { // taken off by a try that had no space or descriptor for the rest
-		header.Seal = to.part.header.Seal
+		header.Seal = to.seg.header.Seal
 	}
 	w, err := segment.Reopen(l.files.writing(l.options.FS), l.options.Dir, header, to.position, to.term)
 	if err != nil {
-		return l.failCut("open segment again", lack(err))
+		return l.failTruncate("open segment again", asNoSpace(err))
 	}
 	if l.tail.handle != nil {
-		l.files.abandon(l.tail.handle)
+		l.files.releaseWriter(l.tail.handle)
 	}
-	l.files.drop(to.part) // what readers of the sealed segment know of its end is void
-	l.tail.writer, l.tail.handle = w, l.files.adopt(to.part, w.Reader())
+	l.files.drop(to.seg) // what readers of the sealed segment know of its end is void
+	l.tail.writer, l.tail.handle = w, l.files.adopt(to.seg, w.Reader())
 	l.mu.Lock()
-	to.part.header = w.Header()
+	to.seg.header = w.Header()
 	l.mu.Unlock()
-	to.part.sealed.Store(false)
+	to.seg.sealed.Store(false)
 	return nil
 }

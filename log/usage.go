@@ -32,7 +32,7 @@ const (
 // offsets, until ctx ends. Nothing is counted for it when records are appended.
 func (l *Log) Usage(ctx context.Context, places int) Usage {
 	l.mu.RLock()
-	u := Usage{Segments: len(l.parts), Compacted: compactedPrefix(l.parts), ActiveBytes: l.end.position}
+	u := Usage{Segments: len(l.segments), Compacted: compactedPrefix(l.segments), ActiveBytes: l.end.position}
 	start, end := l.start, l.highWatermark
 	l.mu.RUnlock()
 	for n, next := 0, start; n < places && next < end && ctx.Err() == nil; n++ {

@@ -34,8 +34,8 @@ func (h *FileHeader) SealedEnd() IndexEntry {
 	return IndexEntry{Index: h.EndIndex(), Offset: s.NextOffset, Position: s.Length, MaxTimestamp: s.MaxTimestamp, Chain: s.Chain}
 }
 
-// passage goes over the headers of frames.
-type passage struct {
+// headerWalk goes over the headers of frames.
+type headerWalk struct {
 	scanner *Scanner
 	at      Cursor
 	due     []IndexEntry
@@ -44,7 +44,7 @@ type passage struct {
 }
 
 // until goes on to a position. The error is for badFrame.
-func (p *passage) until(position int64) error {
+func (p *headerWalk) until(position int64) error {
 	for p.at.Position < position {
 		before := p.at
 		p.scanner.pos = before.Position
@@ -68,7 +68,7 @@ func (p *passage) until(position int64) error {
 }
 
 // reach goes on to an anchor, and compares.
-func (p *passage) reach(to IndexEntry) error {
+func (p *headerWalk) reach(to IndexEntry) error {
 	err := p.until(to.Position)
 	if err == nil && !p.at.reached(to) {
 		return errChain
@@ -110,9 +110,9 @@ func (r *Reader) Vouch(c Cursor, end IndexEntry) (err error) {
 			return err
 		}
 	}
-	p := passage{scanner: NewScanner(r.file, c.Position, to.Position, ChunkNear), at: c}
+	p := headerWalk{scanner: NewScanner(r.file, c.Position, to.Position, ChunkNear), at: c}
 	if err := p.reach(to); err != nil {
-		return r.damage(p.at.Position, err)
+		return r.corruption(p.at.Position, err)
 	}
 	return nil
 }
@@ -126,14 +126,14 @@ func (r *Reader) Check(position int64, frames []byte, end IndexEntry) (internal 
 	if err != nil {
 		return internal, err
 	}
-	p := passage{scanner: NewScanner(r.file, from.Position, position, ChunkNear), at: from}
+	p := headerWalk{scanner: NewScanner(r.file, from.Position, position, ChunkNear), at: from}
 	if err := p.until(position); err != nil {
-		return internal, r.damage(p.at.Position, err)
+		return internal, r.corruption(p.at.Position, err)
 	}
 	for len(frames) > 0 {
-		h, err := p.at.admits(frames)
+		h, err := p.at.checkNext(frames)
 		if err != nil {
-			return internal, r.damage(p.at.Position, err)
+			return internal, r.corruption(p.at.Position, err)
 		}
 		if internal.Position < 0 && h.Kind() != KindRecords {
 			internal = Internal{Position: p.at.Position, Offset: h.BaseOffset}
@@ -144,9 +144,9 @@ func (r *Reader) Check(position int64, frames []byte, end IndexEntry) (internal 
 	return internal, r.Vouch(p.at, end)
 }
 
-// admits is the header of the first of some frames, if that is whole, may come next, and has the
+// checkNext is the header of the first of some frames, if that is whole, may come next, and has the
 // right CRC.
-func (c *Cursor) admits(frames []byte) (Header, error) {
+func (c *Cursor) checkNext(frames []byte) (Header, error) {
 	h, err := DecodeHeader(frames)
 	if err != nil {
 		return h, err
@@ -183,7 +183,7 @@ func (r *Reader) Salvage(w Want, end IndexEntry) (frames []byte, err error) {
 	before := func(e IndexEntry) bool { return byIndex && e.Index <= w.Index || !byIndex && e.Offset <= w.Offset }
 	var full bool
 	var rotten error
-	p := passage{scanner: NewScanner(r.file, 0, end.Position, int(min(max(w.Bytes, ChunkNear), ChunkFar)))}
+	p := headerWalk{scanner: NewScanner(r.file, 0, end.Position, int(min(max(w.Bytes, ChunkNear), ChunkFar)))}
 	p.visit = func(c Cursor, h Header) error {
 		if byIndex && c.Index < w.Index || !byIndex && (h.Kind() != KindRecords || h.NextOffset() <= w.Offset) {
 			return nil
@@ -196,7 +196,7 @@ func (r *Reader) Salvage(w Want, end IndexEntry) (frames []byte, err error) {
 			err = errChecksum
 		}
 		if err != nil {
-			full, rotten = true, r.damage(c.Position, err)
+			full, rotten = true, r.corruption(c.Position, err)
 			return nil // the headers behind it may still prove what is before it
 		}
 		frames = append(frames, frame...)
@@ -206,7 +206,7 @@ func (r *Reader) Salvage(w Want, end IndexEntry) (frames []byte, err error) {
 	for p.at = from; err == nil; {
 		proven, begin := len(frames), p.at.Position
 		if err := p.reach(to); err != nil {
-			return frames[:proven], r.damage(begin, err)
+			return frames[:proven], r.corruption(begin, err)
 		}
 		if full || to.Position == end.Position {
 			return frames, rotten
@@ -230,13 +230,13 @@ func (w *Writer) Mark() {
 // Headers visits the frames from the first up to an anchor, and reads no records. What it has
 // said of them counts only if it returns nil.
 func (r *Reader) Headers(end IndexEntry, visit func(Visited)) error {
-	p := passage{scanner: NewScanner(r.file, 0, end.Position, ChunkFar), at: r.header.Start()}
+	p := headerWalk{scanner: NewScanner(r.file, 0, end.Position, ChunkFar), at: r.header.Start()}
 	p.visit = func(c Cursor, h Header) error {
 		v := Visited{Header: h, Index: c.Index, Position: c.Position, Chain: c.Chain}
 		if h.Kind() != KindRecords {
 			frame, err := p.scanner.Frame(h)
 			if err == nil {
-				_, err = c.admits(frame)
+				_, err = c.checkNext(frame)
 			}
 			if err == nil {
 				v.Kind, v.Content, err = DecodeInternal(frame)
@@ -249,7 +249,7 @@ func (r *Reader) Headers(end IndexEntry, visit func(Visited)) error {
 		return nil
 	}
 	if err := p.reach(end); err != nil {
-		return r.damage(p.at.Position, err)
+		return r.corruption(p.at.Position, err)
 	}
 	return nil
 }

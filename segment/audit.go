@@ -156,10 +156,10 @@ func auditFrames(file vfs.File, name string, header *FileHeader, entries []Index
 	r := newRecovery(file, header, size, entries, o)
 	r.thorough = true
 	r.resume(header.Start(), entries)
-	var doubts []doubt
+	var doubts []suspectRange
 	report, err := r.run()
-	for damage := new(DamageError); errors.As(err, &damage) && !r.overtaken(damage); report, err = r.run() {
-		d := r.doubtOf(damage, entries[:len(entries)-len(r.entries)])
+	for damage := new(DamageError); errors.As(err, &damage) && !r.racedWithAppend(damage); report, err = r.run() {
+		d := r.suspectRangeOf(damage, entries[:len(entries)-len(r.entries)])
 		if n := len(doubts); n > 0 && doubts[n-1].to == d.from {
 			doubts[n-1].to = d.to
 		} else {
@@ -192,8 +192,8 @@ func (r *recovery) resume(at Cursor, entries []IndexEntry) {
 	r.cursor, r.entries, r.scanner.pos = at, entries, at.Position
 }
 
-// overtaken reports whether a damage is only an append that came between two reads.
-func (r *recovery) overtaken(damage *DamageError) bool {
+// racedWithAppend reports whether a damage is only an append that came between two reads.
+func (r *recovery) racedWithAppend(damage *DamageError) bool {
 	return r.bad != "" && damage.Position >= r.proven && r.cursor.Index >= r.o.From.Index && r.written()
 }
 
@@ -209,15 +209,15 @@ func (r *recovery) written() bool {
 	return bad == "" && err == nil
 }
 
-// doubt is the records between two places at which the chain is known, with damage among them.
-type doubt struct {
+// suspectRange is the records between two places at which the chain is known, with damage among them.
+type suspectRange struct {
 	position int64
 	why      string
 	from, to Offset // to is -1 where nothing says where the segment ends
 }
 
-// doubtOf bounds the damage at the cursor by the last index entry that was passed, and the next.
-func (r *recovery) doubtOf(damage *DamageError, passed []IndexEntry) doubt {
+// suspectRangeOf bounds the damage at the cursor by the last index entry that was passed, and the next.
+func (r *recovery) suspectRangeOf(damage *DamageError, passed []IndexEntry) suspectRange {
 	before := r.header.Start()
 	if len(passed) > 0 {
 		before = r.header.At(passed[len(passed)-1])
@@ -228,7 +228,7 @@ func (r *recovery) doubtOf(damage *DamageError, passed []IndexEntry) doubt {
 	} else if seal := r.header.Seal; seal != nil {
 		after = IndexEntry{Position: seal.Length, Offset: seal.NextOffset}
 	}
-	d := doubt{position: damage.Position, why: damage.Detail, from: before.Offset, to: after.Offset}
+	d := suspectRange{position: damage.Position, why: damage.Detail, from: before.Offset, to: after.Offset}
 	if damage.Position >= after.Position { // each frame is good by itself
 		d.position, d.why = before.Position, "the frames from here on do not fit the chained checksum"
 	} else if r.bad != "" {
@@ -238,7 +238,7 @@ func (r *recovery) doubtOf(damage *DamageError, passed []IndexEntry) doubt {
 }
 
 // String says what is wrong, and with which records.
-func (d doubt) String() string {
+func (d suspectRange) String() string {
 	switch {
 	case d.to < 0:
 		return fmt.Sprintf("%s; offsets from %d on are in doubt", d.why, d.from)

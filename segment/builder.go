@@ -24,7 +24,7 @@ type Builder struct {
 	dir     string
 	header  FileHeader
 	file    vfs.File
-	out     pieces
+	out     frameBuffer
 	end     Cursor
 	synced  int64
 	entries []IndexEntry
@@ -58,7 +58,7 @@ func NewBuilder(fsys vfs.FS, dir string, header *FileHeader, generation uint32) 
 	if err != nil {
 		return nil, fmt.Errorf("begin compacted segment: %w", err)
 	}
-	b.out, b.end = pieces{file: b.file}, b.header.Start()
+	b.out, b.end = frameBuffer{file: b.file}, b.header.Start()
 	return b, nil
 }
 
@@ -80,11 +80,11 @@ func (b *Builder) Add(frame []byte) error {
 	if err := b.out.add(frame); err != nil || b.end.Position-b.synced < builderSync {
 		return err
 	}
-	return b.settle()
+	return b.syncFrames()
 }
 
-// settle makes the frames so far durable.
-func (b *Builder) settle() error {
+// syncFrames makes the frames so far durable.
+func (b *Builder) syncFrames() error {
 	if err := b.out.flush(); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (b *Builder) Finish(clean Offset, tombstones []TombstoneRun) (*FileHeader, 
 	seal.Length, seal.Chain = b.end.Position, b.end.Chain
 	seal.MaxTimestamp, seal.IndexEntries = b.end.MaxTimestamp, uint32(len(b.entries))
 	h.Compacted.Frames, h.Compacted.Clean, h.Compacted.Tombstones = uint32(b.end.Index-h.BaseIndex), clean, tombstones
-	err := b.settle()
+	err := b.syncFrames()
 	if err == nil {
 		err = b.write(IndexName(h.BaseOffset), wholeIndex(h.Start(), b.entries))
 	}

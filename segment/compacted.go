@@ -110,7 +110,7 @@ func (r *Reader) confirm(c Cursor) error {
 		return err
 	}
 	if end.Chain != goal.Chain {
-		return r.damage(c.Indexed, errNotChained)
+		return r.corruption(c.Indexed, errNotChained)
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func (r *Reader) EachBatch(seal *Seal, visit func(h Header, frame []byte) error)
 			err = errChecksum
 		}
 		if err != nil {
-			return r.damage(c.Position, err)
+			return r.corruption(c.Position, err)
 		}
 		if h.Kind() == KindRecords {
 			if err := visit(h, frame); err != nil {
@@ -145,7 +145,7 @@ func (r *Reader) EachBatch(seal *Seal, visit func(h Header, frame []byte) error)
 		scanner.Pass(h)
 	}
 	if c.Chain != seal.Chain {
-		return r.damage(0, errNotChained)
+		return r.corruption(0, errNotChained)
 	}
 	return nil
 }

@@ -17,11 +17,11 @@
 //	reader.go         Reader: frames by index, offset and time
 //	verify.go         Checks: which pieces were checked lately
 //	anchor.go         what makes a frame sound; Check, and Salvage around damage
-//	examine.go        Exam: which ranges are damaged; mend.go makes new files without them
+//	examine.go        Verifier: which ranges are damaged; mend.go makes new files without them
 //	received.go       CheckReceived: a segment copied from another replica
 //	compacted.go      Compacted: a segment with gaps; builder.go writes one
 //	audit.go          AuditSegment: every byte read and judged, nothing changed
-//	refit.go          Refit: a segment without the frames that nobody can give back
+//	refit.go          LossyRepair: a segment without the frames that nobody can give back
 //	confirm.go        Confirm: an audit of files that may be changing
 //	survey.go         Survey: the frames of a file for people, also behind damage
 //

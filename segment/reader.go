@@ -16,7 +16,7 @@ type Reader struct {
 	file   vfs.File
 	index  *IndexFile
 	header *FileHeader
-	syncs  *syncs // of the writer; nil in a sealed segment
+	syncer *frameSyncer // of the writer; nil in a sealed segment
 
 	badIndex atomic.Bool // see MetBadIndex
 }
@@ -24,7 +24,7 @@ type Reader struct {
 // Reader is a reader of the segment being written. It shares the writer's files;
 // one of the two closes them.
 func (w *Writer) Reader() *Reader {
-	return &Reader{file: w.file, index: w.index, header: w.header, syncs: w.syncs}
+	return &Reader{file: w.file, index: w.index, header: w.header, syncer: w.syncer}
 }
 
 // OpenReader opens a sealed segment. A missing or bad index is made anew, which
@@ -110,10 +110,10 @@ func (r *Reader) File() vfs.File { return r.file }
 // then writes the index entries that this proves. It may be called concurrently with
 // the writer, and does nothing where all is synced.
 func (r *Reader) SyncFrames() error {
-	if r.syncs == nil {
+	if r.syncer == nil {
 		return nil
 	}
-	return r.syncs.rest(false)
+	return r.syncer.syncPending(false)
 }
 
 // Files are the files of frames and of the index.
@@ -159,7 +159,7 @@ func (r *Reader) LocateFrom(c Cursor, end int64, stop func(Cursor, Header) bool)
 			return c, Header{}, io.EOF
 		}
 		if err != nil {
-			return Cursor{}, Header{}, r.damage(c.Position, err)
+			return Cursor{}, Header{}, r.corruption(c.Position, err)
 		}
 		if stop(c, h) {
 			return c, h, nil
@@ -169,8 +169,8 @@ func (r *Reader) LocateFrom(c Cursor, end int64, stop func(Cursor, Header) bool)
 	}
 }
 
-// damage makes what is wrong with the bytes a DamageError; a read error stays.
-func (r *Reader) damage(position int64, err error) error {
+// corruption makes what is wrong with the bytes a DamageError; a read error stays.
+func (r *Reader) corruption(position int64, err error) error {
 	bad, other := badFrame(err)
 	if other != nil {
 		return fmt.Errorf("read segment %d: %w", r.header.BaseOffset, err)
@@ -190,7 +190,7 @@ func (r *Reader) ReadFrame(position, end int64) ([]byte, Header, error) {
 		err = errChecksum
 	}
 	if err != nil {
-		return nil, Header{}, r.damage(position, err)
+		return nil, Header{}, r.corruption(position, err)
 	}
 	return frame, h, nil
 }

@@ -190,7 +190,7 @@ func (w *Writer) adopt(r *recovery, report Report) error {
 		if err := w.index.Sync(); err != nil {
 			return err
 		}
-		if err := w.rewrite(r.doubt, r.cursor); err != nil {
+		if err := w.rewrite(r.provenEnd, r.cursor); err != nil {
 			return err
 		}
 	}
@@ -198,12 +198,12 @@ func (w *Writer) adopt(r *recovery, report Report) error {
 	if report.Cut > 0 {
 		return w.finish(r, w.Cut(r.cursor))
 	}
-	w.syncs.written.Store(w.end.Position)
+	w.syncer.written.Store(w.end.Position)
 	if r.o.CleanStop && len(r.due) == 0 { // all of it was synced, and nothing is to be said of it
-		w.syncs.synced.Store(w.end.Position)
+		w.syncer.synced.Store(w.end.Position)
 		return nil
 	}
-	return w.finish(r, w.syncs.now())
+	return w.finish(r, w.syncer.syncNow())
 }
 
 // adoptHeader takes off the seal that a crash during a roll or a cut left on the
@@ -243,19 +243,19 @@ func (w *Writer) keepTorn(report Report) error {
 
 // recovery is one pass over a segment.
 type recovery struct {
-	file    vfs.File
-	name    string
-	header  *FileHeader
-	o       RecoverOptions
-	size    int64
-	zeros   int64        // from here on nothing was ever written
-	proven  int64        // everything before it was synced
-	entries []IndexEntry // still to be met
-	last    int64        // position of the last entry of the index
-	cursor  Cursor
-	doubt   Cursor // the end of what is proven, once it was passed
-	scanner *Scanner
-	due     []IndexEntry // entries that the index lacks
+	file      vfs.File
+	name      string
+	header    *FileHeader
+	o         RecoverOptions
+	size      int64
+	zeros     int64        // from here on nothing was ever written
+	proven    int64        // everything before it was synced
+	entries   []IndexEntry // still to be met
+	last      int64        // position of the last entry of the index
+	cursor    Cursor
+	provenEnd Cursor // the end of what is proven, once it was passed
+	scanner   *Scanner
+	due       []IndexEntry // entries that the index lacks
 
 	// For AuditSegment:
 	thorough bool   // check the CRCs of what is proven synced, too
@@ -314,7 +314,7 @@ func (r *recovery) readAhead(passed Header) int {
 	return int(max(HeaderSize, min(2*int64(r.scanner.chunk), ChunkFar, r.zeros-r.cursor.Position)))
 }
 
-func (r *recovery) damage(format string, args ...any) error {
+func (r *recovery) corruption(format string, args ...any) error {
 	return &DamageError{File: r.name, Position: r.cursor.Position, Detail: fmt.Sprintf(format, args...)}
 }
 
@@ -338,7 +338,7 @@ func (r *recovery) run() (Report, error) {
 // step passes one frame. bad says why there is no good one.
 func (r *recovery) step() (bad string, err error) {
 	if r.cursor.Position <= r.proven {
-		r.doubt = r.cursor
+		r.provenEnd = r.cursor
 	}
 	h, raw, err := r.scanner.Header()
 	if err == nil {
@@ -392,14 +392,14 @@ func (r *recovery) meetPlaces() error {
 	for len(r.entries) > 0 && r.entries[0].Position <= r.cursor.Position {
 		e := r.entries[0]
 		if e.Position != r.cursor.Position || e.Index != r.cursor.Index || e.Offset != r.cursor.Offset || e.Chain != r.cursor.Chain {
-			return r.damage("index entry %+v does not fit the frames, which have index %d, offset %d, chain %08x here",
+			return r.corruption("index entry %+v does not fit the frames, which have index %d, offset %d, chain %08x here",
 				e, r.cursor.Index, r.cursor.Offset, r.cursor.Chain)
 		}
 		r.entries, r.cursor.Indexed = r.entries[1:], e.Position
 	}
 	if from := r.o.From; r.cursor.Index == from.Index {
 		if from.Position != r.cursor.Position || from.Offset != r.cursor.Offset || from.Term < r.cursor.Term {
-			return r.damage("checkpoint %+v does not fit the frames, which have offset %d, term %d here",
+			return r.corruption("checkpoint %+v does not fit the frames, which have offset %d, term %d here",
 				from, r.cursor.Offset, r.cursor.Term)
 		}
 		r.cursor.Term = from.Term
@@ -411,11 +411,11 @@ func (r *recovery) meetPlaces() error {
 func (r *recovery) conclude(bad string) (Report, error) {
 	at := r.cursor.Position
 	if r.cursor.Index < r.o.From.Index || at < r.proven {
-		return Report{}, r.damage("%s, but everything up to byte %d and entry %d was synced", bad, r.proven, r.o.From.Index-1)
+		return Report{}, r.corruption("%s, but everything up to byte %d and entry %d was synced", bad, r.proven, r.o.From.Index-1)
 	}
 	if seal := r.header.Seal; seal != nil {
 		if at != seal.Length || r.cursor.Index != r.header.EndIndex() || r.cursor.Offset != seal.NextOffset || r.cursor.Chain != seal.Chain {
-			return Report{}, r.damage("the sealed segment must end at byte %d, index %d, offset %d, chain %08x; it has index %d, offset %d, chain %08x",
+			return Report{}, r.corruption("the sealed segment must end at byte %d, index %d, offset %d, chain %08x; it has index %d, offset %d, chain %08x",
 				seal.Length, seal.LastIndex, seal.NextOffset, seal.Chain, r.cursor.Index-1, r.cursor.Offset, r.cursor.Chain)
 		}
 	}
@@ -428,7 +428,7 @@ func (r *recovery) conclude(bad string) (Report, error) {
 		return Report{}, err
 	}
 	if class == ClassCorrupt {
-		return Report{}, r.damage("%s, and %d bytes that are not an unfinished write follow", bad, filled-at)
+		return Report{}, r.corruption("%s, and %d bytes that are not an unfinished write follow", bad, filled-at)
 	}
 	return Report{Class: class, Cut: filled - at, Position: at, Detail: bad}, nil
 }

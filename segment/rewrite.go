@@ -12,7 +12,7 @@ import (
 // may have been dropped since the recovery read it, and the disk may hold something
 // older. Then this fails, and has put nothing into the file that was not there.
 func (w *Writer) rewrite(from, to Cursor) error {
-	out := pieces{file: w.file, at: from.Position}
+	out := frameBuffer{file: w.file, at: from.Position}
 	scanner := NewScanner(w.file, from.Position, to.Position, ChunkFar)
 	for c := from; ; {
 		if c.Position == to.Position {
@@ -40,15 +40,15 @@ func (w *Writer) rewrite(from, to Cursor) error {
 	}
 }
 
-// pieces writes frames that follow each other, many small ones at a time.
-type pieces struct {
+// frameBuffer writes frames that follow each other, many small ones at a time.
+type frameBuffer struct {
 	file io.WriterAt
 	at   int64
 	buf  []byte
 }
 
 // add takes a frame, which may change afterwards.
-func (p *pieces) add(frame []byte) error {
+func (p *frameBuffer) add(frame []byte) error {
 	if len(p.buf)+len(frame) > ChunkFar {
 		if err := p.flush(); err != nil {
 			return err
@@ -62,13 +62,13 @@ func (p *pieces) add(frame []byte) error {
 }
 
 // flush writes what waits.
-func (p *pieces) flush() error {
+func (p *frameBuffer) flush() error {
 	err := p.write(p.buf)
 	p.buf = p.buf[:0]
 	return err
 }
 
-func (p *pieces) write(b []byte) error {
+func (p *frameBuffer) write(b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}

@@ -100,7 +100,7 @@ type Writer struct {
 	dir    string
 	file   vfs.File
 	index  *IndexFile
-	syncs  *syncs
+	syncer *frameSyncer
 	header *FileHeader
 
 	end         Cursor
@@ -127,7 +127,7 @@ func Create(fsys vfs.FS, dir string, header *FileHeader) (*Writer, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	w.syncs = newSyncs(file, w.index)
+	w.syncer = newFrameSyncer(file, w.index)
 	if err := writeHeader(fsys, dir, header); err != nil { // its SyncDir covers all three names
 		return nil, errors.Join(err, w.Close())
 	}
@@ -179,10 +179,10 @@ func (w *Writer) WriteRound(frames [][]byte, now int64) error {
 		return err
 	}
 	if planted.NoSync {
-		w.syncs.synced.Store(w.end.Position)
+		w.syncer.synced.Store(w.end.Position)
 		return nil
 	}
-	return w.syncs.now()
+	return w.syncer.syncNow()
 }
 
 // WriteUnsynced is WriteRound without the sync: a crash of the machine may take the
@@ -202,7 +202,7 @@ func (w *Writer) SyncRounds() error {
 	if !w.header.Unsynced() {
 		return nil
 	}
-	if err := w.syncs.rest(true); err != nil {
+	if err := w.syncer.syncPending(true); err != nil {
 		return err
 	}
 	return w.limitRounds(MinRoundLimit)
@@ -232,7 +232,7 @@ func (w *Writer) write(frames [][]byte, total, now int64) error {
 	if err := w.reserve(total); err != nil {
 		return err
 	}
-	if _, err := w.file.WritevAt(w.paved(frames, total), w.end.Position); err != nil {
+	if _, err := w.file.WritevAt(w.withZeroFill(frames, total), w.end.Position); err != nil {
 		return fmt.Errorf("write frames: %w", err)
 	}
 	w.due = w.due[:0]
@@ -251,7 +251,7 @@ func (w *Writer) write(frames [][]byte, total, now int64) error {
 		w.lastAppend = now
 	}
 	w.index.Add(w.due)
-	w.syncs.written.Store(w.end.Position) // last: a sync lets the entries before it go to the disk
+	w.syncer.written.Store(w.end.Position) // last: a sync lets the entries before it go to the disk
 	return nil
 }
 
@@ -310,7 +310,7 @@ func (w *Writer) SetAppended(first, last int64) { w.firstAppend, w.lastAppend = 
 
 // FlushIndex writes the index entries that became due and whose frames are synced. It
 // does not sync them. While a checkpoint syncs the index they wait for the next call.
-func (w *Writer) FlushIndex() error { return w.index.Flush(false, w.syncs.synced.Load()) }
+func (w *Writer) FlushIndex() error { return w.index.Flush(false, w.syncer.synced.Load()) }
 
 // CursorAt is the cursor at position, which must be the end of a frame of this
 // term at or before End: it follows the frames from the index entry before.
@@ -330,7 +330,7 @@ func (w *Writer) CursorAt(position int64, term Term) (Cursor, error) {
 			err = c.Fits(h)
 		}
 		if err != nil {
-			return Cursor{}, w.Reader().damage(c.Position, err)
+			return Cursor{}, w.Reader().corruption(c.Position, err)
 		}
 		c.Step(raw, h, nil)
 		scanner.Pass(h)
@@ -342,16 +342,16 @@ func (w *Writer) CursorAt(position int64, term Term) (Cursor, error) {
 // Cut drops everything from position on, durably: to must be End or CursorAt of
 // an earlier place.
 func (w *Writer) Cut(to Cursor) error {
-	w.syncs.begin() // one under way would take what is written here next for synced
-	defer w.syncs.end()
+	w.syncer.lock() // one under way would take what is written here next for synced
+	defer w.syncer.unlock()
 	if err := w.index.Truncate(to.Position); err != nil {
 		return err
 	}
 	if err := w.file.Truncate(to.Position); err != nil {
 		return fmt.Errorf("cut segment: %w", err)
 	}
-	w.syncs.written.Store(to.Position)
-	if err := w.syncs.inTurn(); err != nil {
+	w.syncer.written.Store(to.Position)
+	if err := w.syncer.syncLocked(); err != nil {
 		return err
 	}
 	w.allocated, w.zeroed = to.Position, 0
@@ -362,7 +362,7 @@ func (w *Writer) Cut(to Cursor) error {
 // Settle makes frames, index and length durable and gives preallocated space back, so
 // that the next start has less to read. Writing may go on.
 func (w *Writer) Settle() error {
-	if err := w.syncs.rest(true); err != nil {
+	if err := w.syncer.syncPending(true); err != nil {
 		return err
 	}
 	if err := w.index.Sync(); err != nil {
@@ -374,7 +374,7 @@ func (w *Writer) Settle() error {
 	if err := w.file.Truncate(w.end.Position); err != nil {
 		return fmt.Errorf("give space back: %w", err)
 	}
-	if err := w.syncs.now(); err != nil {
+	if err := w.syncer.syncNow(); err != nil {
 		return err
 	}
 	w.allocated, w.zeroed = w.end.Position, 0
@@ -433,14 +433,14 @@ func Reopen(fsys vfs.FS, dir string, header *FileHeader, position int64, term Te
 		w.firstAppend, w.lastAppend = header.Seal.FirstAppend, header.Seal.LastAppend
 	}
 	// From the last entry that is left: if the index was lost, the others are made on the way.
-	p := passage{scanner: NewScanner(w.file, 0, position, ChunkFar), at: open.Start()}
+	p := headerWalk{scanner: NewScanner(w.file, 0, position, ChunkFar), at: open.Start()}
 	for _, e := range entries {
 		if e.Position <= position {
 			p.at = open.At(e)
 		}
 	}
 	if err = p.until(position); err != nil {
-		err = w.Reader().damage(p.at.Position, err)
+		err = w.Reader().corruption(p.at.Position, err)
 	} else {
 		p.at.Term = term
 		err = w.Cut(p.at)
@@ -468,6 +468,6 @@ func openWriter(fsys vfs.FS, dir string, header *FileHeader, from int64) (*Write
 	if err != nil {
 		return nil, nil, errors.Join(err, w.Close())
 	}
-	w.syncs = newSyncs(file, w.index)
+	w.syncer = newFrameSyncer(file, w.index)
 	return w, entries, nil
 }

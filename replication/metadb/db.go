@@ -102,10 +102,10 @@ func (db *DB) write(transaction func() error, remember func()) error {
 	db.mu.Lock()
 	remember()
 	db.mu.Unlock()
-	return db.tellWitness()
+	return db.updateWitness()
 }
 
-func (db *DB) tellWitness() error {
+func (db *DB) updateWitness() error {
 	db.mark.Owner = db.owner()
 	return witness.Write(db.fs, db.witnessPath(), db.mark)
 }

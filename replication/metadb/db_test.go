@@ -190,7 +190,7 @@ func TestFirstFormatGetsChecksums(t *testing.T) {
 	must(t, err)
 	sink, err := files.Create(1, 5, 3, raft.Configuration{}, 1, nil)
 	must(t, err)
-	_, err = io.WriteString(sink, firstMagic)
+	_, err = io.WriteString(sink, v1Magic)
 	must(t, err, sink.Close())
 
 	db, err := Open(vfs.OS(), dir)

@@ -35,8 +35,8 @@ const (
 // set before anything else.
 const IdentityKey = "millrace/identity"
 
-// firstKeys are all that segment.FormatMetadata1 has.
-var firstKeys = []string{"CurrentTerm", "LastVoteCand", "LastVoteTerm", IdentityKey}
+// v1Keys are all that segment.FormatMetadata1 has.
+var v1Keys = []string{"CurrentTerm", "LastVoteCand", "LastVoteTerm", IdentityKey}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -99,7 +99,7 @@ func decodeValues(pairs []pair) (values map[string]string, summed bool, err erro
 	at := slices.IndexFunc(pairs, func(p pair) bool { return string(p.key) == valuesKey })
 	if at < 0 {
 		for _, p := range pairs {
-			if !slices.Contains(firstKeys, string(p.key)) {
+			if !slices.Contains(v1Keys, string(p.key)) {
 				return nil, false, fmt.Errorf("unknown key %.40q", p.key)
 			}
 			values[string(p.key)] = string(p.value)

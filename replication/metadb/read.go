@@ -38,8 +38,8 @@ func (e *DamageError) Error() string { return fmt.Sprintf("%s: %v", e.Path, e.Er
 // Unwrap is what is wrong.
 func (e *DamageError) Unwrap() error { return e.Err }
 
-// judge makes damage of an error, unless the file may be sound.
-func judge(path string, err error) error {
+// asDamage makes damage of an error, unless the file may be sound.
+func asDamage(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return &DamageError{path, fs.ErrNotExist}
@@ -65,7 +65,7 @@ func Read(fsys vfs.FS, dir string) (*DB, error) {
 		err = db.decode(data)
 	}
 	if err != nil {
-		return nil, judge(path, err)
+		return nil, asDamage(path, err)
 	}
 	if seen.Owner != db.owner() { // it is of a folder that was set aside, or the identity tells
 		seen = witness.Mark{}

@@ -27,9 +27,9 @@ import (
 //	owner   8    of the folder
 //	CRC32C  4    of index (8) | term (8) | configuration's index (8) | configuration, as raft encodes it
 //
-// In segment.FormatMetadata1 it begins with the state, and so with firstMagic.
+// In segment.FormatMetadata1 it begins with the state, and so with v1Magic.
 const (
-	firstMagic = "MRMETA"
+	v1Magic = "MRMETA"
 	// retainSnapshots is how many stay on disk: the one before the newest may still be sent.
 	retainSnapshots = 2
 )
@@ -120,17 +120,17 @@ func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		err = errors.New("it describes another snapshot")
 	}
 	if err != nil {
-		return nil, nil, judge(metaPath, err)
+		return nil, nil, asDamage(metaPath, err)
 	}
 	state, err := vfs.ReadFile(s.db.fs, statePath, maxFileSize)
 	if err == nil && !bytes.Equal(m.CRC, binary.BigEndian.AppendUint64(nil, crc64.Checksum(state, crc64.MakeTable(crc64.ECMA)))) {
 		err = errors.New("it has not the checksum that meta.json says")
 	}
 	if err != nil {
-		return nil, nil, judge(statePath, err)
+		return nil, nil, asDamage(statePath, err)
 	}
 	state, labelled := bytes.CutPrefix(state, s.label(&m.SnapshotMeta))
-	if !labelled && !bytes.HasPrefix(state, []byte(firstMagic)) {
+	if !labelled && !bytes.HasPrefix(state, []byte(v1Magic)) {
 		return nil, nil, &DamageError{metaPath, errors.New("it was changed, or the snapshot is that of another node")}
 	}
 	m.Size = int64(len(state))
@@ -189,5 +189,5 @@ func (s *sink) Close() error {
 	if ids, _ := (snapshots{s.db}).ids(); len(ids) > 0 { // the newest need not be the highest
 		s.db.mark.Snapshot = min(s.db.mark.Snapshot, indexOf(ids[0]))
 	}
-	return s.db.tellWitness()
+	return s.db.updateWitness()
 }

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// firstPause and longestPause are between two attempts at a broker that is away, or
+	// minBackoff and maxBackoff are between two attempts at a broker that is away, or
 	// whose seed changes; the pause doubles while nothing comes.
-	firstPause   = 100 * time.Millisecond
-	longestPause = 5 * time.Second
-	// longestRest bounds how long the disk is left to others after one part.
-	longestRest = time.Second
-	// maxDamaged is how often one copy may find a file damaged: what is bad at the giver
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// maxYield bounds how long the disk is left to others after one part.
+	maxYield = time.Second
+	// maxCorruptFiles is how often one copy may find a file damaged: what is bad at the giver
 	// is bad each time.
-	maxDamaged = 3
+	maxCorruptFiles = 3
 )
 
 // Sink takes a seed in; *log.Staging is one.
@@ -59,7 +59,7 @@ type Fetch struct {
 // giver's *transport.RemoteError if that has no such seed, and with log.ErrSeedDamaged if
 // its files are bad again and again; then the sink is closed.
 func (f *Fetch) Run(ctx context.Context) (Sink, error) {
-	c := fetching{Fetch: f, pause: firstPause}
+	c := fetchState{Fetch: f, backoff: minBackoff}
 	for {
 		done, err := c.step(ctx)
 		if done {
@@ -77,19 +77,19 @@ func (f *Fetch) Run(ctx context.Context) (Sink, error) {
 	}
 }
 
-// fetching is a Run.
-type fetching struct {
+// fetchState is a Run.
+type fetchState struct {
 	*Fetch
 	described bool // the session is believed to be there
 	session   uint64
 	seed      log.Seed
 	sink      Sink
-	damaged   int
-	pause     time.Duration
+	corrupt   int
+	backoff   time.Duration
 }
 
 // step asks for one thing.
-func (c *fetching) step(ctx context.Context) (done bool, err error) {
+func (c *fetchState) step(ctx context.Context) (done bool, err error) {
 	if !c.described {
 		return false, c.describe(ctx)
 	}
@@ -109,18 +109,18 @@ func (c *fetching) step(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	c.pause = firstPause
+	c.backoff = minBackoff
 	begun := time.Now()
 	if err := c.sink.Write(data); err != nil {
 		return false, err
 	}
-	return false, rest(ctx, time.Since(begun))
+	return false, yieldDisk(ctx, time.Since(begun))
 }
 
-// rest leaves the disk to others for as long as it was used: those who write to other
+// yieldDisk leaves the disk to others for as long as it was used: those who write to other
 // replicas of this broker wait for its syncs.
-func rest(ctx context.Context, worked time.Duration) error {
-	timer := time.NewTimer(min(worked, longestRest))
+func yieldDisk(ctx context.Context, worked time.Duration) error {
+	timer := time.NewTimer(min(worked, maxYield))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -131,7 +131,7 @@ func rest(ctx context.Context, worked time.Duration) error {
 }
 
 // describe asks for a description, and opens a sink for one that is new.
-func (c *fetching) describe(ctx context.Context) error {
+func (c *fetchState) describe(ctx context.Context) error {
 	answer, err := c.Network.Call(ctx, c.Node, transport.Seed, transport.MethodSeedDescribe, describe{c.Group, c.At}.encode())
 	if err != nil {
 		return err
@@ -164,13 +164,13 @@ func (c *fetching) describe(ctx context.Context) error {
 }
 
 // recover says nil if an error is one to go on after.
-func (c *fetching) recover(ctx context.Context, err error) error {
+func (c *fetchState) recover(ctx context.Context, err error) error {
 	var remote *transport.RemoteError
 	switch {
 	case ctx.Err() != nil:
 		return err
 	case errors.Is(err, log.ErrSeedDamaged):
-		if c.damaged++; c.damaged >= maxDamaged || c.sink == nil {
+		if c.corrupt++; c.corrupt >= maxCorruptFiles || c.sink == nil {
 			return err
 		}
 		return nil
@@ -180,9 +180,9 @@ func (c *fetching) recover(ctx context.Context, err error) error {
 	default:
 		return err
 	}
-	timer := time.NewTimer(c.pause)
+	timer := time.NewTimer(c.backoff)
 	defer timer.Stop()
-	c.pause = min(2*c.pause, longestPause)
+	c.backoff = min(2*c.backoff, maxBackoff)
 	select {
 	case <-timer.C:
 		return nil

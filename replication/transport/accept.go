@@ -28,7 +28,7 @@ func (m *Mux) accept() {
 		if m.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return
 		}
-		m.complain("accept failed", Peer{}, Control, nil, err)
+		m.logLimited("accept failed", Peer{}, Control, nil, err)
 		timer := time.NewTimer(backoff)
 		select {
 		case <-timer.C:
@@ -40,43 +40,43 @@ func (m *Mux) accept() {
 }
 
 // admit starts the handshake of an accepted connection. When too many are in
-// theirs one is closed, see crowdedOut: a real peer is through in a few round trips.
+// theirs one is closed, see pickEviction: a real peer is through in a few round trips.
 func (m *Mux) admit(nc net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.strangers) >= maxStrangers {
-		victim := crowdedOut(maps.All(m.strangers))
-		delete(m.strangers, victim)
+	if len(m.handshaking) >= maxHandshakes {
+		victim := pickEviction(maps.All(m.handshaking))
+		delete(m.handshaking, victim)
 		victim.Close()
 	}
-	m.arrivals++
-	from := entrant{host: hostOf(nc), order: m.arrivals}
-	m.strangers[nc] = from
-	if !m.spawnLocked(func() { m.meet(nc, from) }) {
-		delete(m.strangers, nc)
+	m.acceptCount++
+	from := origin{host: hostOf(nc), order: m.acceptCount}
+	m.handshaking[nc] = from
+	if !m.spawnLocked(func() { m.handshakeAccepted(nc, from) }) {
+		delete(m.handshaking, nc)
 		nc.Close()
 	}
 }
 
-// meet makes the handshake of an accepted connection and lets it in.
-func (m *Mux) meet(nc net.Conn, from entrant) {
+// handshakeAccepted makes the handshake of an accepted connection and lets it in.
+func (m *Mux) handshakeAccepted(nc net.Conn, from origin) {
 	own := m.config.Identity()
 	err := nc.SetDeadline(time.Now().Add(handshakeTimeout))
 	var peer Peer
 	var class Class
 	if err == nil {
-		peer, class, err = m.welcome(nc, own)
+		peer, class, err = m.serverHandshake(nc, own)
 	}
 	if err == nil {
 		err = nc.SetDeadline(time.Time{})
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.strangers, nc)
+	delete(m.handshaking, nc)
 	if err != nil {
 		nc.Close()
 		if !m.closed && !errors.Is(err, io.EOF) {
-			m.complain("handshake failed", peer, class, nc, err)
+			m.logLimited("handshake failed", peer, class, nc, err)
 		}
 		return
 	}
@@ -107,18 +107,18 @@ func (m *Mux) acceptedLocked(c *conn) {
 // makeRoomLocked closes an accepted connection of c's standing if as many as may
 // stand do: those of members always may.
 func (m *Mux) makeRoomLocked(c *conn) {
-	standing := c.standing()
-	if standing == registered {
+	level := c.trust()
+	if level == registered {
 		return
 	}
-	peers := map[*conn]entrant{}
+	peers := map[*conn]origin{}
 	for other := range m.conns {
-		if !other.dialed && other.standing() == standing {
+		if !other.dialed && other.trust() == level {
 			peers[other] = other.from
 		}
 	}
 	if len(peers) >= c.limits.connections {
-		m.evictLocked(crowdedOut(maps.All(peers)), errors.New("too many connections of nodes that the metadata does not know"))
+		m.evictLocked(pickEviction(maps.All(peers)), errors.New("too many connections of nodes that the metadata does not know"))
 	}
 }
 

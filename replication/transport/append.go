@@ -17,28 +17,28 @@ import (
 // is held, see hold. It has no time limit: it ends when the peer has answered,
 // its connection is lost and it left the group, this instance no longer leads in
 // the request's term, or the facade closes.
-func (f *Facade) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	p, err := f.replica(id)
+func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	p, err := g.replica(id)
 	if err != nil {
 		return err
 	}
-	ctx, err := f.lead(args.Term)
+	ctx, err := g.lead(args.Term)
 	if err != nil {
 		return err
 	}
 	if !isHeartbeat(args) {
-		if f.answerIdle(p, args, resp) {
+		if g.respondForIdle(p, args, resp) {
 			return nil
 		}
-		f.begin(p)
-		defer f.end(p)
+		g.begin(p)
+		defer g.end(p)
 	}
-	if asked, err := f.seedFirst(id, args, resp); asked || err != nil {
+	if asked, err := g.seedFirst(id, args, resp); asked || err != nil {
 		return err
 	}
 	for failures := 0; ; {
-		known := f.announcements(p)
-		err := f.sendAppend(ctx, p, args, resp)
+		known := g.announcements(p)
+		err := g.sendAppend(ctx, p, args, resp)
 		if err == nil {
 			return nil
 		}
@@ -51,7 +51,7 @@ func (f *Facade) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raf
 			*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(id), Term: args.Term, NoRetryBackoff: true}
 			return nil
 		}
-		gone, ok := absent(err, known)
+		gone, ok := holdReasonOf(err, known)
 		if !ok && failures >= maxAttempts {
 			return fmt.Errorf("append to %s: %w", id, err)
 		}
@@ -60,8 +60,8 @@ func (f *Facade) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raf
 			pause(ctx, failures+1)
 			continue
 		}
-		f.missed(p, gone)
-		waited, err := f.hold(ctx, p, gone)
+		g.missed(p, gone)
+		waited, err := g.hold(ctx, p, gone)
 		if err != nil {
 			return fmt.Errorf("append to %s: %w", id, err)
 		}
@@ -81,35 +81,35 @@ func isHeartbeat(args *raft.AppendEntriesRequest) bool {
 // lead returns the context of the calls of a term in which this instance leads.
 // A new term ends the calls of the one before and forgets what was acknowledged
 // in it.
-func (f *Facade) lead(term uint64) (context.Context, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.isClosed {
+func (g *GroupTransport) lead(term uint64) (context.Context, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.isClosed {
 		return nil, ErrGroupClosed
 	}
-	if term > f.reign.term {
-		f.endReignLocked()
-		ctx, cancel := context.WithCancelCause(f.ctx)
-		f.reign = reign{term: term, ctx: ctx, cancel: cancel}
+	if term > g.leading.term {
+		g.endTermLocked()
+		ctx, cancel := context.WithCancelCause(g.ctx)
+		g.leading = leaderTerm{term: term, ctx: ctx, cancel: cancel}
 	}
-	if term < f.reign.term || term <= f.resigned || !f.leads(term) {
+	if term < g.leading.term || term <= g.resigned || !g.leads(term) {
 		return nil, ErrNotLeading
 	}
-	return f.reign.ctx, nil
+	return g.leading.ctx, nil
 }
 
 // leads reports whether the instance leads in term. Once it was true it stays
 // true until the instance steps down for good: a term is led once. Before Bind
 // nothing is known, and raft is believed.
-func (f *Facade) leads(term uint64) bool {
-	instance := f.instance()
+func (g *GroupTransport) leads(term uint64) bool {
+	instance := g.instance()
 	return instance == nil || instance.State() == raft.Leader && instance.CurrentTerm() == term
 }
 
-// endReignLocked ends all calls of the reign and forgets what was acknowledged.
-func (f *Facade) endReignLocked() {
-	f.reign.cancel(ErrNotLeading)
-	for _, p := range f.replicas {
+// endTermLocked ends all calls of the reign and forgets what was acknowledged.
+func (g *GroupTransport) endTermLocked() {
+	g.leading.cancel(ErrNotLeading)
+	for _, p := range g.replicas {
 		p.progress = progress{}
 	}
 }
@@ -118,35 +118,35 @@ func (f *Facade) endReignLocked() {
 // that is no longer led end, and held calls go on or end. The facade calls it
 // itself when raft reports a change of role or membership; calling it once more
 // does no harm. It does not wait.
-func (f *Facade) LeadershipChanged() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.reign.term > 0 && !f.leads(f.reign.term) {
-		f.endReignLocked()
+func (g *GroupTransport) LeadershipChanged() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.leading.term > 0 && !g.leads(g.leading.term) {
+		g.endTermLocked()
 	}
-	f.wakeLocked()
+	g.wakeLocked()
 }
 
 // sendAppend sends one AppendEntries and takes note of what its answer proves.
-func (f *Facade) sendAppend(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if !f.config.Network.Up(p.node) {
+func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !g.config.Network.Up(p.node) {
 		return ErrPeerDown // before anything is read from the log
 	}
 	body, class := make([][]byte, 1, 2), Control
 	var table []entryMeta
 	if len(args.Entries) > 0 {
-		data, entries, connection, err := f.takeEntries(ctx, p, args)
+		data, entries, connection, err := g.takeEntries(ctx, p, args)
 		if err != nil {
 			return fmt.Errorf("read entries: %w", err)
 		}
 		body, table, class = append(body, data...), entries, connection
 	}
-	body[0] = encodeAppend(f.envelope(p.id), args, f.form(), table)
-	if isHeartbeat(args) && f.config.Heartbeats != nil {
-		if reply := f.config.Heartbeats.send(ctx, p.node, f.config.Group, body[0]); reply != nil {
+	body[0] = encodeAppend(g.envelope(p.id), args, g.form(), table)
+	if isHeartbeat(args) && g.config.Heartbeats != nil {
+		if reply := g.config.Heartbeats.send(ctx, p.node, g.config.Group, body[0]); reply != nil {
 			err := decodeAppendReply(reply, p.id, resp)
 			if err == nil {
-				f.noteContact(p, args.Term, resp)
+				g.noteContact(p, args.Term, resp)
 			}
 			return err
 		}
@@ -154,11 +154,11 @@ func (f *Facade) sendAppend(ctx context.Context, p *replica, args *raft.AppendEn
 			return context.Cause(ctx)
 		}
 	}
-	f.mark(p)
+	g.mark(p)
 	begun := time.Now()
-	reply, err := f.config.Network.Call(ctx, p.node, class, MethodRaftAppend, body...)
+	reply, err := g.config.Network.Call(ctx, p.node, class, MethodRaftAppend, body...)
 	if class == Seed {
-		f.worked(p, begun)
+		g.startPause(p, begun)
 	}
 	if err != nil {
 		return err
@@ -166,8 +166,8 @@ func (f *Facade) sendAppend(ctx context.Context, p *replica, args *raft.AppendEn
 	if err := decodeAppendReply(reply, p.id, resp); err != nil {
 		return err
 	}
-	f.acknowledge(p, args, resp)
-	f.keepToBase(args, resp)
+	g.acknowledge(p, args, resp)
+	g.keepToBase(args, resp)
 	return nil
 }
 
@@ -176,18 +176,18 @@ func (f *Facade) sendAppend(ctx context.Context, p *replica, args *raft.AppendEn
 // may be far below what it acknowledged, and its hint says so; raft would look for an
 // entry there that was trimmed since, find none, and fall back to a snapshot, for ever.
 // A follower that does not hold the base refuses that too, and is believed.
-func (f *Facade) keepToBase(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	if resp.Success || f.config.Base == nil {
+func (g *GroupTransport) keepToBase(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if resp.Success || g.config.Base == nil {
 		return
 	}
-	if base := uint64(f.config.Base()); args.PrevLogEntry > base {
+	if base := uint64(g.config.Base()); args.PrevLogEntry > base {
 		resp.LastLog = max(resp.LastLog, base)
 	}
 }
 
 // form says what the entries of this group carry.
-func (f *Facade) form() uint8 {
-	if f.config.Source != nil {
+func (g *GroupTransport) form() uint8 {
+	if g.config.Source != nil {
 		return formFrames
 	}
 	return formData
@@ -195,16 +195,16 @@ func (f *Facade) form() uint8 {
 
 // readEntries returns the data of the entries, after it has cut args.Entries to
 // what fits.
-func (f *Facade) readEntries(args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, error) {
+func (g *GroupTransport) readEntries(args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, error) {
 	first := segment.Index(args.Entries[0].Index)
 	if uint64(first) != args.PrevLogEntry+1 {
 		return nil, nil, fmt.Errorf("entry %d behind entry %d", first, args.PrevLogEntry) // indexes are not sent
 	}
-	if f.config.Source == nil {
-		data, table := cutEntries(args, f.config.MaxEntriesBytes)
+	if g.config.Source == nil {
+		data, table := limitEntries(args, g.config.MaxEntriesBytes)
 		return data, table, nil
 	}
-	frames, headers, err := f.config.Source.ReadEntries(first, len(args.Entries), f.config.MaxEntriesBytes)
+	frames, headers, err := g.config.Source.ReadEntries(first, len(args.Entries), g.config.MaxEntriesBytes)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -229,8 +229,8 @@ func (f *Facade) readEntries(args *raft.AppendEntriesRequest) ([][]byte, []entry
 	return [][]byte{frames}, table, nil
 }
 
-// cutEntries bounds entries that carry their own data, the first always passing.
-func cutEntries(args *raft.AppendEntriesRequest, limit int) (data [][]byte, table []entryMeta) {
+// limitEntries bounds entries that carry their own data, the first always passing.
+func limitEntries(args *raft.AppendEntriesRequest, limit int) (data [][]byte, table []entryMeta) {
 	size, n := 0, 0
 	for _, entry := range args.Entries {
 		if size += len(entry.Data); n > 0 && size > limit {
@@ -272,23 +272,23 @@ func pause(ctx context.Context, failures int) {
 	}
 }
 
-// absent reports whether a failed call means that the replica is not there, and
+// holdReasonOf reports whether a failed call means that the replica is not there, and
 // what to wait for then. Known is how often it had said "group up" before the
 // call.
-func absent(err error, known uint64) (absence, bool) {
+func holdReasonOf(err error, known uint64) (holdReason, bool) {
 	var remote *RemoteError
 	switch {
 	case errors.Is(err, ErrPeerDown), errors.Is(err, ErrConnectionLost):
-		return absence{}, true
+		return holdReason{}, true
 	case !errors.As(err, &remote):
-		return absence{}, false
+		return holdReason{}, false
 	}
 	switch remote.Code {
 	case CodeNoSpace:
-		return absence{unknown: true, full: true, announced: known}, true
+		return holdReason{unknown: true, full: true, announced: known}, true
 	case CodeGroupUnknown, CodeOtherReplica, CodeUnknownMethod: // the last: a node that is just starting
-		return absence{unknown: true, announced: known}, true
+		return holdReason{unknown: true, announced: known}, true
 	default:
-		return absence{}, false
+		return holdReason{}, false
 	}
 }

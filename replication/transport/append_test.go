@@ -34,9 +34,9 @@ func TestEntriesAreCutInPlace(t *testing.T) {
 			t.Run(test.name, func(t *testing.T) {
 				var got []uint64
 				network := newFakeNetwork(t)
-				leader := newEndpoint(t, network, 1, FacadeConfig{Source: source, MaxEntriesBytes: test.limit})
+				leader := newEndpoint(t, network, 1, GroupConfig{Source: source, MaxEntriesBytes: test.limit})
 				leader.Bind(leading(1, 10))
-				follower := newEndpoint(t, network, 2, FacadeConfig{Source: source})
+				follower := newEndpoint(t, network, 2, GroupConfig{Source: source})
 				follower.answer(t, func(command any) any {
 					for _, e := range command.(*raft.AppendEntriesRequest).Entries {
 						got = append(got, e.Index)
@@ -92,9 +92,9 @@ func TestSourceIsNotBelieved(t *testing.T) {
 				}
 				return spoil(b, h)
 			})
-			leader := newEndpoint(t, network, 1, FacadeConfig{Source: source})
+			leader := newEndpoint(t, network, 1, GroupConfig{Source: source})
 			leader.Bind(leading(3, 4))
-			newEndpoint(t, network, 2, FacadeConfig{Source: log}).answer(t, func(command any) any {
+			newEndpoint(t, network, 2, GroupConfig{Source: log}).answer(t, func(command any) any {
 				t.Error("the request was sent")
 				return accepts(command)
 			})
@@ -115,9 +115,9 @@ func TestTrimmedEntries(t *testing.T) {
 	log := filled(t, 3, 3)
 	source := sourceFunc(func(segment.Index, int, int) ([]byte, []EntryHeader, error) { return nil, nil, ErrTrimmed })
 	network := newFakeNetwork(t)
-	leader := newEndpoint(t, network, 1, FacadeConfig{Source: source})
+	leader := newEndpoint(t, network, 1, GroupConfig{Source: source})
 	leader.Bind(leading(3, 4))
-	newEndpoint(t, network, 2, FacadeConfig{Source: log})
+	newEndpoint(t, network, 2, GroupConfig{Source: log})
 	args := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 1, PrevLogTerm: 1, Entries: log.raftEntries(t, 2, 4)}
 	resp, err := leader.appendTo(2, args)
 	if err != nil || resp.Success || resp.Term != 3 || resp.LastLog != 0 || !resp.NoRetryBackoff {
@@ -131,9 +131,9 @@ func TestEntriesFollowPrevious(t *testing.T) {
 	log := filled(t, 3, 3)
 	for _, source := range []Source{log, nil} {
 		network := newFakeNetwork(t)
-		leader := newEndpoint(t, network, 1, FacadeConfig{Source: source})
+		leader := newEndpoint(t, network, 1, GroupConfig{Source: source})
 		leader.Bind(leading(3, 4))
-		newEndpoint(t, network, 2, FacadeConfig{Source: source}).answer(t, func(command any) any {
+		newEndpoint(t, network, 2, GroupConfig{Source: source}).answer(t, func(command any) any {
 			t.Error("the request was sent")
 			return accepts(command)
 		})
@@ -146,7 +146,7 @@ func TestEntriesFollowPrevious(t *testing.T) {
 
 // TestNoPipeline: raft falls back to one request at a time without an error.
 func TestNoPipeline(t *testing.T) {
-	e := newEndpoint(t, newFakeNetwork(t), 1, FacadeConfig{})
+	e := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{})
 	if _, err := e.AppendEntriesPipeline(testID(2), "x"); err != raft.ErrPipelineReplicationNotSupported {
 		t.Fatalf("error %v; raft compares identity", err)
 	}
@@ -156,9 +156,9 @@ func TestNoPipeline(t *testing.T) {
 // offers is never called.
 func TestHeartbeatsTakeTheMainQueue(t *testing.T) {
 	network := newFakeNetwork(t)
-	leader := newEndpoint(t, network, 1, FacadeConfig{})
+	leader := newEndpoint(t, network, 1, GroupConfig{})
 	leader.Bind(leading(5, 10))
-	follower := newEndpoint(t, network, 2, FacadeConfig{})
+	follower := newEndpoint(t, network, 2, GroupConfig{})
 	follower.SetHeartbeatHandler(func(raft.RPC) { t.Error("the heartbeat handler was called") })
 	var got *raft.AppendEntriesRequest
 	follower.answer(t, func(command any) any {
@@ -191,9 +191,9 @@ func TestCallEndsWithLeadership(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					network := newFakeNetwork(t)
-					leader, instance := newEndpoint(t, network, 1, FacadeConfig{}), leading(5, 10)
+					leader, instance := newEndpoint(t, network, 1, GroupConfig{}), leading(5, 10)
 					leader.Bind(instance)
-					newEndpoint(t, network, 2, FacadeConfig{}).answer(t, func(any) any { return nil })
+					newEndpoint(t, network, 2, GroupConfig{}).answer(t, func(any) any { return nil })
 					network.setLink(1, 2, up)
 					done := make(chan error, 1)
 					go func() {
@@ -223,9 +223,9 @@ func TestCallEndsWithLeadership(t *testing.T) {
 // TestRemoteErrorIsReturned: an error of the peer's raft is raft's to handle.
 func TestRemoteErrorIsReturned(t *testing.T) {
 	network := newFakeNetwork(t)
-	leader := newEndpoint(t, network, 1, FacadeConfig{})
+	leader := newEndpoint(t, network, 1, GroupConfig{})
 	leader.Bind(leading(5, 10))
-	newEndpoint(t, network, 2, FacadeConfig{}).answer(t, func(any) any { return errors.New("disk on fire") })
+	newEndpoint(t, network, 2, GroupConfig{}).answer(t, func(any) any { return errors.New("disk on fire") })
 	_, err := leader.appendTo(2, &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 3, PrevLogTerm: 5})
 	var remote *RemoteError
 	if !errors.As(err, &remote) || !strings.Contains(remote.Message, "disk on fire") {

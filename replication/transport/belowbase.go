@@ -13,18 +13,18 @@ import (
 //
 // Only where the last entry that is left out has the same term here: then so has everything
 // before it (log matching), whoever asks.
-func (f *Facade) skipBelowBase(args *raft.AppendEntriesRequest) {
-	if f.config.Base == nil || f.config.TermOf == nil || isHeartbeat(args) {
+func (g *GroupTransport) skipBelowBase(args *raft.AppendEntriesRequest) {
+	if g.config.Base == nil || g.config.TermOf == nil || isHeartbeat(args) {
 		return
 	}
-	base := uint64(f.config.Base())
+	base := uint64(g.config.Base())
 	if args.PrevLogEntry >= base {
 		return
 	}
 	below := *args
 	below.Entries = args.Entries[:min(base-args.PrevLogEntry, uint64(len(args.Entries)))]
 	index, term := lastEntry(&below)
-	if own, known := f.config.TermOf(segment.Index(index)); !known || uint64(own) != term {
+	if own, known := g.config.TermOf(segment.Index(index)); !known || uint64(own) != term {
 		return
 	}
 	args.PrevLogEntry, args.PrevLogTerm, args.Entries = index, term, args.Entries[len(below.Entries):]

@@ -9,7 +9,7 @@ import (
 )
 
 func TestSkipBelowBase(t *testing.T) {
-	var f Facade
+	var f GroupTransport
 	f.config.Base = func() segment.Index { return 10 }
 	f.config.TermOf = func(segment.Index) (segment.Term, bool) { return 3, true }
 	for name, tt := range map[string]struct{ prev, term, entries, wantPrev, wantEntries uint64 }{

@@ -30,21 +30,21 @@ var (
 //
 // The role is looked at before, and raft may change it in between; a leader that
 // was elected in that moment is deposed, which costs an election and no record.
-func (f *Facade) Campaign(ctx context.Context) error {
-	instance := f.instance()
+func (g *GroupTransport) Campaign(ctx context.Context) error {
+	instance := g.instance()
 	if instance == nil {
 		return ErrNotStarted
 	}
-	if b := f.ballot.Load(); b != nil && !b.open {
+	if b := g.voteFilter.Load(); b != nil && !b.open {
 		return ErrVotesWithheld
 	}
-	leader := f.leader.Load() // before whatever takes time
-	if role, member := f.suffrage(f.config.LocalID); !member || role != raft.Voter {
+	leader := g.leader.Load() // before whatever takes time
+	if role, member := g.suffrage(g.config.LocalID); !member || role != raft.Voter {
 		return ErrNotVoter
 	}
 	if instance.State() == raft.Candidate {
 		term := instance.CurrentTerm() + 1
-		if err := f.recall(ctx, term); err != nil {
+		if err := g.cancelCandidacy(ctx, term); err != nil {
 			return err
 		}
 		// Raft may have been slow, and others not.
@@ -55,7 +55,7 @@ func (f *Facade) Campaign(ctx context.Context) error {
 	if state := instance.State(); state == raft.Leader || state == raft.Candidate {
 		return nil // a candidate began by itself
 	}
-	if err := f.inject(ctx, instance, leader); err != nil {
+	if err := g.inject(ctx, instance, leader); err != nil {
 		return fmt.Errorf("campaign: %w", err)
 	}
 	return nil
@@ -74,24 +74,24 @@ const (
 // say, and behind them this request, which would depose it, since raft asks nothing when
 // it takes one. So it does not wait in line: it is handed over in a moment in which raft
 // waits for something to do, and has done all that came before.
-func (f *Facade) inject(ctx context.Context, instance Instance, leader *raft.ServerID) error {
+func (g *GroupTransport) inject(ctx context.Context, instance Instance, leader *raft.ServerID) error {
 	answers := make(chan raft.RPCResponse, 1)
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}}
 	rpc := raft.RPC{Command: request, RespChan: answers}
 	term := instance.CurrentTerm()
 	for wait := busyPause; ; wait = min(2*wait, maxBusyPause) {
-		if now := f.leader.Load(); instance.CurrentTerm() != term || now != leader && now != nil && *now != "" {
+		if now := g.leader.Load(); instance.CurrentTerm() != term || now != leader && now != nil && *now != "" {
 			return ErrStaleTerm
 		}
 		if ctx.Err() != nil { // nobody waits for it any more
 			return ctx.Err()
 		}
 		select {
-		case f.consumer <- rpc:
+		case g.consumer <- rpc:
 			select {
 			case answer := <-answers:
 				return answer.Error
-			case <-f.ctx.Done():
+			case <-g.ctx.Done():
 				return ErrGroupClosed
 			case <-ctx.Done():
 				return ctx.Err()
@@ -101,7 +101,7 @@ func (f *Facade) inject(ctx context.Context, instance Instance, leader *raft.Ser
 		timer := time.NewTimer(wait)
 		select {
 		case <-timer.C:
-		case <-f.ctx.Done():
+		case <-g.ctx.Done():
 			timer.Stop()
 			return ErrGroupClosed
 		case <-ctx.Done():
@@ -111,12 +111,12 @@ func (f *Facade) inject(ctx context.Context, instance Instance, leader *raft.Ser
 	}
 }
 
-// recall makes a candidate, which ignores TimeoutNow until its election has timed
+// cancelCandidacy makes a candidate, which ignores TimeoutNow until its election has timed
 // out, a follower in a term that nobody leads: an empty AppendEntries without
 // sender, entries or commit index, which claims nothing and proves nothing.
-func (f *Facade) recall(ctx context.Context, term uint64) error {
+func (g *GroupTransport) cancelCandidacy(ctx context.Context, term uint64) error {
 	request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}, Term: term}
-	if _, err := f.deliver(ctx, raft.RPC{Command: request}); err != nil {
+	if _, err := g.deliver(ctx, raft.RPC{Command: request}); err != nil {
 		return fmt.Errorf("end the election under way: %w", err)
 	}
 	return nil
@@ -125,68 +125,68 @@ func (f *Facade) recall(ctx context.Context, term uint64) error {
 // WithholdVotes puts the group's votes on or off probation (docs/internals/repair.md#probation):
 // while on, this replica neither gives nor asks for votes and pre-votes, and is not made to
 // campaign. A group whose only voter it is elects it all the same, since it asks nobody.
-func (f *Facade) WithholdVotes(on bool) {
+func (g *GroupTransport) WithholdVotes(on bool) {
 	if on {
-		f.ballot.Store(&ballot{})
+		g.voteFilter.Store(&voteFilter{})
 	} else {
-		f.ballot.Store(nil)
+		g.voteFilter.Store(nil)
 	}
 }
 
 // VoteFrom lets a replica on probation take part in the election of a log that ends with
 // an entry, or further on: it gives votes and pre-votes to no other candidate, and asks
 // for them only while its own log ends there. WithholdVotes ends that.
-func (f *Facade) VoteFrom(term segment.Term, index segment.Index) {
-	f.ballot.Store(&ballot{open: true, term: uint64(term), index: uint64(index)})
+func (g *GroupTransport) VoteFrom(term segment.Term, index segment.Index) {
+	g.voteFilter.Store(&voteFilter{open: true, term: uint64(term), index: uint64(index)})
 }
 
-// ballot says for whom a replica on probation votes: for nobody, or, if it is open, for
+// voteFilter says for whom a replica on probation votes: for nobody, or, if it is open, for
 // candidates whose logs end with an entry or further on.
-type ballot struct {
+type voteFilter struct {
 	open        bool
 	term, index uint64
 }
 
 // withholds reports whether votes for a candidate are withheld, given its last entry.
-func (f *Facade) withholds(term, index uint64) bool {
-	b := f.ballot.Load()
+func (g *GroupTransport) withholds(term, index uint64) bool {
+	b := g.voteFilter.Load()
 	return b != nil && (!b.open || term < b.term || term == b.term && index < b.index)
 }
 
 // MayVote reports whether this replica has a vote in its group that is not withheld from
 // everybody: only then may it campaign, and count where a majority must agree.
-func (f *Facade) MayVote() bool {
-	role, _ := f.suffrage(f.config.LocalID)
-	b := f.ballot.Load()
+func (g *GroupTransport) MayVote() bool {
+	role, _ := g.suffrage(g.config.LocalID)
+	b := g.voteFilter.Load()
 	return role == raft.Voter && (b == nil || b.open)
 }
 
 // LastLeader is the last leader that the instance has followed, or been, also when
 // it knows of none any more; empty before the first.
-func (f *Facade) LastLeader() raft.ServerID {
-	if id := f.led.Load(); id != nil {
+func (g *GroupTransport) LastLeader() raft.ServerID {
+	if id := g.led.Load(); id != nil {
 		return *id
 	}
 	return ""
 }
 
 // TimeoutNow implements raft.Transport. It fails at once if the peer is down.
-func (f *Facade) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (g *GroupTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	var term segment.Term
-	if instance := f.instance(); instance != nil {
+	if instance := g.instance(); instance != nil {
 		term = segment.Term(instance.CurrentTerm())
 	}
-	if err := f.RequestCampaign(context.Background(), id, term); err != nil {
+	if err := g.RequestCampaign(context.Background(), id, term); err != nil {
 		return err
 	}
 	resp.RPCHeader = rpcHeader(id)
 	return nil
 }
 
-// offer is the last mark that was given out.
-type offer struct {
-	mark  uint64 // random, never 0
-	given time.Time
+// handOverToken is the last mark that was given out.
+type handOverToken struct {
+	value  uint64 // random, never 0
+	issued time.Time
 }
 
 // RequestCampaign asks another replica to campaign, see Campaign, which is how
@@ -203,18 +203,18 @@ type offer struct {
 // The two have no clock in common. So the replica first gives out a mark, and may
 // begin for a while after it did, by its own clock; the caller has waited since
 // before, by its own.
-func (f *Facade) RequestCampaign(ctx context.Context, target raft.ServerID, term segment.Term) error {
-	ctx, cancel := context.WithTimeout(ctx, f.config.VoteTimeout)
+func (g *GroupTransport) RequestCampaign(ctx context.Context, target raft.ServerID, term segment.Term) error {
+	ctx, cancel := context.WithTimeout(ctx, g.config.VoteTimeout)
 	defer cancel()
 	request := handOver{term: uint64(term)}
-	mark, err := f.callHandOver(ctx, target, request)
+	token, err := g.callHandOver(ctx, target, request)
 	var remote *RemoteError
 	if errors.As(err, &remote) && remote.Code == CodeUnknownMethod { // an older broker
-		_, err = f.callAnyway(ctx, target, MethodRaftTimeoutNow, encodeTimeoutNow(f.envelope(target), request.term))
+		_, err = g.callEvenIfClosed(ctx, target, MethodRaftTimeoutNow, encodeTimeoutNow(g.envelope(target), request.term))
 	} else if err == nil {
 		deadline, _ := ctx.Deadline()
-		request.mark, request.within = mark, max(0, time.Until(deadline)/2)
-		_, err = f.callHandOver(ctx, target, request)
+		request.token, request.within = token, max(0, time.Until(deadline)/2)
+		_, err = g.callHandOver(ctx, target, request)
 	}
 	if err != nil {
 		return fmt.Errorf("ask %s to campaign: %w", target, err)
@@ -222,19 +222,19 @@ func (f *Facade) RequestCampaign(ctx context.Context, target raft.ServerID, term
 	return nil
 }
 
-// callAnyway makes a call until ctx ends, also when the facade was silenced: that says nothing
+// callEvenIfClosed makes a call until ctx ends, also when the facade was silenced: that says nothing
 // about a log, and a leader that cannot append any more has to find its successor.
-func (f *Facade) callAnyway(ctx context.Context, id raft.ServerID, method Method, body []byte) ([]byte, error) {
+func (g *GroupTransport) callEvenIfClosed(ctx context.Context, id raft.ServerID, method Method, body []byte) ([]byte, error) {
 	node, _, err := ParseServerID(id)
 	if err != nil {
 		return nil, err
 	}
-	return f.config.Network.Call(ctx, node, Control, method, body)
+	return g.config.Network.Call(ctx, node, Control, method, body)
 }
 
 // callHandOver makes one of RequestCampaign's two requests.
-func (f *Facade) callHandOver(ctx context.Context, target raft.ServerID, request handOver) (mark uint64, err error) {
-	reply, err := f.callAnyway(ctx, target, MethodRaftHandOver, encodeHandOver(f.envelope(target), request))
+func (g *GroupTransport) callHandOver(ctx context.Context, target raft.ServerID, request handOver) (token uint64, err error) {
+	reply, err := g.callEvenIfClosed(ctx, target, MethodRaftHandOver, encodeHandOver(g.envelope(target), request))
 	if err != nil {
 		return 0, err
 	}
@@ -242,53 +242,53 @@ func (f *Facade) callHandOver(ctx context.Context, target raft.ServerID, request
 }
 
 // receiveHandOver is a leader's request to campaign: it gets a mark, or names it.
-func (f *Facade) receiveHandOver(ctx context.Context, r *wireReader) ([]byte, error) {
+func (g *GroupTransport) receiveHandOver(ctx context.Context, r *wireReader) ([]byte, error) {
 	request, err := decodeHandOver(r)
 	if err != nil {
 		return nil, err
 	}
-	if request.mark == 0 {
-		return encodeHandOverReply(f.giveMark()), nil
+	if request.token == 0 {
+		return encodeHandOverReply(g.issueToken()), nil
 	}
-	given, ok := f.takeMark(request.mark)
+	given, ok := g.redeemToken(request.token)
 	if !ok { // of an instance before this one, or another leader asked since
-		return nil, fmt.Errorf("%w: mark %x", ErrStaleTerm, request.mark)
+		return nil, fmt.Errorf("%w: mark %x", ErrStaleTerm, request.token)
 	}
-	if err := f.campaignFor(ctx, request.term, time.Until(given.Add(request.within))); err != nil {
+	if err := g.campaignFor(ctx, request.term, time.Until(given.Add(request.within))); err != nil {
 		return nil, err
 	}
-	return encodeHandOverReply(request.mark), nil
+	return encodeHandOverReply(request.token), nil
 }
 
-// giveMark makes a mark, which ends the last one.
-func (f *Facade) giveMark() uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.offer = offer{mark: rand.Uint64() | 1, given: time.Now()}
-	return f.offer.mark
+// issueToken makes a mark, which ends the last one.
+func (g *GroupTransport) issueToken() uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.token = handOverToken{value: rand.Uint64() | 1, issued: time.Now()}
+	return g.token.value
 }
 
-// takeMark says when a mark was given out, once.
-func (f *Facade) takeMark(mark uint64) (given time.Time, ok bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.offer.mark != mark {
+// redeemToken says when a mark was given out, once.
+func (g *GroupTransport) redeemToken(token uint64) (given time.Time, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.token.value != token {
 		return time.Time{}, false
 	}
-	given, f.offer = f.offer.given, offer{}
+	given, g.token = g.token.issued, handOverToken{}
 	return given, true
 }
 
-// olderWait is how long a broker that sends TimeoutNow waits for the election.
-const olderWait = 500 * time.Millisecond
+// legacyCampaignWait is how long a broker that sends TimeoutNow waits for the election.
+const legacyCampaignWait = 500 * time.Millisecond
 
 // receiveTimeoutNow is the request of an older broker.
-func (f *Facade) receiveTimeoutNow(ctx context.Context, r *wireReader) ([]byte, error) {
+func (g *GroupTransport) receiveTimeoutNow(ctx context.Context, r *wireReader) ([]byte, error) {
 	term, err := decodeTimeoutNow(r)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.campaignFor(ctx, term, olderWait); err != nil {
+	if err := g.campaignFor(ctx, term, legacyCampaignWait); err != nil {
 		return nil, err
 	}
 	return []byte{wireVersion}, nil
@@ -296,11 +296,11 @@ func (f *Facade) receiveTimeoutNow(ctx context.Context, r *wireReader) ([]byte, 
 
 // campaignFor campaigns at the request of a leader in a term. One of an earlier term
 // was overtaken by an election, whose leader it would depose.
-func (f *Facade) campaignFor(ctx context.Context, term uint64, within time.Duration) error {
-	if instance := f.instance(); instance != nil && term < instance.CurrentTerm() {
+func (g *GroupTransport) campaignFor(ctx context.Context, term uint64, within time.Duration) error {
+	if instance := g.instance(); instance != nil && term < instance.CurrentTerm() {
 		return fmt.Errorf("%w: %d, this replica is in %d", ErrStaleTerm, term, instance.CurrentTerm())
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(within, f.config.VoteTimeout))
+	ctx, cancel := context.WithTimeout(ctx, min(within, g.config.VoteTimeout))
 	defer cancel()
-	return f.Campaign(ctx)
+	return g.Campaign(ctx)
 }

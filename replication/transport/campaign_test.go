@@ -16,7 +16,7 @@ import (
 // injected is what raft is given by a campaign of an instance in a state.
 func injected(t *testing.T, instance *fakeRaft) (commands []any, err error) {
 	t.Helper()
-	e := newEndpoint(t, newFakeNetwork(t), 1, FacadeConfig{})
+	e := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{})
 	e.Bind(instance)
 	e.answer(t, func(command any) any {
 		commands = append(commands, command)
@@ -75,7 +75,7 @@ func TestOvertakenRecall(t *testing.T) {
 		{raft.Leader, 7, nil},
 	} {
 		instance := &fakeRaft{state: raft.Candidate, term: 5, servers: testConfiguration(3).Servers}
-		e := newEndpoint(t, newFakeNetwork(t), 1, FacadeConfig{})
+		e := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{})
 		e.Bind(instance)
 		commands := 0
 		e.answer(t, func(any) any {
@@ -112,7 +112,7 @@ func TestCampaignOfCandidate(t *testing.T) {
 
 // TestCampaignBeforeBind: there is nothing to look at yet.
 func TestCampaignBeforeBind(t *testing.T) {
-	e := newEndpoint(t, newFakeNetwork(t), 1, FacadeConfig{})
+	e := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{})
 	if err := e.Campaign(t.Context()); !errors.Is(err, ErrNotStarted) {
 		t.Fatalf("error %v", err)
 	}
@@ -122,11 +122,11 @@ func TestCampaignBeforeBind(t *testing.T) {
 // depose the leader that was elected.
 func TestOvertakenRequest(t *testing.T) {
 	network := newFakeNetwork(t)
-	a := newEndpoint(t, network, 1, FacadeConfig{})
+	a := newEndpoint(t, network, 1, GroupConfig{})
 	// By the time of the request the sender follows that leader, too: a disk that hung
 	// came back.
 	a.Bind(&fakeRaft{state: raft.Follower, term: 6, servers: testConfiguration(3).Servers})
-	b := newEndpoint(t, network, 2, FacadeConfig{})
+	b := newEndpoint(t, network, 2, GroupConfig{})
 	b.Bind(&fakeRaft{state: raft.Follower, term: 6, servers: testConfiguration(3).Servers})
 	b.answer(t, func(command any) any {
 		t.Errorf("raft got %T", command)
@@ -142,7 +142,7 @@ func TestOvertakenRequest(t *testing.T) {
 func handedOver(t *testing.T, wait, busy time.Duration, deliveries func(Method) []time.Duration) (begun []time.Duration) {
 	network := newFakeNetwork(t)
 	network.deliveries = func(_, _ metadata.NodeID, method Method) []time.Duration { return deliveries(method) }
-	a, b := newEndpoint(t, network, 1, FacadeConfig{}), newEndpoint(t, network, 2, FacadeConfig{})
+	a, b := newEndpoint(t, network, 1, GroupConfig{}), newEndpoint(t, network, 2, GroupConfig{})
 	a.Bind(leading(5, 10))
 	b.Bind(&fakeRaft{state: raft.Follower, term: 5, servers: testConfiguration(3).Servers})
 	start := time.Now()
@@ -194,12 +194,12 @@ func TestMarkCountsOnce(t *testing.T) {
 			t.Errorf("campaigns after %v", begun)
 		}
 	})
-	e := newEndpoint(t, newFakeNetwork(t), 2, FacadeConfig{})
-	first, second := e.giveMark(), e.giveMark()
-	if _, ok := e.takeMark(first); ok || first == second {
+	e := newEndpoint(t, newFakeNetwork(t), 2, GroupConfig{})
+	first, second := e.issueToken(), e.issueToken()
+	if _, ok := e.redeemToken(first); ok || first == second {
 		t.Error("the first mark counts, though a second was given out")
 	}
-	if _, ok := e.takeMark(second); !ok {
+	if _, ok := e.redeemToken(second); !ok {
 		t.Error("the second mark does not count")
 	}
 }
@@ -208,13 +208,13 @@ func TestMarkCountsOnce(t *testing.T) {
 func TestOlderBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a, b := newEndpoint(t, network, 1, FacadeConfig{}), newEndpoint(t, network, 2, FacadeConfig{})
+		a, b := newEndpoint(t, network, 1, GroupConfig{}), newEndpoint(t, network, 2, GroupConfig{})
 		b.node.Handle(MethodRaftHandOver, nil)
 		a.Bind(leading(5, 10))
 		b.Bind(&fakeRaft{state: raft.Follower, term: 5, servers: testConfiguration(3).Servers})
 		old := encodeTimeoutNow(a.envelope(testID(2)), 5)
 		start := time.Now()
-		if _, err := a.call(2, MethodRaftTimeoutNow, old); err == nil || time.Since(start) > olderWait {
+		if _, err := a.call(2, MethodRaftTimeoutNow, old); err == nil || time.Since(start) > legacyCampaignWait {
 			t.Errorf("while raft is busy: %v after %v", err, time.Since(start))
 		}
 		reached := 0
@@ -236,8 +236,8 @@ func TestOlderBroker(t *testing.T) {
 func TestLateCampaign(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a := newEndpoint(t, network, 1, FacadeConfig{VoteTimeout: time.Second})
-		b := newEndpoint(t, network, 2, FacadeConfig{VoteTimeout: time.Second})
+		a := newEndpoint(t, network, 1, GroupConfig{VoteTimeout: time.Second})
+		b := newEndpoint(t, network, 2, GroupConfig{VoteTimeout: time.Second})
 		b.Bind(&fakeRaft{state: raft.Follower, servers: testConfiguration(3).Servers})
 		if err := a.RequestCampaign(t.Context(), testID(2), 0); err == nil {
 			t.Fatal("raft was never asked")
@@ -255,7 +255,7 @@ func TestLateCampaign(t *testing.T) {
 // facade, where raft never answers.
 func TestCampaignEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newEndpoint(t, newFakeNetwork(t), 1, FacadeConfig{})
+		e := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{})
 		e.Bind(&fakeRaft{state: raft.Follower, term: 5, servers: testConfiguration(3).Servers})
 		done := make(chan error, 1)
 		go func() { done <- e.Campaign(t.Context()) }()
@@ -280,7 +280,7 @@ func TestCampaignDeposesNobody(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				instance := &fakeRaft{state: raft.Follower, term: 5, servers: testConfiguration(3).Servers}
-				e := newEndpoint(t, newFakeNetwork(t), 1, FacadeConfig{})
+				e := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{})
 				e.Bind(instance)
 				done := make(chan error, 1)
 				go func() { done <- e.Campaign(t.Context()) }()

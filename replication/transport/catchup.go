@@ -32,11 +32,11 @@ const (
 	// around one limit would change connections with each request.
 	farBehind   = 16 << 20
 	closeBehind = 2 << 20
-	// deaf is after how long without an acknowledgement a voter that lacks entries is not
+	// ackTimeout is after how long without an acknowledgement a voter that lacks entries is not
 	// relied on any more.
-	deaf = time.Second
-	// longestRest bounds a rest: who was stopped for a minute has not worked for one.
-	longestRest = time.Second
+	ackTimeout = time.Second
+	// maxCatchupPause bounds a rest: who was stopped for a minute has not worked for one.
+	maxCatchupPause = time.Second
 )
 
 // Catchup is what the facades of a node share to send entries to followers that are far
@@ -75,44 +75,44 @@ func (c *Catchup) leave(place chan struct{}) {
 
 // takeEntries reads the entries of a request, see readEntries, when it is the follower's
 // turn, and says on which connection they go.
-func (f *Facade) takeEntries(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, Class, error) {
-	behind, far := f.farBehind(p, args)
-	if rest := f.rest(p); far && rest > 0 {
+func (g *GroupTransport) takeEntries(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, Class, error) {
+	behind, far := g.farBehind(p, args)
+	if rest := g.pauseLeft(p); far && rest > 0 {
 		timer := time.NewTimer(rest)
 		defer timer.Stop()
 		var err error
-		if far, err = unlessNeeded(ctx, f, p, timer.C); err != nil {
+		if far, err = unlessNeeded(ctx, g, p, timer.C); err != nil {
 			return nil, nil, 0, err
 		}
 	}
 	if far {
-		place := f.config.Catchup.queue()
-		defer f.config.Catchup.leave(place)
-		turn, err := unlessNeeded(ctx, f, p, place)
+		place := g.config.Catchup.queue()
+		defer g.config.Catchup.leave(place)
+		turn, err := unlessNeeded(ctx, g, p, place)
 		if err != nil {
 			return nil, nil, 0, err
 		}
 		far = turn
 	}
 	if !far {
-		data, table, err := f.readEntries(args)
+		data, table, err := g.readEntries(args)
 		return data, table, Bulk, err
 	}
-	data, table, err := f.readEntries(args)
+	data, table, err := g.readEntries(args)
 	if err != nil {
 		return nil, nil, 0, err
 	}
-	return data, table, Seed, f.pay(ctx, p, f.gains(p, behind, totalLength(data)))
+	return data, table, Seed, g.throttle(ctx, p, g.netProgress(p, behind, totalLength(data)))
 }
 
 // farBehind is how many bytes a follower lacks, and whether that is far.
-func (f *Facade) farBehind(p *replica, args *raft.AppendEntriesRequest) (bytes int64, far bool) {
-	if f.config.Catchup == nil || f.config.Behind == nil {
+func (g *GroupTransport) farBehind(p *replica, args *raft.AppendEntriesRequest) (bytes int64, far bool) {
+	if g.config.Catchup == nil || g.config.Behind == nil {
 		return 0, false
 	}
-	bytes = f.config.Behind(segment.Index(args.PrevLogEntry))
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	bytes = g.config.Behind(segment.Index(args.PrevLogEntry))
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	limit := int64(farBehind)
 	if p.progress.far {
 		limit = closeBehind
@@ -124,26 +124,26 @@ func (f *Facade) farBehind(p *replica, args *raft.AppendEntriesRequest) (bytes i
 	return bytes, p.progress.far
 }
 
-// worked notes how long a follower that is far behind had to work for an answer.
-func (f *Facade) worked(p *replica, begun time.Time) {
+// startPause notes how long a follower that is far behind had to work for an answer.
+func (g *GroupTransport) startPause(p *replica, begun time.Time) {
 	now := time.Now()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	p.progress.rested = now.Add(min(now.Sub(begun), longestRest))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p.progress.resumeAt = now.Add(min(now.Sub(begun), maxCatchupPause))
 }
 
-// rest is for how much longer it rests.
-func (f *Facade) rest(p *replica) time.Duration {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return time.Until(p.progress.rested)
+// pauseLeft is for how much longer it rests.
+func (g *GroupTransport) pauseLeft(p *replica) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Until(p.progress.resumeAt)
 }
 
-// gains is how much closer a request of size bytes brings a follower, beside what was
+// netProgress is how much closer a request of size bytes brings a follower, beside what was
 // written since the one before. One that is sent again gains nothing.
-func (f *Facade) gains(p *replica, behind, size int64) int64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (g *GroupTransport) netProgress(p *replica, behind, size int64) int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	written := int64(0)
 	if p.progress.left > 0 {
 		written = max(0, behind-p.progress.left)
@@ -152,9 +152,9 @@ func (f *Facade) gains(p *replica, behind, size int64) int64 {
 	return max(0, size-written)
 }
 
-// pay takes bytes out of the budget, and waits for them unless writers begin to wait.
-func (f *Facade) pay(ctx context.Context, p *replica, bytes int64) error {
-	budget := f.config.Catchup.budget
+// throttle takes bytes out of the budget, and waits for them unless writers begin to wait.
+func (g *GroupTransport) throttle(ctx context.Context, p *replica, bytes int64) error {
+	budget := g.config.Catchup.budget
 	for bytes > 0 {
 		part := min(bytes, int64(budget.Burst()))
 		bytes -= part
@@ -164,7 +164,7 @@ func (f *Facade) pay(ctx context.Context, p *replica, bytes int64) error {
 			continue
 		}
 		timer := time.NewTimer(delay)
-		waited, err := unlessNeeded(ctx, f, p, timer.C)
+		waited, err := unlessNeeded(ctx, g, p, timer.C)
 		timer.Stop()
 		if !waited {
 			reserved.Cancel()
@@ -176,22 +176,22 @@ func (f *Facade) pay(ctx context.Context, p *replica, bytes int64) error {
 
 // unlessNeeded waits until something is ready, and reports false once the writers wait for
 // the follower.
-func unlessNeeded[T any](ctx context.Context, f *Facade, p *replica, ready <-chan T) (bool, error) {
-	f.mu.Lock()
-	f.waiters++
-	f.mu.Unlock()
+func unlessNeeded[T any](ctx context.Context, g *GroupTransport, p *replica, ready <-chan T) (bool, error) {
+	g.mu.Lock()
+	g.waiters++
+	g.mu.Unlock()
 	defer func() {
-		f.mu.Lock()
-		f.waiters--
-		f.mu.Unlock()
+		g.mu.Lock()
+		g.waiters--
+		g.mu.Unlock()
 	}()
-	look := time.NewTicker(deaf) // a voter may fall silent without an event
+	look := time.NewTicker(ackTimeout) // a voter may fall silent without an event
 	defer look.Stop()
 	for {
-		f.mu.Lock()
-		changed := f.changed // before the check: a later change closes it
-		f.mu.Unlock()
-		if f.needed(p) {
+		g.mu.Lock()
+		changed := g.changed // before the check: a later change closes it
+		g.mu.Unlock()
+		if g.needed(p) {
 			return false, nil
 		}
 		select {
@@ -207,29 +207,29 @@ func unlessNeeded[T any](ctx context.Context, f *Facade, p *replica, ready <-cha
 
 // needed reports whether a follower's acknowledgement is missing for a majority: without it
 // the voters that are connected, hold what is committed and answer are too few.
-func (f *Facade) needed(p *replica) bool {
-	instance := f.instance()
+func (g *GroupTransport) needed(p *replica) bool {
+	instance := g.instance()
 	if instance == nil {
 		return true
 	}
 	// Before the matches, which only grow: what a majority holds makes the commit index.
 	commit, last := instance.CommitIndex(), instance.LastIndex()
 	servers, now := instance.GetConfiguration().Configuration().Servers, time.Now()
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	voters, with, votes := 0, 0, false
 	for _, server := range servers {
 		if server.Suffrage != raft.Voter {
 			continue
 		}
 		voters++
-		other := f.replicas[server.ID]
+		other := g.replicas[server.ID]
 		switch {
 		case server.ID == p.id:
 			votes = true
-		case server.ID == f.config.LocalID:
+		case server.ID == g.config.LocalID:
 			with++
-		case other != nil && f.config.Network.Up(other.node) && other.progress.match.keepsUp(commit, last, now):
+		case other != nil && g.config.Network.Up(other.node) && other.progress.match.keepsUp(commit, last, now):
 			with++
 		}
 	}
@@ -239,5 +239,5 @@ func (f *Facade) needed(p *replica) bool {
 // keepsUp reports whether a follower holds what is committed, and everything or has
 // answered lately.
 func (m *Match) keepsUp(commit, last uint64, now time.Time) bool {
-	return uint64(m.Index) >= commit && (uint64(m.Index) >= last || now.Sub(m.At) < deaf)
+	return uint64(m.Index) >= commit && (uint64(m.Index) >= last || now.Sub(m.At) < ackTimeout)
 }

@@ -47,12 +47,12 @@ func newTrailing(t *testing.T, shared *Catchup) *trailing {
 			x.classes = append(x.classes, class)
 		}
 	}
-	x.leader = newEndpoint(t, x.network, 1, FacadeConfig{Source: x.log, Catchup: shared, Behind: func(segment.Index) int64 { return x.behind.Load() }})
+	x.leader = newEndpoint(t, x.network, 1, GroupConfig{Source: x.log, Catchup: shared, Behind: func(segment.Index) int64 { return x.behind.Load() }})
 	instance := leading(1, 10)
 	instance.commit = 10
 	x.leader.Bind(instance)
 	for node := metadata.NodeID(2); node <= 3; node++ {
-		newEndpoint(t, x.network, node, FacadeConfig{Source: x.log}).answer(t, accepts)
+		newEndpoint(t, x.network, node, GroupConfig{Source: x.log}).answer(t, accepts)
 	}
 	x.send(3)
 	return x
@@ -165,7 +165,7 @@ func TestWritersNeedNoBudget(t *testing.T) {
 		}
 		// The other voter is connected, and its disk hangs: it acknowledges nothing.
 		x.network.setLink(1, 3, true)
-		time.Sleep(2 * deaf)
+		time.Sleep(2 * ackTimeout)
 		x.leader.instance().(*fakeRaft).change(func(r *fakeRaft) { r.last++ })
 		x.behind.Add(-x.size) // else it would be the same request again
 		if took := x.send(2); took > 0 {
@@ -187,7 +187,7 @@ func TestCatchupRests(t *testing.T) {
 			}
 		}
 		x.network.deliveries = func(_, _ metadata.NodeID, _ Method) []time.Duration { return []time.Duration{time.Minute} }
-		if took := x.send(2) + x.send(2); took != 2*time.Minute+time.Second+longestRest {
+		if took := x.send(2) + x.send(2); took != 2*time.Minute+time.Second+maxCatchupPause {
 			t.Errorf("after it was stopped, two requests took %v", took)
 		}
 		x.network.deliveries = func(_, _ metadata.NodeID, _ Method) []time.Duration { return []time.Duration{time.Second} }

@@ -242,37 +242,37 @@ func decodeTimeoutNow(r *wireReader) (term uint64, err error) {
 	return term, r.end()
 }
 
-// handOver is a request to campaign, see Facade.RequestCampaign.
+// handOver is a request to campaign, see GroupTransport.RequestCampaign.
 type handOver struct {
 	term   uint64        // of the sender
-	mark   uint64        // 0: asks for one
+	token  uint64        // 0: asks for one
 	within time.Duration // of the mark
 }
 
 // encodeHandOver writes it; a part of a millisecond is lost.
 func encodeHandOver(e envelope, h handOver) []byte {
-	b := appendUint64s(e.append(2*8+4), h.term, h.mark)
+	b := appendUint64s(e.append(2*8+4), h.term, h.token)
 	return binary.BigEndian.AppendUint32(b, uint32(min(h.within.Milliseconds(), math.MaxUint32)))
 }
 
 // decodeHandOver reads it after its envelope.
 func decodeHandOver(r *wireReader) (handOver, error) {
-	h := handOver{term: r.term(), mark: r.uint64()}
+	h := handOver{term: r.term(), token: r.uint64()}
 	h.within = time.Duration(r.uint32()) * time.Millisecond
 	return h, r.end()
 }
 
 // encodeHandOverReply writes the answer: the mark.
-func encodeHandOverReply(mark uint64) []byte {
-	return appendUint64s(append(make([]byte, 0, 9), wireVersion), mark)
+func encodeHandOverReply(token uint64) []byte {
+	return appendUint64s(append(make([]byte, 0, 9), wireVersion), token)
 }
 
 // decodeHandOverReply reads it.
-func decodeHandOverReply(b []byte) (mark uint64, err error) {
+func decodeHandOverReply(b []byte) (token uint64, err error) {
 	r := &wireReader{rest: b}
 	r.version()
-	mark = r.uint64()
-	return mark, r.end()
+	token = r.uint64()
+	return token, r.end()
 }
 
 // encodeSnapshot writes everything of an InstallSnapshot but the snapshot, which

@@ -42,7 +42,7 @@ func goldenMessages() map[string][]byte {
 		"vote":             encodeVote(e, 0x0102, 0x0304, 0x0101, true),
 		"vote-reply":       encodeVoteReply(0x0102, true),
 		"timeout-now":      encodeTimeoutNow(e, 0x0102),
-		"hand-over":        encodeHandOver(e, handOver{term: 0x0102, mark: 0x030405, within: 250*time.Millisecond + time.Microsecond}),
+		"hand-over":        encodeHandOver(e, handOver{term: 0x0102, token: 0x030405, within: 250*time.Millisecond + time.Microsecond}),
 		"hand-over-reply":  encodeHandOverReply(0x030405),
 		"snapshot":         append(encodeSnapshot(e, snapshot), "snapshot"...),
 		"snapshot-reply":   encodeSnapshotReply(&raft.InstallSnapshotResponse{Term: 0x0102, Success: true}),
@@ -120,7 +120,7 @@ func TestDecodeGolden(t *testing.T) {
 	term, err := decodeTimeoutNow(envelopeOf("timeout-now"))
 	check("timeout-now", uint64(0x0102), term, err)
 	campaign, err := decodeHandOver(envelopeOf("hand-over"))
-	check("hand-over", true, campaign == handOver{term: 0x0102, mark: 0x030405, within: 250 * time.Millisecond}, err)
+	check("hand-over", true, campaign == handOver{term: 0x0102, token: 0x030405, within: 250 * time.Millisecond}, err)
 	mark, err := decodeHandOverReply(readGolden(t, "hand-over-reply"))
 	check("hand-over-reply", uint64(0x030405), mark, err)
 	snapshot, data, err := decodeSnapshot(envelopeOf("snapshot"), sender)

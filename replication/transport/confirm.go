@@ -34,22 +34,22 @@ type confirming struct {
 // Raft's own VerifyLeader would not do: it also counts a late answer to a heartbeat that was sent
 // before it was asked, and after a pause of this process all answers are late
 // (docs/internals/failover.md#leader-confirmation).
-func (f *Facade) Confirm(ctx context.Context, term segment.Term) error {
-	arrived := f.confirming.begun.Load()
+func (g *GroupTransport) Confirm(ctx context.Context, term segment.Term) error {
+	arrived := g.confirming.begun.Load()
 	select {
-	case f.confirming.slot <- struct{}{}:
-		defer func() { <-f.confirming.slot }()
-	case <-f.ctx.Done():
+	case g.confirming.slot <- struct{}{}:
+		defer func() { <-g.confirming.slot }()
+	case <-g.ctx.Done():
 		return ErrGroupClosed
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %s: %w", ErrUnconfirmed, f.config.Group, context.Cause(ctx))
+		return fmt.Errorf("%w: %s: %w", ErrUnconfirmed, g.config.Group, context.Cause(ctx))
 	}
-	c := &f.confirming
+	c := &g.confirming
 	if c.proved > arrived && c.term == uint64(term) {
 		return nil // by a round that began after the call
 	}
 	round := c.begun.Add(1)
-	if err := f.askVoters(ctx, uint64(term)); err != nil {
+	if err := g.askVoters(ctx, uint64(term)); err != nil {
 		return err
 	}
 	c.proved, c.term = round, uint64(term)
@@ -57,25 +57,25 @@ func (f *Facade) Confirm(ctx context.Context, term segment.Term) error {
 }
 
 // askVoters is one round.
-func (f *Facade) askVoters(ctx context.Context, term uint64) error {
-	if !f.leads(term) {
+func (g *GroupTransport) askVoters(ctx context.Context, term uint64) error {
+	if !g.leads(term) {
 		return ErrNotLeading // lead would end the reign for a term that has not come
 	}
-	reign, err := f.lead(term)
+	termCtx, err := g.lead(term)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(reign, func() { cancel(context.Cause(reign)) })()
-	peers, missing := f.otherVoters()
+	defer context.AfterFunc(termCtx, func() { cancel(context.Cause(termCtx)) })()
+	peers, missing := g.otherVoters()
 	answers := make(chan bool, len(peers)) // so that nobody waits to give one
-	if err := f.ask(ctx, peers, term, answers); err != nil {
+	if err := g.ask(ctx, peers, term, answers); err != nil {
 		return err
 	}
 	for left := len(peers); missing > 0; left-- {
 		if left < missing {
-			return fmt.Errorf("%w: %s in term %d", ErrUnconfirmed, f.config.Group, term)
+			return fmt.Errorf("%w: %s in term %d", ErrUnconfirmed, g.config.Group, term)
 		}
 		select {
 		case yes := <-answers:
@@ -83,19 +83,19 @@ func (f *Facade) askVoters(ctx context.Context, term uint64) error {
 				missing--
 			}
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s in term %d: %w", ErrUnconfirmed, f.config.Group, term, context.Cause(ctx))
+			return fmt.Errorf("%w: %s in term %d: %w", ErrUnconfirmed, g.config.Group, term, context.Cause(ctx))
 		}
 	}
 	// This replica is one of the majority: only while it is in term itself. That is
 	// looked at after the others have answered.
-	_, err = f.lead(term)
+	_, err = g.lead(term)
 	return err
 }
 
 // otherVoters are the other voters of the group, and how many of them make a majority
 // together with this replica.
-func (f *Facade) otherVoters() (others []raft.ServerID, needed int) {
-	instance := f.instance()
+func (g *GroupTransport) otherVoters() (others []raft.ServerID, needed int) {
+	instance := g.instance()
 	if instance == nil {
 		return nil, 1 // nobody is known: no majority
 	}
@@ -104,7 +104,7 @@ func (f *Facade) otherVoters() (others []raft.ServerID, needed int) {
 		if server.Suffrage != raft.Voter {
 			continue
 		}
-		if count++; server.ID != f.config.LocalID {
+		if count++; server.ID != g.config.LocalID {
 			others = append(others, server.ID)
 		}
 	}
@@ -116,17 +116,17 @@ func (f *Facade) otherVoters() (others []raft.ServerID, needed int) {
 }
 
 // ask sends a heartbeat to each peer; each gives one answer: whether it accepted it.
-func (f *Facade) ask(ctx context.Context, peers []raft.ServerID, term uint64, answers chan<- bool) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.isClosed {
+func (g *GroupTransport) ask(ctx context.Context, peers []raft.ServerID, term uint64, answers chan<- bool) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.isClosed {
 		return ErrGroupClosed
 	}
 	for _, id := range peers {
-		f.work.Go(func() {
-			accepted, err := f.askVoter(ctx, id, term)
+		g.work.Go(func() {
+			accepted, err := g.askVoter(ctx, id, term)
 			if err != nil {
-				f.config.Logger.Debug("leadership not confirmed", "raft_group", f.config.Group.String(), "by", string(id), "err", err)
+				g.config.Logger.Debug("leadership not confirmed", "raft_group", g.config.Group.String(), "by", string(id), "err", err)
 			}
 			answers <- accepted
 		})
@@ -136,9 +136,9 @@ func (f *Facade) ask(ctx context.Context, peers []raft.ServerID, term uint64, an
 
 // askVoter sends one heartbeat. The answer that comes back on the call is to this one,
 // and to none that was sent before.
-func (f *Facade) askVoter(ctx context.Context, id raft.ServerID, term uint64) (accepted bool, err error) {
-	args := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(f.config.LocalID), Term: term}
-	reply, err := f.callSoon(ctx, id, MethodRaftAppend, encodeAppend(f.envelope(id), args, f.form(), nil))
+func (g *GroupTransport) askVoter(ctx context.Context, id raft.ServerID, term uint64) (accepted bool, err error) {
+	args := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(g.config.LocalID), Term: term}
+	reply, err := g.callWithTimeout(ctx, id, MethodRaftAppend, encodeAppend(g.envelope(id), args, g.form(), nil))
 	if err != nil {
 		return false, err
 	}

@@ -18,13 +18,13 @@ import (
 func answering(t *testing.T, answers ...func(command any) any) (*endpoint, *fakeRaft) {
 	t.Helper()
 	network := newFakeNetwork(t)
-	leader, instance := newEndpoint(t, network, 1, FacadeConfig{}), leading(5, 10)
+	leader, instance := newEndpoint(t, network, 1, GroupConfig{}), leading(5, 10)
 	leader.Bind(instance)
 	for i, answer := range answers {
 		if answer == nil {
 			answer = func(any) any { return nil }
 		}
-		newEndpoint(t, network, metadata.NodeID(i+2), FacadeConfig{}).answer(t, answer)
+		newEndpoint(t, network, metadata.NodeID(i+2), GroupConfig{}).answer(t, answer)
 	}
 	return leader, instance
 }

@@ -30,7 +30,7 @@ type conn struct {
 	dialed bool
 	born   time.Time
 	limits limits
-	from   entrant     // of an accepted connection
+	from   origin      // of an accepted connection
 	member atomic.Bool // accepted, and its incarnation is the one in the metadata
 
 	out    *outbox
@@ -42,9 +42,9 @@ type conn struct {
 	reader chan struct{} // closed when the reader has returned
 	err    error         // why, readable after done
 
-	heard   atomic.Int64          // when bytes last came, in awake time, see Mux.awake
-	stalled atomic.Bool           // the reader waits for memory, so silence means nothing
-	pulse   atomic.Pointer[pulse] // of the node, if the connection counts for it
+	heard    atomic.Int64                 // when bytes last came, in awake time, see Mux.awake
+	stalled  atomic.Bool                  // the reader waits for memory, so silence means nothing
+	arrivals atomic.Pointer[arrivalTimes] // of the node, if the connection counts for it
 
 	pinged      atomic.Bool // the peer has sent a ping since ours was last due
 	pingPending atomic.Bool // a ping waits for the writer
@@ -55,11 +55,11 @@ type conn struct {
 	mu     sync.Mutex
 	failed bool
 	nextID uint64
-	calls  map[uint64]chan answer
+	calls  map[uint64]chan response
 }
 
-// answer is what a call waits for.
-type answer struct {
+// response is what a call waits for.
+type response struct {
 	body []byte
 	err  error
 }
@@ -69,9 +69,9 @@ type answer struct {
 func (m *Mux) newConn(nc net.Conn, peer Peer, own Identity, class Class, dialed bool) *conn {
 	c := &conn{
 		number: connections.Add(1), mux: m, net: nc, peer: peer, own: own, class: class, dialed: dialed, born: time.Now(),
-		limits: m.limitsOf(acquainted(own, peer, class)),
+		limits: m.limitsOf(handshakeTrust(own, peer, class)),
 		out:    newOutbox(), done: make(chan struct{}), reader: make(chan struct{}),
-		calls: map[uint64]chan answer{},
+		calls: map[uint64]chan response{},
 	}
 	c.ctx, c.cancel = context.WithCancel(m.ctx)
 	c.heard.Store(m.awake.Load())
@@ -116,14 +116,14 @@ func (c *conn) call(ctx context.Context, method Method, bodies [][]byte) ([]byte
 }
 
 // register makes a place for the answer of a new call.
-func (c *conn) register() (uint64, chan answer, error) {
+func (c *conn) register() (uint64, chan response, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failed {
 		return 0, nil, fmt.Errorf("%w: %w", ErrPeerDown, c.lost())
 	}
 	c.nextID++
-	result := make(chan answer, 1)
+	result := make(chan response, 1)
 	c.calls[c.nextID] = result
 	return c.nextID, result, nil
 }
@@ -204,8 +204,8 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) noteHeard() {
 	awake := c.mux.awake.Load()
 	c.heard.Store(awake)
-	if p := c.pulse.Load(); p != nil {
-		p.beat(c.mux.now(), time.Duration(awake))
+	if p := c.arrivals.Load(); p != nil {
+		p.record(c.mux.now(), time.Duration(awake))
 	}
 }
 
@@ -228,7 +228,7 @@ func (c *conn) read() {
 		}
 		if err != nil {
 			if errors.Is(err, ErrFrame) {
-				c.mux.complain("bad frame", c.peer, c.class, c.net, err)
+				c.mux.logLimited("bad frame", c.peer, c.class, c.net, err)
 			}
 			c.fail(fmt.Errorf("read from node %d: %w", c.peer.Node, err))
 			return
@@ -269,9 +269,9 @@ func (c *conn) deliver(r *bufio.Reader, h frameHeader) error {
 	if err != nil {
 		return err
 	}
-	a := answer{body: body}
+	a := response{body: body}
 	if h.kind == frameError {
-		a = answer{err: &RemoteError{Code: h.code, Message: string(body)}}
+		a = response{err: &RemoteError{Code: h.code, Message: string(body)}}
 	}
 	select {
 	case result <- a:
@@ -288,13 +288,13 @@ func (c *conn) serve(r *bufio.Reader, h frameHeader) error {
 	}
 	body, err := c.receiveBody(r, h)
 	if err != nil {
-		c.budget.give(cost)
+		c.budget.release(cost)
 		return err
 	}
 	request := &Request{Peer: c.peer, Class: c.class, Method: h.method, Body: body, ctx: c.ctx}
-	request.answer = func(bodies [][]byte, err error) { c.reply(h.id, cost, bodies, err) }
+	request.respond = func(bodies [][]byte, err error) { c.reply(h.id, cost, bodies, err) }
 	if !c.mux.spawn(func() { c.handle(request) }) {
-		c.budget.give(cost)
+		c.budget.release(cost)
 		return ErrClosed
 	}
 	return nil
@@ -331,7 +331,7 @@ func (c *conn) reply(id uint64, cost int64, bodies [][]byte, err error) {
 	}
 	size := totalLength(bodies)
 	within := c.budget.add(size, 2*int64(c.limits.frame))
-	c.out.push(newFrame(h, bodies, func() { c.budget.give(cost + size) }))
+	c.out.push(newFrame(h, bodies, func() { c.budget.release(cost + size) }))
 	if !within {
 		c.fail(errors.New("the peer asks and does not read the answers"))
 	}

@@ -15,12 +15,12 @@ import (
 // there is pinged; the first that is made is taken.
 
 const (
-	// connectAgain is how often that happens.
-	connectAgain = pingInterval
-	// connectPatience is how long each but the first is waited for: until TCP would ask
+	// redialInterval is how often that happens.
+	redialInterval = pingInterval
+	// redialTimeout is how long each but the first is waited for: until TCP would ask
 	// again. So there are at most ten of them, and a peer that is further away than that
 	// is still reached by the first.
-	connectPatience = time.Second
+	redialTimeout = time.Second
 )
 
 // connected is what came of one of the connections that were begun.
@@ -37,18 +37,18 @@ func (m *Mux) connect(ctx context.Context, address string, hurry <-chan struct{}
 	results := make(chan connected)
 	m.spawn(func() { m.connectOnce(ctx, address, results) })
 	again := func() {
-		short, done := context.WithTimeout(ctx, connectPatience)
+		short, done := context.WithTimeout(ctx, redialTimeout)
 		if !m.spawn(func() { defer done(); m.connectOnce(short, address, results) }) {
 			done()
 		}
 	}
-	tick := time.NewTicker(connectAgain)
+	tick := time.NewTicker(redialInterval)
 	defer tick.Stop()
 	last := context.DeadlineExceeded
 	for {
 		select {
 		case r := <-results:
-			if r.err == nil || !isUnanswered(r.err) {
+			if r.err == nil || !isNoResponse(r.err) {
 				return r.net, r.err
 			}
 			last = r.err
@@ -74,9 +74,9 @@ func (m *Mux) connectOnce(ctx context.Context, address string, results chan<- co
 	}
 }
 
-// isUnanswered reports whether nobody answered a dial, so that the next may be answered:
+// isNoResponse reports whether nobody answered a dial, so that the next may be answered:
 // not even with a refusal.
-func isUnanswered(err error) bool {
+func isNoResponse(err error) bool {
 	var timeout net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout() ||
 		errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.ENETDOWN)

@@ -43,7 +43,7 @@ func TestSilentPeerIsBackAtOnce(t *testing.T) {
 			await(t, 150*time.Millisecond, "up again", func() bool { return nodes[1].Up(2) && nodes[2].Up(1) })
 			pass(2 * time.Second)
 		}
-		if n := most.Load(); n > 2*(2+int32(connectPatience/connectAgain)) {
+		if n := most.Load(); n > 2*(2+int32(redialTimeout/redialInterval)) {
 			t.Errorf("%d connections were begun at a time", n)
 		}
 		if n := under.Load(); n > 0 {

@@ -69,7 +69,7 @@
 //
 // # The facades
 //
-// A Facade (facade.go) is raft's transport for one group, with what docs/internals/transport.md
+// A GroupTransport (facade.go) is raft's transport for one group, with what docs/internals/transport.md
 // asks for: entries read from the log as it is on disk, clamped commit indexes, held calls, matches
 // in the leader's own term, and followers that are far behind kept out of the way of the others
 // (catchup.go). The Router (router.go) gives requests to the facade of their group. The heartbeats

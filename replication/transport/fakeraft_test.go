@@ -77,25 +77,25 @@ func (r *fakeRaft) RegisterObserver(*raft.Observer) {}
 
 // endpoint is a facade with its node, for tests of single requests.
 type endpoint struct {
-	*Facade
+	*GroupTransport
 	node   *fakeNode
 	router *Router
 }
 
 // newEndpoint makes the replica of a node; what config leaves out is filled in.
 // It is closed at the end of the test.
-func newEndpoint(t *testing.T, network *fakeNetwork, node metadata.NodeID, config FacadeConfig) *endpoint {
+func newEndpoint(t *testing.T, network *fakeNetwork, node metadata.NodeID, config GroupConfig) *endpoint {
 	t.Helper()
 	server := network.node(node)
 	config.Group, config.Network, config.Logger = testGroup, server, quiet
 	if config.LocalID == "" {
 		config.LocalID = testID(node)
 	}
-	f, err := NewFacade(config)
+	f, err := NewGroupTransport(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &endpoint{Facade: f, node: server, router: NewRouter(RouterConfig{Server: server})}
+	e := &endpoint{GroupTransport: f, node: server, router: NewRouter(RouterConfig{Server: server})}
 	if err := e.router.Register(f); err != nil {
 		t.Fatal(err)
 	}

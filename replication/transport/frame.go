@@ -119,11 +119,11 @@ func (h frameHeader) check(maxBody int) error {
 }
 
 const (
-	// assuredBody is how many bytes of one body every connection may hold while it
-	// arrives. It is above the default of FacadeConfig.MaxEntriesBytes and what
+	// unbudgetedBody is how many bytes of one body every connection may hold while it
+	// arrives. It is above the default of GroupConfig.MaxEntriesBytes and what
 	// goes with the entries, so that replication asks nobody for memory.
-	assuredBody = 2 << 20
-	// bodyGrowth is how many times what has arrived a body above assuredBody may
+	unbudgetedBody = 2 << 20
+	// bodyGrowth is how many times what has arrived a body above unbudgetedBody may
 	// occupy.
 	bodyGrowth = 8
 )
@@ -131,7 +131,7 @@ const (
 // readBody reads and checks the body that follows head h, whose length the caller
 // has checked. Memory follows what arrives, so that a head alone costs no more than
 // r's own buffer: a body that is longer must first fill that, then it gets at most
-// assuredBody, and beyond that it grows with its bytes. Before it grows, claim is
+// unbudgetedBody, and beyond that it grows with its bytes. Before it grows, claim is
 // called once; its error ends the read. Nil claims nothing.
 func readBody(r *bufio.Reader, h frameHeader, claim func() error) ([]byte, error) {
 	size := int(h.length)
@@ -140,7 +140,7 @@ func readBody(r *bufio.Reader, h frameHeader, claim func() error) ([]byte, error
 			return nil, err
 		}
 	}
-	body := make([]byte, min(size, assuredBody))
+	body := make([]byte, min(size, unbudgetedBody))
 	if _, err := io.ReadFull(r, body); err != nil {
 		return nil, err
 	}

@@ -58,9 +58,9 @@ const (
 
 // Kinds of a handshake message.
 const (
-	kindHello   = 1
-	kindAnswer  = 2
-	kindVerdict = 3
+	kindHello    = 1
+	kindResponse = 2
+	kindConfirm  = 3
 )
 
 // handshakeTimeout bounds a whole handshake on both sides; what has not told us
@@ -189,7 +189,7 @@ func decodeHello(b []byte) (hello, error) {
 // check refuses values that no node sends.
 func (h hello) check() error {
 	switch {
-	case h.kind < kindHello || h.kind > kindVerdict:
+	case h.kind < kindHello || h.kind > kindConfirm:
 		return badFrame("handshake of kind %d", h.kind)
 	case h.class > probe:
 		return badFrame("handshake for class %d", h.class)
@@ -222,9 +222,9 @@ func readHello(r io.Reader, kind uint8) (hello, error) {
 	return h, err
 }
 
-// judge decides whether own accepts the peer that sent h. retired tells
+// checkIdentity decides whether own accepts the peer that sent h. retired tells
 // incarnations that were replaced.
-func judge(own Identity, instance uint64, h hello, retired func(Peer) bool) (Refusal, string) {
+func checkIdentity(own Identity, instance uint64, h hello, retired func(Peer) bool) (Refusal, string) {
 	peer := h.peer
 	switch {
 	case h.version > helloVersion:
@@ -241,26 +241,26 @@ func judge(own Identity, instance uint64, h hello, retired func(Peer) bool) (Ref
 	return 0, ""
 }
 
-// greet makes the handshake on a connection that we dialled. want is the node
+// clientHandshake makes the handshake on a connection that we dialled. want is the node
 // expected there, or anyNode. The peer's identity is returned as soon as it is
 // known, also with an error.
-func (m *Mux) greet(nc net.Conn, class Class, own Identity, want metadata.NodeID) (Peer, error) {
+func (m *Mux) clientHandshake(nc net.Conn, class Class, own Identity, want metadata.NodeID) (Peer, error) {
 	msg := hello{version: helloVersion, kind: kindHello, class: class, peer: own, instance: m.instance}
 	if _, err := nc.Write(msg.append(nil)); err != nil {
 		return Peer{}, fmt.Errorf("send hello: %w", err)
 	}
-	answer, err := readHello(nc, kindAnswer)
+	answer, err := readHello(nc, kindResponse)
 	if err != nil {
 		return Peer{}, fmt.Errorf("read the answer to hello: %w", err)
 	}
 	if answer.refusal != 0 {
 		return answer.peer, &RefusedError{Reason: answer.refusal, Text: answer.text, Peer: answer.peer, Own: own, ByPeer: true}
 	}
-	refusal, text := judge(own, m.instance, answer, m.isRetired)
+	refusal, text := checkIdentity(own, m.instance, answer, m.isRetired)
 	if refusal == 0 && want != anyNode && answer.peer.Node != want {
 		refusal, text = RefusedNode, fmt.Sprintf("node %d was expected at this address, node %d answered", want, answer.peer.Node)
 	}
-	msg.kind, msg.refusal, msg.text = kindVerdict, refusal, text
+	msg.kind, msg.refusal, msg.text = kindConfirm, refusal, text
 	if _, err := nc.Write(msg.append(nil)); err != nil {
 		return answer.peer, fmt.Errorf("send verdict: %w", err)
 	}
@@ -270,21 +270,21 @@ func (m *Mux) greet(nc net.Conn, class Class, own Identity, want metadata.NodeID
 	return answer.peer, nil
 }
 
-// welcome makes the handshake on a connection that was accepted.
-func (m *Mux) welcome(nc net.Conn, own Identity) (Peer, Class, error) {
+// serverHandshake makes the handshake on a connection that was accepted.
+func (m *Mux) serverHandshake(nc net.Conn, own Identity) (Peer, Class, error) {
 	h, err := readHello(nc, kindHello)
 	if err != nil {
 		return Peer{}, 0, fmt.Errorf("read hello: %w", err)
 	}
-	refusal, text := judge(own, m.instance, h, m.isRetired)
-	answer := hello{version: helloVersion, kind: kindAnswer, class: h.class, refusal: refusal, peer: own, instance: m.instance, text: text}
+	refusal, text := checkIdentity(own, m.instance, h, m.isRetired)
+	answer := hello{version: helloVersion, kind: kindResponse, class: h.class, refusal: refusal, peer: own, instance: m.instance, text: text}
 	if _, err := nc.Write(answer.append(nil)); err != nil {
 		return h.peer, h.class, fmt.Errorf("answer hello: %w", err)
 	}
 	if refusal != 0 {
 		return h.peer, h.class, &RefusedError{Reason: refusal, Text: text, Peer: h.peer, Own: own}
 	}
-	verdict, err := readHello(nc, kindVerdict)
+	verdict, err := readHello(nc, kindConfirm)
 	switch {
 	case err != nil:
 		return h.peer, h.class, fmt.Errorf("read verdict: %w", err)

@@ -21,7 +21,7 @@ import (
 
 // goldenHello is a message and its bytes, which never change.
 var goldenHello = hello{
-	version: 1, kind: kindAnswer, class: Bulk, refusal: RefusedCluster, instance: 0x1122334455667788,
+	version: 1, kind: kindResponse, class: Bulk, refusal: RefusedCluster, instance: 0x1122334455667788,
 	peer: Peer{Node: 0x01020304, Incarnation: 0x99aabbccddeeff00, Cluster: "clus"}, text: "no",
 }
 
@@ -92,8 +92,8 @@ func TestHelloRefusesAbsurdValues(t *testing.T) {
 	}
 }
 
-// TestHandshakeOfAStrangerAllocatesLittle: whatever length is claimed.
-func TestHandshakeOfAStrangerAllocatesLittle(t *testing.T) {
+// TestHandshakeOfUnknownPeerAllocatesLittle: whatever length is claimed.
+func TestHandshakeOfUnknownPeerAllocatesLittle(t *testing.T) {
 	big := append([]byte(helloMagic), 0, 1, 0xff, 0xff)
 	big = append(big, make([]byte, 70000)...)
 	long := append([]byte(helloMagic), 0, 1, 0x02, 0x00)
@@ -196,7 +196,7 @@ func TestNewerProtocolIsRefused(t *testing.T) {
 		}
 		defer nc.Close()
 		nc.Write(hello{version: 2, kind: kindHello, peer: Peer{Node: 2, Incarnation: 22}}.append(nil))
-		answer, err := readHello(nc, kindAnswer)
+		answer, err := readHello(nc, kindResponse)
 		if err != nil || answer.refusal != RefusedVersion || !strings.Contains(answer.text, "version 2") {
 			t.Errorf("%+v, %v", answer, err)
 		}
@@ -239,14 +239,14 @@ func TestGarbageOnThePort(t *testing.T) {
 			}
 		}
 		var waiting []net.Conn
-		for range 3 * maxStrangers {
+		for range 3 * maxHandshakes {
 			waiting = append(waiting, stranger("M"))
 		}
 		synctest.Wait()
 		nodes[1].mu.Lock()
-		strangers := len(nodes[1].strangers)
+		strangers := len(nodes[1].handshaking)
 		nodes[1].mu.Unlock()
-		if strangers > maxStrangers {
+		if strangers > maxHandshakes {
 			t.Errorf("%d strangers", strangers)
 		}
 		echo(t, nodes[2], 1, Bulk, "a new connection comes through")

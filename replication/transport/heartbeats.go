@@ -56,9 +56,9 @@ type Heartbeats struct {
 
 // heartbeat is one that waits for its message, and then for its answer.
 type heartbeat struct {
-	ctx    context.Context // ends when it may not be sent any more
-	body   []byte          // of an AppendEntries
-	answer chan []byte     // capacity 1; nil says that there was none
+	ctx      context.Context // ends when it may not be sent any more
+	body     []byte          // of an AppendEntries
+	response chan []byte     // capacity 1; nil says that there was none
 }
 
 // NewHeartbeats sends those of each group once in a period, for instances of raft with a
@@ -94,7 +94,7 @@ func (h *Heartbeats) place(group GroupID) int {
 
 // send returns the answer to a heartbeat, or nil if it must be sent by itself.
 func (h *Heartbeats) send(ctx context.Context, node metadata.NodeID, group GroupID, body []byte) []byte {
-	b, place := heartbeat{ctx: ctx, body: body, answer: make(chan []byte, 1)}, h.place(group)
+	b, place := heartbeat{ctx: ctx, body: body, response: make(chan []byte, 1)}, h.place(group)
 	h.mu.Lock()
 	if h.ctx.Err() != nil {
 		h.mu.Unlock()
@@ -107,7 +107,7 @@ func (h *Heartbeats) send(ctx context.Context, node metadata.NodeID, group Group
 	h.armLocked(int64(time.Since(h.begun)/h.tick) + 1)
 	h.mu.Unlock()
 	select {
-	case reply := <-b.answer:
+	case reply := <-b.response:
 		return reply
 	case <-ctx.Done():
 		return nil
@@ -172,9 +172,9 @@ func (h *Heartbeats) exchange(node metadata.NodeID, sent []heartbeat) {
 	}
 	for i, b := range sent {
 		if i < len(answers) && len(answers[i]) > 0 {
-			b.answer <- answers[i]
+			b.response <- answers[i]
 		} else {
-			b.answer <- nil
+			b.response <- nil
 		}
 	}
 }
@@ -214,9 +214,9 @@ func (r *Router) handleHeartbeats(req *Request) {
 		req.ReplyError(coded(err))
 		return
 	}
-	facades, answers := make([]*Facade, len(bodies)), make([]chan raft.RPCResponse, len(bodies))
+	transports, answers := make([]*GroupTransport, len(bodies)), make([]chan raft.RPCResponse, len(bodies))
 	for i, body := range bodies {
-		facades[i], answers[i] = r.offer(req.Peer, body)
+		transports[i], answers[i] = r.offer(req.Peer, body)
 	}
 	grace := time.NewTimer(heartbeatGrace)
 	defer grace.Stop()
@@ -228,7 +228,7 @@ func (r *Router) handleHeartbeats(req *Request) {
 		if !late {
 			select {
 			case a := <-answer:
-				replies[i] = facades[i].heartbeatReply(a)
+				replies[i] = transports[i].heartbeatReply(a)
 				continue
 			case <-grace.C:
 				late = true
@@ -236,7 +236,7 @@ func (r *Router) handleHeartbeats(req *Request) {
 		}
 		select {
 		case a := <-answer:
-			replies[i] = facades[i].heartbeatReply(a)
+			replies[i] = transports[i].heartbeatReply(a)
 		default:
 		}
 	}
@@ -244,24 +244,24 @@ func (r *Router) handleHeartbeats(req *Request) {
 }
 
 // offer hands a heartbeat to its group's raft, if that waits for something to do.
-func (r *Router) offer(from Peer, body []byte) (*Facade, chan raft.RPCResponse) {
+func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCResponse) {
 	message := &wireReader{rest: body}
 	e := readEnvelope(message)
 	if message.err != nil || sentBy(from, e.sender) != nil {
 		return nil, nil
 	}
-	f := r.facade(e.group)
-	if f == nil || e.target != f.config.LocalID || f.ctx.Err() != nil {
+	g := r.lookup(e.group)
+	if g == nil || e.target != g.config.LocalID || g.ctx.Err() != nil {
 		return nil, nil
 	}
 	args, form, err := decodeAppend(message, e.sender)
-	if err != nil || form != f.form() || !isHeartbeat(args) {
+	if err != nil || form != g.form() || !isHeartbeat(args) {
 		return nil, nil
 	}
 	answer := make(chan raft.RPCResponse, 1) // raft must not wait for us
 	select {
-	case f.consumer <- raft.RPC{Command: args, RespChan: answer}:
-		return f, answer
+	case g.consumer <- raft.RPC{Command: args, RespChan: answer}:
+		return g, answer
 	default:
 		return nil, nil
 	}
@@ -269,9 +269,9 @@ func (r *Router) offer(from Peer, body []byte) (*Facade, chan raft.RPCResponse) 
 
 // heartbeatReply is raft's answer on its way back, nil where it does not count, see
 // serve.
-func (f *Facade) heartbeatReply(answer raft.RPCResponse) []byte {
+func (g *GroupTransport) heartbeatReply(answer raft.RPCResponse) []byte {
 	resp, ok := answer.Response.(*raft.AppendEntriesResponse)
-	if !ok || answer.Error != nil || f.ctx.Err() != nil {
+	if !ok || answer.Error != nil || g.ctx.Err() != nil {
 		return nil
 	}
 	return encodeAppendReply(resp)

@@ -41,16 +41,16 @@ func newBeatingEach(t *testing.T, period time.Duration, groups int) *beating {
 		group := testGroup
 		group.Partition = i
 		make := func(node *fakeNode, beats *Heartbeats) *endpoint {
-			f, err := NewFacade(FacadeConfig{Group: group, LocalID: testID(node.id), Network: node, Heartbeats: beats, Logger: quiet})
+			f, err := NewGroupTransport(GroupConfig{Group: group, LocalID: testID(node.id), Network: node, Heartbeats: beats, Logger: quiet})
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { f.Close() })
-			return &endpoint{Facade: f, node: node}
+			return &endpoint{GroupTransport: f, node: node}
 		}
 		leader, follower := make(from, b.beats), make(to, nil)
 		leader.Bind(leading(5, 3))
-		if err := router.Register(follower.Facade); err != nil {
+		if err := router.Register(follower.GroupTransport); err != nil {
 			t.Fatal(err)
 		}
 		b.leaders, b.followers = append(b.leaders, leader), append(b.followers, follower)
@@ -120,8 +120,8 @@ func TestBusyGroupHoldsUpNoHeartbeats(t *testing.T) {
 	})
 }
 
-// TestHeartbeatOfAnEndedReign is not sent.
-func TestHeartbeatOfAnEndedReign(t *testing.T) {
+// TestHeartbeatOfAnEndedTerm is not sent.
+func TestHeartbeatOfAnEndedTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBeating(t, 1)
 		b.followers[0].answer(t, accepts)

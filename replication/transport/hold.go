@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// absence is why a call is held.
-type absence struct {
+// holdReason is why a call is held.
+type holdReason struct {
 	// unknown: the peer answered that it has no such replica. Else it is down.
 	unknown bool
 	// full: it has the replica, without space. That is waited for in the same way, but still
@@ -36,28 +36,28 @@ const unknownRecheck = 10 * time.Second
 // a replication goroutine that sits in a call) or ctx ends: then this instance
 // no longer leads, or the facade is closed. There is no time limit. It reports
 // whether it had to wait.
-func (f *Facade) hold(ctx context.Context, p *replica, gone absence) (waited bool, err error) {
-	f.mu.Lock()
-	f.waiters++
-	f.mu.Unlock()
+func (g *GroupTransport) hold(ctx context.Context, p *replica, gone holdReason) (waited bool, err error) {
+	g.mu.Lock()
+	g.waiters++
+	g.mu.Unlock()
 	defer func() {
-		f.mu.Lock()
-		f.waiters--
-		f.mu.Unlock()
+		g.mu.Lock()
+		g.waiters--
+		g.mu.Unlock()
 	}()
 	var recheck <-chan time.Time
 	for ; ; waited = true {
 		// The channel first: a change after the checks below closes it.
-		f.mu.Lock()
-		changed, announced := f.changed, p.announced
-		f.mu.Unlock()
+		g.mu.Lock()
+		changed, announced := g.changed, p.announced
+		g.mu.Unlock()
 		switch {
 		case ctx.Err() != nil:
 			return waited, context.Cause(ctx)
-		case !f.isMember(p.id):
+		case !g.isMember(p.id):
 			return waited, ErrPeerLeft
-		case !f.config.Network.Up(p.node):
-			gone, recheck = absence{}, nil // when it is back, that is reason enough
+		case !g.config.Network.Up(p.node):
+			gone, recheck = holdReason{}, nil // when it is back, that is reason enough
 		case gone.unknown && announced == gone.announced:
 			if recheck == nil {
 				timer := time.NewTimer(unknownRecheck)
@@ -77,75 +77,75 @@ func (f *Facade) hold(ctx context.Context, p *replica, gone absence) (waited boo
 }
 
 // wakeLocked lets the held calls look again.
-func (f *Facade) wakeLocked() {
-	if f.waiters > 0 {
-		close(f.changed)
-		f.changed = make(chan struct{})
+func (g *GroupTransport) wakeLocked() {
+	if g.waiters > 0 {
+		close(g.changed)
+		g.changed = make(chan struct{})
 	}
 }
 
 // peersChanged lets the held calls look again, after a node went up or down, and has
 // the followers that are back hear what was committed meanwhile.
-func (f *Facade) peersChanged() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.wakeLocked()
-	for _, p := range f.replicas {
-		switch up := f.config.Network.Up(p.node); {
+func (g *GroupTransport) peersChanged() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.wakeLocked()
+	for _, p := range g.replicas {
+		switch up := g.config.Network.Up(p.node); {
 		case !up:
 			p.progress.match.Away = true // an idle leader would not ask it before the next heartbeat
 		case p.progress.match.Away: // it is back, and a nudge tells with what
 			p.progress.commit = 0
 		}
-		f.rearmLocked(p)
+		g.rearmLocked(p)
 	}
-	f.checkMajorityLocked()
+	g.checkMajorityLocked()
 }
 
 // groupUp notes that a replica has said that its instance has started. Replicas
 // that this facade never called are not waited for.
-func (f *Facade) groupUp(replica raft.ServerID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if p := f.replicas[replica]; p != nil {
+func (g *GroupTransport) groupUp(replica raft.ServerID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p := g.replicas[replica]; p != nil {
 		p.announced++
 		p.unknown = false
 		// A new instance knows of nothing that it is committed, nor of a leader: the
 		// nudge tells it both, whatever the one before it knew.
 		p.progress.commit = 0
-		f.rearmLocked(p)
-		f.wakeLocked()
+		g.rearmLocked(p)
+		g.wakeLocked()
 	}
 }
 
 // campaigned notes that a follower stands for election. If it does not win, it is in a later
 // term, and follows this leader no more: the nudge finds out.
-func (f *Facade) campaigned(replica raft.ServerID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if p := f.replicas[replica]; p != nil {
+func (g *GroupTransport) campaigned(replica raft.ServerID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p := g.replicas[replica]; p != nil {
 		p.progress.commit = 0
-		f.rearmLocked(p)
+		g.rearmLocked(p)
 	}
 }
 
 // announcements is how often the replica has said "group up" so far.
-func (f *Facade) announcements(p *replica) uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (g *GroupTransport) announcements(p *replica) uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	return p.announced
 }
 
 // isMember reports whether the replica is in the latest configuration; before
 // Bind, raft is believed.
-func (f *Facade) isMember(id raft.ServerID) bool {
-	_, member := f.suffrage(id)
-	return member || f.instance() == nil
+func (g *GroupTransport) isMember(id raft.ServerID) bool {
+	_, member := g.suffrage(id)
+	return member || g.instance() == nil
 }
 
 // suffrage is the role of a replica in the latest configuration.
-func (f *Facade) suffrage(id raft.ServerID) (raft.ServerSuffrage, bool) {
-	instance := f.instance()
+func (g *GroupTransport) suffrage(id raft.ServerID) (raft.ServerSuffrage, bool) {
+	instance := g.instance()
 	if instance == nil {
 		return raft.Nonvoter, false
 	}

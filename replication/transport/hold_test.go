@@ -20,7 +20,7 @@ func proving(term uint64) *raft.AppendEntriesRequest {
 func TestAnnouncementOvertakesRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a := newEndpoint(t, network, 1, FacadeConfig{})
+		a := newEndpoint(t, network, 1, GroupConfig{})
 		a.Bind(leading(5, 10))
 		node := network.node(2)
 		refused := false
@@ -48,7 +48,7 @@ func TestAnnouncementOvertakesRefusal(t *testing.T) {
 func TestOldAnnouncement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a := newEndpoint(t, network, 1, FacadeConfig{})
+		a := newEndpoint(t, network, 1, GroupConfig{})
 		a.Bind(leading(5, 10))
 		node, attempts := network.node(2), 0
 		node.Handle(MethodRaftAppend, func(req *Request) {
@@ -86,7 +86,7 @@ func TestOldAnnouncement(t *testing.T) {
 func TestHeldUntilPeerLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a, instance := newEndpoint(t, network, 1, FacadeConfig{}), leading(5, 10)
+		a, instance := newEndpoint(t, network, 1, GroupConfig{}), leading(5, 10)
 		a.Bind(instance)
 		network.node(2)
 		network.setLink(1, 2, false)
@@ -138,7 +138,7 @@ func TestRemovedMember(t *testing.T) {
 func TestFlappingPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a := newEndpoint(t, network, 1, FacadeConfig{})
+		a := newEndpoint(t, network, 1, GroupConfig{})
 		a.Bind(leading(5, 10))
 		node, broken := network.node(2), 0
 		node.Handle(MethodRaftAppend, func(req *Request) {
@@ -167,9 +167,9 @@ var bubbleStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 func TestOtherIncarnationIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, log := newFakeNetwork(t), filled(t, 5, 3)
-		a, instance := newEndpoint(t, network, 1, FacadeConfig{Source: log}), leading(5, 4)
+		a, instance := newEndpoint(t, network, 1, GroupConfig{Source: log}), leading(5, 4)
 		a.Bind(instance)
-		newEndpoint(t, network, 2, FacadeConfig{LocalID: ServerID(2, 0xbeef), Source: log})
+		newEndpoint(t, network, 2, GroupConfig{LocalID: ServerID(2, 0xbeef), Source: log})
 		network.setLink(1, 2, false)
 		done := make(chan error, 1)
 		go func() {
@@ -198,9 +198,9 @@ func TestOtherIncarnationIsHeld(t *testing.T) {
 func TestHeartbeatIsHeldToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a := newEndpoint(t, network, 1, FacadeConfig{})
+		a := newEndpoint(t, network, 1, GroupConfig{})
 		a.Bind(leading(5, 10))
-		newEndpoint(t, network, 2, FacadeConfig{}).answer(t, accepts)
+		newEndpoint(t, network, 2, GroupConfig{}).answer(t, accepts)
 		network.setLink(1, 2, false)
 		done := make(chan error, 1)
 		go func() {

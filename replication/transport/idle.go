@@ -25,17 +25,17 @@ import (
 // five pings.
 const maxSilence = 5 * pingInterval
 
-// answerIdle answers an AppendEntries for a follower that has nothing to learn from it, and
+// respondForIdle answers an AppendEntries for a follower that has nothing to learn from it, and
 // reports whether it did.
-func (f *Facade) answerIdle(p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
-	if f.config.Heartbeats == nil || len(args.Entries) > 0 || f.config.Network.Silence(p.node) > maxSilence {
+func (g *GroupTransport) respondForIdle(p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+	if g.config.Heartbeats == nil || len(args.Entries) > 0 || g.config.Network.Silence(p.node) > maxSilence {
 		return false
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	pr := &p.progress
-	if f.reign.term != args.Term || f.reign.ctx.Err() != nil || !pr.knows(args.PrevLogEntry, args.LeaderCommitIndex) ||
-		time.Since(pr.accepted) > f.config.Heartbeats.interval {
+	if g.leading.term != args.Term || g.leading.ctx.Err() != nil || !pr.knows(args.PrevLogEntry, args.LeaderCommitIndex) ||
+		time.Since(pr.accepted) > g.config.Heartbeats.interval {
 		return false
 	}
 	*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(p.id), Term: args.Term, LastLog: args.PrevLogEntry, Success: true}
@@ -52,23 +52,23 @@ func (pr *progress) knows(last, commit uint64) bool {
 // noteContact takes an answer that says nothing about a log, a heartbeat's. But a follower
 // that lacked nothing, and has not started again since, still lacks nothing: it stays in
 // sync without being asked.
-func (f *Facade) noteContact(p *replica, term uint64, resp *raft.AppendEntriesResponse) {
-	f.update(p, term, func(pr *progress, now time.Time) {
+func (g *GroupTransport) noteContact(p *replica, term uint64, resp *raft.AppendEntriesResponse) {
+	g.update(p, term, func(pr *progress, now time.Time) {
 		if !resp.Success || resp.Term != term {
 			pr.accepted = time.Time{}
-			if resp.Term > term && f.isMember(p.id) {
-				f.stepDownLocked(term, "a follower is in a later one")
+			if resp.Term > term && g.isMember(p.id) {
+				g.stepDownLocked(term, "a follower is in a later one")
 			}
 			return
 		}
 		pr.accepted, p.unknown = now, false
-		instance := f.instance()
+		instance := g.instance()
 		switch {
 		case pr.match.Away: // it is back, and a nudge tells with what
 			pr.commit = 0
-			f.rearmLocked(p)
+			g.rearmLocked(p)
 		case instance != nil && pr.knows(uint64(pr.match.Index), instance.CommitIndex()):
-			f.levelLocked(pr, now)
+			g.noteCaughtUpLocked(pr, now)
 		}
 	})
 }

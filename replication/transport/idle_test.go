@@ -25,10 +25,10 @@ func newIdling(t *testing.T) *idling {
 	g.answers(accepts)
 	beats := NewHeartbeats(g.network.node(1), 5*time.Second, 50*time.Millisecond)
 	t.Cleanup(beats.Close)
-	g.leader, g.instance = newEndpoint(t, g.network, 1, FacadeConfig{Heartbeats: beats}), leading(5, 3)
+	g.leader, g.instance = newEndpoint(t, g.network, 1, GroupConfig{Heartbeats: beats}), leading(5, 3)
 	g.instance.commit = 3
 	g.leader.Bind(g.instance)
-	newEndpoint(t, g.network, 2, FacadeConfig{}).answer(t, func(command any) any { return g.answer(command) })
+	newEndpoint(t, g.network, 2, GroupConfig{}).answer(t, func(command any) any { return g.answer(command) })
 	g.network.sent = g.sent.sent
 	g.ask()
 	g.beat()
@@ -133,7 +133,7 @@ func TestFollowerIsBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.leader.missed(p, absence{unknown: true})
+		g.leader.missed(p, holdReason{unknown: true})
 		if g.leader.Matches(5)[testID(2)].InSync(time.Now()) {
 			t.Error("in sync though it is away")
 		}

@@ -22,7 +22,7 @@ import (
 //	registered  its incarnation is in the metadata     1 a class      MaxFrame           PeerMemory
 //
 // Memory is what one connection's requests may hold while they are handled
-// (Config.PeerMemory). While bodies arrive, each connection may hold assuredBody,
+// (Config.PeerMemory). While bodies arrive, each connection may hold unbudgetedBody,
 // and what is larger shares a budget with the connections of the same class and
 // standing: an append never waits for a claimant or a segment file, nor a vote for
 // an append. One connection has one body under way, and one that is too slow is
@@ -31,40 +31,40 @@ import (
 // When a limit of connections is reached, the host that has most of them loses its
 // oldest: a flood closes its own connections first, and never those of members,
 // which nothing here counts.
-type standing uint8
+type trustLevel uint8
 
 const (
-	newcomer standing = iota
-	claimant
+	anonymous trustLevel = iota
+	unregistered
 	registered
 )
 
 const (
-	// maxStrangers is how many accepted connections may be in their handshake.
-	maxStrangers = 128
-	// maxNewcomers and maxClaimants are how many accepted connections of them may
+	// maxHandshakes is how many accepted connections may be in their handshake.
+	maxHandshakes = 128
+	// maxAnonymous and maxUnregistered are how many accepted connections of them may
 	// stand. 96 are three classes of 32 nodes: a node that has joined and has not
 	// caught up knows nobody's incarnation.
-	maxNewcomers = 64
-	maxClaimants = 96
+	maxAnonymous    = 64
+	maxUnregistered = 96
 
-	// introductionFrame is the largest body that a newcomer and we may send each
+	// anonymousFrame is the largest body that a newcomer and we may send each
 	// other; package replication's introductions are at most as long.
-	introductionFrame = 256 << 10
-	// newcomerMemory is Config.PeerMemory of a newcomer: eight requests.
-	newcomerMemory = 8 * requestOverhead
-	// claimantMemory is Config.PeerMemory of a claimant, if that is not less.
-	claimantMemory = 4 << 20
+	anonymousFrame = 256 << 10
+	// anonymousMemory is Config.PeerMemory of a newcomer: eight requests.
+	anonymousMemory = 8 * requestOverhead
+	// unregisteredMemory is Config.PeerMemory of a claimant, if that is not less.
+	unregisteredMemory = 4 << 20
 
-	// memberReceipts and claimantReceipts are how many bodies of the largest size
+	// memberRecvBodies and unregisteredRecvBodies are how many bodies of the largest size
 	// may arrive at the same time in one class.
-	memberReceipts   = 2
-	claimantReceipts = 1
+	memberRecvBodies       = 2
+	unregisteredRecvBodies = 1
 
-	// receiptGrace and receiptRate bound how long a body above assuredBody may take
+	// recvGrace and minRecvRate bound how long a body above unbudgetedBody may take
 	// to arrive: so long, and a second for so many bytes.
-	receiptGrace = 30 * time.Second
-	receiptRate  = 256 << 10
+	recvGrace   = 30 * time.Second
+	minRecvRate = 256 << 10
 )
 
 // limits is what a connection may cost.
@@ -75,36 +75,36 @@ type limits struct {
 }
 
 // limitsOf is what connections of a standing may cost.
-func (m *Mux) limitsOf(s standing) limits {
+func (m *Mux) limitsOf(s trustLevel) limits {
 	frame, memory := m.config.MaxFrame, m.config.PeerMemory
 	switch s {
-	case newcomer:
-		return limits{frame: min(frame, introductionFrame), memory: min(memory, newcomerMemory), connections: maxNewcomers}
-	case claimant:
-		return limits{frame: frame, memory: min(memory, claimantMemory), connections: maxClaimants}
+	case anonymous:
+		return limits{frame: min(frame, anonymousFrame), memory: min(memory, anonymousMemory), connections: maxAnonymous}
+	case unregistered:
+		return limits{frame: frame, memory: min(memory, unregisteredMemory), connections: maxUnregistered}
 	}
 	return limits{frame: frame, memory: memory}
 }
 
-// acquainted is the standing that a handshake gives, the same on both sides.
-func acquainted(own Identity, peer Peer, class Class) standing {
+// handshakeTrust is the standing that a handshake gives, the same on both sides.
+func handshakeTrust(own Identity, peer Peer, class Class) trustLevel {
 	if class == probe || own.Cluster == "" || peer.Cluster == "" {
-		return newcomer
+		return anonymous
 	}
-	return claimant // else the handshake would have been refused
+	return unregistered // else the handshake would have been refused
 }
 
-// standing is what is known of an accepted connection's peer by now.
-func (c *conn) standing() standing {
+// trust is what is known of an accepted connection's peer by now.
+func (c *conn) trust() trustLevel {
 	if c.member.Load() {
 		return registered
 	}
-	return acquainted(c.own, c.peer, c.class)
+	return handshakeTrust(c.own, c.peer, c.class)
 }
 
 // promoteLocked makes a claimant whose incarnation the metadata has a member.
 func (m *Mux) promoteLocked(c *conn) {
-	if c.dialed || c.standing() != claimant || m.current[c.peer.Node] != c.peer.Incarnation {
+	if c.dialed || c.trust() != unregistered || m.current[c.peer.Node] != c.peer.Incarnation {
 		return
 	}
 	c.member.Store(true)
@@ -122,28 +122,28 @@ func (c *conn) tooLarge(size int64) error {
 	return downError(err)
 }
 
-// receipts are the budgets of the bodies above assuredBody that arrive, by class.
-type receipts struct{ members, claimants [classes]*budget }
+// recvBudgets are the budgets of the bodies above unbudgetedBody that arrive, by class.
+type recvBudgets struct{ members, unregistered [classes]*budget }
 
-// newReceipts is the budgets for bodies of at most maxFrame bytes.
-func newReceipts(maxFrame int) receipts {
-	var r receipts
+// newRecvBudgets is the budgets for bodies of at most maxFrame bytes.
+func newRecvBudgets(maxFrame int) recvBudgets {
+	var r recvBudgets
 	for class := range classes {
-		r.members[class] = newBudget(memberReceipts * int64(maxFrame))
-		r.claimants[class] = newBudget(claimantReceipts * int64(maxFrame))
+		r.members[class] = newBudget(memberRecvBodies * int64(maxFrame))
+		r.unregistered[class] = newBudget(unregisteredRecvBodies * int64(maxFrame))
 	}
 	return r
 }
 
-// of is the budget of a connection that takes bodies above assuredBody.
-func (r *receipts) of(c *conn) *budget {
+// of is the budget of a connection that takes bodies above unbudgetedBody.
+func (r *recvBudgets) of(c *conn) *budget {
 	if c.member.Load() {
 		return r.members[c.class]
 	}
-	return r.claimants[c.class]
+	return r.unregistered[c.class]
 }
 
-// receiveBody reads the body of a request. Beyond assuredBody it waits for all the
+// receiveBody reads the body of a request. Beyond unbudgetedBody it waits for all the
 // memory it will need, not for a part: two that held parts could wait for each
 // other. What it waits for depends on nothing but bytes on their way, and those
 // that hold it up must come in time.
@@ -151,18 +151,18 @@ func (c *conn) receiveBody(r *bufio.Reader, h frameHeader) ([]byte, error) {
 	size := int64(h.length)
 	var shared *budget // once claimed
 	claim := func() error {
-		from := c.mux.receipts.of(c)
+		from := c.mux.recvBudgets.of(c)
 		if err := c.wait(from, size); err != nil {
 			return err
 		}
 		shared = from
-		return c.net.SetReadDeadline(time.Now().Add(receiptGrace + time.Duration(size)*time.Second/receiptRate))
+		return c.net.SetReadDeadline(time.Now().Add(recvGrace + time.Duration(size)*time.Second/minRecvRate))
 	}
 	body, err := readBody(r, h, claim)
 	if shared == nil {
 		return body, err
 	}
-	shared.give(size)
+	shared.release(size)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("a request of %d bytes comes too slowly: %w", size, err)
 	}
@@ -175,7 +175,7 @@ func (c *conn) receiveBody(r *bufio.Reader, h frameHeader) ([]byte, error) {
 // wait takes n bytes of a budget; its error is that of a connection which ended.
 func (c *conn) wait(b *budget, n int64) error {
 	c.stalled.Store(true)
-	ok := b.take(n, c.done)
+	ok := b.acquire(n, c.done)
 	c.noteHeard() // before stalled falls: the wait was not silence
 	c.stalled.Store(false)
 	if !ok {
@@ -184,8 +184,8 @@ func (c *conn) wait(b *budget, n int64) error {
 	return nil
 }
 
-// entrant is where an accepted connection came from.
-type entrant struct {
+// origin is where an accepted connection came from.
+type origin struct {
 	host  string
 	order uint64 // of arrival, from 1
 }
@@ -203,17 +203,17 @@ func hostOf(nc net.Conn) string {
 	return host
 }
 
-// crowdedOut picks the connection that is closed for a new one: the oldest of the
+// pickEviction picks the connection that is closed for a new one: the oldest of the
 // host that has most of them.
-func crowdedOut[K any](all iter.Seq2[K, entrant]) (victim K) {
+func pickEviction[K any](all iter.Seq2[K, origin]) (victim K) {
 	held := map[string]int{}
 	for _, e := range all {
 		held[e.host]++
 	}
-	var worst entrant
+	var worst origin
 	for k, e := range all {
 		more := held[e.host] - held[worst.host]
-		if worst == (entrant{}) || more > 0 || (more == 0 && e.order < worst.order) {
+		if worst == (origin{}) || more > 0 || (more == 0 && e.order < worst.order) {
 			victim, worst = k, e
 		}
 	}

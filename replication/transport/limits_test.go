@@ -36,7 +36,7 @@ func intrude(t *testing.T, network *transporttest.Network, host string, class Cl
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	if _, err := New(Config{Identity: func() Identity { return own }}).greet(nc, class, own, anyNode); err != nil {
+	if _, err := New(Config{Identity: func() Identity { return own }}).clientHandshake(nc, class, own, anyNode); err != nil {
 		t.Fatal(err)
 	}
 	return nc
@@ -230,9 +230,9 @@ func TestIntroductionsAreSmall(t *testing.T) {
 		network := transporttest.New()
 		one := startNode(t, network, Identity{Node: 1, Incarnation: 11, Cluster: "c"}, nil)
 		two := startNode(t, network, Identity{Node: 2, Incarnation: 22}, nil)
-		one.Handle(MethodJoin, func(r *Request) { r.Reply(make([]byte, introductionFrame+1)) })
+		one.Handle(MethodJoin, func(r *Request) { r.Reply(make([]byte, anonymousFrame+1)) })
 		two.SetAddress(1, meshAddress(1))
-		fits, over := make([]byte, introductionFrame), make([]byte, introductionFrame+1)
+		fits, over := make([]byte, anonymousFrame), make([]byte, anonymousFrame+1)
 		call := func(method Method, body []byte) error { return errOf(two.Call(t.Context(), 1, Control, method, body)) }
 		probed := func(method Method, body []byte) error {
 			_, _, err := two.CallAddress(t.Context(), meshAddress(1), method, body)
@@ -259,7 +259,7 @@ func TestIntroductionsAreSmall(t *testing.T) {
 				class = Bulk
 			}
 			nc := intrude(t, network, "stranger", class, own)
-			nc.Write(requestHead(MethodForward, introductionFrame+1))
+			nc.Write(requestHead(MethodForward, anonymousFrame+1))
 			if _, err := nc.Read(make([]byte, 1)); err != io.EOF {
 				t.Errorf("%v of %+v: %v", class, own, err)
 			}
@@ -276,20 +276,20 @@ func TestIntroductionsAreSmall(t *testing.T) {
 // own class and standing, for a while.
 func TestLargeBodiesShareABudget(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		const size = 4 * assuredBody
+		const size = 4 * unbudgetedBody
 		network, nodes := mesh(t, 2, func(c *Config) { c.MaxFrame = size })
 		nodes[1].SetIncarnation(2, 2)
 		body := make([]byte, size)
 		request := func(class Class, node metadata.NodeID) net.Conn {
 			nc := intrude(t, network, fmt.Sprint("host", node), class, Identity{node, 22, "c"})
 			nc.Write(requestHead(MethodForward, size))
-			nc.Write(body[:assuredBody])
+			nc.Write(body[:unbudgetedBody])
 			return nc
 		}
 		finish := func(nc net.Conn) <-chan error {
 			result := make(chan error, 1)
 			go func() {
-				nc.Write(body[assuredBody:])
+				nc.Write(body[unbudgetedBody:])
 				_, err := io.CopyN(io.Discard, nc, frameHeaderSize+size)
 				result <- err
 			}()
@@ -297,7 +297,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 		}
 		slow := request(Bulk, 3)
 		synctest.Wait()
-		if _, ok := nodes[1].receipts.claimants[Bulk].tryTake(1); ok {
+		if _, ok := nodes[1].recvBudgets.unregistered[Bulk].tryAcquire(1); ok {
 			t.Fatal("a body that arrives takes nothing of the budget")
 		}
 		var trickle sync.WaitGroup
@@ -318,11 +318,11 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 		echo(t, nodes[2], 1, Bulk, string(body))
 		own := func(c *conn) bool { return c.peer.Node == 2 && c.class == Bulk }
 		stands := acceptedOf(nodes[1], own)
-		pass(receiptGrace)
+		pass(recvGrace)
 		if len(waits) > 0 {
 			t.Error("two bodies arrive in the memory of one")
 		}
-		pass(size / receiptRate * time.Second)
+		pass(size / minRecvRate * time.Second)
 		select {
 		case err := <-waits:
 			if err != nil {
@@ -337,7 +337,7 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 		if !slices.Equal(acceptedOf(nodes[1], own), stands) {
 			t.Error("the time in which a body must come ended its connection afterwards")
 		}
-		if b := nodes[1].receipts.claimants[Bulk]; b.used != 0 {
+		if b := nodes[1].recvBudgets.unregistered[Bulk]; b.used != 0 {
 			t.Errorf("%d bytes are held by nobody", b.used)
 		}
 	})
@@ -359,17 +359,17 @@ func TestFloodsKeepNobodyOut(t *testing.T) {
 		await(t, time.Second, "all are connected", func() bool {
 			return len(acceptedOf(nodes[1], func(*conn) bool { return true })) == 3
 		})
-		for i := range maxClaimants + classes { // of members from one host
+		for i := range maxUnregistered + classes { // of members from one host
 			node := metadata.NodeID(1000 + i/classes)
 			nodes[1].SetIncarnation(node, 1)
 			intrude(t, network, "members", Class(i%classes), Identity{node, 1, "c"})
 		}
 		synctest.Wait()
 		before := acceptedOf(nodes[1], func(*conn) bool { return true })
-		if len(before) != 3+maxClaimants+classes {
+		if len(before) != 3+maxUnregistered+classes {
 			t.Fatalf("%d connections stand", len(before))
 		}
-		for i := range 3 * max(maxStrangers, maxClaimants, maxNewcomers) {
+		for i := range 3 * max(maxHandshakes, maxUnregistered, maxAnonymous) {
 			node := metadata.NodeID(10 + i)
 			intrude(t, network, meshHost(metadata.NodeID(2+i%2)), Control, Identity{Node: node, Incarnation: 1})
 			intrude(t, network, "stranger", probe, Identity{node, 1, "c"})
@@ -382,8 +382,8 @@ func TestFloodsKeepNobodyOut(t *testing.T) {
 			defer nc.Close()
 		}
 		synctest.Wait()
-		for standing, limit := range map[standing]int{newcomer: maxNewcomers, claimant: maxClaimants} {
-			if got := len(acceptedOf(nodes[1], func(c *conn) bool { return c.standing() == standing })); got > limit || got == 0 {
+		for standing, limit := range map[trustLevel]int{anonymous: maxAnonymous, unregistered: maxUnregistered} {
+			if got := len(acceptedOf(nodes[1], func(c *conn) bool { return c.trust() == standing })); got > limit || got == 0 {
 				t.Errorf("%d connections of standing %d, the limit is %d", got, standing, limit)
 			}
 		}
@@ -424,23 +424,23 @@ func TestBorrowedIdentity(t *testing.T) {
 	})
 }
 
-// TestClaimantBecomesMember: when the metadata learns its incarnation, on the
+// TestUnregisteredPeerBecomesMember: when the metadata learns its incarnation, on the
 // connection that stands.
-func TestClaimantBecomesMember(t *testing.T) {
+func TestUnregisteredPeerBecomesMember(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		_, nodes := mesh(t, 2, nil)
 		await(t, time.Second, "up", func() bool { return nodes[2].Up(1) })
 		c := acceptedOf(nodes[1], func(*conn) bool { return true })[0]
 		for _, step := range []struct {
 			incarnation metadata.Incarnation
-			standing    standing
+			standing    trustLevel
 			memory      int64
-		}{{0, claimant, claimantMemory}, {2, registered, DefaultPeerMemory}} {
+		}{{0, unregistered, unregisteredMemory}, {2, registered, DefaultPeerMemory}} {
 			if step.incarnation != 0 {
 				nodes[1].SetIncarnation(2, step.incarnation)
 			}
-			if c.standing() != step.standing || c.budget.limit != step.memory {
-				t.Errorf("incarnation %v: standing %d with %d bytes", step.incarnation, c.standing(), c.budget.limit)
+			if c.trust() != step.standing || c.budget.limit != step.memory {
+				t.Errorf("incarnation %v: standing %d with %d bytes", step.incarnation, c.trust(), c.budget.limit)
 			}
 		}
 	})
@@ -461,27 +461,27 @@ func TestBodyGrowsAsItArrives(t *testing.T) {
 		}
 		return body, int64(after.TotalAlloc - before.TotalAlloc), err
 	}
-	for _, size := range []int{0, 1, readBuffer, readBuffer + 1, assuredBody, assuredBody + 1, bodyGrowth*assuredBody + 1} {
+	for _, size := range []int{0, 1, readBuffer, readBuffer + 1, unbudgetedBody, unbudgetedBody + 1, bodyGrowth*unbudgetedBody + 1} {
 		claims := 0
-		if _, _, err := read(size, size, func() error { claims++; return nil }); err != nil || (claims == 1) != (size > assuredBody) {
+		if _, _, err := read(size, size, func() error { claims++; return nil }); err != nil || (claims == 1) != (size > unbudgetedBody) {
 			t.Errorf("%d bytes: %d claims, %v", size, claims, err)
 		}
 	}
 	for arrives, most := range map[int]int64{
-		0: 0, readBuffer - 1: 0, readBuffer: assuredBody, assuredBody - 1: assuredBody,
-		assuredBody: (1 + bodyGrowth) * assuredBody, bodyGrowth*assuredBody - 1: (1 + bodyGrowth) * assuredBody,
+		0: 0, readBuffer - 1: 0, readBuffer: unbudgetedBody, unbudgetedBody - 1: unbudgetedBody,
+		unbudgetedBody: (1 + bodyGrowth) * unbudgetedBody, bodyGrowth*unbudgetedBody - 1: (1 + bodyGrowth) * unbudgetedBody,
 	} {
 		if _, allocated, err := read(DefaultMaxFrame, arrives, nil); err == nil || allocated > most+4<<10 {
 			t.Errorf("%d bytes arrived, %d were allocated, %v", arrives, allocated, err)
 		}
 	}
 	refused := errors.New("refused")
-	if _, allocated, err := read(DefaultMaxFrame, DefaultMaxFrame, func() error { return refused }); !errors.Is(err, refused) || allocated > assuredBody+4<<10 {
+	if _, allocated, err := read(DefaultMaxFrame, DefaultMaxFrame, func() error { return refused }); !errors.Is(err, refused) || allocated > unbudgetedBody+4<<10 {
 		t.Errorf("refused: %d bytes allocated, %v", allocated, err)
 	}
 }
 
-func TestCrowdedOut(t *testing.T) {
+func TestPickEviction(t *testing.T) {
 	for name, c := range map[string]struct {
 		hosts string // of the arrivals 1, 2, ...
 		want  uint64
@@ -491,11 +491,11 @@ func TestCrowdedOut(t *testing.T) {
 		"the oldest of two":         {"cbcb", 1},
 		"nobody knows where from":   {"   ", 1},
 	} {
-		entrants := map[uint64]entrant{}
+		entrants := map[uint64]origin{}
 		for i, host := range c.hosts {
-			entrants[uint64(i+1)] = entrant{host: string(host), order: uint64(i + 1)}
+			entrants[uint64(i+1)] = origin{host: string(host), order: uint64(i + 1)}
 		}
-		if got := crowdedOut(maps.All(entrants)); got != c.want {
+		if got := pickEviction(maps.All(entrants)); got != c.want {
 			t.Errorf("%s: %d", name, got)
 		}
 	}

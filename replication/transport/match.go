@@ -46,21 +46,21 @@ type progress struct {
 	watchedAt    time.Time
 	watchedIndex uint64
 
-	far    bool      // it is caught up beside the writes, see Catchup
-	left   int64     // and lacked so many bytes behind the last request; 0: not known
-	rested time.Time // and gets the next one then
+	far      bool      // it is caught up beside the writes, see Catchup
+	left     int64     // and lacked so many bytes behind the last request; 0: not known
+	resumeAt time.Time // and gets the next one then
 }
 
 // mark begins to watch the moment before a request is sent, unless an earlier one
 // is still watched.
-func (f *Facade) mark(p *replica) {
-	instance := f.instance()
+func (g *GroupTransport) mark(p *replica) {
+	instance := g.instance()
 	if instance == nil {
 		return
 	}
 	now, last := time.Now(), instance.LastIndex()
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if p.progress.watchedAt.IsZero() {
 		p.progress.watchedAt, p.progress.watchedIndex = now, last
 	}
@@ -69,28 +69,28 @@ func (f *Facade) mark(p *replica) {
 // acknowledge notes what an answer proves: a follower that accepts a request has
 // the entry before it and those in it. Answers of another term than the reign's
 // prove nothing any more. A heartbeat proves nothing about a log, see idle.go.
-func (f *Facade) acknowledge(p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+func (g *GroupTransport) acknowledge(p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	index, term := lastEntry(args)
 	switch {
-	case refuses(args, resp):
-		f.forget(p, args)
+	case rejectsPrevEntry(args, resp):
+		g.forget(p, args)
 	case !resp.Success || resp.Term != args.Term || index == 0:
-		f.noteContact(p, args.Term, resp)
+		g.noteContact(p, args.Term, resp)
 	default:
-		f.advance(p, args.Term, index, term, args.LeaderCommitIndex)
+		g.advance(p, args.Term, index, term, args.LeaderCommitIndex)
 	}
 }
 
-// refuses reports whether a follower that follows this leader lacks the entry before those of
+// rejectsPrevEntry reports whether a follower that follows this leader lacks the entry before those of
 // a request.
-func refuses(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+func rejectsPrevEntry(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	return !resp.Success && resp.Term == args.Term && args.PrevLogEntry > 0
 }
 
 // forget notes that a follower lacks an entry. If it had acknowledged it, its machine went down
 // with what was not synced: it counts for what it acknowledges from here on.
-func (f *Facade) forget(p *replica, args *raft.AppendEntriesRequest) {
-	f.update(p, args.Term, func(pr *progress, now time.Time) {
+func (g *GroupTransport) forget(p *replica, args *raft.AppendEntriesRequest) {
+	g.update(p, args.Term, func(pr *progress, now time.Time) {
 		if args.PrevLogEntry <= uint64(pr.match.Index) {
 			pr.match, pr.commit = Match{}, 0
 		}
@@ -99,31 +99,31 @@ func (f *Facade) forget(p *replica, args *raft.AppendEntriesRequest) {
 }
 
 // advance writes an acknowledgement down.
-func (f *Facade) advance(p *replica, leaderTerm, index, term, commit uint64) {
-	f.update(p, leaderTerm, func(pr *progress, now time.Time) {
+func (g *GroupTransport) advance(p *replica, leaderTerm, index, term, commit uint64) {
+	g.update(p, leaderTerm, func(pr *progress, now time.Time) {
 		p.unknown = false
-		f.advanceLocked(pr, now, index, term, commit)
+		g.advanceLocked(pr, now, index, term, commit)
 	})
 }
 
 // update changes what is known of a follower in a term, and tells if that makes it in sync.
-func (f *Facade) update(p *replica, leaderTerm uint64, change func(*progress, time.Time)) {
-	f.mu.Lock()
-	if f.reign.term != leaderTerm || f.reign.ctx.Err() != nil {
-		f.mu.Unlock()
+func (g *GroupTransport) update(p *replica, leaderTerm uint64, change func(*progress, time.Time)) {
+	g.mu.Lock()
+	if g.leading.term != leaderTerm || g.leading.ctx.Err() != nil {
+		g.mu.Unlock()
 		return
 	}
 	now, m := time.Now(), &p.progress.match
 	before := m.InSync(now)
 	change(&p.progress, now)
 	after := m.InSync(now)
-	f.mu.Unlock()
-	if after && !before && f.config.OnInSync != nil {
-		f.config.OnInSync()
+	g.mu.Unlock()
+	if after && !before && g.config.OnInSync != nil {
+		g.config.OnInSync()
 	}
 }
 
-func (f *Facade) advanceLocked(pr *progress, now time.Time, index, term, commit uint64) {
+func (g *GroupTransport) advanceLocked(pr *progress, now time.Time, index, term, commit uint64) {
 	pr.accepted, pr.match.At, pr.match.Away = now, now, false
 	pr.commit = max(pr.commit, min(commit, index)) // the receiver clamps likewise
 	if !pr.watchedAt.IsZero() && index >= pr.watchedIndex {
@@ -133,25 +133,25 @@ func (f *Facade) advanceLocked(pr *progress, now time.Time, index, term, commit 
 	if segment.Index(index) > pr.match.Index {
 		pr.match.Index, pr.match.Term = segment.Index(index), segment.Term(term)
 	}
-	f.levelLocked(pr, now)
+	g.noteCaughtUpLocked(pr, now)
 }
 
-// levelLocked notes that a follower is caught up as of now, if it lacks nothing. The
+// noteCaughtUpLocked notes that a follower is caught up as of now, if it lacks nothing. The
 // leader's last entry is looked at after now: it may only be a later one.
-func (f *Facade) levelLocked(pr *progress, now time.Time) {
+func (g *GroupTransport) noteCaughtUpLocked(pr *progress, now time.Time) {
 	m := &pr.match
-	if instance := f.instance(); instance != nil && m.Index > 0 && uint64(m.Index) >= instance.LastIndex() {
+	if instance := g.instance(); instance != nil && m.Index > 0 && uint64(m.Index) >= instance.LastIndex() {
 		m.At, m.CaughtUpAt, pr.watchedAt = now, now, time.Time{}
 	}
 }
 
 // missed notes that a follower was not there. Its node may be, and say that it knows of no such
 // replica.
-func (f *Facade) missed(p *replica, why absence) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (g *GroupTransport) missed(p *replica, why holdReason) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	p.progress.match.Away, p.unknown = true, why.unknown && !why.full
-	f.checkMajorityLocked()
+	g.checkMajorityLocked()
 }
 
 // lastEntry is index and term of the last entry that a request proves.
@@ -165,14 +165,14 @@ func lastEntry(args *raft.AppendEntriesRequest) (index, term uint64) {
 // Matches is what the followers have acknowledged to this instance as the leader
 // of term; empty if it does not lead in it. Followers that acknowledged nothing
 // yet are left out.
-func (f *Facade) Matches(term segment.Term) map[raft.ServerID]Match {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (g *GroupTransport) Matches(term segment.Term) map[raft.ServerID]Match {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	matches := make(map[raft.ServerID]Match)
-	if f.reign.term != uint64(term) || f.reign.ctx.Err() != nil || !f.leads(f.reign.term) {
+	if g.leading.term != uint64(term) || g.leading.ctx.Err() != nil || !g.leads(g.leading.term) {
 		return matches
 	}
-	for id, p := range f.replicas {
+	for id, p := range g.replicas {
 		if p.progress.match.Index > 0 {
 			matches[id] = p.progress.match
 		}

@@ -17,11 +17,11 @@ func TestMatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		told := 0
 		network := newFakeNetwork(t)
-		a := newEndpoint(t, network, 1, FacadeConfig{OnInSync: func() { told++ }})
+		a := newEndpoint(t, network, 1, GroupConfig{OnInSync: func() { told++ }})
 		instance := leading(5, 4)
 		a.Bind(instance)
 		success := true
-		newEndpoint(t, network, 2, FacadeConfig{}).answer(t, func(command any) any {
+		newEndpoint(t, network, 2, GroupConfig{}).answer(t, func(command any) any {
 			resp := accepts(command).(*raft.AppendEntriesResponse)
 			resp.Success = success
 			return resp
@@ -77,10 +77,10 @@ func TestMatches(t *testing.T) {
 // another term than the request, is no match.
 func TestLateAnswer(t *testing.T) {
 	network := newFakeNetwork(t)
-	a, instance := newEndpoint(t, network, 1, FacadeConfig{}), leading(5, 4)
+	a, instance := newEndpoint(t, network, 1, GroupConfig{}), leading(5, 4)
 	a.Bind(instance)
 	later := false
-	newEndpoint(t, network, 2, FacadeConfig{}).answer(t, func(command any) any {
+	newEndpoint(t, network, 2, GroupConfig{}).answer(t, func(command any) any {
 		resp := accepts(command).(*raft.AppendEntriesResponse)
 		if later {
 			resp.Term++
@@ -104,10 +104,10 @@ func TestLateAnswer(t *testing.T) {
 	}
 }
 
-// TestAnswerOfAnEarlierReign: nor is one that was overtaken by the next leadership
+// TestResponseOfAnEarlierTerm: nor is one that was overtaken by the next leadership
 // of this same instance.
-func TestAnswerOfAnEarlierReign(t *testing.T) {
-	a, instance := newEndpoint(t, newFakeNetwork(t), 1, FacadeConfig{}), leading(5, 4)
+func TestResponseOfAnEarlierTerm(t *testing.T) {
+	a, instance := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{}), leading(5, 4)
 	a.Bind(instance)
 	p, err := a.replica(testID(2))
 	if err != nil {
@@ -133,9 +133,9 @@ func TestCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
 		back := 0
-		a, instance := newEndpoint(t, network, 1, FacadeConfig{OnInSync: func() { back++ }}), leading(5, 100)
+		a, instance := newEndpoint(t, network, 1, GroupConfig{OnInSync: func() { back++ }}), leading(5, 100)
 		a.Bind(instance)
-		newEndpoint(t, network, 2, FacadeConfig{}).answer(t, accepts)
+		newEndpoint(t, network, 2, GroupConfig{}).answer(t, accepts)
 		inSync := func() bool { return a.Matches(5)[testID(2)].InSync(time.Now()) }
 		send := func(prev uint64) {
 			t.Helper()

@@ -73,7 +73,7 @@ func (s tableSnapshot) Release() {}
 
 // metaNode is one member of a metadata group.
 type metaNode struct {
-	facade *Facade
+	facade *GroupTransport
 	raft   *raft.Raft
 	table  *table
 	router *Router
@@ -91,7 +91,7 @@ func newMetaNode(t *testing.T, network *fakeNetwork, node metadata.NodeID) *meta
 		t.Fatal(err)
 	}
 	var err error
-	if m.facade, err = NewFacade(FacadeConfig{LocalID: testID(node), Network: server, Logger: quiet}); err != nil {
+	if m.facade, err = NewGroupTransport(GroupConfig{LocalID: testID(node), Network: server, Logger: quiet}); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.router.Register(m.facade); err != nil {
@@ -164,9 +164,9 @@ func TestMetadataGroup(t *testing.T) {
 func TestSnapshotIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newFakeNetwork(t)
-		a := newEndpoint(t, network, 1, FacadeConfig{})
+		a := newEndpoint(t, network, 1, GroupConfig{})
 		a.Bind(leading(5, 10))
-		newEndpoint(t, network, 2, FacadeConfig{}).answer(t, func(any) any {
+		newEndpoint(t, network, 2, GroupConfig{}).answer(t, func(any) any {
 			return &raft.InstallSnapshotResponse{Term: 5, Success: true}
 		})
 		network.setLink(1, 2, false)
@@ -188,9 +188,9 @@ func TestSnapshotIsHeld(t *testing.T) {
 // read; one that ends early is not sent.
 func TestSnapshotIsBounded(t *testing.T) {
 	network := newFakeNetwork(t)
-	a := newEndpoint(t, network, 1, FacadeConfig{})
+	a := newEndpoint(t, network, 1, GroupConfig{})
 	a.Bind(leading(5, 10))
-	newEndpoint(t, network, 2, FacadeConfig{}).answer(t, func(command any) any {
+	newEndpoint(t, network, 2, GroupConfig{}).answer(t, func(command any) any {
 		t.Errorf("raft got %T", command)
 		return nil
 	})

@@ -51,28 +51,28 @@ const (
 // Mux is the connections of one node with all others. All methods may be called
 // concurrently.
 type Mux struct {
-	config   Config
-	instance uint64    // random; see the handshake
-	epoch    time.Time // zero of now()
-	ctx      context.Context
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup // every goroutine of the mux
-	noise    noiseLimiter
-	receipts receipts
-	awake    atomic.Int64 // see wake, in nanoseconds
+	config      Config
+	instance    uint64    // random; see the handshake
+	epoch       time.Time // zero of now()
+	ctx         context.Context
+	cancel      context.CancelFunc
+	wg          sync.WaitGroup // every goroutine of the mux
+	logLimit    logLimiter
+	recvBudgets recvBudgets
+	awake       atomic.Int64 // see wake, in nanoseconds
 
-	mu        sync.Mutex // may be held while taking a conn's locks, never the other way
-	started   bool
-	closed    bool
-	handlers  map[Method]Handler
-	peers     map[metadata.NodeID]*peer
-	conns     map[*conn]struct{}    // all that stand
-	accepted  map[acceptedKey]*conn // the newest accepted of each peer and class
-	strangers map[net.Conn]entrant  // accepted, in their handshake
-	arrivals  uint64
-	current   map[metadata.NodeID]metadata.Incarnation
-	retired   map[incarnationKey]bool
-	watchers  map[chan<- struct{}]int
+	mu          sync.Mutex // may be held while taking a conn's locks, never the other way
+	started     bool
+	closed      bool
+	handlers    map[Method]Handler
+	peers       map[metadata.NodeID]*peer
+	conns       map[*conn]struct{}    // all that stand
+	accepted    map[acceptedKey]*conn // the newest accepted of each peer and class
+	handshaking map[net.Conn]origin   // accepted, in their handshake
+	acceptCount uint64
+	current     map[metadata.NodeID]metadata.Incarnation
+	retired     map[incarnationKey]bool
+	watchers    map[chan<- struct{}]int
 }
 
 // acceptedKey names the one accepted connection that a peer has of a class; a
@@ -112,14 +112,14 @@ func New(config Config) *Mux {
 	m := &Mux{
 		config: config, epoch: time.Now(),
 		handlers: map[Method]Handler{}, peers: map[metadata.NodeID]*peer{}, conns: map[*conn]struct{}{},
-		accepted: map[acceptedKey]*conn{}, strangers: map[net.Conn]entrant{},
+		accepted: map[acceptedKey]*conn{}, handshaking: map[net.Conn]origin{},
 		current: map[metadata.NodeID]metadata.Incarnation{}, retired: map[incarnationKey]bool{},
 		watchers: map[chan<- struct{}]int{},
 	}
 	var random [8]byte
 	rand.Read(random[:]) // never fails since Go 1.24
 	m.instance = binary.BigEndian.Uint64(random[:])
-	m.receipts = newReceipts(config.MaxFrame)
+	m.recvBudgets = newRecvBudgets(config.MaxFrame)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
@@ -170,7 +170,7 @@ func (m *Mux) Close() error {
 	for c := range m.conns {
 		conns = append(conns, c)
 	}
-	for nc := range m.strangers {
+	for nc := range m.handshaking {
 		nc.Close()
 	}
 	m.mu.Unlock()

@@ -418,7 +418,7 @@ func TestPeerThatClosesAtOnceIsNotDialledInALoop(t *testing.T) {
 					return
 				}
 				dials.Add(1)
-				fickle.welcome(nc, fickle.config.Identity())
+				fickle.serverHandshake(nc, fickle.config.Identity())
 				nc.Close()
 			}
 		}()

@@ -42,13 +42,13 @@ const anyNode metadata.NodeID = -1
 
 // peer is a node with a known address. Everything in it is guarded by Mux.mu.
 type peer struct {
-	node    metadata.NodeID
-	address string
-	removed bool
-	wake    chan struct{} // capacity 1: ends a wait of keepControl
-	pulse   *pulse        // never changes
-	verdict Verdict       // as last told to the watchers
-	links   [classes]link
+	node     metadata.NodeID
+	address  string
+	removed  bool
+	wake     chan struct{} // capacity 1: ends a wait of keepControl
+	arrivals *arrivalTimes // never changes
+	liveness Liveness      // as last told to the watchers
+	links    [classes]link
 }
 
 // link is our outgoing connection of one class to a peer: none, being dialled,
@@ -119,7 +119,7 @@ func (m *Mux) SetAddress(node metadata.NodeID, address string) {
 		m.wakeLocked(p)
 		return
 	}
-	p = &peer{node: node, address: address, wake: make(chan struct{}, 1), pulse: m.newPulse()}
+	p = &peer{node: node, address: address, wake: make(chan struct{}, 1), arrivals: m.newArrivalTimes()}
 	for class := range p.links {
 		p.links[class] = link{peer: p, class: Class(class)}
 	}
@@ -414,10 +414,10 @@ func (m *Mux) attempt(l *link, a *attempt) {
 		}
 		a.err, l.err = err, err
 		if current {
-			if l.delayLocked(); isUnanswered(err) {
+			if l.delayLocked(); isNoResponse(err) {
 				l.retryAt = time.Time{} // the attempt was long, and dialled as often as it may
 			}
-			m.judgeLocked(l.peer)
+			m.updateLivenessLocked(l.peer)
 		}
 		return
 	}
@@ -446,7 +446,7 @@ func (m *Mux) dialPeer(ctx context.Context, address string, class Class, want me
 	}
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	own := m.config.Identity()
-	peer, err := m.greet(nc, class, own, want)
+	peer, err := m.clientHandshake(nc, class, own, want)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -454,7 +454,7 @@ func (m *Mux) dialPeer(ctx context.Context, address string, class Class, want me
 		nc.Close()
 		err = fmt.Errorf("handshake with %s: %w", address, err)
 		if errors.Is(err, ErrRefusedIdentity) || errors.Is(err, ErrFrame) {
-			m.complain("handshake failed", peer, class, nc, err)
+			m.logLimited("handshake failed", peer, class, nc, err)
 		}
 		return nil, peer, err
 	}
@@ -470,7 +470,7 @@ func (m *Mux) forgetConn(c *conn) {
 		delete(m.accepted, c.acceptedKey())
 	}
 	if p := m.peers[c.peer.Node]; p != nil {
-		defer m.judgeLocked(p)
+		defer m.updateLivenessLocked(p)
 	}
 	l := c.link
 	if l == nil || l.conn != c {

@@ -23,15 +23,15 @@ type Request struct {
 	// was verified.
 	Body []byte
 
-	ctx      context.Context
-	answer   func(bodies [][]byte, err error)
-	answered atomic.Bool
+	ctx       context.Context
+	respond   func(bodies [][]byte, err error)
+	responded atomic.Bool
 }
 
 // NewRequest makes a request that calls answer with its reply, for tests of
 // handlers.
 func NewRequest(ctx context.Context, peer Peer, class Class, method Method, body []byte, answer func(bodies [][]byte, err error)) *Request {
-	return &Request{Peer: peer, Class: class, Method: method, Body: body, ctx: ctx, answer: answer}
+	return &Request{Peer: peer, Class: class, Method: method, Body: body, ctx: ctx, respond: answer}
 }
 
 // Context ends when the caller's connection breaks, after which nobody hears the
@@ -41,8 +41,8 @@ func (r *Request) Context() context.Context { return r.ctx }
 // Reply answers with the buffers one after the other. They must not be changed
 // afterwards. It does not wait for the network. A second answer is ignored.
 func (r *Request) Reply(body ...[]byte) {
-	if !r.answered.Swap(true) {
-		r.answer(body, nil)
+	if !r.responded.Swap(true) {
+		r.respond(body, nil)
 	}
 }
 
@@ -50,8 +50,8 @@ func (r *Request) Reply(body ...[]byte) {
 // code and message are those of the *RemoteError in err's chain, or CodeInternal
 // and err's text. A second answer is ignored.
 func (r *Request) ReplyError(err error) {
-	if !r.answered.Swap(true) {
-		r.answer(nil, asRemote(err))
+	if !r.responded.Swap(true) {
+		r.respond(nil, asRemote(err))
 	}
 }
 
@@ -74,10 +74,10 @@ func newBudget(limit int64) *budget {
 	return &budget{limit: limit, free: make(chan struct{})}
 }
 
-// take waits until n bytes are free, and reports false if stop ends first.
-func (b *budget) take(n int64, stop <-chan struct{}) bool {
+// acquire waits until n bytes are free, and reports false if stop ends first.
+func (b *budget) acquire(n int64, stop <-chan struct{}) bool {
 	for {
-		free, ok := b.tryTake(n)
+		free, ok := b.tryAcquire(n)
 		if ok {
 			return true
 		}
@@ -89,8 +89,8 @@ func (b *budget) take(n int64, stop <-chan struct{}) bool {
 	}
 }
 
-// tryTake takes n bytes if they are free; else the channel says when to look again.
-func (b *budget) tryTake(n int64) (<-chan struct{}, bool) {
+// tryAcquire takes n bytes if they are free; else the channel says when to look again.
+func (b *budget) tryAcquire(n int64) (<-chan struct{}, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.used > 0 && b.used+n > b.limit {
@@ -117,8 +117,8 @@ func (b *budget) raise(limit int64) {
 	b.wakeLocked()
 }
 
-// give returns n bytes.
-func (b *budget) give(n int64) {
+// release returns n bytes.
+func (b *budget) release(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n

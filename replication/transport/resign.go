@@ -8,8 +8,8 @@ import (
 
 // Leading reports whether the facade's instance leads, and in which term. It does
 // not wait, so it answers while raft's main goroutine sits in a call to the disk.
-func (f *Facade) Leading() (term segment.Term, leads bool) {
-	instance := f.instance()
+func (g *GroupTransport) Leading() (term segment.Term, leads bool) {
+	instance := g.instance()
 	if instance == nil || instance.State() != raft.Leader {
 		return 0, false
 	}
@@ -24,12 +24,12 @@ func (f *Facade) Leading() (term segment.Term, leads bool) {
 //
 // When raft goes on it learns of the next leader, or finds that its lease is over;
 // in a later term it may lead again.
-func (f *Facade) Resign(term segment.Term) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.resigned = max(f.resigned, uint64(term))
-	if f.reign.term <= f.resigned {
-		f.endReignLocked()
+func (g *GroupTransport) Resign(term segment.Term) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.resigned = max(g.resigned, uint64(term))
+	if g.leading.term <= g.resigned {
+		g.endTermLocked()
 	}
-	f.wakeLocked()
+	g.wakeLocked()
 }

@@ -71,12 +71,12 @@ type Router struct {
 	work   sync.WaitGroup
 
 	mu     sync.RWMutex // never held while a facade is called
-	groups map[GroupID]*Facade
+	groups map[GroupID]*GroupTransport
 }
 
 // NewRouter makes a router and registers its handlers with the mux.
 func NewRouter(config RouterConfig) *Router {
-	r := &Router{config: config, stop: make(chan struct{}), groups: make(map[GroupID]*Facade)}
+	r := &Router{config: config, stop: make(chan struct{}), groups: make(map[GroupID]*GroupTransport)}
 	changes := make(chan struct{}, 1)
 	r.cancel = config.Server.WatchPeers(changes)
 	for _, method := range raftMethods {
@@ -106,19 +106,19 @@ func (r *Router) Close() error {
 
 // Register lets requests reach the facade, until that is closed. What arrives
 // before its raft instance runs waits for it.
-func (r *Router) Register(f *Facade) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.isClosed {
+func (r *Router) Register(g *GroupTransport) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.isClosed {
 		return ErrGroupClosed
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.groups[f.config.Group] != nil {
-		return fmt.Errorf("%w: %s", ErrGroupRegistered, f.config.Group)
+	if r.groups[g.config.Group] != nil {
+		return fmt.Errorf("%w: %s", ErrGroupRegistered, g.config.Group)
 	}
-	r.groups[f.config.Group] = f
-	f.onClose = func() { r.remove(f.config.Group) }
+	r.groups[g.config.Group] = g
+	g.onClose = func() { r.remove(g.config.Group) }
 	return nil
 }
 
@@ -129,8 +129,8 @@ func (r *Router) remove(g GroupID) {
 	delete(r.groups, g)
 }
 
-// facade finds the facade of a group, nil if it is not here.
-func (r *Router) facade(g GroupID) *Facade {
+// lookup finds the facade of a group, nil if it is not here.
+func (r *Router) lookup(g GroupID) *GroupTransport {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.groups[g]
@@ -145,13 +145,13 @@ func (r *Router) watch(changes <-chan struct{}) {
 			return
 		}
 		r.mu.RLock()
-		facades := make([]*Facade, 0, len(r.groups))
-		for _, f := range r.groups {
-			facades = append(facades, f)
+		transports := make([]*GroupTransport, 0, len(r.groups))
+		for _, g := range r.groups {
+			transports = append(transports, g)
 		}
 		r.mu.RUnlock()
-		for _, f := range facades {
-			f.peersChanged()
+		for _, g := range transports {
+			g.peersChanged()
 		}
 	}
 }
@@ -178,16 +178,16 @@ func (r *Router) route(req *Request) ([]byte, error) {
 	if err := sentBy(req.Peer, e.sender); err != nil {
 		return nil, coded(err)
 	}
-	f := r.facade(e.group)
-	if f == nil {
+	g := r.lookup(e.group)
+	if g == nil {
 		return nil, unknownGroup(e.group)
 	}
-	if e.target != f.config.LocalID {
+	if e.target != g.config.LocalID {
 		// A replica that lost its disk is another server. It must not vote, or acknowledge, as the
 		// one that is meant (docs/internals/repair.md#replica-identity).
-		return nil, &RemoteError{Code: CodeOtherReplica, Message: fmt.Sprintf("group %s has replica %s here, not %s", e.group, f.config.LocalID, e.target)}
+		return nil, &RemoteError{Code: CodeOtherReplica, Message: fmt.Sprintf("group %s has replica %s here, not %s", e.group, g.config.LocalID, e.target)}
 	}
-	return f.serve(req.Context(), req.Method, e.sender, message)
+	return g.serve(req.Context(), req.Method, e.sender, message)
 }
 
 // sentBy checks that a message speaks for a replica of the node it came from.
@@ -213,8 +213,8 @@ func (r *Router) handleGroupUp(req *Request) {
 		return
 	}
 	for _, up := range ups {
-		if f := r.facade(up.Group); f != nil {
-			f.groupUp(up.Replica)
+		if g := r.lookup(up.Group); g != nil {
+			g.groupUp(up.Replica)
 		}
 		if r.config.OnGroupUp != nil {
 			r.config.OnGroupUp(req.Peer.Node, up)

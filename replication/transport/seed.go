@@ -42,16 +42,16 @@ type SeedRequest struct {
 // Raft hears that its entries were accepted. It looks at args.Entries after the call, as
 // always, and finds S there: the follower holds everything up to it, which is what an
 // accepted entry S says.
-func (f *Facade) seedFirst(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (asked bool, err error) {
-	if f.config.SeedEnd == nil || args.PrevLogEntry > 0 || len(args.Entries) == 0 {
+func (g *GroupTransport) seedFirst(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (asked bool, err error) {
+	if g.config.SeedEnd == nil || args.PrevLogEntry > 0 || len(args.Entries) == 0 {
 		return false, nil
 	}
-	index, term, found := f.config.SeedEnd()
+	index, term, found := g.config.SeedEnd()
 	if !found {
 		return false, nil // the log is short
 	}
 	var seeded raft.InstallSnapshotResponse
-	err = f.askToSeed(id, &raft.InstallSnapshotRequest{RPCHeader: args.RPCHeader, SnapshotVersion: raft.SnapshotVersionMax, Term: args.Term,
+	err = g.askToSeed(id, &raft.InstallSnapshotRequest{RPCHeader: args.RPCHeader, SnapshotVersion: raft.SnapshotVersionMax, Term: args.Term,
 		LastLogIndex: uint64(index), LastLogTerm: uint64(term)}, &seeded)
 	if err != nil {
 		return true, err
@@ -69,41 +69,41 @@ func (f *Facade) seedFirst(id raft.ServerID, args *raft.AppendEntriesRequest, re
 // nothing else to this follower. The follower may go away on the way, as it always does
 // when it starts a new raft instance on what it got; the same request, again, to the new
 // instance finds it done.
-func (f *Facade) askToSeed(id raft.ServerID, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse) error {
+func (g *GroupTransport) askToSeed(id raft.ServerID, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse) error {
 	if args.Size != 0 {
 		return ErrSnapshotRefused
 	}
-	p, err := f.replica(id)
+	p, err := g.replica(id)
 	if err != nil {
 		return err
 	}
-	ctx, err := f.lead(args.Term)
+	ctx, err := g.lead(args.Term)
 	if err != nil {
 		return err
 	}
-	body := encodeSnapshot(f.envelope(id), args)
+	body := encodeSnapshot(g.envelope(id), args)
 	for failures := 0; ; {
-		known := f.announcements(p)
-		reply, err := f.config.Network.Call(ctx, p.node, Seed, MethodRaftSnapshot, body)
+		known := g.announcements(p)
+		reply, err := g.config.Network.Call(ctx, p.node, Seed, MethodRaftSnapshot, body)
 		if err == nil {
 			err = decodeSnapshotReply(reply, id, resp)
 			if err == nil && resp.Success && resp.Term == args.Term {
-				f.advance(p, args.Term, args.LastLogIndex, args.LastLogTerm, 0)
+				g.advance(p, args.Term, args.LastLogIndex, args.LastLogTerm, 0)
 			}
 			return err
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		gone, ok := absent(err, known)
+		gone, ok := holdReasonOf(err, known)
 		if !ok {
 			// After a refusal raft tries again by itself, less and less often; after an error it
 			// waits until something is written, or for its CommitTimeout.
-			f.config.Logger.Debug("a follower was not seeded", "raft_group", f.config.Group.String(), "replica", string(id), "err", err)
+			g.config.Logger.Debug("a follower was not seeded", "raft_group", g.config.Group.String(), "replica", string(id), "err", err)
 			*resp = raft.InstallSnapshotResponse{RPCHeader: rpcHeader(id), Term: args.Term}
 			return nil
 		}
-		waited, err := f.hold(ctx, p, gone)
+		waited, err := g.hold(ctx, p, gone)
 		if err != nil {
 			return fmt.Errorf("seed %s: %w", id, err)
 		}
@@ -119,8 +119,8 @@ func (f *Facade) askToSeed(id raft.ServerID, args *raft.InstallSnapshotRequest, 
 // after it, which may take long. Success says no more than that the log holds S, which
 // is committed, so raft's term need not be raised for it first: the leader's next
 // heartbeat does that.
-func (f *Facade) receiveSeed(ctx context.Context, sender raft.ServerID, args *raft.InstallSnapshotRequest) ([]byte, error) {
-	if args.Size != 0 || f.config.Seed == nil {
+func (g *GroupTransport) receiveSeed(ctx context.Context, sender raft.ServerID, args *raft.InstallSnapshotRequest) ([]byte, error) {
+	if args.Size != 0 || g.config.Seed == nil {
 		return nil, ErrSnapshotRefused
 	}
 	if args.LastLogIndex == 0 || args.LastLogTerm == 0 || args.LastLogTerm > args.Term {
@@ -130,7 +130,7 @@ func (f *Facade) receiveSeed(ctx context.Context, sender raft.ServerID, args *ra
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	instance := f.instance()
+	instance := g.instance()
 	if instance == nil {
 		return nil, ErrNotStarted
 	}
@@ -139,10 +139,10 @@ func (f *Facade) receiveSeed(ctx context.Context, sender raft.ServerID, args *ra
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(f.ctx, cancel)()
-	err = f.config.Seed(ctx, SeedRequest{Leader: sender, Node: node, Term: segment.Term(args.Term),
+	defer context.AfterFunc(g.ctx, cancel)()
+	err = g.config.Seed(ctx, SeedRequest{Leader: sender, Node: node, Term: segment.Term(args.Term),
 		Index: segment.Index(args.LastLogIndex), IndexTerm: segment.Term(args.LastLogTerm)})
-	if errors.Is(err, context.Canceled) && f.ctx.Err() != nil {
+	if errors.Is(err, context.Canceled) && g.ctx.Err() != nil {
 		return nil, ErrGroupClosed
 	}
 	if err != nil {

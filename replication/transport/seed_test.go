@@ -18,9 +18,9 @@ func seedArgs() *raft.InstallSnapshotRequest {
 // seeds makes a leader of term 4 and a follower in a term, which is seeded by f.
 func seeds(t *testing.T, term uint64, f func(context.Context, SeedRequest) error) (leader, follower *endpoint) {
 	network := newFakeNetwork(t)
-	leader = newEndpoint(t, network, 1, FacadeConfig{Source: &memLog{}})
+	leader = newEndpoint(t, network, 1, GroupConfig{Source: &memLog{}})
 	leader.Bind(leading(4, 100))
-	follower = newEndpoint(t, network, 2, FacadeConfig{Source: &memLog{}, Seed: f})
+	follower = newEndpoint(t, network, 2, GroupConfig{Source: &memLog{}, Seed: f})
 	follower.Bind(&fakeRaft{state: raft.Follower, term: term})
 	follower.answer(t, func(command any) any {
 		t.Errorf("raft got %T", command)
@@ -96,7 +96,7 @@ func TestSeedIsAskedForAgain(t *testing.T) {
 	}()
 	<-next
 	follower.Close()
-	again, err := NewFacade(FacadeConfig{Group: testGroup, LocalID: testID(2), Network: follower.node, Source: &memLog{}, Logger: quiet,
+	again, err := NewGroupTransport(GroupConfig{Group: testGroup, LocalID: testID(2), Network: follower.node, Source: &memLog{}, Logger: quiet,
 		Seed: func(context.Context, SeedRequest) error { asked++; return nil }})
 	if err != nil {
 		t.Fatal(err)

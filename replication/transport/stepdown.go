@@ -17,68 +17,68 @@ import (
 // sender, entries or commit index: that claims nothing, changes no term, and makes a leader,
 // and nobody else, a follower, since a term has one leader at most.
 
-// lonely is how long a leader goes on that cannot reach a majority. A connection that breaks
+// quorumLossTimeout is how long a leader goes on that cannot reach a majority. A connection that breaks
 // is there again much sooner, if the other process lives.
-const lonely = 1500 * time.Millisecond
+const quorumLossTimeout = 1500 * time.Millisecond
 
 // stepDownLocked ends the leadership of a term.
-func (f *Facade) stepDownLocked(term uint64, why string) {
-	if f.isClosed || f.reign.term != term || f.reign.ctx.Err() != nil || !f.leads(term) {
+func (g *GroupTransport) stepDownLocked(term uint64, why string) {
+	if g.isClosed || g.leading.term != term || g.leading.ctx.Err() != nil || !g.leads(term) {
 		return
 	}
-	f.config.Logger.Debug("this replica gives up leading its group: "+why, "raft_group", f.config.Group.String(), "term", term)
-	f.work.Go(func() {
-		ctx, cancel := context.WithTimeout(f.ctx, f.config.VoteTimeout)
+	g.config.Logger.Debug("this replica gives up leading its group: "+why, "raft_group", g.config.Group.String(), "term", term)
+	g.work.Go(func() {
+		ctx, cancel := context.WithTimeout(g.ctx, g.config.VoteTimeout)
 		defer cancel()
 		request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}, Term: term}
-		if _, err := f.deliver(ctx, raft.RPC{Command: request}); err != nil { // it has a lease, too
-			f.config.Logger.Debug("raft was not told to step down", "raft_group", f.config.Group.String(), "err", err)
+		if _, err := g.deliver(ctx, raft.RPC{Command: request}); err != nil { // it has a lease, too
+			g.config.Logger.Debug("raft was not told to step down", "raft_group", g.config.Group.String(), "err", err)
 		}
 	})
 }
 
 // checkMajorityLocked is called whenever a follower may have gone. If too few are left, and
 // do not come back, the leader steps down.
-func (f *Facade) checkMajorityLocked() {
-	if f.isClosed || f.forsaken || f.hasMajorityLocked() {
+func (g *GroupTransport) checkMajorityLocked() {
+	if g.isClosed || g.awaitingMajority || g.hasMajorityLocked() {
 		return
 	}
-	f.forsaken = true
-	f.work.Go(f.awaitMajority)
+	g.awaitingMajority = true
+	g.work.Go(g.awaitMajority)
 }
 
 // awaitMajority steps down if there is no majority for a while.
-func (f *Facade) awaitMajority() {
+func (g *GroupTransport) awaitMajority() {
 	const looks = 5
-	tick := time.NewTicker(lonely / looks)
+	tick := time.NewTicker(quorumLossTimeout / looks)
 	defer tick.Stop()
 	for look := 1; ; look++ {
 		select {
 		case <-tick.C:
-		case <-f.ctx.Done():
+		case <-g.ctx.Done():
 			return
 		}
-		f.mu.Lock()
-		if f.hasMajorityLocked() {
-			f.forsaken = false
-			f.mu.Unlock()
+		g.mu.Lock()
+		if g.hasMajorityLocked() {
+			g.awaitingMajority = false
+			g.mu.Unlock()
 			return
 		}
 		if look >= looks {
-			f.forsaken = false
-			f.stepDownLocked(f.reign.term, "it reaches no majority")
-			f.mu.Unlock()
+			g.awaitingMajority = false
+			g.stepDownLocked(g.leading.term, "it reaches no majority")
+			g.mu.Unlock()
 			return
 		}
-		f.mu.Unlock()
+		g.mu.Unlock()
 	}
 }
 
 // hasMajorityLocked reports whether the voters whose nodes are heard, and have not said that they
 // have none, are a majority together with this replica. It is true of everybody but a leader.
-func (f *Facade) hasMajorityLocked() bool {
-	instance := f.instance()
-	if instance == nil || f.reign.ctx.Err() != nil || !f.leads(f.reign.term) {
+func (g *GroupTransport) hasMajorityLocked() bool {
+	instance := g.instance()
+	if instance == nil || g.leading.ctx.Err() != nil || !g.leads(g.leading.term) {
 		return true
 	}
 	voters, there := 0, 0
@@ -87,8 +87,8 @@ func (f *Facade) hasMajorityLocked() bool {
 			continue
 		}
 		voters++
-		p := f.replicas[server.ID]
-		if server.ID == f.config.LocalID || p == nil || !p.unknown && f.reaches(p.node) {
+		p := g.replicas[server.ID]
+		if server.ID == g.config.LocalID || p == nil || !p.unknown && g.reaches(p.node) {
 			there++ // of one that was never called nothing is known
 		}
 	}
@@ -96,6 +96,6 @@ func (f *Facade) hasMajorityLocked() bool {
 }
 
 // reaches reports whether a node is connected, and was heard lately.
-func (f *Facade) reaches(node metadata.NodeID) bool {
-	return f.config.Network.Up(node) && f.config.Network.Silence(node) < silenceFloor
+func (g *GroupTransport) reaches(node metadata.NodeID) bool {
+	return g.config.Network.Up(node) && g.config.Network.Silence(node) < silenceFloor
 }

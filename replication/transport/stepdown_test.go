@@ -22,7 +22,7 @@ func TestLeaderStepsDown(t *testing.T) {
 		"both are gone":        {func(g *idling) { g.network.isolate(1, false) }, true},
 		"and come back": {func(g *idling) {
 			g.network.isolate(1, false)
-			<-time.After(lonely / 2)
+			<-time.After(quorumLossTimeout / 2)
 			g.network.isolate(1, true)
 		}, false},
 		"the followers' nodes have no replicas": {func(g *idling) {
@@ -36,7 +36,7 @@ func TestLeaderStepsDown(t *testing.T) {
 			for _, node := range []metadata.NodeID{2, 3} {
 				go g.leader.appendTo(node, &raft.AppendEntriesRequest{Term: 5})
 			}
-			<-time.After(lonely / 2)
+			<-time.After(quorumLossTimeout / 2)
 			g.answers(accepts)
 			g.leader.groupUp(testID(3))
 		}, false},
@@ -58,7 +58,7 @@ func TestLeaderStepsDown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := newIdling(t)
-				newEndpoint(t, g.network, 3, FacadeConfig{}).answer(t, func(command any) any { return g.answer(command) })
+				newEndpoint(t, g.network, 3, GroupConfig{}).answer(t, func(command any) any { return g.answer(command) })
 				if _, err := g.leader.appendTo(3, proving(5)); err != nil {
 					t.Fatal(err)
 				}
@@ -71,7 +71,7 @@ func TestLeaderStepsDown(t *testing.T) {
 					return accepts(command)
 				})
 				row.happens(g)
-				<-time.After(2 * lonely)
+				<-time.After(2 * quorumLossTimeout)
 				synctest.Wait()
 				var want []any
 				if row.want { // changes no term, claims nothing

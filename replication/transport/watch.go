@@ -57,9 +57,9 @@ func (m *Mux) watch() {
 			return
 		}
 		now := m.now()
-		m.wake(now - last)
+		m.advanceAwake(now - last)
 		last = now
-		m.judgeAll()
+		m.updateAllLiveness()
 		own := m.config.Identity()
 		m.mu.Lock()
 		conns := make([]*conn, 0, len(m.conns))
@@ -108,36 +108,36 @@ func (m *Mux) closePeer(p Peer, err error) {
 	}
 }
 
-// noiseInterval is how often one kind of trouble with one peer is logged.
-const noiseInterval = time.Minute
+// logInterval is how often one kind of trouble with one peer is logged.
+const logInterval = time.Minute
 
-// maxNoise bounds what the limiter remembers.
-const maxNoise = 1024
+// maxLogKeys bounds what the limiter remembers.
+const maxLogKeys = 1024
 
-// noiseLimiter remembers when something was last logged.
-type noiseLimiter struct {
+// logLimiter remembers when something was last logged.
+type logLimiter struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
 // allow reports whether key was not allowed within the last interval.
-func (n *noiseLimiter) allow(key string) bool {
+func (n *logLimiter) allow(key string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
-	if t, ok := n.last[key]; ok && now.Sub(t) < noiseInterval {
+	if t, ok := n.last[key]; ok && now.Sub(t) < logInterval {
 		return false
 	}
-	if n.last == nil || len(n.last) >= maxNoise {
+	if n.last == nil || len(n.last) >= maxLogKeys {
 		n.last = map[string]time.Time{}
 	}
 	n.last[key] = now
 	return true
 }
 
-// complain logs trouble with a peer, or with a host whose node is not known, at
+// logLimited logs trouble with a peer, or with a host whose node is not known, at
 // most once a minute for each of them and each kind.
-func (m *Mux) complain(what string, p Peer, class Class, nc net.Conn, err error) {
+func (m *Mux) logLimited(what string, p Peer, class Class, nc net.Conn, err error) {
 	address := ""
 	if nc != nil && nc.RemoteAddr() != nil {
 		address = nc.RemoteAddr().String()
@@ -154,7 +154,7 @@ func (m *Mux) complain(what string, p Peer, class Class, nc net.Conn, err error)
 	if errors.As(err, &refused) {
 		kind += " " + refused.Reason.String()
 	}
-	if !m.noise.allow(fmt.Sprintf("%s/%d/%s", kind, p.Node, host)) {
+	if !m.logLimit.allow(fmt.Sprintf("%s/%d/%s", kind, p.Node, host)) {
 		return
 	}
 	m.config.Logger.Warn("transport: "+what, "peer", int32(p.Node), "class", class.String(), "remote", address, "err", err)

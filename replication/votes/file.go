@@ -164,14 +164,14 @@ type diskFile struct {
 	fs   vfs.FS
 	path string
 
-	file      vfs.File
-	end       int64        // where the next round goes
-	sequence  uint64       // of the next round
-	mark      witness.Mark // of the last round
-	capacity  int64        // preallocated bytes
-	rewriteAt int64        // an end at which the file should be replaced
-	spoilt    bool         // a write had no space and may have left half a round at end
-	info      fs.FileInfo  // of the open file, see restore; may be nil
+	file         vfs.File
+	end          int64        // where the next round goes
+	sequence     uint64       // of the next round
+	mark         witness.Mark // of the last round
+	capacity     int64        // preallocated bytes
+	rewriteAt    int64        // an end at which the file should be replaced
+	partialWrite bool         // a write had no space and may have left half a round at end
+	info         fs.FileInfo  // of the open file, see restore; may be nil
 
 	spare         vfs.File // only zeros, as this process made it; nil for none
 	spareCapacity int64    // its preallocated bytes
@@ -187,19 +187,19 @@ func (f *diskFile) store(records []record, groups map[transport.GroupID]groupSta
 	}
 	round := appendRound(nil, f.sequence, encoded)
 	full := f.end+int64(len(round)) > f.capacity
-	if full || f.spoilt || f.end >= f.rewriteAt {
+	if full || f.partialWrite || f.end >= f.rewriteAt {
 		err := f.rewrite(groups)
 		switch {
 		case err == nil:
 			round = appendRound(round[:0], f.sequence, encoded)
-		case full || f.spoilt || !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, ErrFailed):
+		case full || f.partialWrite || !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, ErrFailed):
 			return err
 		default: // there is room left in the old file
 			f.rewriteAt = f.end + retryRewrite
 		}
 	}
 	if _, err := f.file.WriteAt(round, f.end); err != nil {
-		f.spoilt = true
+		f.partialWrite = true
 		return fmt.Errorf("write votes: %w", err)
 	}
 	if err := f.file.Sync(); err != nil {
@@ -236,7 +236,7 @@ func (f *diskFile) rewrite(groups map[transport.GroupID]groupState) error {
 		return errors.Join(finalError("replace votes", err), file.Close())
 	}
 	old := f.file
-	f.file, f.end, f.sequence, f.capacity, f.spoilt = file, size, sequence, capacity, false
+	f.file, f.end, f.sequence, f.capacity, f.partialWrite = file, size, sequence, capacity, false
 	f.identify()
 	f.rewriteAt = max(minRewrite, rewriteFactor*size)
 	if old != nil {

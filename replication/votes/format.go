@@ -76,7 +76,7 @@ const (
 const (
 	kindRegister = 1
 	kindTerm     = 2
-	kindCast     = 3
+	kindVote     = 3
 	kindForget   = 4
 	kindDoubt    = 5
 )
@@ -118,7 +118,7 @@ func decodeRecords(b []byte) ([]record, error) {
 		switch {
 		case r.kind < kindRegister || r.kind > kindDoubt:
 			return nil, fmt.Errorf("%w: kind %d", errVoteRecord, r.kind)
-		case end > len(b) || (end > recordFixedSize && r.kind != kindCast):
+		case end > len(b) || (end > recordFixedSize && r.kind != kindVote):
 			return nil, fmt.Errorf("%w: text of %d bytes in kind %d, %d bytes left", errVoteRecord, b[1], r.kind, len(b))
 		}
 		r.text = string(b[recordFixedSize:end])

@@ -66,7 +66,7 @@ func scan(data []byte) (content, error) {
 			return content, corruption(content.end, "bad round in the part that was synced as a whole")
 		}
 		if !ok {
-			content.tail, err = judgeEnding(rest, content.end, content.next)
+			content.tail, err = classifyEnding(rest, content.end, content.next)
 			return content, err
 		}
 		decoded, err := decodeRecords(records)
@@ -99,9 +99,9 @@ func intactRound(b []byte, sequence uint64) (records []byte, size int, ok bool) 
 	return records, wholeBlocks(roundHeaderSize + length), true
 }
 
-// judgeEnding decides what a round that is not intact is; b begins with it and
+// classifyEnding decides what a round that is not intact is; b begins with it and
 // goes to the end of the file.
-func judgeEnding(b []byte, position int64, sequence uint64) (ending, error) {
+func classifyEnding(b []byte, position int64, sequence uint64) (ending, error) {
 	used := len(bytes.TrimRight(b, "\x00"))
 	if used == 0 {
 		return endsClean, nil
@@ -159,7 +159,7 @@ func applyRecord(groups map[transport.GroupID]groupState, r record) {
 		state, known = groupState{incarnation: r.value}, true
 	case kindTerm:
 		state.term = r.value
-	case kindCast:
+	case kindVote:
 		state.voteTerm, state.voteCandidate = r.value, r.text
 	case kindForget:
 		delete(groups, r.group)

@@ -37,7 +37,7 @@ func goldenVotes() []byte {
 	var records []byte
 	for _, r := range []record{
 		{kind: kindTerm, group: b, value: 0x0102030405060708},
-		{kind: kindCast, group: b, value: 0x0102030405060708, text: "node/00000000000000bb"},
+		{kind: kindVote, group: b, value: 0x0102030405060708, text: "node/00000000000000bb"},
 		{kind: kindForget, group: a},
 	} {
 		records = r.append(records)
@@ -135,7 +135,7 @@ func threeRounds() (file []byte, rounds [3]int) {
 		rounds[i] = len(file)
 		records := record{kind: kindTerm, group: group, value: uint64(i) + 1}.append(nil)
 		for n := 0; i == 2 && len(records) < 9000; n++ {
-			records = record{kind: kindCast, group: group, value: uint64(n) + 1, text: "node/00000000000000bb"}.append(records)
+			records = record{kind: kindVote, group: group, value: uint64(n) + 1, text: "node/00000000000000bb"}.append(records)
 		}
 		file = appendRound(file, sequence+uint64(i), records)
 	}
@@ -321,7 +321,7 @@ func TestModel(t *testing.T) {
 					t.Skip("not registered")
 				}
 				term, candidate := rapid.Uint64Range(1, 9).Draw(t, "term"), rapid.StringN(0, 40, maxTextSize).Draw(t, "candidate")
-				m.apply(t, id, record{kind: kindCast, value: term, text: candidate}, func() error { return vote(m.votes.Group(id), term, candidate) })
+				m.apply(t, id, record{kind: kindVote, value: term, text: candidate}, func() error { return vote(m.votes.Group(id), term, candidate) })
 			},
 			"crash later": func(t *rapid.T) {
 				options := crashfs.CrashOptions{Keep: crashfs.Keep(rapid.IntRange(0, 2).Draw(t, "keep"))}

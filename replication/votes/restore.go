@@ -21,7 +21,7 @@ import (
 // true if it did. It waits for its turn among those that store something. After an error
 // that is not ErrFailed the next call tries again.
 func (v *File) Restore() (bool, error) {
-	look := &look{done: make(chan struct{})}
+	call := &restoreCall{done: make(chan struct{})}
 	v.mu.Lock()
 	switch {
 	case v.failed != nil:
@@ -31,15 +31,15 @@ func (v *File) Restore() (bool, error) {
 		defer v.mu.Unlock()
 		return false, ErrClosed
 	}
-	v.looks = append(v.looks, look)
+	v.restores = append(v.restores, call)
 	v.mu.Unlock()
 	poke(v.wake)
-	<-look.done
-	return look.restored, look.err
+	<-call.done
+	return call.restored, call.err
 }
 
-// look is a call of Restore that waits for the writer.
-type look struct {
+// restoreCall is a call of Restore that waits for the writer.
+type restoreCall struct {
 	done     chan struct{}
 	restored bool // readable after done, as is err
 	err      error
@@ -49,10 +49,10 @@ type look struct {
 // that belongs into the new file.
 func (v *File) restore() {
 	v.mu.Lock()
-	looks, failed := v.looks, v.failed
-	v.looks = nil
+	calls, failed := v.restores, v.failed
+	v.restores = nil
 	v.mu.Unlock()
-	if len(looks) == 0 {
+	if len(calls) == 0 {
 		return
 	}
 	restored, err := false, failed
@@ -64,9 +64,9 @@ func (v *File) restore() {
 		v.failed = err
 		v.mu.Unlock()
 	}
-	for _, look := range looks {
-		look.restored, look.err = restored, err
-		close(look.done)
+	for _, call := range calls {
+		call.restored, call.err = restored, err
+		close(call.done)
 	}
 }
 

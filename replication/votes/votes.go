@@ -98,13 +98,13 @@ type File struct {
 	stop    chan struct{}
 	stopped chan struct{} // closed when the writer has returned
 
-	mu      sync.Mutex
-	groups  map[transport.GroupID]groupState // what is durable; changed by the writer alone
-	writing *batch                           // what the writer writes now; nil if nothing
-	next    *batch                           // what it takes next; nil if nothing waits
-	looks   []*look                          // calls of Restore that wait
-	closed  bool
-	failed  error // ErrFailed and why, once it happened
+	mu       sync.Mutex
+	groups   map[transport.GroupID]groupState // what is durable; changed by the writer alone
+	writing  *batch                           // what the writer writes now; nil if nothing
+	next     *batch                           // what it takes next; nil if nothing waits
+	restores []*restoreCall                   // calls of Restore that wait
+	closed   bool
+	failed   error // ErrFailed and why, once it happened
 
 	file *diskFile // the writer's own after Open
 
@@ -272,7 +272,7 @@ func (g *Store) Set(key, value []byte) error {
 		if s.voteTerm == term && s.voteCandidate == candidate {
 			return nil, nil
 		}
-		return &record{kind: kindCast, group: g.group, value: term, text: candidate}, nil
+		return &record{kind: kindVote, group: g.group, value: term, text: candidate}, nil
 	})
 	if err == nil {
 		g.held = 0
@@ -459,7 +459,7 @@ func liveRecords(groups map[transport.GroupID]groupState) []record {
 			records = append(records, record{kind: kindTerm, group: id, value: s.term})
 		}
 		if s.voteTerm != 0 {
-			records = append(records, record{kind: kindCast, group: id, value: s.voteTerm, text: s.voteCandidate})
+			records = append(records, record{kind: kindVote, group: id, value: s.voteTerm, text: s.voteCandidate})
 		}
 		if s.doubt {
 			records = append(records, record{kind: kindDoubt, group: id})

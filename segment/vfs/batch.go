@@ -22,15 +22,15 @@ type Batch struct {
 	// each that has the volume open, and those whose data it was must hear of it, too.
 	volume Volume
 
-	mu      sync.Mutex
-	witness File // one of the files, open once more for the sync behind that of the volume
+	mu        sync.Mutex
+	flushFile File // one of the files, open once more for the sync behind that of the volume
 }
 
 // Batch begins one, which must be settled.
 func (s *Scheduled) Batch() (b *Batch, err error) {
 	b = &Batch{Scheduled: s}
-	if b.settled.Store(s.syncs == nil); s.syncs != nil {
-		b.volume, err = s.again()
+	if b.settled.Store(s.scheduler == nil); s.scheduler != nil {
+		b.volume, err = s.reopenVolume()
 	}
 	return b, err
 }
@@ -38,24 +38,24 @@ func (s *Scheduled) Batch() (b *Batch, err error) {
 // Create makes a new file; see FS.
 func (b *Batch) Create(name string) (File, error) {
 	file, err := b.Scheduled.Create(name)
-	return b.putOff(name, file, err)
+	return b.deferSync(name, file, err)
 }
 
 // Open opens a file for reading and writing; see FS.
 func (b *Batch) Open(name string) (File, error) {
 	file, err := b.Scheduled.Open(name)
-	return b.putOff(name, file, err)
+	return b.deferSync(name, file, err)
 }
 
-// putOff leaves the syncs of a file that was opened to Settle.
-func (b *Batch) putOff(name string, file File, err error) (File, error) {
+// deferSync leaves the syncs of a file that was opened to Settle.
+func (b *Batch) deferSync(name string, file File, err error) (File, error) {
 	if err != nil || b.settled.Load() || !b.volume.Holds(name) {
 		return file, err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.witness == nil {
-		if b.witness, err = b.FS.Open(name); err != nil {
+	if b.flushFile == nil {
+		if b.flushFile, err = b.FS.Open(name); err != nil {
 			file.Close()
 			return nil, err
 		}
@@ -87,12 +87,12 @@ func (b *Batch) Settle() error {
 		return nil // nothing was put off
 	}
 	defer b.volume.Close() // these were only synced
-	if b.witness == nil {
+	if b.flushFile == nil {
 		return nil // no file was touched
 	}
-	defer b.witness.Close()
+	defer b.flushFile.Close()
 	volumeErr := b.volume.Sync()
-	if err := b.witness.Sync(); err != nil {
+	if err := b.flushFile.Sync(); err != nil {
 		return fmt.Errorf("sync the volume: %w", err)
 	}
 	if volumeErr != nil {

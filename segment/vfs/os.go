@@ -31,7 +31,7 @@ type osFile struct{ file *os.File }
 func (osFS) Create(name string) (File, error) {
 	file, err := openFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if lacksDescriptors(err) {
-		err = lackError{err}
+		err = descriptorLimitError{err}
 	}
 	return file, err
 }
@@ -42,13 +42,13 @@ func lacksDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// lackError is a lack of descriptors where a file was to be made: as with a lack of
+// descriptorLimitError is a lack of descriptors where a file was to be made: as with a lack of
 // space nothing was changed, and it passes, so that callers need not know it. It is
 // not said of other calls, which may come after a change.
-type lackError struct{ error }
+type descriptorLimitError struct{ error }
 
-func (e lackError) Is(target error) bool { return target == ErrNoSpace }
-func (e lackError) Unwrap() error        { return e.error }
+func (e descriptorLimitError) Is(target error) bool { return target == ErrNoSpace }
+func (e descriptorLimitError) Unwrap() error        { return e.error }
 
 // Open opens a file for reading and writing; see FS.
 func (osFS) Open(name string) (File, error) { return openFile(name, os.O_RDWR) }

@@ -24,7 +24,7 @@ import (
 //
 // Other people's dirty pages can make one sync of the volume take many seconds, in which no
 // log of the node could be appended to, and every group would take its leader's disk for
-// hung. So nobody waits for it longer than togetherPatience, but for the one who syncs it:
+// hung. So nobody waits for it longer than volumeSyncTimeout, but for the one who syncs it:
 // the others go back to where they waited, and sync their files beside it.
 //
 // A sync of the volume that fails does not say whose file could not be written, so each file's
@@ -45,22 +45,22 @@ const (
 	// syncSlots is how many files are synced at the same time, and how many must wait
 	// before the volume is.
 	syncSlots = 16
-	// togetherWorth is how much longer, for each file that waits, a sync of the volume may
+	// volumeCostFactor is how much longer, for each file that waits, a sync of the volume may
 	// take than one by one: it saves CPU time.
-	togetherWorth = 2
-	// togetherAgain bounds what it costs to find out that the volume is still slow: it is
+	volumeCostFactor = 2
+	// volumeRetryFactor bounds what it costs to find out that the volume is still slow: it is
 	// tried again after so many times as long as it took.
-	togetherAgain = 100
-	// togetherPatience is how long the others wait for a sync of the volume.
-	togetherPatience = 500 * time.Millisecond
+	volumeRetryFactor = 100
+	// volumeSyncTimeout is how long the others wait for a sync of the volume.
+	volumeSyncTimeout = 500 * time.Millisecond
 )
 
 // Scheduled is a file system on which the syncs of many files wait together. It is made
 // by Schedule.
 type Scheduled struct {
 	FS
-	syncs *syncs // nil: the volume cannot be synced as a whole
-	again func() (Volume, error)
+	scheduler    *syncScheduler // nil: the volume cannot be synced as a whole
+	reopenVolume func() (Volume, error)
 }
 
 // Schedule returns the file system with syncs that wait together, for the files on the
@@ -79,15 +79,15 @@ func Schedule(fsys FS, dir string) (*Scheduled, error) {
 		return nil, err
 	}
 	again := func() (Volume, error) { return opener.OpenVolume(dir) }
-	return &Scheduled{fsys, &syncs{volume: volume, now: time.Now}, again}, nil
+	return &Scheduled{fsys, &syncScheduler{volume: volume, now: time.Now}, again}, nil
 }
 
 // Close closes the volume. No file may be synced any more.
 func (s *Scheduled) Close() error {
-	if s.syncs == nil {
+	if s.scheduler == nil {
 		return nil
 	}
-	return s.syncs.volume.Close()
+	return s.scheduler.volume.Close()
 }
 
 // Create makes a new file; see FS.
@@ -103,10 +103,10 @@ func (s *Scheduled) Open(name string) (File, error) {
 }
 
 func (s *Scheduled) schedule(name string, file File, err error) (File, error) {
-	if err != nil || s.syncs == nil || !s.syncs.volume.Holds(name) {
+	if err != nil || s.scheduler == nil || !s.scheduler.volume.Holds(name) {
 		return file, err
 	}
-	scheduled := scheduledFile{file, s.syncs}
+	scheduled := scheduledFile{file, s.scheduler}
 	if d, ok := file.(Descriptor); ok {
 		return describedFile{scheduled, d}, nil
 	}
@@ -116,11 +116,11 @@ func (s *Scheduled) schedule(name string, file File, err error) (File, error) {
 // scheduledFile is a file whose Sync waits for its turn.
 type scheduledFile struct {
 	File
-	syncs *syncs
+	scheduler *syncScheduler
 }
 
 // Sync makes data and length durable; see File.
-func (f scheduledFile) Sync() error { return f.syncs.sync(f.File) }
+func (f scheduledFile) Sync() error { return f.scheduler.sync(f.File) }
 
 // describedFile is a file with a descriptor.
 type describedFile struct {
@@ -128,22 +128,22 @@ type describedFile struct {
 	Descriptor
 }
 
-// syncs schedules those of one volume.
-type syncs struct {
+// syncScheduler schedules those of one volume.
+type syncScheduler struct {
 	volume Volume
 	now    func() time.Time
 
 	mu       sync.Mutex
-	underWay int         // files that are being synced
-	together *crowd      // for whom the volume is being synced; nil if nobody waits for that
+	inFlight int         // files that are being synced
+	group    *syncGroup  // for whom the volume is being synced; nil if nobody waits for that
 	slow     bool        // the volume is being synced, and nobody waits for that any more
 	failed   bool        // a sync of the volume has failed
 	waiting  []*syncCall // in the order in which they came
 
-	alone time.Duration // that a file takes, smoothed
-	each  time.Duration // that the volume takes for each file that waited, smoothed
-	took  time.Duration // that the volume took last
-	ended time.Time     // when that was
+	fileLatency   time.Duration // that a file takes, smoothed
+	volumeLatency time.Duration // that the volume takes for each file that waited, smoothed
+	took          time.Duration // that the volume took last
+	ended         time.Time     // when that was
 }
 
 // syncCall is a Sync that waits.
@@ -152,8 +152,8 @@ type syncCall struct {
 	turn chan syncTurn // capacity 1
 }
 
-// crowd are the calls that one sync of the volume is for.
-type crowd struct {
+// syncGroup are the calls that one sync of the volume is for.
+type syncGroup struct {
 	size   int
 	others []*syncCall // all but the one that syncs it; none once they have lost patience
 }
@@ -161,15 +161,15 @@ type crowd struct {
 // syncTurn says what a call that has waited is to do: sync its file, or return err if it
 // is done, or sync the volume for others too.
 type syncTurn struct {
-	crowd *crowd
+	group *syncGroup
 	done  bool
 	err   error
 }
 
-func (s *syncs) sync(file File) error {
+func (s *syncScheduler) sync(file File) error {
 	s.mu.Lock()
-	if s.together == nil && s.underWay < syncSlots && len(s.waiting) == 0 {
-		s.underWay++
+	if s.group == nil && s.inFlight < syncSlots && len(s.waiting) == 0 {
+		s.inFlight++
 		s.mu.Unlock()
 		return s.syncFile(file)
 	}
@@ -179,28 +179,28 @@ func (s *syncs) sync(file File) error {
 	switch turn := <-call.turn; {
 	case turn.done:
 		return turn.err
-	case turn.crowd != nil:
-		return s.syncVolume(file, turn.crowd)
+	case turn.group != nil:
+		return s.syncVolume(file, turn.group)
 	}
 	return s.syncFile(file)
 }
 
-func (s *syncs) syncFile(file File) error {
+func (s *syncScheduler) syncFile(file File) error {
 	begun := s.now()
 	err := file.Sync()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.alone = smooth(s.alone, s.now().Sub(begun))
-	s.underWay--
+	s.fileLatency = smooth(s.fileLatency, s.now().Sub(begun))
+	s.inFlight--
 	s.next()
 	return err
 }
 
 // syncVolume syncs for all who waited. The sync of one file behind that of the volume is
 // what makes it count, see Volume.
-func (s *syncs) syncVolume(file File, c *crowd) error {
+func (s *syncScheduler) syncVolume(file File, c *syncGroup) error {
 	begun := s.now()
-	impatient := time.AfterFunc(togetherPatience, func() { s.disperse(c) })
+	impatient := time.AfterFunc(volumeSyncTimeout, func() { s.abandonGroup(c) })
 	volumeErr := s.volume.Sync()
 	err := file.Sync()
 	impatient.Stop()
@@ -215,50 +215,50 @@ func (s *syncs) syncVolume(file File, c *crowd) error {
 	}
 	s.ended = s.now()
 	s.took = s.ended.Sub(begun)
-	s.each = smooth(s.each, s.took/time.Duration(c.size))
-	s.together, s.slow = nil, false
+	s.volumeLatency = smooth(s.volumeLatency, s.took/time.Duration(c.size))
+	s.group, s.slow = nil, false
 	s.next()
 	return err
 }
 
-// disperse has those who wait for a slow sync of the volume wait for their own files.
-func (s *syncs) disperse(c *crowd) {
+// abandonGroup has those who wait for a slow sync of the volume wait for their own files.
+func (s *syncScheduler) abandonGroup(c *syncGroup) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.together != c {
+	if s.group != c {
 		return // it has ended in this moment
 	}
-	s.together, s.slow = nil, true
+	s.group, s.slow = nil, true
 	s.waiting = append(c.others, s.waiting...)
 	c.others = nil
 	s.next()
 }
 
 // next gives the free places to those that wait. The caller holds mu.
-func (s *syncs) next() {
-	if s.together != nil {
+func (s *syncScheduler) next() {
+	if s.group != nil {
 		return
 	}
-	if s.crowded() {
-		s.together = &crowd{size: len(s.waiting), others: s.waiting[1:]}
-		s.waiting[0].turn <- syncTurn{crowd: s.together}
+	if s.shouldSyncVolume() {
+		s.group = &syncGroup{size: len(s.waiting), others: s.waiting[1:]}
+		s.waiting[0].turn <- syncTurn{group: s.group}
 		s.waiting = nil
 		return
 	}
-	for s.underWay < syncSlots && len(s.waiting) > 0 {
-		s.underWay++
+	for s.inFlight < syncSlots && len(s.waiting) > 0 {
+		s.inFlight++
 		s.waiting[0].turn <- syncTurn{}
 		s.waiting[0] = nil // for the garbage collector
 		s.waiting = s.waiting[1:]
 	}
 }
 
-// crowded reports whether those that wait are better served by a sync of the volume.
-func (s *syncs) crowded() bool {
+// shouldSyncVolume reports whether those that wait are better served by a sync of the volume.
+func (s *syncScheduler) shouldSyncVolume() bool {
 	if len(s.waiting) < syncSlots || s.slow || s.failed {
 		return false
 	}
-	return s.each <= togetherWorth*s.alone/syncSlots || s.now().Sub(s.ended) >= togetherAgain*s.took
+	return s.volumeLatency <= volumeCostFactor*s.fileLatency/syncSlots || s.now().Sub(s.ended) >= volumeRetryFactor*s.took
 }
 
 // smooth follows what is measured, an eighth of the way at a time.

@@ -103,7 +103,7 @@ func TestManySyncsAreOne(t *testing.T) {
 			t.Errorf("behind a slow volume: %d files and %d volumes were synced", files, volumes)
 		}
 		disk.volume = time.Millisecond
-		time.Sleep(togetherAgain * time.Second)
+		time.Sleep(volumeRetryFactor * time.Second)
 		for range 20 {
 			syncAtOnce(t, scheduled, 1000)
 			time.Sleep(time.Second)
@@ -132,12 +132,12 @@ func TestSlowVolumeKeepsNobody(t *testing.T) {
 				t.Fatal(err)
 			}
 			wait.Go(func() {
-				time.Sleep(time.Duration(i/(files/2)) * togetherPatience / 2) // half of them come later
+				time.Sleep(time.Duration(i/(files/2)) * volumeSyncTimeout / 2) // half of them come later
 				begun := time.Now()
 				if err := file.Sync(); err != nil {
 					t.Error(err)
 				}
-				if time.Since(begun) > 2*togetherPatience {
+				if time.Since(begun) > 2*volumeSyncTimeout {
 					waited.Add(1)
 				}
 			})
@@ -221,7 +221,7 @@ func TestBatchHidesNoError(t *testing.T) {
 	if err := batch.Settle(); !errors.Is(err, syscall.EIO) || !errors.Is(err, ErrVolumeSync) {
 		t.Errorf("Settle: %v", err)
 	}
-	if err := scheduled.syncs.volume.Sync(); !errors.Is(err, syscall.EIO) {
+	if err := scheduled.scheduler.volume.Sync(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the next sync of the volume: %v", err)
 	}
 }

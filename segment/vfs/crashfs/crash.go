@@ -217,7 +217,7 @@ func (l *loss) replay(n *inode, result *image, sized int, odds float64) {
 	for i := range n.pending {
 		c := &n.pending[i]
 		switch c.kind {
-		case changeCut:
+		case changeTruncate:
 			if i >= sized {
 				return
 			}

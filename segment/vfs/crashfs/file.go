@@ -143,7 +143,7 @@ func (f *file) Truncate(size int64) error {
 		case size == old:
 			return nil
 		case size < old:
-			kind = changeCut
+			kind = changeTruncate
 			before := f.node.volatile.allocated()
 			f.node.volatile.truncate(size)
 			f.mount.disk.used.Add(f.node.volatile.allocated() - before)

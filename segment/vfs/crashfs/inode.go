@@ -16,10 +16,10 @@ const (
 type changeKind uint8
 
 const (
-	changeWrite   changeKind = iota // data at off
-	changeExtend                    // length, zeros
-	changeReserve                   // length and space, zeros
-	changeCut                       // length, to less
+	changeWrite    changeKind = iota // data at off
+	changeExtend                     // length, zeros
+	changeReserve                    // length and space, zeros
+	changeTruncate                   // length, to less
 )
 
 // change is an unsynced change of a file.
@@ -59,7 +59,7 @@ func (c *change) apply(m *image) {
 		m.writeAt(c.data, c.off)
 	case changeReserve:
 		m.reserve(c.off, c.length)
-	case changeExtend, changeCut:
+	case changeExtend, changeTruncate:
 		m.truncate(c.size)
 	}
 }
@@ -97,7 +97,7 @@ func (n *inode) sync() {
 		switch {
 		case len(n.lost) > 0:
 			n.settle(c)
-		case c.kind == changeCut || c.kind == changeExtend:
+		case c.kind == changeTruncate || c.kind == changeExtend:
 			n.durable.truncate(c.size)
 		default:
 			n.volatile.share(&n.durable, c.off/pageSize, (c.off+c.length+pageSize-1)/pageSize)
@@ -147,10 +147,10 @@ func (n *inode) settle(c *change) {
 		})
 	case changeReserve:
 		n.durable.reserve(c.off, c.length)
-	case changeExtend, changeCut:
+	case changeExtend, changeTruncate:
 		n.durable.truncate(c.size)
 		for s := range n.lost {
-			if c.kind == changeCut && s*sectorSize >= c.size {
+			if c.kind == changeTruncate && s*sectorSize >= c.size {
 				delete(n.lost, s) // zeros, here and there
 			}
 		}

@@ -1,0 +1,41 @@
+package log
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// TestBehind: what is behind an entry is exact at the ends of segments and in memory, and
+// elsewhere never off by more than the entry's segment.
+func TestBehind(t *testing.T) {
+	l := create(t, smallOptions(crashfs.New(1)))
+	var sizes []int64
+	for i := range uint64(3 * recentEntries) {
+		list, err := appendTo(l, batchOfRecords(1, 1, 10+int(i%7)*30, i, 1000))
+		must(t, err)
+		sizes = append(sizes, int64(len(list[0].frame)))
+		_, err = l.Apply(l.LastIndex())
+		must(t, err)
+	}
+	ends := map[segment.Index]bool{}
+	for _, p := range l.segments {
+		ends[p.index-1] = true
+	}
+	exact := int64(0)
+	for i := l.LastIndex(); ; i-- {
+		got := l.Behind(i)
+		inMemory := i >= l.firstEntry
+		if off := got - exact; off != 0 && (ends[i] || inMemory) || off < -l.options.SegmentBytes || off > l.options.SegmentBytes {
+			t.Errorf("%d bytes behind entry %d, it says %d", exact, i, got)
+		}
+		if i == 0 {
+			break
+		}
+		exact += sizes[i-1]
+	}
+	if exact != l.Size() || len(ends) < 5 || l.firstEntry < 100 {
+		t.Errorf("%d bytes of %d, %d segments, the first entry in memory is %d", exact, l.Size(), len(ends), l.firstEntry)
+	}
+}

@@ -1,0 +1,45 @@
+package log
+
+import (
+	"path/filepath"
+	"slices"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// pendingSwapFS shows a replica's folder, to who only reads, as it will be when the switch or the swap
+// that its manifest has decided is carried out.
+type pendingSwapFS struct {
+	vfs.FS
+	manifest *manifest
+}
+
+// source is where a file of the folder is now, as moveStaged finds it.
+func (a pendingSwapFS) source(path string) string {
+	dir, name := filepath.Split(path)
+	from := filepath.Join(dir, stagingName, name)
+	if base, ours := segment.ParseName(name); ours && a.manifest.swapping != nil && base == *a.manifest.swapping {
+		from = path + segment.SwapSuffix
+	} else if !a.manifest.switching {
+		return path
+	}
+	for _, place := range []string{from, path, path + movingSuffix} {
+		if there, _ := exists(a.FS, place); there {
+			return place
+		}
+	}
+	return path
+}
+
+// OpenReadOnly implements vfs.FS.
+func (a pendingSwapFS) OpenReadOnly(path string) (vfs.File, error) {
+	return a.FS.OpenReadOnly(a.source(path))
+}
+
+// pending reports whether files have yet to be moved.
+func (a pendingSwapFS) pending(dir string) bool {
+	return a.manifest.switching || a.manifest.swapping != nil && slices.ContainsFunc(segment.FileNames(*a.manifest.swapping), func(name string) bool {
+		return a.source(filepath.Join(dir, name)) != filepath.Join(dir, name)
+	})
+}

@@ -1,0 +1,250 @@
+package segment
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"iter"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// LossyRepair is a damaged segment as it will be without the frames that nobody can give back. Each of
+// those gets a stand-in, so that all others keep their offsets and indexes: a batch without
+// records for the offsets of a range, as compaction leaves them, and no-ops for its other entries.
+// It changes nothing, and holds no file open.
+type LossyRepair struct {
+	// Lost are the frames that get stand-ins, ascending.
+	Lost []Range
+	// Cut says that bytes of which nothing is known follow the last frame of a segment without a
+	// seal. They are left out.
+	Cut bool
+
+	verifier Verifier
+	terms    []TermStart
+	first    []byte
+	entries  []IndexEntry
+}
+
+// NewLossyRepair examines a segment. A seal without a length is one that was lost. Without a seal the
+// segment is known to reach least; terms are those of the log, as far as they are known. first, unless
+// nil, is the configuration that stands in for entry 1: a log without any never gets a leader.
+func NewLossyRepair(fsys vfs.FS, dir string, header *FileHeader, least Place, terms []TermStart, first []byte) (*LossyRepair, error) {
+	if first != nil && header.BaseIndex == 1 {
+		least.Index = max(least.Index, 2)
+	}
+	r := &LossyRepair{terms: terms, first: first, verifier: Verifier{FS: fsys, Dir: dir, Header: header, Pace: func(Offset, int64) error { return nil }}}
+	if header.Seal != nil && header.Seal.Length > 0 {
+		r.verifier.End = header.SealedEnd()
+	} else if err := r.findEnd(); err != nil {
+		return nil, err
+	}
+	d, err := r.verifier.Run()
+	if err != nil {
+		return nil, err
+	}
+	r.Lost = d.Ranges
+	if end := r.verifier.End; end.Offset < least.Offset || end.Index < least.Index && header.Compacted == nil {
+		r.Lost = append(r.Lost, Range{From: end, To: IndexEntry{Index: least.Index, Offset: least.Offset, Position: end.Position}})
+	}
+	return r, r.findTerms()
+}
+
+// findTerms looks for terms that began among lost frames, and that no table has. A term does not
+// begin with records, and a start takes a log in which it seems to for damaged.
+func (r *LossyRepair) findTerms() error {
+	file, err := r.open()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	for n, lost := range r.Lost {
+		next := lost.To
+		if r.verifier.Header.Compacted != nil || n+1 < len(r.Lost) && r.Lost[n+1].From.Position == next.Position {
+			continue
+		}
+		h, _, err := NewScanner(file, next.Position, r.verifier.End.Position, HeaderSize).Header() // Walk tells its error
+		if err == nil && h.Kind() == KindRecords && h.Term() > r.termAt(next.Index, next.Offset) {
+			r.terms = append(slices.Clip(r.terms), TermStart{Term: h.Term(), Index: next.Index - 1, Offset: next.Offset})
+		}
+	}
+	return nil
+}
+
+func (r *LossyRepair) open() (Remains, error) {
+	return OpenRemains(r.verifier.FS, filepath.Join(r.verifier.Dir, LogName(r.verifier.Header.BaseOffset)))
+}
+
+// findEnd goes from the last index entry to the last good frame that the headers lead to.
+func (r *LossyRepair) findEnd() error {
+	x := &r.verifier
+	entries, _, err := anchorsOf(x.FS, x.Dir, x.Header)
+	if err != nil {
+		return err
+	}
+	if x.End = x.Header.Start().anchor(); len(entries) > 0 {
+		x.End = entries[len(entries)-1]
+	}
+	file, err := r.open()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	p := headerWalk{scanner: NewScanner(file, 0, file.Size, ChunkFar), at: x.Header.At(x.End)}
+	p.visit = func(_ Cursor, h Header) error {
+		frame, err := p.scanner.Frame(h)
+		if err == nil && ChecksumOK(frame) {
+			x.End = p.at.anchor()
+		}
+		return err
+	}
+	if _, err := badFrame(p.until(file.Size)); err != nil {
+		return err
+	}
+	ends, err := EndsAt(x.FS, x.Dir, x.Header.BaseOffset, x.End.Position)
+	r.Cut = !ends
+	return err
+}
+
+// placeholders are the frames in the place of a range.
+func (r *LossyRepair) placeholders(lost Range) (frames []byte) {
+	at, last := lost.From.Offset, lost.To.Index-1
+	if r.verifier.Header.Compacted != nil { // where entries are not counted
+		at, last = lost.To.Offset-1, lost.From.Index
+	}
+	for index := lost.From.Index; index <= last; index++ {
+		frame, base := EncodeInternal(KindNoop, at, nil), at
+		if index == 1 && r.first != nil && r.verifier.Header.Compacted == nil {
+			frame = EncodeInternal(KindConfiguration, at, r.first)
+		} else if count := min(lost.To.Offset-at, math.MaxInt32); count > 0 {
+			h := Header{LastOffsetDelta: int32(count - 1), BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
+			frame, at = make([]byte, HeaderSize), at+count
+			h.put(frame)
+		}
+		Stamp(frame, base, r.termAt(index, base))
+		frames = append(frames, frame...)
+	}
+	return frames
+}
+
+// termAt is the term of a frame, or of the last one before it whose term is known.
+func (r *LossyRepair) termAt(index Index, offset Offset) Term {
+	term, compacted := max(1, r.verifier.Header.PrevTerm), r.verifier.Header.Compacted != nil
+	for _, t := range r.terms {
+		if compacted && t.Offset <= offset || !compacted && t.Index <= index {
+			term = max(term, t.Term)
+		}
+	}
+	return term
+}
+
+// pieces yields the new file, in turn what is kept of the old one and stand-ins.
+func (r *LossyRepair) pieces(old Remains) iter.Seq[*io.SectionReader] {
+	return func(yield func(*io.SectionReader) bool) {
+		at := int64(0)
+		for _, lost := range r.Lost {
+			if !yield(io.NewSectionReader(old, at, lost.From.Position-at)) {
+				return
+			}
+			frames := r.placeholders(lost)
+			if at = lost.To.Position; !yield(io.NewSectionReader(bytes.NewReader(frames), 0, int64(len(frames)))) {
+				return
+			}
+		}
+		yield(io.NewSectionReader(old, at, r.verifier.End.Position-at))
+	}
+}
+
+// Walk visits the frames of the new file, each with the place behind it, and returns the last
+// place. It is called once, before Index and Frames.
+func (r *LossyRepair) Walk(visit func(v Visited, behind Cursor)) (Cursor, error) {
+	c := r.verifier.Header.Start()
+	old, err := r.open()
+	if err != nil {
+		return c, err
+	}
+	defer old.Close()
+	for piece := range r.pieces(old) {
+		for s := NewScanner(piece, 0, piece.Size(), ChunkFar); s.pos < s.end; {
+			v, frame, err := nextFrame(s, c)
+			if err != nil {
+				return c, fmt.Errorf("%s, at offset %d: %w", LogName(r.verifier.Header.BaseOffset), c.Offset, err)
+			}
+			if term := v.Header.Term(); term > c.Term && !c.Sparse { // for the stand-ins behind it
+				r.terms = append(slices.Clip(r.terms), TermStart{Term: term, Index: c.Index, Offset: c.Offset})
+			}
+			r.entries = c.Step(frame, v.Header, r.entries)
+			visit(v, c)
+			s.Pass(v.Header)
+		}
+	}
+	return c, nil
+}
+
+// nextFrame reads the frame that comes at a cursor.
+func nextFrame(s *Scanner, c Cursor) (v Visited, frame []byte, err error) {
+	v.Index, v.Position = c.Index, c.Position
+	if v.Header, _, err = s.Header(); err == nil {
+		frame, err = s.Frame(v.Header)
+	}
+	if err == nil {
+		_, err = c.checkNext(frame)
+	}
+	if err == nil && v.Header.Kind() != KindRecords {
+		v.Kind, v.Content, err = DecodeInternal(frame)
+	}
+	return v, frame, err
+}
+
+// Seal makes a header's seal that of the new file, which ends where Walk has.
+func (r *LossyRepair) Seal(h *FileHeader, end Cursor) {
+	seal := *h.Seal
+	seal.Length, seal.Chain, seal.MaxTimestamp, seal.IndexEntries = end.Position, end.Chain, end.MaxTimestamp, uint32(len(r.entries))
+	if seal.NextOffset = end.Offset; h.Compacted != nil {
+		h.Compacted.Frames = uint32(end.Index - h.BaseIndex)
+	} else {
+		seal.LastIndex, seal.LastTerm = end.Index-1, end.Term
+	}
+	h.Seal = &seal
+}
+
+// Index is the content of the new index file.
+func (r *LossyRepair) Index() []byte { return wholeIndex(r.verifier.Header.Start(), r.entries) }
+
+// Frames calls use with the content of the new file of frames.
+func (r *LossyRepair) Frames(use func(io.Reader) error) error {
+	old, err := r.open()
+	if err != nil {
+		return err
+	}
+	defer old.Close()
+	var all []io.Reader
+	for piece := range r.pieces(old) {
+		all = append(all, piece)
+	}
+	return use(io.MultiReader(all...))
+}
+
+// maxGeneration bounds the search of Identify.
+const maxGeneration = 1 << 20
+
+// Identify holds a header that was derived against the segment's index, whose preamble has a
+// checksum of where the segment begins and of how often it was compacted, and sets Compacted by it.
+// False: the index is of no use, or of another segment.
+func (h *FileHeader) Identify(fsys vfs.FS, dir string) bool {
+	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, IndexName(h.BaseOffset)), maxIndexSize)
+	for generation := uint32(1); len(data) >= indexPreamble && generation < maxGeneration; generation++ {
+		if bytes.HasPrefix(data, encodeIndexPreamble(h.Start())) {
+			return true
+		}
+		if h.Seal == nil {
+			break
+		}
+		h.Compacted = &Compacted{Generation: generation, Clean: h.BaseOffset}
+	}
+	h.Compacted = nil
+	return false
+}
