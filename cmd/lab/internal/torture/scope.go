@@ -48,9 +48,9 @@ var systemCalls = []string{"vfs.syncData Fdatasync", "vfs.syncData Sync", "vfs.s
 var helpers = []string{
 	"vfs.writeNew", "vfs.replaceFile", "vfs.syncName", "vfs.PlaceFile", "vfs.WriteFile", "vfs.CopyFile", "vfs.Rewrite",
 	"segment.writeHeader", "segment.Writer.limitRounds",
-	"segment.syncs.inTurn", "segment.syncs.now", "segment.syncs.rest",
+	"segment.frameSyncer.syncLocked", "segment.frameSyncer.syncNow", "segment.frameSyncer.syncPending",
 	"segment.IndexFile.Sync", "segment.IndexFile.shorten", "segment.Reader.Sync", "segment.Reader.SyncFrames",
-	"log.writeManifest", "log.placeManifest", "log.Log.listLocked", "log.Log.list", "log.Log.syncPart",
+	"log.writeManifest", "log.placeManifest", "log.Log.writeManifestLocked", "log.Log.writeSegmentList", "log.Log.syncSegment",
 }
 
 // isMutated reports whether the syncs of the package in dir are mutated.
