@@ -5,8 +5,6 @@ package vfs
 import (
 	"syscall"
 	_ "unsafe" // for go:linkname
-
-	"golang.org/x/sys/unix"
 )
 
 // Go takes every system call for a short one: the goroutine keeps its processor until the runtime's
@@ -35,16 +33,4 @@ func blockingCall(number, fd uintptr) syscall.Errno {
 	_, _, errno := syscall.RawSyscall6(number, fd, 0, 0, 0, 0, 0)
 	exitsyscall()
 	return errno
-}
-
-// blocking are the syncs of package unix, as blockingCall makes them.
-var blocking = struct{ Fdatasync, Syncfs func(fd int) error }{blockingOf(unix.SYS_FDATASYNC), blockingOf(unix.SYS_SYNCFS)}
-
-func blockingOf(number uintptr) func(fd int) error {
-	return func(fd int) error {
-		if errno := blockingCall(number, uintptr(fd)); errno != 0 {
-			return errno
-		}
-		return nil
-	}
 }

@@ -2,9 +2,12 @@
 
 package vfs
 
-import "golang.org/x/sys/unix"
+import "syscall"
 
-// blocking holds the sync system calls. With the build tag nolinkname they are ordinary system
-// calls and the package uses no runtime internals. Durability is the same, but throughput is lower
-// with many active partitions; blocking_linux.go says why.
-var blocking = struct{ Fdatasync, Syncfs func(fd int) error }{unix.Fdatasync, unix.Syncfs}
+// blockingCall makes an ordinary system call. With the build tag nolinkname the package uses no
+// runtime internals. Durability is the same, but throughput is lower with many active partitions;
+// blocking_linux.go says why.
+func blockingCall(number, fd uintptr) syscall.Errno {
+	_, _, errno := syscall.Syscall(number, fd, 0, 0)
+	return errno
+}

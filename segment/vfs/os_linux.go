@@ -94,3 +94,15 @@ func withDescriptor(file *os.File, op string, call func(fd int) error) error {
 
 // blockSize is the unit in which statfs counts.
 func blockSize(s *unix.Statfs_t) int64 { return int64(s.Frsize) }
+
+// blocking holds the sync system calls, made through blockingCall.
+var blocking = struct{ Fdatasync, Syncfs func(fd int) error }{blockingOf(unix.SYS_FDATASYNC), blockingOf(unix.SYS_SYNCFS)}
+
+func blockingOf(number uintptr) func(fd int) error {
+	return func(fd int) error {
+		if errno := blockingCall(number, uintptr(fd)); errno != 0 {
+			return errno
+		}
+		return nil
+	}
+}
