@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // OffsetCommit, key 8.
@@ -112,11 +113,11 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 	if len(r.Group) > maxGroupID {
 		return codeInvalidGroup
 	}
-	s, code := c.lock(r.Group)
+	s, code := c.runtime.Lock(r.Group)
 	if code != codeNone {
 		return code
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g, code := s.groupForCommit(r)
 	if code != codeNone {
 		return code
@@ -129,7 +130,7 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 		return codeBehind
 	}
 	if commits = c.rejectLongMetadata(commits); g.late(commits) {
-		s.log.Info("a commit would take a position back and may be late: its client is to send it again", "group", g.id, "client", client.Host)
+		s.Logger().Info("a commit would take a position back and may be late: its client is to send it again", "group", g.id, "client", client.Host)
 		if client.Renew != nil {
 			client.Renew()
 		}
@@ -190,7 +191,7 @@ func (g *group) queueCommits(commits []commit, answer chan<- error) int16 {
 			"partitions", len(commits), "bytes", size, "limit", cfg.MaxAppendBytes)
 		return codeInvalidCommitSize
 	}
-	if s.queueFull() {
+	if s.QueueFull() {
 		return writeCode(errQueueFull, codeInvalidCommitSize)
 	}
 	admitted := commits[:0]
@@ -212,16 +213,16 @@ func (g *group) queueCommits(commits []commit, answer chan<- error) int16 {
 		answer <- nil
 		return codeNone
 	}
-	s.enqueue(&write{
-		size: size,
-		records: func() []segment.Record {
+	s.Enqueue(&coordinator.Write{
+		Size: size,
+		Records: func() []segment.Record {
 			records := make([]segment.Record, len(admitted))
 			for i, item := range admitted {
 				records[i] = offsetRecord(g.id, item.target, item.position)
 			}
 			return records
 		},
-		done: func(err error) {
+		Done: func(err error) {
 			for _, item := range admitted {
 				g.end(item.target, item.position, err)
 			}

@@ -119,7 +119,7 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 		resp.ErrorCode = codeInvalidGroup
 		return resp
 	}
-	s, code := c.lock(asked.Group)
+	s, code := c.runtime.Lock(asked.Group)
 	if code != codeNone {
 		resp.ErrorCode = code
 		return resp
@@ -140,11 +140,11 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 			g.fetch(topicPartition{t.Topic, p.Partition}, r.RequireStable, p)
 		}
 	})
-	s.mu.Unlock()
+	s.Unlock()
 	if behind && c.cfg.CatchUp(ctx) == nil {
 		return c.fetchGroup(ctx, r, asked, repeated, true)
 	}
-	if err := c.cfg.Confirm(ctx, s.partition, s.term); err != nil {
+	if err := c.cfg.Confirm(ctx, s.Partition(), s.Term()); err != nil {
 		resp.Topics, resp.ErrorCode = resp.Topics[:0], codeNotCoordinator
 	}
 	return resp

@@ -67,12 +67,12 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 		return
 	}
 	j.answer = answer
-	s, code := c.lock(r.Group)
+	s, code := c.runtime.Lock(r.Group)
 	if code != codeNone {
 		refuse(code)
 		return
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g := s.group(r.Group, false)
 	if r.MemberID == "" {
 		g = s.admitGroup(r.Group)

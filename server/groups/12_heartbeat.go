@@ -17,7 +17,7 @@ func (c *Coordinator) heartbeatCode(r *kmsg.HeartbeatRequest) int16 {
 	if !validGroup(r.Group) {
 		return codeInvalidGroup
 	}
-	s, code := c.lock(r.Group)
+	s, code := c.runtime.Lock(r.Group)
 	if code == codeLoading {
 		// Nobody is judged before the group is known, and sessions begin anew after
 		// that: old clients do not know the code.
@@ -26,7 +26,7 @@ func (c *Coordinator) heartbeatCode(r *kmsg.HeartbeatRequest) int16 {
 	if code != codeNone {
 		return code
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g := s.group(r.Group, false)
 	if g == nil {
 		return codeUnknownMember

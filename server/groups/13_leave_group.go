@@ -30,11 +30,11 @@ func (c *Coordinator) leaveMembers(id string, members []kmsg.LeaveGroupRequestMe
 	if !validGroup(id) {
 		return nil, codeInvalidGroup
 	}
-	s, code := c.lock(id)
+	s, code := c.runtime.Lock(id)
 	if code != codeNone {
 		return nil, code
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g := s.group(id, false)
 	results := make([]kmsg.LeaveGroupResponseMember, 0, len(members))
 	var reason string // of the rebalance; empty while no member has left
@@ -75,7 +75,7 @@ func (g *group) leaveOne(id string, instance *string) int16 {
 	if code != codeNone {
 		return code
 	}
-	g.s.log.Info("member left", "group", g.id, "member", m.id)
+	g.s.Logger().Info("member left", "group", g.id, "member", m.id)
 	g.remove(m, codeUnknownMember)
 	return codeNone
 }

@@ -40,7 +40,7 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResu
 	if !validGroup(r.Group) {
 		return codeInvalidGroup
 	}
-	s, code := c.lock(r.Group)
+	s, code := c.runtime.Lock(r.Group)
 	if code == codeLoading {
 		// The rebalance under way is lost with the memory that held it. This code
 		// makes every client join again, also those that do not know the other.
@@ -49,7 +49,7 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResu
 	if code != codeNone {
 		return code
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g := s.group(r.Group, false)
 	if g == nil {
 		return codeUnknownMember
@@ -112,7 +112,7 @@ func (g *group) storeAssignment(assigned []kmsg.SyncGroupRequestGroupAssignment)
 		g.storing = false
 		if err != nil {
 			g.failSyncs(writeCode(err, codeUnknownServer))
-			if g.s.state == shardActive {
+			if g.s.Active() {
 				g.prepareRebalance("the assignment was not stored")
 			}
 			return

@@ -46,12 +46,12 @@ func (c *Coordinator) describeGroup(id string, version int16) kmsg.DescribeGroup
 		out.ErrorCode = codeInvalidGroup
 		return out
 	}
-	s, code := c.lock(id)
+	s, code := c.runtime.Lock(id)
 	if code != codeNone {
 		out.ErrorCode = code
 		return out
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g := s.group(id, false)
 	if g == nil {
 		out.State = string(Dead)

@@ -26,7 +26,7 @@ func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 	if !passes(r.TypesFilter, groupType, strings.ToLower) {
 		clear(listed)
 	}
-	for _, s := range c.all() {
+	for s := range c.runtime.All() {
 		groups, code := s.list(listed)
 		resp.Groups = append(resp.Groups, groups...)
 		resp.ErrorCode = cmp.Or(resp.ErrorCode, code)
@@ -38,13 +38,8 @@ func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 // list is the groups of one partition in the listed states. One that is loading
 // makes the answer an error: a list with groups missing is worse than none.
 func (s *shard) list(listed map[State]bool) ([]kmsg.ListGroupsResponseGroup, int16) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch s.state {
-	case shardLoading:
+	if s.Loading() {
 		return nil, codeLoading
-	case shardDeposed, shardClosed:
-		return nil, codeNone
 	}
 	var out []kmsg.ListGroupsResponseGroup
 	for _, g := range s.groups {

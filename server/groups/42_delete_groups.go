@@ -40,11 +40,11 @@ func (c *Coordinator) beginDelete(id string, answer chan<- error) int16 {
 	if len(id) > maxGroupID {
 		return codeInvalidGroup
 	}
-	s, code := c.lock(id)
+	s, code := c.runtime.Lock(id)
 	if code != codeNone {
 		return code
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g := s.group(id, false)
 	switch {
 	case g == nil:

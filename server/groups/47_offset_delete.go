@@ -36,12 +36,12 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, answer chan
 		resp.ErrorCode = codeInvalidGroup
 		return resp
 	}
-	s, code := c.lock(r.Group)
+	s, code := c.runtime.Lock(r.Group)
 	if code != codeNone {
 		resp.ErrorCode = code
 		return resp
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	g := s.group(r.Group, false)
 	switch {
 	case g == nil:

@@ -2,31 +2,22 @@ package groups
 
 import (
 	"context"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // Coordinator serves the groups of every partition of __consumer_offsets that
 // this node leads. All methods may be called at any time from any goroutine.
 type Coordinator struct {
-	cfg    Config
-	timers *timers
-	ctx    context.Context // ends with Close
-	cancel context.CancelFunc
-	work   sync.WaitGroup // the goroutines of the shards
+	cfg     Config
+	runtime *coordinator.Runtime[*shard]
 
 	footprints              footprints
 	groupCount, offsetCount counter
 	warnings                warnings
-
-	mu struct {
-		sync.Mutex
-		shards map[int32]*shard
-		closed bool
-	}
 }
 
 // ClientInfo says who sent a request.
@@ -52,11 +43,15 @@ type ClientInfo struct {
 // Config.Partitions must be set.
 func New(cfg Config) *Coordinator {
 	cfg = cfg.withDefaults()
-	c := &Coordinator{cfg: cfg, timers: newTimers(cfg.Now)}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.mu.shards = make(map[int32]*shard)
+	c := &Coordinator{cfg: cfg}
 	c.warnings.byMessage = make(map[string]*warning)
-	c.scheduleSweep()
+	c.runtime = coordinator.New(coordinator.Config{
+		Store: runtimeStore(cfg.Store), Partitions: cfg.Partitions, Barrier: barrierRecord,
+		Now: cfg.Now, Logger: cfg.Logger, Topic: offsetsTopic, LogName: "offsets log",
+		MaxAppendBytes: cfg.MaxAppendBytes, MaxQueuedBytes: cfg.MaxQueuedBytes,
+		AppendTimeout: cfg.AppendTimeout, RetryDelay: cfg.RetryDelay,
+	}, c.newShard)
+	c.runtime.Every(cfg.SweepInterval, (*shard).sweep)
 	return c
 }
 
@@ -64,52 +59,17 @@ func New(cfg Config) *Coordinator {
 // (docs/internals/request-handling.md: its no-op is applied). The state is loaded in the
 // background; until then requests are answered COORDINATOR_LOAD_IN_PROGRESS. A term that is not
 // above the one already led changes nothing.
-func (c *Coordinator) Lead(partition int32, term segment.Term) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.mu.closed {
-		return
-	}
-	old := c.mu.shards[partition]
-	if old != nil {
-		if old.term >= term {
-			return
-		}
-		old.close()
-	}
-	s := newShard(c, partition, term)
-	c.mu.shards[partition] = s
-	c.work.Go(s.run)
-}
+func (c *Coordinator) Lead(partition int32, term segment.Term) { c.runtime.Lead(partition, term) }
 
 // Resign says that this node does not lead a partition any more: its state is
 // dropped, and everything that waits is answered NOT_COORDINATOR. It does not
 // wait for an Append or Load under way.
-func (c *Coordinator) Resign(partition int32) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s := c.mu.shards[partition]; s != nil {
-		s.close()
-		delete(c.mu.shards, partition)
-	}
-}
+func (c *Coordinator) Resign(partition int32) { c.runtime.Resign(partition) }
 
 // Close resigns every partition and waits for all goroutines, so also for Append
 // and Load calls, whose context it ends. It is idempotent.
 func (c *Coordinator) Close() error {
-	c.mu.Lock()
-	closed := c.mu.closed
-	c.mu.closed = true
-	for _, s := range c.mu.shards {
-		s.close()
-	}
-	clear(c.mu.shards)
-	c.mu.Unlock()
-	c.cancel()
-	c.work.Wait()
-	if !closed {
-		c.timers.close()
-	}
+	c.runtime.Close()
 	return nil
 }
 
@@ -118,47 +78,15 @@ func (c *Coordinator) Close() error {
 // led now and in those loading. It does not wait for that. Positions of a later
 // topic of the same name stay.
 func (c *Coordinator) TopicDeleted(name string, created uint64) {
-	for _, s := range c.all() {
+	for s := range c.runtime.All() {
 		s.topicDeleted(name, created)
 	}
 }
 
-// all is a copy of the shards, in no order.
-func (c *Coordinator) all() []*shard {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	shards := make([]*shard, 0, len(c.mu.shards))
-	for _, s := range c.mu.shards {
-		shards = append(shards, s)
-	}
-	return shards
-}
-
-// lock returns the shard of a group, loaded and with its lock held; or nil and
-// the code that says why not.
-func (c *Coordinator) lock(id string) (*shard, int16) {
-	n := c.cfg.Partitions()
-	if n < 1 {
-		return nil, codeNotAvailable
-	}
-	c.mu.Lock()
-	s := c.mu.shards[PartitionFor(id, n)]
-	c.mu.Unlock()
-	if s == nil {
-		return nil, codeNotCoordinator
-	}
-	s.mu.Lock()
-	switch s.state {
-	case shardActive:
-		return s, codeNone
-	case shardLoading:
-		s.mu.Unlock()
-		return nil, codeLoading
-	default:
-		s.mu.Unlock()
-		return nil, codeNotCoordinator
-	}
-}
+// PartitionFor returns the partition of __consumer_offsets, out of n, that holds a group: Kafka's
+// abs(String.hashCode(group)) % n, on which tools that read the topic rely. It returns 0 when
+// n < 1.
+func PartitionFor(group string, n int32) int32 { return coordinator.PartitionFor(group, n) }
 
 // Handle answers one request of the group APIs: JoinGroup 0-9, SyncGroup 0-5,
 // Heartbeat 0-4, LeaveGroup 0-5, OffsetCommit 0-10, OffsetFetch 0-10, OffsetDelete

@@ -8,9 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -195,7 +193,7 @@ func TestVote(t *testing.T) {
 	c, _ := start(t, nil)
 	defer c.Close()
 	for _, tt := range tests {
-		g := newGroup(newShard(c, 0, 1), "g")
+		g := newGroup(c.newShard(nil), "g")
 		for i, names := range tt.members {
 			m := &member{id: fmt.Sprint(i)}
 			for _, name := range names {
@@ -402,34 +400,6 @@ func TestClose(t *testing.T) {
 		c.TopicDeleted("t", 1)
 		if code := commitCode(c.Handle(t.Context(), commitRequest("x", 1, 0), ClientInfo{})); code != codeNotCoordinator {
 			t.Errorf("commit after Close: %s", codeName(code))
-		}
-	})
-}
-
-// TestTimers fires in the order of deadlines, and not what was cancelled.
-func TestTimers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		timers := newTimers(time.Now)
-		began := time.Now()
-		var fired []string
-		add := func(d time.Duration) *timer {
-			return timers.start(d, func(*timer) { fired = append(fired, fmt.Sprint(d, " at ", time.Since(began))) })
-		}
-		add(5 * time.Second)
-		cancelled := add(2 * time.Second)
-		add(3 * time.Hour) // longer than the goroutine sleeps without a timer
-		add(time.Second)
-		gone := add(0)
-		<-time.After(1500 * time.Millisecond)
-		timers.cancel(cancelled)
-		timers.cancel(cancelled)
-		timers.cancel(gone)
-		timers.cancel(nil)
-		<-time.After(4 * time.Hour)
-		timers.close()
-		want := []string{"0s at 0s", "1s at 1s", "5s at 5s", "3h0m0s at 3h0m0s"}
-		if diff := cmp.Diff(want, fired); diff != "" {
-			t.Errorf("fired (-want +got):\n%s", diff)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // State is where a group stands between two generations.
@@ -49,15 +50,15 @@ type group struct {
 	rebalances   int64  // generations begun since it was loaded
 	leader       string // member id, "" for none
 	members      map[string]*member
-	static       map[string]string // instance id -> member id
-	pending      map[string]*timer // member ids given out with MEMBER_ID_REQUIRED
-	joined       int64             // numbers members in the order they came
-	awaiting     int               // members whose join waits for an answer
+	static       map[string]string             // instance id -> member id
+	pending      map[string]*coordinator.Timer // member ids given out with MEMBER_ID_REQUIRED
+	joined       int64                         // numbers members in the order they came
+	awaiting     int                           // members whose join waits for an answer
 
-	joinTimer   *timer // ends Preparing
-	collecting  bool   // joinTimer is the initial delay, which nothing ends early
-	newcomer    bool   // somebody joined during it
-	syncTimer   *timer // ends Completing for members that do not sync
+	joinTimer   *coordinator.Timer // ends Preparing
+	collecting  bool               // joinTimer is the initial delay, which nothing ends early
+	newcomer    bool               // somebody joined during it
+	syncTimer   *coordinator.Timer // ends Completing for members that do not sync
 	pendingSync map[string]struct{}
 	storing     bool // the leader's assignment is on its way to the log
 	assigned    int  // the bytes of its last assignment in Coordinator.footprints
@@ -81,7 +82,7 @@ type flight struct {
 func newGroup(s *shard, id string) *group {
 	return &group{
 		s: s, id: id, state: Empty, since: s.c.cfg.Now(),
-		members: make(map[string]*member), static: make(map[string]string), pending: make(map[string]*timer),
+		members: make(map[string]*member), static: make(map[string]string), pending: make(map[string]*coordinator.Timer),
 		pendingSync: make(map[string]struct{}),
 		offsets:     make(map[topicPartition]position),
 	}
@@ -157,11 +158,11 @@ func (g *group) store(assign func(*member) []byte, done func(error)) error {
 			"members", len(g.members))
 		return errTooLarge
 	}
-	if g.s.queueFull() {
+	if g.s.QueueFull() {
 		return errQueueFull
 	}
 	now := cfg.Now().UnixMilli()
-	g.s.enqueue(&write{size: size, done: done, records: func() []segment.Record {
+	g.s.Enqueue(&coordinator.Write{Size: size, Done: done, Records: func() []segment.Record {
 		return []segment.Record{{Timestamp: now, Key: key, Value: v.AppendTo(make([]byte, 0, size))}}
 	}})
 	return nil
@@ -202,8 +203,8 @@ func (g *group) abandon(code int16) {
 	}
 }
 
-func (g *group) stopTimer(t **timer) {
-	g.s.c.timers.cancel(*t)
+func (g *group) stopTimer(t **coordinator.Timer) {
+	(*t).Stop()
 	*t = nil
 }
 

@@ -118,5 +118,5 @@ func (s *shard) warn(group, message string, args ...any) {
 	if leftOut > 0 {
 		args = append(args, "lines_left_out", leftOut)
 	}
-	s.log.Warn(message, append([]any{"group", group}, args...)...)
+	s.Logger().Warn(message, append([]any{"group", group}, args...)...)
 }

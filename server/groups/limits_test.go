@@ -16,15 +16,13 @@ import (
 func checkCounts(t *testing.T, c *Coordinator, after string) {
 	t.Helper()
 	var groups, offsets int64
-	for _, s := range c.all() {
-		s.mu.Lock()
+	for s := range c.runtime.All() {
 		for _, g := range s.groups {
 			groups++
 			for range g.everything {
 				offsets++
 			}
 		}
-		s.mu.Unlock()
 	}
 	if g, o := c.groupCount.Load(), c.offsetCount.Load(); g != groups || o != offsets {
 		t.Errorf("after %q: %d groups and %d offsets are counted, %d and %d exist", after, g, o, groups, offsets)

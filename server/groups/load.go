@@ -18,35 +18,26 @@ type image struct {
 	damaged int // values that are garbage
 }
 
-// load reads the log from its start and makes the shard active.
-func (s *shard) load() error {
-	start := s.c.cfg.Now()
-	img := image{groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]position{}}
-	records := 0
-	err := s.c.cfg.Store.Load(s.ctx, s.partition, s.term, func(r segment.Record) error {
-		records++
-		img.apply(r)
-		return s.ctx.Err()
-	})
-	if err != nil {
-		return err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.state == shardClosed {
-		return ErrNotCoordinator
-	}
-	s.state = shardActive
+func newImage() image {
+	return image{groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]position{}}
+}
+
+// Replay implements coordinator.StateMachine.
+func (s *shard) Replay(_ segment.Header, r segment.Record) { s.image.apply(r) }
+
+// Loaded implements coordinator.StateMachine.
+func (s *shard) Loaded(records int, start time.Time) {
+	img := s.image
+	s.image = newImage()
 	s.install(&img)
-	tell := s.log.Info
+	tell := s.Logger().Info
 	if len(s.groups) == 0 { // most have none, at each start
-		tell = s.log.Debug
+		tell = s.Logger().Debug
 	}
 	tell("coordinator loaded", "groups", len(s.groups), "records", records, "took", s.c.cfg.Now().Sub(start))
 	if img.skipped+img.damaged > 0 {
-		s.log.Warn("records in the offsets log that cannot be read", "skipped", img.skipped, "damaged", img.damaged)
+		s.Logger().Warn("records in the offsets log that cannot be read", "skipped", img.skipped, "damaged", img.damaged)
 	}
-	return nil
 }
 
 // apply adds one record. Nothing in a record can make it fail: a position whose

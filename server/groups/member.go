@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // protocol is one way of assigning that a member offers, with its subscription.
@@ -31,7 +33,7 @@ type member struct {
 	counted    int  // its bytes in Coordinator.footprints
 	isNew      bool // its first rebalance is not over: it sends no heartbeats yet
 	deadline   time.Time
-	timer      *timer // fires at or before deadline
+	timer      *coordinator.Timer // fires at or before deadline
 
 	join chan<- joinResult // capacity 1; not nil while a join waits
 	sync chan<- syncResult // capacity 1; not nil while a sync waits
@@ -159,20 +161,16 @@ func (g *group) leave(m *member, reason string) {
 // It holds up a rebalance for at most its session time-out.
 func (g *group) addPending(id string, session time.Duration) {
 	g.s.c.footprints.bytes.Add(int64(g.pendingFootprint()))
-	g.pending[id] = g.s.c.timers.start(session, func(t *timer) {
-		g.s.mu.Lock()
-		defer g.s.mu.Unlock()
-		if g.pending[id] == t {
-			g.removePending(id)
-			g.maybeCompleteJoin()
-			g.s.dropIfVacant(g)
-		}
+	g.pending[id] = g.s.AfterFunc(session, func() {
+		g.removePending(id)
+		g.maybeCompleteJoin()
+		g.s.dropIfVacant(g)
 	})
 }
 
 func (g *group) removePending(id string) {
 	if t, pending := g.pending[id]; pending {
-		g.s.c.timers.cancel(t)
+		t.Stop()
 		delete(g.pending, id)
 		g.s.c.footprints.bytes.Add(-int64(g.pendingFootprint()))
 	}
@@ -186,28 +184,23 @@ func (g *group) touch(m *member) {
 
 func (g *group) touchFor(m *member, d time.Duration) {
 	m.deadline = g.s.c.cfg.Now().Add(d)
-	if m.timer != nil && !m.timer.at.After(m.deadline) {
+	if m.timer != nil && !m.timer.Deadline().After(m.deadline) {
 		return
 	}
 	g.stopTimer(&m.timer)
-	m.timer = g.s.c.timers.start(d, func(t *timer) { g.sessionFired(m, t) })
+	m.timer = g.s.AfterFunc(d, func() { g.sessionFired(m) })
 }
 
-func (g *group) sessionFired(m *member, t *timer) {
-	g.s.mu.Lock()
-	defer g.s.mu.Unlock()
-	if m.timer != t {
-		return
-	}
+func (g *group) sessionFired(m *member) {
 	m.timer = nil
 	if left := m.deadline.Sub(g.s.c.cfg.Now()); left > 0 {
-		m.timer = g.s.c.timers.start(left, func(t *timer) { g.sessionFired(m, t) })
+		m.timer = g.s.AfterFunc(left, func() { g.sessionFired(m) })
 		return
 	}
 	if !m.isNew && (m.join != nil || m.sync != nil) {
 		return // the coordinator owes it an answer, and touches it then
 	}
-	g.s.log.Info("member's session ended", "group", g.id, "member", m.id, "generation", g.generation)
+	g.s.Logger().Info("member's session ended", "group", g.id, "member", m.id, "generation", g.generation)
 	g.leave(m, "a session ended")
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
 // Position is one committed position of a group.
@@ -31,13 +32,13 @@ type Position struct {
 // partition; none for an unknown group. It fails with a *kerr.Error when this node
 // does not lead the group, or has not loaded it.
 func (c *Coordinator) Offsets(ctx context.Context, group string) ([]Position, error) {
-	s, code := c.lock(group)
+	s, code := c.runtime.Lock(group)
 	if code != codeNone {
 		return nil, kerr.ErrorForCode(code)
 	}
 	positions := s.positions(group)
-	s.mu.Unlock()
-	if err := c.cfg.Confirm(ctx, s.partition, s.term); err != nil {
+	s.Unlock()
+	if err := c.cfg.Confirm(ctx, s.Partition(), s.Term()); err != nil {
 		return nil, kerr.NotCoordinator
 	}
 	return positions, nil
@@ -134,7 +135,7 @@ func (g *group) dropOffset(target topicPartition) {
 // there must be at least one of either. It queues all of them or none, however many writes that
 // takes. Each part is removed from memory once durable. done is called once, with the first error.
 func (g *group) tombstone(targets []topicPartition, whole bool, done func(error)) {
-	if g.s.queueFull() {
+	if g.s.QueueFull() {
 		done(errQueueFull)
 		return
 	}
@@ -142,7 +143,7 @@ func (g *group) tombstone(targets []topicPartition, whole bool, done func(error)
 	var first error
 	for more := true; more; {
 		n, size := 0, 0
-		for ; n < len(targets) && size <= g.s.batchBytes()/2; n++ {
+		for ; n < len(targets) && size <= g.s.BatchBytes()/2; n++ {
 			size += tombstoneSize(g.id, targets[n])
 		}
 		part, last := targets[:n], n == len(targets)
@@ -150,10 +151,10 @@ func (g *group) tombstone(targets []topicPartition, whole bool, done func(error)
 		if last && whole {
 			size += recordOverhead + len(groupKey(g.id))
 		}
-		g.s.enqueue(&write{
-			size:    size,
-			records: func() []segment.Record { return tombstones(g.id, part, last && whole, now) },
-			done: func(err error) {
+		g.s.Enqueue(&coordinator.Write{
+			Size:    size,
+			Records: func() []segment.Record { return tombstones(g.id, part, last && whole, now) },
+			Done: func(err error) {
 				if first = cmp.Or(first, err); err == nil {
 					for _, target := range part {
 						g.dropOffset(target)
@@ -197,10 +198,8 @@ func (g *group) everything(yield func(topicPartition) bool) {
 // topicDeleted removes the positions of a deleted topic, after the load if one is
 // under way.
 func (s *shard) topicDeleted(name string, created uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.deleted[name] = max(s.deleted[name], created)
-	if s.state == shardActive {
+	if s.Active() {
 		s.forgetDeleted()
 	}
 }

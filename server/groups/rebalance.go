@@ -87,7 +87,7 @@ func (g *group) maybePrepareRebalance(reason string) {
 // prepareRebalance asks every member to join again: through its next heartbeat,
 // or through the answer to its sync.
 func (g *group) prepareRebalance(reason string) {
-	g.s.log.Info("rebalance begins", "group", g.id, "generation", g.generation, "members", len(g.members), "reason", reason)
+	g.s.Logger().Info("rebalance begins", "group", g.id, "generation", g.generation, "members", len(g.members), "reason", reason)
 	if g.state == Completing {
 		g.failSyncs(codeRebalance)
 	}
@@ -106,13 +106,9 @@ func (g *group) prepareRebalance(reason string) {
 // awaitMembers gives members the rebalance time-out to join.
 func (g *group) awaitMembers() {
 	g.stopTimer(&g.joinTimer)
-	g.joinTimer = g.s.c.timers.start(g.rebalanceTimeout(), func(t *timer) {
-		g.s.mu.Lock()
-		defer g.s.mu.Unlock()
-		if g.joinTimer == t {
-			g.joinTimer = nil
-			g.completeJoin()
-		}
+	g.joinTimer = g.s.AfterFunc(g.rebalanceTimeout(), func() {
+		g.joinTimer = nil
+		g.completeJoin()
 	})
 }
 
@@ -120,12 +116,7 @@ func (g *group) awaitMembers() {
 // newcomer prolongs the wait, up to the rebalance time-out (KIP-134).
 func (g *group) collect(delay, left time.Duration) {
 	g.collecting, g.newcomer = true, false
-	g.joinTimer = g.s.c.timers.start(delay, func(t *timer) {
-		g.s.mu.Lock()
-		defer g.s.mu.Unlock()
-		if g.joinTimer != t {
-			return
-		}
+	g.joinTimer = g.s.AfterFunc(delay, func() {
 		g.joinTimer = nil
 		if g.newcomer && left > 0 {
 			next := min(g.s.c.cfg.InitialRebalanceDelay, left)
@@ -176,7 +167,7 @@ func (g *group) completeJoin() {
 		g.pendingSync[m.id] = struct{}{}
 	}
 	g.awaitSyncs()
-	g.s.log.Info("generation begins", "group", g.id, "generation", g.generation,
+	g.s.Logger().Info("generation begins", "group", g.id, "generation", g.generation,
 		"members", len(g.members), "protocol", g.protocol, "leader", g.leader)
 }
 
@@ -187,9 +178,9 @@ func (g *group) becomeEmpty() {
 	g.protocol, g.leader = "", ""
 	g.countAssigned(0)
 	g.setState(Empty)
-	g.s.log.Info("group is empty", "group", g.id, "generation", g.generation)
+	g.s.Logger().Info("group is empty", "group", g.id, "generation", g.generation)
 	if err := g.store(func(*member) []byte { return nil }, func(error) {}); err != nil {
-		g.s.log.Debug("that a group is empty is not stored", "group", g.id, "err", err)
+		g.s.Logger().Debug("that a group is empty is not stored", "group", g.id, "err", err)
 	}
 }
 
@@ -231,12 +222,7 @@ func (g *group) generationFor(m *member, withMembers bool) joinResult {
 // rebalance time-out, although they send heartbeats.
 func (g *group) awaitSyncs() {
 	g.stopTimer(&g.syncTimer)
-	g.syncTimer = g.s.c.timers.start(g.rebalanceTimeout(), func(t *timer) {
-		g.s.mu.Lock()
-		defer g.s.mu.Unlock()
-		if g.syncTimer != t {
-			return
-		}
+	g.syncTimer = g.s.AfterFunc(g.rebalanceTimeout(), func() {
 		g.syncTimer = nil
 		if (g.state != Completing && g.state != Stable) || len(g.pendingSync) == 0 {
 			return

@@ -197,7 +197,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(groupKey("billing"), v.AppendTo(nil))
 	f.Add(groupKey("billing"), []byte{0, 3})
 	f.Fuzz(func(t *testing.T, key, value []byte) {
-		img := image{groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]position{}}
+		img := newImage()
 		img.apply(segment.Record{Key: key, Value: value})
 		for group, offsets := range img.offsets {
 			for target, p := range offsets {

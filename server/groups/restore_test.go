@@ -46,7 +46,7 @@ func TestRestore(t *testing.T) {
 				store.elect(0, 2)
 				c.Lead(0, 2)
 				synctest.Wait()
-				s, code := c.lock("g")
+				s, code := c.runtime.Lock("g")
 				if code != codeNone {
 					t.Fatal(codeName(code))
 				}
@@ -59,7 +59,7 @@ func TestRestore(t *testing.T) {
 						t.Errorf("member %s: session %s, rebalance %s", m.id, m.session, m.rebalance)
 					}
 				}
-				s.mu.Unlock()
+				s.Unlock()
 				// Whatever it was, a group whose members stay away comes to an end.
 				<-time.After(2 * time.Hour)
 				list := c.Handle(t.Context(), kmsg.NewPtrListGroupsRequest(), ClientInfo{}).(*kmsg.ListGroupsResponse)

@@ -41,6 +41,22 @@ var (
 	ErrUnknownOutcome = coordinator.ErrUnknownOutcome
 )
 
+// runtimeStore adapts a Store to the runtime, which replays each record with its batch header.
+func runtimeStore(s Store) coordinator.Store {
+	if topic, ok := s.(*coordinator.TopicStore); ok {
+		return topic
+	}
+	return headerlessStore{s}
+}
+
+// headerlessStore replays a Store, whose Load has no batch headers, as if no batch had a producer.
+type headerlessStore struct{ Store }
+
+func (s headerlessStore) Replay(ctx context.Context, partition int32, term segment.Term, each func(segment.Header, segment.Record) error) error {
+	header := segment.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
+	return s.Load(ctx, partition, term, func(r segment.Record) error { return each(header, r) })
+}
+
 // Topic is what the coordinator asks the metadata about a topic.
 type Topic struct {
 	// Name is what positions are kept by.

@@ -13,14 +13,10 @@ type Summary struct {
 // Summaries are those of the groups that this node coordinates and has loaded, in no order.
 // They come from memory, and nobody confirms that it still leads.
 func (c *Coordinator) Summaries() (all []Summary) {
-	for _, s := range c.all() {
-		s.mu.Lock()
-		if s.state == shardActive {
-			for _, g := range s.groups {
-				all = append(all, Summary{g.id, len(g.members), g.rebalances})
-			}
+	for s := range c.runtime.All() {
+		for _, g := range s.groups {
+			all = append(all, Summary{g.id, len(g.members), g.rebalances})
 		}
-		s.mu.Unlock()
 	}
 	return all
 }
@@ -34,10 +30,10 @@ func (c *Coordinator) Counts() (groups, offsets int) {
 // UnconfirmedOffsets is Offsets without the question to the other replicas: it never waits, and may
 // be out of date. There are none where Offsets would fail.
 func (c *Coordinator) UnconfirmedOffsets(group string) []Position {
-	s, code := c.lock(group)
+	s, code := c.runtime.Lock(group)
 	if code != codeNone {
 		return nil
 	}
-	defer s.mu.Unlock()
+	defer s.Unlock()
 	return s.positions(group)
 }

@@ -5,22 +5,10 @@ import (
 	"time"
 )
 
-// scheduleSweep begins the endless row of sweeps; Close ends it.
-func (c *Coordinator) scheduleSweep() {
-	c.timers.start(c.cfg.SweepInterval, func(*timer) {
-		for _, s := range c.all() {
-			s.sweep()
-		}
-		c.scheduleSweep()
-	})
-}
-
 // sweep removes what nobody needs: positions whose retention is over, if there is
 // one, and groups that have neither members nor positions.
 func (s *shard) sweep() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.state != shardActive {
+	if !s.Active() {
 		return
 	}
 	s.forgetDeleted()
@@ -29,7 +17,7 @@ func (s *shard) sweep() {
 		switch expired := g.expired(now); {
 		case g.deleting:
 		case len(expired) > 0:
-			s.log.Info("committed positions expired", "group", g.id, "positions", len(expired))
+			s.Logger().Info("committed positions expired", "group", g.id, "positions", len(expired))
 			g.tombstone(expired, false, func(error) {})
 		case g.vacant() && now.Sub(g.since) >= s.c.cfg.SweepInterval:
 			g.erase(func(error) {})
