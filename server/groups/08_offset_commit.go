@@ -16,24 +16,24 @@ import (
 //
 // Version notes:
 //   - v1 adds generation and member id; before, every commit is a simple one
-//   - v2 to v4 carry a retention, which is ignored (as by Kafka since 2.1 where
-//     none is given)
+//   - v2 to v4 carry a retention, which is ignored (as by Kafka since 2.1 where none is given)
 //   - v6 adds the leader epoch
 //   - v7 adds the instance id (KIP-345)
 //   - v9 responds GROUP_ID_NOT_FOUND, not ILLEGAL_GENERATION, for an unknown group
-//   - v10 names topics by id (KIP-848), so that no position in a deleted topic
-//     is taken for one in its namesake
+//   - v10 names topics by id (KIP-848), so that a commit for a deleted topic cannot apply to a new
+//     topic of the same name
 
 // topicIDVersion is the first version of OffsetCommit and OffsetFetch with topic ids.
 const topicIDVersion = 10
 
-// codeBehind is never answered: it says to catch up with the metadata first, see group.ahead.
+// codeBehind never reaches a client. It tells the handler to catch up with the metadata and try
+// again; see group.ahead.
 const codeBehind = math.MinInt16
 
-// commit is one position of a request and where its result goes.
+// commit is one partition's offset in a request, with its error code in the response.
 type commit struct {
 	target topicPartition
-	position
+	offsetEntry
 	code *int16
 }
 
@@ -42,18 +42,18 @@ func (c *Coordinator) offsetCommit(ctx context.Context, r *kmsg.OffsetCommitRequ
 	if len(commits) == 0 {
 		return resp
 	}
-	answer := make(chan error, 1)
-	code := c.beginCommit(r, commits, client, answer, false)
+	reply := make(chan error, 1)
+	code := c.beginCommit(r, commits, client, reply, false)
 	if code == codeBehind {
 		if c.cfg.CatchUp(ctx) != nil {
 			code = codeNotAvailable
 		} else if resp, commits = c.checkCommits(r, client); len(commits) > 0 {
-			code = c.beginCommit(r, commits, client, answer, true)
+			code = c.beginCommit(r, commits, client, reply, true)
 		}
 	}
 	if code == codeNone {
 		select {
-		case err := <-answer:
+		case err := <-reply:
 			code = writeCode(err, codeInvalidCommitSize)
 		case <-ctx.Done():
 			code = codeNotAvailable
@@ -96,7 +96,7 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 			default:
 				commits = append(commits, commit{
 					target: topicPartition{topic.Name, p.Partition}, code: &result.ErrorCode,
-					position: position{
+					offsetEntry: offsetEntry{
 						offset: segment.Offset(p.Offset), epoch: p.LeaderEpoch, metadata: text(p.Metadata),
 						at: now, created: topic.Created, connection: client.Connection,
 					},
@@ -107,9 +107,9 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 	return resp, commits
 }
 
-// beginCommit queues the positions, or says why not. They become visible, all at
-// once, when they are durable.
-func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit, client ClientInfo, answer chan<- error, caughtUp bool) int16 {
+// beginCommit queues the commits, or returns an error code. They become visible together once they
+// are durable.
+func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit, client ClientInfo, reply chan<- error, caughtUp bool) int16 {
 	if len(r.Group) > maxGroupID {
 		return codeInvalidGroup
 	}
@@ -136,7 +136,7 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 		}
 		return codeNotCoordinator
 	}
-	return g.queueCommits(commits, answer)
+	return g.queueCommits(commits, reply)
 }
 
 // groupForCommit returns the group of a request. A commit without a generation creates it.
@@ -180,11 +180,11 @@ func utf16Length(s string) (n int) {
 }
 
 // queueCommits queues the commits as one write, except those past Config.MaxCommittedOffsets, whose
-// code it sets. If it returns codeNone, answer will get the write's result.
-func (g *group) queueCommits(commits []commit, answer chan<- error) int16 {
+// code it sets. If it returns codeNone, reply will get the write's result.
+func (g *group) queueCommits(commits []commit, reply chan<- error) int16 {
 	s, cfg, size := g.s, &g.s.c.cfg, 0
 	for _, item := range commits {
-		size += offsetRecordSize(g.id, item.target, item.position)
+		size += offsetRecordSize(g.id, item.target, item.offsetEntry)
 	}
 	if size > cfg.MaxAppendBytes {
 		s.warn(g.id, "rejected a commit that is too large: commit fewer partitions at a time",
@@ -198,10 +198,10 @@ func (g *group) queueCommits(commits []commit, answer chan<- error) int16 {
 	for _, item := range commits {
 		if !g.admitOffset(item.target) {
 			*item.code = codePolicyViolation
-			size -= offsetRecordSize(g.id, item.target, item.position)
+			size -= offsetRecordSize(g.id, item.target, item.offsetEntry)
 			continue
 		}
-		g.begin(item.target, item.position)
+		g.begin(item.target, item.offsetEntry)
 		admitted = append(admitted, item)
 	}
 	if rejected := len(commits) - len(admitted); rejected > 0 {
@@ -210,7 +210,7 @@ func (g *group) queueCommits(commits []commit, answer chan<- error) int16 {
 			"partitions", rejected, "offsets", s.c.offsetCount.Load(), "limit", cfg.MaxCommittedOffsets)
 	}
 	if len(admitted) == 0 {
-		answer <- nil
+		reply <- nil
 		return codeNone
 	}
 	s.Enqueue(&coordinator.Write{
@@ -218,16 +218,16 @@ func (g *group) queueCommits(commits []commit, answer chan<- error) int16 {
 		Records: func() []segment.Record {
 			records := make([]segment.Record, len(admitted))
 			for i, item := range admitted {
-				records[i] = offsetRecord(g.id, item.target, item.position)
+				records[i] = offsetRecord(g.id, item.target, item.offsetEntry)
 			}
 			return records
 		},
 		Done: func(err error) {
 			for _, item := range admitted {
-				g.end(item.target, item.position, err)
+				g.end(item.target, item.offsetEntry, err)
 			}
 			s.dropIfVacant(g)
-			answer <- err
+			reply <- err
 		},
 	})
 	return codeNone

@@ -14,7 +14,7 @@ import (
 //   - v5 adds the leader epoch
 //   - v7 adds RequireStable (KIP-447)
 //   - v8 asks for several groups
-//   - v9 adds member id and epoch of KIP-848 groups, which classic ones pass over
+//   - v9 adds member id and epoch of KIP-848 groups, which classic groups ignore
 //   - v10 names topics by id (KIP-848)
 
 func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchRequest) kmsg.Response {
@@ -34,7 +34,7 @@ func (c *Coordinator) offsetFetch(ctx context.Context, r *kmsg.OffsetFetchReques
 	got := c.fetchGroup(ctx, r, &asked, &repeated, false)
 	resp.ErrorCode = got.ErrorCode
 	if r.Version < 2 && got.ErrorCode != codeNone {
-		// No place for the group's error: every partition says it.
+		// These versions have no field for the group's error, so every partition carries it.
 		got.Topics = fetchTopics(asked.Topics, &repeated, func(_ *kmsg.OffsetFetchRequestGroupTopic, p *kmsg.OffsetFetchResponseGroupTopicPartition) {
 			p.ErrorCode = got.ErrorCode
 		})
@@ -111,8 +111,8 @@ func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, repeated *repeats, f
 	return topics
 }
 
-// fetchGroup answers for one group: its durable positions, or an error. Position
-// -1 is answered only by a loaded coordinator in whose log there is none, or -1 itself.
+// fetchGroup returns one group's durable offsets, or an error. It returns -1 only if the shard is
+// loaded and its log has no offset for the partition, or has -1 itself.
 func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest, asked *kmsg.OffsetFetchRequestGroup, repeated *repeats, caughtUp bool) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.OffsetFetchResponseGroup{Group: asked.Group, Topics: []kmsg.OffsetFetchResponseGroupTopic{}}
 	if len(asked.Group) > maxGroupID {
@@ -126,7 +126,7 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 	}
 	g := s.group(asked.Group, false)
 	if g == nil {
-		g = newGroup(s, asked.Group) // not kept: it has no positions
+		g = newGroup(s, asked.Group) // not stored: it has no offsets
 	}
 	topics, byID := asked.Topics, r.Version >= topicIDVersion
 	if topics == nil {
@@ -150,7 +150,8 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 	return resp
 }
 
-// allTopics is a request for every position there is; by id, only in topics that have one.
+// allTopics builds a request for all the group's offsets. With byID it leaves out topics that do
+// not exist, which have no id.
 func (g *group) allTopics(byID bool) []kmsg.OffsetFetchRequestGroupTopic {
 	var topics []kmsg.OffsetFetchRequestGroupTopic
 	for _, target := range g.targets() {
@@ -167,8 +168,8 @@ func (g *group) allTopics(byID bool) []kmsg.OffsetFetchRequestGroupTopic {
 	return topics
 }
 
-// fetchByID is fetch for a topic id. It reports whether this node's metadata may be behind, see
-// ahead; until it has caught up the topic counts as deleted.
+// fetchByID is fetch for a topic id. It reports whether this broker's metadata may be stale (see
+// ahead); until that has caught up, the topic counts as deleted.
 func (g *group) fetchByID(id [16]byte, stable, caughtUp bool, out *kmsg.OffsetFetchResponseGroupTopicPartition) (behind bool) {
 	t, ok := g.s.c.cfg.TopicsByID(id)
 	switch target := (topicPartition{t.Name, out.Partition}); {
@@ -184,14 +185,14 @@ func (g *group) fetchByID(id [16]byte, stable, caughtUp bool, out *kmsg.OffsetFe
 	return behind
 }
 
-// fetch fills in one position.
+// fetch fills in one partition's committed offset.
 func (g *group) fetch(target topicPartition, stable bool, out *kmsg.OffsetFetchResponseGroupTopicPartition) {
 	p, ok := g.offsets[target]
 	switch {
 	case stable && g.inFlight[target].commits > 0:
 		out.ErrorCode = codeUnstableOffset
 	case !ok || g.replaced(target, p):
-	case p.damaged:
+	case p.corrupt:
 		g.s.warn(g.id, "the record of a committed offset cannot be read: commit the offset again, "+
 			"or delete it", "offset_of", fmt.Sprintf("%s/%d", target.topic, target.partition))
 		out.ErrorCode = codeUnknownServer

@@ -12,10 +12,10 @@ import (
 // JoinGroup, key 11.
 //
 // Version notes:
-//   - v1 adds the rebalance time-out; before, it is the session time-out
-//   - v4 answers a first join with MEMBER_ID_REQUIRED and an id (KIP-394)
+//   - v1 adds the rebalance timeout; before, it is the session timeout
+//   - v4 responds to a first join with MEMBER_ID_REQUIRED and an id (KIP-394)
 //   - v5 adds the instance id of static members (KIP-345)
-//   - v7 adds the protocol type to the answer, and a null protocol name
+//   - v7 adds the protocol type to the response, and a null protocol name
 //   - v8 adds a reason, which is for logs (KIP-800)
 //   - v9 adds SkipAssignment (KIP-814)
 
@@ -31,18 +31,18 @@ type joinRequest struct {
 	reason       *string
 	needID       bool // v4+
 	canSkip      bool // v9+
-	answer       chan<- joinResult
+	reply        chan<- joinResult
 }
 
 func (c *Coordinator) joinGroup(ctx context.Context, r *kmsg.JoinGroupRequest, client ClientInfo) kmsg.Response {
-	answer := make(chan joinResult, 1)
-	c.beginJoin(r, client, answer)
+	reply := make(chan joinResult, 1)
+	c.beginJoin(r, client, reply)
 	if client.Copied != nil {
 		client.Copied()
 	}
 	var result joinResult
 	select {
-	case result = <-answer:
+	case result = <-reply:
 	case <-ctx.Done():
 		result = joinResult{code: codeNotAvailable, memberID: r.MemberID, generation: -1}
 	}
@@ -56,20 +56,21 @@ func (c *Coordinator) joinGroup(ctx context.Context, r *kmsg.JoinGroupRequest, c
 	return resp
 }
 
-// beginJoin answers at once, or leaves answer with the member.
-func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, answer chan<- joinResult) {
-	refuse := func(code int16) {
-		answer <- joinResult{code: code, memberID: r.MemberID, generation: -1}
+// beginJoin sends the result to reply at once, or stores reply in the member until the rebalance
+// ends.
+func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, reply chan<- joinResult) {
+	reject := func(code int16) {
+		reply <- joinResult{code: code, memberID: r.MemberID, generation: -1}
 	}
 	j, code := c.checkJoin(r, client)
 	if code != codeNone {
-		refuse(code)
+		reject(code)
 		return
 	}
-	j.answer = answer
+	j.reply = reply
 	s, code := c.runtime.Lock(r.Group)
 	if code != codeNone {
-		refuse(code)
+		reject(code)
 		return
 	}
 	defer s.Unlock()
@@ -86,7 +87,7 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 		code = codeNotAvailable
 	case !g.hasRoomFor(r.MemberID):
 		g.removePending(r.MemberID)
-		answer <- joinResult{code: codeGroupMaxSize, generation: -1} // Kafka takes the member id back
+		reply <- joinResult{code: codeGroupMaxSize, generation: -1} // Kafka takes the member id back
 	case !g.canOffer(j.protocolType, j.protocols):
 		code = codeInconsistent
 	case !g.affordsJoin(j):
@@ -98,7 +99,7 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 		g.joinAgain(j)
 	}
 	if code != codeNone {
-		refuse(code)
+		reject(code)
 	}
 	if g != nil {
 		g.maybeCompleteJoin()
@@ -106,8 +107,8 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, ans
 	}
 }
 
-// checkJoin judges the request by itself. Its bytes are copied: they belong to
-// the connection's buffer.
+// checkJoin validates the request without looking at the group. It copies the request's bytes,
+// which belong to the connection's buffer.
 func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (joinRequest, int16) {
 	j := joinRequest{
 		memberID: r.MemberID, instance: r.InstanceID, protocolType: r.ProtocolType,
@@ -139,7 +140,7 @@ func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (jo
 	return j, codeNone
 }
 
-// because adds the reason that a client has given, if any, to what it did.
+// because appends the client's reason, if it gave one, to the cause of a rebalance.
 func because(what string, reason *string) string {
 	if text(reason) == "" {
 		return what
@@ -147,10 +148,10 @@ func because(what string, reason *string) string {
 	return what + ": " + (*reason)[:min(len(*reason), maxReason)]
 }
 
-// validGroup says whether a group can have members.
+// validGroup reports whether a group of that id can have members.
 func validGroup(id string) bool { return id != "" && len(id) <= maxGroupID }
 
-// hasRoomFor holds the group against group.max.size.
+// hasRoomFor reports whether group.max.size allows the member to join.
 func (g *group) hasRoomFor(id string) bool {
 	size := g.s.c.cfg.MaxGroupSize
 	switch m := g.members[id]; g.state {
@@ -162,7 +163,7 @@ func (g *group) hasRoomFor(id string) bool {
 	return true
 }
 
-// joinNew is a join without a member id.
+// joinNew handles a join without a member id.
 func (g *group) joinNew(j joinRequest) {
 	if j.instance != nil {
 		id := newMemberID(*j.instance)
@@ -179,10 +180,10 @@ func (g *group) joinNew(j joinRequest) {
 		return
 	}
 	g.addPending(id, j.session)
-	j.answer <- joinResult{code: codeMemberIDRequired, memberID: id, generation: -1}
+	j.reply <- joinResult{code: codeMemberIDRequired, memberID: id, generation: -1}
 }
 
-// joinAgain is a join with a member id.
+// joinAgain handles a join with a member id.
 func (g *group) joinAgain(j joinRequest) {
 	if _, pending := g.pending[j.memberID]; pending && j.instance == nil {
 		g.removePending(j.memberID)
@@ -191,26 +192,26 @@ func (g *group) joinAgain(j joinRequest) {
 	}
 	m, code := g.check(j.memberID, j.instance)
 	if code != codeNone {
-		j.answer <- joinResult{code: code, memberID: j.memberID, generation: -1}
+		j.reply <- joinResult{code: code, memberID: j.memberID, generation: -1}
 		return
 	}
 	same := m.offers(j.protocols)
 	switch {
 	case g.state == Completing && same:
-		// Its answer got lost: it is told again.
-		j.answer <- g.generationFor(m, g.isLeader(m))
+		// The member missed its response, so repeat it.
+		j.reply <- g.generationFor(m, g.isLeader(m))
 	case g.state == Stable && same && !g.isLeader(m):
-		j.answer <- g.generationFor(m, false)
+		j.reply <- g.generationFor(m, false)
 	default:
-		// New metadata; or the leader, which so asks for a rebalance when something
-		// changed that no metadata shows, such as the partitions of a topic.
+		// The member has new metadata, or it is the leader. A leader joins again to ask for a
+		// rebalance after a change that no metadata shows, such as a topic's partitions.
 		g.update(m, j)
-		g.awaitJoin(m, j.answer)
+		g.awaitJoin(m, j.reply)
 		g.maybePrepareRebalance(because("a member joined again", j.reason))
 	}
 }
 
-// update takes over what a member asks for now.
+// update copies the protocols, timeouts and client of a join into the member.
 func (g *group) update(m *member, j joinRequest) {
 	m.protocols, m.session, m.rebalance = j.protocols, j.session, j.rebalance
 	m.clientID, m.host = j.client.ID, j.client.Host
@@ -227,7 +228,7 @@ func (g *group) addMember(j joinRequest, id string) {
 		g.leader = id
 	}
 	g.insert(m)
-	g.awaitJoin(m, j.answer)
+	g.awaitJoin(m, j.reply)
 	g.touchFor(m, g.s.c.cfg.NewMemberTimeout)
 	if g.state == Preparing && g.generation == 0 {
 		g.newcomer = true
@@ -235,14 +236,13 @@ func (g *group) addMember(j joinRequest, id string) {
 	g.maybePrepareRebalance(because("a member joined", j.reason))
 }
 
-// replaceStatic lets a restarted static member take the place of its former self,
-// which is fenced. While the group is stable and would choose the same protocol,
-// that needs no rebalance.
+// replaceStatic gives a restarted static member the place of its previous instance, which it
+// fences. That needs no rebalance if the group is stable and keeps its protocol.
 func (g *group) replaceStatic(j joinRequest, old, id string) {
 	m := g.members[old]
 	formerLeader := g.leader
-	g.answerJoin(m, joinResult{code: codeFencedInstance, memberID: old, generation: -1})
-	m.answerSync(syncResult{code: codeFencedInstance})
+	g.respondJoin(m, joinResult{code: codeFencedInstance, memberID: old, generation: -1})
+	m.respondSync(syncResult{code: codeFencedInstance})
 	delete(g.members, old)
 	delete(g.pendingSync, old)
 	m.id = id
@@ -258,13 +258,13 @@ func (g *group) replaceStatic(j joinRequest, old, id string) {
 		g.storeReplaced(m, j, formerLeader)
 		return
 	}
-	g.awaitJoin(m, j.answer)
+	g.awaitJoin(m, j.reply)
 	g.maybePrepareRebalance(because("a static member came back", j.reason))
 }
 
-// sameTopics compares what two subscriptions name. What else they hold (owned
-// partitions, a generation) always differs after a restart. Metadata that names
-// no topics is taken as the same.
+// sameTopics reports whether two subscriptions name the same topics. Their other fields (owned
+// partitions, generation) always differ after a restart. Metadata that is not a subscription counts
+// as the same.
 func sameTopics(a, b []byte) bool {
 	before, ok := subscription(a)
 	after, okAfter := subscription(b)
@@ -276,23 +276,23 @@ func sameTopics(a, b []byte) bool {
 	return slices.Equal(before, after)
 }
 
-// storeReplaced makes the new member id durable before it is told: a coordinator
-// that loads the group must know it. A leader of an old client is told its former
-// id as leader's, so that it does not assign.
+// storeReplaced makes the new member id durable before the member learns it, because a coordinator
+// that loads the group must know it. If the member leads and its client has no SkipAssignment, the
+// response names its former id as leader, so that it does not assign.
 func (g *group) storeReplaced(m *member, j joinRequest, formerLeader string) {
 	id, generation := m.id, g.generation
-	reply := func(err error) {
+	done := func(err error) {
 		if err != nil {
-			j.answer <- joinResult{code: writeCode(err, codeUnknownServer), memberID: "", generation: -1}
+			j.reply <- joinResult{code: writeCode(err, codeUnknownServer), memberID: "", generation: -1}
 			return
 		}
 		switch {
 		case g.members[id] == m && g.state == Preparing:
-			g.awaitJoin(m, j.answer) // a rebalance began meanwhile: this is its join
+			g.awaitJoin(m, j.reply) // a rebalance began meanwhile: this is its join
 			g.maybeCompleteJoin()
 			return
 		case g.members[id] != m || g.generation != generation || g.state != Stable:
-			j.answer <- joinResult{code: codeRebalance, memberID: id, generation: -1}
+			j.reply <- joinResult{code: codeRebalance, memberID: id, generation: -1}
 			return
 		}
 		r := g.generationFor(m, j.canSkip && g.isLeader(m))
@@ -300,9 +300,9 @@ func (g *group) storeReplaced(m *member, j joinRequest, formerLeader string) {
 		if !j.canSkip {
 			r.leader = formerLeader
 		}
-		j.answer <- r
+		j.reply <- r
 	}
-	if err := g.store(func(m *member) []byte { return m.assignment }, reply); err != nil {
-		reply(err)
+	if err := g.store(func(m *member) []byte { return m.assignment }, done); err != nil {
+		done(err)
 	}
 }

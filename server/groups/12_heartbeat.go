@@ -19,8 +19,8 @@ func (c *Coordinator) heartbeatCode(r *kmsg.HeartbeatRequest) int16 {
 	}
 	s, code := c.runtime.Lock(r.Group)
 	if code == codeLoading {
-		// Nobody is judged before the group is known, and sessions begin anew after
-		// that: old clients do not know the code.
+		// The member cannot be checked until the group is loaded, and its session restarts then.
+		// Report success, because old clients do not know COORDINATOR_LOAD_IN_PROGRESS here.
 		return codeNone
 	}
 	if code != codeNone {

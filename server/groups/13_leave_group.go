@@ -61,8 +61,8 @@ func (c *Coordinator) leaveMembers(id string, members []kmsg.LeaveGroupRequestMe
 	return results, codeNone
 }
 
-// leaveOne takes a member out by its id, or by its instance id alone, as an
-// administrator does who does not know the other. It does not rebalance.
+// leaveOne removes a member by its member id, or by its instance id alone, which is all that an
+// administrator may know. It does not start a rebalance.
 func (g *group) leaveOne(id string, instance *string) int16 {
 	if _, pending := g.pending[id]; pending {
 		g.removePending(id)

@@ -14,13 +14,13 @@ import (
 //   - v5 adds protocol type and name to both sides (KIP-559)
 
 func (c *Coordinator) syncGroup(ctx context.Context, r *kmsg.SyncGroupRequest) kmsg.Response {
-	answer := make(chan syncResult, 1)
-	if code := c.beginSync(r, answer); code != codeNone {
-		answer <- syncResult{code: code}
+	reply := make(chan syncResult, 1)
+	if code := c.beginSync(r, reply); code != codeNone {
+		reply <- syncResult{code: code}
 	}
 	var result syncResult
 	select {
-	case result = <-answer:
+	case result = <-reply:
 	case <-ctx.Done():
 		result = syncResult{code: codeNotAvailable}
 	}
@@ -35,15 +35,15 @@ func (c *Coordinator) syncGroup(ctx context.Context, r *kmsg.SyncGroupRequest) k
 	return resp
 }
 
-// beginSync refuses the request with a code, or sees to it that answer gets one.
-func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResult) int16 {
+// beginSync returns an error code, or codeNone if reply will get the result.
+func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, reply chan<- syncResult) int16 {
 	if !validGroup(r.Group) {
 		return codeInvalidGroup
 	}
 	s, code := c.runtime.Lock(r.Group)
 	if code == codeLoading {
-		// The rebalance under way is lost with the memory that held it. This code
-		// makes every client join again, also those that do not know the other.
+		// A rebalance in progress was lost with the shard's state. This code makes every client
+		// join again, including those that do not know COORDINATOR_LOAD_IN_PROGRESS here.
 		return codeRebalance
 	}
 	if code != codeNone {
@@ -69,7 +69,7 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResu
 		if more := assignedBytes(r.GroupAssignment) - g.assigned; assigns && !g.affords(more, more/len(g.members), true) {
 			return codeNotAvailable
 		}
-		m.awaitSync(answer)
+		m.awaitSync(reply)
 		delete(g.pendingSync, m.id)
 		if assigns {
 			g.storeAssignment(r.GroupAssignment)
@@ -77,7 +77,7 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, answer chan<- syncResu
 	case Stable:
 		delete(g.pendingSync, m.id)
 		g.touch(m)
-		answer <- g.assignmentOf(m)
+		reply <- g.assignmentOf(m)
 	default:
 		return codeUnknownMember
 	}
@@ -96,9 +96,8 @@ func (g *group) assignmentOf(m *member) syncResult {
 	return syncResult{protocolType: g.protocolType, protocol: g.protocol, assignment: m.assignment}
 }
 
-// storeAssignment makes the generation durable with the leader's assignment, and
-// only then tells it to the members: one that has an assignment is known to every
-// later coordinator.
+// storeAssignment makes the generation durable with the leader's assignment, and only then responds
+// to the members. So every later coordinator knows each member that has an assignment.
 func (g *group) storeAssignment(assigned []kmsg.SyncGroupRequestGroupAssignment) {
 	assignments := make(map[string][]byte, len(assigned))
 	for _, a := range assigned {
@@ -107,7 +106,7 @@ func (g *group) storeAssignment(assigned []kmsg.SyncGroupRequestGroupAssignment)
 	generation := g.generation
 	done := func(err error) {
 		if g.state != Completing || g.generation != generation {
-			return // a join or leave came between; its rebalance has answered the syncs
+			return // a join or leave began a rebalance, which has failed the syncs
 		}
 		g.storing = false
 		if err != nil {
@@ -122,7 +121,7 @@ func (g *group) storeAssignment(assigned []kmsg.SyncGroupRequestGroupAssignment)
 			m.assignment = assignments[m.id]
 			if m.sync != nil {
 				g.touch(m)
-				m.answerSync(g.assignmentOf(m))
+				m.respondSync(g.assignmentOf(m))
 			}
 		}
 	}

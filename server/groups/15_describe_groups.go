@@ -9,8 +9,8 @@ import (
 // Version notes:
 //   - v3 can ask for authorized operations, which the server fills in
 //   - v4 adds instance ids (KIP-345)
-//   - v6 answers GROUP_ID_NOT_FOUND for an unknown group (KIP-1043); before, it is
-//     a group in state Dead
+//   - v6 responds GROUP_ID_NOT_FOUND for an unknown group (KIP-1043); before, it is a group in
+//     state Dead
 
 func (c *Coordinator) describeGroups(r *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.DescribeGroupsResponse)

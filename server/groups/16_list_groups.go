@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ListGroups, key 16: the groups that this node coordinates.
+// ListGroups, key 16: the groups that this broker coordinates.
 //
 // Version notes:
-//   - v4 adds states, as a filter and in the answer (KIP-518)
+//   - v4 adds states, as a filter and in the response (KIP-518)
 //   - v5 adds types likewise (KIP-848)
 
 // groupType is the type of every group of this package in ListGroups.
@@ -35,8 +35,8 @@ func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 	return resp
 }
 
-// list is the groups of one partition in the listed states. One that is loading
-// makes the answer an error: a list with groups missing is worse than none.
+// list returns the shard's groups in the listed states. A shard that is loading returns an error
+// code, because a list with groups missing is worse than none.
 func (s *shard) list(listed map[State]bool) ([]kmsg.ListGroupsResponseGroup, int16) {
 	if s.Loading() {
 		return nil, codeLoading
@@ -53,8 +53,8 @@ func (s *shard) list(listed map[State]bool) ([]kmsg.ListGroupsResponseGroup, int
 	return out, codeNone
 }
 
-// passes holds a value against a filter; an empty one lets everything through. Kafka ignores case
-// in both filters, but spaces only around states.
+// passes reports whether a value matches a filter; an empty filter matches everything. Kafka
+// ignores case in both filters, but spaces only around states.
 func passes(filter []string, value string, normalize func(string) string) bool {
 	matches := func(s string) bool { return strings.EqualFold(normalize(s), value) }
 	return len(filter) == 0 || slices.ContainsFunc(filter, matches)

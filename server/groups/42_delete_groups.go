@@ -10,14 +10,14 @@ import (
 
 func (c *Coordinator) deleteGroups(ctx context.Context, r *kmsg.DeleteGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.DeleteGroupsResponse)
-	answers := make(map[string]chan error, len(r.Groups))
+	replies := make(map[string]chan error, len(r.Groups))
 	for _, id := range r.Groups {
-		if answers[id] != nil { // Kafka responds once for a group that is named twice
+		if replies[id] != nil { // Kafka responds once for a group that is named twice
 			continue
 		}
-		answers[id] = make(chan error, 1)
+		replies[id] = make(chan error, 1)
 		resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{
-			Group: id, ErrorCode: c.beginDelete(id, answers[id]),
+			Group: id, ErrorCode: c.beginDelete(id, replies[id]),
 		})
 	}
 	for i := range resp.Groups {
@@ -26,7 +26,7 @@ func (c *Coordinator) deleteGroups(ctx context.Context, r *kmsg.DeleteGroupsRequ
 			continue
 		}
 		select {
-		case err := <-answers[out.Group]:
+		case err := <-replies[out.Group]:
 			out.ErrorCode = writeCode(err, codeUnknownServer)
 		case <-ctx.Done():
 			out.ErrorCode = codeNotAvailable
@@ -35,8 +35,8 @@ func (c *Coordinator) deleteGroups(ctx context.Context, r *kmsg.DeleteGroupsRequ
 	return resp
 }
 
-// beginDelete queues the end of a group without members, or says why not.
-func (c *Coordinator) beginDelete(id string, answer chan<- error) int16 {
+// beginDelete queues the deletion of a group without members, or returns an error code.
+func (c *Coordinator) beginDelete(id string, reply chan<- error) int16 {
 	if len(id) > maxGroupID {
 		return codeInvalidGroup
 	}
@@ -54,6 +54,6 @@ func (c *Coordinator) beginDelete(id string, answer chan<- error) int16 {
 	case g.state != Empty:
 		return codeNonEmptyGroup
 	}
-	g.erase(func(err error) { answer <- err })
+	g.erase(func(err error) { reply <- err })
 	return codeNone
 }

@@ -7,18 +7,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// OffsetDelete, key 47, version 0 (KIP-496): removes single positions, of topics
-// that no member of the group reads.
+// OffsetDelete, key 47, version 0 (KIP-496): removes committed offsets of topics that no member of
+// the group subscribes to.
 
 func (c *Coordinator) offsetDelete(ctx context.Context, r *kmsg.OffsetDeleteRequest) kmsg.Response {
-	answer := make(chan error, 1)
-	resp := c.beginOffsetDelete(r, answer)
+	reply := make(chan error, 1)
+	resp := c.beginOffsetDelete(r, reply)
 	if resp.ErrorCode != codeNone {
 		return resp
 	}
 	code := codeNotAvailable
 	select {
-	case err := <-answer:
+	case err := <-reply:
 		code = writeCode(err, codeUnknownServer)
 	case <-ctx.Done():
 	}
@@ -28,9 +28,8 @@ func (c *Coordinator) offsetDelete(ctx context.Context, r *kmsg.OffsetDeleteRequ
 	return resp
 }
 
-// beginOffsetDelete answers with an error, or fills in the response as it is once
-// answer delivers nil.
-func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, answer chan<- error) *kmsg.OffsetDeleteResponse {
+// beginOffsetDelete returns a response with an error, or one that is valid once reply delivers nil.
+func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, reply chan<- error) *kmsg.OffsetDeleteResponse {
 	resp := r.ResponseKind().(*kmsg.OffsetDeleteResponse)
 	if !validGroup(r.Group) {
 		resp.ErrorCode = codeInvalidGroup
@@ -72,15 +71,15 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, answer chan
 		}
 	}
 	if len(targets) == 0 {
-		answer <- nil
+		reply <- nil
 		return resp
 	}
 	slices.SortFunc(targets, compareTargets)
-	g.tombstone(slices.Compact(targets), false, func(err error) { answer <- err })
+	g.tombstone(slices.Compact(targets), false, func(err error) { reply <- err })
 	return resp
 }
 
-// deletable says whether a position may be removed, and whether there is one.
+// deletable returns the error code for deleting a committed offset, and whether the offset exists.
 func (g *group) deletable(target topicPartition, subscribed bool) (code int16, exists bool) {
 	exists = g.hasOffset(target)
 	t, ok := g.s.c.cfg.Topics(target.topic)

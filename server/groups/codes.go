@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// The Kafka error codes this package answers with.
+// The Kafka error codes that this package responds with.
 const codeNone int16 = 0
 
 var (
@@ -37,9 +37,8 @@ var (
 	errTooLarge           = errors.New("groups: a write is over the largest append")
 )
 
-// writeCode is the answer to a client whose write ended with err. After an
-// unknown outcome it is one on which every client looks for the coordinator again
-// and repeats the request.
+// writeCode returns the error code for a client whose write ended with err. After an unknown
+// outcome it is a code on which every client looks for the coordinator again and retries.
 func writeCode(err error, tooLarge int16) int16 {
 	switch {
 	case err == nil:

@@ -21,30 +21,30 @@ const (
 	maxSubscribed = 1 << 20       // topics of a subscription that the coordinator reads
 )
 
-// Config is what a Coordinator is made with. It is copied and not changed later.
+// Config configures a Coordinator. New copies it.
 type Config struct {
 	// Store is the replicated log. Required.
 	Store Store
-	// Partitions returns the number of partitions of __consumer_offsets, 0 while
-	// the topic does not exist. It must be the same on every node. Required.
+	// Partitions returns the number of partitions of __consumer_offsets, or 0 while the topic does
+	// not exist. It must be the same on every broker. Required.
 	Partitions func() int32
-	// Topics looks up a topic by name in this node's copy of the metadata. It is
-	// called with locks held: it must not wait for anything that calls the
-	// Coordinator. Nil accepts every topic and partition.
+	// Topics looks up a topic by name in this broker's copy of the metadata. It is called with
+	// locks held, so it must not wait for anything that calls the Coordinator. If it is nil, every
+	// topic and partition is accepted.
 	Topics func(name string) (Topic, bool)
-	// TopicsByID is Topics by id. Nil knows none.
+	// TopicsByID looks up a topic by id, like Topics. If it is nil, no id is known.
 	TopicsByID func(id segment.TopicID) (Topic, bool)
-	// CatchUp returns nil once Topics knows every acknowledged change of the metadata, and an
-	// error if that takes long. It is called without locks. Nil: it always does.
+	// CatchUp returns nil once Topics reflects every acknowledged change of the metadata, and an
+	// error if that takes long. It is called without locks. If it is nil, Topics is always current.
 	CatchUp func(ctx context.Context) error
-	// Confirm, when set, is asked before committed positions are answered: it returns nil only if
-	// this node surely still leads the partition in term
+	// Confirm, if set, is called before committed offsets are returned. It returns nil only if this
+	// broker certainly still leads the partition in term
 	// (docs/internals/failover.md#leader-confirmation). Without it, a leader that was deposed while
-	// paused can answer an old position until it hears of its successor.
+	// paused can return a stale offset until it hears of its successor.
 	Confirm func(ctx context.Context, partition int32, term segment.Term) error
-	// NextConnection is the ClientInfo.Connection that the next client connection will
-	// get. With both, a commit that arrives long after it was sent takes no position
-	// back. Nil: connections are not numbered.
+	// NextConnection returns the ClientInfo.Connection that the next client connection will get.
+	// The coordinator uses both to keep a delayed commit from moving an offset back. If it is nil,
+	// connections are not numbered.
 	NextConnection func() uint64
 	// Now is the clock of timers and of record timestamps. Default time.Now.
 	Now func() time.Time
@@ -60,8 +60,8 @@ type Config struct {
 	// (group.min.session.timeout.ms, group.max.session.timeout.ms). Default 6 s and
 	// 30 min.
 	MinSessionTimeout, MaxSessionTimeout time.Duration
-	// NewMemberTimeout is how long a member stays that joined and whose first
-	// rebalance is not over, since it sends no heartbeats yet. Default 5 min.
+	// NewMemberTimeout is how long a new member may wait for its first rebalance to end, during
+	// which it sends no heartbeats. Default 5 min.
 	NewMemberTimeout time.Duration
 	// MaxGroupSize is the largest number of members of a group (group.max.size).
 	// Default math.MaxInt32.
@@ -88,15 +88,14 @@ type Config struct {
 	// AppendTimeout is how long one Append may take before its outcome counts as
 	// unknown. Default 10 s.
 	AppendTimeout time.Duration
-	// RetryDelay is the pause before a failed Load or barrier is tried again; it
-	// doubles up to 5 s. Default 100 ms.
+	// RetryDelay is the first backoff after a failed Load or barrier. It doubles up to 5 s. Default
+	// 100 ms.
 	RetryDelay time.Duration
-	// Retention is how long the committed positions of a group without members are
-	// kept (offsets.retention.minutes). 0 or less: for ever, Millrace's default.
+	// Retention is how long the committed offsets of a group without members are kept
+	// (offsets.retention.minutes). 0 or less keeps them forever, which is Millrace's default.
 	Retention time.Duration
-	// SweepInterval is the time between two passes that drop expired positions and
-	// groups with neither members nor positions
-	// (offsets.retention.check.interval.ms). Default 10 min.
+	// SweepInterval is the time between two passes that remove expired offsets, and groups with
+	// neither members nor offsets (offsets.retention.check.interval.ms). Default 10 min.
 	SweepInterval time.Duration
 }
 

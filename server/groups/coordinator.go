@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
-// Coordinator serves the groups of every partition of __consumer_offsets that
-// this node leads. All methods may be called at any time from any goroutine.
+// Coordinator serves the groups of every partition of __consumer_offsets that this broker leads. It
+// is safe for concurrent use.
 type Coordinator struct {
 	cfg     Config
 	runtime *coordinator.Runtime[*shard]
@@ -20,18 +20,18 @@ type Coordinator struct {
 	warnings                warnings
 }
 
-// ClientInfo says who sent a request.
+// ClientInfo identifies the sender of a request.
 type ClientInfo struct {
 	// ID is the client id of the request header.
 	ID string
 	// Host is the address the client is connected from, as Kafka prints it
 	// ("/127.0.0.1").
 	Host string
-	// Connection numbers the connections of this node in the order in which they were
-	// accepted, from 1 on (see Config.NextConnection).
+	// Connection numbers this broker's connections in the order in which they were accepted,
+	// starting at 1 (see Config.NextConnection).
 	Connection uint64
-	// Renew, when set, makes the client connect anew: its connection ends once all that
-	// was read from it is answered.
+	// Renew, if set, makes the client reconnect: the broker closes the connection once it has
+	// responded to all requests read from it.
 	Renew func()
 	// Copied, when set, is called before a JoinGroup request waits for other members. The
 	// coordinator has then copied the request's protocols and counts them in Config.MaxMemberBytes,
@@ -39,8 +39,7 @@ type ClientInfo struct {
 	Copied func()
 }
 
-// New makes a coordinator that leads nothing yet. Config.Store and
-// Config.Partitions must be set.
+// New returns a coordinator that leads nothing yet. Config.Store and Config.Partitions must be set.
 func New(cfg Config) *Coordinator {
 	cfg = cfg.withDefaults()
 	c := &Coordinator{cfg: cfg}
@@ -55,28 +54,26 @@ func New(cfg Config) *Coordinator {
 	return c
 }
 
-// Lead says that this node is the ready leader of a partition in term
-// (docs/internals/request-handling.md: its no-op is applied). The state is loaded in the
-// background; until then requests are answered COORDINATOR_LOAD_IN_PROGRESS. A term that is not
-// above the one already led changes nothing.
+// Lead tells the coordinator that this broker is the ready leader of a partition in term: its no-op
+// is applied (docs/internals/request-handling.md). The state is loaded in the background; until
+// then requests get COORDINATOR_LOAD_IN_PROGRESS. Lead ignores a term that is not above the one it
+// leads in.
 func (c *Coordinator) Lead(partition int32, term segment.Term) { c.runtime.Lead(partition, term) }
 
-// Resign says that this node does not lead a partition any more: its state is
-// dropped, and everything that waits is answered NOT_COORDINATOR. It does not
-// wait for an Append or Load under way.
+// Resign tells the coordinator that this broker no longer leads a partition. Its state is dropped,
+// and waiting requests get NOT_COORDINATOR. Resign does not wait for an Append or Load in flight.
 func (c *Coordinator) Resign(partition int32) { c.runtime.Resign(partition) }
 
-// Close resigns every partition and waits for all goroutines, so also for Append
-// and Load calls, whose context it ends. It is idempotent.
+// Close resigns every partition, cancels the Append and Load calls in flight, and waits for all
+// goroutines. It is idempotent.
 func (c *Coordinator) Close() error {
 	c.runtime.Close()
 	return nil
 }
 
-// TopicDeleted says that the topic name whose Created is at most created was
-// deleted: every committed position of it is given a tombstone, in the partitions
-// led now and in those loading. It does not wait for that. Positions of a later
-// topic of the same name stay.
+// TopicDeleted tells the coordinator that a topic was deleted whose Topic.Created is at most
+// created. It queues tombstones for the topic's committed offsets in all partitions that it leads
+// or is loading, and does not wait for them. Offsets of a later topic of the same name stay.
 func (c *Coordinator) TopicDeleted(name string, created uint64) {
 	for s := range c.runtime.All() {
 		s.topicDeleted(name, created)
@@ -88,13 +85,14 @@ func (c *Coordinator) TopicDeleted(name string, created uint64) {
 // n < 1.
 func PartitionFor(group string, n int32) int32 { return coordinator.PartitionFor(group, n) }
 
-// Handle answers one request of the group APIs: JoinGroup 0-9, SyncGroup 0-5,
-// Heartbeat 0-4, LeaveGroup 0-5, OffsetCommit 0-10, OffsetFetch 0-10, OffsetDelete
-// 0, ListGroups 0-5, DescribeGroups 0-6 and DeleteGroups 0-2. The response has the
-// request's version; for any other request it is nil. Handle blocks while a join
-// waits for other members, a sync for its leader, and a write for its disks; when
-// ctx ends, it returns at once with a retriable code, and what was begun goes on.
-// It keeps no byte of the request.
+// Handle serves one request of the group APIs: JoinGroup 0-9, SyncGroup 0-5, Heartbeat 0-4,
+// LeaveGroup 0-5, OffsetCommit 0-10, OffsetFetch 0-10, OffsetDelete 0, ListGroups 0-5,
+// DescribeGroups 0-6 and DeleteGroups 0-2. The response has the request's version; for any other
+// request it is nil.
+//
+// Handle blocks while a join waits for other members, a sync for the group's leader, or a write for
+// replication. When ctx ends it returns at once with a retriable code, and the operation continues.
+// It keeps no reference to the request's bytes.
 func (c *Coordinator) Handle(ctx context.Context, request kmsg.Request, client ClientInfo) kmsg.Response {
 	switch r := request.(type) {
 	case *kmsg.OffsetCommitRequest:

@@ -92,18 +92,18 @@ func TestQueueIsBounded(t *testing.T) {
 		synctest.Wait() // loaded
 		store.block()
 		codes := map[int16]int{}
-		answers := make(chan int16, 40)
-		for i := range int32(cap(answers)) {
-			go func() { answers <- commitCode(c.Handle(t.Context(), commitRequest("g", 5, i), ClientInfo{})) }()
+		replies := make(chan int16, 40)
+		for i := range int32(cap(replies)) {
+			go func() { replies <- commitCode(c.Handle(t.Context(), commitRequest("g", 5, i), ClientInfo{})) }()
 		}
 		synctest.Wait()
-		refused := len(answers)
+		rejected := len(replies)
 		store.unblock()
-		for range cap(answers) {
-			codes[<-answers]++
+		for range cap(replies) {
+			codes[<-replies]++
 		}
-		if refused == 0 || codes[codeLoading] != refused || codes[codeNone] != cap(answers)-refused {
-			t.Errorf("refused %d, answers %v", refused, codes)
+		if rejected == 0 || codes[codeLoading] != rejected || codes[codeNone] != cap(replies)-rejected {
+			t.Errorf("refused %d, answers %v", rejected, codes)
 		}
 		if code := commitCode(c.Handle(t.Context(), commitRequest("g", 6, 1), ClientInfo{})); code != codeNone {
 			t.Errorf("commit after the queue drained: %s", codeName(code))
@@ -153,7 +153,7 @@ func TestLongNames(t *testing.T) {
 			t.Errorf("%s: %s, want %s", tt.name, codeName(got), codeName(tt.want))
 		}
 	}
-	// A long client id is cut, not refused: clients do not choose it with care.
+	// A long client id is truncated, not rejected: clients do not choose it with care.
 	resp := c.Handle(t.Context(), joinRequestOf("g", "", "range"), ClientInfo{ID: long, Host: long}).(*kmsg.JoinGroupResponse)
 	if resp.ErrorCode != codeNone || len(resp.MemberID) > 300 {
 		t.Errorf("join with a long client id: %s, member id of %d bytes", codeName(resp.ErrorCode), len(resp.MemberID))
@@ -214,7 +214,7 @@ func TestVote(t *testing.T) {
 	}
 }
 
-// TestConfirm answers no position when leadership cannot be confirmed.
+// TestConfirm checks that no offset is returned when leadership cannot be confirmed.
 func TestConfirm(t *testing.T) {
 	deposed := errors.New("a majority does not answer")
 	var confirm error
@@ -248,7 +248,7 @@ func TestConfirm(t *testing.T) {
 	}
 }
 
-// TestCancelledRequests end at once, with a code on which nobody counts on them.
+// TestCancelledRequests checks that a canceled request returns at once, with a retriable code.
 func TestCancelledRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, store := start(t, nil)
@@ -268,38 +268,38 @@ func TestCancelledRequests(t *testing.T) {
 		commitCode(c.Handle(t.Context(), commitRequest("third", 1, 0), ClientInfo{}))
 		store.block()
 		requests := []kmsg.Request{sync, commitRequest("simple", 1, 0), remove, offset}
-		answers := make(chan int16, len(requests))
+		replies := make(chan int16, len(requests))
 		for _, r := range requests {
 			go func() {
 				switch resp := c.Handle(ctx, r, ClientInfo{}).(type) {
 				case *kmsg.SyncGroupResponse:
-					answers <- resp.ErrorCode
+					replies <- resp.ErrorCode
 				case *kmsg.OffsetDeleteResponse:
-					answers <- resp.ErrorCode
+					replies <- resp.ErrorCode
 				default:
-					answers <- firstCode(resp)
+					replies <- firstCode(resp)
 				}
 			}()
 		}
 		synctest.Wait()
-		if len(answers) != 0 {
-			t.Errorf("%d answers before the log moved", len(answers))
+		if len(replies) != 0 {
+			t.Errorf("%d answers before the log moved", len(replies))
 		}
 		cancel()
 		for range requests {
-			if code := <-answers; code != codeNotAvailable {
+			if code := <-replies; code != codeNotAvailable {
 				t.Errorf("answer %s, want COORDINATOR_NOT_AVAILABLE", codeName(code))
 			}
 		}
 		store.unblock()
 		synctest.Wait()
-		if positions, err := c.Offsets(t.Context(), "simple"); err != nil || len(positions) != 1 {
-			t.Errorf("what was begun did not go on: %v, %v", positions, err)
+		if offsets, err := c.Offsets(t.Context(), "simple"); err != nil || len(offsets) != 1 {
+			t.Errorf("what was begun did not go on: %v, %v", offsets, err)
 		}
 	})
 }
 
-// TestNoPartition answers before __consumer_offsets exists.
+// TestNoPartition sends requests before __consumer_offsets exists.
 func TestNoPartition(t *testing.T) {
 	n := int32(0)
 	c, _ := start(t, func(cfg *Config) { cfg.Partitions = func() int32 { return n } })
@@ -378,12 +378,12 @@ func TestClose(t *testing.T) {
 		c, store := start(t, nil)
 		synctest.Wait()
 		join := c.Handle(t.Context(), joinRequestOf("g", "", "range"), ClientInfo{}).(*kmsg.JoinGroupResponse)
-		answers := make(chan int16, 2)
+		replies := make(chan int16, 2)
 		go func() { // waits for the member above
-			answers <- firstCode(c.Handle(t.Context(), joinRequestOf("g", "", "range"), ClientInfo{}))
+			replies <- firstCode(c.Handle(t.Context(), joinRequestOf("g", "", "range"), ClientInfo{}))
 		}()
 		store.block()
-		go func() { answers <- commitCode(c.Handle(t.Context(), commitRequest("x", 1, 0), ClientInfo{})) }()
+		go func() { replies <- commitCode(c.Handle(t.Context(), commitRequest("x", 1, 0), ClientInfo{})) }()
 		synctest.Wait()
 		for range 2 {
 			if err := c.Close(); err != nil {
@@ -391,7 +391,7 @@ func TestClose(t *testing.T) {
 			}
 		}
 		for range 2 {
-			if code := <-answers; code != codeNotCoordinator && code != codeNotAvailable {
+			if code := <-replies; code != codeNotCoordinator && code != codeNotAvailable {
 				t.Errorf("after Close: %s (member %s)", codeName(code), join.MemberID)
 			}
 		}

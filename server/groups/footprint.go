@@ -5,31 +5,31 @@ import (
 	"sync/atomic"
 )
 
-// What a member says when it joins, and what it is assigned, stays in memory for as long as its
-// session: half an hour, if it asks for that, and whether or not its client is still there. So all
-// members of a node together have Config.MaxMemberBytes. Who would take more is answered
-// COORDINATOR_NOT_AVAILABLE, upon which clients try again. The last of it is kept for those who
-// need little and are there already, so that groups at work can still rebalance:
+// A member's subscription and assignment stay in memory for as long as its session lasts: half an
+// hour if it asks for that, whether or not its client is still there. So Config.MaxMemberBytes
+// bounds the members of all groups on a broker. A request that needs more gets
+// COORDINATOR_NOT_AVAILABLE, on which clients retry. The last part is reserved for small requests
+// of existing members, so that running groups can still rebalance:
 //
 //	0 ────────────── 1/2 ─────── 3/4 ─────── MaxMemberBytes
-//	  anybody           │ small      │ small, and a member
+//	  any request       │ small      │ small, from a member
 //
-// Members that are loaded from the log are counted, and never refused.
+// Members that are loaded from the log are counted, and never rejected.
 
 const (
-	// memberOverhead is what a member or a pending id takes beside its texts, in bytes: entries in
-	// maps, a timer, and the group, of which it may be the only one.
+	// memberOverhead is the bytes that a member or a pending id takes beside its strings: map
+	// entries, a timer, and the group, of which it may be the only member.
 	memberOverhead = 1 << 10
 	// protocolOverhead is the same for each protocol that it offers.
 	protocolOverhead = 64
-	// smallFootprint is the size up to which a member, or what its assignment grows by, is small, in bytes.
+	// smallFootprint is the bytes up to which a member, or the growth of its assignment, is small.
 	smallFootprint = 16 << 10
 )
 
 // footprints is the memory of all members of a coordinator.
 type footprints struct{ bytes atomic.Int64 }
 
-// footprint is what a member of the group takes, in bytes.
+// footprint returns the bytes that a member of the group takes.
 func (g *group) footprint(m *member) int {
 	n := g.pendingFootprint() + len(m.id) + len(text(m.instance)) + len(m.clientID) + len(m.host)
 	for _, p := range m.protocols {
@@ -38,24 +38,24 @@ func (g *group) footprint(m *member) int {
 	return n
 }
 
-// pendingFootprint is what an id takes that was given out.
+// pendingFootprint returns the bytes that a pending member id takes.
 func (g *group) pendingFootprint() int { return memberOverhead + len(g.id) }
 
-// count notes what a member takes from now on; 0 when it is gone.
+// count sets the bytes that are charged for a member; 0 when it is removed.
 func (g *group) count(m *member, bytes int) {
 	g.s.c.footprints.bytes.Add(int64(bytes - m.counted))
 	m.counted = bytes
 }
 
-// recount is called when a member has changed. One that is not in its group counts for nothing.
+// recount updates the charge for a member that has changed, unless it is not in the group.
 func (g *group) recount(m *member) {
 	if m.counted > 0 {
 		g.count(m, g.footprint(m))
 	}
 }
 
-// countAssigned notes what the assignments of all members take from now on. That holds until the
-// next are made or the group is empty: a rebalance must not lose the room that it needs to end.
+// countAssigned sets the bytes that are charged for all assignments. The charge stays until the
+// next assignment or until the group is empty: a rebalance must keep the room that it needs to end.
 func (g *group) countAssigned(bytes int) {
 	g.s.c.footprints.bytes.Add(int64(bytes - g.assigned))
 	g.assigned = bytes
@@ -74,14 +74,15 @@ func (g *group) affordsJoin(j joinRequest) bool {
 		before = g.pendingFootprint()
 	}
 	if m == nil {
-		joined.id = newMemberID(cmp.Or(text(j.instance), j.client.ID)) // as long as the one that it gets
+		// as long as the id that it will get
+		joined.id = newMemberID(cmp.Or(text(j.instance), j.client.ID))
 	}
 	size := g.footprint(&joined)
 	return g.affords(size-before, size, m != nil)
 }
 
-// affords reports whether members may take so many bytes more, for something of a size. Shards
-// ask side by side, so that the bound may be passed by one request of each.
+// affords reports whether members may take more bytes, for a member or assignment of the given
+// size. Shards check concurrently, so each may exceed the bound by one request.
 func (g *group) affords(more, size int, known bool) bool {
 	c := g.s.c
 	limit := c.cfg.MaxMemberBytes

@@ -36,7 +36,7 @@ func (c *crowded) joinWith(version int16, group, member string, size int) *kmsg.
 	}, ClientInfo{}).(*kmsg.JoinGroupResponse)
 }
 
-// fill joins new groups until that is refused, and checks which part of the memory is in use then.
+// fill joins new groups until one is rejected, and checks how much of the memory is then in use.
 func (c *crowded) fill(version int16, size int, quarters int64) {
 	c.t.Helper()
 	for c.joinWith(version, "", "", size).ErrorCode != codeNotAvailable {
@@ -122,7 +122,7 @@ func TestIdThatWasGivenOutDoesNotCountTwice(t *testing.T) {
 	})
 }
 
-func TestRefusedNewcomerHoldsUpNoRebalance(t *testing.T) {
+func TestRejectedNewMemberDelaysNoRebalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrowded(t)
 		working := c.joinWith(3, "working", "", 100)

@@ -12,21 +12,21 @@ import (
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
-// State is where a group stands between two generations.
+// State is the state of a group in the rebalance protocol.
 //
-//	        first join            all members joined, or time is up
+//	        first join            all members joined, or timeout
 //	Empty ------------> Preparing ------------------------> Completing
 //	  ^                  ^   ^  |                            |  |
-//	  |  nobody joined   |   |  |   join, leave, time-out    |  | the leader's
+//	  | no member joined |   |  |   join, leave, timeout     |  | the leader's
 //	  +------------------|---|--+ <--------------------------+  | assignment
 //	                     |   |                                  v is durable
 //	                     |   +------------------------------- Stable
-//	                     +--- join with other metadata, leave, time-out
+//	                     +--- join with other metadata, leave, timeout
 type State string
 
 // The states, as DescribeGroups and ListGroups name them.
 const (
-	Empty      State = "Empty"               // no members; perhaps committed positions
+	Empty      State = "Empty"               // no members; may have committed offsets
 	Preparing  State = "PreparingRebalance"  // members are asked to join again
 	Completing State = "CompletingRebalance" // the generation is fixed, its leader assigns
 	Stable     State = "Stable"              // every member has its assignment
@@ -43,7 +43,7 @@ type group struct {
 	id string
 
 	state        State
-	since        time.Time // of state
+	since        time.Time // when state was entered
 	protocolType string    // "" until a member has joined
 	protocol     string    // chosen for the generation, "" in Empty
 	generation   int32
@@ -52,31 +52,31 @@ type group struct {
 	members      map[string]*member
 	static       map[string]string             // instance id -> member id
 	pending      map[string]*coordinator.Timer // member ids given out with MEMBER_ID_REQUIRED
-	joined       int64                         // numbers members in the order they came
-	awaiting     int                           // members whose join waits for an answer
+	joined       int64                         // the last member.number given out
+	awaiting     int                           // members whose join waits for a response
 
 	joinTimer   *coordinator.Timer // ends Preparing
 	collecting  bool               // joinTimer is the initial delay, which nothing ends early
-	newcomer    bool               // somebody joined during it
+	newcomer    bool               // a member joined during that delay
 	syncTimer   *coordinator.Timer // ends Completing for members that do not sync
 	pendingSync map[string]struct{}
 	storing     bool // the leader's assignment is on its way to the log
 	assigned    int  // the bytes of its last assignment in Coordinator.footprints
 
-	offsets  map[topicPartition]position // durable, and so visible
-	inFlight map[topicPartition]flight   // queued commits; nil when there are none
-	deleting bool                        // tombstones for all of it are queued
+	offsets  map[topicPartition]offsetEntry    // durable, and so visible
+	inFlight map[topicPartition]pendingCommits // queued commits; nil when there are none
+	deleting bool                              // tombstones for all of it are queued
 
 	hadOffsets  bool // it has or had a durable offset, so only a sweep or a request removes it
 	offsetCount int  // its share of Coordinator.offsetCount
 	abandoned   bool
 }
 
-// flight counts the commits of one position that are not durable yet.
-type flight struct {
+// pendingCommits describes the commits for one partition that are not durable yet.
+type pendingCommits struct {
 	commits int
-	created uint64   // the largest Topic.Created among them
-	last    position // of the latest
+	created uint64      // the largest Topic.Created among them
+	last    offsetEntry // the latest of them
 }
 
 func newGroup(s *shard, id string) *group {
@@ -84,17 +84,17 @@ func newGroup(s *shard, id string) *group {
 		s: s, id: id, state: Empty, since: s.c.cfg.Now(),
 		members: make(map[string]*member), static: make(map[string]string), pending: make(map[string]*coordinator.Timer),
 		pendingSync: make(map[string]struct{}),
-		offsets:     make(map[topicPartition]position),
+		offsets:     make(map[topicPartition]offsetEntry),
 	}
 }
 
-// restore takes over what the log says. A group without a chosen protocol or a
-// known leader cannot go on and is balanced anew.
+// restore sets the group's state from its record. A group without a chosen protocol or a known
+// leader cannot continue, and rebalances.
 func (g *group) restore(v kmsg.GroupMetadataValue) {
 	g.protocolType, g.generation = v.ProtocolType, v.Generation
 	g.protocol, g.leader = text(v.Protocol), text(v.Leader)
 	if at := time.UnixMilli(v.CurrentStateTimestamp); v.CurrentStateTimestamp >= 0 && at.Before(g.since) {
-		g.since = at // a time in the future is another node's clock
+		g.since = at // a future time is from another broker's clock
 	}
 	for i := range v.Members {
 		g.restoreMember(&v.Members[i])
@@ -130,7 +130,7 @@ func (g *group) restoreMember(v *kmsg.GroupMetadataValueMember) {
 	g.touch(m)
 }
 
-// value is the group as the log holds it, with the given assignments.
+// value returns the value of the group's record, with the given assignments.
 func (g *group) value(assign func(*member) []byte) kmsg.GroupMetadataValue {
 	v := kmsg.GroupMetadataValue{
 		Version: groupValueV3, ProtocolType: g.protocolType, Generation: g.generation,
@@ -147,8 +147,8 @@ func (g *group) value(assign func(*member) []byte) kmsg.GroupMetadataValue {
 	return v
 }
 
-// store queues the group's metadata and returns nil, after which done will be called; or it says
-// why not. A group without members is stored whatever the limit is.
+// store queues the group's metadata, or returns an error; done is called only in the first case.
+// The size limit does not apply to a group without members.
 func (g *group) store(assign func(*member) []byte, done func(error)) error {
 	v, key, cfg := g.value(assign), groupKey(g.id), &g.s.c.cfg
 	size := recordOverhead + len(key) + groupValueSize(&v)
@@ -172,19 +172,19 @@ func (g *group) setState(s State) {
 	g.state, g.since = s, g.s.c.cfg.Now()
 }
 
-// ordered is the members in the order they joined, so that the same requests lead
-// to the same leader and the same bytes.
+// ordered returns the members in the order in which they joined, so that the same requests lead to
+// the same leader and the same bytes.
 func (g *group) ordered() []*member {
 	return slices.SortedFunc(maps.Values(g.members), func(a, b *member) int { return cmp.Compare(a.number, b.number) })
 }
 
-// vacant says that nobody would miss the group.
+// vacant reports whether the group has no members, no offsets and no deletion in flight.
 func (g *group) vacant() bool {
 	return g.state == Empty && len(g.members)+len(g.pending)+len(g.offsets)+len(g.inFlight) == 0 && !g.deleting
 }
 
-// abandon answers everything that waits with code and stops all timers: the group
-// is not used any more.
+// abandon retires the group: it responds to all waiting joins and syncs with code, stops the
+// timers, and releases the group's share of the limits.
 func (g *group) abandon(code int16) {
 	g.s.c.groupCount.Add(-1)
 	g.countOffsets(-g.offsetCount)
@@ -198,8 +198,8 @@ func (g *group) abandon(code int16) {
 	for _, m := range g.ordered() {
 		g.stopTimer(&m.timer)
 		g.count(m, 0)
-		g.answerJoin(m, joinResult{code: code, memberID: m.id, generation: -1})
-		m.answerSync(syncResult{code: code})
+		g.respondJoin(m, joinResult{code: code, memberID: m.id, generation: -1})
+		m.respondSync(syncResult{code: code})
 	}
 }
 
@@ -208,8 +208,8 @@ func (g *group) stopTimer(t **coordinator.Timer) {
 	*t = nil
 }
 
-// subscribed is the set of topics that members of a consumer group have asked
-// for, in the chosen protocol once there is one. known is false when it cannot be told.
+// subscribed returns the topics that the members of a consumer group subscribe to, in the chosen
+// protocol once there is one. known is false if the metadata does not tell.
 func (g *group) subscribed() (topics map[string]bool, known bool) {
 	topics = make(map[string]bool)
 	for _, m := range g.members {
@@ -229,7 +229,7 @@ func (g *group) subscribed() (topics map[string]bool, known bool) {
 	return topics, g.protocolType == consumerType
 }
 
-// text is the string of a nullable one.
+// text returns *s, or "" for nil.
 func text(s *string) string {
 	if s == nil {
 		return ""
@@ -237,7 +237,7 @@ func text(s *string) string {
 	return *s
 }
 
-// nullable is null for "".
+// nullable returns &s, or nil for "".
 func nullable(s string) *string {
 	if s == "" {
 		return nil

@@ -15,12 +15,11 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TestPositionsNeverGoBack commits growing positions from several clients while
-// appends end in every way and coordinators change, and reads them all the time.
-// Every reader must see at least what was acknowledged before it asked and what any
-// reader saw before, at most what was asked for, and "none" only before all that.
-// The generator's seed is in the name of the test that fails.
-func TestPositionsNeverGoBack(t *testing.T) {
+// TestOffsetsNeverGoBack commits growing offsets from several clients while appends end in every
+// way and coordinators change, and reads them all the time. Every reader must see at least what was
+// acknowledged before it asked and what any reader saw before, at most what was sent, and "none"
+// only before all that. The generator's seed is in the name of the test that fails.
+func TestOffsetsNeverGoBack(t *testing.T) {
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { playHistory(t, rand.New(rand.NewPCG(seed, 1))) })
@@ -28,7 +27,7 @@ func TestPositionsNeverGoBack(t *testing.T) {
 	}
 }
 
-// history is what is known about each partition's position.
+// history is what is known about each partition's committed offset.
 type history struct {
 	t  *testing.T
 	c  *Coordinator

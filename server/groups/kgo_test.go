@@ -56,7 +56,7 @@ func (s *tinyServer) close() {
 	s.work.Wait()
 }
 
-// serve answers the requests of one connection in order.
+// serve responds to the requests of one connection in order.
 func (s *tinyServer) serve(conn net.Conn) {
 	stop := context.AfterFunc(s.ctx, func() { conn.Close() })
 	defer stop()
@@ -84,12 +84,12 @@ func (s *tinyServer) serve(conn net.Conn) {
 			s.t.Errorf("request %d: %v", key, err)
 			return
 		}
-		answer := s.answer(request)
+		reply := s.reply(request)
 		out := append(make([]byte, 4), frame[4:8]...)
-		if answer.IsFlexible() && key != 18 {
+		if reply.IsFlexible() && key != 18 {
 			out = append(out, 0)
 		}
-		out = answer.AppendTo(out)
+		out = reply.AppendTo(out)
 		binary.BigEndian.PutUint32(out, uint32(len(out)-4))
 		if _, err := conn.Write(out); err != nil {
 			return
@@ -97,7 +97,7 @@ func (s *tinyServer) serve(conn net.Conn) {
 	}
 }
 
-func (s *tinyServer) answer(request kmsg.Request) kmsg.Response {
+func (s *tinyServer) reply(request kmsg.Request) kmsg.Response {
 	host, port := "127.0.0.1", int32(s.listener.Addr().(*net.TCPAddr).Port)
 	switch r := request.(type) {
 	case *kmsg.ApiVersionsRequest:
@@ -250,9 +250,9 @@ func TestRealConsumers(t *testing.T) {
 			if _, now := a.client.GroupMetadata(); now != generation {
 				t.Errorf("generation %d after a change of coordinator, was %d", now, generation)
 			}
-			positions, err := c.Offsets(t.Context(), "g")
-			if err != nil || len(positions) != 1 || positions[0].Offset != 6 {
-				t.Errorf("positions %+v, %v", positions, err)
+			offsets, err := c.Offsets(t.Context(), "g")
+			if err != nil || len(offsets) != 1 || offsets[0].Offset != 6 {
+				t.Errorf("positions %+v, %v", offsets, err)
 			}
 
 			// A static member does not leave by itself: it is removed.

@@ -1,35 +1,33 @@
 package groups
 
-// A commit can arrive long after it was sent. A client whose broker falls silent gives
-// its connection up after a while and commits elsewhere, but its kernel goes on sending
-// what was written to that connection, for minutes. If the broker is back by then and
-// coordinates the group (again, or still), such a commit is one of a valid member and
-// generation, and would take the position back behind one that was acknowledged later.
+// A commit can arrive long after it was sent. A client whose broker falls silent gives up its
+// connection after a while and commits elsewhere, but its kernel keeps sending what was written to
+// that connection, for minutes. If the broker is back by then and coordinates the group (again, or
+// still), that commit has a valid member and generation, and would replace an offset that was
+// acknowledged later.
 //
-// The requests of one connection arrive in their order, so a commit can only be late
-// where the position came on another one that was accepted after it. That is the rule:
+// The requests of one connection arrive in order, so a commit can be late only if the current
+// offset came on another connection that was accepted after the commit's. Hence the rule:
 //
-//	a commit that takes a position back counts only if its connection is no older
-//	than any on which the position came
+//	a commit that moves an offset back is accepted only if its connection is no older
+//	than any on which that offset was committed
 //
-// A position that was read from the log came on a connection that nobody knows any more,
-// of this broker or another; all connections count as older that were accepted before
-// it was read, which is after this node began to lead. Positions that go forward, nearly
-// all, are taken from any connection: so no member notices a change of coordinator by
-// this rule.
+// An offset that was loaded from the log came on an unknown connection, of this broker or another.
+// Every connection that was accepted before the load, which is after this broker began to lead,
+// counts as older. Commits that move forward, which is nearly all, are accepted from any
+// connection, so this rule lets no member notice a change of coordinator.
 //
-// The rule holds only until the group's next generation. A member's commit names its
-// generation, so it was sent after every commit of an earlier one was taken. And a commit
-// without a generation that follows those of members comes from another program, such
-// as an administrator's, whose connection may be of any age.
+// The rule holds only until the group's next generation. A member's commit names its generation, so
+// it was sent after every commit of an earlier generation was accepted. And a commit without a
+// generation that follows those of members comes from another program, such as an administrator's,
+// whose connection may be of any age.
 //
-// A client that means to go back, and has an older connection, is told NOT_COORDINATOR,
-// on which every client looks for the coordinator and tries again; and that connection
-// ends as soon as what was read from it is answered. So the next try comes on a new one
-// and is taken.
+// A client that means to go back, and has an older connection, gets NOT_COORDINATOR, on which every
+// client looks for the coordinator and retries. The broker closes that connection once it has
+// responded to all requests read from it. So the retry comes on a new connection and is accepted.
 
-// late reports whether one of the positions may have been sent before the one that it
-// would take the place of. It notes with the others the newest connection that counts.
+// late reports whether one of the commits may have been sent before the offset that it would
+// replace. In the other commits it records the newest connection that counts for the rule.
 func (g *group) late(commits []commit) bool {
 	for i := range commits {
 		item := &commits[i]
@@ -46,11 +44,11 @@ func (g *group) late(commits []commit) bool {
 	return false
 }
 
-// latest is the position that was committed last, whether it is visible yet or not.
-func (g *group) latest(target topicPartition) (position, bool) {
+// latest returns the offset that was committed last, whether or not it is visible yet.
+func (g *group) latest(target topicPartition) (offsetEntry, bool) {
 	if f, ok := g.inFlight[target]; ok {
 		return f.last, true
 	}
 	p, ok := g.offsets[target]
-	return p, ok && !p.damaged
+	return p, ok && !p.corrupt
 }

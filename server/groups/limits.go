@@ -59,8 +59,8 @@ func (g *group) admitOffset(target topicPartition) bool {
 	return true
 }
 
-// countOffsets changes the number of the group's committed offsets. A write can end after its
-// group was abandoned, whose offsets are not counted any more.
+// countOffsets changes the number of the group's committed offsets. A write can end after its group
+// was abandoned, whose offsets are no longer counted.
 func (g *group) countOffsets(delta int) {
 	if !g.abandoned {
 		g.offsetCount += delta

@@ -227,7 +227,7 @@ func TestSizesBoundTheRecords(t *testing.T) {
 	if got, want := groupValueSize(&v), len(v.AppendTo(nil)); got != want {
 		t.Errorf("group value: %d bytes, encoded %d", got, want)
 	}
-	target, p := topicPartition{"orders", 3}, goldenPosition()
+	target, p := topicPartition{"orders", 3}, goldenOffset()
 	r := offsetRecord("billing", target, p)
 	want := recordOverhead + len(r.Key) + len(r.Value) + 8 + len(r.Headers[0].Key) + len(r.Headers[0].Value)
 	if got := offsetRecordSize("billing", target, p); got != want {

@@ -9,17 +9,17 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// image is the state of a partition while it is read: the last record of every
-// key wins, groups and positions are independent of each other.
+// image is the state of a partition during a load. The last record of each key wins, and group
+// metadata and committed offsets are independent of each other.
 type image struct {
 	groups  map[string]kmsg.GroupMetadataValue
-	offsets map[string]map[topicPartition]position
-	skipped int // records of other coordinator protocols, or with a key that is garbage
-	damaged int // values that are garbage
+	offsets map[string]map[topicPartition]offsetEntry
+	skipped int // records of other group protocols, or with a corrupt key
+	corrupt int // records with a corrupt value
 }
 
 func newImage() image {
-	return image{groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]position{}}
+	return image{groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]offsetEntry{}}
 }
 
 // Replay implements coordinator.StateMachine.
@@ -35,14 +35,13 @@ func (s *shard) Loaded(records int, start time.Time) {
 		tell = s.Logger().Debug
 	}
 	tell("coordinator loaded", "groups", len(s.groups), "records", records, "took", s.c.cfg.Now().Sub(start))
-	if img.skipped+img.damaged > 0 {
-		s.Logger().Warn("records in the offsets log that cannot be read", "skipped", img.skipped, "damaged", img.damaged)
+	if img.skipped+img.corrupt > 0 {
+		s.Logger().Warn("records in the offsets log that cannot be read", "skipped", img.skipped, "damaged", img.corrupt)
 	}
 }
 
-// apply adds one record. Nothing in a record can make it fail: a position whose
-// value is garbage is kept as damaged, so that it is answered with an error and
-// not as "no position", which would make a consumer start over.
+// apply adds one record, and never fails. It keeps an offset whose value cannot be decoded as
+// corrupt, so that a fetch gets an error. "No committed offset" would make a consumer start over.
 func (img *image) apply(r segment.Record) {
 	key, err := decodeKey(r.Key)
 	if err != nil {
@@ -68,35 +67,35 @@ func (img *image) applyOffset(key recordKey, r segment.Record) {
 		}
 		return
 	}
-	p, err := decodePosition(r)
+	p, err := decodeOffset(r)
 	if err != nil {
-		img.damaged++
-		p = position{damaged: true, at: time.UnixMilli(r.Timestamp)}
+		img.corrupt++
+		p = offsetEntry{corrupt: true, at: time.UnixMilli(r.Timestamp)}
 	}
 	if offsets == nil {
-		offsets = make(map[topicPartition]position)
+		offsets = make(map[topicPartition]offsetEntry)
 		img.offsets[key.group] = offsets
 	}
 	offsets[key.target] = p
 }
 
-// applyGroup keeps the last readable metadata. A group whose metadata is garbage
-// has no members, who then join again: nothing is lost by that.
+// applyGroup keeps a group's last metadata. If that is corrupt the group has no members, which
+// loses nothing: they join again.
 func (img *image) applyGroup(key recordKey, r segment.Record) {
 	delete(img.groups, key.group)
 	if r.Value == nil {
 		return
 	}
-	v, err := decodeGroup(bytes.Clone(r.Value)) // what it returns is part of the bytes
+	v, err := decodeGroup(bytes.Clone(r.Value)) // v refers to the bytes
 	if err != nil {
-		img.damaged++
+		img.corrupt++
 		return
 	}
 	img.groups[key.group] = v
 }
 
-// install makes the groups. Members are taken over with their generation, so that
-// a group goes on without a rebalance; their sessions begin now.
+// install creates the groups of an image. Members keep their generation, so that a group continues
+// without a rebalance; their sessions start now.
 func (s *shard) install(img *image) {
 	s.groups = make(map[string]*group, max(len(img.groups), len(img.offsets)))
 	next := s.c.cfg.NextConnection()

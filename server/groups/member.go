@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
-// protocol is one way of assigning that a member offers, with its subscription.
+// protocol is an assignment strategy that a member offers, with its subscription.
 type protocol struct {
 	name     string
 	metadata []byte
@@ -39,7 +39,7 @@ type member struct {
 	sync chan<- syncResult // capacity 1; not nil while a sync waits
 }
 
-// joinResult is the answer to a join.
+// joinResult is the response to a join.
 type joinResult struct {
 	code         int16
 	memberID     string
@@ -51,7 +51,7 @@ type joinResult struct {
 	members      []kmsg.JoinGroupResponseMember
 }
 
-// syncResult is the answer to a sync.
+// syncResult is the response to a sync.
 type syncResult struct {
 	code         int16
 	protocolType string
@@ -59,7 +59,7 @@ type syncResult struct {
 	assignment   []byte
 }
 
-// newMemberID is Kafka's form: the instance id or the client id, and a UUID.
+// newMemberID returns an id in Kafka's form: the instance id or the client id, and a UUID.
 func newMemberID(prefix string) string {
 	var id [16]byte
 	rand.Read(id[:]) // never fails since Go 1.24
@@ -67,7 +67,7 @@ func newMemberID(prefix string) string {
 	return fmt.Sprintf("%s-%x-%x-%x-%x-%x", prefix[:min(len(prefix), maxClientID)], id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
-// metadata is what the member sent with a protocol, nil if it does not offer it.
+// metadata returns what the member sent with a protocol, or nil if it does not offer it.
 func (m *member) metadata(name string) []byte {
 	for _, p := range m.protocols {
 		if p.name == name {
@@ -77,22 +77,22 @@ func (m *member) metadata(name string) []byte {
 	return nil
 }
 
-// offers says that the member joins with the very protocols it already has.
+// offers reports whether protocols are exactly those that the member already has.
 func (m *member) offers(protocols []protocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a, b protocol) bool {
 		return a.name == b.name && bytes.Equal(a.metadata, b.metadata)
 	})
 }
 
-func (m *member) answerSync(r syncResult) {
+func (m *member) respondSync(r syncResult) {
 	if m.sync != nil {
 		m.sync <- r
 		m.sync = nil
 	}
 }
 
-// answerJoin ends a waiting join, if there is one.
-func (g *group) answerJoin(m *member, r joinResult) {
+// respondJoin completes the member's waiting join, if there is one.
+func (g *group) respondJoin(m *member, r joinResult) {
 	if m.join != nil {
 		m.join <- r
 		m.join = nil
@@ -100,21 +100,21 @@ func (g *group) answerJoin(m *member, r joinResult) {
 	}
 }
 
-// awaitJoin makes ch the one that gets the answer. A join of the same member that
-// waits on another connection, which the client has given up, is ended.
+// awaitJoin makes ch the receiver of the member's join result. It fails an earlier join of the same
+// member, which waits on a connection that the client has given up.
 func (g *group) awaitJoin(m *member, ch chan<- joinResult) {
-	g.answerJoin(m, joinResult{code: codeRebalance, memberID: m.id, generation: -1})
+	g.respondJoin(m, joinResult{code: codeRebalance, memberID: m.id, generation: -1})
 	m.join = ch
 	g.awaiting++
 }
 
 // awaitSync is awaitJoin for a sync.
 func (m *member) awaitSync(ch chan<- syncResult) {
-	m.answerSync(syncResult{code: codeRebalance})
+	m.respondSync(syncResult{code: codeRebalance})
 	m.sync = ch
 }
 
-// insert adds a member. The first one gives the group its type and leads it.
+// insert adds a member to the group and charges its memory.
 func (g *group) insert(m *member) {
 	g.joined++
 	m.number = g.joined
@@ -125,12 +125,12 @@ func (g *group) insert(m *member) {
 	}
 }
 
-// remove takes a member out, and says so to whatever of it waits. It does not
+// remove removes a member and fails its waiting join or sync with code. It does not start a
 // rebalance.
 func (g *group) remove(m *member, code int16) {
 	g.stopTimer(&m.timer)
-	g.answerJoin(m, joinResult{code: code, memberID: m.id, generation: -1})
-	m.answerSync(syncResult{code: code})
+	g.respondJoin(m, joinResult{code: code, memberID: m.id, generation: -1})
+	m.respondSync(syncResult{code: code})
 	delete(g.members, m.id)
 	g.count(m, 0)
 	delete(g.pendingSync, m.id)
@@ -146,7 +146,7 @@ func (g *group) remove(m *member, code int16) {
 	}
 }
 
-// leave removes a member and begins or goes on with the rebalance this means.
+// leave removes a member, and starts a rebalance or continues the one in progress.
 func (g *group) leave(m *member, reason string) {
 	g.remove(m, codeUnknownMember)
 	switch g.state {
@@ -157,8 +157,8 @@ func (g *group) leave(m *member, reason string) {
 	}
 }
 
-// addPending remembers a member id that was given out but has not joined with it.
-// It holds up a rebalance for at most its session time-out.
+// addPending records a member id that was given out but has not joined yet. It delays a rebalance
+// for at most its session timeout.
 func (g *group) addPending(id string, session time.Duration) {
 	g.s.c.footprints.bytes.Add(int64(g.pendingFootprint()))
 	g.pending[id] = g.s.AfterFunc(session, func() {
@@ -176,8 +176,8 @@ func (g *group) removePending(id string) {
 	}
 }
 
-// touch begins the member's session anew. A timer that fires too early looks at
-// the deadline and waits on, so that a heartbeat moves nothing in the heap.
+// touch restarts the member's session. A timer that fires before the deadline sets itself again, so
+// that a heartbeat does not touch the timer heap.
 func (g *group) touch(m *member) {
 	g.touchFor(m, m.session)
 }
@@ -198,14 +198,14 @@ func (g *group) sessionFired(m *member) {
 		return
 	}
 	if !m.isNew && (m.join != nil || m.sync != nil) {
-		return // the coordinator owes it an answer, and touches it then
+		return // the member waits for a response, which restarts its session
 	}
 	g.s.Logger().Info("member's session ended", "group", g.id, "member", m.id, "generation", g.generation)
 	g.leave(m, "a session ended")
 }
 
-// check says whether a request comes from a member: known, and not a static one
-// that another process has replaced (KIP-345).
+// check returns the member that sent a request, or an error code if it is unknown, or is a static
+// member that another process has replaced (KIP-345).
 func (g *group) check(id string, instance *string) (*member, int16) {
 	if instance != nil {
 		current, ok := g.static[*instance]
@@ -223,7 +223,7 @@ func (g *group) check(id string, instance *string) (*member, int16) {
 	return m, codeNone
 }
 
-// checkGeneration is check of a request that belongs to a generation of the group.
+// checkGeneration is check for a request that must also name the current generation.
 func (g *group) checkGeneration(id string, instance *string, generation int32) (*member, int16) {
 	m, code := g.check(id, instance)
 	if code == codeNone && generation != g.generation {

@@ -6,9 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// canOffer says whether a member with these protocols fits: a group without
-// members takes any, another one those of its type that leave at least one
-// protocol which every member has.
+// canOffer reports whether a member with these protocols may join. A group without members accepts
+// any. Otherwise the protocol type must match, and all members must share one of the protocols.
 func (g *group) canOffer(protocolType string, protocols []protocol) bool {
 	if protocolType == "" || len(protocols) == 0 {
 		return false
@@ -28,7 +27,7 @@ func (g *group) canOffer(protocolType string, protocols []protocol) bool {
 	return false
 }
 
-// protocolCounts is the number of members that offer each protocol.
+// protocolCounts returns the number of members that offer each protocol.
 func (g *group) protocolCounts() map[string]int {
 	counts := make(map[string]int)
 	for _, m := range g.members {
@@ -43,8 +42,8 @@ func (g *group) protocolCounts() map[string]int {
 	return counts
 }
 
-// vote chooses the protocol: each member votes for the first in its list that all
-// have. Where votes are equal, the one that earlier members prefer wins.
+// vote chooses the protocol: each member votes for the first in its list that all members offer. In
+// a tie, the protocol that earlier members prefer wins.
 func (g *group) vote() string {
 	counts := g.protocolCounts()
 	votes := make(map[string]int)
@@ -68,7 +67,7 @@ func (g *group) vote() string {
 	return best
 }
 
-// rebalanceTimeout is how long members have to join again: the longest any asks.
+// rebalanceTimeout returns how long members have to join again: the longest timeout among them.
 func (g *group) rebalanceTimeout() time.Duration {
 	var d time.Duration
 	for _, m := range g.members {
@@ -84,8 +83,8 @@ func (g *group) maybePrepareRebalance(reason string) {
 	}
 }
 
-// prepareRebalance asks every member to join again: through its next heartbeat,
-// or through the answer to its sync.
+// prepareRebalance asks every member to join again, in the response to its next heartbeat or to its
+// waiting sync.
 func (g *group) prepareRebalance(reason string) {
 	g.s.Logger().Info("rebalance begins", "group", g.id, "generation", g.generation, "members", len(g.members), "reason", reason)
 	if g.state == Completing {
@@ -103,7 +102,7 @@ func (g *group) prepareRebalance(reason string) {
 	g.maybeCompleteJoin()
 }
 
-// awaitMembers gives members the rebalance time-out to join.
+// awaitMembers gives members the rebalance timeout to join.
 func (g *group) awaitMembers() {
 	g.stopTimer(&g.joinTimer)
 	g.joinTimer = g.s.AfterFunc(g.rebalanceTimeout(), func() {
@@ -112,8 +111,8 @@ func (g *group) awaitMembers() {
 	})
 }
 
-// collect waits for the members of a new group, which mostly start together; each
-// newcomer prolongs the wait, up to the rebalance time-out (KIP-134).
+// collect waits for the members of a new group, which usually start together. Each new member
+// extends the wait, up to the rebalance timeout (KIP-134).
 func (g *group) collect(delay, left time.Duration) {
 	g.collecting, g.newcomer = true, false
 	g.joinTimer = g.s.AfterFunc(delay, func() {
@@ -127,16 +126,15 @@ func (g *group) collect(delay, left time.Duration) {
 	})
 }
 
-// maybeCompleteJoin ends Preparing once every member has joined again and nobody
-// with a fresh member id is on the way.
+// maybeCompleteJoin ends Preparing once every member has joined again and no member id is pending.
 func (g *group) maybeCompleteJoin() {
 	if g.state == Preparing && !g.collecting && g.awaiting == len(g.members) && len(g.pending) == 0 {
 		g.completeJoin()
 	}
 }
 
-// completeJoin fixes the members of the next generation. Dynamic members that did
-// not join are out; static ones stay, for their session still runs.
+// completeJoin fixes the members of the next generation. It removes dynamic members that did not
+// join; static members stay until their sessions expire.
 func (g *group) completeJoin() {
 	g.stopTimer(&g.joinTimer)
 	g.collecting = false
@@ -146,7 +144,7 @@ func (g *group) completeJoin() {
 		}
 	}
 	if len(g.members) > 0 && !g.electLeader() {
-		// Only static members, all away: wait on until one joins or its session ends.
+		// Only static members are left and none has joined: wait until one joins or expires.
 		g.awaitMembers()
 		return
 	}
@@ -161,7 +159,7 @@ func (g *group) completeJoin() {
 	g.protocol = g.vote()
 	g.setState(Completing)
 	for _, m := range g.ordered() {
-		g.answerJoin(m, g.generationFor(m, g.isLeader(m)))
+		g.respondJoin(m, g.generationFor(m, g.isLeader(m)))
 		m.isNew = false
 		g.touch(m)
 		g.pendingSync[m.id] = struct{}{}
@@ -171,9 +169,9 @@ func (g *group) completeJoin() {
 		"members", len(g.members), "protocol", g.protocol, "leader", g.leader)
 }
 
-// becomeEmpty is the end of a group's last rebalance, stored so that a later
-// coordinator does not wait for members that are gone. When that write fails, it
-// waits for them until their sessions end, which harms nobody.
+// becomeEmpty ends a rebalance without members. It stores the empty group so that a later
+// coordinator does not wait for members that are gone. If that write fails, the later coordinator
+// waits until their sessions expire, which is harmless.
 func (g *group) becomeEmpty() {
 	g.protocol, g.leader = "", ""
 	g.countAssigned(0)
@@ -201,7 +199,7 @@ func (g *group) electLeader() bool {
 	return false
 }
 
-// generationFor is the answer to a join of the current generation.
+// generationFor returns the response to a join of the current generation.
 func (g *group) generationFor(m *member, withMembers bool) joinResult {
 	r := joinResult{
 		memberID: m.id, generation: g.generation, protocolType: g.protocolType,
@@ -218,8 +216,8 @@ func (g *group) generationFor(m *member, withMembers bool) joinResult {
 	return r
 }
 
-// awaitSyncs removes members that joined and then do not sync within the
-// rebalance time-out, although they send heartbeats.
+// awaitSyncs removes members that joined and then do not sync within the rebalance timeout, even if
+// they send heartbeats.
 func (g *group) awaitSyncs() {
 	g.stopTimer(&g.syncTimer)
 	g.syncTimer = g.s.AfterFunc(g.rebalanceTimeout(), func() {
@@ -236,13 +234,14 @@ func (g *group) awaitSyncs() {
 	})
 }
 
-// failSyncs forgets the assignments of a generation that does not come about.
+// failSyncs discards the assignments of a generation that failed, and responds to the waiting syncs
+// with code.
 func (g *group) failSyncs(code int16) {
 	for _, m := range g.ordered() {
 		m.assignment = nil
 		if m.sync != nil {
 			g.touch(m) // its session may have run out while it waited
-			m.answerSync(syncResult{code: code})
+			m.respondSync(syncResult{code: code})
 		}
 	}
 }

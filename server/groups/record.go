@@ -36,16 +36,16 @@ type topicPartition struct {
 	partition int32
 }
 
-// position is one committed position.
-type position struct {
+// offsetEntry is a committed offset in memory.
+type offsetEntry struct {
 	offset   segment.Offset
 	epoch    int32 // leader epoch of the record before it, -1 if unknown
 	metadata string
 	at       time.Time // of the commit
 	created  uint64    // Topic.Created of the topic it is for, 0 if unknown
-	damaged  bool      // its record could not be read: an error, never "no position"
-	// connection is the number of the one on which it came, and rebalances is group.rebalances at
-	// that time (see late.go). Neither is stored.
+	corrupt  bool      // its record could not be decoded: a fetch gets an error
+	// connection is the number of the connection that the commit came on, and rebalances is
+	// group.rebalances at that time (see late.go). Neither is stored.
 	connection uint64
 	rebalances int64
 }
@@ -57,8 +57,7 @@ type recordKey struct {
 	target  topicPartition // version 0 and 1
 }
 
-// decodeKey reads a key. A version of another coordinator protocol is returned
-// with its version alone.
+// decodeKey decodes a key. For a key of another group protocol it returns only the version.
 func decodeKey(b []byte) (recordKey, error) {
 	if len(b) < 2 {
 		return recordKey{}, fmt.Errorf("%w: key of %d bytes", errRecord, len(b))
@@ -81,16 +80,16 @@ func decodeKey(b []byte) (recordKey, error) {
 	return k, nil
 }
 
-// decodePosition reads an offset value, with the header that offsetRecord adds.
-func decodePosition(r segment.Record) (position, error) {
+// decodeOffset decodes an offset value, and the header that offsetRecord adds.
+func decodeOffset(r segment.Record) (offsetEntry, error) {
 	if err := valueVersion(r.Value); err != nil {
-		return position{}, fmt.Errorf("offset value: %w", err)
+		return offsetEntry{}, fmt.Errorf("offset value: %w", err)
 	}
 	var v kmsg.OffsetCommitValue
 	if err := v.ReadFrom(r.Value); err != nil {
-		return position{}, fmt.Errorf("%w: offset value: %w", errRecord, err)
+		return offsetEntry{}, fmt.Errorf("%w: offset value: %w", errRecord, err)
 	}
-	p := position{offset: segment.Offset(v.Offset), epoch: -1, metadata: v.Metadata, at: time.UnixMilli(v.CommitTimestamp)}
+	p := offsetEntry{offset: segment.Offset(v.Offset), epoch: -1, metadata: v.Metadata, at: time.UnixMilli(v.CommitTimestamp)}
 	if v.Version >= 3 {
 		p.epoch = v.LeaderEpoch
 	}
@@ -102,8 +101,8 @@ func decodePosition(r segment.Record) (position, error) {
 	return p, nil
 }
 
-// decodeGroup reads a group value. Counts are held against the bytes left before
-// kmsg allocates for them.
+// decodeGroup decodes a group value. It checks the member count against the remaining bytes before
+// kmsg allocates for it.
 func decodeGroup(b []byte) (kmsg.GroupMetadataValue, error) {
 	var v kmsg.GroupMetadataValue
 	if err := valueVersion(b); err != nil {
@@ -121,9 +120,8 @@ func decodeGroup(b []byte) (kmsg.GroupMetadataValue, error) {
 	return v, nil
 }
 
-// checkMemberCount walks a group value to its count of members: kmsg only holds
-// the count against the bytes left, and a member in memory is a hundred times the
-// byte that would vouch for it.
+// checkMemberCount skips to a group value's member count and checks it. kmsg requires only one
+// remaining byte for each member, and a member in memory takes a hundred times that.
 //
 //	version  protocol type  generation  protocol   leader     state time (v2+)  count
 //	int16    string         int32       nullable   nullable   int64             int32
@@ -158,9 +156,9 @@ func checkMemberCount(b []byte) error {
 	return nil
 }
 
-// subscription reads the topics of a consumer's protocol metadata (version int16,
-// then an array of strings; what follows is passed over). ok is false when the
-// bytes, which a client chose, are something else.
+// subscription decodes the topics of a consumer's protocol metadata: an int16 version and an array
+// of strings; it ignores the rest. ok is false if the bytes, which a client chose, are something
+// else.
 func subscription(b []byte) (topics []string, ok bool) {
 	if len(b) < 6 {
 		return nil, false
@@ -198,10 +196,10 @@ func offsetKey(group string, target topicPartition) []byte {
 	return key.AppendTo(nil)
 }
 
-// offsetRecord is the record of a committed position: Kafka's key v1 and value
-// v3, and a header with Topic.Created, because a v3 value cannot say which topic
-// of that name is meant. Kafka's tools pass over headers.
-func offsetRecord(group string, target topicPartition, p position) segment.Record {
+// offsetRecord returns the record of a committed offset: Kafka's key v1 and value v3, and a header
+// with Topic.Created, because a v3 value cannot say which topic of that name is meant. Kafka's
+// tools ignore headers.
+func offsetRecord(group string, target topicPartition, p offsetEntry) segment.Record {
 	v := kmsg.OffsetCommitValue{
 		Version: offsetValueV3, Offset: int64(p.offset), LeaderEpoch: p.epoch,
 		Metadata: p.metadata, CommitTimestamp: p.at.UnixMilli(),
@@ -214,7 +212,7 @@ func offsetRecord(group string, target topicPartition, p position) segment.Recor
 	return r
 }
 
-// offsetTombstone removes a committed position.
+// offsetTombstone returns the record that removes a committed offset.
 func offsetTombstone(group string, target topicPartition, now time.Time) segment.Record {
 	return segment.Record{Timestamp: now.UnixMilli(), Key: offsetKey(group, target)}
 }
@@ -224,12 +222,12 @@ func groupKey(group string) []byte {
 	return key.AppendTo(nil)
 }
 
-// groupTombstone removes a group's metadata.
+// groupTombstone returns the record that removes a group's metadata.
 func groupTombstone(group string, now time.Time) segment.Record {
 	return segment.Record{Timestamp: now.UnixMilli(), Key: groupKey(group)}
 }
 
-// barrierRecord changes nothing whoever reads it: a tombstone for a position of
+// barrierRecord returns a record that changes nothing for any reader: a tombstone for an offset of
 // the topic "", which cannot exist.
 func barrierRecord(now time.Time) segment.Record {
 	return offsetTombstone("", topicPartition{}, now)
@@ -244,7 +242,7 @@ func tombstoneSize(group string, target topicPartition) int {
 }
 
 // offsetRecordSize is the size of an offsetRecord.
-func offsetRecordSize(group string, target topicPartition, p position) int {
+func offsetRecordSize(group string, target topicPartition, p offsetEntry) int {
 	const header = 8 + len(topicHeaderKey) + topicHeaderSize
 	return tombstoneSize(group, target) + 2 + 8 + 4 + 2 + len(p.metadata) + 8 + header
 }

@@ -18,8 +18,8 @@ import (
 
 var commitTime = time.UnixMilli(1_700_000_000_123)
 
-func goldenPosition() position {
-	return position{offset: 1 << 33, epoch: 7, metadata: "note", at: commitTime, created: 99}
+func goldenOffset() offsetEntry {
+	return offsetEntry{offset: 1 << 33, epoch: 7, metadata: "note", at: commitTime, created: 99}
 }
 
 func goldenGroup() kmsg.GroupMetadataValue {
@@ -36,12 +36,12 @@ func goldenGroup() kmsg.GroupMetadataValue {
 	}
 }
 
-// TestGoldenRecords holds the bytes of every record written against
-// testdata/records.hex, whose lines were checked by hand against Kafka's schemas
-// (OffsetCommitKey, OffsetCommitValue, GroupMetadataKey, GroupMetadataValue).
+// TestGoldenRecords compares the bytes of every record written with testdata/records.hex, whose
+// lines follow Kafka's schemas (OffsetCommitKey, OffsetCommitValue, GroupMetadataKey,
+// GroupMetadataValue).
 func TestGoldenRecords(t *testing.T) {
 	target := topicPartition{"orders", 3}
-	committed := offsetRecord("billing", target, goldenPosition())
+	committed := offsetRecord("billing", target, goldenOffset())
 	value := goldenGroup()
 	now := map[string][]byte{
 		"offset-key-v1":        committed.Key,
@@ -75,14 +75,14 @@ func TestGoldenRecords(t *testing.T) {
 // TestRecordsReadBack decodes what is written, with a Timestamp as Kafka has it.
 func TestRecordsReadBack(t *testing.T) {
 	target := topicPartition{"orders", 3}
-	r := offsetRecord("billing", target, goldenPosition())
+	r := offsetRecord("billing", target, goldenOffset())
 	key, err := decodeKey(r.Key)
 	if err != nil || key != (recordKey{version: 1, group: "billing", target: target}) {
 		t.Errorf("decodeKey = %+v, %v", key, err)
 	}
-	p, err := decodePosition(r)
-	if err != nil || p != goldenPosition() {
-		t.Errorf("decodePosition = %+v, %v, want %+v", p, err, goldenPosition())
+	p, err := decodeOffset(r)
+	if err != nil || p != goldenOffset() {
+		t.Errorf("decodePosition = %+v, %v, want %+v", p, err, goldenOffset())
 	}
 	want := goldenGroup()
 	got, err := decodeGroup(want.AppendTo(nil))
@@ -100,11 +100,11 @@ func TestRecordsReadBack(t *testing.T) {
 func TestOldVersions(t *testing.T) {
 	for version := int16(0); version <= 3; version++ {
 		v := kmsg.OffsetCommitValue{Version: version, Offset: 5, LeaderEpoch: 7, Metadata: "m", CommitTimestamp: commitTime.UnixMilli()}
-		want := position{offset: 5, epoch: -1, metadata: "m", at: commitTime}
+		want := offsetEntry{offset: 5, epoch: -1, metadata: "m", at: commitTime}
 		if version >= 3 {
 			want.epoch = 7
 		}
-		if got, err := decodePosition(segment.Record{Value: v.AppendTo(nil)}); err != nil || got != want {
+		if got, err := decodeOffset(segment.Record{Value: v.AppendTo(nil)}); err != nil || got != want {
 			t.Errorf("offset value v%d = %+v, %v, want %+v", version, got, err, want)
 		}
 		g := goldenGroup()
@@ -119,18 +119,18 @@ func TestOldVersions(t *testing.T) {
 	}
 }
 
-// TestBadRecords damages good bytes in the ways a decoder must not trust.
+// TestBadRecords corrupts valid bytes in ways that a decoder must detect.
 func TestBadRecords(t *testing.T) {
 	group := goldenGroup()
 	groupBytes := group.AppendTo(nil)
 	countAt := bytes.Index(groupBytes, binary.BigEndian.AppendUint64(nil, uint64(commitTime.UnixMilli()))) + 8
-	offsetBytes := offsetRecord("g", topicPartition{"t", 0}, goldenPosition()).Value
+	offsetBytes := offsetRecord("g", topicPartition{"t", 0}, goldenOffset()).Value
 	with := func(b []byte, at int, bytes ...byte) []byte {
 		b = append([]byte(nil), b...)
 		copy(b[at:], bytes)
 		return b
 	}
-	offset := func(b []byte) error { _, err := decodePosition(segment.Record{Value: b}); return err }
+	offset := func(b []byte) error { _, err := decodeOffset(segment.Record{Value: b}); return err }
 	meta := func(b []byte) error { _, err := decodeGroup(b); return err }
 	key := func(b []byte) error { _, err := decodeKey(b); return err }
 	tests := []struct {
@@ -187,10 +187,10 @@ func TestSubscription(t *testing.T) {
 	}
 }
 
-// FuzzRecords feeds a loader arbitrary records: no panic, and what is read as a
-// position or a group is written back in a form that reads the same.
+// FuzzRecords feeds a loader arbitrary records. It must not panic, and what it decodes as an offset
+// or a group must survive a round trip.
 func FuzzRecords(f *testing.F) {
-	r := offsetRecord("billing", topicPartition{"orders", 3}, goldenPosition())
+	r := offsetRecord("billing", topicPartition{"orders", 3}, goldenOffset())
 	v := goldenGroup()
 	f.Add(r.Key, r.Value)
 	f.Add(r.Key, []byte{})
@@ -201,10 +201,10 @@ func FuzzRecords(f *testing.F) {
 		img.apply(segment.Record{Key: key, Value: value})
 		for group, offsets := range img.offsets {
 			for target, p := range offsets {
-				if p.damaged {
+				if p.corrupt {
 					continue
 				}
-				again, err := decodePosition(offsetRecord(group, target, p))
+				again, err := decodeOffset(offsetRecord(group, target, p))
 				if err != nil || again != p {
 					t.Errorf("position %+v reads back as %+v, %v", p, again, err)
 				}

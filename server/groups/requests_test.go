@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// send starts a request and prints what show makes of its answer. The request and
-// the answer pass through their wire form, as on a connection.
+// send starts a request and prints what show makes of its response. Both pass through their wire
+// form, as on a connection.
 func send[R kmsg.Response](d *driver, request kmsg.Request, version int, show func(R) string) {
 	request.SetVersion(int16(version))
 	wire := request.AppendTo(nil)
@@ -19,11 +19,11 @@ func send[R kmsg.Response](d *driver, request kmsg.Request, version int, show fu
 		d.t.Fatalf("%T: %v", request, err)
 	}
 	d.work.Go(func() {
-		answer := d.c.Handle(d.ctx, parsed, ClientInfo{ID: "app", Host: "/10.0.0.1"})
+		reply := d.c.Handle(d.ctx, parsed, ClientInfo{ID: "app", Host: "/10.0.0.1"})
 		clear(wire) // the connection's buffer is used again
 		got := request.ResponseKind()
-		if err := got.ReadFrom(answer.AppendTo(nil)); err != nil {
-			d.t.Errorf("%T: %v", answer, err)
+		if err := got.ReadFrom(reply.AppendTo(nil)); err != nil {
+			d.t.Errorf("%T: %v", reply, err)
 			return
 		}
 		d.mu.Lock()
@@ -172,7 +172,7 @@ func (d *driver) commit(a args) {
 	})
 }
 
-// fetch [t/0 ...] [stable=1] [version=9]: all positions without names
+// fetch [t/0 ...] [stable=1] [version=9]: all offsets if no partition is named
 func (d *driver) fetch(a args) {
 	r := kmsg.NewPtrOffsetFetchRequest()
 	r.RequireStable = a.get("stable", "") != ""

@@ -24,11 +24,10 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the scenario files anew with what they print now")
 
-// TestScenarios plays testdata/*.txt. A file is a list of blocks: commands, a line
-// of dashes, and what they print. Each line of commands is started and given time
-// to come to rest; answers appear when they are there, so the answer to a join may
-// be printed by a later "sleep". All time is that of the synctest bubble. The
-// commands are the keys of the table in driver.run.
+// TestScenarios plays testdata/*.txt. A file is a list of blocks: commands, a line of dashes, and
+// what they print. Each command is started and runs until all goroutines block. Responses are
+// printed when they arrive, so that of a join may be printed by a later "sleep". All time is that
+// of the synctest bubble. The commands are the keys of the table in driver.run.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -337,7 +336,7 @@ func recordText(r segment.Record) string {
 	if r.Value == nil {
 		return text + "tombstone"
 	}
-	p, err := decodePosition(r)
+	p, err := decodeOffset(r)
 	if err != nil {
 		return text + err.Error()
 	}

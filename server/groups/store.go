@@ -7,37 +7,33 @@ import (
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
-// Store is the replicated log of the partitions of __consumer_offsets, as this
-// package needs it. It is called by one goroutine a partition, never for two
-// writes of one partition and term at the same time.
+// Store is the replicated log of the partitions of __consumer_offsets. For one partition and term,
+// the Coordinator makes one call at a time.
 type Store interface {
-	// Append writes the records as one batch behind everything appended before. It returns nil once
-	// the batch is durable on a majority and a Load of the same term would deliver it. The batch
-	// must be refused when the term of the partition is no longer the given one at the moment it
-	// takes its place in the log (the guard of docs/internals/raft.md#checks-at-append).
+	// Append writes the records as one batch after all earlier batches. It returns nil once the
+	// batch is durable on a majority and a Load in the same term would deliver it. It must reject
+	// the batch if the partition's term has changed when the batch takes its place in the log
+	// (docs/internals/raft.md#checks-at-append).
 	//
-	// Errors: ErrNotCoordinator and ErrRefused promise that the batch is not in
-	// the log and never will be. Every other error, ErrUnknownOutcome among them,
-	// is taken as an unknown outcome. Append must return soon after ctx ends, in
-	// that case with an unknown outcome.
+	// ErrNotCoordinator and ErrRefused promise that the batch is not in the log and never will be.
+	// Any other error, such as ErrUnknownOutcome, is an unknown outcome. Append must return soon
+	// after ctx ends, with an unknown outcome.
 	Append(ctx context.Context, partition int32, term segment.Term, records []segment.Record) error
-	// Load calls each for every record from the start of the log to the high
-	// watermark of the ready leader of term, in order. The bytes of a record are
-	// not kept after each returned. An error of each ends it and is returned;
-	// ErrNotCoordinator says that term is over.
+	// Load calls each for every record from the log start to the high watermark of the ready leader
+	// of term, in order. each does not keep a record's bytes. Load stops at the first error of each
+	// and returns it. It returns ErrNotCoordinator if the term is over.
 	Load(ctx context.Context, partition int32, term segment.Term, each func(segment.Record) error) error
 }
 
-// What a Store reports. Callers wrap them.
+// The errors of a Store, which may wrap them.
 var (
-	// ErrNotCoordinator says that this node no longer leads the partition in the
-	// term of the call; nothing was written.
+	// ErrNotCoordinator reports that this broker no longer leads the partition in the given term.
+	// Nothing was written.
 	ErrNotCoordinator = coordinator.ErrNotCoordinator
-	// ErrRefused says that the batch was not appended and will not be, although
-	// this node still leads: no space, or a batch over a limit.
+	// ErrRefused reports that the batch was rejected although this broker still leads: the disk is
+	// full, or the batch is too large. It is not in the log and never will be.
 	ErrRefused = coordinator.ErrRejected
-	// ErrUnknownOutcome says that the batch may or may not be in the log, now or
-	// later.
+	// ErrUnknownOutcome reports that the batch may or may not be in the log, now or later.
 	ErrUnknownOutcome = coordinator.ErrUnknownOutcome
 )
 
@@ -57,11 +53,11 @@ func (s headerlessStore) Replay(ctx context.Context, partition int32, term segme
 	return s.Load(ctx, partition, term, func(r segment.Record) error { return each(header, r) })
 }
 
-// Topic is what the coordinator asks the metadata about a topic.
+// Topic is what the coordinator needs to know about a topic.
 type Topic struct {
-	// Name is what positions are kept by.
+	// Name is the name, which the keys of committed offsets hold.
 	Name string
-	// ID is what newer requests name it by.
+	// ID is the id, which newer requests use instead.
 	ID segment.TopicID
 	// Created is the metadata index of the record that created the topic. A topic
 	// deleted and created again under its name has a larger one.

@@ -16,7 +16,7 @@ type memStore struct {
 	mu       sync.Mutex
 	log      map[int32][]segment.Record
 	late     map[int32][]segment.Record // proposed, unknown to the caller, not in the log yet
-	terms    map[int32]segment.Term     // of the leader; an append of another is refused
+	terms    map[int32]segment.Term     // of the leader; an append in another is rejected
 	outcomes []string                   // of the next appends; ok when empty
 	loads    []error                    // of the next loads
 	gate     chan struct{}              // closed: open

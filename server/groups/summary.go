@@ -1,17 +1,17 @@
 package groups
 
-// Summary is a group in numbers.
+// Summary holds a group's figures for metrics.
 type Summary struct {
 	// ID is the group's name: any bytes that a client chose.
 	ID string
-	// Members is how many it has.
+	// Members is the number of members.
 	Members int
-	// Rebalances is how many generations have begun since this node loaded it.
+	// Rebalances is the number of generations that have begun since this broker loaded the group.
 	Rebalances int64
 }
 
-// Summaries are those of the groups that this node coordinates and has loaded, in no order.
-// They come from memory, and nobody confirms that it still leads.
+// Summaries returns a Summary of each group that this broker coordinates and has loaded, in no
+// order. It reads memory and does not confirm leadership.
 func (c *Coordinator) Summaries() (all []Summary) {
 	for s := range c.runtime.All() {
 		for _, g := range s.groups {
@@ -21,19 +21,19 @@ func (c *Coordinator) Summaries() (all []Summary) {
 	return all
 }
 
-// Counts returns the numbers that Config.MaxGroups and Config.MaxCommittedOffsets bound. It takes no
-// lock.
+// Counts returns the numbers that Config.MaxGroups and Config.MaxCommittedOffsets bound. It takes
+// no lock.
 func (c *Coordinator) Counts() (groups, offsets int) {
 	return int(c.groupCount.Load()), int(c.offsetCount.Load())
 }
 
-// UnconfirmedOffsets is Offsets without the question to the other replicas: it never waits, and may
-// be out of date. There are none where Offsets would fail.
-func (c *Coordinator) UnconfirmedOffsets(group string) []Position {
+// UnconfirmedOffsets is Offsets without the confirmation of leadership: it never waits, and may be
+// stale. It returns nil where Offsets would fail.
+func (c *Coordinator) UnconfirmedOffsets(group string) []CommittedOffset {
 	s, code := c.runtime.Lock(group)
 	if code != codeNone {
 		return nil
 	}
 	defer s.Unlock()
-	return s.positions(group)
+	return s.committedOffsets(group)
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// sweep removes what nobody needs: positions whose retention is over, if there is
-// one, and groups that have neither members nor positions.
+// sweep removes offsets whose retention has expired, and groups that have neither members nor
+// offsets.
 func (s *shard) sweep() {
 	if !s.Active() {
 		return
@@ -25,9 +25,9 @@ func (s *shard) sweep() {
 	}
 }
 
-// expired is the positions whose retention is over (KIP-211): of a group without
-// members since its last one left or since the commit, whichever is later, and of
-// a consumer group those of topics that no member asks for any more.
+// expired returns the partitions whose offsets are past their retention (KIP-211). In a group
+// without members, retention counts from the commit or from when the last member left, whichever is
+// later. In a stable consumer group only the offsets of unsubscribed topics expire.
 func (g *group) expired(now time.Time) []topicPartition {
 	retention := g.s.c.cfg.Retention
 	if retention <= 0 {
@@ -61,8 +61,8 @@ func (g *group) expired(now time.Time) []topicPartition {
 	return expired
 }
 
-// erase removes all of a group from the log, and then the group. Until that is
-// durable no join or commit is let in, which the tombstones would bury.
+// erase writes tombstones for all of a group's records and then removes the group. Until they are
+// durable the group rejects joins and commits, which the tombstones would erase.
 func (g *group) erase(done func(error)) {
 	g.deleting = true
 	g.tombstone(slices.SortedFunc(g.everything, compareTargets), true, func(err error) {

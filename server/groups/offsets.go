@@ -12,52 +12,57 @@ import (
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
-// Position is one committed position of a group.
-type Position struct {
-	// Topic and Partition are what it is for.
+// CommittedOffset is a group's committed offset for one partition.
+type CommittedOffset struct {
+	// Topic and Partition name the partition.
 	Topic     string
 	Partition int32
 	// Offset is the next one to read. A client may commit a negative one, which most clients read
 	// as "no committed offset".
 	Offset segment.Offset
-	// LeaderEpoch is that of the record before it, -1 if the client did not say.
+	// LeaderEpoch is the epoch of the record before Offset, or -1 if the client sent none.
 	LeaderEpoch int32
 	// Metadata is the client's text.
 	Metadata string
-	// Committed is when the coordinator took it.
+	// Committed is when the coordinator accepted the commit.
 	Committed time.Time
 }
 
-// Offsets returns the durable positions of a group, sorted by topic and
-// partition; none for an unknown group. It fails with a *kerr.Error when this node
-// does not lead the group, or has not loaded it.
-func (c *Coordinator) Offsets(ctx context.Context, group string) ([]Position, error) {
+// Position is the former name of CommittedOffset.
+//
+// Deprecated: Use CommittedOffset.
+type Position = CommittedOffset
+
+// Offsets returns the durable offsets of a group, sorted by topic and partition; none for an
+// unknown group. It fails with a *kerr.Error if this broker does not coordinate the group, or has
+// not loaded it.
+func (c *Coordinator) Offsets(ctx context.Context, group string) ([]CommittedOffset, error) {
 	s, code := c.runtime.Lock(group)
 	if code != codeNone {
 		return nil, kerr.ErrorForCode(code)
 	}
-	positions := s.positions(group)
+	offsets := s.committedOffsets(group)
 	s.Unlock()
 	if err := c.cfg.Confirm(ctx, s.Partition(), s.Term()); err != nil {
 		return nil, kerr.NotCoordinator
 	}
-	return positions, nil
+	return offsets, nil
 }
 
-// positions are the durable ones of a group; the caller holds the lock.
-func (s *shard) positions(group string) (positions []Position) {
+// committedOffsets returns the durable offsets of a group. The caller holds the lock.
+func (s *shard) committedOffsets(group string) (offsets []CommittedOffset) {
 	if g := s.group(group, false); g != nil {
 		for _, target := range g.targets() {
-			if p := g.offsets[target]; !p.damaged {
-				positions = append(positions, Position{target.topic, target.partition, p.offset, p.epoch, p.metadata, p.at})
+			if p := g.offsets[target]; !p.corrupt {
+				offsets = append(offsets, CommittedOffset{target.topic, target.partition, p.offset, p.epoch, p.metadata, p.at})
 			}
 		}
 	}
-	return positions
+	return offsets
 }
 
-// targets is what the group has visible positions for, sorted, without those of a
-// topic that was since replaced by another of its name.
+// targets returns the partitions for which the group has visible offsets, sorted. It leaves out
+// those of a topic that was deleted and created again.
 func (g *group) targets() []topicPartition {
 	targets := make([]topicPartition, 0, len(g.offsets))
 	for target, p := range g.offsets {
@@ -73,10 +78,9 @@ func compareTargets(a, b topicPartition) int {
 	return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 }
 
-// replaced says that a position is for a topic that was deleted and created again
-// since. Creation indexes only grow, so an old copy of the metadata can never make
-// a good position look replaced.
-func (g *group) replaced(target topicPartition, p position) bool {
+// replaced reports whether an offset belongs to a topic that has since been deleted and created
+// again. Creation indexes only grow, so stale metadata cannot make a valid offset look replaced.
+func (g *group) replaced(target topicPartition, p offsetEntry) bool {
 	if p.created == 0 {
 		return false
 	}
@@ -84,26 +88,26 @@ func (g *group) replaced(target topicPartition, p position) bool {
 	return ok && t.Created > p.created
 }
 
-// ahead reports a position in a topic of that name that was created after the one that this node
-// knows. Either this node's metadata is behind: what it committed now would replace that position,
-// and then go with the deleted topic. Or the metadata was recovered and has forgotten the later
-// topic, and the position counts for nothing. Catching up tells which.
+// ahead reports whether the group has an offset in a topic of that name that was created after the
+// one that this broker knows. Either this broker's metadata is stale: a commit now would replace
+// that offset, and then be removed with the deleted topic. Or the metadata was recovered and has
+// lost the later topic, and the offset is void. Catching up tells which.
 func (g *group) ahead(target topicPartition, created uint64) bool {
 	return max(g.offsets[target].created, g.inFlight[target].created) > created
 }
 
-// begin counts a commit that was queued; end makes it visible, if err is nil.
-func (g *group) begin(target topicPartition, p position) {
+// begin records a queued commit. end completes it, and makes it visible if err is nil.
+func (g *group) begin(target topicPartition, p offsetEntry) {
 	f := g.inFlight[target]
 	f.commits++
 	f.created, f.last = max(f.created, p.created), p
 	if g.inFlight == nil {
-		g.inFlight = make(map[topicPartition]flight)
+		g.inFlight = make(map[topicPartition]pendingCommits)
 	}
 	g.inFlight[target] = f
 }
 
-func (g *group) end(target topicPartition, p position, err error) {
+func (g *group) end(target topicPartition, p offsetEntry, err error) {
 	f := g.inFlight[target]
 	if f.commits--; f.commits > 0 {
 		g.inFlight[target] = f
@@ -180,8 +184,8 @@ func tombstones(group string, targets []topicPartition, whole bool, now time.Tim
 	return records
 }
 
-// everything is all that the group has or will have in the log: also commits that
-// are queued, which become visible before any tombstone queued now.
+// everything yields each partition for which the group has or will have an offset in the log. That
+// includes queued commits, which become visible before any tombstone that is queued now.
 func (g *group) everything(yield func(topicPartition) bool) {
 	for target := range g.offsets {
 		if !yield(target) {
@@ -195,8 +199,7 @@ func (g *group) everything(yield func(topicPartition) bool) {
 	}
 }
 
-// topicDeleted removes the positions of a deleted topic, after the load if one is
-// under way.
+// topicDeleted removes the offsets of a deleted topic, at once or after the next load.
 func (s *shard) topicDeleted(name string, created uint64) {
 	s.deleted[name] = max(s.deleted[name], created)
 	if s.Active() {
@@ -204,8 +207,8 @@ func (s *shard) topicDeleted(name string, created uint64) {
 	}
 }
 
-// forgetDeleted queues tombstones for positions of topics that were deleted. A
-// name stays noted when that fails, and the next sweep tries again.
+// forgetDeleted queues tombstones for the offsets of deleted topics. If a write fails, the topics
+// stay in s.deleted and the next sweep tries again.
 func (s *shard) forgetDeleted() {
 	deleted := s.deleted
 	s.deleted = make(map[string]uint64)

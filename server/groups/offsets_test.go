@@ -11,9 +11,9 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TestPositionInALaterNamesake: a group is at 7 in a topic, and the coordinator's metadata shows
-// one of that name that was created at a lower index.
-func TestPositionInALaterNamesake(t *testing.T) {
+// TestOffsetInARecreatedTopic has a group at offset 7 in a topic, while the coordinator's metadata
+// shows a topic of that name that was created at a lower index.
+func TestOffsetInARecreatedTopic(t *testing.T) {
 	early := &Topic{Name: "t", ID: segment.TopicID{1}, Created: 10, Partitions: 1}
 	late := &Topic{Name: "t", ID: segment.TopicID{2}, Created: 20, Partitions: 1}
 	for name, row := range map[string]struct {
