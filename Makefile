@@ -178,7 +178,7 @@ catchup: build lab ## what a replica that lags by 10 GB costs the producers (40 
 	@bin/lab catchup -millrace bin/millrace
 
 ratios: ## the speed of the storage beside the bare disk, sendfile, CRC and codecs
-	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server
+	$(GO) test -p 1 -run '^$$' -bench Ratio -benchtime 100x ./segment ./log ./server/internal/network
 	$(GO) test -run '^$$' -bench RetentionStall -benchtime 1x ./log
 
 sdk-ratios: ## the speed of typed sends and of Run beside bare franz-go, and of 64 workers beside one

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 // Produce (key 0). Announced from version 0, because librdkafka takes a higher
@@ -49,9 +50,9 @@ type producing struct {
 	at    time.Time
 	size  int // of the request
 	items []*produceItem
-	grown atomic.Int64 // the bytes that it holds of memory.growth
+	grown atomic.Int64 // the bytes that it holds of admission.RecompressionBudget
 
-	pooled *pooledFrame // the request's frame, if that is to be used again
+	pooled *network.PooledFrame // the request's frame, if that is to be used again
 	convoy *convoy
 	first  bool       // in the convoy
 	next   *producing // in the convoy
@@ -81,8 +82,8 @@ type produceItem struct {
 
 // beginProduce starts a request on the reader's goroutine.
 func beginProduce(ctx context.Context, n *node, r *request) func(context.Context) (kmsg.Response, error) {
-	body := r.body.(*kmsg.ProduceRequest)
-	p := &producing{node: n, body: body, view: n.cluster.View(), at: r.at, size: r.size, pooled: r.pooled}
+	body := r.Body.(*kmsg.ProduceRequest)
+	p := &producing{node: n, body: body, view: n.cluster.View(), at: r.Received, size: r.Size, pooled: r.Pooled}
 	for i := range body.Topics {
 		t := &body.Topics[i]
 		for j := range t.Partitions {

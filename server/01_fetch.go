@@ -11,6 +11,8 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 // Fetch (key 1). Version 4 brings isolation levels, 5 the log start offset, 7
@@ -40,8 +42,8 @@ type fetching struct {
 	// claimed is how much of the limits the results use up. As in Kafka, which fills a limit with
 	// a partial batch, a partition claims its whole limit if an inflated batch did not fit.
 	claimed int64
-	failed  bool         // a partition is answered with an error
-	memory  answerMemory // of results
+	failed  bool                    // a partition is answered with an error
+	memory  admission.ResponseClaim // of results
 }
 
 // fetchPartition is a partition that a client wants, as named by a request or
@@ -75,20 +77,22 @@ type fetchResult struct {
 }
 
 // handleFetch answers a fetch.
-func handleFetch(ctx context.Context, n *node, r *request) (*answer, error) {
-	body := r.body.(*kmsg.FetchRequest)
+func handleFetch(ctx context.Context, n *node, r *request) (*network.Response, error) {
+	body := r.Body.(*kmsg.FetchRequest)
 	session, code := n.sessions.open(body, n.now())
 	if code != 0 {
-		return encodeFetch(r.header, &fetchResponse{code: code}), nil
+		return encodeFetch(r.Header, &fetchResponse{code: code}), nil
 	}
 	f := &fetching{node: n, body: body, client: r.client, wanted: session.wanted}
-	f.memory.claim = n.memory.claim(&r.client.account, forAnswers)
+	f.memory = n.memory.NewResponseClaim(&r.client.Account)
 	if err := f.gather(ctx); err != nil {
 		f.release()
 		session.done()
 		return nil, err
 	}
-	left := func() time.Duration { return time.Duration(body.MaxWaitMillis)*time.Millisecond - n.now().Sub(r.at) }
+	left := func() time.Duration {
+		return time.Duration(body.MaxWaitMillis)*time.Millisecond - n.now().Sub(r.Received)
+	}
 	if f.failed && n.leaving() && len(f.vacant()) > 0 {
 		f.awaitHandOver(ctx, left())
 	}
@@ -96,17 +100,17 @@ func handleFetch(ctx context.Context, n *node, r *request) (*answer, error) {
 		f.release()
 		f.collect(ctx)
 	}
-	return encodeFetch(r.header, f.response(session)), nil
+	return encodeFetch(r.Header, f.response(session)), nil
 }
 
 // gather polls, and waits for memory if there is none for the first records. It holds nothing
 // meanwhile, neither bytes nor files: thousands may wait.
 func (f *fetching) gather(ctx context.Context) error {
 	err := f.poll(ctx)
-	for err == nil && f.memory.lacks > 0 && f.bytes == 0 && !f.failed {
-		need := f.memory.lacks
+	for err == nil && f.memory.Needed() > 0 && f.bytes == 0 && !f.failed {
+		need := f.memory.Needed()
 		f.release()
-		if err = f.memory.await(ctx, need); err == nil {
+		if err = f.memory.ReservePaced(ctx, need); err == nil {
 			f.collect(ctx)
 		}
 	}
@@ -140,8 +144,8 @@ func (f *fetching) poll(ctx context.Context) error {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	var check <-chan time.Time
-	if wait > stallCheck {
-		check = time.Tick(stallCheck)
+	if wait > admission.StallCheck {
+		check = time.Tick(admission.StallCheck)
 	}
 	for {
 		// Once more after subscribing: something may have come in between.
@@ -149,7 +153,7 @@ func (f *fetching) poll(ctx context.Context) error {
 		if f.collect(ctx); f.enough() {
 			return nil
 		}
-		dropped := f.memory.bytes > 0
+		dropped := f.memory.Held() > 0
 		if dropped { // less than min_bytes, and too much to keep from others for a minute
 			f.release()
 		}
@@ -158,7 +162,7 @@ func (f *fetching) poll(ctx context.Context) error {
 			continue
 		case <-check:
 			// Requests behind this one keep their memory until it is answered.
-			if !f.client.pressed() || !f.node.memory.ousts(&f.client.account, nil) {
+			if !f.client.Backlogged() || !f.node.memory.ShouldEvict(&f.client.Account) {
 				continue
 			}
 		case <-timer.C:
@@ -176,7 +180,7 @@ func (f *fetching) poll(ctx context.Context) error {
 // enough reports whether to answer now; a client that wants no bytes at least
 // (min_bytes 0) does not wait, as in Kafka. Nor does one that has as much as there is memory for.
 func (f *fetching) enough() bool {
-	return f.failed || f.memory.lacks > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
+	return f.failed || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
 }
 
 // logs are the logs whose high watermark the fetch waits for.
@@ -214,7 +218,7 @@ func (f *fetching) collect(ctx context.Context) {
 		f.bytes += result.size
 		f.results = append(f.results, result)
 	}
-	f.memory.shrink(f.memory.used)
+	f.memory.Trim()
 }
 
 // read reads one partition.
@@ -247,7 +251,7 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 		return fail(kerr.OffsetOutOfRange, "")
 	}
 	limit := min(int64(max(want.maxBytes, 0)), left)
-	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 || f.memory.lacks > 0 {
+	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 || f.memory.Needed() > 0 {
 		return nil
 	}
 	portion := min(limit, f.node.current().PartitionBytes+int64(max(f.body.MinBytes, 0)))
@@ -280,9 +284,9 @@ func (f *fetching) read(ctx context.Context, result *fetchResult, left int64) *f
 func (f *fetching) keep(result *fetchResult) {
 	cost := result.size
 	if result.slice.File != nil {
-		cost = f.node.memory.pin
+		cost = f.node.memory.FileRangeCost()
 	}
-	if result.size == 0 || result.bytes != nil || !f.memory.use(cost) {
+	if result.size == 0 || result.bytes != nil || !f.memory.TryAdd(cost) {
 		result.size = int64(len(result.bytes))
 		result.dropSlice()
 	}
@@ -309,7 +313,7 @@ func (f *fetching) release() {
 	}
 	clear(f.results)
 	f.results = f.results[:0]
-	f.memory.release()
+	f.memory.Release()
 }
 
 // response groups the results by topic, in the order in which they were wanted.

@@ -38,7 +38,7 @@ var timestampSince = map[int64]int16{latestOffset: 0, earliestOffset: 0, maxTime
 	latestTieredOffset: 9, earliestPendingOffset: 11}
 
 func handleListOffsets(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.ListOffsetsRequest)
+	body := r.Body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(body.Topics))
 	times := map[namedPartition]int{}

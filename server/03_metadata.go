@@ -25,7 +25,7 @@ import (
 // are not listed, as in Kafka: clients ask every listed broker for its groups, and
 // would wait for the dead ones. As replicas they are named, and told to be offline.
 func handleMetadata(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.MetadataRequest)
+	body := r.Body.(*kmsg.MetadataRequest)
 	resp := kmsg.NewPtrMetadataResponse()
 	if body.Version < 12 && slices.ContainsFunc(body.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil || t.TopicID != [16]byte{} }) {
 		return rejectTopicIDs(body), nil
@@ -57,7 +57,7 @@ func handleMetadata(ctx context.Context, n *node, r *request) (kmsg.Response, er
 			topics = append(topics, metadataTopic(ctx, n, body, ref, mayCreate))
 		}
 	}
-	if n.awaitSuccessors(ctx, n.vacantIn(topics), leaderPatience, r.client.pressed) {
+	if n.awaitSuccessors(ctx, n.vacantIn(topics), leaderPatience, r.client.Backlogged) {
 		for i := range topics {
 			if t, ok := n.cluster.View().Topic(topics[i].TopicID); ok && topics[i].ErrorCode == 0 {
 				topics[i] = describeTopic(n, t, body.IncludeTopicAuthorizedOperations)

@@ -34,7 +34,7 @@ const (
 const noTransactions = "transactions are not available in this version; produce without a transactional id"
 
 func handleFindCoordinator(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.FindCoordinatorRequest)
+	body := r.Body.(*kmsg.FindCoordinatorRequest)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	if body.Version >= 4 {
 		for _, key := range body.CoordinatorKeys {
@@ -64,7 +64,7 @@ func findCoordinator(ctx context.Context, n *node, r *request, kind int8, key st
 func coordinatorOf(ctx context.Context, n *node, c *client, kind int8, key string) (address, *failure) {
 	switch {
 	case kind == transactionCoordinator:
-		n.logger.Info("refused a transactional producer: "+noTransactions, "transactional_id", key, "client", c.remote)
+		n.logger.Info("refused a transactional producer: "+noTransactions, "transactional_id", key, "client", c.RemoteAddr)
 		return address{}, fail(kerr.TransactionalIDAuthorizationFailed, noTransactions)
 	case kind != groupCoordinator:
 		return address{}, fail(kerr.InvalidRequest, "this version coordinates consumer groups only: share groups are not available")
@@ -79,7 +79,7 @@ func coordinatorOf(ctx context.Context, n *node, c *client, kind int8, key strin
 		return address{}, fail(kerr.CoordinatorNotAvailable, failure.message)
 	}
 	number := groups.PartitionFor(key, int32(len(topic.Partitions)))
-	n.awaitSuccessors(ctx, map[seat]segment.Term{{topic.ID, number}: 0}, leaderPatience, c.pressed)
+	n.awaitSuccessors(ctx, map[seat]segment.Term{{topic.ID, number}: 0}, leaderPatience, c.Backlogged)
 	l, ok := n.cluster.Leader(topic.ID, number)
 	if !ok || l.Node == replication.NoLeader {
 		return address{}, fail(kerr.CoordinatorNotAvailable, "")

@@ -33,7 +33,7 @@ func handleAPIVersions(_ context.Context, n *node, r *request) (kmsg.Response, e
 		k.ApiKey, k.MinVersion, k.MaxVersion = row.key, row.min, row.max
 		resp.ApiKeys = append(resp.ApiKeys, k)
 	}
-	body, ok := r.body.(*kmsg.ApiVersionsRequest)
+	body, ok := r.Body.(*kmsg.ApiVersionsRequest)
 	switch {
 	case !ok:
 		resp.ErrorCode = kerr.UnsupportedVersion.Code

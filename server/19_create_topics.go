@@ -38,7 +38,7 @@ func changeContext(ctx context.Context, timeoutMillis int32) (context.Context, c
 var errDuplicateTopic = fail(kerr.InvalidRequest, "Duplicate topic name: the request names the topic more than once")
 
 func handleCreateTopics(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.CreateTopicsRequest)
+	body := r.Body.(*kmsg.CreateTopicsRequest)
 	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
 	defer cancel()
 	early := n.awaitBootstrap(ctx)

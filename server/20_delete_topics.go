@@ -18,7 +18,7 @@ import (
 // files. One that is down does so when it is back, and one that takes longer than
 // removalPatience is not waited for: the topic is deleted all the same.
 func handleDeleteTopics(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.DeleteTopicsRequest)
+	body := r.Body.(*kmsg.DeleteTopicsRequest)
 	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
 	defer cancel()
 	resp := kmsg.NewPtrDeleteTopicsResponse()

@@ -26,7 +26,7 @@ const highWatermarkOffset = -1
 const trimsAtOnce = 128
 
 func handleDeleteRecords(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.DeleteRecordsRequest)
+	body := r.Body.(*kmsg.DeleteRecordsRequest)
 	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxChangeWait)
 	defer cancel()
 	resp := kmsg.NewPtrDeleteRecordsResponse()

@@ -21,7 +21,7 @@ import (
 const producerIDWait = 15 * time.Second
 
 func handleInitProducerID(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.InitProducerIDRequest)
+	body := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	if body.TransactionalID != nil && *body.TransactionalID != "" {
@@ -37,7 +37,7 @@ func handleInitProducerID(ctx context.Context, n *node, r *request) (kmsg.Respon
 	id, err := n.ids.next(ctx)
 	if err != nil {
 		// COORDINATOR_NOT_AVAILABLE makes every client ask again.
-		n.logger.Warn("no producer id for a client", "client", r.client.remote, "err", err)
+		n.logger.Warn("no producer id for a client", "client", r.client.RemoteAddr, "err", err)
 		resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
 		return resp, nil
 	}

@@ -17,7 +17,7 @@ import (
 // answer is the end of that epoch, at most the high watermark. One that is too low
 // would make them read again, so a majority confirms it, see confirm.go.
 func handleOffsetForLeaderEpoch(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.OffsetForLeaderEpochRequest)
+	body := r.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(body.Topics))
 	var readings []reading

@@ -28,7 +28,7 @@ const (
 // cluster keeps: asked for by name, those of any broker are told. As in Kafka, a broker
 // without a name has what was altered for all brokers, and nothing else.
 func handleDescribeConfigs(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.DescribeConfigsRequest)
+	body := r.Body.(*kmsg.DescribeConfigsRequest)
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	view, times := n.recentView(ctx), map[configResource]int{}
 	for i := range body.Resources {
@@ -104,7 +104,7 @@ func describeBroker(n *node, view *metadata.View, c *client, want *kmsg.Describe
 		return configs.DescribeShared(view, id), nil
 	}
 	return n.settings.Describe(view, id, configs.Startup{
-		NodeID: int32(id), DataDir: n.dataDir, KafkaAddr: n.listen, Advertise: cmp.Or(n.advertised, c.local), Rack: n.rack}), nil
+		NodeID: int32(id), DataDir: n.dataDir, KafkaAddr: n.listen, Advertise: cmp.Or(n.advertised, c.LocalAddr), Rack: n.rack}), nil
 }
 
 // isSelf reports whether the name of a resource is this broker's id.

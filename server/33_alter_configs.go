@@ -11,7 +11,7 @@ import (
 // AlterConfigs (key 33). Version 2 brings flexible encoding. Keys that are not named return
 // to their defaults, but for read-only ones and millrace.drained; alterconfigs.go has the rest.
 func handleAlterConfigs(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.AlterConfigsRequest)
+	body := r.Body.(*kmsg.AlterConfigsRequest)
 	all := make([]alteration, len(body.Resources))
 	for i, want := range body.Resources {
 		all[i] = alteration{configResource: configResource{want.ResourceType, want.ResourceName}, whole: true}

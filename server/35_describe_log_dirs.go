@@ -25,7 +25,7 @@ const UnhealedTag = tags.Unhealed
 // broker is. A broker has one directory, its data folder, and answers for the replicas on itself;
 // what is copied for one counts.
 func handleDescribeLogDirs(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.DescribeLogDirsRequest)
+	body := r.Body.(*kmsg.DescribeLogDirsRequest)
 	view := n.cluster.View()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir, dir.IsCordoned = n.dataDir, view.Drained(n.cluster.Node())

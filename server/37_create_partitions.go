@@ -17,7 +17,7 @@ import (
 // answer comes then. If the time is over before, it is REQUEST_TIMED_OUT, and who asks for the
 // same number again waits on.
 func handleCreatePartitions(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.CreatePartitionsRequest)
+	body := r.Body.(*kmsg.CreatePartitionsRequest)
 	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
 	defer cancel()
 	defer context.AfterFunc(n.stopping, cancel)()

@@ -42,7 +42,7 @@ const uncleanRefused = "there is no unclean election: a replica that lacks ackno
 var errUnknownElection = fail(kerr.InvalidRequest, "Unknown election type")
 
 func handleElectLeaders(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.ElectLeadersRequest)
+	body := r.Body.(*kmsg.ElectLeadersRequest)
 	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxElectWait)
 	defer cancel()
 	stop := context.AfterFunc(n.stopping, cancel)

@@ -9,7 +9,7 @@ import (
 // IncrementalAlterConfigs (key 44, KIP-339). Version 1 brings flexible encoding. Keys that
 // are not named stay as they are; alterconfigs.go has the rest.
 func handleIncrementalAlterConfigs(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.IncrementalAlterConfigsRequest)
+	body := r.Body.(*kmsg.IncrementalAlterConfigsRequest)
 	all := make([]alteration, len(body.Resources))
 	for i, want := range body.Resources {
 		all[i] = alteration{configResource: configResource{want.ResourceType, want.ResourceName}, edits: want.Configs}

@@ -20,7 +20,7 @@ import (
 // for a partition that is being moved gives it another goal; a null list takes the move
 // back.
 func handleAlterPartitionReassignments(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.AlterPartitionAssignmentsRequest)
+	body := r.Body.(*kmsg.AlterPartitionAssignmentsRequest)
 	ctx, cancel := bounded(ctx, body.TimeoutMillis, maxChangeWait)
 	defer cancel()
 	stop := context.AfterFunc(n.stopping, cancel)

@@ -15,7 +15,7 @@ import (
 // partition is named until its leader has said that the group has come to its goal. A lost
 // replica that is made anew on its broker is no move.
 func handleListPartitionReassignments(_ context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.ListPartitionReassignmentsRequest)
+	body := r.Body.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	view := n.cluster.View()
 	if body.Topics == nil {

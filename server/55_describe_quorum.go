@@ -33,7 +33,7 @@ const quorumListener = "RPC"
 const maxQuorumWait = 5 * time.Second
 
 func handleDescribeQuorum(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.DescribeQuorumRequest)
+	body := r.Body.(*kmsg.DescribeQuorumRequest)
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	ctx, cancel := context.WithTimeout(ctx, maxQuorumWait)
 	defer cancel()

@@ -15,7 +15,7 @@ import (
 const brokerEndpoints, controllerEndpoints = 1, 2
 
 func handleDescribeCluster(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.DescribeClusterRequest)
+	body := r.Body.(*kmsg.DescribeClusterRequest)
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.ClusterAuthorizedOperations = math.MinInt32
 	if body.Version >= 1 && body.EndpointType != brokerEndpoints {

@@ -17,7 +17,7 @@ import (
 // at once, and one that is to hold replicas, which nobody could bring back. A broker
 // that was unregistered and is started after all joins as a new, empty one.
 func handleUnregisterBroker(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.UnregisterBrokerRequest)
+	body := r.Body.(*kmsg.UnregisterBrokerRequest)
 	ctx, cancel := context.WithTimeout(ctx, maxChangeWait)
 	defer cancel()
 	stop := context.AfterFunc(n.stopping, cancel)

@@ -13,7 +13,7 @@ import (
 // which there are none. Version 1 lists the types asked for, or all: here topics, brokers and
 // their loggers.
 func handleListConfigResources(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.ListConfigResourcesRequest)
+	body := r.Body.(*kmsg.ListConfigResourcesRequest)
 	resp := kmsg.NewPtrListConfigResourcesResponse()
 	if body.Version == 0 {
 		return resp, nil

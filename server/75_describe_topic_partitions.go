@@ -15,7 +15,7 @@ import (
 // It says what Metadata says of topics, in pages: sorted by name, up to a number of partitions, and
 // with a cursor that tells where the next page begins. No topics is all; none is ever created.
 func handleDescribeTopicPartitions(ctx context.Context, n *node, r *request) (kmsg.Response, error) {
-	body := r.body.(*kmsg.DescribeTopicPartitionsRequest)
+	body := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	view := n.recentView(ctx)
 	names := namesToDescribe(view, body)

@@ -114,9 +114,9 @@ func checkDynamic(c *client, name string, after *configs.Broker) *failure {
 	if !configs.LimitsConnections(name) {
 		return nil
 	}
-	if key, limit := after.ConnectionLimit(c.host(), leastConnections-1, leastConnections-1); key != "" {
+	if key, limit := after.ConnectionLimit(c.Host(), leastConnections-1, leastConnections-1); key != "" {
 		return fail(kerr.InvalidConfig, fmt.Sprintf("%s would allow %d connections from %s: want at least %d, or you could not connect to take it back",
-			key, limit, c.host(), leastConnections))
+			key, limit, c.Host(), leastConnections))
 	}
 	return nil
 }

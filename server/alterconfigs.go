@@ -134,7 +134,7 @@ func (n *node) applyAlteration(ctx context.Context, c *client, a alteration, com
 				logger = logger.With("topic", a.name)
 			}
 			logger.Info("altered configurations", "resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name),
-				"before", r.Seen, "after", r.Configs, "client", c.remote)
+				"before", r.Seen, "after", r.Configs, "client", c.RemoteAddr)
 		}
 	}
 	return nil

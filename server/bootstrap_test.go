@@ -27,7 +27,7 @@ func unregisteredNode(t *testing.T) (*node, *fakeCluster) {
 }
 
 func handleDirectly(t *testing.T, n *node, req kmsg.Request) kmsg.Response {
-	resp, err := lookup(n.apis, req.Key()).handle(t.Context(), n, &request{body: req, client: &client{}})
+	resp, err := lookup(n.apis, req.Key()).handle(t.Context(), n, newRequest(req))
 	if err != nil {
 		t.Fatal(err)
 	}

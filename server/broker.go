@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 const (
@@ -29,7 +30,7 @@ type Broker struct {
 	config   Config
 	node     *node
 	host     *replication.Host
-	listener *listener
+	listener *network.Listener
 	http     *httpServer
 	meters   *meters
 	info     Info
@@ -109,7 +110,7 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
 		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
 		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
-		OpenFiles: openSegments(fileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
+		OpenFiles: network.MaxOpenSegments(network.FileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
 		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return live.At(v).Policy(t) },
 		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.At(v).Cleaner() },
 		RetentionInterval: settings.RetentionCheck, RetentionWait: settings.RetentionWait,
@@ -141,7 +142,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.node.meters = b.meters // the host has begun to count
 	b.node.groups = newGroupService(b.node)
 	b.node.status = b.status
-	b.listener = newListener(b.node, s.kafka)
+	b.listener = network.NewListener(s.kafka, b.node.listenerConfig())
 	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka.Addr().String(), RPC: s.rpc.Addr().String()}
 	if s.http != nil {
 		b.info.HTTP = s.http.Addr().String()
@@ -155,7 +156,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 }
 
 // begin accepts clients once the metadata is caught up, so that none is told of
-// an empty cluster (see reserve.go), and announces the broker when every replica is ready. A
+// an empty cluster (see network.Reserve), and announces the broker when every replica is ready. A
 // partition without a majority keeps the broker from being ready, not from
 // serving the others; a founder that has not joined yet keeps topics from being
 // created too.
@@ -167,7 +168,7 @@ func (b *Broker) begin() {
 		case <-time.After(retryPause):
 		}
 	}
-	if err := b.listener.start(); err != nil {
+	if err := b.listener.Start(); err != nil {
 		select {
 		case b.fatal <- fmt.Errorf("listen on --kafka-addr: %w", err):
 		default:
@@ -195,7 +196,7 @@ func (b *Broker) watchFatal() {
 	case err := <-b.fatal:
 		b.failure.Store(&err)
 		b.stop()
-		b.listener.kill()
+		b.listener.Kill()
 		b.config.OnFatal(err)
 		_ = b.close(false) // the error is known
 	}
@@ -235,11 +236,11 @@ func (b *Broker) close(graceful bool) error {
 		if graceful {
 			b.closeErr = b.closeGracefully()
 		} else {
-			b.listener.kill()
+			b.listener.Kill()
 			b.cancel()
 			b.closeErr = b.host.Close()
 		}
-		b.listener.wg.Wait()
+		b.listener.Wait()
 		b.closeErr = errors.Join(b.closeErr, b.node.groups.close())
 		if b.http != nil {
 			b.http.close()
@@ -260,7 +261,7 @@ func (b *Broker) closeGracefully() error {
 	b.host.HandOverAll(ctx) // what found its followers busy, while clients can still be told
 	b.farewell(ctx)
 	b.drain()
-	b.listener.drain(drainGrace)
+	b.listener.Drain(drainGrace)
 	b.cancel()
 	return b.host.Shutdown(ctx)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 // Config says how a broker runs. Open copies it, fills in the defaults named
@@ -119,7 +120,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.reserve, c.ownListen = c.Listen, c.Listen != nil
 	if c.Listen == nil {
-		c.Listen, c.reserve = net.Listen, reserveAddress
+		c.Listen, c.reserve = net.Listen, network.Reserve
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

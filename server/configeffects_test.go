@@ -37,7 +37,7 @@ func (a alteredTopic) edit(resource string, edits ...string) {
 }
 
 // atLeader asks one broker after the other, until the answer is final.
-func (a alteredTopic) atLeader(ask func(*wire) int16) (err error) {
+func (a alteredTopic) atLeader(ask func(*rawClient) int16) (err error) {
 	next := 0
 	eventually(a, "a leader answers", func() bool {
 		next++
@@ -52,7 +52,7 @@ func (a alteredTopic) atLeader(ask func(*wire) int16) (err error) {
 // write produces a batch, and gives its offset.
 func (a alteredTopic) write(frame []byte, want error) (offset segment.Offset) {
 	a.Helper()
-	err := a.atLeader(func(w *wire) int16 {
+	err := a.atLeader(func(w *rawClient) int16 {
 		got := w.request(a, produceRequest(a.name, 0, frame)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 		offset = segment.Offset(got.BaseOffset)
 		return got.ErrorCode
@@ -67,7 +67,7 @@ func (a alteredTopic) write(frame []byte, want error) (offset segment.Offset) {
 func (a alteredTopic) fetch(offset segment.Offset) (h segment.Header) {
 	topic := fetchTopicOf(a.name, segment.TopicID{}, 0)
 	topic.Partitions[0].FetchOffset = int64(offset)
-	succeeded(a.T, a.atLeader(func(w *wire) int16 {
+	succeeded(a.T, a.atLeader(func(w *rawClient) int16 {
 		got := w.request(a, fetchRequest(12, topic)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		h, _ = segment.DecodeHeader(got.RecordBatches)
 		return got.ErrorCode
@@ -235,7 +235,7 @@ func TestConfigsTakeEffect(t *testing.T) {
 // appendAtOnce: of appends through all brokers none is lost.
 func appendAtOnce(t *testing.T, addrs []string) {
 	const key, each = "leader.replication.throttled.replicas", 8
-	var wires []*wire
+	var wires []*rawClient
 	for i, addr := range addrs {
 		w := dial(t, addr)
 		defer w.close()

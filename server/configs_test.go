@@ -43,7 +43,7 @@ func editRequest(resource string, edits ...string) *kmsg.IncrementalAlterConfigs
 }
 
 // mustEdit alters a resource through the broker at the other end.
-func (w *wire) mustEdit(t testing.TB, resource string, edits ...string) {
+func (w *rawClient) mustEdit(t testing.TB, resource string, edits ...string) {
 	t.Helper()
 	if got := w.request(t, editRequest(resource, edits...)).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 {
 		t.Errorf("%q %v: code %d, %s", resource, edits, got.ErrorCode, strOf(got.ErrorMessage))
@@ -51,7 +51,7 @@ func (w *wire) mustEdit(t testing.TB, resource string, edits ...string) {
 }
 
 // config describes one key as "value@source [name=value@source ...]".
-func (w *wire) config(t testing.TB, resource, key string) (text string) {
+func (w *rawClient) config(t testing.TB, resource, key string) (text string) {
 	t.Helper()
 	req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: true, Resources: []kmsg.DescribeConfigsRequestResource{
 		{ResourceType: resourceNamed(resource), ResourceName: resource, ConfigNames: []string{key}}}}

@@ -3,7 +3,6 @@ package server
 import (
 	"net"
 	"net/http"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,11 +16,11 @@ func TestLimitsByAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 0, map[string]string{"max.connections.per.ip": "2", configs.OverridesKey: "10.0.0.2:3, [0::1]:1,::2:0"})
 		for host, want := range map[string]int{"10.0.0.1": 2, "10.0.0.2": 3, "::1": 1, "::2": 0} {
-			before := n.ln.connections()
+			before := n.ln.Connections()
 			for range 4 {
 				n.connectFrom(host)
 			}
-			if got := n.ln.connections() - before; got != want {
+			if got := n.ln.Connections() - before; got != want {
 				t.Errorf("%d connections of %s, want %d", got, host, want)
 			}
 		}
@@ -36,23 +35,6 @@ func TestLimitsByAddress(t *testing.T) {
 			t.Errorf("%q is taken", bad)
 		}
 	}
-}
-
-// Clients beyond their share of the descriptors wait until one is free, and the log says so.
-func TestClientsLeaveDescriptorsForStorage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const files = 16
-		n := newPipedNode(t, files, nil)
-		var all []*wire
-		for range openConnections(files) + 1 {
-			all = append(all, n.connect())
-		}
-		if elapse(time.Second); n.ln.connections() != openConnections(files) || n.said("descriptors are running out") == 0 {
-			t.Fatalf("%d connections; the log says:\n%s", n.ln.connections(), &n.lines)
-		}
-		all[0].close()
-		all[len(all)-1].request(t, kmsg.NewPtrApiVersionsRequest())
-	})
 }
 
 // A crowd is let in at the rate in force, and nobody is refused for it.
@@ -70,20 +52,6 @@ func TestConnectionsArePaced(t *testing.T) {
 			}
 			n.connect().mustEdit(t, "", "max.connection.creation.rate=10")
 			elapse(time.Minute)
-		}
-	})
-}
-
-func TestAcceptBacksOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newPipedNode(t, 0, nil)
-		began := time.Now()
-		for range 12 {
-			n.failures <- syscall.EMFILE
-		}
-		n.connect().request(t, kmsg.NewPtrApiVersionsRequest())
-		if took := time.Since(began); took != 255*acceptBackoffMin+4*acceptBackoffMax || n.said("descriptors are running out") != 12 {
-			t.Errorf("served after %s; the log says:\n%s", took, &n.lines)
 		}
 	})
 }

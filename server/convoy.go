@@ -176,6 +176,6 @@ func (c *convoy) run(ctx context.Context) {
 		item.of.propose(ctx, item)
 	}
 	for _, p := range requests {
-		p.pooled.release()
+		p.pooled.Release()
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // pipeliner writes to a partition whose rounds take a fixed time.
 type pipeliner struct {
-	*wire
+	*rawClient
 	partition *fakePartition
 	round     time.Duration
 	paused    time.Duration // between the outcome of its last batch and its last answer
@@ -24,7 +24,7 @@ type pipeliner struct {
 func newPipeliner(t *testing.T, round time.Duration, settings map[string]string) *pipeliner {
 	n := newPipedNode(t, 1024, settings)
 	n.topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
-	p := &pipeliner{wire: n.connect(), round: round, partition: n.cluster.partition("t", 0)}
+	p := &pipeliner{rawClient: n.connect(), round: round, partition: n.cluster.partition("t", 0)}
 	t.Cleanup(p.close)
 	p.partition.decide(func(_ []byte, result *fakeProposal) bool {
 		place := segment.Offset(len(p.queued))
@@ -198,20 +198,4 @@ func TestBatchOutlivesItsFrame(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestFramePoolSizes(t *testing.T) {
-	var pool framePool
-	for edge := minPooledFrame; edge <= maxPooledFrame; edge *= 2 {
-		for _, size := range []int{edge - 1, edge, edge + 1, edge + edge/8, edge + edge/8 + 1} {
-			got := pool.get(size)
-			if want := size > minPooledFrame && size <= maxPooledFrame; (got != nil) != want {
-				t.Fatalf("%d bytes: pooled is not %t", size, want)
-			}
-			if got != nil && (len(got.bytes) != size || cap(got.bytes) > size+size/8) {
-				t.Errorf("%d bytes: length %d, capacity %d", size, len(got.bytes), cap(got.bytes))
-			}
-			got.release()
-		}
-	}
 }

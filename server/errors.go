@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -161,9 +160,4 @@ func changeFailure(err error) *failure {
 		return fail(kerr.RequestTimedOut, "the metadata group did not answer in time")
 	}
 	return fail(kerr.RequestTimedOut, "the metadata group could not make the change: "+err.Error())
-}
-
-// isReset reports a connection that the other side tore down.
-func isReset(err error) bool {
-	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }

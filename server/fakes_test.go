@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 // fakeCluster is a cluster with the real state machine of the metadata and
@@ -513,7 +514,7 @@ type testNode struct {
 	*node
 	cluster *fakeCluster
 	addr    string
-	ln      *listener
+	ln      *network.Listener
 	stop    context.CancelFunc
 	opened  []vfs.File // closed when no connection uses them any more
 }
@@ -534,8 +535,8 @@ func newTestNode(t testing.TB, brokers int, settings map[string]string) *testNod
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln := newListener(n, l)
-	if err := ln.start(); err != nil {
+	ln := network.NewListener(l, n.listenerConfig())
+	if err := ln.Start(); err != nil {
 		t.Fatal(err)
 	}
 	test := &testNode{node: n, cluster: c, addr: l.Addr().String(), ln: ln, stop: stop}
@@ -544,8 +545,7 @@ func newTestNode(t testing.TB, brokers int, settings map[string]string) *testNod
 	workers.Go(func() { n.groups.follow(n, ctx.Done()) })
 	t.Cleanup(func() {
 		stop()
-		ln.drain(5 * time.Second)
-		ln.wg.Wait()
+		ln.Drain(5 * time.Second)
 		workers.Wait()
 		for _, f := range test.opened {
 			f.Close()
@@ -553,7 +553,7 @@ func newTestNode(t testing.TB, brokers int, settings map[string]string) *testNod
 		if err := n.groups.close(); err != nil {
 			t.Error(err)
 		}
-		if used := n.memory.inUse(); used != 0 {
+		if used := n.memory.InUse(); used != 0 {
 			t.Errorf("%d bytes of request memory were never given back", used)
 		}
 	})
@@ -584,6 +584,14 @@ func (n *testNode) call(t testing.TB, req kmsg.Request) kmsg.Response {
 	c := dial(t, n.addr)
 	defer c.close()
 	return c.request(t, req)
+}
+
+// unconnectedClient returns a client without a connection.
+func unconnectedClient() *client { return &client{Session: &network.Session{}} }
+
+// newRequest returns a request that has just been read, for calling a handler directly.
+func newRequest(body kmsg.Request) *request {
+	return &request{Request: &network.Request{Body: body, Received: time.Now()}, client: unconnectedClient()}
 }
 
 // eventually polls until the condition holds.

@@ -46,7 +46,7 @@ func (b *Broker) farewell(ctx context.Context) {
 	tick := time.NewTicker(farewellPoll)
 	defer tick.Stop()
 	begin := time.Now()
-	for b.listener.connections() > 0 && (time.Since(begin) < farewellQuiet || b.node.sentOnLately()) {
+	for b.listener.Connections() > 0 && (time.Since(begin) < farewellQuiet || b.node.sentOnLately()) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -44,7 +44,7 @@ func TestStoppingBrokerSendsClientsOn(t *testing.T) {
 					break
 				}
 				c.close()
-				c = &wire{Conn: again}
+				c = &rawClient{Conn: again}
 			}
 		}
 		c.close()
@@ -60,7 +60,7 @@ func TestStoppingBrokerSendsClientsOn(t *testing.T) {
 }
 
 // produce writes one batch; false if the connection has ended.
-func (w *wire) produce(t *testing.T, topic string) (kmsg.ProduceResponseTopicPartition, bool) {
+func (w *rawClient) produce(t *testing.T, topic string) (kmsg.ProduceResponseTopicPartition, bool) {
 	req := produceRequest(topic, 0, batchOf(0))
 	w.next++
 	if _, err := w.Write(frame(w.next, req)); err != nil {

@@ -3,6 +3,9 @@ package server
 import (
 	"cmp"
 	"encoding/binary"
+
+	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // A fetch answer is written by hand, because its record sets are file ranges
@@ -41,17 +44,17 @@ func (r *fetchResponse) add(result *fetchResult) {
 
 // fetchEncoder writes a fetch answer of one version.
 type fetchEncoder struct {
-	answer   *answer
+	answer   *network.Response
+	first    []byte // the piece that begins with the length
 	b        []byte
 	version  int16
 	flexible bool
 }
 
 // encodeFetch lays out the answer; the ranges stay where they are.
-func encodeFetch(h header, r *fetchResponse) *answer {
-	e := &fetchEncoder{answer: &answer{release: r.release, code: r.code}, version: h.version, flexible: h.version >= 12}
-	first := appendAnswerHeader(make([]byte, 0, 512), h.correlation, e.flexible)
-	e.b = first
+func encodeFetch(h wire.Header, r *fetchResponse) *network.Response {
+	e := &fetchEncoder{answer: &network.Response{Release: r.release, ErrorCode: r.code}, version: h.Version, flexible: h.Version >= 12}
+	e.b = wire.AppendResponseHeader(make([]byte, 0, 512), h.CorrelationID, e.flexible)
 	e.i32(0) // throttle time
 	if e.version >= 7 {
 		e.i16(r.code)
@@ -63,7 +66,7 @@ func encodeFetch(h header, r *fetchResponse) *answer {
 	}
 	e.endpoints(r.brokers)
 	e.cut()
-	setAnswerLength(e.answer.parts[0].bytes, e.answer.size)
+	wire.SetResponseLength(e.first, e.answer.Size())
 	return e.answer
 }
 
@@ -81,7 +84,7 @@ func (e *fetchEncoder) topic(t *fetchTopic) {
 }
 
 func (e *fetchEncoder) partition(r *fetchResult) {
-	e.answer.code = cmp.Or(e.answer.code, r.code)
+	e.answer.ErrorCode = cmp.Or(e.answer.ErrorCode, r.code)
 	e.i32(r.want.number)
 	e.i16(storageErrorFor(r.code, e.version >= 6))
 	e.i64(int64(r.watermark))
@@ -119,9 +122,9 @@ func (e *fetchEncoder) records(r *fetchResult) {
 	}
 	e.cut()
 	if r.bytes != nil {
-		e.answer.addBytes(r.bytes)
+		e.answer.AddBytes(r.bytes)
 	} else {
-		e.answer.addSlice(&r.slice)
+		e.answer.AddSlice(&r.slice)
 	}
 }
 
@@ -154,8 +157,11 @@ func (e *fetchEncoder) endpoints(brokers []address) {
 
 // cut ends the present piece of memory.
 func (e *fetchEncoder) cut() {
+	if e.first == nil {
+		e.first = e.b
+	}
 	if len(e.b) > 0 {
-		e.answer.addBytes(e.b)
+		e.answer.AddBytes(e.b)
 	}
 	e.b = make([]byte, 0, 128)
 }

@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"runtime"
-	"sync"
 	"testing"
 	"time"
 
@@ -159,7 +156,7 @@ func TestFetchWhileTrimming(t *testing.T) {
 	p := n.cluster.partition("t", 0)
 	p.fill(batchOf(1))
 	p.set(func(p *fakePartition) { p.log.readErr = fmt.Errorf("%w: trimmed meanwhile", log.ErrOffsetOutOfRange) })
-	f := &fetching{node: n.node, body: fetchRequest(12, fetchTopicOf("t", topic.ID, 0)), client: &client{},
+	f := &fetching{node: n.node, body: fetchRequest(12, fetchTopicOf("t", topic.ID, 0)), client: unconnectedClient(),
 		wanted: []*fetchPartition{{ref: topicRef{name: "t"}, epoch: -1, maxBytes: 1 << 20}}}
 	f.collect(t.Context())
 	if code := f.results[0].code; code != kerr.OffsetOutOfRange.Code || logs.Len() > 0 {
@@ -226,7 +223,7 @@ func TestFetchLimits(t *testing.T) {
 func TestFetchWaits(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.topic(t, "t", 2, nil)
-	wait := func(d time.Duration) (*wire, *kmsg.FetchRequest) {
+	wait := func(d time.Duration) (*rawClient, *kmsg.FetchRequest) {
 		req := fetchRequest(12, fetchTopicOf("t", topic.ID, 0, 1))
 		req.MaxWaitMillis = int32(d.Milliseconds())
 		c := dial(t, n.addr)
@@ -277,7 +274,7 @@ func TestFetchEndsWithItsConnection(t *testing.T) {
 	records := n.cluster.partition("t", 0).log
 	eventually(t, "the fetch waits", records.waited)
 	c.close()
-	eventually(t, "the connection ends", func() bool { return n.ln.connections() == 0 })
+	eventually(t, "the connection ends", func() bool { return n.ln.Connections() == 0 })
 }
 
 // Incremental sessions (KIP-227): what did not change is left out, what the
@@ -422,8 +419,7 @@ func TestInflateLimit(t *testing.T) {
 	}
 }
 
-// The records of a catch-up read go out by sendfile, every byte as it is stored;
-// where the connection or the file cannot, they are copied.
+// The records of a catch-up read go out by sendfile, every byte as it is stored.
 func TestRecordsAreSentFromTheFile(t *testing.T) {
 	n := newTestNode(t, 1, map[string]string{"millrace.fetch.inflate": "never"})
 	topic := n.topic(t, "t", 1, nil)
@@ -440,67 +436,9 @@ func TestRecordsAreSentFromTheFile(t *testing.T) {
 	if !bytes.Equal(got.RecordBatches, want) {
 		t.Fatalf("%d bytes, want %d", len(got.RecordBatches), len(want))
 	}
-	sent, copied := n.files.Load(), n.copied.Load()
+	sent, copied := n.ln.Stats().SendfileBytes, n.ln.Stats().CopiedBytes
 	if runtime.GOOS == "linux" && (sent != int64(len(want)) || copied != 0) {
 		t.Fatalf("%d bytes by sendfile, %d copied", sent, copied)
-	}
-	// A connection that is no TCP socket, such as one under TLS.
-	left, right := net.Pipe()
-	defer right.Close()
-	var sender sync.WaitGroup
-	defer sender.Wait()
-	sender.Go(func() {
-		defer left.Close()
-		slice := log.Slice{File: p.log.file, Length: int64(len(want))}
-		out := newSink(left, n.node, &account{})
-		if err := out.slice(&slice); err != nil {
-			t.Error(err)
-		}
-	})
-	plain, err := io.ReadAll(right)
-	if err != nil || !bytes.Equal(plain, want) || n.copied.Load() != int64(len(want)) {
-		t.Fatalf("%d bytes over a pipe, %d copied, %v", len(plain), n.copied.Load(), err)
-	}
-}
-
-// A socket that takes a little at a time gets the right bytes: the position is
-// our own, not the descriptor's.
-func TestSendfileInSmallSteps(t *testing.T) {
-	n := newTestNode(t, 1, nil)
-	n.topic(t, "t", 1, nil)
-	records := n.cluster.partition("t", 0).log
-	records.inFile(t, n)
-	want := noise(200 << 10)
-	if _, err := records.file.WriteAt(want, 0); err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	c := dial(t, l.Addr().String())
-	defer c.close()
-	served, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(served.(*net.TCPConn).SetWriteBuffer(16<<10), c.Conn.(*net.TCPConn).SetReadBuffer(16<<10)); err != nil {
-		t.Fatal(err)
-	}
-	var sender sync.WaitGroup
-	defer sender.Wait()
-	sender.Go(func() {
-		defer served.Close()
-		slice := log.Slice{File: records.file, Position: 1000, Length: int64(len(want)) - 1000}
-		out := newSink(served, n.node, &account{})
-		if err := out.slice(&slice); err != nil {
-			t.Error(err)
-		}
-	})
-	got, err := io.ReadAll(c)
-	if err != nil || !bytes.Equal(got, want[1000:]) {
-		t.Fatalf("%d bytes, %v", len(got), err)
 	}
 }
 
@@ -517,7 +455,7 @@ func TestStopEndsWaits(t *testing.T) {
 	join.SetVersion(3)
 	join.Group, join.ProtocolType, join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = "g", "consumer", 10_000, 600_000
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
-	var members []*wire
+	var members []*rawClient
 	for _, req := range []kmsg.Request{poll, join} {
 		c := dial(t, n.addr)
 		defer c.close()

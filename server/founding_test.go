@@ -91,7 +91,7 @@ func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
 		t.Errorf("CreateTopics: code %d, %q", code, message)
 	}
 	waiting := []kmsg.Request{creationOf("early", -1, -1), automaticCreationOf("automatic"), &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}}
-	var connections []*wire
+	var connections []*rawClient
 	for _, req := range waiting {
 		c := dialOnce(t, first)
 		c.send(t, req)
@@ -120,7 +120,7 @@ func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
 }
 
 // dialOnce connects to a broker as soon as its port is open, as a start-up script does.
-func dialOnce(t *testing.T, b *Broker) *wire {
+func dialOnce(t *testing.T, b *Broker) *rawClient {
 	t.Helper()
 	eventually(t, "the port is open", func() bool {
 		c, err := net.Dial("tcp", b.KafkaAddr())

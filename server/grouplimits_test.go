@@ -12,7 +12,7 @@ import (
 
 // wireGroup is the group "big", whose members each have a connection. The first one leads.
 type wireGroup struct {
-	conns      []*wire
+	conns      []*rawClient
 	ids        []string
 	generation int32
 }
@@ -175,7 +175,7 @@ func TestGroupLargerThanTheRequestMemory(t *testing.T) {
 func TestWaitingJoinKeepsNothingLarge(t *testing.T) {
 	join := &kmsg.JoinGroupRequest{Reason: new("why"), Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}
 	join.UnknownTags.Set(9, []byte("tag"))
-	(&request{body: join, memory: &claim{}}).free()
+	newRequest(join).free()
 	if join.Reason != nil || join.Protocols != nil || join.UnknownTags.Len() > 0 {
 		t.Errorf("the request still has %+v", join)
 	}

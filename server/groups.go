@@ -92,7 +92,7 @@ func coordinatedTopic(t *metadata.Topic, found bool) (groups.Topic, bool) {
 
 // handle passes a request of a group to its coordinator.
 func (g groupService) handle(ctx context.Context, r *request) (kmsg.Response, error) {
-	if r.key == keyJoinGroup || r.key == keySyncGroup {
+	if r.Key == keyJoinGroup || r.Key == keySyncGroup {
 		// These wait for other members, up to minutes, and change nothing by being
 		// given up: the client looks for the coordinator again.
 		var cancel context.CancelFunc
@@ -100,8 +100,8 @@ func (g groupService) handle(ctx context.Context, r *request) (kmsg.Response, er
 		defer cancel()
 		defer context.AfterFunc(g.stopping, cancel)()
 	}
-	return g.coordinator.Handle(ctx, r.body, groups.ClientInfo{
-		ID: r.clientID, Host: "/" + r.client.host(), Connection: r.client.number, Renew: r.client.renew,
+	return g.coordinator.Handle(ctx, r.Body, groups.ClientInfo{
+		ID: r.ClientID, Host: "/" + r.client.Host(), Connection: r.client.number, Renew: r.client.Drain,
 		Copied: r.free,
 	}), nil
 }
@@ -110,9 +110,9 @@ func (g groupService) handle(ctx context.Context, r *request) (kmsg.Response, er
 // memory. Otherwise the members of a large group would hold all request memory while they wait for
 // the rest, whose requests could then not be read.
 func (r *request) free() {
-	if join, ok := r.body.(*kmsg.JoinGroupRequest); ok && r.memory != nil {
+	if join, ok := r.Body.(*kmsg.JoinGroupRequest); ok {
 		join.Protocols, join.Reason, join.UnknownTags = nil, nil, kmsg.Tags{}
-		r.memory.shrink(0)
+		r.ReleaseMemory()
 	}
 }
 

@@ -2,11 +2,11 @@ package server
 
 import (
 	"context"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/server/internal/admission"
 )
 
 // A topic whose compression.type is uncompressed, or a weaker codec than its producer's, makes
@@ -24,7 +24,7 @@ func (item *produceItem) keepsGrowth(bytes int64) bool {
 	if bytes <= 0 || item.postponed > 0 { // proposeGrown has taken it
 		return true
 	}
-	if !item.of.node.memory.growth.trySpare(bytes) {
+	if !item.of.node.memory.Recompression().TryReserve(bytes) {
 		item.postponed = bytes
 		return false
 	}
@@ -36,16 +36,15 @@ func (item *produceItem) keepsGrowth(bytes int64) bool {
 func (p *producing) proposeGrown(ctx context.Context, item *produceItem) {
 	left := p.timeLeft()
 	if p.body.Acks == 0 { // its client has no time-out, and may be gone
-		left = memoryTimeout
+		left = admission.MaxWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
-	growth := &p.node.memory.growth
-	bytes := min(item.postponed, growth.size/4)
-	if ctx.Err() != nil || growth.take(ctx, bytes, 0, func(bool, time.Duration) error { return nil }) != nil {
+	growth := p.node.memory.Recompression()
+	if bytes, err := growth.Reserve(ctx, item.postponed); err != nil {
 		item.failure = fail(kerr.RequestTimedOut, "no memory in time to recode the batch (millrace.request.memory.bytes)")
 	} else {
-		defer growth.give(bytes)
+		defer growth.Release(bytes)
 		p.prepareItem(ctx, item)
 	}
 	if p.enqueue(ctx, item); item.proposal != nil {
@@ -84,6 +83,6 @@ func awaitReceipt(ctx context.Context, p proposal) (r receipt) {
 // releaseGrowth is called when the request has ended.
 func (p *producing) releaseGrowth() {
 	if bytes := p.grown.Swap(0); bytes > 0 {
-		p.node.memory.growth.give(bytes)
+		p.node.memory.Recompression().Release(bytes)
 	}
 }

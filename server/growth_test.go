@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/admission"
 )
 
 const (
@@ -91,8 +92,10 @@ func TestBatchesThatGrowStayInTheBudget(t *testing.T) {
 func TestPostponedBatchIsLetGoWithItsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, partition := newRecodingNode(t)
-		n.memory.growth.charge(growthBudget / 4 * 3) // none to spare
-		defer n.memory.growth.give(growthBudget / 4 * 3)
+		if !n.memory.Recompression().TryReserve(growthBudget / 4 * 3) { // leaves none to spare
+			t.Fatal("the budget is in use")
+		}
+		defer n.memory.Recompression().Release(growthBudget / 4 * 3)
 		proposed := make(chan weak.Pointer[fakeProposal], 2)
 		partition.decide(func(_ []byte, result *fakeProposal) bool {
 			proposed <- weak.Make(result)
@@ -135,15 +138,17 @@ func TestPostponedBatchesTimeOut(t *testing.T) {
 func TestPostponedBatchThatNobodyWaitsForGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, partition := newRecodingNode(t)
-		n.memory.growth.charge(growthBudget / 4 * 3) // none to spare
+		if !n.memory.Recompression().TryReserve(growthBudget / 4 * 3) { // leaves none to spare
+			t.Fatal("the budget is in use")
+		}
 		partition.decide(func([]byte, *fakeProposal) bool { return true })
 		w, request := n.connect(), packedRequest(t, 0)
 		request.Acks = 0
 		w.send(t, request)
 		w.close()
-		elapse(memoryTimeout + time.Second)
-		if n.memory.growth.give(growthBudget / 4 * 3); n.memory.growth.inUse() != 0 {
-			t.Errorf("%d bytes are held", n.memory.growth.inUse())
+		elapse(admission.MaxWait + time.Second)
+		if n.memory.Recompression().Release(growthBudget / 4 * 3); n.memory.InUse() != 0 {
+			t.Errorf("%d bytes are held", n.memory.InUse())
 		}
 	})
 }
@@ -153,19 +158,19 @@ func TestProducersHangUpWhileTheirBatchesWaitToGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, partition := newRecodingNode(t)
 		partition.decide(func([]byte, *fakeProposal) bool { return true }) // never committed
-		var wires []*wire
+		var wires []*rawClient
 		for range 10 {
 			wires = append(wires, n.connect())
 			wires[len(wires)-1].send(t, packedRequest(t, 0))
 		}
-		if synctest.Wait(); !n.memory.growth.contended() {
-			t.Fatal("nobody waits")
+		if synctest.Wait(); len(partition.frames) == len(wires) {
+			t.Fatal("no batch waits for memory")
 		}
 		for _, w := range wires {
 			w.close()
 		}
-		if synctest.Wait(); n.ln.connections() != 0 {
-			t.Errorf("%d connections are left", n.ln.connections())
+		if synctest.Wait(); n.ln.Connections() != 0 {
+			t.Errorf("%d connections are left", n.ln.Connections())
 		}
 	})
 }
@@ -181,7 +186,7 @@ func TestSearchesByTimeTakeTurns(t *testing.T) {
 			begun.Add(1)
 			<-disk
 		}
-		ask := func(w *wire, timestamp int64) {
+		ask := func(w *rawClient, timestamp int64) {
 			defer w.close()
 			sp := kmsg.NewListOffsetsRequestTopicPartition()
 			sp.Timestamp = timestamp

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/server/internal/admission"
 )
 
 // Producers that wait for memory because the disk does are no slow clients: none is closed, and
@@ -14,14 +16,14 @@ import (
 func TestProducersOutlastASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, request := besieged(t), produceRequest("in", 0, zeroBatch(30_000))
-		var crowd []*wire
+		var crowd []*rawClient
 		for i := range 150 {
 			crowd = append(crowd, n.connect())
 			for range 2 { // which has it trusted with one
 				crowd[i].request(t, request)
 			}
 		}
-		back := time.Now().Add(stallCheck + time.Second)
+		back := time.Now().Add(admission.StallCheck + time.Second)
 		n.cluster.partition("in", 0).decide(func(_ []byte, result *fakeProposal) bool {
 			time.AfterFunc(time.Until(back), func() { result.resolve(okResult(0), nil) })
 			return true
@@ -32,21 +34,8 @@ func TestProducersOutlastASlowDisk(t *testing.T) {
 			go io.Copy(io.Discard, c)
 		}
 		elapse(time.Until(back))
-		if left, used := n.ln.connections(), n.memory.inUse(); left != len(crowd) || used > 0 {
+		if left, used := n.ln.Connections(), n.memory.InUse(); left != len(crowd) || used > 0 {
 			t.Errorf("%d of %d connections are left, and hold %d bytes", left, len(crowd), used)
-		}
-	})
-}
-
-// What was guessed for a request is not kept while it waits: the members of a large group would
-// use up the memory that the rest needs to join.
-func TestWaitingRequestKeepsNoGuess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, poll := besieged(t), fetchOfAll("in", 1)
-		poll.MaxWaitMillis, poll.Rack = 1000, string(make([]byte, readBuffer))
-		n.connect().send(t, poll)
-		if synctest.Wait(); n.memory.inUse() > 0 {
-			t.Errorf("a small request holds %d bytes", n.memory.inUse())
 		}
 	})
 }

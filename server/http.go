@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 const (
@@ -58,7 +59,7 @@ func newHTTPServer(b *Broker, l net.Listener) *httpServer {
 	mux.HandleFunc("/debug/pprof/symbol", onLoopback(pprof.Symbol))
 	mux.HandleFunc("/debug/pprof/trace", onLoopback(pprof.Trace))
 	s.server = &http.Server{Handler: mux, ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdle, MaxHeaderBytes: httpHeaderBytes}
-	s.server.ConnState = limitHTTP(httpConnections(fileLimit()))
+	s.server.ConnState = limitHTTP(network.MaxHTTPConnections(network.FileLimit()))
 	s.server.ErrorLog = slog.NewLogLogger(b.config.Logger.Handler(), slog.LevelWarn)
 	return s
 }

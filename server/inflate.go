@@ -172,23 +172,23 @@ func (f *fetching) addBatch(result *fetchResult, s *configs.Topic, b storedBatch
 			room = b.size
 		}
 		taken := read + segment.HeaderSize + room
-		if !f.memory.use(taken) {
+		if !f.memory.TryAdd(taken) {
 			return nil, nil
 		}
 		frame, err := sliceBytes(&result.slice, b.position, make([]byte, read))
 		if err != nil {
-			f.memory.unuse(taken)
+			f.memory.Remove(taken)
 			return nil, err
 		}
 		frame = frame[:b.size]
 		if b.inflate && limit > 0 {
 			if !segment.ChecksumOK(frame) { // since the log's check; under a new CRC no client could tell
-				f.memory.unuse(taken)
+				f.memory.Remove(taken)
 				return nil, errors.New("a stored batch has a wrong checksum")
 			}
 			plain, err := segment.Inflate(frame, room)
 			if errors.Is(err, segment.ErrInflatedTooLarge) {
-				f.memory.unuse(taken)
+				f.memory.Remove(taken)
 				if room >= space {
 					return nil, errFetchLimit
 				}
@@ -202,11 +202,11 @@ func (f *fetching) addBatch(result *fetchResult, s *configs.Topic, b storedBatch
 			}
 		}
 		if int64(len(frame)) > space {
-			f.memory.unuse(taken)
+			f.memory.Remove(taken)
 			return nil, errFetchLimit
 		}
 		keep := min(int64(len(frame)), taken)
-		f.memory.unuse(taken - keep)
+		f.memory.Remove(taken - keep)
 		if out == nil && read > 0 { // nobody else has it: no copy is needed
 			return frame, nil
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/admission"
 )
 
 // A batch that would need all of the request memory when inflated is sent as
@@ -43,8 +44,8 @@ func TestInflateTakesMemoryFirst(t *testing.T) {
 	p := n.cluster.partition("t", 0)
 	p.log.inFile(t, n)
 	p.fill(stored)
-	f := &fetching{node: n.node, body: fetchRequest(12, fetchTopicOf("t", topic.ID, 0)), client: &client{}}
-	f.memory.claim = n.memory.claim(&f.client.account, forAnswers)
+	f := &fetching{node: n.node, body: fetchRequest(12, fetchTopicOf("t", topic.ID, 0)), client: unconnectedClient()}
+	f.memory = n.memory.NewResponseClaim(&f.client.Account)
 	settings := n.live.Topic(topic)
 	inflate := func() (fetchResult, uint64) {
 		t.Helper()
@@ -61,12 +62,12 @@ func TestInflateTakesMemoryFirst(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		return result, after.TotalAlloc - before.TotalAlloc
 	}
-	b := &n.memory.budgets[forAnswers][onTrial]
-	b.charge(b.size)
+	others := n.memory.NewClaim(new(admission.Account), admission.ResponsePool)
+	others.Charge(n.settings.RequestMemory)
 	if result, used := inflate(); result.size != 0 || used > size/4 {
 		t.Errorf("without memory: an answer of %d bytes, %d allocated", result.size, used)
 	}
-	b.give(b.size)
+	others.Release()
 	got := n.call(t, f.body).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	if len(got.RecordBatches) < size {
 		t.Errorf("with memory: an answer of %d bytes", len(got.RecordBatches))
@@ -85,8 +86,8 @@ func TestPlainRecordsStayInTheirFile(t *testing.T) {
 	if !bytes.Equal(got.RecordBatches, want) {
 		t.Fatalf("code %d, %d bytes", got.ErrorCode, len(got.RecordBatches))
 	}
-	if n.files.Load()+n.copied.Load() != int64(len(want)) {
-		t.Errorf("%d bytes by sendfile and %d copied from the file, of %d", n.files.Load(), n.copied.Load(), len(want))
+	if stats := n.ln.Stats(); stats.SendfileBytes+stats.CopiedBytes != int64(len(want)) {
+		t.Errorf("%d bytes by sendfile and %d copied from the file, of %d", stats.SendfileBytes, stats.CopiedBytes, len(want))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // commit commits a position of a consumer outside of any group on a connection.
-func (w *wire) commit(t *testing.T, offset int64) int16 {
+func (w *rawClient) commit(t *testing.T, offset int64) int16 {
 	t.Helper()
 	req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
 	req.SetVersion(8)
@@ -58,13 +58,13 @@ func TestLateCommit(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.topic(t, offsetsTopic, 1, nil)
 	n.topic(t, "t", 1, nil)
-	connect := func() *wire {
+	connect := func() *rawClient {
 		c := dial(t, n.addr)
 		t.Cleanup(c.close)
 		c.request(t, kmsg.NewPtrApiVersionsRequest()) // it is accepted, and numbered
 		return c
 	}
-	must := func(what string, c *wire, offset int64, code int16, want int64) {
+	must := func(what string, c *rawClient, offset int64, code int16, want int64) {
 		t.Helper()
 		if got := c.commit(t, offset); got != code {
 			t.Fatalf("%s: %v", what, kerr.ErrorForCode(got))

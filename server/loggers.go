@@ -54,7 +54,7 @@ func (n *node) alterLoggers(c *client, a alteration, validate bool) *failure {
 	}
 	for _, logger := range slices.Sorted(maps.Keys(changes)) { // first, since the change may silence this line
 		to := cmp.Or(changes[logger], "that of "+logging.Root)
-		n.logger.Warn("altering the level of a logger", "logger", logger, "to", to, "client", c.remote)
+		n.logger.Warn("altering the level of a logger", "logger", logger, "to", to, "client", c.RemoteAddr)
 	}
 	n.levels.Set(changes)
 	return nil

@@ -20,8 +20,8 @@ type meters struct {
 	apis   map[int16]*apiMeter // by key; not changed
 	topics sync.Map            // segment.TopicID to *topicMeter, of those that were used
 
-	received, sent, refused, elections atomic.Int64
-	commits, appends, syncs            prometheus.Histogram
+	elections               atomic.Int64
+	commits, appends, syncs prometheus.Histogram
 }
 
 // apiMeter counts the requests of one API.
@@ -66,20 +66,19 @@ func (m *meters) Appended(took time.Duration) { m.appends.Observe(took.Seconds()
 // Synced implements replication.Observer.
 func (m *meters) Synced(took time.Duration) { m.syncs.Observe(took.Seconds()) }
 
-// answered counts a request with what its handler has returned.
-func (m *meters) answered(r *request, a *answer, err error) {
-	meter := m.apis[r.key]
+// Responded counts a request by the first error code in its response, or as one that closed its
+// connection instead.
+func (m *meters) Responded(key, code int16, took time.Duration, closed bool) {
+	meter := m.apis[key]
 	switch {
 	case meter == nil:
 		return
-	case err != nil:
+	case closed:
 		meter.unanswered.Add(1)
-	case a == nil: // acks=0
-		meter.codes[0].Add(1)
 	default:
-		meter.codes[uint8(a.code)].Add(1)
+		meter.codes[uint8(code)].Add(1)
 	}
-	meter.took.Observe(time.Since(r.at).Seconds())
+	meter.took.Observe(took.Seconds())
 }
 
 // produced counts a batch, by the header with which it arrived.

@@ -13,11 +13,12 @@ import (
 const listenerLabel = "plaintext"
 
 func (b *Broker) connectionMetrics(s *sample) {
-	s.gauge("kafka_connections", "Open connections of clients.", int64(b.listener.connections()), "listener", listenerLabel)
-	s.counter("kafka_connections_refused_total", "Connections closed at once because there were too many; the log names the limit.", b.meters.refused.Load(), "listener", listenerLabel)
-	s.gauge("kafka_request_memory_bytes", "What requests and answers hold of the broker's budget for them.", b.node.memory.inUse())
-	s.counter("kafka_received_bytes_total", "Bytes of requests that have arrived whole.", b.meters.received.Load(), "listener", listenerLabel)
-	s.counter("kafka_sent_bytes_total", "Bytes of answers that were sent whole.", b.meters.sent.Load(), "listener", listenerLabel)
+	stats := b.listener.Stats()
+	s.gauge("kafka_connections", "Open connections of clients.", int64(b.listener.Connections()), "listener", listenerLabel)
+	s.counter("kafka_connections_refused_total", "Connections closed at once because there were too many; the log names the limit.", stats.Rejected, "listener", listenerLabel)
+	s.gauge("kafka_request_memory_bytes", "What requests and answers hold of the broker's budget for them.", b.node.memory.InUse())
+	s.counter("kafka_received_bytes_total", "Bytes of requests that have arrived whole.", stats.ReceivedBytes, "listener", listenerLabel)
+	s.counter("kafka_sent_bytes_total", "Bytes of answers that were sent whole.", stats.SentBytes, "listener", listenerLabel)
 }
 
 func (b *Broker) clusterMetrics(s *sample) {

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/server/internal/admission"
 )
 
 // Each metric that a broker shows is moved by a known amount in one of these scenes.
@@ -99,7 +100,7 @@ func (s scraper) limits() {
 	w, request := dial(s, b.KafkaAddr()), frame(1, produceRequest("t", 0, make([]byte, 100_000)))
 	defer w.close()
 	w.write(s, request[:50_000])
-	s.rose(nil, series{"kafka_request_memory_bytes": float64(len(request) - 4 + allowance)}, b)
+	s.rose(nil, series{"kafka_request_memory_bytes": float64(len(request) - 4 + admission.Allowance)}, b)
 	defer dial(s, b.KafkaAddr()).close()
 	s.rose(nil, series{`kafka_connections_refused_total{listener="plaintext"}`: 1}, b)
 }

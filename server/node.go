@@ -16,12 +16,11 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/network"
 )
-
-// sendfileSlots bounds the sendfile calls under way on a node.
-const sendfileSlots = 64
 
 // node is what all handlers of a broker share. Its fields are set before the
 // first connection and then only read; each points at a type that guards itself.
@@ -41,14 +40,11 @@ type node struct {
 	dataDir    string
 	apis       []api // what is announced and dispatched
 
-	complaints complaints
-	loopback   sync.Once // the warning about addresses that remote clients cannot use
+	loopback sync.Once // the warning about addresses that remote clients cannot use
 
-	memory    *memory // of requests and answers
-	sendSlots chan struct{}
-	processor chan struct{} // slots for checking and compressing batches
-	searches  chan struct{} // slots for searches by time
-	frames    framePool
+	memory    *admission.Memory // of requests and answers
+	processor chan struct{}     // slots for checking and compressing batches
+	searches  chan struct{}     // slots for searches by time
 	refusals  *refusals
 	meters    *meters
 	sessions  *sessionCache
@@ -64,8 +60,6 @@ type node struct {
 	stopping, draining context.Context
 	accepted           atomic.Uint64             // client connections so far
 	sentOn             atomic.Pointer[time.Time] // when a client was last told that another broker leads
-	files              atomic.Int64              // record bytes sent from files by sendfile
-	copied             atomic.Int64              // record bytes of files that were read and written
 
 	sampling sync.Mutex // see addUsage
 
@@ -77,8 +71,7 @@ type node struct {
 func newNode(c cluster, settings *configs.Broker, logger *slog.Logger) *node {
 	n := &node{
 		cluster: c, settings: settings, logger: logger, now: time.Now, random: rand.IntN,
-		memory:    newMemory(settings.RequestMemory, openSegments(fileLimit())),
-		sendSlots: make(chan struct{}, sendfileSlots),
+		memory:    admission.New(settings.RequestMemory, network.MaxOpenSegments(network.FileLimit())),
 		processor: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		searches:  make(chan struct{}, searchSlots),
 		live:      configs.NewLive(c.Node(), settings, c.View),
@@ -162,7 +155,7 @@ func (n *node) addressOf(b *metadata.Broker, c *client) address {
 	if b.Node == n.cluster.Node() {
 		text = n.advertised
 		if text == "" {
-			text = c.local
+			text = c.LocalAddr
 		}
 	}
 	a := address{node: b.Node}
@@ -171,9 +164,9 @@ func (n *node) addressOf(b *metadata.Broker, c *client) address {
 		number, _ := strconv.ParseUint(port, 10, 16)
 		a.host, a.port = host, int32(number)
 	}
-	if isLoopback(host) && !isLoopback(c.host()) {
+	if isLoopback(host) && !isLoopback(c.Host()) {
 		n.loopback.Do(func() {
-			n.logger.Warn("a remote client is told a loopback address, which it cannot reach; set --advertise", "peer", b.Node, "address", text, "client", c.remote)
+			n.logger.Warn("a remote client is told a loopback address, which it cannot reach; set --advertise", "peer", b.Node, "address", text, "client", c.RemoteAddr)
 		})
 	}
 	if b.Rack != "" {

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 // scene is one play of a script, on virtual time. Its broker is the first of five, hostN:9092 in
@@ -112,10 +113,17 @@ func newScene(t *testing.T) *scene {
 	var served net.Conn
 	s.conn, served = net.Pipe()
 	var workers sync.WaitGroup
-	workers.Go(newConn(s.node, served).serve)
+	pipes := newPipeSocket()
+	pipes.arrivals <- served
+	ln := network.NewListener(pipes, s.listenerConfig())
+	if err := ln.Start(); err != nil {
+		t.Fatal(err)
+	}
 	workers.Go(func() { s.groups.follow(s.node, t.Context().Done()) })
 	t.Cleanup(func() {
 		s.conn.Close()
+		ln.Kill()
+		ln.Wait()
 		workers.Wait()
 		s.groups.close()
 	})
@@ -243,7 +251,9 @@ func (s *scene) act(line string) error {
 		commit.Group, commit.Topics = "g", []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 1, Offset: 99}}}}
 		ctx, cancel := context.WithCancel(s.t.Context())
 		cancel()
-		_, err := s.groups.handle(ctx, &request{body: commit, client: &client{number: 2}})
+		r := newRequest(commit)
+		r.client.number = 2
+		_, err := s.groups.handle(ctx, r)
 		return err
 	default:
 		s.t.Fatalf("nobody knows how to %s", line)

@@ -5,17 +5,17 @@ package server
 import (
 	"archive/zip"
 	"encoding/json"
-	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // schemasRelease is the kafka-clients whose definitions of the messages are compared with.
@@ -60,7 +60,8 @@ func TestSchemas(t *testing.T) {
 			compared++
 			req := kmsg.RequestForKey(row.key)
 			req.SetVersion(version)
-			if got, want := drawShape(row.shape, version), drawSchema(request.Fields, version); got != want {
+			got, _ := wire.Layout(row.key, version)
+			if want := drawSchema(request.Fields, version); got != want {
 				t.Errorf("%s v%d is walked as\n%s, and defined as\n%s", row.name, version, got, want)
 			}
 			for m, s := range map[wireMessage]schema{req: request, req.ResponseKind(): response} {
@@ -129,7 +130,7 @@ func (s *schema) countFields(fields []schema, version int16) (count int) {
 	return count
 }
 
-// drawSchema and drawShape spell the fields without a tag in the same way.
+// drawSchema spells the fields without a tag as wire.Layout does.
 func drawSchema(fields []schema, version int16) string {
 	values := map[string]string{"bool": "1", "int8": "1", "int16": "2", "int32": "4", "int64": "8", "uuid": "16", "string": "text", "bytes": "blob", "records": "blob"}
 	var words []string
@@ -152,17 +153,6 @@ func drawSchema(fields []schema, version int16) string {
 	return strings.Join(words, " ")
 }
 
-func drawShape(fields shape, version int16) string {
-	var words []string
-	for _, f := range fields {
-		if inner := drawShape(f.fields, version); f.in(version) && f.kind != kindTag {
-			words = append(words, map[kind]string{kindFixed: strconv.Itoa(f.size), kindString: "text", kindBytes: "blob",
-				kindPlain: "[]" + inner, kindArray: "[]{" + inner + "}", kindMaybe: "?{" + inner + "}"}[f.kind])
-		}
-	}
-	return strings.Join(words, " ")
-}
-
 // tagsAreWalked requires a shape for each tagged field with counts of its own inside.
 func tagsAreWalked(t *testing.T, row *api, fields []schema, version int16) {
 	for _, f := range fields {
@@ -170,11 +160,9 @@ func tagsAreWalked(t *testing.T, row *api, fields []schema, version int16) {
 		if !inVersions(f.TaggedVersions, version) || f.Fields == nil && !strings.HasPrefix(f.Type, "[]") {
 			continue
 		}
-		walked := false
-		for _, own := range row.shape {
-			walked = walked || own.kind == kindTag && fmt.Sprint(own.tag) == f.Tag.String() && drawShape(own.fields, version) == drawSchema(f.Fields, version)
-		}
-		if !walked {
+		_, tagged := wire.Layout(row.key, version)
+		tag, _ := f.Tag.Int64() // a tagged field has one
+		if got, walked := tagged[uint32(tag)]; !walked || got != drawSchema(f.Fields, version) {
 			t.Errorf("%s v%d: the tagged field %s is not walked", row.name, version, f.Name)
 		}
 	}

@@ -135,10 +135,9 @@ func (f *stickyFS) Space(string) (vfs.Space, error) {
 
 func TestMetersDoNotAllocate(t *testing.T) {
 	m, topic := newMeters(table[:]), &metadata.Topic{ID: segment.TopicID{1}}
-	r, a, response := &request{at: time.Now()}, &answer{}, kmsg.NewPtrProduceResponse()
+	response := kmsg.NewPtrProduceResponse()
 	if n := testing.AllocsPerRun(100, func() {
-		a.code = firstCode(response)
-		m.answered(r, a, nil)
+		m.Responded(keyProduce, firstCode(response), time.Millisecond, false)
 		m.produced(topic, &segment.Header{NumRecords: 1})
 		m.fetched(topic, 1)
 		m.Committed(time.Millisecond)

@@ -14,18 +14,39 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
-// pipedNode is a node on virtual time, whose clients come through pipes. It is its own
-// net.Listener and the writer of its log.
+// pipeSocket is a net.Listener for synctest bubbles.
+type pipeSocket struct {
+	arrivals chan net.Conn
+	closed   chan struct{}
+}
+
+func newPipeSocket() *pipeSocket { return &pipeSocket{make(chan net.Conn, 10), make(chan struct{})} }
+
+func (s *pipeSocket) Addr() net.Addr { return nil }
+func (s *pipeSocket) Close() error   { close(s.closed); return nil }
+
+func (s *pipeSocket) Accept() (net.Conn, error) {
+	select {
+	case c := <-s.arrivals:
+		return c, nil
+	case <-s.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// pipedNode is a node on virtual time, whose clients come through pipes. It is the writer of its log.
 type pipedNode struct {
 	*testNode
-	arrivals chan net.Conn
-	failures chan error // of Accept
+	pipes *pipeSocket
 
-	mu    sync.Mutex
-	lines bytes.Buffer
+	mu        sync.Mutex
+	lines     bytes.Buffer
+	connected []*network.Session
 }
 
 // pipeFrom is a pipe with the address of a client.
@@ -43,39 +64,34 @@ func newPipedNode(t *testing.T, files int64, set map[string]string) *pipedNode {
 		t.Fatal(err)
 	}
 	c := newFakeCluster(t, 1)
-	n := &pipedNode{arrivals: make(chan net.Conn, 10), failures: make(chan error)}
+	n := &pipedNode{pipes: newPipeSocket()}
 	n.testNode = &testNode{node: newNode(c, settings, slog.New(slog.NewTextHandler(n, nil))), cluster: c}
 	n.stopping, n.draining = t.Context(), t.Context()
-	n.memory = newMemory(settings.RequestMemory, openSegments(files))
-	n.ln = newListener(n.node, n)
-	n.ln.files = func() int64 { return files }
-	if err := n.ln.start(); err != nil {
+	n.memory = admission.New(settings.RequestMemory, network.MaxOpenSegments(files))
+	config := n.listenerConfig()
+	config.Handler, config.FileLimit = n, func() int64 { return files }
+	n.ln = network.NewListener(n.pipes, config)
+	if err := n.ln.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		n.ln.drain(0)
+		n.ln.Drain(0)
 		for _, f := range n.opened {
 			f.Close()
 		}
-		if used := n.memory.inUse(); used != 0 {
+		if used := n.memory.InUse(); used != 0 {
 			t.Errorf("%d bytes were never given back", used)
 		}
 	})
 	return n
 }
 
-func (n *pipedNode) Addr() net.Addr { return nil }
-func (n *pipedNode) Close() error   { return nil }
-
-func (n *pipedNode) Accept() (net.Conn, error) {
-	select {
-	case c := <-n.arrivals:
-		return c, nil
-	case err := <-n.failures:
-		return nil, err
-	case <-n.ln.stop:
-		return nil, net.ErrClosed
-	}
+// Connect implements network.Handler, and notes the session.
+func (n *pipedNode) Connect(s *network.Session) network.SessionHandler {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.connected = append(n.connected, s)
+	return n.node.Connect(s)
 }
 
 func (n *pipedNode) Write(line []byte) (int, error) {
@@ -92,13 +108,13 @@ func (n *pipedNode) said(text string) int {
 	return strings.Count(n.lines.String(), text)
 }
 
-func (n *pipedNode) connect() *wire { return n.connectFrom("127.0.0.1") }
+func (n *pipedNode) connect() *rawClient { return n.connectFrom("127.0.0.1") }
 
-func (n *pipedNode) connectFrom(host string) *wire {
+func (n *pipedNode) connectFrom(host string) *rawClient {
 	ours, theirs := net.Pipe()
-	n.arrivals <- pipeFrom{theirs, host}
+	n.pipes.arrivals <- pipeFrom{theirs, host}
 	synctest.Wait()
-	return &wire{Conn: ours}
+	return &rawClient{Conn: ours}
 }
 
 // elapse lets virtual time go by.
@@ -137,7 +153,7 @@ func fetchOfAll(topic string, partitions int32) *kmsg.FetchRequest {
 }
 
 // everyday does what takes memory of each kind, and returns how long that took.
-func (w *wire) everyday(t *testing.T) time.Duration {
+func (w *rawClient) everyday(t *testing.T) time.Duration {
 	t.Helper()
 	began := time.Now()
 	w.request(t, produceRequest("in", 0, zeroBatch(30_000)))
@@ -154,7 +170,7 @@ func (w *wire) everyday(t *testing.T) time.Duration {
 }
 
 // regular is a client that has shown that it sends and reads.
-func (n *pipedNode) regular(t *testing.T) *wire {
+func (n *pipedNode) regular(t *testing.T) *rawClient {
 	c := n.connect()
 	for range 4 {
 		c.everyday(t)
@@ -196,7 +212,7 @@ func TestSlowClientsHoldNobodyUp(t *testing.T) {
 					go n.connect().Write(row.sends)
 					elapse(time.Millisecond)
 				}
-				if used := n.memory.inUse(); used > n.settings.RequestMemory*3/16 || (used > 0) != row.holds {
+				if used := n.memory.InUse(); used > n.settings.RequestMemory*3/16 || (used > 0) != row.holds {
 					t.Errorf("the crowd holds %d bytes", used)
 				}
 				newcomer, began := n.connect(), time.Now()
@@ -205,11 +221,11 @@ func TestSlowClientsHoldNobodyUp(t *testing.T) {
 				if regular.everyday(t); time.Since(began) > 0 {
 					t.Errorf("held up for %s", time.Since(began))
 				}
-				if took := newcomer.everyday(t); took > 2*stallCheck {
+				if took := newcomer.everyday(t); took > 2*admission.StallCheck {
 					t.Errorf("a newcomer was held up for %s", took)
 				}
-				if elapse(3 * memoryTimeout); n.ln.connections() != 2 {
-					t.Errorf("%d connections are left", n.ln.connections())
+				if elapse(3 * admission.MaxWait); n.ln.Connections() != 2 {
+					t.Errorf("%d connections are left", n.ln.Connections())
 				}
 				if lines := n.said("closed a client connection"); lines == 0 || lines > 100 {
 					t.Errorf("%d lines in the log", lines)
@@ -225,13 +241,13 @@ func TestTrustedClientsThatHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := besieged(t)
 		regular := n.regular(t)
-		var crowd []*wire
+		var crowd []*rawClient
 		for range 200 {
 			crowd = append(crowd, n.connect())
 		}
 		elapse(time.Second) // until all are accepted
-		for c := range n.ln.mu.conns {
-			c.client.account.written.Add(1 << 30)
+		for _, s := range n.connected {
+			s.Account.AddWritten(1 << 30)
 		}
 		for _, c := range crowd {
 			c.send(t, fetchOfAll("inflated", 1))
@@ -241,7 +257,7 @@ func TestTrustedClientsThatHang(t *testing.T) {
 		if regular.request(t, produceRequest("in", 0, zeroBatch(30_000))); time.Since(began) > 0 {
 			t.Errorf("a producer was held up for %s", time.Since(began))
 		}
-		if took := regular.everyday(t); took == 0 || took > 2*stallCheck {
+		if took := regular.everyday(t); took == 0 || took > 2*admission.StallCheck {
 			t.Errorf("a consumer was held up for %s", took)
 		}
 	})
@@ -266,24 +282,6 @@ func TestSlowClientHasItsTime(t *testing.T) {
 	})
 }
 
-func TestAByteASecondIsDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newPipedNode(t, 0, nil)
-		c := n.connect()
-		for i, b := range beginningOf(100<<20, 100) {
-			if _, err := c.Write([]byte{b}); err != nil {
-				break
-			}
-			if elapse(time.Second); n.memory.inUse() > 0 || i > 40 {
-				t.Fatalf("after %d s it is there, with %d bytes", i, n.memory.inUse())
-			}
-		}
-		if n.said(errSlowRequest.Error()) != 1 {
-			t.Error("the log does not say why")
-		}
-	})
-}
-
 func TestIdleTimeCountsFromTheLastAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 0, map[string]string{"connections.max.idle.ms": "10000"})
@@ -292,8 +290,8 @@ func TestIdleTimeCountsFromTheLastAnswer(t *testing.T) {
 		req.MaxWaitMillis = 19_000
 		n.connect().request(t, req)
 		for _, want := range []int{1, 0} {
-			if elapse(6 * time.Second); n.ln.connections() != want {
-				t.Fatalf("%d connections, want %d", n.ln.connections(), want)
+			if elapse(6 * time.Second); n.ln.Connections() != want {
+				t.Fatalf("%d connections, want %d", n.ln.Connections(), want)
 			}
 		}
 	})
@@ -306,7 +304,7 @@ func TestStopDoesNotWaitForClientsThatNeverRead(t *testing.T) {
 			n.connect().send(t, fetchOfAll("inflated", 1))
 		}
 		began := time.Now()
-		if n.ln.drain(drainGrace); time.Since(began) >= drainGrace {
+		if n.ln.Drain(drainGrace); time.Since(began) >= drainGrace {
 			t.Errorf("the stop took %s", time.Since(began))
 		}
 	})
@@ -324,30 +322,6 @@ func TestMetadataAnswersATopicOnce(t *testing.T) {
 	}
 }
 
-// Clients that ask ahead of their large answers take turns until they are known to read; one
-// that waits for each answer does not.
-func TestWhoAsksAheadTakesTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, req := besieged(t).connect(), fetchOfAll("memory", 1)
-		began := time.Now()
-		for range 5 {
-			c.request(t, req)
-			synctest.Wait()
-		}
-		if time.Since(began) > 0 {
-			t.Errorf("one after the other: %s", time.Since(began))
-		}
-		c.write(t, bytes.Repeat(frame(1, req), 40))
-		for range 40 {
-			synctest.Wait()
-			c.receive(t)
-		}
-		if took := time.Since(began); took < 5*shortTurn || took > unreadBytes/30_000*longTurn {
-			t.Errorf("ahead: %s", took)
-		}
-	})
-}
-
 // Requests keep their memory until they are answered, and so for as long as a fetch before them waits.
 func TestLongPollGivesWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -362,7 +336,7 @@ func TestLongPollGivesWay(t *testing.T) {
 		poll.MinBytes, poll.MaxWaitMillis = 1, int32(maxFetchWait.Milliseconds())
 		go parker.Write(append(frame(1, poll), bytes.Repeat(frame(2, junk), 4)...))
 		elapse(time.Second)
-		if took := regular.everyday(t); took == 0 || took > 2*stallCheck {
+		if took := regular.everyday(t); took == 0 || took > 2*admission.StallCheck {
 			t.Errorf("a regular client took %v", took)
 		}
 	})

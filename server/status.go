@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 // A broker tells "millrace doctor" what the Kafka protocol has no fields for in tagged fields of
@@ -80,12 +81,12 @@ func (n *node) addStatus(asked, answer *kmsg.Tags, c *client) {
 
 // status comes from memory alone, so that a broker whose disk hangs can still say so.
 func (b *Broker) status(c *client) brokerStatus {
-	n, files := b.node, fileLimit()
+	n, files := b.node, network.FileLimit()
 	view, own := n.cluster.View(), n.cluster.Node()
 	s := brokerStatus{
 		Node: int32(own), Version: b.config.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
-		CPUs: runtime.GOMAXPROCS(0), Started: b.opened.UTC(), HTTP: b.info.HTTP, Local: c.local, Remote: c.remote,
-		FileLimit: files, OpenSegments: openSegments(files), HungDisks: []string{},
+		CPUs: runtime.GOMAXPROCS(0), Started: b.opened.UTC(), HTTP: b.info.HTTP, Local: c.LocalAddr, Remote: c.RemoteAddr,
+		FileLimit: files, OpenSegments: network.MaxOpenSegments(files), HungDisks: []string{},
 	}
 	for other := range view.Brokers() {
 		s.Brokers = append(s.Brokers, statusPeer{
@@ -100,11 +101,11 @@ func (b *Broker) status(c *client) brokerStatus {
 	limit := func(key, of string, used int) statusLimit {
 		return statusLimit{Key: key, Of: of, Used: int64(used), Max: settings.Number(key)}
 	}
-	connections := limit("max.connections", "connections", b.listener.connections())
+	connections := limit("max.connections", "connections", b.listener.Connections())
 	if own := limit(configs.OwnListener+"max.connections", "connections", int(connections.Used)); own.Max < connections.Max {
 		connections = own
 	}
-	if byFiles := int64(openConnections(files)); byFiles < connections.Max {
+	if byFiles := int64(network.MaxConnections(files)); byFiles < connections.Max {
 		connections.Key, connections.Max = fileLimitKey, byFiles
 	}
 	groups, offsets := n.groups.coordinator.Counts()

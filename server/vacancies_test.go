@@ -221,7 +221,7 @@ func TestVacantSeatHoldsUpNothingElse(t *testing.T) {
 				req.Topics = append(req.Topics, produceRequest("t", number, sent).Topics...)
 			}
 			req.TimeoutMillis = int32(patience.Milliseconds())
-			r.body = req
+			r.Body = req
 			if _, err := beginProduce(t.Context(), n.node, r)(t.Context()); err != nil {
 				t.Error(err)
 			}
@@ -232,7 +232,7 @@ func TestVacantSeatHoldsUpNothingElse(t *testing.T) {
 				req.Topics = append(req.Topics, *fetchTopicOf("t", topic.ID, number))
 			}
 			req.MaxWaitMillis = int32(patience.Milliseconds())
-			r.body = req
+			r.Body = req
 			if _, err := handleFetch(t.Context(), n.node, r); err != nil {
 				t.Error(err)
 			}
@@ -253,7 +253,7 @@ func TestVacantSeatHoldsUpNothingElse(t *testing.T) {
 						n.partition("t", 0).fill(batchOf(1))
 					}
 					begin := time.Now()
-					ask(t, n, &request{client: &client{}, at: begin}, topic)
+					ask(t, n, newRequest(nil), topic)
 					if took := time.Since(begin); took != want {
 						t.Errorf("answered after %s, not %s", took, want)
 					}
@@ -271,7 +271,9 @@ func TestMetadataHoldsNoOthersUp(t *testing.T) {
 		n.vacate(t, 0, 1)
 		begin := time.Now()
 		sent := func() bool { return time.Since(begin) >= 50*time.Millisecond }
-		if _, err := handleMetadata(t.Context(), n.node, &request{client: &client{pressed: sent}, at: begin, body: kmsg.NewPtrMetadataRequest()}); err != nil {
+		r := newRequest(kmsg.NewPtrMetadataRequest())
+		r.client.Backlogged = sent
+		if _, err := handleMetadata(t.Context(), n.node, r); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(begin); took != 50*time.Millisecond {
@@ -297,7 +299,7 @@ func TestStoppingBrokerHoldsFetches(t *testing.T) {
 			req := fetchRequest(12, fetchTopicOf("t", topic.ID, 0))
 			req.MaxWaitMillis, req.MinBytes = int32(patience.Milliseconds()), 1
 			begin := time.Now()
-			if _, err := handleFetch(t.Context(), n.node, &request{client: &client{}, at: begin, body: req}); err != nil {
+			if _, err := handleFetch(t.Context(), n.node, newRequest(req)); err != nil {
 				t.Error(err)
 			}
 			if took := time.Since(begin); took != want {
@@ -325,7 +327,7 @@ func TestStoppingBrokerSendsAConsumerOnOnce(t *testing.T) {
 			req := fetchRequest(12, fetchTopicOf("t", topic.ID, 0, 1))
 			req.MaxWaitMillis = 5000
 			begin := time.Now()
-			if _, err := handleFetch(t.Context(), n.node, &request{client: &client{}, at: begin, body: req}); err != nil {
+			if _, err := handleFetch(t.Context(), n.node, newRequest(req)); err != nil {
 				t.Error(err)
 			}
 			if took := time.Since(begin); took != want {

@@ -13,13 +13,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// wire is a client that writes frames by hand.
-type wire struct {
+// The limits of packages network and admission that these tests rely on.
+const (
+	handshakeTimeout = 10 * time.Second
+	frameTimeout     = 30 * time.Second
+	writeStall       = 30 * time.Second
+	readBuffer       = 4 << 10
+	maxOrdinaryFrame = 8 << 20
+	minPooledFrame   = 32 << 10
+	acceptBurst      = 32
+)
+
+// rawClient is a client that writes frames by hand.
+type rawClient struct {
 	net.Conn
 	next int32
 }
 
-func dial(t testing.TB, addr string) *wire {
+func dial(t testing.TB, addr string) *rawClient {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -28,10 +39,10 @@ func dial(t testing.TB, addr string) *wire {
 	if err := c.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	return &wire{Conn: c}
+	return &rawClient{Conn: c}
 }
 
-func (w *wire) close() { w.Conn.Close() }
+func (w *rawClient) close() { w.Conn.Close() }
 
 // frame encodes a request with its header.
 func frame(correlation int32, req kmsg.Request) []byte {
@@ -49,7 +60,7 @@ func frame(correlation int32, req kmsg.Request) []byte {
 }
 
 // send writes a request and returns its correlation id.
-func (w *wire) send(t testing.TB, req kmsg.Request) int32 {
+func (w *rawClient) send(t testing.TB, req kmsg.Request) int32 {
 	t.Helper()
 	w.next++
 	if _, err := w.Write(frame(w.next, req)); err != nil {
@@ -59,7 +70,7 @@ func (w *wire) send(t testing.TB, req kmsg.Request) int32 {
 }
 
 // write sends bytes as they are.
-func (w *wire) write(t testing.TB, b []byte) {
+func (w *rawClient) write(t testing.TB, b []byte) {
 	t.Helper()
 	if _, err := w.Write(b); err != nil {
 		t.Fatal(err)
@@ -67,7 +78,7 @@ func (w *wire) write(t testing.TB, b []byte) {
 }
 
 // receive reads one answer.
-func (w *wire) receive(t testing.TB) (int32, []byte) {
+func (w *rawClient) receive(t testing.TB) (int32, []byte) {
 	t.Helper()
 	var prefix [4]byte
 	if _, err := io.ReadFull(w, prefix[:]); err != nil {
@@ -81,7 +92,7 @@ func (w *wire) receive(t testing.TB) (int32, []byte) {
 }
 
 // request sends one request and decodes its answer.
-func (w *wire) request(t testing.TB, req kmsg.Request) kmsg.Response {
+func (w *rawClient) request(t testing.TB, req kmsg.Request) kmsg.Response {
 	t.Helper()
 	want := w.send(t, req)
 	got, body := w.receive(t)
@@ -108,7 +119,7 @@ func decodeAnswer(t testing.TB, req kmsg.Request, body []byte) kmsg.Response {
 }
 
 // expectClosed waits until the broker closes the connection, without an answer.
-func (w *wire) expectClosed(t testing.TB) {
+func (w *rawClient) expectClosed(t testing.TB) {
 	t.Helper()
 	// Well before the handshake's time-out, which would close it too.
 	if err := w.SetReadDeadline(time.Now().Add(handshakeTimeout / 2)); err != nil {
@@ -234,17 +245,6 @@ func TestFranzGoIsKnown(t *testing.T) {
 	}
 }
 
-// A client that is slow, or stops in the middle, holds only its own connection.
-func TestSlowClientIsDropped(t *testing.T) {
-	n := newTestNode(t, 1, map[string]string{"connections.max.idle.ms": "50"})
-	c := dial(t, n.addr)
-	defer c.close()
-	req := kmsg.NewPtrApiVersionsRequest()
-	c.request(t, req)
-	c.expectClosed(t) // idle
-	eventually(t, "the connection is forgotten", func() bool { return n.ln.connections() == 0 })
-}
-
 // Only a request that carries records or grows with a group may be large. Another
 // is refused for its length and key alone.
 func TestLargeRequestsWithoutRecordsAreRefused(t *testing.T) {
@@ -259,7 +259,7 @@ func TestLargeRequestsWithoutRecordsAreRefused(t *testing.T) {
 	c := dial(t, n.addr)
 	defer c.close()
 	c.write(t, append(head, make([]byte, readBuffer)...))
-	eventually(t, "the records are awaited", func() bool { return n.memory.inUse() > maxOrdinaryFrame })
+	eventually(t, "the records are awaited", func() bool { return n.memory.InUse() > maxOrdinaryFrame })
 }
 
 // A fetch that wants no bytes at least is answered at once.
@@ -269,17 +269,6 @@ func TestFetchOfNoMinimumDoesNotWait(t *testing.T) {
 	req := fetchRequest(12, fetchTopicOf("t", topic.ID, 0))
 	req.MaxWaitMillis, req.MinBytes = 60_000, 0 // longer than the client's deadline
 	n.call(t, req)
-}
-
-// A connection that waits for an answer is not idle.
-func TestWaitingIsNotIdle(t *testing.T) {
-	n := newTestNode(t, 1, map[string]string{"connections.max.idle.ms": "20"})
-	topic := n.topic(t, "t", 1, nil)
-	req := fetchRequest(12, fetchTopicOf("t", topic.ID, 0))
-	req.MaxWaitMillis = 200
-	c := dial(t, n.addr)
-	defer c.close()
-	c.request(t, req)
 }
 
 func TestConnectionLimits(t *testing.T) {
@@ -294,7 +283,7 @@ func TestConnectionLimits(t *testing.T) {
 	defer third.close()
 	third.expectClosed(t)
 	a.close()
-	eventually(t, "there is room again", func() bool { return n.ln.connections() < 2 })
+	eventually(t, "there is room again", func() bool { return n.ln.Connections() < 2 })
 	fourth := dial(t, n.addr)
 	defer fourth.close()
 	fourth.request(t, req)
@@ -348,7 +337,7 @@ func TestDrainAnswersWhatIsUnderWay(t *testing.T) {
 	c.send(t, produceRequest("t", 0, batchOf(1)))
 	p := <-hold
 	drained := make(chan struct{})
-	go func() { defer close(drained); n.ln.drain(10 * time.Second) }()
+	go func() { defer close(drained); n.ln.Drain(10 * time.Second) }()
 	eventually(t, "the listener refuses", func() bool {
 		probe, err := net.Dial("tcp", n.addr)
 		if err == nil {

@@ -1,0 +1,19 @@
+package network
+
+import "testing"
+
+func TestFramePoolSizes(t *testing.T) {
+	var pool framePool
+	for edge := minPooledFrame; edge <= maxPooledFrame; edge *= 2 {
+		for _, size := range []int{edge - 1, edge, edge + 1, edge + edge/8, edge + edge/8 + 1} {
+			got := pool.get(size)
+			if want := size > minPooledFrame && size <= maxPooledFrame; (got != nil) != want {
+				t.Fatalf("%d bytes: pooled is not %t", size, want)
+			}
+			if got != nil && (len(got.bytes) != size || cap(got.bytes) > size+size/8) {
+				t.Errorf("%d bytes: length %d, capacity %d", size, len(got.bytes), cap(got.bytes))
+			}
+			got.Release()
+		}
+	}
+}

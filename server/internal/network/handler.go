@@ -1,0 +1,120 @@
+package network
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/wire"
+)
+
+// Handler gives requests their meaning. Its methods are called concurrently.
+type Handler interface {
+	// Route says how to read and schedule requests with an API key. It returns the zero Route for a
+	// key that the broker does not serve.
+	Route(key int16) Route
+	// Connect returns the handler of a new connection. A listener calls it in the order in which it
+	// accepts connections, and accepts no other until it returns.
+	Connect(*Session) SessionHandler
+}
+
+// SessionHandler handles the requests of one connection.
+type SessionHandler interface {
+	// Begin is called on the connection's reader for every request, in order. The next request is
+	// not read until it returns. ctx ends when the connection is given up.
+	Begin(ctx context.Context, r *Request) Pending
+}
+
+// Pending is a request that has begun. Its methods are called on the connection's writer, after all
+// earlier requests of the connection have had their responses.
+type Pending interface {
+	// Respond handles the request, or waits for what Begin has started. A nil response means that
+	// the client expects none. An error closes the connection, so a client's mistake belongs in the
+	// response as an error code.
+	//
+	// Respond may be called twice if the route is Idempotent. If the connection fails first, it is
+	// still called for a Pipelined request, so that its work is joined, and the result is dropped;
+	// for other requests it is then not called.
+	Respond(ctx context.Context) (*Response, error)
+	// Done reports the final outcome, once, before the response is written. It is not called if the
+	// connection failed before the request's turn, or if Respond panicked.
+	Done(*Response, error)
+}
+
+// Route is what a connection needs to know about an API.
+type Route struct {
+	wire.API
+	Mode Mode
+	// Large allows frames up to Config.MaxRequestBytes. Other requests have 8 MiB at most.
+	Large bool
+	// Idempotent says that handling a request twice is as good as once. If there is no memory for
+	// its response, the connection drops that, waits for memory and calls Respond again.
+	Idempotent bool
+}
+
+// Mode says how a request is ordered among the others of its connection.
+type Mode uint8
+
+const (
+	// Ordered requests do their work in Respond. No later request overtakes them.
+	Ordered Mode = iota
+	// Pipelined requests (Produce) start their work in Begin, which is called once all earlier
+	// Ordered requests have had their responses. Their memory comes from admission.ProducePool.
+	Pipelined
+	// LongPoll requests (Fetch) do their work in Respond, and may wait there for long, so Pipelined
+	// requests begin without waiting for them. The handler claims the memory of their responses.
+	LongPoll
+)
+
+// Anonymous is the principal of a client that has not authenticated.
+const Anonymous = "User:ANONYMOUS"
+
+// Session describes one client connection. The listener sets its fields before Handler.Connect and
+// does not change them.
+type Session struct {
+	// Listener is the Config.Name of the listener that accepted the connection.
+	Listener string
+	// Principal is who the client is, as in Kafka's ACLs. It is always Anonymous so far.
+	Principal string
+	// LocalAddr is the host:port at which the connection arrived, and RemoteAddr the client's.
+	LocalAddr, RemoteAddr string
+	// Backlogged reports whether the client has sent more requests, which wait behind the current one.
+	Backlogged func() bool
+	// Drain closes the connection once the requests already read from it have had their responses.
+	Drain func()
+	// Account is what claims for the connection's responses are charged to.
+	Account admission.Account
+}
+
+// Host returns the address that the client connects from, without the port.
+func (s *Session) Host() string {
+	host, _, err := net.SplitHostPort(s.RemoteAddr)
+	if err != nil {
+		return s.RemoteAddr
+	}
+	return host
+}
+
+// Request is a decoded request.
+type Request struct {
+	wire.Header
+	// Body is nil for a version of ApiVersions that the broker does not serve. Its byte slices point
+	// into the request's frame.
+	Body kmsg.Request
+	// Size is the length of the frame in bytes.
+	Size int
+	// Received is when the request had been read and decoded.
+	Received time.Time
+	// Pooled is the frame of a Pipelined request if that came from the pool, and otherwise nil. The
+	// handler should release it when nothing points into it any more.
+	Pooled *PooledFrame
+
+	memory admission.Claim // for the frame and the body; the reader's, then the writer's
+}
+
+// ReleaseMemory releases the request's memory before its response is written. A handler that may
+// wait for long calls it during Respond, once it has dropped the large parts of Body.
+func (r *Request) ReleaseMemory() { r.memory.Release() }

@@ -1,0 +1,266 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/millrace/millrace/server/internal/admission"
+)
+
+const (
+	// acceptBackoffMin and acceptBackoffMax bound the backoff after an accept that failed for lack
+	// of descriptors or memory. Connections wait in the system's queue meanwhile.
+	acceptBackoffMin = 5 * time.Millisecond
+	acceptBackoffMax = time.Second
+	// acceptBurst is how many connections are accepted at once after a quiet time.
+	acceptBurst = 32
+	// maxSendfileCalls bounds the sendfile calls that a listener has in flight.
+	maxSendfileCalls = 64
+)
+
+// Config is what a Listener needs. All fields must be set. The functions are called again and
+// again, since what they return can change while the broker runs, and must not block.
+type Config struct {
+	// Name is Kafka's name of the listener, such as PLAINTEXT.
+	Name    string
+	Handler Handler
+	// Memory is shared by all listeners of a broker.
+	Memory *admission.Memory
+	Logger *slog.Logger
+
+	// MaxRequestBytes is socket.request.max.bytes.
+	MaxRequestBytes int32
+	// MaxInFlight is how many requests of a connection may queue behind the current one.
+	MaxInFlight int
+	// IdleTimeout is connections.max.idle.ms; 0 means none.
+	IdleTimeout time.Duration
+
+	// ConnectionLimit returns the configuration key, and its value, that forbids another connection
+	// from host, given how many are open in all and from that host. The key is "" if none does.
+	ConnectionLimit func(host string, total, fromHost int) (key string, limit int)
+	// CreationRate returns how many connections may be accepted in a second.
+	CreationRate func() int
+	// FileLimit is [FileLimit], except in tests. prlimit can change it while the process runs.
+	FileLimit func() int64
+}
+
+// Listener accepts client connections on one address and owns them. Its methods may be called
+// concurrently.
+type Listener struct {
+	config Config
+	socket net.Listener
+
+	arrivals      *rate.Limiter // see pace
+	sendfileSlots chan struct{} // a semaphore
+	frames        framePool
+	warnings      rateLimitedLogger
+	counters      struct{ rejected, received, sent, sendfile, copied atomic.Int64 } // see Stats
+
+	mu struct {
+		sync.Mutex
+		conns    map[*conn]struct{}
+		hosts    map[string]int // the number of connections by remote host
+		stopping bool
+	}
+	wg   sync.WaitGroup // the accept loop and every connection
+	stop chan struct{}  // closed when stopping is set
+}
+
+// Stats counts what a listener has done since it was made.
+type Stats struct {
+	// Rejected counts the connections that were closed at once because of a connection limit.
+	Rejected int64
+	// ReceivedBytes and SentBytes count complete requests and responses.
+	ReceivedBytes, SentBytes int64
+	// SendfileBytes and CopiedBytes count the bytes of segment files that were sent by sendfile, and
+	// that were read and then written.
+	SendfileBytes, CopiedBytes int64
+}
+
+// NewListener takes over socket, which may come from [Reserve]. It accepts nothing until Start.
+func NewListener(socket net.Listener, config Config) *Listener {
+	l := &Listener{
+		config: config, socket: socket, stop: make(chan struct{}),
+		arrivals: rate.NewLimiter(0, acceptBurst), sendfileSlots: make(chan struct{}, maxSendfileCalls),
+	}
+	l.mu.conns = map[*conn]struct{}{}
+	l.mu.hosts = map[string]int{}
+	return l
+}
+
+// Start begins to accept connections. It must be called once at most.
+func (l *Listener) Start() error {
+	if o, ok := l.socket.(opener); ok {
+		if err := o.Open(); err != nil && !errors.Is(err, net.ErrClosed) { // closed by Drain or Kill
+			return err
+		}
+	}
+	l.wg.Go(l.acceptLoop)
+	return nil
+}
+
+// Connections returns the number of open connections.
+func (l *Listener) Connections() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.mu.conns)
+}
+
+// Stats returns the listener's counters.
+func (l *Listener) Stats() Stats {
+	c := &l.counters
+	return Stats{
+		Rejected: c.rejected.Load(), ReceivedBytes: c.received.Load(), SentBytes: c.sent.Load(),
+		SendfileBytes: c.sendfile.Load(), CopiedBytes: c.copied.Load(),
+	}
+}
+
+// Drain stops accepting and reading, and lets every connection respond to what it has read. After
+// grace it kills the rest. It returns when all connections have ended.
+func (l *Listener) Drain(grace time.Duration) {
+	l.stopAccepting()
+	l.mu.Lock()
+	for c := range l.mu.conns {
+		c.drain()
+	}
+	l.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		l.wg.Wait()
+	}()
+	timer := time.NewTimer(grace)
+	defer timer.Stop()
+	select {
+	case <-done:
+		return
+	case <-timer.C:
+	}
+	l.Kill()
+	<-done
+}
+
+// Kill stops accepting and closes every connection at once, whatever it is doing. It does not wait
+// for handlers to return.
+func (l *Listener) Kill() {
+	l.stopAccepting()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.mu.conns {
+		c.cancel(admission.ErrDraining)
+		c.socket.Close()
+	}
+}
+
+// Wait returns, after Kill or Drain, when all goroutines of the listener have ended.
+func (l *Listener) Wait() { l.wg.Wait() }
+
+// stopAccepting closes the listening socket and leaves the connections open.
+func (l *Listener) stopAccepting() {
+	l.mu.Lock()
+	first := !l.mu.stopping
+	l.mu.stopping = true
+	l.mu.Unlock()
+	if first {
+		close(l.stop)
+		l.socket.Close()
+	}
+}
+
+// acceptLoop accepts connections until the listener stops.
+func (l *Listener) acceptLoop() {
+	backoff := acceptBackoffMin
+	for {
+		socket, err := l.accept()
+		if err == nil {
+			backoff = acceptBackoffMin
+			if l.admit(socket) { // a rejected host must not use up the rate of all others
+				l.pace()
+			}
+			continue
+		}
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		message := "accept a client connection"
+		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+			message = "file descriptors are running out: new clients wait; raise the limit (ulimit -n, LimitNOFILE)"
+		}
+		l.warnings.warn(l.config.Logger, message, "err", err, "connections", l.Connections(), "again_in", backoff)
+		select {
+		case <-time.After(backoff):
+		case <-l.stop:
+			return
+		}
+		backoff = min(2*backoff, acceptBackoffMax)
+	}
+}
+
+// accept accepts a connection, unless that would take a descriptor that is meant for storage.
+func (l *Listener) accept() (net.Conn, error) {
+	if limit := l.config.FileLimit(); l.Connections() >= MaxConnections(limit) {
+		return nil, fmt.Errorf("%w: clients have their share of %d", syscall.EMFILE, limit)
+	}
+	return l.socket.Accept()
+}
+
+// pace waits until the next connection may be accepted (KIP-612). Thousands that are set up at once,
+// each with its first request, would compete for the CPUs with the clients that are at work. The
+// price is that a good new client waits behind them in the system's queue.
+func (l *Listener) pace() {
+	l.arrivals.SetLimit(rate.Limit(l.config.CreationRate()))
+	if wait := l.arrivals.Reserve().Delay(); wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-l.stop:
+		}
+	}
+}
+
+// admit starts to serve a connection. It closes it and returns false if there are too many.
+func (l *Listener) admit(socket net.Conn) bool {
+	c := newConn(l, socket)
+	host := c.session.Host()
+	l.mu.Lock()
+	key, limit := l.config.ConnectionLimit(host, len(l.mu.conns), l.mu.hosts[host])
+	reject := l.mu.stopping || key != ""
+	if !reject {
+		l.mu.conns[c] = struct{}{}
+		l.mu.hosts[host]++
+		l.wg.Add(1)
+	}
+	l.mu.Unlock()
+	if key != "" {
+		l.counters.rejected.Add(1)
+		l.warnings.warn(c.logger, "refused a client connection: there are too many", "config", key, "limit", limit)
+	}
+	if reject {
+		c.cancel(admission.ErrDraining)
+		socket.Close()
+		return false
+	}
+	c.handler = l.config.Handler.Connect(&c.session)
+	go func() {
+		defer l.wg.Done()
+		c.serve()
+		l.forget(c, host)
+	}()
+	return true
+}
+
+func (l *Listener) forget(c *conn, host string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.mu.conns, c)
+	if l.mu.hosts[host]--; l.mu.hosts[host] == 0 {
+		delete(l.mu.hosts, host)
+	}
+}

@@ -1,0 +1,43 @@
+package network
+
+import (
+	"errors"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The client of a broker that has stopped reads an orderly end, and cannot write even once.
+func TestStopFailsTheNextWrite(t *testing.T) {
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	accepted := make(chan struct{})
+	l := startListener(t, socket, Config{Handler: &fakeHandler{connect: func(*Session) { close(accepted) }}})
+	c, err := net.Dial("tcp", socket.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	<-accepted
+	l.Drain(time.Minute)
+	for reset, deadline := false, time.Now().Add(time.Minute); !reset; <-time.After(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("no reset has come")
+		}
+		onSocket(c, func(socket int) {
+			_, err := unix.Getpeername(socket)
+			reset = errors.Is(err, unix.ENOTCONN)
+		})
+	}
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("read: %v", err)
+	}
+	if _, err := c.Write([]byte{0}); err == nil {
+		t.Error("a write succeeds")
+	}
+}
