@@ -38,9 +38,9 @@ import (
 )
 
 const (
-	loaded  = "loaded"  // the topic of the measured writers
-	backlog = "backlog" // the topic of which a replica is behind
-	behind  = 3         // the broker that it is on
+	loaded  = "loaded"  // the topic of the measured producers
+	backlog = "backlog" // the topic with the lagging replica
+	behind  = 3         // the broker of that replica
 	// fillBytes is the size of a record of the backlog, valueBytes of the load.
 	fillBytes  = 512 << 10
 	valueBytes = 1 << 10
@@ -122,7 +122,7 @@ func run(ctx context.Context, o options) (err error) {
 	return m.play(ctx)
 }
 
-// link makes name stand for a folder.
+// link creates name as a symbolic link to a directory.
 func link(name, folder string) error {
 	folder, err := filepath.Abs(folder)
 	if err != nil {
@@ -136,7 +136,7 @@ type measurement struct {
 	options
 	cluster *localcluster.Cluster
 	client  *client.Client
-	longest []string // of the last load, in each 5 s
+	longest []string // the last load's worst latency in each 5 s
 }
 
 func (m *measurement) play(ctx context.Context) error {
@@ -160,7 +160,8 @@ func (m *measurement) play(ctx context.Context) error {
 	if err := m.fill(ctx); err != nil {
 		return err
 	}
-	// A disk works on gigabytes for a while after it has taken them, which is not the copy's doing.
+	// A disk stays busy for a while after gigabytes were written, which must not be blamed on the
+	// copy.
 	filled, err := m.load(ctx, aWhile)
 	if err != nil {
 		return err
@@ -189,14 +190,14 @@ func (m *measurement) play(ctx context.Context) error {
 		fmt.Printf("%-22s %8d %9s %9s %9s %9s\n", row.name, len(row.took), quantile(row.took, 0.5), quantile(row.took, 0.99), quantile(row.took, 0.999), quantile(row.took, 1))
 	}
 	fmt.Printf("longest in each 5 s of catching up: %s\n", strings.Join(longest, " "))
-	// The quieter of the two: what else the machine did then must not excuse the copy.
+	// The lower of the two, so that other activity on the machine does not flatter the ratio.
 	usual := min(quantile(before, 0.99), quantile(after, 0.99))
 	fmt.Printf("catchup: %d MB in %s, %.0f MB/s; p99 is %.2f times that in step\n", m.megs, took.Round(time.Second/10),
 		float64(m.megs)/took.Seconds(), float64(quantile(during, 0.99))/float64(usual))
 	return nil
 }
 
-// createBacklog makes the other topic, on all brokers or on those that are to have it first.
+// createBacklog creates the backlog topic: on all brokers, or with -new on the first two.
 func (m *measurement) createBacklog(ctx context.Context) error {
 	admin := m.client.Admin()
 	if err := admin.Create(ctx, client.TopicSpec{Name: backlog, Partitions: 1, Replicas: 3, Configs: map[string]string{"segment.bytes": fmt.Sprint(256 << 20)}}); err != nil {
@@ -208,7 +209,7 @@ func (m *measurement) createBacklog(ctx context.Context) error {
 	return m.assign(ctx, 1, 2)
 }
 
-// assign puts the backlog on brokers, and returns when it is there.
+// assign reassigns the backlog to these brokers, and waits until that is done.
 func (m *measurement) assign(ctx context.Context, brokers ...int32) error {
 	if err := m.beginToAssign(ctx, brokers...); err != nil {
 		return err
@@ -235,7 +236,7 @@ func (m *measurement) beginToAssign(ctx context.Context, brokers ...int32) error
 	return nil
 }
 
-// settled reports whether nothing is being moved.
+// settled reports whether no reassignment is in progress.
 func (m *measurement) settled(ctx context.Context) bool {
 	moving, err := m.client.Admin().Kadm().ListPartitionReassignments(ctx, kadm.TopicsSet{backlog: {0: {}}})
 	return err == nil && len(moving) == 0
@@ -283,8 +284,8 @@ func (m *measurement) fill(ctx context.Context) error {
 	return nil
 }
 
-// load sends records at a steady rate until done, which is asked each half second, and
-// returns how long each took from when it was due.
+// load sends records at a steady rate until done, which it polls twice a second. It returns each
+// record's latency from when it was due.
 func (m *measurement) load(ctx context.Context, done func(begun time.Time) bool) ([]time.Duration, error) {
 	var mu sync.Mutex
 	var took []time.Duration
@@ -329,7 +330,7 @@ func (m *measurement) load(ctx context.Context, done func(begun time.Time) bool)
 	}
 }
 
-// quantile is one of sorted times.
+// quantile returns a quantile of sorted durations.
 func quantile(sorted []time.Duration, q float64) time.Duration {
 	if len(sorted) == 0 {
 		return 0

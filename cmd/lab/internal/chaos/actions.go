@@ -17,26 +17,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 const (
-	// questionLimit bounds one question of a scenario's own client.
-	questionLimit = time.Second
-	// leaderLimit bounds the wait for a leader that clients are told of.
+	// requestLimit bounds one request of the scenario's own client.
+	requestLimit = time.Second
+	// leaderLimit bounds the wait for a leader to appear in the metadata.
 	leaderLimit = 30 * time.Second
-	// resumeLimit bounds the wait for writes; the promise is checked behind it.
+	// resumeLimit bounds the wait for writes. The tighter, promised limit is checked afterward.
 	resumeLimit = time.Minute
 )
 
-// figure is something that was measured, once or more.
+// figure is a named measurement with one or more samples.
 type figure struct {
 	name  string
 	times []time.Duration
 	text  string // instead of times
 }
 
-// String is the figure's row.
+// String returns the figure's row.
 func (f figure) String() string {
 	if f.text != "" {
 		return fmt.Sprintf("%-58s %s", f.name, f.text)
@@ -49,8 +50,8 @@ func (f figure) String() string {
 		sorted[len(sorted)/2].Milliseconds(), sorted[len(sorted)-1].Milliseconds(), len(sorted))
 }
 
-// note adds a measurement to the figure of that name.
-func (s *stage) note(name string, took time.Duration) {
+// note adds a sample to the named figure.
+func (s *testbed) note(name string, took time.Duration) {
 	i := slices.IndexFunc(s.figures, func(f figure) bool { return f.name == name })
 	if i < 0 {
 		s.figures = append(s.figures, figure{name: name, times: []time.Duration{took}})
@@ -59,25 +60,25 @@ func (s *stage) note(name string, took time.Duration) {
 	s.figures[i].times = append(s.figures[i].times, took)
 }
 
-// tell adds a figure that is no time.
-func (s *stage) tell(name, format string, args ...any) {
+// tell adds a figure that is not a duration.
+func (s *testbed) tell(name, format string, args ...any) {
 	s.figures = append(s.figures, figure{name: name, text: fmt.Sprintf(format, args...)})
 }
 
-// resumed checks that writes go on in time, and notes how soon.
-func (s *stage) resumed(ctx context.Context, since time.Time, after string) {
+// resumed checks that writes resume in time, and records how long that took.
+func (s *testbed) resumed(ctx context.Context, since time.Time, after string) {
 	waiting, cancel := context.WithTimeout(ctx, resumeLimit)
 	defer cancel()
 	s.note("writes go on after "+after, s.load.MustResume(waiting, since, after))
 }
 
-// silentLimit is how soon writes go on when a broker says nothing any more, which a
-// client has to find out by waiting: for answers, for connections, and once more where
-// it asks the same broker for its metadata.
+// silentLimit is how soon writes must resume when a broker stops responding. A client can only
+// detect that by timeouts: for responses, for connections, and once more if it asks the same broker
+// for metadata.
 const silentLimit = 10 * time.Second
 
-// outlived is resumed for a broker that fell silent.
-func (s *stage) outlived(ctx context.Context, since time.Time, after string) {
+// resumedAfterSilence is like resumed, for a broker that stopped responding.
+func (s *testbed) resumedAfterSilence(ctx context.Context, since time.Time, after string) {
 	waiting, cancel := context.WithTimeout(ctx, resumeLimit)
 	defer cancel()
 	took, quiet := s.load.Gaps().WaitResumed(waiting, since)
@@ -87,8 +88,8 @@ func (s *stage) outlived(ctx context.Context, since time.Time, after string) {
 	s.note("writes go on after "+after, took)
 }
 
-// state is what a topic's metadata says: by partition the leader (0: none), its epoch,
-// and the brokers that have a replica.
+// state is a topic's metadata. For each partition it has the leader (0 for none), the leader epoch,
+// and the brokers with a replica.
 type state struct {
 	leaders  []int
 	epochs   []int
@@ -100,13 +101,12 @@ func (st state) holds(n int) bool {
 	return slices.ContainsFunc(st.replicas, func(brokers []int32) bool { return slices.Contains(brokers, int32(n)) })
 }
 
-// look asks the brokers that can answer for the metadata of a topic, one after the
-// other, but for the given ones: a client's own patience with one that is silent is not
-// to be measured here.
-func (s *stage) look(ctx context.Context, name string, not ...int) (state, error) {
+// describe asks each responsive broker in turn for a topic's metadata, except the given ones. That
+// keeps a client's timeout on a silent broker out of the measurements.
+func (s *testbed) describe(ctx context.Context, name string, not ...int) (state, error) {
 	var faults []error
-	for _, n := range s.others(append(s.unable(), not...)...) {
-		st, err := s.lookAt(ctx, n, name)
+	for _, n := range s.others(append(s.unresponsive(), not...)...) {
+		st, err := s.describeAt(ctx, n, name)
 		if err == nil {
 			return st, nil
 		}
@@ -115,9 +115,9 @@ func (s *stage) look(ctx context.Context, name string, not ...int) (state, error
 	return state{}, errors.Join(faults...)
 }
 
-// lookAt asks one broker.
-func (s *stage) lookAt(ctx context.Context, n int, name string) (state, error) {
-	asking, cancel := context.WithTimeout(ctx, questionLimit)
+// describeAt asks one broker.
+func (s *testbed) describeAt(ctx context.Context, n int, name string) (state, error) {
+	asking, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
 	wanted := kmsg.NewMetadataRequestTopic()
@@ -147,8 +147,8 @@ func (s *stage) lookAt(ctx context.Context, n int, name string) (state, error) {
 	return st, nil
 }
 
-// unable are the brokers that cannot answer.
-func (s *stage) unable() (ns []int) {
+// unresponsive returns the brokers that cannot respond.
+func (s *testbed) unresponsive() (ns []int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n := 1; n <= s.cluster.Nodes(); n++ {
@@ -159,41 +159,40 @@ func (s *stage) unable() (ns []int) {
 	return ns
 }
 
-// plug puts a broker's cable in, or pulls it.
-func (s *stage) plug(n int, in bool) error {
+// plug connects or disconnects a broker's network interface.
+func (s *testbed) plug(n int, in bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unplugged[n] = !in
-	return s.world.plug(n, in)
+	return s.network.plug(n, in)
 }
 
-// leader is who leads a partition, as clients are told; it is asked for until there
-// is one that is not among the given. Those are not asked: one that is cut off does not
-// know better than that it leads itself.
-func (s *stage) leader(ctx context.Context, name string, partition int, not ...int) (int, error) {
+// leader polls the metadata until the partition has a leader that is not one of the given brokers.
+// It does not ask those, because an isolated leader still believes that it leads.
+func (s *testbed) leader(ctx context.Context, name string, partition int, not ...int) (int, error) {
 	waiting, cancel := context.WithTimeout(ctx, leaderLimit)
 	defer cancel()
 	for {
-		st, err := s.look(waiting, name, not...)
+		st, err := s.describe(waiting, name, not...)
 		if err == nil && partition < len(st.leaders) && st.leaders[partition] != 0 && !slices.Contains(not, st.leaders[partition]) {
 			return st.leaders[partition], nil
 		}
-		if !rest(waiting, 20*time.Millisecond) {
+		if !command.Sleep(waiting, 20*time.Millisecond) {
 			return 0, errors.Join(fmt.Errorf("%s partition %d has no leader but %v: %w", name, partition, not, waiting.Err()), err)
 		}
 	}
 }
 
-// elections is how many terms have begun in the topic's partitions. Every broker is
-// asked: one that cannot reach a leader tells of none.
-func (s *stage) elections(ctx context.Context) (int, error) {
+// elections returns how many terms have begun in the topic's partitions. It asks every broker,
+// because one that cannot reach a leader reports none.
+func (s *testbed) elections(ctx context.Context) (int, error) {
 	waiting, cancel := context.WithTimeout(ctx, leaderLimit)
 	defer cancel()
 	for {
 		var faults []error
 		epochs := make([]int, partitions) // 0 without a leader
-		for _, n := range s.others(s.unable()...) {
-			st, err := s.lookAt(waiting, n, topic)
+		for _, n := range s.others(s.unresponsive()...) {
+			st, err := s.describeAt(waiting, n, topic)
 			faults = append(faults, err)
 			for p, leader := range st.leaders {
 				if leader != 0 {
@@ -208,16 +207,16 @@ func (s *stage) elections(ctx context.Context) (int, error) {
 			}
 			return sum, nil
 		}
-		if !rest(waiting, 50*time.Millisecond) {
+		if !command.Sleep(waiting, 50*time.Millisecond) {
 			return 0, fmt.Errorf("not every partition has a leader, their epochs are %v: %w", epochs, errors.Join(append(faults, waiting.Err())...))
 		}
 	}
 }
 
-// waitInStep waits until every replica's files hold what is committed now; it says
-// what is missing when ctx ends. The in-sync set of the metadata would not do: a
-// replica stays in it for a while after it fell behind.
-func (s *stage) waitInStep(ctx context.Context) string {
+// waitInSync waits until every replica's files hold what is committed now. If ctx ends first, it
+// returns what is missing. The metadata's ISR would not do: a replica stays in it for a while after
+// it starts to lag.
+func (s *testbed) waitInSync(ctx context.Context) string {
 	ends, err := s.load.Ends(ctx)
 	if err != nil {
 		return err.Error()
@@ -226,18 +225,18 @@ func (s *stage) waitInStep(ctx context.Context) string {
 }
 
 // waitReached waits until every replica's files reach the log ends.
-func (s *stage) waitReached(ctx context.Context, ends []int64) string {
+func (s *testbed) waitReached(ctx context.Context, ends []int64) string {
 	for {
-		missing := s.behind(ctx, ends)
-		if missing == "" || !rest(ctx, 50*time.Millisecond) {
+		missing := s.lagging(ctx, ends)
+		if missing == "" || !command.Sleep(ctx, 50*time.Millisecond) {
 			return missing
 		}
 	}
 }
 
-// behind names a replica that does not reach the log ends, or is where none should be.
-func (s *stage) behind(ctx context.Context, ends []int64) string {
-	st, err := s.look(ctx, topic)
+// lagging describes a replica that does not reach the log ends, or that should not exist.
+func (s *testbed) lagging(ctx context.Context, ends []int64) string {
+	st, err := s.describe(ctx, topic)
 	if err != nil {
 		return err.Error()
 	}
@@ -266,8 +265,8 @@ func (s *stage) behind(ctx context.Context, ends []int64) string {
 	return ""
 }
 
-// others are all brokers but one, in order.
-func (s *stage) others(not ...int) []int {
+// others returns all brokers but the given ones, in order.
+func (s *testbed) others(not ...int) []int {
 	var ns []int
 	for n := 1; n <= s.cluster.Nodes(); n++ {
 		if !slices.Contains(not, n) {
@@ -277,20 +276,20 @@ func (s *stage) others(not ...int) []int {
 	return ns
 }
 
-// pause stops a broker's process as it is (SIGSTOP); resume lets it go on.
-func (s *stage) pause(n int) error {
+// pause suspends a broker's process with SIGSTOP; resume continues it.
+func (s *testbed) pause(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.signalLocked(n, true)
 }
 
-func (s *stage) resume(n int) error {
+func (s *testbed) resume(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.signalLocked(n, false)
 }
 
-func (s *stage) signalLocked(n int, pause bool) error {
+func (s *testbed) signalLocked(n int, pause bool) error {
 	how := syscall.SIGCONT
 	if pause {
 		how = syscall.SIGSTOP
@@ -312,17 +311,17 @@ func (s *stage) signalLocked(n int, pause bool) error {
 }
 
 // restart starts a broker and waits until it is ready.
-func (s *stage) restart(ctx context.Context, n int) error {
+func (s *testbed) restart(ctx context.Context, n int) error {
 	if err := s.cluster.StartNode(n); err != nil {
 		return err
 	}
 	return s.cluster.WaitReady(ctx, n)
 }
 
-// both cuts or heals the links between two brokers in both directions.
+// both returns the links between two brokers, in both directions.
 func both(a, b int) []link { return []link{{a, b}, {b, a}} }
 
-// apart are the links between two sets of brokers, in both directions.
+// apart returns the links between two sets of brokers, in both directions.
 func apart(some, others []int) (links []link) {
 	for _, a := range some {
 		for _, b := range others {
@@ -332,31 +331,31 @@ func apart(some, others []int) (links []link) {
 	return links
 }
 
-// mustStayUp breaks a promise if a broker that must live through a fault has ended.
-func (s *stage) mustStayUp(n int, during string) {
+// mustStayUp records a violation if a broker that must survive a fault has exited.
+func (s *testbed) mustStayUp(n int, during string) {
 	if !s.cluster.Running(n) {
 		s.faults.Add(durability.CE, "broker %d ended: %s", n, during)
 	}
 }
 
-// brittle is a connection that breaks now and then, after a request was written and
-// before its answer is read.
-type brittle struct{ net.Conn }
+// flakyConn is a connection that sometimes breaks after a request is written and before its
+// response is read.
+type flakyConn struct{ net.Conn }
 
 // brokenReads is how many of a thousand reads break.
 const brokenReads = 3
 
-func brittleDialer(ctx context.Context, network, addr string) (net.Conn, error) {
+func flakyDialer(ctx context.Context, network, addr string) (net.Conn, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	return brittle{c}, nil
+	return flakyConn{c}, nil
 }
 
-// Read breaks the connection instead of reading, at times.
-func (c brittle) Read(b []byte) (int, error) {
+// Read sometimes breaks the connection instead of reading.
+func (c flakyConn) Read(b []byte) (int, error) {
 	if rand.IntN(1000) < brokenReads {
 		c.Close()
 	}

@@ -44,7 +44,7 @@ func setup(flags *flag.FlagSet) command.Run {
 	}
 }
 
-// run plays the chosen scenarios one after the other, also behind one that fails.
+// run plays the chosen scenarios in order, and continues after a failure.
 func run(ctx context.Context, o options) (string, error) {
 	chosen, err := choose(o.only)
 	if err != nil {
@@ -73,7 +73,7 @@ func run(ctx context.Context, o options) (string, error) {
 	return judge(o, results, len(chosen), time.Since(began))
 }
 
-// judge makes the last line.
+// judge returns the last line of the output, or the failure.
 func judge(o options, results []result, chosen int, took time.Duration) (string, error) {
 	var failed []string
 	acknowledged := int64(0)
@@ -109,13 +109,13 @@ func choose(only string) ([]scenario, error) {
 	return chosen, nil
 }
 
-// playOne plays a scenario and never leaves anything of it running.
+// playOne plays a scenario and leaves nothing running.
 func playOne(ctx context.Context, o options, sc scenario) (r result) {
 	r = result{scenario: sc, began: time.Now()}
 	limit := cmp.Or(sc.limit, scenarioLimit)
 	limited, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done after %s", limit))
 	defer cancel()
-	s, err := newStage(limited, o, sc)
+	s, err := newTestbed(limited, o, sc)
 	if err != nil {
 		r.err = fmt.Errorf("set up: %w", err)
 		return r
@@ -127,6 +127,6 @@ func playOne(ctx context.Context, o options, sc scenario) (r result) {
 		}
 		r.err = errors.Join(r.err, s.close((o.keep || r.err != nil) && ctx.Err() == nil))
 	}()
-	r.err = s.whole(limited)
+	r.err = s.run(limited)
 	return r
 }

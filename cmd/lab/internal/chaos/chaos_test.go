@@ -20,8 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestScenariosAreWhole: every line has a number of the catalogue's form, once, a
-// title, and something to play; nothing is both played and left out.
+// TestScenariosAreWhole: every scenario has a unique ID of the catalog's form, a title, and a
+// function; none is both played and left out.
 func TestScenariosAreWhole(t *testing.T) {
 	seen := map[string]bool{}
 	for _, sc := range scenarios {
@@ -45,9 +45,9 @@ func TestScenariosAreWhole(t *testing.T) {
 	}
 }
 
-// TestCatalogueIsCovered: every crash, network, clock and membership line of the
-// catalogue is played, or left out with a reason.
-func TestCatalogueIsCovered(t *testing.T) {
+// TestCatalogIsCovered: every crash, network, clock and membership fault of the catalog is played,
+// or left out with a reason.
+func TestCatalogIsCovered(t *testing.T) {
 	mentioned := map[string]bool{}
 	for _, sc := range scenarios {
 		mentioned[sc.number] = true
@@ -116,7 +116,7 @@ func TestJudge(t *testing.T) {
 }
 
 func TestFigures(t *testing.T) {
-	s := &stage{}
+	s := &testbed{}
 	for _, ms := range []int{30, 10, 20} {
 		s.note("gap", time.Duration(ms)*time.Millisecond)
 	}
@@ -131,10 +131,10 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// TestPromises: which gaps break one.
+// TestPromises: which gaps exceed the promised limits.
 func TestPromises(t *testing.T) {
-	stops := func(calm, longest time.Duration) func(*stage) {
-		return func(s *stage) {
+	stops := func(calm, longest time.Duration) func(*testbed) {
+		return func(s *testbed) {
 			for _, gap := range []time.Duration{longest, stopMedian, stopMedian} {
 				s.note(calmGap, calm)
 				s.note(stopGap, gap)
@@ -143,7 +143,7 @@ func TestPromises(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		play func(*stage)
+		play func(*testbed)
 		kept bool
 	}{
 		"short gaps":                      {stops(0, stopLongest), true},
@@ -151,7 +151,7 @@ func TestPromises(t *testing.T) {
 		"a long gap on a busy machine":    {stops(calmLongest, stopLongest+calmLongest), true},
 		"a stall that is not the machine": {stops(calmLongest+1, 0), false},
 	} {
-		s := &stage{faults: durability.NewFaults()}
+		s := &testbed{faults: durability.NewFaults()}
 		if c.play(s); (s.faults.Err() == nil) != c.kept {
 			t.Errorf("%s: %v", name, s.faults.Err())
 		}
@@ -161,15 +161,15 @@ func TestPromises(t *testing.T) {
 // TestElectionLimits: how many elections a fault may cause.
 func TestElectionLimits(t *testing.T) {
 	for _, c := range []struct {
-		judge func(*stage)
+		judge func(*testbed)
 		kept  bool
 	}{
-		{func(s *stage) { s.needless(needlessLimit, "") }, true},
-		{func(s *stage) { s.needless(needlessLimit+1, "") }, false},
-		{func(s *stage) { s.elected(oneWayLimit, oneWayLimit, "") }, true},
-		{func(s *stage) { s.elected(oneWayLimit+1, oneWayLimit, "") }, false},
+		{func(s *testbed) { s.needless(needlessLimit, "") }, true},
+		{func(s *testbed) { s.needless(needlessLimit+1, "") }, false},
+		{func(s *testbed) { s.elected(oneWayLimit, oneWayLimit, "") }, true},
+		{func(s *testbed) { s.elected(oneWayLimit+1, oneWayLimit, "") }, false},
 	} {
-		s := &stage{faults: durability.NewFaults()}
+		s := &testbed{faults: durability.NewFaults()}
 		if c.judge(s); (s.faults.Err() == nil) != c.kept {
 			t.Errorf("%v: %v", s.figures, s.faults.Err())
 		}
@@ -178,7 +178,7 @@ func TestElectionLimits(t *testing.T) {
 
 // TestRules: what a namespace drops.
 func TestRules(t *testing.T) {
-	w := &world{net: "10.213.1", losses: map[link]int{{from: 1, to: 2}: 100, {from: 3, to: 1}: 5}}
+	w := &network{net: "10.213.1", losses: map[link]int{{from: 1, to: 2}: 100, {from: 3, to: 1}: 5}}
 	if got := w.rulesLocked(2); !strings.Contains(got, "ip saddr 10.213.1.1 drop") || strings.Contains(got, "10.213.1.3") {
 		t.Errorf("of broker 2: %s", got)
 	}
@@ -190,7 +190,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// echo answers every connection with what it sends, until the test ends.
+// echo sends every connection's bytes back, until the test ends.
 func echo(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -229,8 +229,8 @@ func through(t *testing.T, p *proxy, sent []byte) []byte {
 	return got
 }
 
-// TestProxy: bytes arrive in order and whole, late by the delay of both directions,
-// and damaged where they are to be.
+// TestProxy: bytes arrive whole and in order, late by the delay of both directions, and corrupted
+// only on request.
 func TestProxy(t *testing.T) {
 	p, err := newProxy("127.0.0.1:0", echo(t))
 	if err != nil {
@@ -241,7 +241,7 @@ func TestProxy(t *testing.T) {
 	if !bytes.Equal(through(t, p, sent), sent) {
 		t.Error("bytes are damaged in good weather")
 	}
-	p.set(weather{delay: 30 * time.Millisecond, jitter: 10 * time.Millisecond, loss: 10})
+	p.set(impairment{delay: 30 * time.Millisecond, jitter: 10 * time.Millisecond, loss: 10})
 	began := time.Now()
 	if !bytes.Equal(through(t, p, sent), sent) {
 		t.Error("bytes are damaged by a delay")
@@ -249,13 +249,13 @@ func TestProxy(t *testing.T) {
 	if took := time.Since(began); took < 40*time.Millisecond {
 		t.Errorf("there and back took %s", took)
 	}
-	p.set(weather{flips: 1_000_000})
+	p.set(impairment{flips: 1_000_000})
 	if bytes.Equal(through(t, p, sent), sent) || p.flipped.Load() == 0 {
 		t.Error("no bit was flipped")
 	}
 }
 
-// TestProxyResets: a target that refuses looks as dead as it is.
+// TestProxyResets: a target that refuses connections looks dead through the proxy too.
 func TestProxyResets(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -270,7 +270,7 @@ func TestProxyResets(t *testing.T) {
 	defer p.close()
 	c, err := net.Dial("tcp", p.listener.Addr().String())
 	if err != nil {
-		return // reset before it was told to us
+		return // the reset came before Dial returned
 	}
 	defer c.Close()
 	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {

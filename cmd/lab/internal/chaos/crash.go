@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-func killLeaders(ctx context.Context, s *stage) error {
+func killLeaders(ctx context.Context, s *testbed) error {
 	for i := range 8 {
 		n, err := s.leader(ctx, topic, i%partitions)
 		if err != nil {
@@ -21,23 +22,23 @@ func killLeaders(ctx context.Context, s *stage) error {
 		if err := s.killed(ctx, n); err != nil {
 			return err
 		}
-		rest(ctx, time.Second)
+		command.Sleep(ctx, time.Second)
 		if err := s.restart(ctx, n); err != nil {
 			return err
 		}
-		if missing := s.waitInStep(ctx); missing != "" {
+		if missing := s.waitInSync(ctx); missing != "" {
 			return errors.New(missing)
 		}
 	}
-	s.calm(ctx) // also after the last return
+	s.calm(ctx) // also after the last restart
 	s.promise(killGap, killMedian, killLongest)
 	s.within(returnGap, returnLongest)
 	return nil
 }
 
-// killHundredLeaders is for the consumer with auto.offset.reset=latest, which must be
-// given every record once, and for the gap that an idempotent producer sees.
-func killHundredLeaders(ctx context.Context, s *stage) error {
+// killHundredLeaders tests the consumer with auto.offset.reset=latest, which must receive every
+// record once, and the gap that an idempotent producer sees.
+func killHundredLeaders(ctx context.Context, s *testbed) error {
 	for i := range 100 {
 		n, err := s.leader(ctx, topic, i%partitions)
 		if err != nil {
@@ -54,7 +55,7 @@ func killHundredLeaders(ctx context.Context, s *stage) error {
 	return nil
 }
 
-func killAll(ctx context.Context, s *stage) error {
+func killAll(ctx context.Context, s *testbed) error {
 	for range 4 {
 		var ending sync.WaitGroup
 		errs := make([]error, s.cluster.Nodes())
@@ -69,7 +70,7 @@ func killAll(ctx context.Context, s *stage) error {
 			if err := s.cluster.StartNode(i + 1); err != nil {
 				return err
 			}
-			rest(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
+			command.Sleep(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
 		}
 		for _, n := range s.others() {
 			if err := s.cluster.WaitReady(ctx, n); err != nil {
@@ -77,49 +78,49 @@ func killAll(ctx context.Context, s *stage) error {
 			}
 		}
 		s.resumed(ctx, time.Now(), "all brokers are ready again")
-		rest(ctx, 500*time.Millisecond)
+		command.Sleep(ctx, 500*time.Millisecond)
 	}
 	return nil
 }
 
 // pausedMajorities is the recipe that made another system serve two histories: each
 // majority of five knows only what it saw itself.
-func pausedMajorities(ctx context.Context, s *stage) error {
+func pausedMajorities(ctx context.Context, s *testbed) error {
 	for range 2 {
 		order := s.rng.Perm(5)
 		a, b, c, d, e := order[0]+1, order[1]+1, order[2]+1, order[3]+1, order[4]+1
 		if err := errors.Join(s.pause(a), s.pause(b)); err != nil {
 			return err
 		}
-		rest(ctx, 2*time.Second)
+		command.Sleep(ctx, 2*time.Second)
 		if err := s.cluster.Kill(c); err != nil {
 			return err
 		}
 		if err := errors.Join(s.resume(a), s.resume(b), s.pause(d), s.pause(e)); err != nil {
 			return err
 		}
-		rest(ctx, 4*time.Second) // a and b alone are no majority
+		command.Sleep(ctx, 4*time.Second) // a and b alone are no majority
 		if err := s.majority(ctx, c, d, e); err != nil {
 			return err
 		}
 		if err := errors.Join(s.resume(d), s.resume(e)); err != nil {
 			return err
 		}
-		if missing := s.waitInStep(ctx); missing != "" {
+		if missing := s.waitInSync(ctx); missing != "" {
 			return errors.New(missing)
 		}
 	}
 	return nil
 }
 
-// majorityLimit is how soon every partition has a leader when a majority is there again: a
-// broker starts, and learns that two of the others are silent.
+// majorityLimit is how soon every partition must have a leader once a majority is back: a broker
+// starts, and learns that two of the others are silent.
 const majorityLimit = 5 * time.Second
 
-// majority starts a broker that makes a majority, while others are silent. How soon a client
-// writes again is noted and not judged: for each request that it has under way to a silent
-// broker it tries to connect twice, a second each, before it asks who leads now (measured).
-func (s *stage) majority(ctx context.Context, n int, silent ...int) error {
+// majority starts a broker that completes a majority, while others are silent. How soon a client
+// writes again is recorded but not checked: for each request in flight to a silent broker, the
+// client tries to connect twice, a second each, before it refreshes its metadata (measured).
+func (s *testbed) majority(ctx context.Context, n int, silent ...int) error {
 	since := time.Now()
 	if err := s.cluster.StartNode(n); err != nil {
 		return err
@@ -144,7 +145,7 @@ func (s *stage) majority(ctx context.Context, n int, silent ...int) error {
 	return nil
 }
 
-func killWhileRecovering(ctx context.Context, s *stage) error {
+func killWhileRecovering(ctx context.Context, s *testbed) error {
 	n, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -161,7 +162,7 @@ func killWhileRecovering(ctx context.Context, s *stage) error {
 		if err := s.cluster.StartNode(n); err != nil {
 			return err
 		}
-		rest(ctx, time.Duration(1+s.rng.IntN(150))*time.Millisecond)
+		command.Sleep(ctx, time.Duration(1+s.rng.IntN(150))*time.Millisecond)
 		if err := s.cluster.Kill(n); err != nil {
 			return err
 		}
@@ -174,7 +175,7 @@ func killWhileRecovering(ctx context.Context, s *stage) error {
 	return s.restart(ctx, n)
 }
 
-func stopLeaders(ctx context.Context, s *stage) error {
+func stopLeaders(ctx context.Context, s *testbed) error {
 	for i := range 6 {
 		n, err := s.leader(ctx, topic, i%partitions)
 		if err != nil {
@@ -186,7 +187,7 @@ func stopLeaders(ctx context.Context, s *stage) error {
 		if err := s.restart(ctx, n); err != nil {
 			return err
 		}
-		if missing := s.waitInStep(ctx); missing != "" {
+		if missing := s.waitInSync(ctx); missing != "" {
 			return errors.New(missing)
 		}
 	}
@@ -194,9 +195,9 @@ func stopLeaders(ctx context.Context, s *stage) error {
 	return nil
 }
 
-// killCoordinators kills whoever keeps the group's positions, which are watched all
-// the time: a position that was acknowledged never goes back.
-func killCoordinators(ctx context.Context, s *stage) error {
+// killCoordinators kills the group's coordinator while its committed offsets are watched: an
+// acknowledged commit must never go back.
+func killCoordinators(ctx context.Context, s *testbed) error {
 	for range 6 {
 		n, err := s.coordinator(ctx)
 		if err != nil {
@@ -207,7 +208,7 @@ func killCoordinators(ctx context.Context, s *stage) error {
 		}
 		since, before := time.Now(), s.crowd.Group.CommittedSum()
 		for s.crowd.Group.CommittedSum() <= before {
-			if !rest(ctx, 10*time.Millisecond) {
+			if !command.Sleep(ctx, 10*time.Millisecond) {
 				s.faults.Add(durability.LV, "no position was committed after SIGKILL of the coordinator")
 				return ctx.Err()
 			}
@@ -216,13 +217,13 @@ func killCoordinators(ctx context.Context, s *stage) error {
 		if err := s.restart(ctx, n); err != nil {
 			return err
 		}
-		rest(ctx, 500*time.Millisecond)
+		command.Sleep(ctx, 500*time.Millisecond)
 	}
 	return nil
 }
 
-// coordinator is the broker that keeps the group's positions.
-func (s *stage) coordinator(ctx context.Context) (int, error) {
+// coordinator returns the broker that coordinates the group.
+func (s *testbed) coordinator(ctx context.Context) (int, error) {
 	waiting, cancel := context.WithTimeout(ctx, leaderLimit)
 	defer cancel()
 	for {
@@ -231,13 +232,13 @@ func (s *stage) coordinator(ctx context.Context) (int, error) {
 		if found[group].Err == nil && n >= 1 && n <= s.cluster.Nodes() && s.crowd.Group.CommittedSum() > 0 {
 			return n, nil
 		}
-		if !rest(waiting, 50*time.Millisecond) {
+		if !command.Sleep(waiting, 50*time.Millisecond) {
 			return 0, fmt.Errorf("the group has no coordinator, or has committed nothing: %w", errors.Join(waiting.Err(), found[group].Err))
 		}
 	}
 }
 
-func rollingRestart(ctx context.Context, s *stage) error {
+func rollingRestart(ctx context.Context, s *testbed) error {
 	for range 6 {
 		for _, n := range s.others() {
 			if err := s.stopped(ctx, n); err != nil {
@@ -246,7 +247,7 @@ func rollingRestart(ctx context.Context, s *stage) error {
 			if err := s.restart(ctx, n); err != nil {
 				return err
 			}
-			if missing := s.waitInStep(ctx); missing != "" {
+			if missing := s.waitInSync(ctx); missing != "" {
 				return errors.New(missing)
 			}
 		}

@@ -5,17 +5,19 @@ package chaos
 import (
 	"context"
 	"time"
+
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// fullDisk fills a broker's disk for a while. The others go on; the broker neither
-// ends nor loses anything, and goes on by itself when there is space again.
-func fullDisk(ctx context.Context, s *stage, n int) error {
+// fullDisk fills a broker's disk for a while. The others keep serving. The broker must neither exit
+// nor lose data, and must recover by itself when there is space again.
+func fullDisk(ctx context.Context, s *testbed, n int) error {
 	if err := s.volumes[n-1].fill(); err != nil {
 		return err
 	}
 	since := time.Now()
 	s.resumed(ctx, since, "the disk was full")
-	rest(ctx, 5*time.Second)
+	command.Sleep(ctx, 5*time.Second)
 	s.mustStayUp(n, "its disk was full")
 	since = time.Now()
 	if err := s.volumes[n-1].empty(); err != nil {
@@ -25,7 +27,7 @@ func fullDisk(ctx context.Context, s *stage, n int) error {
 	return nil
 }
 
-func fullLeader(ctx context.Context, s *stage) error {
+func fullLeader(ctx context.Context, s *testbed) error {
 	n, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -33,7 +35,7 @@ func fullLeader(ctx context.Context, s *stage) error {
 	return fullDisk(ctx, s, n)
 }
 
-func fullFollower(ctx context.Context, s *stage) error {
+func fullFollower(ctx context.Context, s *testbed) error {
 	leader, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -41,9 +43,9 @@ func fullFollower(ctx context.Context, s *stage) error {
 	return fullDisk(ctx, s, s.others(leader)[0])
 }
 
-// startWithFullDisk restarts a broker whose disk is full. Whether it waits for space or
-// ends with an error, it is what it was as soon as there is some.
-func startWithFullDisk(ctx context.Context, s *stage) error {
+// startWithFullDisk restarts a broker whose disk is full. It may wait for space or exit with an
+// error, but it must recover fully once there is space.
+func startWithFullDisk(ctx context.Context, s *testbed) error {
 	n, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -62,7 +64,7 @@ func startWithFullDisk(ctx context.Context, s *stage) error {
 		if err := s.cluster.StartNode(n); err != nil {
 			return err
 		}
-		rest(ctx, 2*time.Second)
+		command.Sleep(ctx, 2*time.Second)
 	}
 	s.tell("the broker with a full disk runs", "%t", s.cluster.Running(n))
 	if err := s.volumes[n-1].empty(); err != nil {
@@ -76,9 +78,9 @@ func startWithFullDisk(ctx context.Context, s *stage) error {
 	return nil
 }
 
-// hungLeader freezes the disk of a leader: the others must lead within 3 s, although
-// the broker itself answers every ping.
-func hungLeader(ctx context.Context, s *stage) error {
+// hungLeader freezes a leader's disk. The others must take over within 3 s, although the broker
+// still responds to every ping.
+func hungLeader(ctx context.Context, s *testbed) error {
 	for i := range 3 {
 		n, err := s.leader(ctx, topic, i)
 		if err != nil {
@@ -93,17 +95,17 @@ func hungLeader(ctx context.Context, s *stage) error {
 		}
 		s.note("another leader after the disk hung", time.Since(since))
 		s.resumed(ctx, since, "the disk hung")
-		rest(ctx, 5*time.Second)
+		command.Sleep(ctx, 5*time.Second)
 		s.mustStayUp(n, "its disk hung")
 		if err := s.volumes[n-1].thaw(); err != nil {
 			return err
 		}
-		rest(ctx, 2*time.Second)
+		command.Sleep(ctx, 2*time.Second)
 	}
 	return nil
 }
 
-func hungFollower(ctx context.Context, s *stage) error {
+func hungFollower(ctx context.Context, s *testbed) error {
 	leader, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -114,19 +116,19 @@ func hungFollower(ctx context.Context, s *stage) error {
 	}
 	since := time.Now()
 	s.resumed(ctx, since, "the disk of a follower hung")
-	rest(ctx, 30*time.Second)
+	command.Sleep(ctx, 30*time.Second)
 	return s.volumes[n-1].thaw()
 }
 
-// slowDisks makes syncs take up to 200 ms everywhere: no reason for an election.
-func slowDisks(ctx context.Context, s *stage) error {
+// slowDisks makes syncs take up to 200 ms everywhere, which must not cause an election.
+func slowDisks(ctx context.Context, s *testbed) error {
 	return s.keepsLeaders(ctx, "the disks were slow", func() error {
 		return s.slowSyncs(ctx, 40*time.Second)
 	})
 }
 
 // slowSyncs makes syncs take up to 200 ms on all disks, and returns when that is over.
-func (s *stage) slowSyncs(ctx context.Context, lasting time.Duration) error {
+func (s *testbed) slowSyncs(ctx context.Context, lasting time.Duration) error {
 	slow, stop := context.WithTimeout(ctx, lasting)
 	defer stop()
 	errs := make(chan error, len(s.volumes))

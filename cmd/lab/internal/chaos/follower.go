@@ -12,26 +12,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// returnLimit is how soon a follower that was away must get entries: a fifth of a second,
-// and what the questions take.
+// returnLimit is how soon a returning follower must receive entries: 200 ms, plus the time of the
+// requests that check it.
 const returnLimit = 300 * time.Millisecond
 
-// sizes asks a broker how many bytes its replicas of a topic have, by partition. It
-// connects anew: what was connected to a broker without a cable is slow to notice that
-// it has one again.
-func (s *stage) sizes(ctx context.Context, n int, name string) (map[int32]int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, questionLimit)
+// sizes asks a broker how many bytes its replicas of a topic have, by partition. It opens a new
+// connection, because an old one to an unplugged broker is slow to notice that the broker is back.
+func (s *testbed) sizes(ctx context.Context, n int, name string) (map[int32]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
-	// What is lost on the way is not sent again for a second.
+	// A lost packet is not retransmitted for a second.
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()[n-1]), kgo.DialTimeout(50*time.Millisecond), kgo.RequestRetries(0))
 	if err != nil {
 		return nil, fmt.Errorf("open client: %w", err)
 	}
 	defer client.Close()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
-	// The address and not the number: that would need metadata first.
+	// By address, because a broker ID would need metadata first.
 	resp, err := req.RequestWith(ctx, client.SeedBrokers()[0])
 	if err != nil {
 		return nil, fmt.Errorf("sizes of the replicas on broker %d: %w", n, err)
@@ -49,9 +49,9 @@ func (s *stage) sizes(ctx context.Context, n int, name string) (map[int32]int64,
 	return sizes, nil
 }
 
-// absentFollower pulls a broker's cable for a minute. What was written meanwhile comes
-// at once when it is back, whatever the others had come to think of it.
-func absentFollower(ctx context.Context, s *stage) error {
+// absentFollower unplugs a broker for a minute. When it is back it must receive the missed entries
+// at once, whatever state the others hold about it.
+func absentFollower(ctx context.Context, s *testbed) error {
 	leader, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func absentFollower(ctx context.Context, s *stage) error {
 	n := s.others(leader)[0]
 	goOn := s.load.Pause() // so that what it holds is known
 	var since time.Time
-	rest(ctx, time.Second)
+	command.Sleep(ctx, time.Second)
 	before, err := s.sizes(ctx, n, topic)
 	if err == nil {
 		since = time.Now()
@@ -72,8 +72,8 @@ func absentFollower(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	s.outlived(ctx, since, "a broker fell silent")
-	rest(ctx, time.Minute)
+	s.resumedAfterSilence(ctx, since, "a broker fell silent")
+	command.Sleep(ctx, time.Minute)
 	since = time.Now()
 	if err := s.plug(n, true); err != nil {
 		return err
@@ -95,7 +95,7 @@ func absentFollower(ctx context.Context, s *stage) error {
 		if more == partitions {
 			break
 		}
-		if !rest(waiting, 5*time.Millisecond) {
+		if !command.Sleep(waiting, 5*time.Millisecond) {
 			return errors.Join(fmt.Errorf("a follower that is back got entries of %d partitions: %w", more, waiting.Err()), err)
 		}
 	}

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// What an idempotent producer sees of a broker's end: for how long, at most, one of the
-// partitions acknowledges nothing. It is measured over all partitions, also those that the
-// broker did not lead: a machine that is too busy shows there, and in the calm gap.
+// The names of the figures for what an idempotent producer sees when a broker goes down: the
+// longest time in which some partition acknowledges nothing. They cover all partitions, also those
+// that the broker did not lead: an overloaded machine shows there, and in calmGap.
 const (
 	killGap     = "longest gap of a partition at SIGKILL of a leader"
 	killMedian  = 700 * time.Millisecond
@@ -21,19 +22,19 @@ const (
 	stopGap     = "longest gap of a partition at a graceful stop"
 	stopMedian  = 200 * time.Millisecond
 	stopLongest = 500 * time.Millisecond
-	// returnGap is of the time from one measurement to the next, in which a broker comes back.
+	// returnGap covers the time between two measurements, in which a broker comes back.
 	returnGap     = "longest gap of a partition between two faults"
 	returnLongest = 2 * time.Second
-	// calmLongest is what a busy machine and the pace of the load may do by themselves: 300
-	// records a second come 64 at a time. More is a stall that a fault left behind, and must
-	// not excuse others.
+	// calmGap is what a busy machine and the pace of the load cause by themselves: 300 records a
+	// second come 64 at a time. Above calmLongest it is a stall left by a fault, and must not
+	// excuse other gaps.
 	calmGap     = "longest gap of a partition in 500 ms without a fault"
 	calm        = 500 * time.Millisecond
 	calmLongest = 500 * time.Millisecond
 )
 
 // killed kills a broker and waits until every partition takes writes again.
-func (s *stage) killed(ctx context.Context, n int) error {
+func (s *testbed) killed(ctx context.Context, n int) error {
 	s.calm(ctx)
 	if err := s.cluster.Kill(n); err != nil {
 		return err
@@ -44,7 +45,7 @@ func (s *stage) killed(ctx context.Context, n int) error {
 }
 
 // stopped stops a broker with SIGTERM and waits until every partition takes writes again.
-func (s *stage) stopped(ctx context.Context, n int) error {
+func (s *testbed) stopped(ctx context.Context, n int) error {
 	s.calm(ctx)
 	began := time.Now()
 	stopping, cancel := context.WithTimeout(ctx, stopLimit)
@@ -58,17 +59,17 @@ func (s *stage) stopped(ctx context.Context, n int) error {
 	return nil
 }
 
-// calm notes what gaps there were since the last measurement, and what there are when
-// nothing is wrong, and begins the next.
-func (s *stage) calm(ctx context.Context) {
+// calm records the gaps since the last measurement and those of a period without faults, and starts
+// the next measurement.
+func (s *testbed) calm(ctx context.Context) {
 	s.note(returnGap, s.load.Gaps().TakeRecent())
-	rest(ctx, calm)
+	command.Sleep(ctx, calm)
 	s.note(calmGap, s.load.Gaps().TakeRecent())
 }
 
-// promise holds a figure against its limits; 0 is none. What the machine alone does counts
-// for nobody, within a limit of its own.
-func (s *stage) promise(name string, median, longest time.Duration) {
+// promise checks a figure against its limits; 0 means no limit. The gap that the machine causes
+// without any fault is allowed on top, up to its own limit.
+func (s *testbed) promise(name string, median, longest time.Duration) {
 	times, noise := s.sorted(name), s.sorted(calmGap)
 	if len(times) == 0 || len(noise) == 0 {
 		return
@@ -82,15 +83,15 @@ func (s *stage) promise(name string, median, longest time.Duration) {
 	}
 }
 
-// within holds every time of a figure against a limit, whatever the machine does.
-func (s *stage) within(name string, limit time.Duration) {
+// within checks every sample of a figure against a limit, with no allowance for the machine.
+func (s *testbed) within(name string, limit time.Duration) {
 	if times := s.sorted(name); len(times) > 0 && times[len(times)-1] > limit {
 		s.faults.Add(durability.LV, "%s: %s, more than %s", name, times[len(times)-1].Round(time.Millisecond), limit.Round(time.Millisecond))
 	}
 }
 
-// sorted are the times of a figure.
-func (s *stage) sorted(name string) []time.Duration {
+// sorted returns the samples of a figure in ascending order.
+func (s *testbed) sorted(name string) []time.Duration {
 	for _, f := range s.figures {
 		if f.name == name {
 			return slices.Sorted(slices.Values(f.times))
@@ -99,13 +100,13 @@ func (s *stage) sorted(name string) []time.Duration {
 	return nil
 }
 
-// electionLimit is how soon every partition of a silent broker is led by another: a
-// silent machine is noticed in 1.5 s, and all its groups have a leader 0.7 s later.
+// electionLimit is how soon every partition of a silent broker must have another leader: a silent
+// machine is detected in 1.5 s, and all its groups have a leader 0.7 s later.
 const electionLimit = 2200 * time.Millisecond
 
-// replaced waits until the other brokers know of another leader in the place of one that
-// fell silent, in every partition. No client's patience has a part in that.
-func (s *stage) replaced(ctx context.Context, since time.Time, n int) error {
+// replaced waits until the other brokers report a new leader for every partition of a silent
+// broker. Client timeouts play no part in that.
+func (s *testbed) replaced(ctx context.Context, since time.Time, n int) error {
 	for p := range partitions {
 		if _, err := s.leader(ctx, topic, p, n); err != nil {
 			return fmt.Errorf("after broker %d fell silent: %w", n, err)

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// leftOut are the lines of the catalogue that are not played here, and why.
+// leftOut lists the faults of the catalog that are not played here, and why.
 var leftOut = []struct{ numbers, why string }{
 	{"C3 C4", "power cuts: this machine's disk keeps what was not synced; the tests of log, replication and durability cut the power on a crashing file system"},
 	{"C9 K3-K6", "there are no transactions yet"},

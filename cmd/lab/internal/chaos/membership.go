@@ -12,11 +12,11 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/durability"
 	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// movingLeadership asks for the preferred leaders again and again while kills move
-// leadership elsewhere.
-func movingLeadership(ctx context.Context, s *stage) error {
+// movingLeadership keeps electing the preferred leaders while kills move leadership elsewhere.
+func movingLeadership(ctx context.Context, s *testbed) error {
 	moved := 0
 	for i := range 6 {
 		n, err := s.leader(ctx, topic, i%partitions)
@@ -33,7 +33,7 @@ func movingLeadership(ctx context.Context, s *stage) error {
 		until := time.Now().Add(3 * time.Second)
 		for time.Now().Before(until) && ctx.Err() == nil {
 			moved += s.electPreferred(ctx, topic, partitions)
-			rest(ctx, 50*time.Millisecond)
+			command.Sleep(ctx, 50*time.Millisecond)
 		}
 	}
 	s.tell("leaders moved on request", "%d", moved)
@@ -43,9 +43,9 @@ func movingLeadership(ctx context.Context, s *stage) error {
 	return nil
 }
 
-// electPreferred moves leadership to the preferred replicas, and says of how many.
-func (s *stage) electPreferred(ctx context.Context, name string, count int) (moved int) {
-	asking, cancel := context.WithTimeout(ctx, questionLimit)
+// electPreferred moves leadership to the preferred replicas, and returns for how many partitions.
+func (s *testbed) electPreferred(ctx context.Context, name string, count int) (moved int) {
+	asking, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
 	set := kadm.TopicsSet{}
 	for p := range int32(count) {
@@ -63,9 +63,9 @@ func (s *stage) electPreferred(ctx context.Context, name string, count int) (mov
 	return moved
 }
 
-// foreignBroker takes a broker away and lets one of another cluster answer at its
-// address: the two that remain go on without it, and it gets nothing.
-func foreignBroker(ctx context.Context, s *stage) error {
+// foreignBroker replaces a broker with one of another cluster at the same address. The remaining
+// two must keep serving, and the foreign one must receive nothing.
+func foreignBroker(ctx context.Context, s *testbed) error {
 	const gone = 3
 	if err := s.cluster.Kill(gone); err != nil {
 		return err
@@ -73,8 +73,8 @@ func foreignBroker(ctx context.Context, s *stage) error {
 	s.resumed(ctx, time.Now(), "SIGKILL of a broker")
 	other, err := localcluster.New(localcluster.Config{
 		Binary: s.binary, Dir: s.dir + "/foreign", Ports: []localcluster.Ports{{Kafka: 9092, RPC: 33145, HTTP: 9644}},
-		Hosts: []string{s.world.address(gone)},
-		Wrap:  func(_ int, line []string) []string { return s.world.wrap(gone, line) },
+		Hosts: []string{s.network.address(gone)},
+		Wrap:  func(_ int, line []string) []string { return s.network.wrap(gone, line) },
 	})
 	if err != nil {
 		return err
@@ -82,9 +82,9 @@ func foreignBroker(ctx context.Context, s *stage) error {
 	if err := other.Start(ctx); err != nil {
 		return errors.Join(err, other.Close(ctx))
 	}
-	rest(ctx, 5*time.Second)
+	command.Sleep(ctx, 5*time.Second)
 	s.resumed(ctx, time.Now(), "a stranger has the address of a broker")
-	st, err := s.look(ctx, topic)
+	st, err := s.describe(ctx, topic)
 	if err == nil {
 		for p, leader := range st.leaders {
 			if leader == gone {

@@ -13,36 +13,37 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
 const (
-	// moveLimit bounds the wait for replicas that move.
+	// moveLimit bounds the wait for a reassignment.
 	moveLimit = 90 * time.Second
-	// askAgain is the pause between two requests for the same.
-	askAgain = 50 * time.Millisecond
+	// retryInterval is the pause before a request is repeated.
+	retryInterval = 50 * time.Millisecond
 )
 
-// assign asks for other replicas of partitions, until the cluster takes that.
-func (s *stage) assign(ctx context.Context, replicas [][]int32) error {
+// assign requests a reassignment, and retries until the cluster accepts it.
+func (s *testbed) assign(ctx context.Context, replicas [][]int32) error {
 	waiting, cancel := context.WithTimeout(ctx, moveLimit)
 	defer cancel()
 	for {
 		err := s.assignOnce(waiting, replicas)
-		if err == nil || !rest(waiting, askAgain) {
+		if err == nil || !command.Sleep(waiting, retryInterval) {
 			return err
 		}
 	}
 }
 
 // assignOnce is one request of assign. Partitions without replicas are left alone.
-func (s *stage) assignOnce(ctx context.Context, replicas [][]int32) error {
+func (s *testbed) assignOnce(ctx context.Context, replicas [][]int32) error {
 	var req kadm.AlterPartitionAssignmentsReq
 	for p, brokers := range replicas {
 		if len(brokers) > 0 {
 			req.Assign(topic, int32(p), brokers)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*questionLimit)
+	ctx, cancel := context.WithTimeout(ctx, 5*requestLimit)
 	defer cancel()
 	answers, err := s.admin.AlterPartitionAssignments(ctx, req)
 	if err = errors.Join(err, answers.Error()); err != nil {
@@ -51,30 +52,30 @@ func (s *stage) assignOnce(ctx context.Context, replicas [][]int32) error {
 	return nil
 }
 
-// awaitMoved waits until nothing moves any more and the replicas are those.
-func (s *stage) awaitMoved(ctx context.Context, replicas [][]int32) error {
+// awaitMoved waits until no reassignment is in progress and the partitions have these replicas.
+func (s *testbed) awaitMoved(ctx context.Context, replicas [][]int32) error {
 	waiting, cancel := context.WithTimeout(ctx, moveLimit)
 	defer cancel()
 	since := time.Now()
 	for {
 		moving, err := s.moving(waiting)
 		if err == nil && moving == 0 {
-			st, looked := s.look(waiting, topic)
+			st, looked := s.describe(waiting, topic)
 			if looked == nil && slices.EqualFunc(st.replicas, replicas, sameBrokers) {
 				s.note("all replicas have moved", time.Since(since))
 				return nil
 			}
 			err = errors.Join(looked, fmt.Errorf("the replicas are %v, not %v", st.replicas, replicas))
 		}
-		if !rest(waiting, askAgain) {
+		if !command.Sleep(waiting, retryInterval) {
 			return fmt.Errorf("%d partitions still move after %s: %w", moving, moveLimit, errors.Join(err, waiting.Err()))
 		}
 	}
 }
 
-// moving is how many partitions change their replicas.
-func (s *stage) moving(ctx context.Context) (n int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*questionLimit)
+// moving returns how many partitions are being reassigned.
+func (s *testbed) moving(ctx context.Context) (n int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*requestLimit)
 	defer cancel()
 	set := kadm.TopicsSet{}
 	for p := range int32(partitions) {
@@ -93,10 +94,10 @@ func sameBrokers(a, b []int32) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// without is the replicas with a broker that has none of a partition in the place of
-// the one that goes.
-func (s *stage) without(ctx context.Context, gone int) ([][]int32, error) {
-	st, err := s.look(ctx, topic)
+// without returns the assignment in which each replica on broker gone is replaced by one on a
+// broker that does not have the partition.
+func (s *testbed) without(ctx context.Context, gone int) ([][]int32, error) {
+	st, err := s.describe(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -115,9 +116,9 @@ func (s *stage) without(ctx context.Context, gone int) ([][]int32, error) {
 	return st.replicas, nil
 }
 
-// removedBroker replaces a leader that nobody reaches. When it is back it knows nothing
-// of that, and must not disturb the groups that go on without it.
-func removedBroker(ctx context.Context, s *stage) error {
+// removedBroker replaces an unreachable leader. When it comes back it does not know that, and must
+// not disturb the groups that removed it.
+func removedBroker(ctx context.Context, s *testbed) error {
 	n, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -126,7 +127,7 @@ func removedBroker(ctx context.Context, s *stage) error {
 	if err := errors.Join(s.plug(n, false), s.replaced(ctx, since, n)); err != nil {
 		return err
 	}
-	s.outlived(ctx, since, "a broker fell silent")
+	s.resumedAfterSilence(ctx, since, "a broker fell silent")
 	replicas, err := s.without(ctx, n)
 	if err != nil {
 		return err
@@ -134,23 +135,23 @@ func removedBroker(ctx context.Context, s *stage) error {
 	if err := errors.Join(s.assign(ctx, replicas), s.awaitMoved(ctx, replicas)); err != nil {
 		return err
 	}
-	s.electPreferred(ctx, topic, partitions) // so that nobody moves leaderships meanwhile
-	rest(ctx, time.Second)
+	s.electPreferred(ctx, topic, partitions) // so that no leadership moves meanwhile
+	command.Sleep(ctx, time.Second)
 	return s.keepsLeaders(ctx, "a replaced broker came back", func() error {
 		since = time.Now()
 		if err := s.plug(n, true); err != nil {
 			return err
 		}
 		s.resumed(ctx, since, "the replaced broker came back")
-		rest(ctx, 8*time.Second)
+		command.Sleep(ctx, 8*time.Second)
 		return nil
 	})
 }
 
-// quarrelledMoves lets two clients want different replicas at the same time, while the
-// leaders that carry it out are killed. One history is what must come of it.
-func quarrelledMoves(ctx context.Context, s *stage) error {
-	st, err := s.look(ctx, topic)
+// competingMoves has two clients request different assignments at once, while the leaders that
+// carry them out are killed. The result must be a single history.
+func competingMoves(ctx context.Context, s *testbed) error {
+	st, err := s.describe(ctx, topic)
 	if err != nil {
 		return err
 	}
@@ -169,7 +170,7 @@ func quarrelledMoves(ctx context.Context, s *stage) error {
 		for j, replicas := range [][][]int32{first, other} {
 			quarrel.Go(func() { errs[j] = s.assignOnce(ctx, replicas) })
 		}
-		rest(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
+		command.Sleep(ctx, time.Duration(s.rng.IntN(300))*time.Millisecond)
 		if err := s.cluster.Kill(n); err != nil {
 			return err
 		}
@@ -192,9 +193,9 @@ func quarrelledMoves(ctx context.Context, s *stage) error {
 	return errors.Join(s.assign(ctx, first), s.awaitMoved(ctx, first))
 }
 
-// replacedBroker replaces a broker that is dead. While its replicas are made anew
-// elsewhere, another one is killed, and some partitions have no majority for a while.
-func replacedBroker(ctx context.Context, s *stage) error {
+// replacedBroker replaces a dead broker. While its replicas are rebuilt elsewhere, another broker
+// is killed, and some partitions have no majority for a while.
+func replacedBroker(ctx context.Context, s *testbed) error {
 	dead, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -211,11 +212,11 @@ func replacedBroker(ctx context.Context, s *stage) error {
 		return err
 	}
 	second := s.others(dead)[s.rng.IntN(s.cluster.Nodes()-1)]
-	rest(ctx, time.Duration(s.rng.IntN(200))*time.Millisecond)
+	command.Sleep(ctx, time.Duration(s.rng.IntN(200))*time.Millisecond)
 	if err := s.cluster.Kill(second); err != nil {
 		return err
 	}
-	rest(ctx, 2*time.Second)
+	command.Sleep(ctx, 2*time.Second)
 	if err := s.restart(ctx, second); err != nil {
 		return err
 	}
@@ -223,8 +224,8 @@ func replacedBroker(ctx context.Context, s *stage) error {
 	return s.awaitMoved(ctx, replicas)
 }
 
-// changingFactor changes the number of replicas, down to a single one, at load.
-func changingFactor(ctx context.Context, s *stage) error {
+// changingFactor changes the replication factor under load, down to 1.
+func changingFactor(ctx context.Context, s *testbed) error {
 	for _, factor := range []int{3, 1, 3, 5} {
 		replicas := make([][]int32, partitions)
 		for p := range replicas {
@@ -237,7 +238,7 @@ func changingFactor(ctx context.Context, s *stage) error {
 			return err
 		}
 		s.resumed(ctx, since, "the number of replicas changed")
-		if missing := s.waitInStep(ctx); missing != "" {
+		if missing := s.waitInSync(ctx); missing != "" {
 			s.faults.Add(durability.LV, "with %d replicas: %s", factor, missing)
 		}
 	}

@@ -9,23 +9,24 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// needlessLimit is how many elections a fault may cause that leaves a majority in
-// reach of its leader, in all partitions together.
+// needlessLimit is how many elections, over all partitions, a fault may cause if it leaves each
+// leader in reach of a majority.
 const needlessLimit = 1
 
-// oneWayLimit is how many a link may cause that is dead in one direction.
+// oneWayLimit is how many elections a link that is dead in one direction may cause.
 const oneWayLimit = 3
 
-// farAway is the worst network on which leaders are to stay what they are.
-var farAway = weather{delay: 100 * time.Millisecond, jitter: 50 * time.Millisecond, loss: 5}
+// farAway is the worst network on which leaders must stay stable.
+var farAway = impairment{delay: 100 * time.Millisecond, jitter: 50 * time.Millisecond, loss: 5}
 
-// needless judges elections that nothing made necessary.
-func (s *stage) needless(elections int, during string) { s.elected(elections, needlessLimit, during) }
+// needless checks the number of unnecessary elections.
+func (s *testbed) needless(elections int, during string) { s.elected(elections, needlessLimit, during) }
 
-// keepsLeaders plays a fault that is no reason for an election, and judges those that it caused.
-func (s *stage) keepsLeaders(ctx context.Context, during string, play func() error) error {
+// keepsLeaders plays a fault that should not cause elections, and checks how many it caused.
+func (s *testbed) keepsLeaders(ctx context.Context, during string, play func() error) error {
 	before, err := s.elections(ctx)
 	if err != nil {
 		return err
@@ -41,22 +42,22 @@ func (s *stage) keepsLeaders(ctx context.Context, during string, play func() err
 	return nil
 }
 
-// elected holds the number of elections against what a fault may cause.
-func (s *stage) elected(elections, limit int, during string) {
+// elected checks the number of elections against a fault's limit.
+func (s *testbed) elected(elections, limit int, during string) {
 	s.tell("elections in all partitions while "+during, "%d", elections)
 	if elections > limit {
 		s.faults.Add(durability.CE, "%d elections while %s", elections, during)
 	}
 }
 
-func isolatedLeader(ctx context.Context, s *stage) error {
+func isolatedLeader(ctx context.Context, s *testbed) error {
 	for i := range 3 {
 		n, err := s.leader(ctx, topic, i)
 		if err != nil {
 			return err
 		}
 		links := apart([]int{n}, s.others(n))
-		if err := s.world.lose(100, links...); err != nil {
+		if err := s.network.lose(100, links...); err != nil {
 			return err
 		}
 		since := time.Now()
@@ -65,45 +66,45 @@ func isolatedLeader(ctx context.Context, s *stage) error {
 		}
 		s.note("another leader after the cut", time.Since(since))
 		s.resumed(ctx, since, "the leader was cut off")
-		rest(ctx, 3*time.Second)
-		if err := s.world.lose(0, links...); err != nil {
+		command.Sleep(ctx, 3*time.Second)
+		if err := s.network.lose(0, links...); err != nil {
 			return err
 		}
-		rest(ctx, time.Second)
-		if missing := s.waitInStep(ctx); missing != "" {
+		command.Sleep(ctx, time.Second)
+		if missing := s.waitInSync(ctx); missing != "" {
 			s.faults.Add(durability.LV, "%s", missing)
 		}
 	}
 	return nil
 }
 
-func partialCut(ctx context.Context, s *stage) error {
+func partialCut(ctx context.Context, s *testbed) error {
 	for i := range 3 {
 		a, b := 1+i, 1+(i+1)%3
-		if err := s.world.lose(100, both(a, b)...); err != nil {
+		if err := s.network.lose(100, both(a, b)...); err != nil {
 			return err
 		}
 		since := time.Now()
 		s.resumed(ctx, since, "two brokers lost sight of each other")
-		rest(ctx, 3*time.Second)
+		command.Sleep(ctx, 3*time.Second)
 		before, err := s.elections(ctx)
 		if err != nil {
 			return err
 		}
-		rest(ctx, 4*time.Second)
+		command.Sleep(ctx, 4*time.Second)
 		after, err := s.elections(ctx)
 		if err != nil {
 			return err
 		}
 		s.needless(after-before, "two brokers had lost sight of each other")
-		if err := s.world.lose(0, both(a, b)...); err != nil {
+		if err := s.network.lose(0, both(a, b)...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func oneWayCuts(ctx context.Context, s *stage) error {
+func oneWayCuts(ctx context.Context, s *testbed) error {
 	before, err := s.elections(ctx)
 	if err != nil {
 		return err
@@ -113,16 +114,16 @@ func oneWayCuts(ctx context.Context, s *stage) error {
 			if a == b {
 				continue
 			}
-			if err := s.world.lose(100, link{a, b}); err != nil {
+			if err := s.network.lose(100, link{a, b}); err != nil {
 				return err
 			}
 			since := time.Now()
 			s.resumed(ctx, since, "one direction was cut")
-			rest(ctx, 2*time.Second)
-			if err := s.world.lose(0, link{a, b}); err != nil {
+			command.Sleep(ctx, 2*time.Second)
+			if err := s.network.lose(0, link{a, b}); err != nil {
 				return err
 			}
-			rest(ctx, 500*time.Millisecond)
+			command.Sleep(ctx, 500*time.Millisecond)
 			after, err := s.elections(ctx)
 			if err != nil {
 				return err
@@ -134,65 +135,65 @@ func oneWayCuts(ctx context.Context, s *stage) error {
 	return nil
 }
 
-func flappingLink(ctx context.Context, s *stage) error {
+func flappingLink(ctx context.Context, s *testbed) error {
 	leader, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
 	}
 	links := both(leader, s.others(leader)[0])
 	for range 15 {
-		if err := s.world.lose(100, links...); err != nil {
+		if err := s.network.lose(100, links...); err != nil {
 			return err
 		}
-		rest(ctx, time.Second)
-		if err := s.world.lose(0, links...); err != nil {
+		command.Sleep(ctx, time.Second)
+		if err := s.network.lose(0, links...); err != nil {
 			return err
 		}
-		rest(ctx, time.Second)
+		command.Sleep(ctx, time.Second)
 	}
 	return nil
 }
 
-func movingMinority(ctx context.Context, s *stage) error {
+func movingMinority(ctx context.Context, s *testbed) error {
 	for i := range 6 {
 		n := 1 + i%3
 		links := apart([]int{n}, s.others(n))
-		if err := s.world.lose(100, links...); err != nil {
+		if err := s.network.lose(100, links...); err != nil {
 			return err
 		}
 		since := time.Now()
 		s.resumed(ctx, since, "the minority moved")
-		rest(ctx, 4*time.Second)
-		if err := s.world.lose(0, links...); err != nil {
+		command.Sleep(ctx, 4*time.Second)
+		if err := s.network.lose(0, links...); err != nil {
 			return err
 		}
-		rest(ctx, 300*time.Millisecond) // the next majority has hardly met
+		command.Sleep(ctx, 300*time.Millisecond) // the next majority has barely formed
 	}
 	return nil
 }
 
-func farApart(ctx context.Context, s *stage) error {
+func farApart(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
-		p.set(weather{delay: 50 * time.Millisecond, jitter: 25 * time.Millisecond})
+		p.set(impairment{delay: 50 * time.Millisecond, jitter: 25 * time.Millisecond})
 	}
-	rest(ctx, 5*time.Second) // what the change itself does is not counted
+	command.Sleep(ctx, 5*time.Second) // elections caused by the change itself do not count
 	return s.keepsLeaders(ctx, "the brokers were far apart", func() error {
 		for _, p := range s.proxies {
 			p.set(farAway)
 		}
-		rest(ctx, 45*time.Second)
+		command.Sleep(ctx, 45*time.Second)
 		return nil
 	})
 }
 
-func flippedBytes(ctx context.Context, s *stage) error {
+func flippedBytes(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
-		p.set(weather{flips: 2_000})
+		p.set(impairment{flips: 2_000})
 	}
-	rest(ctx, 25*time.Second)
+	command.Sleep(ctx, 25*time.Second)
 	flips := int64(0)
 	for _, p := range s.proxies {
-		p.set(weather{})
+		p.set(impairment{})
 		flips += p.flipped.Load()
 	}
 	s.tell("bits flipped between brokers", "%d", flips)
@@ -202,7 +203,7 @@ func flippedBytes(ctx context.Context, s *stage) error {
 	return nil
 }
 
-func silentMachine(ctx context.Context, s *stage) error {
+func silentMachine(ctx context.Context, s *testbed) error {
 	for i := range 3 {
 		n, err := s.leader(ctx, topic, i)
 		if err != nil {
@@ -212,20 +213,20 @@ func silentMachine(ctx context.Context, s *stage) error {
 		if err := errors.Join(s.plug(n, false), s.replaced(ctx, since, n)); err != nil {
 			return err
 		}
-		s.outlived(ctx, since, "a broker fell silent")
-		rest(ctx, 3*time.Second)
+		s.resumedAfterSilence(ctx, since, "a broker fell silent")
+		command.Sleep(ctx, 3*time.Second)
 		if err := s.plug(n, true); err != nil {
 			return err
 		}
-		if missing := s.waitInStep(ctx); missing != "" {
+		if missing := s.waitInSync(ctx); missing != "" {
 			s.faults.Add(durability.LV, "%s", missing)
 		}
 	}
 	return nil
 }
 
-// cutClients needs nothing but time: every connection of the load is brittle.
-func cutClients(ctx context.Context, s *stage) error {
-	rest(ctx, 20*time.Second)
+// cutClients only waits: every connection of the load is a flakyConn.
+func cutClients(ctx context.Context, s *testbed) error {
+	command.Sleep(ctx, 20*time.Second)
 	return nil
 }

@@ -15,29 +15,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 const (
-	// uncommitted is how many entries an old leader has that nobody else ever got.
+	// uncommitted is how many entries the old leader has that no other replica received.
 	uncommitted = 20_000
-	// floodPartitions take them. A leader hands raft a thousand entries that are not
-	// committed yet, and no more.
+	// floodPartitions is how many partitions hold them. A leader hands raft at most a thousand
+	// uncommitted entries.
 	floodPartitions = 20
-	// floodRounds is how often it must be shown, floodTries how often it is tried: an old
-	// leader takes entries for two seconds, and a machine may be too busy for so many.
+	// floodRounds is how many attempts must succeed, out of floodTries: an old leader accepts
+	// entries for two seconds, and a busy machine may not manage enough in that time.
 	floodRounds, floodTries = 3, 8
-	// floodTime is longer than any leader goes on that is cut off.
+	// floodTime is longer than any isolated leader keeps leading.
 	floodTime = 3 * time.Second
-	// inStepLimit is how soon the old leader must have forgotten them.
-	inStepLimit = time.Second
+	// inSyncLimit is how soon the old leader must have truncated them.
+	inSyncLimit = time.Second
 )
 
-// overtakenLeader cuts a leader off that clients still reach, and gives it thousands of
-// entries that it can commit no more. The others elect a new leader and go on; when the
-// link is back the old one has to give all of them up, and to hold what it missed.
-func overtakenLeader(ctx context.Context, s *stage) error {
+// overtakenLeader isolates a leader that clients still reach, and sends it thousands of entries
+// that it cannot commit. The others elect a new leader and keep serving. When the link is back, the
+// old leader must truncate all of those entries and catch up.
+func overtakenLeader(ctx context.Context, s *testbed) error {
 	for try, shown := 0, 0; shown < floodRounds; try++ {
 		if try == floodTries {
 			return fmt.Errorf("%d of %d leaders took %d entries before they stepped down: too little was shown", shown, try, uncommitted)
@@ -52,16 +53,16 @@ func overtakenLeader(ctx context.Context, s *stage) error {
 		}
 		shown++
 		s.note(fmt.Sprintf("old leader with %d uncommitted entries in step", uncommitted), took)
-		if took > inStepLimit {
+		if took > inSyncLimit {
 			s.faults.Add(durability.LV, "an old leader with %d uncommitted entries was in step after %s", had, took.Round(time.Millisecond))
 		}
 	}
 	return nil
 }
 
-// overtake does it once: how many uncommitted entries there were, and how long after the
-// links were healed the old leader's logs were those of the new ones.
-func (s *stage) overtake(ctx context.Context, name string, old int) (had int, took time.Duration, err error) {
+// overtake does that once. It returns how many uncommitted entries there were, and how long after
+// the links healed the old leader's logs matched those of the new leaders.
+func (s *testbed) overtake(ctx context.Context, name string, old int) (had int, took time.Duration, err error) {
 	goOn := s.load.Pause()
 	defer goOn()
 	if err := s.createLedBy(ctx, name, old); err != nil {
@@ -72,7 +73,7 @@ func (s *stage) overtake(ctx context.Context, name string, old int) (had int, to
 		return 0, 0, err
 	}
 	links := apart([]int{old}, s.others(old))
-	if err := s.world.lose(100, links...); err != nil {
+	if err := s.network.lose(100, links...); err != nil {
 		return 0, 0, err
 	}
 	if err := flood(ctx, s.cluster.Addrs()[old-1], floodRequests(name)); err != nil {
@@ -89,7 +90,7 @@ func (s *stage) overtake(ctx context.Context, name string, old int) (had int, to
 		had += after[p].Frames - before[p].Frames
 	}
 	since := time.Now()
-	if err := s.world.lose(0, links...); err != nil {
+	if err := s.network.lose(0, links...); err != nil {
 		return 0, 0, err
 	}
 	waiting, cancel := context.WithTimeout(ctx, healLimit)
@@ -100,14 +101,14 @@ func (s *stage) overtake(ctx context.Context, name string, old int) (had int, to
 		if err = errors.Join(err, missing); err == nil && slices.Equal(got, want) {
 			return had, time.Since(since), nil
 		}
-		if !rest(waiting, 5*time.Millisecond) {
+		if !command.Sleep(waiting, 5*time.Millisecond) {
 			return 0, 0, fmt.Errorf("the old leader's logs end with %+v, the others' with %+v: %w", got, want, errors.Join(err, waiting.Err()))
 		}
 	}
 }
 
-// createLedBy makes a topic of which one broker leads every partition.
-func (s *stage) createLedBy(ctx context.Context, name string, leader int) error {
+// createLedBy creates a topic in which one broker leads every partition.
+func (s *testbed) createLedBy(ctx context.Context, name string, leader int) error {
 	asking, cancel := context.WithTimeout(ctx, leaderLimit)
 	defer cancel()
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -131,19 +132,19 @@ func (s *stage) createLedBy(ctx context.Context, name string, leader int) error 
 		return fmt.Errorf("create topic %s: %w", name, err)
 	}
 	for {
-		st, err := s.look(asking, name)
+		st, err := s.describe(asking, name)
 		if err == nil && !slices.ContainsFunc(st.leaders, func(n int) bool { return n != leader }) {
 			return nil
 		}
 		s.electPreferred(asking, name, floodPartitions)
-		if !rest(asking, 20*time.Millisecond) {
+		if !command.Sleep(asking, 20*time.Millisecond) {
 			return errors.Join(fmt.Errorf("broker %d does not lead all of %s, but %v", leader, name, st.leaders), err)
 		}
 	}
 }
 
-// tails are the ends of a broker's replicas of a topic, by partition.
-func (s *stage) tails(name string, n int) ([]durability.Tail, error) {
+// tails returns the ends of a broker's replicas of a topic, by partition.
+func (s *testbed) tails(name string, n int) ([]durability.Tail, error) {
 	replicas, err := durability.FindReplicas(vfs.OS(), s.cluster.DataDir(n), n, name)
 	if err != nil {
 		return nil, err
@@ -158,10 +159,10 @@ func (s *stage) tails(name string, n int) ([]durability.Tail, error) {
 }
 
 // writeElsewhere has the new leaders commit something that the old one does not have.
-func (s *stage) writeElsewhere(ctx context.Context, name string, old int) error {
+func (s *testbed) writeElsewhere(ctx context.Context, name string, old int) error {
 	writing, cancel := context.WithTimeout(ctx, leaderLimit)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()[s.others(old)[0]-1]), kgo.DialTimeout(questionLimit),
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()[s.others(old)[0]-1]), kgo.DialTimeout(requestLimit),
 		kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
@@ -179,8 +180,8 @@ func (s *stage) writeElsewhere(ctx context.Context, name string, old int) error 
 	return nil
 }
 
-// floodRequests are produce requests that want no answer, with one batch for each
-// partition, which makes an entry of its own.
+// floodRequests returns Produce requests with acks=0. Each has one batch for each partition, and
+// each batch becomes an entry.
 func floodRequests(name string) []byte {
 	frame := segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Value: []byte("never committed")}}, segment.BuildOptions{})
 	req := kmsg.NewPtrProduceRequest()
@@ -202,8 +203,8 @@ func floodRequests(name string) []byte {
 	return all
 }
 
-// flood sends all requests as fast as the broker reads them. It closes the connection
-// once it leads no more.
+// flood sends all requests as fast as the broker reads them. The broker closes the connection when
+// it stops leading.
 func flood(ctx context.Context, addr string, requests []byte) error {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", addr)
@@ -214,7 +215,7 @@ func flood(ctx context.Context, addr string, requests []byte) error {
 	if err := c.SetDeadline(time.Now().Add(floodTime)); err != nil {
 		return fmt.Errorf("flood: %w", err)
 	}
-	c.Write(requests)        // how far it came is seen in the log
-	c.Read(make([]byte, 16)) // until the broker refuses one, and closes
+	c.Write(requests)        // the log shows how many arrived
+	c.Read(make([]byte, 16)) // until the broker rejects one, and closes
 	return nil
 }

@@ -17,11 +17,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// pausedLeader stops a leader for 30 s. When it goes on it does not know that it was
-// away, and must not tell anything old, also to who asked it before.
-func pausedLeader(ctx context.Context, s *stage) error {
+// pausedLeader suspends a leader for 30 s. When it resumes it does not know that it was replaced,
+// and must serve no stale read, not even for a request that was already waiting.
+func pausedLeader(ctx context.Context, s *testbed) error {
 	n, err := s.leader(ctx, topic, 0)
 	if err != nil {
 		return err
@@ -30,9 +31,9 @@ func pausedLeader(ctx context.Context, s *stage) error {
 	if err := errors.Join(s.pause(n), s.replaced(ctx, since, n)); err != nil {
 		return err
 	}
-	s.outlived(ctx, since, "a leader was paused")
-	rest(ctx, 30*time.Second-time.Since(since))
-	ends, err := s.admin.ListEndOffsets(ctx, topic) // of the leaders there are now
+	s.resumedAfterSilence(ctx, since, "a leader was paused")
+	command.Sleep(ctx, 30*time.Second-time.Since(since))
+	ends, err := s.admin.ListEndOffsets(ctx, topic) // from the new leaders
 	if err == nil {
 		err = ends.Error()
 	}
@@ -42,16 +43,16 @@ func pausedLeader(ctx context.Context, s *stage) error {
 	asking, stop := context.WithTimeout(ctx, 3*time.Second)
 	defer stop()
 	var asked sync.WaitGroup
-	asked.Go(func() { s.mustTellNothingOld(asking, n, ends) })
-	rest(ctx, 200*time.Millisecond) // the first question waits for the broker
+	asked.Go(func() { s.mustServeNothingStale(asking, n, ends) })
+	command.Sleep(ctx, 200*time.Millisecond) // so that the first request is waiting at the broker
 	err = s.resume(n)
 	asked.Wait()
 	return err
 }
 
-// mustTellNothingOld asks one broker for the ends of all partitions, until ctx ends. It may
-// refuse, or have become a leader again, but must not tell less than others have before.
-func (s *stage) mustTellNothingOld(ctx context.Context, n int, ends kadm.ListedOffsets) {
+// mustServeNothingStale asks one broker for the ends of all partitions, until ctx ends. The broker
+// may reject the request, or lead again, but must not report less than the others did before.
+func (s *testbed) mustServeNothingStale(ctx context.Context, n int, ends kadm.ListedOffsets) {
 	refused, answered := 0, 0
 	for ctx.Err() == nil {
 		request := kmsg.NewPtrListOffsetsRequest()
@@ -66,7 +67,7 @@ func (s *stage) mustTellNothingOld(ctx context.Context, n int, ends kadm.ListedO
 		request.Topics = append(request.Topics, wanted)
 		response, err := request.RequestWith(ctx, s.client.Broker(n))
 		if err != nil {
-			rest(ctx, 10*time.Millisecond)
+			command.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
 		for _, t := range response.Topics {
@@ -88,13 +89,13 @@ func (s *stage) mustTellNothingOld(ctx context.Context, n int, ends kadm.ListedO
 	}
 }
 
-func pauseAll(ctx context.Context, s *stage) error {
+func pauseAll(ctx context.Context, s *testbed) error {
 	for _, n := range s.others() {
 		if err := s.pause(n); err != nil {
 			return err
 		}
 	}
-	rest(ctx, time.Minute)
+	command.Sleep(ctx, time.Minute)
 	since := time.Now()
 	for _, n := range s.others() {
 		if err := s.resume(n); err != nil {
@@ -107,7 +108,7 @@ func pauseAll(ctx context.Context, s *stage) error {
 
 // starved puts all brokers on one core, with as many busy threads beside them as
 // there are brokers.
-func starved(ctx context.Context, s *stage) error {
+func starved(ctx context.Context, s *testbed) error {
 	return s.keepsLeaders(ctx, "one core had to do for everything", func() error {
 		if err := s.shareOneCore(); err != nil {
 			return err
@@ -124,7 +125,7 @@ func starved(ctx context.Context, s *stage) error {
 }
 
 // shareOneCore binds all brokers to core 0.
-func (s *stage) shareOneCore() error {
+func (s *testbed) shareOneCore() error {
 	for _, n := range s.others() {
 		if err := pinAll(s.cluster.Pid(n), 0); err != nil {
 			return err
@@ -153,7 +154,7 @@ func pinAll(pid, core int) error {
 	return nil
 }
 
-// burn keeps a core busy. The thread that is bound to it ends with it.
+// burn keeps a core busy until ctx ends.
 func burn(ctx context.Context, core int) {
 	// The thread must not end with this goroutine, as it would if it stayed locked: brokers
 	// that it started would be killed with it (Pdeathsig).

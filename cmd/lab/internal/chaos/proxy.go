@@ -10,38 +10,40 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// retransmission is how much later bytes arrive when the first try was lost: what a
-// receiver of TCP sees of loss.
+// retransmission is how much later bytes arrive when the first attempt was lost, which is how a TCP
+// receiver sees loss.
 const retransmission = 200 * time.Millisecond
 
 // chunkBytes is how much a proxy moves at once.
 const chunkBytes = 16 << 10
 
-// weather is what a proxy does to the bytes of a link, in both directions.
-type weather struct {
-	// delay is how long bytes are under way, jitter by how much that varies.
+// impairment is what a proxy does to the bytes of a link, in both directions.
+type impairment struct {
+	// delay is how long bytes are in flight, and jitter how much that varies.
 	delay, jitter time.Duration
-	// loss is the part of the chunks, of a hundred, that arrives only at the second try.
+	// loss is the percentage of chunks that arrive only on the second attempt.
 	loss int
 	// flips is how many of a million chunks have one bit flipped.
 	flips int
 }
 
-// proxy stands before a broker's address and passes connections on.
+// proxy forwards connections to a broker's address.
 type proxy struct {
-	listener net.Listener
-	target   string
-	weather  atomic.Pointer[weather]
-	flipped  atomic.Int64
+	listener   net.Listener
+	target     string
+	impairment atomic.Pointer[impairment]
+	flipped    atomic.Int64
 
 	context context.Context
 	cancel  context.CancelFunc
 	ends    sync.WaitGroup
 }
 
-// newProxy listens at an address for another one.
+// newProxy listens on one address and forwards to target.
 func newProxy(listen, target string) (*proxy, error) {
 	l, err := net.Listen("tcp", listen)
 	if err != nil {
@@ -49,12 +51,12 @@ func newProxy(listen, target string) (*proxy, error) {
 	}
 	p := &proxy{listener: l, target: target}
 	p.context, p.cancel = context.WithCancel(context.Background())
-	p.weather.Store(&weather{})
+	p.impairment.Store(&impairment{})
 	p.ends.Go(p.accept)
 	return p, nil
 }
 
-func (p *proxy) set(w weather) { p.weather.Store(&w) }
+func (p *proxy) set(w impairment) { p.impairment.Store(&w) }
 
 // close ends all connections and waits until nothing is left.
 func (p *proxy) close() {
@@ -73,8 +75,8 @@ func (p *proxy) accept() {
 	}
 }
 
-// pass connects both sides until one of them ends, or the proxy does. A target that
-// refuses is passed on as a reset, so that a dead broker looks dead.
+// pass connects both sides until one of them or the proxy closes. If the target refuses the
+// connection, the client gets a reset, so that a dead broker looks dead.
 func (p *proxy) pass(client net.Conn) {
 	defer client.Close()
 	broker, err := net.DialTimeout("tcp", p.target, time.Second)
@@ -91,21 +93,21 @@ func (p *proxy) pass(client net.Conn) {
 	both.Wait()
 }
 
-// parcel is bytes under way.
-type parcel struct {
+// chunk is bytes in flight.
+type chunk struct {
 	bytes []byte
 	due   time.Time
 }
 
-// copy moves bytes in order, each when it is due. The queue is the cable: what is
-// under way does not keep what comes behind it from leaving.
+// copy forwards bytes in order, each chunk when it is due. The queue models the cable: a chunk in
+// flight does not delay the sending of the next.
 func (p *proxy) copy(to, from net.Conn) {
-	cable := make(chan parcel, 1024)
+	cable := make(chan chunk, 1024)
 	var sending sync.WaitGroup
 	sending.Go(func() {
 		for parcel := range cable {
 			if wait := time.Until(parcel.due); wait > 0 {
-				rest(p.context, wait)
+				command.Sleep(p.context, wait)
 			}
 			if _, err := to.Write(parcel.bytes); err != nil {
 				from.Close()
@@ -119,7 +121,7 @@ func (p *proxy) copy(to, from net.Conn) {
 		buf := make([]byte, chunkBytes)
 		n, err := from.Read(buf)
 		if n > 0 {
-			cable <- parcel{bytes: p.damage(buf[:n]), due: time.Now().Add(p.underWay())}
+			cable <- chunk{bytes: p.corrupt(buf[:n]), due: time.Now().Add(p.transitTime())}
 		}
 		if err != nil {
 			break
@@ -129,8 +131,8 @@ func (p *proxy) copy(to, from net.Conn) {
 	sending.Wait()
 }
 
-func (p *proxy) underWay() time.Duration {
-	w := p.weather.Load()
+func (p *proxy) transitTime() time.Duration {
+	w := p.impairment.Load()
 	d := w.delay
 	if w.jitter > 0 {
 		d += rand.N(2*w.jitter) - w.jitter
@@ -141,22 +143,10 @@ func (p *proxy) underWay() time.Duration {
 	return d
 }
 
-func (p *proxy) damage(b []byte) []byte {
-	if w := p.weather.Load(); w.flips > 0 && rand.IntN(1_000_000) < w.flips {
+func (p *proxy) corrupt(b []byte) []byte {
+	if w := p.impairment.Load(); w.flips > 0 && rand.IntN(1_000_000) < w.flips {
 		b[rand.IntN(len(b))] ^= 1 << rand.IntN(8)
 		p.flipped.Add(1)
 	}
 	return b
-}
-
-// rest waits for d; false when ctx has ended.
-func rest(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

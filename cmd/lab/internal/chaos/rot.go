@@ -13,12 +13,15 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// helicalRot damages every replica under the load, each broker's in another third. Nobody reads
-// there any more: the scrubbers find it. That the files are equal again is seen at the end.
-func helicalRot(ctx context.Context, s *stage) error {
-	rest(ctx, 3*time.Second)
+// helicalRot corrupts every replica under load, on each broker in a different third of the log. No
+// client reads there anymore, so the scrubbers must find it. The final check shows that the files
+// are equal again.
+func helicalRot(ctx context.Context, s *testbed) error {
+	command.Sleep(ctx, 3*time.Second)
 	since := time.Now()
 	for _, n := range s.others() {
 		files, err := filepath.Glob(filepath.Join(s.cluster.DataDir(n), "topics", topic, "*", "*.log"))
@@ -31,7 +34,7 @@ func helicalRot(ctx context.Context, s *stage) error {
 	}
 	for _, n := range s.others() {
 		var m map[string]float64
-		for ; m["corruptions_total"] < partitions || m["unhealed_ranges"] > 0; rest(ctx, 100*time.Millisecond) {
+		for ; m["corruptions_total"] < partitions || m["unhealed_ranges"] > 0; command.Sleep(ctx, 100*time.Millisecond) {
 			var err error
 			if m, err = s.storageMetrics(ctx, n); err != nil {
 				return fmt.Errorf("wait for broker %d to heal: %w", n, err)
@@ -47,7 +50,7 @@ func helicalRot(ctx context.Context, s *stage) error {
 	return nil
 }
 
-// flipAt flips a bit behind a share of the frames in a file.
+// flipAt flips a bit after the given share of a file's frames.
 func flipAt(name string, share float64) error {
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
@@ -60,13 +63,14 @@ func flipAt(name string, share float64) error {
 	return errors.Join(err, file.Close())
 }
 
-// storageMetrics are a broker's, without their prefix.
-func (s *stage) storageMetrics(ctx context.Context, n int) (map[string]float64, error) {
+// storageMetrics returns a broker's storage metrics, without their prefix.
+func (s *testbed) storageMetrics(ctx context.Context, n int) (map[string]float64, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.cluster.HTTPAddr(n)+"/metrics", nil)
 	if err != nil {
 		return nil, err
 	}
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // past any proxy
+	// bypasses any HTTP proxy
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}

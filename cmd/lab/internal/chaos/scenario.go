@@ -11,38 +11,37 @@ import (
 	"github.com/millrace/millrace/cmd/internal/durability"
 )
 
-// scenario is one line of the fault catalogue.
+// scenario is one fault of the catalog.
 type scenario struct {
-	// number is the line's: C crash, D disk, N network, T clock and pause, M
-	// membership, K clients. F is failover: what is promised beside the catalogue.
+	// number is the fault's ID: C crash, D disk, N network, T clock and pause, M membership, K
+	// clients. F is for the failover promises, which are outside the catalog.
 	number string
 	title  string
 	// brokers is how many there are; 0 means three.
 	brokers int
 	// replicas is how many each partition has; 0 means one on every broker.
 	replicas int
-	// volumes: every broker's folder is on a disk of its own, which can be filled
-	// and frozen.
+	// volumes puts every broker's data directory on its own disk, which can be filled and frozen.
 	volumes bool
-	// proxied: brokers reach each other through proxies, which can delay and damage.
+	// proxied routes traffic between brokers through proxies, which can delay and corrupt it.
 	proxied bool
-	// brittle: connections of clients break, now and then, before an answer is read.
-	brittle bool
+	// flaky makes client connections sometimes break before a response is read.
+	flaky bool
 	// rate is what each of the producers sends, in records a second; 0 means 1,500.
 	rate int
-	// commitInterval is that of durability.Target.
+	// commitInterval is passed to durability.Target.
 	commitInterval time.Duration
 	// limit bounds the whole scenario; 0 means scenarioLimit.
 	limit time.Duration
-	// onRequest: it takes too long for a full round, and is played only when it is named.
+	// onRequest marks a scenario that is too long for a full round; it runs only when named.
 	onRequest bool
 	// args are further arguments of every broker.
 	args []string
-	// play does it. Everything is healed after it, whatever it leaves.
-	play func(ctx context.Context, s *stage) error
+	// play injects the faults. Whatever it leaves broken is healed afterward.
+	play func(ctx context.Context, s *testbed) error
 }
 
-// scenarios are all, in the order in which they are played.
+// scenarios lists all scenarios, in the order in which they are played.
 var scenarios = []scenario{
 	{number: "C1", title: "SIGKILL of a leader every few seconds", play: killLeaders},
 	{number: "C2", title: "SIGKILL of all brokers at once, restart in random order", play: killAll},
@@ -65,12 +64,12 @@ var scenarios = []scenario{
 	{number: "N6", title: "100 ms delay with 50 ms jitter and 5% loss between brokers", proxied: true, rate: 200, play: farApart},
 	{number: "N7", title: "bytes between brokers are flipped", proxied: true, play: flippedBytes},
 	{number: "N8", title: "a broker vanishes without a word", play: silentMachine},
-	{number: "N11", title: "clients are cut between request and answer", brittle: true, play: cutClients},
+	{number: "N11", title: "clients are cut between request and answer", flaky: true, play: cutClients},
 	{number: "T2", title: "the leader is paused for 30 s and wakes up replaced", play: pausedLeader},
 	{number: "T3", title: "all brokers are paused for a minute", play: pauseAll},
 	{number: "T5", title: "one core for everything, and busy neighbours", play: starved},
 	{number: "M4", title: "a broker is replaced while it is cut off, and comes back", brokers: 4, replicas: 3, play: removedBroker},
-	{number: "M5", title: "replicas are moved by several at once, while leaders are killed", brokers: 4, replicas: 3, play: quarrelledMoves},
+	{number: "M5", title: "replicas are moved by several at once, while leaders are killed", brokers: 4, replicas: 3, play: competingMoves},
 	{number: "M6", title: "a dead broker is replaced, another dies meanwhile", brokers: 4, replicas: 3, play: replacedBroker},
 	{number: "M7", title: "leadership moves on and on, with kills in between", play: movingLeadership},
 	{number: "M9", title: "five replicas, three, one, three and five again", brokers: 5, play: changingFactor},
@@ -82,11 +81,11 @@ var scenarios = []scenario{
 	{
 		number: "F3", title: "ten minutes of delay and loss, slow syncs and one core, all at once",
 		proxied: true, volumes: true, rate: 100, commitInterval: 2 * time.Second,
-		limit: hardshipLasts + scenarioLimit, onRequest: true, play: hardship,
+		limit: combinedLasts + scenarioLimit, onRequest: true, play: combinedFaults,
 	},
 }
 
-// list prints what there is.
+// list prints the scenarios, and the faults that are left out.
 func list(w io.Writer) {
 	for _, sc := range scenarios {
 		fmt.Fprintf(w, "%-4s %s\n", sc.number, sc.title)
@@ -94,7 +93,7 @@ func list(w io.Writer) {
 	printLeftOut(w)
 }
 
-// result is what became of a scenario.
+// result is the outcome of a scenario.
 type result struct {
 	scenario scenario
 	began    time.Time

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
 // volumeBytes is the size of a broker's disk.
@@ -20,12 +22,11 @@ const volumeBytes = 512 << 20
 // ballast is the file that fills a disk.
 const ballast = "ballast"
 
-// volume is a small disk in a file, mounted where a broker's data folder is.
+// volume is a small disk in a file, mounted at a broker's data directory.
 type volume struct {
 	image, dir string
 
-	// folder is open on the mounted disk, so that thawing it needs no look-up on a
-	// disk that hangs.
+	// folder is kept open, so that thawing needs no path lookup on a frozen disk.
 	folder *os.File
 
 	mu      sync.Mutex
@@ -39,7 +40,7 @@ const (
 	fithaw   = 0xC0045878
 )
 
-// newVolume makes and mounts a disk at dir, which it makes, too.
+// newVolume creates dir, and creates and mounts a disk there.
 func newVolume(dir string) (*volume, error) {
 	v := &volume{image: dir + ".image", dir: dir}
 	f, err := os.Create(v.image)
@@ -59,7 +60,7 @@ func newVolume(dir string) (*volume, error) {
 	if v.folder, err = os.Open(dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("disk: %w", err), execute("", "umount", dir))
 	}
-	// A disk of a broker holds nothing that is not its own.
+	// A broker's data directory must hold no foreign files.
 	return v, os.Remove(filepath.Join(dir, "lost+found"))
 }
 
@@ -83,7 +84,7 @@ func (v *volume) fill() error {
 	return nil
 }
 
-// empty takes the ballast away.
+// empty removes the ballast.
 func (v *volume) empty() error {
 	if err := os.Remove(filepath.Join(v.dir, ballast)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("empty disk: %w", err)
@@ -118,14 +119,14 @@ func (v *volume) thaw() error {
 	return nil
 }
 
-// slow freezes the disk again and again for a while, until ctx ends: a sync takes as
-// long as what is left of one.
+// slow freezes and thaws the disk in turns until ctx ends, so that a sync waits for the rest of the
+// current freeze.
 func (v *volume) slow(ctx context.Context, frozen, thawed time.Duration) error {
-	for rest(ctx, thawed) {
+	for command.Sleep(ctx, thawed) {
 		if err := v.freeze(); err != nil {
 			return err
 		}
-		rest(ctx, frozen)
+		command.Sleep(ctx, frozen)
 		if err := v.thaw(); err != nil {
 			return err
 		}
@@ -157,8 +158,8 @@ func (v *volume) close(keep bool) error {
 	return os.Remove(v.image)
 }
 
-// removeLeftoverVolumes thaws and unmounts the disks of processes that are gone: a
-// frozen one would hang whoever lists it.
+// removeLeftoverVolumes thaws and unmounts the disks of dead processes: a frozen disk would hang
+// any process that lists it.
 func removeLeftoverVolumes() error {
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -167,10 +168,10 @@ func removeLeftoverVolumes() error {
 	var faults []error
 	for line := range strings.Lines(string(mounts)) {
 		fields := strings.Fields(line)
-		if len(fields) < 2 || !strings.Contains(fields[1], stagePrefix) {
+		if len(fields) < 2 || !strings.Contains(fields[1], dirPrefix) {
 			continue
 		}
-		_, rest, _ := strings.Cut(fields[1], stagePrefix)
+		_, rest, _ := strings.Cut(fields[1], dirPrefix)
 		number, _, _ := strings.Cut(rest, "-")
 		if pid, err := strconv.Atoi(number); err != nil || alive(pid) {
 			continue

@@ -55,7 +55,7 @@ func run(ctx context.Context, binary, dir string, args []string, out io.Writer) 
 	return do(ctx, c, dir, args[0], out)
 }
 
-// do carries out one of the three words.
+// do runs up, down or clean.
 func do(ctx context.Context, c *localcluster.Cluster, dir, what string, out io.Writer) error {
 	switch what {
 	case "up":
@@ -81,7 +81,7 @@ func up(ctx context.Context, c *localcluster.Cluster, dir string, out io.Writer)
 		ran[n] = c.Running(n)
 	}
 	if err := c.Start(ctx); err != nil {
-		return errors.Join(err, takeBack(ctx, c, ran, out))
+		return errors.Join(err, rollBack(ctx, c, ran, out))
 	}
 	fmt.Fprintln(out, "NODE  KAFKA            HTTP             PROCESS  STATE")
 	for n := 1; n <= c.Nodes(); n++ {
@@ -104,9 +104,8 @@ Data and logs are under %s. Try:
 	return nil
 }
 
-// takeBack stops the brokers that a failed up has started. Those that ran before are
-// left alone.
-func takeBack(ctx context.Context, c *localcluster.Cluster, ran []bool, out io.Writer) error {
+// rollBack stops the brokers that a failed up has started. Those that ran before are left alone.
+func rollBack(ctx context.Context, c *localcluster.Cluster, ran []bool, out io.Writer) error {
 	var started []int
 	for n := 1; n <= c.Nodes(); n++ {
 		if !ran[n] {
@@ -115,7 +114,8 @@ func takeBack(ctx context.Context, c *localcluster.Cluster, ran []bool, out io.W
 			fmt.Fprintf(out, "broker %d ran before and still runs; make cluster-down stops it\n", n)
 		}
 	}
-	if err := stop(context.WithoutCancel(ctx), c, started, out); err != nil { // ctx may be over: an interrupt
+	// an interrupt may have canceled ctx
+	if err := stop(context.WithoutCancel(ctx), c, started, out); err != nil {
 		return fmt.Errorf("some brokers that were started still run; make cluster-down stops them: %w", err)
 	}
 	return nil
@@ -133,7 +133,7 @@ func down(ctx context.Context, c *localcluster.Cluster, out io.Writer) error {
 func stop(ctx context.Context, c *localcluster.Cluster, nodes []int, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	// All are told at once: brokers that go together need not hand leadership on.
+	// All are signaled at once: brokers that stop together need not transfer leadership.
 	type result struct {
 		node int
 		was  bool

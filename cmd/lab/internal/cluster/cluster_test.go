@@ -87,8 +87,8 @@ func TestClusterUpDownClean(t *testing.T) {
 	}
 }
 
-// TestUpThatFailsLeavesNothingRunning: what up has started it takes back when a port
-// is in use, and when it is interrupted.
+// TestUpThatFailsLeavesNothingRunning: up stops what it has started when a port is in use, and when
+// it is interrupted.
 func TestUpThatFailsLeavesNothingRunning(t *testing.T) {
 	binary := testbinary.Build(t)
 	for _, row := range []struct {

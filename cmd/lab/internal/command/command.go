@@ -34,7 +34,8 @@ const (
 	exitInterrupted = 130
 )
 
-// ErrReported is the error of a Run that has printed its failure itself. It only sets the exit code.
+// ErrReported is the error of a Run that has printed its failure itself. It only sets the exit
+// code.
 var ErrReported = errors.New("failed")
 
 // Command is a subcommand of lab.

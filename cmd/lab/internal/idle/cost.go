@@ -19,7 +19,7 @@ import (
 type cost struct {
 	processor  float64 // seconds of processor time a second, 1 is a whole core
 	calls      float64 // reads and writes a second, sockets included
-	sleeps     float64 // how often a second one of its threads waited
+	sleeps     float64 // voluntary context switches a second
 	memory     int64   // resident, in bytes
 	files      int     // open descriptors
 	goroutines int
@@ -46,7 +46,7 @@ func watch(ctx context.Context, c *localcluster.Cluster, d time.Duration) ([]cos
 		return nil, err
 	}
 	costs := make([]cost, c.Nodes())
-	for i, b := range before { // everything of /proc first: asking for goroutines costs
+	for i, b := range before { // all of /proc first, since counting goroutines costs CPU time
 		after, err := read(c.Pid(i + 1))
 		if err != nil {
 			return nil, err
@@ -63,7 +63,7 @@ func watch(ctx context.Context, c *localcluster.Cluster, d time.Duration) ([]cos
 	return costs, nil
 }
 
-// spent is the processor time of a broker since its start, on average.
+// spent returns the average CPU time of a broker since its start.
 func spent(c *localcluster.Cluster) (time.Duration, error) {
 	ticks := int64(0)
 	for i := range c.Nodes() {
@@ -83,8 +83,8 @@ func read(pid int) (counters, error) {
 	if err != nil {
 		return c, fmt.Errorf("measure (this needs Linux): %w", err)
 	}
-	// Fields are counted from behind the name, which may hold spaces: user and system
-	// time are the 14th and 15th of proc(5).
+	// Fields are counted from after the name, which may hold spaces: user and system time are the
+	// 14th and 15th of proc(5).
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	if len(fields) < 13 {
 		return c, fmt.Errorf("measure: %s has %d fields", proc(pid, "stat"), len(fields))
@@ -99,14 +99,15 @@ func read(pid int) (counters, error) {
 	}
 	threads, err := filepath.Glob(proc(pid, "task/*/status"))
 	for _, thread := range threads {
-		if n, err := value(thread, "voluntary_ctxt_switches"); err == nil { // else it has ended
+		// otherwise the thread has exited
+		if n, err := value(thread, "voluntary_ctxt_switches"); err == nil {
 			c.sleeps += n
 		}
 	}
 	return c, err
 }
 
-// count fills in what is looked at once.
+// count fills in the values that are sampled once.
 func (c *cost) count(ctx context.Context, pid int, address string) error {
 	kilobytes, err := value(proc(pid, "status"), "VmRSS")
 	if err != nil {
@@ -129,7 +130,7 @@ func (c *cost) count(ctx context.Context, pid int, address string) error {
 
 func proc(pid int, name string) string { return filepath.Join("/proc", strconv.Itoa(pid), name) }
 
-// value is the number behind a name in a file of lines "name: number".
+// value returns the number after a name in a file of "name: number" lines.
 func value(file, name string) (int64, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -157,7 +157,7 @@ func create(ctx context.Context, addrs []string, partitions int) (time.Duration,
 		return 0, fmt.Errorf("create %d partitions: %w", partitions, err)
 	}
 	for {
-		// Brokers that make thousands of replicas may not answer in time.
+		// Brokers that are creating thousands of replicas may not respond in time.
 		topics, failed := admin.ListTopics(ctx, topic)
 		led := 0
 		for _, p := range topics[topic].Partitions {
@@ -174,8 +174,8 @@ func create(ctx context.Context, addrs []string, partitions int) (time.Duration,
 	}
 }
 
-// terms is the sum of the partitions' leader epochs: it grows with each election, and where
-// nothing happens there is to be none.
+// terms returns the sum of the partitions' leader epochs. It grows with each election, and an idle
+// cluster should have none.
 func terms(ctx context.Context, addrs []string, partitions int) (sum int, err error) {
 	if partitions == 0 {
 		return 0, nil
@@ -212,7 +212,7 @@ func restart(ctx context.Context, c *localcluster.Cluster, node int) (time.Durat
 	return time.Since(began), nil
 }
 
-// profile keeps profiles of a broker.
+// profile saves profiles of a broker.
 func profile(ctx context.Context, address, dir string, watch time.Duration) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("folder of profiles: %w", err)
@@ -231,7 +231,7 @@ func profile(ctx context.Context, address, dir string, watch time.Duration) erro
 	return nil
 }
 
-// get reads what a broker answers.
+// get returns the body of an HTTP response.
 func get(ctx context.Context, url string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -249,7 +249,7 @@ func get(ctx context.Context, url string) ([]byte, error) {
 	return body, err
 }
 
-// pause waits, as long as the context lets it.
+// pause waits for d, or until ctx ends.
 func pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():

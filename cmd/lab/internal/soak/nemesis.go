@@ -14,29 +14,29 @@ import (
 )
 
 const (
-	// slowResume is worth a line.
+	// slowResume is the pause in writes above which a line is printed.
 	slowResume = durability.ResumeLimit / 2
-	// resumeLimit bounds the wait for writes; the promise is checked behind it.
+	// resumeLimit bounds the wait for writes. The tighter, promised limit is checked afterward.
 	resumeLimit = time.Minute
 	// maxDown and maxRest bound how long brokers stay down and are left alone.
 	maxDown = 1500 * time.Millisecond
 	maxRest = 2 * time.Second
 )
 
-// mischief is something that is done to brokers.
-type mischief struct {
+// fault is something that the nemesis does to brokers.
+type fault struct {
 	name string
-	// weight is how often, in relation to the others.
+	// weight is its relative frequency.
 	weight int
-	// victims is how many brokers it is done to, the leader of a partition first.
+	// victims is how many brokers it hits; the first is the leader of a partition.
 	victims int
-	// kill: SIGKILL, else SIGTERM.
+	// kill selects SIGKILL instead of SIGTERM.
 	kill bool
-	// again: killed once more while it starts.
+	// again kills the broker once more while it starts.
 	again bool
 }
 
-var everyMischief = []mischief{
+var faultKinds = []fault{
 	{name: "SIGKILL a leader", weight: 56, victims: 1, kill: true},
 	{name: "SIGKILL all three", weight: 14, victims: 3, kill: true},
 	{name: "SIGKILL two", weight: 8, victims: 2, kill: true},
@@ -45,8 +45,8 @@ var everyMischief = []mischief{
 	{name: "SIGTERM all three", weight: 5, victims: 3},
 }
 
-// makeMischief goes on until enough has happened.
-func (s *soak) makeMischief(ctx context.Context) error {
+// runNemesis injects faults until the run has reached its minimums.
+func (s *soak) runNemesis(ctx context.Context) error {
 	if took, quiet := s.load.Gaps().WaitResumed(ctx, s.began); len(quiet) > 0 {
 		return fmt.Errorf("partitions %v took no record in %s: %w", quiet, took, ctx.Err())
 	}
@@ -63,36 +63,36 @@ func (s *soak) makeMischief(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := s.one(ctx, s.draw()); err != nil {
+		if err := s.inject(ctx, s.draw()); err != nil {
 			return err
 		}
-		s.rest(ctx, maxRest)
+		s.sleepUpTo(ctx, maxRest)
 	}
 	return nil
 }
 
-// enough reports whether all three measures of a run are reached.
+// enough reports whether the run has reached all three minimums.
 func (s *soak) enough() bool {
 	return time.Since(s.began) >= s.duration && s.kills >= s.options.kills && s.ledger.Counts().Acknowledged >= s.records
 }
 
-// draw chooses what happens next.
-func (s *soak) draw() mischief {
+// draw picks the next fault.
+func (s *soak) draw() fault {
 	total := 0
-	for _, m := range everyMischief {
+	for _, m := range faultKinds {
 		total += m.weight
 	}
 	n := s.rng.IntN(total)
-	for _, m := range everyMischief {
+	for _, m := range faultKinds {
 		if n -= m.weight; n < 0 {
 			return m
 		}
 	}
-	return everyMischief[0]
+	return faultKinds[0]
 }
 
-// one does it, and brings everything back.
-func (s *soak) one(ctx context.Context, m mischief) error {
+// inject injects a fault, and restarts its victims.
+func (s *soak) inject(ctx context.Context, m fault) error {
 	leader, err := s.leader(ctx, s.rng.IntN(partitions))
 	if err != nil {
 		return err
@@ -113,12 +113,12 @@ func (s *soak) one(ctx context.Context, m mischief) error {
 	if len(victims) == 1 {
 		s.resumed(ctx, since, m.name)
 	}
-	s.rest(ctx, maxDown)
+	s.sleepUpTo(ctx, maxDown)
 	if m.again {
 		if err := s.cluster.StartNode(victims[0]); err != nil {
 			return err
 		}
-		s.rest(ctx, 300*time.Millisecond)
+		s.sleepUpTo(ctx, 300*time.Millisecond)
 		if err := s.cluster.Kill(victims[0]); err != nil {
 			return err
 		}
@@ -132,8 +132,8 @@ func (s *soak) one(ctx context.Context, m mischief) error {
 	return nil
 }
 
-// end ends brokers at the same moment.
-func (s *soak) end(ctx context.Context, m mischief, victims []int) error {
+// end kills or stops brokers at the same moment.
+func (s *soak) end(ctx context.Context, m fault, victims []int) error {
 	errs := make([]error, len(victims))
 	var ending sync.WaitGroup
 	for i, n := range victims {
@@ -151,7 +151,7 @@ func (s *soak) end(ctx context.Context, m mischief, victims []int) error {
 	return firstOf(errs)
 }
 
-// start starts brokers in random order, waits until all are ready, and returns when
+// start starts brokers in random order and waits until all are ready. It returns the time at which
 // a majority of the cluster was.
 func (s *soak) start(ctx context.Context, down []int) (majority time.Time, err error) {
 	missing := 2 - (s.cluster.Nodes() - len(down)) // of a majority
@@ -160,7 +160,7 @@ func (s *soak) start(ctx context.Context, down []int) (majority time.Time, err e
 		if err := s.cluster.StartNode(down[i]); err != nil {
 			return begin, err
 		}
-		s.rest(ctx, 200*time.Millisecond)
+		s.sleepUpTo(ctx, 200*time.Millisecond)
 	}
 	ready := make(chan time.Time, len(down))
 	errs := make([]error, len(down))
@@ -181,7 +181,7 @@ func (s *soak) start(ctx context.Context, down []int) (majority time.Time, err e
 	return majority, firstOf(errs)
 }
 
-// resumed checks that writes go on in time.
+// resumed checks that writes resume in time.
 func (s *soak) resumed(ctx context.Context, since time.Time, after string) {
 	waiting, cancel := context.WithTimeout(ctx, resumeLimit)
 	defer cancel()
@@ -192,7 +192,7 @@ func (s *soak) resumed(ctx context.Context, since time.Time, after string) {
 	}
 }
 
-// leader is the node that leads a partition.
+// leader returns the node that leads a partition.
 func (s *soak) leader(ctx context.Context, partition int) (int, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()...))
 	if err != nil {
@@ -208,14 +208,14 @@ func (s *soak) leader(ctx context.Context, partition int) (int, error) {
 				return n, nil
 			}
 		}
-		if !s.rest(waiting, 100*time.Millisecond) {
+		if !s.sleepUpTo(waiting, 100*time.Millisecond) {
 			return 0, fmt.Errorf("partition %d has no leader: %w", partition, waiting.Err())
 		}
 	}
 }
 
-// rest waits for a random time up to longest; false when ctx has ended.
-func (s *soak) rest(ctx context.Context, longest time.Duration) bool {
+// sleepUpTo waits for a random time up to longest. It returns false if ctx has ended.
+func (s *soak) sleepUpTo(ctx context.Context, longest time.Duration) bool {
 	select {
 	case <-time.After(time.Duration(s.rng.Int64N(int64(longest)))):
 		return true

@@ -42,8 +42,8 @@ const (
 	valueBytes = 120
 	// maxMessage is the topic's max.message.bytes; the plain producer exceeds it.
 	maxMessage = 256 << 10
-	// headroom is how much more than the wanted records is sent in the wanted
-	// time, for the time in which brokers are down.
+	// headroom raises the rate above -records per -duration, to make up for the time in which
+	// brokers are down.
 	headroom = 1.35
 	// readLimit bounds how long consumers may need for what is left at the end.
 	readLimit = 2 * time.Minute
@@ -61,7 +61,7 @@ type options struct {
 	seed     int64
 }
 
-// define makes the flags; their defaults are what a run must reach.
+// define defines the flags; their defaults are the minimums of make soak.
 func (o *options) define(flags *flag.FlagSet) {
 	command.BinaryFlag(flags, &o.binary)
 	flags.DurationVar(&o.duration, "duration", 10*time.Minute, "the least time to run")
@@ -84,7 +84,7 @@ func setup(flags *flag.FlagSet) command.Run {
 	}
 }
 
-// run is the whole soak. Its folder is gone when it returns without an error.
+// run performs the soak. It removes its directory unless it fails.
 func run(ctx context.Context, o options) (line string, err error) {
 	fmt.Printf("soak: seed %d; at least %s, %d kills, %d records\n", o.seed, o.duration, o.kills, o.records)
 	dir, err := os.MkdirTemp("", "millrace-soak-")
@@ -110,7 +110,7 @@ func run(ctx context.Context, o options) (line string, err error) {
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopLimit)
 		defer cancel()
 		if ctx.Err() != nil {
-			cancel() // nobody wants to wait for a graceful end after Ctrl-C
+			cancel() // skip the graceful stop after Ctrl-C
 		}
 		err = errors.Join(err, cluster.Close(stopping))
 	}()
@@ -164,10 +164,10 @@ type soak struct {
 	began   time.Time
 
 	kills   int
-	resumes map[string][]time.Duration // how long writes paused, by what was done
+	resumes map[string][]time.Duration // how long writes paused, by fault
 }
 
-// play loads, makes mischief until enough has happened, and verifies.
+// play starts the load, runs the nemesis, and verifies.
 func (s *soak) play(ctx context.Context) (line string, err error) {
 	defer func() {
 		if err != nil { // say what was done until then, and why else it may have failed
@@ -192,7 +192,7 @@ func (s *soak) play(ctx context.Context) (line string, err error) {
 	}()
 	defer func() { <-watching }()
 	defer cancel() // before the wait, so that it ends
-	if err := s.makeMischief(ctx); err != nil {
+	if err := s.runNemesis(ctx); err != nil {
 		return "", s.why(ctx, err)
 	}
 	ends, err := s.drain(ctx)
@@ -209,7 +209,7 @@ func (s *soak) play(ctx context.Context) (line string, err error) {
 	return s.summary(counts), nil
 }
 
-// why is the reason of a failure: the end of the time, if that is what it was.
+// why adds the timeout and the progress to err, if the run timed out.
 func (s *soak) why(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
@@ -217,7 +217,7 @@ func (s *soak) why(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: %s: %w", context.Cause(ctx), s.progressLine(), err)
 }
 
-// watchExits notes brokers that end by themselves.
+// watchExits records brokers that exit unexpectedly.
 func (s *soak) watchExits(ctx context.Context) {
 	for {
 		select {

@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestShortSoak is make soak in little: real processes, a few kills, every check.
+// TestShortSoak is a small make soak: real processes, a few kills, every check.
 func TestShortSoak(t *testing.T) {
 	o := options{binary: testbinary.Build(t), duration: 5 * time.Second, kills: 2, records: 20_000, limit: 2 * time.Minute,
 		seed: time.Now().UnixNano() % 1_000_000}
@@ -30,7 +30,7 @@ func TestShortSoak(t *testing.T) {
 	}
 }
 
-// TestSoakGivesUp: a run that cannot reach what it must is no success.
+// TestSoakGivesUp: a run that cannot reach its minimums fails.
 func TestSoakGivesUp(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()) // the data of a failure is kept
 	o := options{binary: testbinary.Build(t), duration: time.Second, kills: 1_000, records: 1_000, limit: 4 * time.Second, seed: 1}
@@ -72,7 +72,7 @@ func TestMinimums(t *testing.T) {
 	}
 }
 
-// TestInterrupt: Ctrl-C ends everything, and leaves no folder.
+// TestInterrupt: Ctrl-C stops everything, and leaves no directory.
 func TestInterrupt(t *testing.T) {
 	binary := testbinary.Build(t)
 	for _, after := range []time.Duration{time.Millisecond, 300 * time.Millisecond, 3 * time.Second} {

@@ -68,7 +68,7 @@ type broker struct {
 	records int64
 }
 
-// run prints a row for each of some sizes in megabytes, which ascend.
+// run prints a row for each size. The sizes are in megabytes, in ascending order.
 func run(ctx context.Context, binary string, partitions int, sizes []int64, out io.Writer) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -110,7 +110,7 @@ func run(ctx context.Context, binary string, partitions int, sizes []int64, out 
 	return nil
 }
 
-// use runs work with a client of its own: none outlives a process.
+// use runs work with a new client, so that no client outlives a broker process.
 func (b *broker) use(what string, work func(*kgo.Client) error) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addrs()...), kgo.DefaultProduceTopic(topic),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -136,7 +136,7 @@ func (b *broker) create(ctx context.Context, partitions int) error {
 	})
 }
 
-// produce returns when so many more records are acknowledged.
+// produce produces that many more records, and waits for their acknowledgments.
 func (b *broker) produce(ctx context.Context, records int64) error {
 	value := make([]byte, recordSize)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it has no errors

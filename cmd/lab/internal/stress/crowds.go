@@ -22,22 +22,22 @@ const (
 	// budgetMiB is the default of millrace.request.memory.bytes. The whole process may grow by
 	// that much: connections and garbage count too.
 	budgetMiB = 256
-	// calmFor and crowdedFor are how long is measured without a crowd and with it. The broker
-	// looks for clients that stall twice in the latter.
+	// calmFor and crowdedFor are how long the probe measures without and with a crowd. The broker
+	// checks for stalled clients twice during the latter.
 	calmFor, crowdedFor = 3 * time.Second, 7 * time.Second
 	requests            = 64 // that a client sends at once
 	widePartitions      = 500
 	smallPartitions     = 32
 )
 
-// habit is what each client of a crowd does. None ever reads.
-type habit struct {
+// behavior is what each client of a crowd does. None ever reads.
+type behavior struct {
 	name     string
 	sends    []byte
 	trickles bool // a byte a second after that
 }
 
-func habits() []habit {
+func behaviors() []behavior {
 	begin := func(size uint32, sent int) []byte {
 		return append(binary.BigEndian.AppendUint32(nil, size), make([]byte, sent)...)
 	}
@@ -56,7 +56,7 @@ func habits() []habit {
 		return often(req, 11)
 	}
 	inflated := fetch("packed", 1)
-	return []habit{
+	return []behavior{
 		{"a byte a second", begin(1<<20, 0), true},
 		{"announce 100 MiB", begin(100<<20, 5000), false},
 		{"stop half way", begin(140_000, 70_000), false},
@@ -68,10 +68,10 @@ func habits() []habit {
 	}
 }
 
-// crowd is connections of bad clients.
+// crowd is the connections of misbehaving clients.
 type crowd []net.Conn
 
-// arrive adds n, as fast as that goes, each of which sends something.
+// arrive opens n connections as fast as it can, and sends the bytes on each.
 func (c *crowd) arrive(ctx context.Context, address string, n int, sends []byte) error {
 	dialer := net.Dialer{Timeout: 20 * time.Second, KeepAlive: -1}
 	for range n {
@@ -87,7 +87,8 @@ func (c *crowd) arrive(ctx context.Context, address string, n int, sends []byte)
 	return nil
 }
 
-// accepted waits until a broker has taken all connections from its queue: it answers a later one.
+// accepted waits until a broker has emptied its accept queue, which a response on a later
+// connection proves.
 func accepted(address string) error {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
@@ -100,7 +101,7 @@ func accepted(address string) error {
 	return errors.Join(err, unsent, unanswered)
 }
 
-// stay lets time pass, in which each may send a byte a second.
+// stay waits for d. With trickle, each connection sends a byte a second meanwhile.
 func (c *crowd) stay(ctx context.Context, d time.Duration, trickle bool) {
 	if !trickle {
 		command.Sleep(ctx, d)
@@ -121,15 +122,15 @@ func (c *crowd) leave() {
 	}
 }
 
-// crowds lets one crowd after the other loose, each on a fresh process.
+// crowds runs one crowd after the other, each against a fresh process.
 func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
-	if err := stockUp(ctx, c); err != nil {
+	if err := createTopics(ctx, c); err != nil {
 		return err
 	}
 	fmt.Printf("From writing %d KiB to reading them, in ms, beside %d clients; growth of the broker's peak memory\n", probeBytes>>10, o.clients)
 	fmt.Printf("%-20s %13s %21s %20s %10s %5s\n", "", "alone p50/p99", "they come: s, p50/p99", "there p50/p99/max", "new client", "MiB")
 	var faults []error
-	for _, h := range habits() {
+	for _, h := range behaviors() {
 		if !strings.Contains(h.name, o.only) {
 			continue
 		}
@@ -141,14 +142,14 @@ func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
 	return errors.Join(faults...)
 }
 
-// judge goes by the median of three sieges for the delay, so it ends when two agree: without any
-// crowd, one p99 is five times another. Every other fault counts at once.
-func judge(ctx context.Context, o options, c *localcluster.Cluster, h habit) error {
+// judge takes the majority verdict of three runs on the latency, so it stops when two agree: even
+// without a crowd, one p99 can be five times another. Any other failure counts at once.
+func judge(ctx context.Context, o options, c *localcluster.Cluster, h behavior) error {
 	for verdicts := map[bool]int{}; verdicts[false] < 2; {
 		if err := restart(ctx, c, 1, 0); err != nil {
 			return err
 		}
-		doubled, err := besiege(ctx, o, c, h)
+		doubled, err := measureCrowd(ctx, o, c, h)
 		if err != nil {
 			return err
 		}
@@ -159,8 +160,9 @@ func judge(ctx context.Context, o options, c *localcluster.Cluster, h habit) err
 	return nil
 }
 
-// stockUp makes the topics, with about a megabyte for each way of sending records.
-func stockUp(ctx context.Context, c *localcluster.Cluster) error {
+// createTopics creates the topics, with about a megabyte for each way in which a fetch sends
+// records.
+func createTopics(ctx context.Context, c *localcluster.Cluster) error {
 	for name, partitions := range map[string]int32{probeTopic: 2, "file": 1, "packed": 1, "wide": widePartitions} {
 		if err := createTopic(ctx, c, name, partitions, nil); err != nil {
 			return err
@@ -179,8 +181,8 @@ func stockUp(ctx context.Context, c *localcluster.Cluster) error {
 	return client.ProduceSync(ctx, records...).FirstErr()
 }
 
-// besiege measures one crowd and prints its row.
-func besiege(ctx context.Context, o options, c *localcluster.Cluster, h habit) (doubled bool, err error) {
+// measureCrowd measures one crowd and prints its row.
+func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, h behavior) (doubled bool, err error) {
 	address := c.Addrs()[0]
 	good, err := newProbe(ctx, address, 0)
 	if err != nil {

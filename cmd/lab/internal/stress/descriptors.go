@@ -19,7 +19,7 @@ func withFewFiles(_ int, line []string) []string {
 	return append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, fewFiles), "sh"}, line...)
 }
 
-// descriptors floods all three ports of a broker while it begins segment after segment.
+// descriptors floods all three ports of a broker while it keeps rolling segments.
 func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error {
 	return underLoad(ctx, c, func(s *stock) error {
 		var flood crowd

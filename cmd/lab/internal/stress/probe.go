@@ -12,19 +12,19 @@ import (
 
 const (
 	probeTopic = "probe"
-	// probeBytes is large enough that request and answer need memory of the budget.
+	// probeBytes is large enough that the request and the response need memory from the budget.
 	probeBytes = 16 << 10
 	// probeEvery is the time from one record to the next.
 	probeEvery = 4 * time.Millisecond
 )
 
-// probe is a good client, which writes a record and reads it back.
+// probe is a well-behaved client, which writes a record and reads it back.
 type probe struct {
 	*kgo.Client
 	value []byte
 }
 
-// newProbe connects one, and lets it do that once.
+// newProbe connects a probe, and does one round trip.
 func newProbe(ctx context.Context, address string, partition int32) (*probe, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(probeTopic), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -50,8 +50,9 @@ type delays []time.Duration
 // at is a percentile in milliseconds.
 func (d delays) at(percent int) float64 { return d[(len(d)-1)*percent/100].Seconds() * 1000 }
 
-// measure uses partition 0 for as long as during runs. A long delay also counts for the records
-// that were due meanwhile; else a broker that stands still would be measured once.
+// measure times round trips on partition 0 while during runs. A long delay also counts for the
+// records that were due meanwhile (coordinated omission); otherwise a stalled broker would yield a
+// single sample.
 func (p *probe) measure(ctx context.Context, during func()) (d delays, err error) {
 	done := make(chan struct{})
 	go func() {
@@ -80,7 +81,7 @@ func (p *probe) measure(ctx context.Context, during func()) (d delays, err error
 	}
 }
 
-// noise cannot be compressed.
+// noise returns incompressible bytes.
 func noise(n int) []byte {
 	b := make([]byte, n)
 	rand.Read(b)

@@ -23,8 +23,8 @@ const (
 	longAway = 1200 * time.Millisecond
 )
 
-// stock is clients as their library makes them: two producers, a consumer, and a group of
-// two. Only its commits are more frequent, ten a second, so that every stop meets some.
+// stock is a set of clients with their library's defaults: two producers, a consumer, and a group
+// of two. Only commits are more frequent, ten a second, so that every stop overlaps some.
 type stock struct {
 	load   *durability.Load
 	faults *durability.Faults
@@ -35,9 +35,9 @@ type stock struct {
 // gapNames are the columns of stock.gaps.
 var gapNames = [...]string{"producers", "consumer", "group", "commits"}
 
-// underLoad plays while such clients are at work, and then checks every record.
+// underLoad runs play while stock clients are working, and then checks every record.
 func underLoad(ctx context.Context, c *localcluster.Cluster, play func(*stock) error) (err error) {
-	// Segments end all the time, which takes new files.
+	// Segments roll all the time, which needs new descriptors.
 	if err := createTopic(ctx, c, loadTopic, loadPartitions, map[string]*string{"segment.ms": new("2000")}); err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *stock) gaps(ctx context.Context) (longest [len(gapNames)]time.Duration)
 	return longest
 }
 
-// judge prints a row of gaps, and holds them against the limit.
+// judge prints a row of gaps, and checks them against the limit.
 func (s *stock) judge(ctx context.Context, when string) {
 	fmt.Printf("%-22s", when)
 	for i, gap := range s.gaps(ctx) {
@@ -112,7 +112,7 @@ func (s *stock) verify(ctx context.Context, c *localcluster.Cluster) error {
 	return err
 }
 
-// rolling restarts one broker after the other, as the README says it is done.
+// rolling restarts one broker after the other, as the manual tells operators to.
 func rolling(ctx context.Context, o options, c *localcluster.Cluster) error {
 	return underLoad(ctx, c, func(s *stock) error {
 		for round := range o.rounds {

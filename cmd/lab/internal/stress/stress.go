@@ -25,7 +25,7 @@ import (
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
 
-// campaignLimit is when a campaign that hangs is given up.
+// campaignLimit bounds a campaign, in case it hangs.
 const campaignLimit = 10 * time.Minute
 
 // options are the flags.

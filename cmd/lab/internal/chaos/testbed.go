@@ -31,28 +31,28 @@ const (
 	maxMessage = 256 << 10
 	usualRate  = 1_500
 	maxBrokers = 5
-	// stagePrefix begins the names of the folders, before the process id.
-	stagePrefix = "millrace-chaos-"
-	// healLimit bounds how long a healed cluster may take until all replicas are in
-	// step, readLimit how long consumers may need for what is left then.
+	// dirPrefix starts the names of the temporary directories; the process ID follows.
+	dirPrefix = "millrace-chaos-"
+	// healLimit bounds how long a healed cluster may take until all replicas are in sync, and
+	// readLimit how long consumers may then take to read the rest.
 	healLimit = time.Minute
 	readLimit = time.Minute
-	// impatience is how long a client of the load lets a broker wait with an answer, and
-	// then again how long it waits for that.
-	impatience = time.Second
-	// connectLimit is how long it waits for a connection. One that has requests under way
-	// to a broker that is silent tries once for each of them before it asks who leads now.
+	// clientTimeout is the timeout in the load's requests, and also how much longer a client waits
+	// for the response.
+	clientTimeout = time.Second
+	// connectLimit is the load's dial timeout. A client with requests in flight to a silent broker
+	// dials once for each of them before it refreshes its metadata.
 	connectLimit = 250 * time.Millisecond
 	// stopLimit bounds a graceful stop.
 	stopLimit = 30 * time.Second
 )
 
-// stage is the cluster of one scenario, with the load on it.
-type stage struct {
+// testbed is the cluster of one scenario, with its load.
+type testbed struct {
 	scenario scenario
 	binary   string
 	dir      string
-	world    *world
+	network  *network
 	volumes  []*volume
 	proxies  []*proxy
 	cluster  *localcluster.Cluster
@@ -67,11 +67,11 @@ type stage struct {
 
 	watching sync.WaitGroup
 	stop     context.CancelFunc
-	// mayEnd are brokers that may end by themselves; guarded by mu.
+	// mu guards mayEnd, the brokers that may exit by themselves, and the maps after it.
 	mu     sync.Mutex
 	mayEnd map[int]bool
 	paused map[int]bool
-	// unplugged are brokers without a cable.
+	// unplugged are the brokers whose network interface is down.
 	unplugged map[int]bool
 }
 
@@ -85,14 +85,14 @@ func (sc scenario) count() int {
 // factor is how many replicas each partition of the topic gets.
 func (sc scenario) factor() int { return cmp.Or(sc.replicas, sc.count()) }
 
-// newStage sets the network and the disks up; nothing runs yet.
-func newStage(ctx context.Context, o options, sc scenario) (*stage, error) {
-	dir, err := os.MkdirTemp("", fmt.Sprintf("%s%d-%s-", stagePrefix, os.Getpid(), sc.number))
+// newTestbed sets up the network and the disks; nothing runs yet.
+func newTestbed(ctx context.Context, o options, sc scenario) (*testbed, error) {
+	dir, err := os.MkdirTemp("", fmt.Sprintf("%s%d-%s-", dirPrefix, os.Getpid(), sc.number))
 	if err != nil {
 		return nil, fmt.Errorf("temporary folder: %w", err)
 	}
 	faults := durability.NewFaults()
-	s := &stage{
+	s := &testbed{
 		scenario: sc, binary: o.binary, dir: dir, faults: faults, ledger: durability.NewLedger(uint32(o.seed), faults),
 		rng: rand.New(rand.NewPCG(uint64(o.seed), 1)), mayEnd: map[int]bool{}, paused: map[int]bool{}, unplugged: map[int]bool{}, stop: func() {},
 	}
@@ -102,19 +102,19 @@ func newStage(ctx context.Context, o options, sc scenario) (*stage, error) {
 	return s, nil
 }
 
-func (s *stage) build(o options) (err error) {
+func (s *testbed) build(o options) (err error) {
 	n := s.scenario.count()
-	if s.world, err = newWorld(n); err != nil {
+	if s.network, err = newNetwork(n); err != nil {
 		return err
 	}
 	var ports []localcluster.Ports
 	var hosts, rpc []string
 	for i := 1; i <= n; i++ {
 		ports = append(ports, localcluster.Ports{Kafka: 9092, RPC: 33145, HTTP: 9644})
-		hosts = append(hosts, s.world.address(i))
-		rpc = append(rpc, fmt.Sprintf("%s:%d", s.world.hostAddress(), 33145+i))
+		hosts = append(hosts, s.network.address(i))
+		rpc = append(rpc, fmt.Sprintf("%s:%d", s.network.hostAddress(), 33145+i))
 	}
-	config := localcluster.Config{Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Args: s.scenario.args, Wrap: s.world.wrap}
+	config := localcluster.Config{Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Args: s.scenario.args, Wrap: s.network.wrap}
 	if s.scenario.proxied {
 		for i := range n {
 			p, err := newProxy(rpc[i], fmt.Sprintf("%s:33145", hosts[i]))
@@ -142,8 +142,8 @@ func (s *stage) build(o options) (err error) {
 	return nil
 }
 
-// whole starts the cluster and the load, plays, heals, and judges.
-func (s *stage) whole(ctx context.Context) error {
+// run starts the cluster and the load, plays the scenario, heals, and verifies.
+func (s *testbed) run(ctx context.Context) error {
 	if err := s.cluster.Start(ctx); err != nil {
 		return err
 	}
@@ -173,16 +173,16 @@ func (s *stage) whole(ctx context.Context) error {
 	return s.faults.Err()
 }
 
-// openClients opens the clients of the scenario itself, and makes the topic.
-func (s *stage) openClients(ctx context.Context) (err error) {
-	s.client, err = kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()...), kgo.DialTimeout(questionLimit),
-		kgo.RequestTimeoutOverhead(questionLimit), kgo.MetadataMinAge(10*time.Millisecond))
+// openClients opens the scenario's own clients, and creates the topic.
+func (s *testbed) openClients(ctx context.Context) (err error) {
+	s.client, err = kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()...), kgo.DialTimeout(requestLimit),
+		kgo.RequestTimeoutOverhead(requestLimit), kgo.MetadataMinAge(10*time.Millisecond))
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
 	}
 	s.admin = kadm.NewClient(s.client)
-	s.admin.SetTimeoutMillis(int32(2 * questionLimit.Milliseconds()))
-	// Segments end every few seconds, so that every fault meets one that does.
+	s.admin.SetTimeoutMillis(int32(2 * requestLimit.Milliseconds()))
+	// Segments roll every few seconds, so that every fault overlaps a roll.
 	segmentBytes, segmentAge, maxBytes := fmt.Sprint(4<<20), "2000", fmt.Sprint(maxMessage)
 	configs := map[string]*string{"segment.bytes": &segmentBytes, "segment.ms": &segmentAge, "max.message.bytes": &maxBytes}
 	resp, err := s.admin.CreateTopic(ctx, partitions, int16(s.scenario.factor()), configs, topic)
@@ -192,7 +192,7 @@ func (s *stage) openClients(ctx context.Context) (err error) {
 	return nil
 }
 
-func (s *stage) startLoad() (err error) {
+func (s *testbed) startLoad() (err error) {
 	rate := s.scenario.rate
 	if rate == 0 {
 		rate = usualRate
@@ -201,19 +201,19 @@ func (s *stage) startLoad() (err error) {
 		Seeds: s.cluster.Addrs(), Topic: topic, Partitions: partitions, ValueBytes: valueBytes, MaxMessageBytes: maxMessage, Rate: rate,
 		CommitInterval: s.scenario.commitInterval,
 	}
-	// A client that waits long for a broker that is silent would measure its own
-	// patience, not how soon another leads.
-	target.Dial = []kgo.Opt{kgo.ProduceRequestTimeout(impatience), kgo.RequestTimeoutOverhead(impatience), kgo.DialTimeout(connectLimit)}
-	if s.scenario.brittle {
-		target.Dial = append(target.Dial, kgo.Dialer(brittleDialer))
+	// With long timeouts, a client would measure its own wait for a silent broker, not the
+	// failover.
+	target.Dial = []kgo.Opt{kgo.ProduceRequestTimeout(clientTimeout), kgo.RequestTimeoutOverhead(clientTimeout), kgo.DialTimeout(connectLimit)}
+	if s.scenario.flaky {
+		target.Dial = append(target.Dial, kgo.Dialer(flakyDialer))
 	}
 	s.load = durability.NewLoad(target, s.ledger, s.faults)
 	s.crowd, err = s.load.Crowd(group, producers)
 	return err
 }
 
-// watchExits notes brokers that end by themselves and must not.
-func (s *stage) watchExits(ctx context.Context) {
+// watchExits records brokers that exit unexpectedly.
+func (s *testbed) watchExits(ctx context.Context) {
 	for {
 		select {
 		case e := <-s.cluster.Exits():
@@ -229,9 +229,8 @@ func (s *stage) watchExits(ctx context.Context) {
 	}
 }
 
-// heal undoes everything, and waits until all brokers are ready and all replicas in
-// step.
-func (s *stage) heal(ctx context.Context) error {
+// heal undoes all faults, and waits until all brokers are ready and all replicas are in sync.
+func (s *testbed) heal(ctx context.Context) error {
 	if err := s.repair(); err != nil {
 		return err
 	}
@@ -249,21 +248,21 @@ func (s *stage) heal(ctx context.Context) error {
 	s.resumed(ctx, since, "heal")
 	waiting, cancel := context.WithTimeout(ctx, healLimit)
 	defer cancel()
-	if missing := s.waitInStep(waiting); missing != "" {
+	if missing := s.waitInSync(waiting); missing != "" {
 		return errors.New(missing)
 	}
 	s.note("all replicas in step after heal", time.Since(since))
 	return nil
 }
 
-// repair ends whatever was done to links, disks and processes.
-func (s *stage) repair() error {
+// repair undoes the faults of links, disks and processes.
+func (s *testbed) repair() error {
 	var faults []error
 	for _, p := range s.proxies {
-		p.set(weather{})
+		p.set(impairment{})
 	}
-	if s.world != nil {
-		faults = append(faults, s.world.healAll())
+	if s.network != nil {
+		faults = append(faults, s.network.healAll())
 	}
 	for _, v := range s.volumes {
 		if v.mounted {
@@ -281,7 +280,7 @@ func (s *stage) repair() error {
 
 // verify ends the load, lets consumers read what is left, stops the brokers, and
 // reads the segment files of all replicas.
-func (s *stage) verify(ctx context.Context) error {
+func (s *testbed) verify(ctx context.Context) error {
 	s.load.StopProducers()
 	waiting, cancel := context.WithTimeout(ctx, readLimit)
 	defer cancel()
@@ -293,7 +292,7 @@ func (s *stage) verify(ctx context.Context) error {
 	if missing := s.waitReached(waiting, ends); missing != "" {
 		return errors.New(missing)
 	}
-	st, err := s.look(ctx, topic)
+	st, err := s.describe(ctx, topic)
 	if err != nil {
 		return err
 	}
@@ -313,8 +312,8 @@ func (s *stage) verify(ctx context.Context) error {
 	return err
 }
 
-// close ends and removes everything; keep leaves the data and logs.
-func (s *stage) close(keep bool) error {
+// close stops and removes everything; keep leaves the data and logs.
+func (s *testbed) close(keep bool) error {
 	faults := []error{s.repair()}
 	if s.load != nil {
 		s.load.Close()
@@ -326,7 +325,7 @@ func (s *stage) close(keep bool) error {
 	s.watching.Wait()
 	if s.cluster != nil {
 		ended, cancel := context.WithCancel(context.Background())
-		cancel() // whoever runs still had its time to stop
+		cancel() // brokers that still run have had their time to stop
 		s.cluster.Close(ended)
 	}
 	for _, p := range s.proxies {
@@ -335,8 +334,8 @@ func (s *stage) close(keep bool) error {
 	for _, v := range s.volumes {
 		faults = append(faults, v.close(keep))
 	}
-	if s.world != nil {
-		faults = append(faults, s.world.close())
+	if s.network != nil {
+		faults = append(faults, s.network.close())
 	}
 	if keep {
 		fmt.Printf("       data and logs of the brokers are kept in %s\n", filepath.Clean(s.dir))

@@ -12,18 +12,18 @@ import (
 	"sync"
 )
 
-// world is the network of one scenario: a bridge, and for each broker a namespace
-// with one address on it. This process has the last address of the network.
+// network is the network of one scenario: a bridge, and for each broker a namespace with one
+// address on it. This process has the last address of the subnet.
 //
 //	host ── bridge mr<pid> ──┬── mr<pid>-1 (10.213.x.1)
 //	                         ├── mr<pid>-2 (10.213.x.2)
 //
-// What a broker does not receive is dropped in its own namespace, by a table of
-// nftables that is replaced as a whole at each change. Clients are never cut there.
+// Packets are dropped in the receiver's namespace, by an nftables table that is replaced as a whole
+// on each change. Client traffic is never dropped there.
 //
-// All know where the others are for good. A system that has to ask for that does so once
-// a second, and after a cable was pulled it would be measured how long that takes.
-type world struct {
+// All ARP entries are permanent. The kernel retries ARP only once a second, which would distort the
+// measurements after a broker is plugged in again.
+type network struct {
 	bridge string
 	net    string // the first three numbers of the addresses
 
@@ -40,7 +40,7 @@ var tools = []struct{ name, from string }{
 	{"ip", "iproute2"}, {"nft", "nftables"}, {"mkfs.ext4", "e2fsprogs"}, {"mount", "mount"},
 }
 
-// checkTools says what is missing before anything is set up.
+// checkTools reports what is missing before anything is set up.
 func checkTools() error {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces and mounts need root: run it as root")
@@ -53,13 +53,13 @@ func checkTools() error {
 	return nil
 }
 
-// newWorld makes the bridge and the namespaces. What a killed run left is removed.
-func newWorld(brokers int) (*world, error) {
+// newNetwork creates the bridge and the namespaces, after removing what a killed run left.
+func newNetwork(brokers int) (*network, error) {
 	if err := errors.Join(removeLeftovers(), removeLeftoverVolumes()); err != nil {
 		return nil, err
 	}
 	pid := os.Getpid()
-	w := &world{bridge: fmt.Sprintf("mr%d", pid), net: fmt.Sprintf("10.213.%d", pid%250), brokers: brokers, losses: map[link]int{}}
+	w := &network{bridge: fmt.Sprintf("mr%d", pid), net: fmt.Sprintf("10.213.%d", pid%250), brokers: brokers, losses: map[link]int{}}
 	steps := [][]string{
 		{"ip", "link", "add", w.bridge, "type", "bridge"},
 		{"ip", "link", "set", w.bridge, "address", hardware(hostNumber)},
@@ -93,27 +93,27 @@ func newWorld(brokers int) (*world, error) {
 	return w, nil
 }
 
-// namespace is the name of a broker's namespace, and of its end of the cable here.
-func (w *world) namespace(n int) string { return fmt.Sprintf("%s-%d", w.bridge, n) }
+// namespace returns the name of a broker's namespace, which is also that of its veth on the host.
+func (w *network) namespace(n int) string { return fmt.Sprintf("%s-%d", w.bridge, n) }
 
-func (w *world) address(n int) string { return fmt.Sprintf("%s.%d", w.net, n) }
+func (w *network) address(n int) string { return fmt.Sprintf("%s.%d", w.net, n) }
 
-func (w *world) hostAddress() string { return w.address(hostNumber) }
+func (w *network) hostAddress() string { return w.address(hostNumber) }
 
-// hostNumber is this process's in the place of a broker's.
+// hostNumber stands for this process where a broker's number is expected.
 const hostNumber = 254
 
-// hardware is the address of a broker's network card.
+// hardware returns a broker's MAC address.
 func hardware(n int) string { return fmt.Sprintf("02:6d:72:00:00:%02x", n) }
 
 // wrap makes a command run in a broker's namespace; ip replaces itself by it.
-func (w *world) wrap(n int, line []string) []string {
+func (w *network) wrap(n int, line []string) []string {
 	return append([]string{"ip", "netns", "exec", w.namespace(n)}, line...)
 }
 
 // lose drops that many percent of the frames from one broker to another; 100 cuts
 // this direction, 0 heals it.
-func (w *world) lose(percent int, links ...link) error {
+func (w *network) lose(percent int, links ...link) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var receivers []int
@@ -135,8 +135,8 @@ func (w *world) lose(percent int, links ...link) error {
 	return nil
 }
 
-// rulesLocked is what a broker's namespace drops.
-func (w *world) rulesLocked(n int) string {
+// rulesLocked returns the nftables rules of a broker's namespace.
+func (w *network) rulesLocked(n int) string {
 	var b strings.Builder
 	b.WriteString("table inet chaos {}\ndelete table inet chaos\n")
 	b.WriteString("table inet chaos {\n chain input {\n  type filter hook input priority 0;\n")
@@ -154,7 +154,7 @@ func (w *world) rulesLocked(n int) string {
 }
 
 // healAll ends all losses, and plugs every cable in.
-func (w *world) healAll() error {
+func (w *network) healAll() error {
 	w.mu.Lock()
 	links := make([]link, 0, len(w.losses))
 	for l := range w.losses {
@@ -171,8 +171,8 @@ func (w *world) healAll() error {
 	return errors.Join(faults...)
 }
 
-// plug puts a broker's cable in, or pulls it: nobody reaches it then, clients neither.
-func (w *world) plug(n int, in bool) error {
+// plug sets a broker's link up or down. While it is down, neither brokers nor clients reach it.
+func (w *network) plug(n int, in bool) error {
 	state := "down"
 	if in {
 		state = "up"
@@ -180,10 +180,10 @@ func (w *world) plug(n int, in bool) error {
 	return execute("", "ip", "link", "set", w.namespace(n), state)
 }
 
-// close removes everything. Nothing may run in the namespaces any more.
-func (w *world) close() error { return removeWorld(w.bridge, w.brokers) }
+// close removes everything. No process may still run in the namespaces.
+func (w *network) close() error { return removeNetwork(w.bridge, w.brokers) }
 
-func removeWorld(bridge string, brokers int) error {
+func removeNetwork(bridge string, brokers int) error {
 	names, err := namespaces()
 	if err != nil {
 		return err
@@ -191,7 +191,7 @@ func removeWorld(bridge string, brokers int) error {
 	var faults []error
 	for n := 1; n <= brokers; n++ {
 		if ns := fmt.Sprintf("%s-%d", bridge, n); slices.Contains(names, ns) {
-			// The cable first: a namespace goes later than its name, and the cable with it.
+			// The veth first: a namespace, and with it the veth, outlives its name for a while.
 			if _, err := os.Stat("/sys/class/net/" + ns); err == nil {
 				faults = append(faults, execute("", "ip", "link", "del", ns))
 			}
@@ -204,7 +204,7 @@ func removeWorld(bridge string, brokers int) error {
 	return errors.Join(faults...)
 }
 
-// removeLeftovers removes the worlds of processes that are gone.
+// removeLeftovers removes the networks of dead processes.
 func removeLeftovers() error {
 	names, err := namespaces()
 	if err != nil {
@@ -218,13 +218,13 @@ func removeLeftovers() error {
 			continue
 		}
 		if !alive(pid) {
-			faults = append(faults, removeWorld(bridge, maxBrokers))
+			faults = append(faults, removeNetwork(bridge, maxBrokers))
 		}
 	}
 	return errors.Join(faults...)
 }
 
-// namespaces are the names of all network namespaces.
+// namespaces returns the names of all network namespaces.
 func namespaces() ([]string, error) {
 	entries, err := os.ReadDir("/run/netns")
 	if errors.Is(err, os.ErrNotExist) {
@@ -240,7 +240,7 @@ func namespaces() ([]string, error) {
 	return names, nil
 }
 
-// execute runs a command to its end; its error has what it printed.
+// execute runs a command; its error includes the command's output.
 func execute(input string, line ...string) error {
 	c := exec.Command(line[0], line[1:]...)
 	c.Stdin = strings.NewReader(input)
