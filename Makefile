@@ -161,8 +161,8 @@ fuzz: ## run each fuzz target for FUZZTIME (10s)
 	  done; \
 	done
 
-shaken: ## look for flaky tests: run PACKAGES while goroutines are delayed at random
-	@GO=$(GO) testdata/scripts/shaken -count=1 -timeout 60m $(GOTESTFLAGS) $(PACKAGES)
+shaken: ## fuzz the scheduler: run PACKAGES while goroutines are delayed at random
+	@GO=$(GO) testdata/scripts/schedfuzz -count=1 -timeout 60m $(GOTESTFLAGS) $(PACKAGES)
 
 ##@ Measure
 

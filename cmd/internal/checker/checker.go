@@ -1,4 +1,4 @@
-// Package checker decides whether a log kept its promises. It is told of every
+// Package checker checks a log for lost, duplicated and reordered records. It is told of every
 // event that was produced, with the outcome, and of every record that was
 // consumed, and counts what must not happen:
 //
@@ -6,9 +6,9 @@
 //   - duplicated: one event at two places of the log;
 //   - out of order: an event of a key was delivered, for the first time, after a
 //     later one of that key;
-//   - conflicting: one offset gave two different events at two readings, or not
+//   - conflicting: one offset gave two different events in two reads, or not
 //     the one that was acknowledged there, or one event got two outcomes;
-//   - refused and read: its produce got a definite error, and it was consumed.
+//   - rejected but read: its produce got a definite error, and it was consumed.
 //
 // A record that is consumed again from the same place is a redelivery, which a
 // group may do after a rebalance; it is counted apart and is no fault.
@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// MaxEvents bounds event ids and offsets, so that a damaged number cannot
-	// make the checker allocate without end.
+	// MaxEvents bounds event ids and offsets, so that a corrupt number cannot make the checker
+	// allocate without limit.
 	MaxEvents = 1 << 28
 	// maxPartitions bounds partition numbers.
 	maxPartitions = 1 << 10
@@ -65,7 +65,7 @@ type Report struct {
 	Examples []string
 }
 
-// OK reports whether nothing happened that must not.
+// OK reports whether there was no violation.
 func (r Report) OK() bool {
 	return r.Lost+r.Duplicated+r.OutOfOrder+r.Conflicting+r.RefusedRead+r.Strange == 0
 }
@@ -80,12 +80,12 @@ func (p place) String() string {
 	return fmt.Sprintf("partition %d offset %d", (p-1)>>48, (p-1)&(1<<48-1))
 }
 
-// refused marks an event whose produce got a definite error.
-const refused = ^place(0)
+// rejected marks an event whose produce got a definite error.
+const rejected = ^place(0)
 
 // history is what became of one event.
 type history struct {
-	acknowledged place // or refused
+	acknowledged place // or rejected
 	read         place // where it was first consumed
 }
 
@@ -102,7 +102,7 @@ type Checker struct {
 // New makes an empty checker.
 func New() *Checker { return &Checker{} }
 
-// Acknowledged notes that producing e succeeded, at that place.
+// Acknowledged records that producing e succeeded, at that partition and offset.
 func (c *Checker) Acknowledged(e Event, partition int32, offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,8 +121,8 @@ func (c *Checker) Acknowledged(e Event, partition int32, offset int64) {
 	}
 }
 
-// Failed notes that producing e failed; definite if the error promises that the
-// event is not in the log.
+// Failed records that producing e failed. definite says that the error guarantees that the event is
+// not in the log.
 func (c *Checker) Failed(e Event, definite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -130,7 +130,7 @@ func (c *Checker) Failed(e Event, definite bool) {
 		return
 	}
 	h := c.event(e.ID)
-	if h.acknowledged != 0 { // a refusal must not make up for an acknowledged event that is lost
+	if h.acknowledged != 0 { // a rejection must not hide the loss of an acknowledged event
 		c.fault(&c.report.Conflicting, "event %d got two outcomes", e.ID)
 		return
 	}
@@ -138,15 +138,15 @@ func (c *Checker) Failed(e Event, definite bool) {
 		c.report.Unknown++
 		return
 	}
-	h.acknowledged = refused
+	h.acknowledged = rejected
 	c.report.Refused++
 	if h.read != 0 {
 		c.fault(&c.report.RefusedRead, "event %d was refused and read at %s", e.ID, h.read)
 	}
 }
 
-// Consumed notes that a consumer was given e from that place, and reports
-// whether it was the first to be given it.
+// Consumed records that a consumer received e from that partition and offset, and reports whether
+// it was the first delivery.
 func (c *Checker) Consumed(e Event, partition int32, offset int64) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,7 +177,7 @@ func (c *Checker) firstReading(e Event, here place) bool {
 	c.report.Consumed++
 	switch h.acknowledged {
 	case 0, here:
-	case refused:
+	case rejected:
 		c.fault(&c.report.RefusedRead, "event %d was refused and read at %s", e.ID, here)
 	default:
 		c.fault(&c.report.Conflicting, "event %d was acknowledged at %s and read at %s", e.ID, h.acknowledged, here)
@@ -193,14 +193,14 @@ func (c *Checker) firstReading(e Event, here place) bool {
 	return true
 }
 
-// Strange notes a record that is no event of this run.
+// Strange records a record that is not an event of this run.
 func (c *Checker) Strange(partition int32, offset int64, why string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.fault(&c.report.Strange, "partition %d offset %d: %s", partition, offset, why)
 }
 
-// Counts gives how many events were acknowledged and consumed so far.
+// Counts returns how many events were acknowledged and consumed so far.
 func (c *Checker) Counts() (acknowledged, consumed int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -215,7 +215,7 @@ func (c *Checker) Report() Report {
 	r := c.report
 	r.Examples = append([]string(nil), r.Examples...)
 	for id, h := range c.events {
-		if h.acknowledged == 0 || h.acknowledged == refused || h.read != 0 {
+		if h.acknowledged == 0 || h.acknowledged == rejected || h.read != 0 {
 			continue
 		}
 		r.Lost++
@@ -246,7 +246,7 @@ func (c *Checker) slot(partition int32, offset int64) *uint64 {
 	return &c.offsets[partition][offset]
 }
 
-// grown gives s with an element i.
+// grown returns s, extended to have an element i.
 func grown[T any](s []T, i int) []T {
 	if i < len(s) {
 		return s

@@ -13,10 +13,10 @@ type Gaps struct {
 	longest time.Duration
 }
 
-// NewGaps makes one that has seen nothing.
+// NewGaps returns an empty Gaps.
 func NewGaps() *Gaps { return &Gaps{last: map[int32]time.Time{}} }
 
-// Acknowledged notes an acknowledgement of the partition.
+// Acknowledged records an acknowledgment by the partition.
 func (g *Gaps) Acknowledged(partition int32, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// contentSeed makes the sums of one process comparable.
+// contentSeed makes the hashes within one process comparable.
 var contentSeed = maphash.MakeSeed()
 
-// maxCheckFaults bounds how many faults one check of a replica looks for: a log
-// that lost its beginning would give one for each event.
+// maxCheckFaults bounds how many violations one check of a replica reports: a log that lost its
+// beginning would yield one for each event.
 const maxCheckFaults = 100
 
 // check is one walk over a replica.
@@ -20,17 +20,17 @@ type check struct {
 	ledger  *Ledger
 	replica Replica
 	limit   int64
-	next    map[streamKey]int64          // of ordered streams: the sequence after the last
-	seen    map[streamKey]map[int64]bool // of the others
+	next    map[streamKey]int64          // for ordered streams: the next expected sequence
+	seen    map[streamKey]map[int64]bool // for the other streams
 	faults  int
 	content Content
 }
 
-// Check reads a replica up to an offset (the high watermark of a ready leader: what
-// is above was not promised) and holds it against the ledger: nothing acknowledged
-// is missing, nothing refused is there, nothing is there twice or out of order,
-// and what consumers read is what is stored. An offset that the replica does not
-// reach is a violation, too, and a beginning above what was asked to be trimmed.
+// Check reads a replica up to an offset and checks it against the ledger. The offset is the high
+// watermark of a ready leader; nothing was promised above it. No acknowledged event may be missing,
+// no rejected one present, none duplicated or out of order, and what consumers read must be what is
+// stored. It is also a violation if the replica ends below the offset, or begins above the highest
+// requested trim.
 func (l *Ledger) Check(r Replica, limit int64) *Content {
 	c := &check{
 		ledger: l, replica: r, limit: limit,
@@ -66,7 +66,7 @@ func (l *Ledger) Check(r Replica, limit int64) *Content {
 	return &c.content
 }
 
-// event judges an event of the log; the ledger's lock is held.
+// event checks an event of the log. The caller holds the ledger's lock.
 func (c *check) event(offset int64, e Event) {
 	l := c.ledger
 	c.content.Records++
@@ -102,8 +102,8 @@ func (c *check) event(offset int64, e Event) {
 	}
 }
 
-// missing looks for acknowledged events among those that the log has passed over;
-// the ledger's lock is held.
+// missing looks for acknowledged events among those that the log has skipped. The caller holds the
+// ledger's lock.
 func (c *check) missing(key streamKey, s *stream, from, to int64) {
 	for sequence := from; sequence < min(to, int64(len(s.outcomes))); sequence++ {
 		o := s.outcomes[sequence]
@@ -135,9 +135,9 @@ func (l *Ledger) CheckAll(replicas []Replica, limit int64) []*Content {
 	return contents
 }
 
-// CheckMajority holds the disks of all of a partition's replicas, as a power cut
-// of every node left them, against the ledger: each acknowledged event must be on
-// a majority of them, unless it was trimmed there.
+// CheckMajority checks the disks of all of a partition's replicas, as a power loss on every node
+// left them, against the ledger: each acknowledged event must be on a majority of them, unless it
+// was trimmed there.
 func (l *Ledger) CheckMajority(partition int32, replicas []Replica, voters int) {
 	held, begins := make([][]uint64, len(replicas)), make([]int64, len(replicas))
 	for i, r := range replicas {

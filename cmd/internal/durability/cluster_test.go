@@ -59,7 +59,7 @@ type node struct {
 	boots   int
 	broker  *server.Broker
 	logs    lockedBuffer
-	// expected: it was ended by the test.
+	// expected is set when the test itself ended the broker.
 	expected *atomic.Bool
 }
 
@@ -196,7 +196,7 @@ func (n *node) tryStart() error {
 	return err
 }
 
-// readied is when the broker was ready; it waits for that.
+// awaitReady waits until the broker is ready, and returns when it became so.
 func (n *node) awaitReady() time.Time {
 	n.cluster.t.Helper()
 	select {
@@ -210,8 +210,8 @@ func (n *node) awaitReady() time.Time {
 	return time.Now()
 }
 
-// freeze ends a machine or a process at this instant, as far as its disk can tell:
-// nothing is stored any more. What was not synced survives as keep says.
+// freeze crashes a machine or a process at this instant, as far as its disk can tell: nothing more
+// is stored. keep says how much unsynced data survives.
 func (n *node) freeze(keep crashfs.Keep) {
 	n.expected.Store(true)
 	n.disk.Crash(crashfs.CrashOptions{Keep: keep})
@@ -220,10 +220,10 @@ func (n *node) freeze(keep crashfs.Keep) {
 	}
 }
 
-// bury ends what is left of a node whose disk is frozen.
-func (n *node) bury() {
+// reap stops what is left of a node whose disk is frozen.
+func (n *node) reap() {
 	n.cluster.network.Kill(n.host())
-	_ = n.broker.Kill() // its disk is gone, which it may say
+	_ = n.broker.Kill() // it may report that its disk is gone
 	n.broker = nil
 }
 
@@ -271,7 +271,7 @@ func (c *cluster) leader(partition int32) *node {
 				return c.nodes[leader-1]
 			}
 		}
-		if !rest(ctx, 20*time.Millisecond) {
+		if !sleep(ctx, 20*time.Millisecond) {
 			c.t.Fatalf("partition %d has no leader after %s: %v", partition, waitLimit, err)
 		}
 	}
@@ -312,7 +312,7 @@ func (c *cluster) restart(rng *rand.Rand, down []*node) (majority time.Time) {
 	return times[1]
 }
 
-// replicas are the folders of the topic's partitions on all disks, by partition.
+// replicas returns the directories of the topic's partitions on all disks, by partition.
 func (c *cluster) replicas(disk func(n *node) vfs.FS) map[int32][]Replica {
 	c.t.Helper()
 	found := map[int32][]Replica{}

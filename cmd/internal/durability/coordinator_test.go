@@ -73,7 +73,7 @@ func (r *groupRun) coordinator() int {
 		if n := int(found.NodeID); found.Err == nil && n >= 1 && r.cluster.Running(n) {
 			return n
 		}
-		if !rest(ctx, watchInterval) {
+		if !sleep(ctx, watchInterval) {
 			r.Fatalf("the group has no coordinator: %v", found.Err)
 		}
 	}
@@ -100,14 +100,14 @@ func (r *groupRun) progresses(after string) {
 		for p := range now {
 			stuck = stuck || now[p] <= before[p]
 		}
-		if stuck && !rest(ctx, 10*time.Millisecond) {
+		if stuck && !sleep(ctx, 10*time.Millisecond) {
 			r.Fatalf("%s: positions were %v and are %v after %s; %v", after, before, now, progressLimit, r.faults.Err())
 		}
 	}
 	r.Logf("%s: all partitions went on after %s", after, time.Since(begin).Round(time.Millisecond))
 }
 
-// stable waits until all members have an equal share and nobody else is in.
+// stable waits until all members have an equal share and the group has no others.
 func (r *groupRun) stable() {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), progressLimit)
@@ -129,15 +129,15 @@ func (r *groupRun) stable() {
 		if diff := cmp.Diff([]int{1, 1, 1}, shares); diff == "" && state == "Stable" {
 			return
 		}
-		if !rest(ctx, watchInterval) {
+		if !sleep(ctx, watchInterval) {
 			r.Fatalf("the group is %q with partitions %v, %v", state, shares, err)
 		}
 	}
 }
 
-// TestCoordinatorKills: a group goes on through kills of its coordinator. Positions
-// never go back, every record is given to a member, nobody stands still, and in the
-// end the group is stable and its positions are those that were acknowledged.
+// TestCoordinatorKills: a group survives kills of its coordinator. Committed offsets never go back,
+// every record reaches a member, no partition stalls, and in the end the group is stable and its
+// offsets are those that were acknowledged.
 func TestCoordinatorKills(t *testing.T) {
 	r := newGroupRun(t)
 	r.progresses("start")
@@ -156,10 +156,10 @@ func TestCoordinatorKills(t *testing.T) {
 	ends, err := r.load.Ends(ctx)
 	must(t, err)
 	r.load.WaitRead(ctx, ends, nil, r.group)
-	for cmp.Diff(ends, r.committed()) != "" && rest(ctx, watchInterval) {
+	for cmp.Diff(ends, r.committed()) != "" && sleep(ctx, watchInterval) {
 	}
 	positions, ok := r.load.Positions(ctx, r.admin, r.group)
-	for !ok && rest(ctx, watchInterval) {
+	for !ok && sleep(ctx, watchInterval) {
 		positions, ok = r.load.Positions(ctx, r.admin, r.group)
 	}
 	if diff := cmp.Diff(r.committed(), positions); diff != "" {

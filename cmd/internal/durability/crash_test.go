@@ -70,7 +70,7 @@ func newCrashRun(t *testing.T, seed int64, mount func(bootFS) vfs.FS) *crashRun 
 	return r
 }
 
-// resumed holds the cluster to the promise that writes go on.
+// resumed checks that writes resume in time.
 func (r *crashRun) resumed(since time.Time, after string) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
@@ -93,8 +93,8 @@ type fault struct {
 	// keep is what the disk keeps; graceful is no crash at all.
 	keep     crashfs.Keep
 	graceful bool
-	// cut: the leader loses the network to the others, and keeps its clients; deaf:
-	// only what the others send to it.
+	// cut isolates the leader from the other brokers, but not from its clients. deaf drops only
+	// what the others send to it.
 	cut, deaf bool
 	// reset: the clients' connections break, again and again.
 	reset bool
@@ -113,8 +113,8 @@ var everyFault = []fault{
 	{name: "connections of clients reset", reset: true},
 }
 
-// suffer lets a fault happen, heals it, and checks everything.
-func (r *crashRun) suffer(f fault) {
+// inject injects a fault, heals it, and checks everything.
+func (r *crashRun) inject(f fault) {
 	victims := r.nodes
 	if !f.all {
 		victims = []*node{r.leader(int32(r.rng.IntN(testPartitions)))}
@@ -166,7 +166,7 @@ func (r *crashRun) crashStarts(keep crashfs.Keep, n *node) {
 		armed.Remove()
 		switch {
 		case err == nil:
-			n.bury()
+			n.reap()
 		case errors.Is(err, crashfs.ErrCrashed):
 			n.broker = nil
 			r.network.Kill(n.host())
@@ -177,9 +177,8 @@ func (r *crashRun) crashStarts(keep crashfs.Keep, n *node) {
 	}
 }
 
-// cutOff takes the network between a leader and the others away for a while. It
-// learns of its end late, with batches that are never committed; or, where it only
-// hears nothing, with batches that the next leader commits.
+// cutOff isolates a leader from the others for a while. It steps down late, with batches that are
+// never committed; or, if it only receives nothing, with batches that the next leader commits.
 func (r *crashRun) cutOff(victim *node, f fault) {
 	since := time.Now()
 	for _, other := range r.nodes {
@@ -197,11 +196,11 @@ func (r *crashRun) cutOff(victim *node, f fault) {
 	r.check()
 }
 
-// resetClients breaks connections between requests and their answers: what is sent
-// again must not be there twice.
+// resetClients breaks connections between requests and their responses: a retry must not create a
+// duplicate.
 func (r *crashRun) resetClients() {
 	for range 50 {
-		rest(context.Background(), time.Duration(1+r.rng.IntN(20))*time.Millisecond)
+		sleep(context.Background(), time.Duration(1+r.rng.IntN(20))*time.Millisecond)
 		r.network.Reset("client", r.nodes[r.rng.IntN(len(r.nodes))].host())
 	}
 	r.resumed(time.Now(), "connections of clients reset")
@@ -248,11 +247,11 @@ func (r *crashRun) strike(keep crashfs.Keep, nodes []*node) {
 	armed.Remove()
 	r.t.Logf("crash of %d nodes %s", len(nodes), where)
 	for _, n := range nodes {
-		n.bury()
+		n.reap()
 	}
 }
 
-// check holds all replicas against the ledger.
+// check checks all replicas against the ledger.
 func (r *crashRun) check() {
 	r.t.Helper()
 	defer r.load.Pause()()
@@ -272,7 +271,7 @@ func (r *crashRun) check() {
 			r.t.Fatalf("partition %d has %d good replicas", partition, len(replicas))
 		}
 		for _, replica := range replicas {
-			for !replica.Reaches(ends[partition]) && rest(ctx, 10*time.Millisecond) {
+			for !replica.Reaches(ends[partition]) && sleep(ctx, 10*time.Millisecond) {
 			}
 		}
 		r.ledger.CheckAll(replicas, ends[partition])
@@ -319,7 +318,7 @@ func (r *crashRun) finish() {
 // honest is a disk as it should be.
 func honest(fs bootFS) vfs.FS { return fs }
 
-// lyingFS answers each sync of a segment file without having synced it.
+// lyingFS acknowledges each sync of a segment file without performing it.
 type lyingFS struct{ bootFS }
 
 // Create implements vfs.FS.
@@ -346,12 +345,12 @@ func (lyingFile) Sync() error { return nil }
 // found out by the first power cut. Without this, the other tests prove nothing.
 func TestOracleSeesLyingDisks(t *testing.T) {
 	r := newCrashRun(t, seedOf(t), func(fs bootFS) vfs.FS { return lyingFS{fs} })
-	rest(t.Context(), 300*time.Millisecond)
+	sleep(t.Context(), 300*time.Millisecond)
 	for _, n := range r.nodes {
 		n.freeze(crashfs.KeepNothing)
 	}
 	for _, n := range r.nodes {
-		n.bury()
+		n.reap()
 	}
 	for partition, replicas := range r.recovered() {
 		r.ledger.CheckMajority(partition, replicas, len(r.nodes))
@@ -367,8 +366,8 @@ func TestCrashes(t *testing.T) {
 	r := newCrashRun(t, seedOf(t), honest)
 	for range *roundsFlag {
 		for _, i := range r.rng.Perm(len(everyFault)) {
-			rest(t.Context(), time.Duration(100+r.rng.IntN(400))*time.Millisecond)
-			r.suffer(everyFault[i])
+			sleep(t.Context(), time.Duration(100+r.rng.IntN(400))*time.Millisecond)
+			r.inject(everyFault[i])
 		}
 	}
 	r.finish()
@@ -389,7 +388,7 @@ func TestLatestReader(t *testing.T) {
 			n.freeze(crashfs.KeepEverything)
 		}
 		for _, n := range victims {
-			n.bury()
+			n.reap()
 		}
 		since := time.Now()
 		if len(victims) == 1 {

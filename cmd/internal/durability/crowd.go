@@ -4,13 +4,12 @@ package durability
 type Crowd struct {
 	// Readers are one from the start and one with auto.offset.reset=latest.
 	Readers []*Reader
-	// Group is two members, whose positions are watched.
+	// Group has two members, whose committed offsets are watched.
 	Group *Group
 }
 
-// Crowd puts the usual load on: idempotent producers and a plain one, readers, and
-// a watched group. Consumers come first, so that the reader from the end begins where
-// the log does.
+// Crowd starts the usual load: idempotent producers and a plain one, readers, and a watched group.
+// Consumers start first, so that the reader from the end begins where the log does.
 func (l *Load) Crowd(group string, producers int) (*Crowd, error) {
 	c := &Crowd{}
 	for _, r := range []struct {

@@ -1,33 +1,41 @@
-// Package durability puts a cluster under load and judges what it did with the
-// records: for the soak test (lab soak), which kills broker processes, for the fault
-// catalogue against processes (lab chaos), and for this package's own tests, which
-// cut the power under whole brokers.
+// Package durability puts a cluster under load and checks what it did with the records. It serves
+// the campaigns of cmd/lab, the simulator, and this package's own tests, which cut the power under
+// whole brokers.
+//
+//	faults := durability.NewFaults()
+//	load := durability.NewLoad(target, durability.NewLedger(run, faults), faults)
+//	defer load.Close()
+//	crowd, err := load.Crowd("group", 4)
+//	// Inject faults, and call load.MustResume after each.
+//	load.StopProducers()
+//	ends, err := load.Ends(ctx)
+//	load.WaitRead(ctx, ends, crowd.Readers, crowd.Group)
+//	// Stop the brokers, call load.Ledger().CheckFolders, and then faults.Err.
 //
 // # The load
 //
-// Every record holds an [Event]: its producer, its partition and a number that
-// counts from 0 for each pair of the two, so that the [Ledger] can remember what
-// a client was told about it in 8 bytes.
+// Every record holds an [Event]: its producer, its partition and a sequence number that counts from
+// 0 for each such pair, so that the [Ledger] can store its outcome in 8 bytes.
 //
-//	Producer   idempotent, acks=all, through franz-go; tries until it is answered
-//	Plain      one batch at a time, sent once: a definite error is held against the
-//	           log. Now and then its batch is one that must be refused.
-//	Reader     every partition from an offset, or from the end, without a group
+//	Producer   idempotent, acks=all, through franz-go; retries until it gets a response
+//	Plain      one batch at a time, sent once, so that a definite error can be checked
+//	           against the log; some of its batches must be rejected
+//	Reader     every partition from the start or from the end, without a group
 //	Group      members of a consumer group, which commit
-//	Watch      log ends and committed positions, as clients are told them
+//	Watch      polls log ends and committed offsets
 //
 // # The oracle
 //
-// What must hold, by the marks of the fault catalogue:
+// These properties must hold. Their marks are those of docs/testing.md.
 //
 //	NL  an acknowledged record is at its offset, on every replica
-//	OI  an offset has one value: on all replicas, and at every reading
+//	OI  an offset has one value: on all replicas, and in every read
 //	NP  a record whose produce got a definite error is nowhere
-//	MN  log ends and committed positions never go back; readers never skip
-//	ND  no record of an idempotent producer is there twice, and each producer's
+//	MN  log ends and committed offsets never go back; readers never skip
+//	ND  no record of an idempotent producer is duplicated, and each producer's
 //	    records of a partition are in the order in which it sent them
 //	LV  writes resume within 5 s of a majority being ready
 //
-// [Ledger.Check] reads the segment files of a replica themselves, so that it sees
-// what no consumer is given; [Faults] collects what did not hold.
+// [Ledger.Check] reads a replica's segment files directly, so that it also sees what no consumer
+// receives. [Faults] collects the violations.
 package durability

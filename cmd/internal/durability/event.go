@@ -14,7 +14,7 @@ import (
 // The padding is drawn from the sequence, half of it random, so that it
 // compresses as real events do and a byte of another event is noticed.
 type Event struct {
-	// Producer is who sent it, counted from 0.
+	// Producer is the number of its producer, counted from 0.
 	Producer int
 	// Partition is where it was sent.
 	Partition int32
@@ -35,7 +35,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errForeign is a value that no producer of this run made.
+// errForeign is the error for a value that no producer of this run made.
 var errForeign = errors.New("no event of this run")
 
 // String names the event in messages.
@@ -43,12 +43,12 @@ func (e Event) String() string {
 	return fmt.Sprintf("event %d of producer %d in partition %d", e.Sequence, e.Producer, e.Partition)
 }
 
-// id is the event in one number that is not 0.
+// id packs the event into one number that is not 0.
 func (e Event) id() uint64 {
 	return uint64(e.Producer+1)<<50 | uint64(e.Partition)<<40 | uint64(e.Sequence)
 }
 
-// eventOf is the event of an id.
+// eventOf unpacks an id.
 func eventOf(id uint64) Event {
 	return Event{Producer: int(id>>50) - 1, Partition: int32(id >> 40 & (maxPartitions - 1)), Sequence: int64(id & (maxSequence - 1))}
 }
@@ -75,7 +75,7 @@ func (e Event) encode(run uint32, size int) []byte {
 	return v
 }
 
-// decode reads a value; an error is a value of somebody else, or a damaged one.
+// decode decodes a value. It fails for a foreign or corrupt one.
 func decode(run uint32, v []byte) (Event, error) {
 	if len(v) < MinValue || binary.BigEndian.Uint32(v) != run {
 		return Event{}, errForeign

@@ -8,10 +8,10 @@ import (
 	"sync"
 )
 
-// Mark names a promise, as the fault catalogue does.
+// Mark names a checked property, as the fault catalog does.
 type Mark string
 
-// The promises; the package comment says what they mean.
+// The properties; the package comment says what they mean.
 const (
 	NL Mark = "NL"
 	OI Mark = "OI"
@@ -19,12 +19,12 @@ const (
 	MN Mark = "MN"
 	ND Mark = "ND"
 	LV Mark = "LV"
-	// CE is anything else that must not be: an error that no client should get, a
-	// broker that ends by itself.
+	// CE is any other violation: an error that no client should get, or a broker that exits
+	// unexpectedly.
 	CE Mark = "CE"
 )
 
-// maxExamples bounds how many violations of a promise are described.
+// maxExamples bounds how many violations of a property are described.
 const maxExamples = 8
 
 // Faults collects violations. Its methods may be called concurrently.
@@ -35,12 +35,12 @@ type Faults struct {
 	first    chan struct{}
 }
 
-// NewFaults makes a collection without any.
+// NewFaults returns an empty collection.
 func NewFaults() *Faults {
 	return &Faults{counts: map[Mark]int{}, examples: map[Mark][]string{}, first: make(chan struct{})}
 }
 
-// Add notes a violation.
+// Add records a violation.
 func (f *Faults) Add(m Mark, format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -53,17 +53,17 @@ func (f *Faults) Add(m Mark, format string, args ...any) {
 	}
 }
 
-// Any is closed at the first violation.
+// Any returns a channel that is closed at the first violation.
 func (f *Faults) Any() <-chan struct{} { return f.first }
 
-// Counts is how often each promise was broken.
+// Counts returns how often each property was violated.
 func (f *Faults) Counts() map[Mark]int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return maps.Clone(f.counts)
 }
 
-// Err describes all violations, nil without one.
+// Err describes all violations. It is nil if there is none.
 func (f *Faults) Err() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

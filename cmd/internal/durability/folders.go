@@ -6,10 +6,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// CheckFolders reads the segment files of a topic's partitions in the data folders
-// of stopped brokers, by node, and holds them against the ledger and one another, up
-// to the log ends. Each partition must have that many replicas. It returns how much
-// was read.
+// CheckFolders reads the segment files of a topic's partitions, up to the log ends, and checks them
+// against the ledger and one another. folders are the data directories of stopped brokers, by node.
+// Each partition must have the given number of replicas. It returns how much was read.
 func (l *Ledger) CheckFolders(fsys vfs.FS, folders map[int]string, topic string, replicas int, ends []int64) (records, bytes int64, err error) {
 	found := make([][]Replica, len(ends))
 	for node, folder := range folders {

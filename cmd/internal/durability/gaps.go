@@ -8,16 +8,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ResumeLimit is how soon writes must go on once a majority is ready.
+// ResumeLimit is how soon writes must resume once a majority is ready.
 const ResumeLimit = 5 * time.Second
 
-// Gaps knows when each partition acknowledged something to an idempotent producer, or served
+// Gaps tracks when each partition last acknowledged a record to an idempotent producer, or served
 // another client. Its methods may be called concurrently.
 type Gaps struct {
 	mu      sync.Mutex
 	last    []time.Time
 	longest time.Duration // between two acknowledgements of a partition
-	recent  time.Duration // the longest that ended since it was last asked for
+	recent  time.Duration // the longest gap that ended since the last TakeRecent
 	changed chan struct{} // closed and replaced at each acknowledgement that is waited for
 }
 
@@ -36,7 +36,7 @@ func (g *Gaps) acked(partition int32, now time.Time) {
 	g.changed = make(chan struct{})
 }
 
-// fetched notes the partitions of which a consumer was given records.
+// fetched records the partitions from which a consumer received records.
 func (g *Gaps) fetched(fetches kgo.Fetches) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		if len(p.Records) > 0 {
@@ -52,9 +52,9 @@ func (g *Gaps) Longest() time.Duration {
 	return g.longest
 }
 
-// TakeRecent is the longest time between two acknowledgements of a partition that has
-// ended since TakeRecent was called last: what a producer saw of something, if it is
-// called before and when every partition acknowledges again.
+// TakeRecent returns the longest gap between two acknowledgments of a partition that has ended
+// since the last call. To measure what a producer saw of a fault, call it before the fault, and
+// again when every partition acknowledges.
 func (g *Gaps) TakeRecent() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -63,8 +63,8 @@ func (g *Gaps) TakeRecent() time.Duration {
 	return recent
 }
 
-// quiet lists the partitions that have acknowledged nothing since a time, and what
-// to wait for.
+// quiet lists the partitions that have acknowledged nothing since a time, and returns a channel
+// that signals a change.
 func (g *Gaps) quiet(since time.Time) (partitions []int, changed <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -76,9 +76,9 @@ func (g *Gaps) quiet(since time.Time) (partitions []int, changed <-chan struct{}
 	return partitions, g.changed
 }
 
-// WaitResumed waits until every partition has acknowledged something since a time,
-// and returns how long after it the last one did; the partitions that are still
-// quiet when ctx ends.
+// WaitResumed waits until every partition has acknowledged something since a time, and returns how
+// long after it the last one did. If ctx ends first, it returns the partitions that are still
+// quiet.
 func (g *Gaps) WaitResumed(ctx context.Context, since time.Time) (took time.Duration, quiet []int) {
 	for {
 		var changed <-chan struct{}
@@ -93,8 +93,8 @@ func (g *Gaps) WaitResumed(ctx context.Context, since time.Time) (took time.Dura
 	}
 }
 
-// MustResume is WaitResumed with the limit of the promise LV. It goes on waiting
-// behind the limit, so that what follows finds a cluster that works.
+// MustResume is WaitResumed with the limit of property LV. It keeps waiting past the limit, so that
+// the next step finds a working cluster.
 func (l *Load) MustResume(ctx context.Context, since time.Time, after string) time.Duration {
 	took, quiet := l.gaps.WaitResumed(ctx, since)
 	switch {

@@ -13,20 +13,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commitInterval is how often members commit, unless the target says.
+// commitInterval is the default of Target.CommitInterval.
 const commitInterval = 100 * time.Millisecond
 
-// Group is the members of a consumer group: together they must be given every
-// record at least once, and what they have committed must stay.
+// Group is the members of a consumer group. Together they must receive every record at least once,
+// and their commits must not be lost.
 type Group struct {
 	load *Load
 	name string
-	// Given and Commits know when records of each partition came, and commits were acknowledged.
+	// Given and Commits track when records of each partition arrived, and when commits were
+	// acknowledged.
 	Given, Commits *Gaps
 
 	mu        sync.Mutex
 	seen      []bitmap // by partition
-	committed []int64  // by partition: the largest position whose commit was acknowledged
+	committed []int64  // by partition: the largest offset whose commit was acknowledged
 }
 
 // Group starts a consumer group of some members.
@@ -61,10 +62,11 @@ func (g *Group) read(client *kgo.Client) {
 	}
 }
 
-// done notes the commits that were acknowledged.
+// done records the commits that were acknowledged.
 func (g *Group) done(_ *kgo.Client, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, err error) {
 	if err != nil || resp == nil {
-		if g.load.target.Stock && err != nil && !errors.Is(err, context.Canceled) { // which the next commit does
+		// the next commit cancels this one
+		if g.load.target.Stock && err != nil && !errors.Is(err, context.Canceled) {
 			g.load.consumerError("commit of group "+g.name, -1, err)
 		}
 		return
@@ -94,20 +96,19 @@ func (g *Group) done(_ *kgo.Client, req *kmsg.OffsetCommitRequest, resp *kmsg.Of
 	}
 }
 
-// expectedOfMembers are errors that tell a member to join again.
+// expectedOfMembers reports whether an error only tells a member to rejoin.
 func expectedOfMembers(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID)
 }
 
-// Committed is the largest position whose commit was acknowledged.
+// Committed returns the largest offset whose commit was acknowledged.
 func (g *Group) Committed(partition int32) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.committed[partition]
 }
 
-// Missing is the first offset below limit that no member was given, -1 if there is
-// none.
+// Missing returns the first offset below limit that no member received, or -1.
 func (g *Group) Missing(partition int32, limit int64) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -4,15 +4,15 @@ import (
 	"sync"
 )
 
-// What a client was told about an event, as stored: nothing (or that the outcome
-// is unknown), that it is at an offset, or that it is refused for good.
+// The stored outcome of an event: none or unknown, acknowledged at an offset, or rejected with a
+// definite error.
 const (
 	untold  uint64 = 0 // offset+1 says acknowledged
 	refused uint64 = ^uint64(0)
 )
 
-// Ledger remembers what clients were told: 8 bytes an event for its outcome, 8
-// for the reading of its offset. Its methods may be called concurrently.
+// Ledger records what clients were told: 8 bytes for each event's outcome, and 8 for what was read
+// at its offset. Its methods may be called concurrently.
 type Ledger struct {
 	run    uint32
 	faults *Faults
@@ -21,17 +21,17 @@ type Ledger struct {
 	streams   map[streamKey]*stream
 	readings  [][]uint64 // by partition and offset: id of the event that was read there
 	ackedEnds []int64    // by partition: one more than the largest acknowledged offset
-	trims     []int64    // by partition: the largest offset that anybody asked to trim to
+	trims     []int64    // by partition: the largest offset that a trim has asked for
 	counts    Counts
 }
 
-// Counts says how much happened.
+// Counts are the totals of the outcomes.
 type Counts struct {
 	// Acknowledged counts events that are in the log for certain.
 	Acknowledged int64
 	// Refused counts events that got a definite error.
 	Refused int64
-	// Unknown counts events of which the client knows that it does not know.
+	// Unknown counts events whose client was told that the outcome is unknown.
 	Unknown int64
 }
 
@@ -61,14 +61,14 @@ func (l *Ledger) open(producer int, partition int32, ordered bool) *stream {
 	return s
 }
 
-// outcome is the place of an event's outcome; the caller holds mu.
+// outcome returns where an event's outcome is stored. The caller holds mu.
 func (l *Ledger) outcome(e Event) *uint64 {
 	s := l.streams[streamKey{e.Producer, e.Partition}]
 	s.outcomes = grown(s.outcomes, e.Sequence)
 	return &s.outcomes[e.Sequence]
 }
 
-// Acked notes an acknowledgement.
+// Acked records an acknowledgment.
 func (l *Ledger) Acked(e Event, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,7 +90,7 @@ func (l *Ledger) Acked(e Event, offset int64) {
 	}
 }
 
-// Refused notes a definite error: the event must never be read.
+// Refused records a definite error: the event must never be read.
 func (l *Ledger) Refused(e Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,22 +103,22 @@ func (l *Ledger) Refused(e Event) {
 	l.counts.Refused++
 }
 
-// Unknown notes that a client cannot know what became of an event.
+// Unknown records that an event's outcome is unknown to its client.
 func (l *Ledger) Unknown(Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.counts.Unknown++
 }
 
-// Counts says how much happened so far.
+// Counts returns the totals so far.
 func (l *Ledger) Counts() Counts {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.counts
 }
 
-// AckedEnd is one more than the largest acknowledged offset of a partition: a
-// bound from below for its high watermark.
+// AckedEnd returns one more than the largest acknowledged offset of a partition, which is a lower
+// bound of its high watermark.
 func (l *Ledger) AckedEnd(partition int32) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +128,7 @@ func (l *Ledger) AckedEnd(partition int32) int64 {
 	return l.ackedEnds[partition]
 }
 
-// Read notes that a consumer was given a value at an offset.
+// Read records that a consumer received a value at an offset.
 func (l *Ledger) Read(partition int32, offset int64, value []byte) {
 	e, err := decode(l.run, value)
 	if err != nil || e.Partition != partition || offset < 0 {
@@ -169,8 +169,7 @@ func (l *Ledger) judge(e Event, offset int64, who string) {
 	}
 }
 
-// reading is the id of the event read at an offset, 0 if none was; the caller
-// holds mu.
+// reading returns the id of the event read at an offset, or 0. The caller holds mu.
 func (l *Ledger) reading(partition int32, offset int64) uint64 {
 	if int(partition) >= len(l.readings) || offset >= int64(len(l.readings[partition])) {
 		return 0
@@ -190,7 +189,7 @@ func told(o uint64) string {
 	}
 }
 
-// grown gives s with an element i.
+// grown returns s, extended to have an element i.
 func grown[T any](s []T, i int64) []T {
 	if i < int64(len(s)) {
 		return s

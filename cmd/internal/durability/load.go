@@ -29,13 +29,13 @@ type Target struct {
 	// CommitInterval is how often the members of a group commit; 0 means 100 ms. It must be
 	// longer than a commit takes: franz-go queues them without a bound.
 	CommitInterval time.Duration
-	// Stock leaves time-outs, pauses and retries of clients as their library has them, and
-	// makes a violation of every error that one shows its user.
+	// Stock leaves the clients' timeouts, backoffs and retries at their library's defaults, and
+	// makes every error that reaches the application a violation.
 	Stock bool
 }
 
-// Load is clients at work on a cluster, and what they were told. Everything is
-// joined by Close.
+// Load is the clients that work on a cluster, and what they were told. Close joins all its
+// goroutines.
 type Load struct {
 	target Target
 	ledger *Ledger
@@ -53,7 +53,7 @@ type Load struct {
 	gate      sync.RWMutex // read-locked while an event is sent; see Pause
 }
 
-// NewLoad makes one that does nothing yet.
+// NewLoad returns a load without clients.
 func NewLoad(target Target, ledger *Ledger, faults *Faults) *Load {
 	l := &Load{target: target, ledger: ledger, faults: faults, gaps: newGaps(target.Partitions)}
 	l.context, l.cancel = context.WithCancel(context.Background())
@@ -61,14 +61,14 @@ func NewLoad(target Target, ledger *Ledger, faults *Faults) *Load {
 	return l
 }
 
-// Ledger is what the clients were told.
+// Ledger returns the record of what the clients were told.
 func (l *Load) Ledger() *Ledger { return l.ledger }
 
-// Gaps knows when each partition acknowledged something last.
+// Gaps returns the tracker of the idempotent producers' acknowledgments.
 func (l *Load) Gaps() *Gaps { return l.gaps }
 
-// client opens a client that is quick to find a new leader: a test of brokers has
-// no use for a client's patience.
+// client opens a client that finds a new leader quickly, so that tests measure the brokers and not
+// the client's timeouts.
 func (l *Load) client(opts ...kgo.Opt) (*kgo.Client, error) {
 	base := l.tuned(
 		kgo.RetryBackoffFn(func(int) time.Duration { return 30 * time.Millisecond }),
@@ -86,7 +86,7 @@ func (l *Load) client(opts ...kgo.Opt) (*kgo.Client, error) {
 	return c, nil
 }
 
-// tuned are options that stock clients do not get.
+// tuned returns the options, or none for stock clients.
 func (l *Load) tuned(opts ...kgo.Opt) []kgo.Opt {
 	if l.target.Stock {
 		return nil
@@ -94,15 +94,15 @@ func (l *Load) tuned(opts ...kgo.Opt) []kgo.Opt {
 	return opts
 }
 
-// Pause keeps producers from sending more until resume is called: a check of all
-// replicas takes the longer the more there is, and must not make it grow.
+// Pause keeps producers from sending until resume is called. A check of all replicas takes longer
+// as the logs grow, so they must not grow while it runs.
 func (l *Load) Pause() (resume func()) {
 	l.gate.Lock()
 	return l.gate.Unlock
 }
 
-// StopProducers ends producing and waits until every event has an outcome. One that
-// got none, or two, is a violation: what became of it would never be checked.
+// StopProducers stops producing and waits until every event has an outcome. An event with no
+// outcome, or two, is a violation, because it could never be checked.
 func (l *Load) StopProducers() {
 	l.quit()
 	l.producers.Wait()
@@ -112,15 +112,15 @@ func (l *Load) StopProducers() {
 	}
 }
 
-// Close ends everything at once. Without StopProducers before it, the outcomes of
-// what is under way stay unknown.
+// Close stops everything at once. Without StopProducers before it, the outcomes of the events in
+// flight stay unknown.
 func (l *Load) Close() {
 	l.cancel()
 	l.producers.Wait()
 	l.others.Wait()
 }
 
-// acked notes an acknowledgement of an idempotent producer.
+// acked records an acknowledgment to an idempotent producer.
 func (l *Load) acked(e Event, offset int64) {
 	l.ledger.Acked(e, offset)
 	l.gaps.acked(e.Partition, time.Now())

@@ -63,7 +63,7 @@ func newTestLedger() (*Ledger, *Faults) {
 	return l, f
 }
 
-// TestCheck: each broken promise is seen, and nothing else.
+// TestCheck: each violation is reported, and nothing else.
 func TestCheck(t *testing.T) {
 	internal := segment.EncodeInternal(segment.KindNoop, 1, nil)
 	segment.Stamp(internal, 1, 1)

@@ -16,14 +16,14 @@ const (
 	plainTimeout = 2 * time.Second
 	// plainPause is the pause between two of its batches.
 	plainPause = 2 * time.Millisecond
-	// everyCorrupt and everyLarge say how often its batch must be refused.
+	// everyCorrupt and everyLarge say how often it sends a batch that must be rejected.
 	everyCorrupt = 13
 	everyLarge   = 29
 )
 
-// Plain starts a producer that sends each batch once, to whom it takes for the
-// leader, so that it sees every error of the brokers itself. Which errors are
-// definite is in definite; all of its records that got one must never be read.
+// Plain starts a producer that sends each batch once, to the broker that it takes for the leader,
+// so that it sees every error itself. A record that got a definite error (see definite) must never
+// be read.
 func (l *Load) Plain() error {
 	client, err := l.client(kgo.RequestRetries(0))
 	if err != nil {
@@ -38,8 +38,8 @@ func (l *Load) Plain() error {
 	return nil
 }
 
-// plain is one plain producer. It learns leaders as clients do, from Metadata and
-// from the answers to its mistakes.
+// plain is one plain producer. It learns leaders as clients do, from Metadata and from error
+// responses.
 type plain struct {
 	load   *Load
 	client *kgo.Client
@@ -48,19 +48,19 @@ type plain struct {
 
 func (p *plain) run() {
 	defer p.client.Close()
-	for n := int64(0); rest(p.load.producing, plainPause); n++ {
+	for n := int64(0); sleep(p.load.producing, plainPause); n++ {
 		e := Event{Producer: p.id, Partition: int32(n % int64(p.load.target.Partitions)), Sequence: n / int64(p.load.target.Partitions)}
 		p.load.sent.Add(1)
 		p.load.gate.RLock()
 		sent := p.send(e, n)
 		p.load.gate.RUnlock()
 		if !sent {
-			rest(p.load.producing, 10*time.Millisecond)
+			sleep(p.load.producing, 10*time.Millisecond)
 		}
 	}
 }
 
-// send produces one event; false if there was nobody to send it to, or an error.
+// send produces one event. It returns false if it knows no leader, or on an error.
 func (p *plain) send(e Event, n int64) bool {
 	topic, leader, ok := p.leader(e.Partition)
 	if !ok {
@@ -122,7 +122,7 @@ func (p *plain) produce(id [16]byte, node, partition int32, batch []byte) (offse
 	q.Partition, q.Records = partition, batch
 	t.Partitions = append(t.Partitions, q)
 	req.Topics = append(req.Topics, t)
-	// The end of the run does not end the wait: an outcome that can be known is.
+	// The wait outlasts the end of the run, so that no outcome is left unknown needlessly.
 	ctx, cancel := context.WithTimeout(context.Background(), 2*plainTimeout)
 	defer cancel()
 	resp, err := p.client.Broker(int(node)).Request(ctx, req)

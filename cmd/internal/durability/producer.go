@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// maxBuffered bounds what a producer has under way, in records.
+// maxBuffered bounds the records that a producer has in flight.
 const maxBuffered = 4096
 
-// Producer starts an idempotent producer with acks=all, which sends to all
-// partitions in turn and tries until it is answered.
+// Producer starts an idempotent producer with acks=all, which sends to all partitions in turn and
+// retries until it gets a response.
 func (l *Load) Producer() error {
 	client, err := l.client(append(l.tuned(
 		kgo.RequiredAcks(kgo.AllISRAcks()),
@@ -57,8 +57,8 @@ func (p *producer) run() {
 	}
 }
 
-// done notes an outcome. No fault is long enough to make a producer fail that
-// tries for ever, so every error is one that no client should get.
+// done records an outcome. The producer retries forever, so no fault can make it fail, and any
+// error is a violation.
 func (p *producer) done(e Event, r *kgo.Record, err error) {
 	switch {
 	case err == nil && r.Partition != e.Partition:
@@ -77,9 +77,9 @@ func (p *producer) done(e Event, r *kgo.Record, err error) {
 	}
 }
 
-// definite reports whether an error promises that the record will never be read:
-// every code of Kafka's but those which say that the outcome is not known. An error
-// that is no code (a connection that ended) promises nothing.
+// definite reports whether an error guarantees that the record will never be read. That holds for
+// every Kafka error code except those of an unknown outcome. An error without a code, such as a
+// closed connection, guarantees nothing.
 func definite(err error) bool {
 	var code *kerr.Error
 	if !errors.As(err, &code) {
@@ -92,7 +92,7 @@ func definite(err error) bool {
 	return true
 }
 
-// pace keeps a loop at so many turns a second.
+// pace limits a loop to a number of iterations a second.
 type pace struct {
 	began time.Time
 	rate  int
@@ -100,7 +100,7 @@ type pace struct {
 
 func newPace(rate int) *pace { return &pace{began: time.Now(), rate: rate} }
 
-// wait waits until turn n is due; false when ctx has ended.
+// wait waits until iteration n is due. It returns false if ctx has ended.
 func (p *pace) wait(ctx context.Context, n int64) bool {
 	if p.rate == 0 || n%64 != 0 {
 		return ctx.Err() == nil
@@ -108,16 +108,16 @@ func (p *pace) wait(ctx context.Context, n int64) bool {
 	due := p.began.Add(time.Duration(n) * time.Second / time.Duration(p.rate))
 	late := time.Since(due)
 	switch {
-	case late >= time.Second: // what an outage held up is made up for at double speed at most
+	case late >= time.Second: // after an outage, catch up at no more than double speed
 		p.began = p.began.Add(late / 2)
 	case late < 0:
-		return rest(ctx, -late)
+		return sleep(ctx, -late)
 	}
 	return ctx.Err() == nil
 }
 
-// rest waits for d; false when ctx has ended.
-func rest(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx has ended.
+func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -28,7 +28,7 @@ const (
 )
 
 // TestSegmentsAreTheLog: what a broker stores is its segment files. All other files
-// of a loaded data folder together are below 2% of them, and a Kafka client's
+// of a loaded data directory together are below 2% of them, and a Kafka client's
 // decoder reads each of them from byte 0.
 func TestSegmentsAreTheLog(t *testing.T) {
 	dir := t.TempDir()
@@ -91,7 +91,7 @@ func produceMegabytes(t *testing.T, address string, megabytes int64) []int64 {
 	return counts
 }
 
-// folderBytes adds up the files of a data folder.
+// folderBytes adds up the files of a data directory.
 func folderBytes(t *testing.T, dir string) (logs, others int64) {
 	t.Helper()
 	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -112,8 +112,8 @@ func folderBytes(t *testing.T, dir string) (logs, others int64) {
 	return logs, others
 }
 
-// decodeWithFranzGo hands whole .log files to the decoder of a Kafka client, as if a
-// broker had answered a fetch with them, and counts the records.
+// decodeWithFranzGo hands whole .log files to the decoder of a Kafka client, as if they were a
+// fetch response, and counts the records.
 func decodeWithFranzGo(t *testing.T, dir string) int64 {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*.log"))
@@ -129,7 +129,7 @@ func decodeWithFranzGo(t *testing.T, dir string) int64 {
 		must(t, partition.Err)
 		for _, r := range partition.Records {
 			if r.Attrs.IsControl() {
-				continue // one of ours, which takes no offset
+				continue // an internal frame, which takes no offset
 			}
 			if r.Offset != next {
 				t.Fatalf("%s: offset %d follows offset %d", name, r.Offset, next-1)

@@ -13,17 +13,17 @@ type Reader struct {
 	load   *Load
 	name   string
 	client *kgo.Client
-	// Given knows when records of each partition came.
+	// Given tracks when records of each partition arrived.
 	Given *Gaps
 
 	mu   sync.Mutex
 	next []int64 // by partition; -1 until the first record
 }
 
-// Reader starts a consumer that is assigned every partition, from its beginning,
-// or, with latest, from its end, where it also goes when it is told that its offset
-// is out of range (auto.offset.reset=latest). Whatever happens, it must be given
-// every record from where it began, once and in order.
+// Reader starts a consumer that is assigned every partition, from its beginning or, with latest,
+// from its end. With latest it also resets to the end when its offset is out of range
+// (auto.offset.reset=latest). Whatever happens, it must receive every record from where it began,
+// once and in order.
 func (l *Load) Reader(name string, latest bool) (*Reader, error) {
 	begin := kgo.NewOffset().AtStart()
 	if latest {
@@ -56,7 +56,7 @@ func (r *Reader) run() {
 	}
 }
 
-// take checks that records follow on those before.
+// take checks that the records continue the previous ones.
 func (r *Reader) take(fetches kgo.Fetches) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,8 +81,8 @@ func (r *Reader) Next(partition int32) int64 {
 	return r.next[partition]
 }
 
-// consumerError judges what a client did not keep to itself: it is silent about
-// what it can try again, so that what is left is a broken promise.
+// consumerError checks an error that a consumer returned. The client hides the errors that it can
+// retry, so the rest are violations.
 func (l *Load) consumerError(name string, partition int32, err error) {
 	var loss *kgo.ErrDataLoss
 	switch {

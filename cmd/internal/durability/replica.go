@@ -18,11 +18,11 @@ import (
 // maxInflated bounds a batch of the load in bytes.
 const maxInflated = 64 << 20
 
-// Replica is a partition's folder on one node.
+// Replica is a partition's directory on one node.
 type Replica struct {
-	// FS is the file system that it lies on.
+	// FS is the file system that holds it.
 	FS vfs.FS
-	// Dir is the folder.
+	// Dir is the directory.
 	Dir string
 	// Node is the broker's id.
 	Node int
@@ -33,7 +33,7 @@ type Replica struct {
 // String names the replica in messages.
 func (r Replica) String() string { return fmt.Sprintf("node %d partition %d", r.Node, r.Partition) }
 
-// FindReplicas finds the folders of a topic's partitions in a data folder.
+// FindReplicas finds the directories of a topic's partitions in a data directory.
 func FindReplicas(fsys vfs.FS, dataDir string, node int, topic string) ([]Replica, error) {
 	dir := filepath.Join(dataDir, "topics", topic)
 	names, err := fsys.List(dir)
@@ -45,22 +45,22 @@ func FindReplicas(fsys vfs.FS, dataDir string, node int, topic string) ([]Replic
 		number, _, ok := strings.Cut(name, "-")
 		partition, err := strconv.ParseInt(number, 10, 32)
 		if !ok || err != nil {
-			continue // set aside, or being made
+			continue // quarantined, or being created
 		}
 		found = append(found, Replica{FS: fsys, Dir: filepath.Join(dir, name), Node: node, Partition: int32(partition)})
 	}
 	return found, nil
 }
 
-// Doubtful reports whether recovery met an end of which it could not tell whether
-// it was torn or rotten, and no leader has brought the replica up since: it is on
-// probation, and may lack what was acknowledged.
+// Doubtful reports whether recovery found a tail that could be either torn or corrupt, and no
+// leader has caught the replica up since. The replica is then on probation, and may lack
+// acknowledged records.
 func (r Replica) Doubtful() bool { return r.has(".torn") }
 
-// WasDoubtful reports whether recovery ever met such an end.
+// WasDoubtful reports whether recovery ever found such a tail.
 func (r Replica) WasDoubtful() bool { return r.has(".torn") || r.has(".torn.kept") }
 
-// has reports whether a file of the folder has a name that ends so.
+// has reports whether the name of a file in the directory has the suffix.
 func (r Replica) has(suffix string) bool {
 	names, err := r.FS.List(r.Dir)
 	return err == nil && slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, suffix) })
@@ -69,10 +69,10 @@ func (r Replica) has(suffix string) bool {
 // errPastLimit ends a walk.
 var errPastLimit = errors.New("past the limit")
 
-// walk passes the frames of all segments from one to an offset, internal ones included,
-// and checks what holds for every replica: segments and frames follow one another
-// without a gap, CRCs are right, terms never go back, and behind the last frame
-// there are only zeros. end is the offset after the last record passed.
+// walk visits the frames of all segments between two offsets, internal ones included. It checks the
+// invariants of every replica: segments and frames follow one another without a gap, CRCs match,
+// terms never decrease, and only zeros follow the last frame. end is the offset after the last
+// visited record.
 func (r Replica) walk(begin, limit int64, visit func(h segment.Header, frame []byte) error) (end int64, err error) {
 	bases, err := r.segments()
 	if err != nil {
@@ -82,7 +82,7 @@ func (r Replica) walk(begin, limit int64, visit func(h segment.Header, frame []b
 	end = begin
 	for _, base := range bases {
 		if base < begin {
-			continue // what a trim has left
+			continue // left over from a trim
 		}
 		name := segmentName(base)
 		if base != end {
@@ -117,7 +117,7 @@ func (r Replica) walk(begin, limit int64, visit func(h segment.Header, frame []b
 	return end, nil
 }
 
-// walkFile passes the frames of one segment file.
+// walkFile visits the frames of one segment file.
 func (r Replica) walkFile(name string, visit func(h segment.Header, frame []byte) error) (err error) {
 	file, err := r.FS.OpenReadOnly(filepath.Join(r.Dir, name))
 	if err != nil {
@@ -182,12 +182,12 @@ type Tail struct {
 	End int64
 	// Term is that of the last frame.
 	Term segment.Term
-	// Frames is how many there are, from the begin of the log on, internal ones included.
+	// Frames counts the frames from the start of the log, internal ones included.
 	Frames int
 }
 
-// Tail reads the whole log. It may be written to meanwhile, and then the end is that of
-// any moment, or an error.
+// Tail reads the whole log. If the log is written to meanwhile, the result is its end at some
+// moment, or an error.
 func (r Replica) Tail() (t Tail, err error) {
 	t.End, err = r.walk(0, math.MaxInt64, func(h segment.Header, _ []byte) error {
 		t.Term = h.Term()
@@ -197,14 +197,14 @@ func (r Replica) Tail() (t Tail, err error) {
 	return t, err
 }
 
-// events passes every event of a replica from one to an offset.
+// events visits every event of a replica between two offsets.
 func (r Replica) events(run uint32, begin, limit int64, visit func(offset int64, e Event)) (end int64, err error) {
 	return r.walk(begin, limit, func(_ segment.Header, frame []byte) error {
 		return frameEvents(run, frame, visit)
 	})
 }
 
-// frameEvents passes the events of a frame; internal frames have none.
+// frameEvents visits the events of a frame; internal frames have none.
 func frameEvents(run uint32, frame []byte, visit func(offset int64, e Event)) error {
 	records, err := segment.Records(frame, maxInflated)
 	if err != nil {
@@ -220,7 +220,7 @@ func frameEvents(run uint32, frame []byte, visit func(offset int64, e Event)) er
 	return nil
 }
 
-// frameSum stands for a frame's bytes and place.
+// frameSum identifies a frame's bytes and position.
 type frameSum struct {
 	base int64
 	next int64
@@ -228,8 +228,8 @@ type frameSum struct {
 	sum  uint64
 }
 
-// Content is what a replica holds below an offset; that of two replicas must be
-// equal from where both begin.
+// Content is what a replica holds below an offset. Two replicas' contents must be equal where they
+// overlap.
 type Content struct {
 	replica Replica
 	frames  []frameSum
@@ -259,9 +259,9 @@ func (c *Content) Differs(other *Content) string {
 	return ""
 }
 
-// untrimmedIn is the frames without those that the other has trimmed. Offsets alone do not
-// say which these are: internal frames take none, and each replica rolls its segments by
-// itself, so two that begin at one offset may begin at different frames before its record.
+// untrimmedIn returns the frames without those that the other replica has trimmed. Offsets alone do
+// not say which these are: internal frames take none, and each replica rolls its own segments, so
+// two that begin at one offset may begin at different frames before its record.
 func (c *Content) untrimmedIn(other *Content) []frameSum {
 	frames := c.frames
 	for other.Begin > 0 && len(frames) > len(other.frames) && frames[0].next <= other.Begin {
@@ -270,7 +270,7 @@ func (c *Content) untrimmedIn(other *Content) []frameSum {
 	return frames
 }
 
-// add notes a frame.
+// add records a frame.
 func (c *Content) add(seed maphash.Seed, h segment.Header, frame []byte) {
 	c.frames = append(c.frames, frameSum{
 		base: int64(h.BaseOffset), next: int64(h.NextOffset()), size: int64(len(frame)), sum: maphash.Bytes(seed, frame),

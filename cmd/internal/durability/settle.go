@@ -18,7 +18,7 @@ func (l *Load) Ends(ctx context.Context) ([]int64, error) {
 	admin := kadm.NewClient(client)
 	ends, acked := make([]int64, l.target.Partitions), make([]int64, l.target.Partitions)
 	for p := range acked {
-		acked[p] = l.ledger.AckedEnd(int32(p)) // before the question: the load may go on
+		acked[p] = l.ledger.AckedEnd(int32(p)) // before the request, since the load may continue
 	}
 	for {
 		known := 0
@@ -34,7 +34,7 @@ func (l *Load) Ends(ctx context.Context) ([]int64, error) {
 		if known == len(ends) {
 			break
 		}
-		if !rest(ctx, watchInterval) {
+		if !sleep(ctx, watchInterval) {
 			return nil, fmt.Errorf("log ends are not known: %d of %d: %w", known, len(ends), errOr(err, ctx.Err()))
 		}
 	}
@@ -53,9 +53,8 @@ func errOr(err, otherwise error) error {
 	return otherwise
 }
 
-// WaitRead waits until readers and the group have been given everything below the
-// ends and the group has committed it. What is missing when ctx ends is a
-// violation.
+// WaitRead waits until the readers and groups have received everything below the ends, and the
+// groups have committed it. What is missing when ctx ends is a violation.
 func (l *Load) WaitRead(ctx context.Context, ends []int64, readers []*Reader, groups ...*Group) {
 	client, err := l.client()
 	if err != nil {
@@ -69,7 +68,7 @@ func (l *Load) WaitRead(ctx context.Context, ends []int64, readers []*Reader, gr
 		if missing == "" {
 			return
 		}
-		if !rest(ctx, watchInterval) {
+		if !sleep(ctx, watchInterval) {
 			l.faults.Add(MN, "%s", missing)
 			return
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TrimAsked notes that somebody asks to trim a partition to an offset: from now on
-// replicas may begin there. Without it none may lack its first record.
+// TrimAsked records a request to trim a partition to an offset: from now on, replicas may begin
+// there. Without it no replica may lack its first record.
 func (l *Ledger) TrimAsked(partition int32, start int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -18,7 +18,7 @@ func (l *Ledger) TrimAsked(partition int32, start int64) {
 	l.trims[partition] = max(l.trims[partition], start)
 }
 
-// trimAsked is the largest offset to which anybody asked to trim a partition.
+// trimAsked returns the largest offset that a trim of the partition has asked for.
 func (l *Ledger) trimAsked(partition int32) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -28,8 +28,8 @@ func (l *Ledger) trimAsked(partition int32) int64 {
 	return l.trims[partition]
 }
 
-// begin is where a replica begins. It notes a fault if that is above what anybody
-// asked for.
+// begin returns where a replica begins. It records a violation if that is above every requested
+// trim.
 func (l *Ledger) begin(r Replica) (int64, error) {
 	asked := l.trimAsked(r.Partition)
 	begin, err := r.begin(asked > 0)
@@ -39,9 +39,9 @@ func (l *Ledger) begin(r Replica) (int64, error) {
 	return begin, err
 }
 
-// begin is the offset at which a replica's files begin, 0 until it was trimmed. Of a
-// trimmed one, a power cut may have left any of the files that were removed: it begins
-// behind the last gap, for nothing before that is listed.
+// begin returns the offset at which a replica's files begin, which is 0 until it is trimmed. After
+// a trim, a power loss may bring back any of the removed files. The replica then begins after the
+// last gap, because the manifest lists nothing before it.
 func (r Replica) begin(trimmed bool) (begin int64, err error) {
 	bases, err := r.segments()
 	if err != nil || len(bases) == 0 {

@@ -99,8 +99,8 @@ func TestCompareTrimmed(t *testing.T) {
 	}
 }
 
-// TestMajorityOfTrimmed: a disk that has trimmed an event counts as one that had it,
-// if somebody asked for that.
+// TestMajorityOfTrimmed: a disk that has trimmed an event counts as one that had it, if the trim
+// was requested.
 func TestMajorityOfTrimmed(t *testing.T) {
 	for asked, lost := range map[int64]int{0: 2, 1: 0} { // both disks begin too late
 		l, f := newTestLedger()

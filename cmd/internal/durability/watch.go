@@ -10,12 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// watchInterval is the pause between two looks.
+// watchInterval is the pause between two polls.
 const watchInterval = 50 * time.Millisecond
 
-// Watch asks again and again for the log ends and a group's committed positions:
-// neither goes back, log ends are never below what was acknowledged before the
-// question, nor positions below what was committed before it.
+// Watch polls the log ends and a group's committed offsets. Neither may go back, no log end may be
+// below what was acknowledged before the request, and no committed offset below what was committed
+// before it.
 func (l *Load) Watch(group *Group) error {
 	client, err := l.client()
 	if err != nil {
@@ -24,10 +24,10 @@ func (l *Load) Watch(group *Group) error {
 	w := &watch{load: l, group: group, admin: kadm.NewClient(client), ends: make([]int64, l.target.Partitions), positions: make([]int64, l.target.Partitions)}
 	l.others.Go(func() {
 		defer client.Close()
-		for rest(l.context, watchInterval) {
+		for sleep(l.context, watchInterval) {
 			var both sync.WaitGroup
-			both.Go(w.lookAtEnds)
-			both.Go(w.lookAtPositions)
+			both.Go(w.pollEnds)
+			both.Go(w.pollPositions)
 			both.Wait()
 		}
 	})
@@ -42,10 +42,10 @@ type watch struct {
 	ends, positions []int64
 }
 
-// questionLimit bounds one question.
-const questionLimit = 5 * time.Second
+// requestLimit bounds one request.
+const requestLimit = 5 * time.Second
 
-// leastEnds is what every later answer must reach.
+// leastEnds returns the log ends that every later response must reach.
 func (w *watch) leastEnds() []int64 {
 	least := make([]int64, len(w.ends))
 	for p := range least {
@@ -54,7 +54,7 @@ func (w *watch) leastEnds() []int64 {
 	return least
 }
 
-// leastPositions is what every later answer must reach.
+// leastPositions returns the committed offsets that every later response must reach.
 func (w *watch) leastPositions() []int64 {
 	least := make([]int64, len(w.positions))
 	for p := range least {
@@ -63,9 +63,9 @@ func (w *watch) leastPositions() []int64 {
 	return least
 }
 
-func (w *watch) lookAtEnds() {
+func (w *watch) pollEnds() {
 	least := w.leastEnds()
-	ctx, cancel := context.WithTimeout(w.load.context, questionLimit)
+	ctx, cancel := context.WithTimeout(w.load.context, requestLimit)
 	defer cancel()
 	ends, err := w.admin.ListEndOffsets(ctx, w.load.target.Topic)
 	if err != nil {
@@ -78,7 +78,7 @@ func (w *watch) lookAtEnds() {
 	})
 }
 
-// judgeEnd holds an answer against what was known before the question.
+// judgeEnd checks a response against what was known before the request.
 func (w *watch) judgeEnd(partition int32, end, least int64) {
 	if end < least {
 		w.load.faults.Add(MN, "partition %d ends at offset %d, and ended at %d before", partition, end, least)
@@ -86,7 +86,7 @@ func (w *watch) judgeEnd(partition int32, end, least int64) {
 	w.ends[partition] = max(w.ends[partition], end)
 }
 
-func (w *watch) lookAtPositions() {
+func (w *watch) pollPositions() {
 	least := w.leastPositions()
 	positions, ok := w.load.Positions(w.load.context, w.admin, w.group)
 	if !ok {
@@ -97,7 +97,7 @@ func (w *watch) lookAtPositions() {
 	}
 }
 
-// judgePosition holds an answer against what was known before the question.
+// judgePosition checks a response against what was known before the request.
 func (w *watch) judgePosition(partition int32, position, least int64) {
 	if position < least {
 		w.load.faults.Add(MN, "group %s: the position of partition %d is %d, and was %d before", w.group.name, partition, position, least)
@@ -105,10 +105,10 @@ func (w *watch) judgePosition(partition int32, position, least int64) {
 	w.positions[partition] = max(w.positions[partition], position)
 }
 
-// Positions asks for a group's committed positions, by partition; 0 where there is
-// none yet. False if there was no answer, or an error.
+// Positions fetches a group's committed offsets, by partition, with 0 where there is none yet. It
+// returns false on an error or a timeout.
 func (l *Load) Positions(ctx context.Context, admin *kadm.Client, group *Group) (positions []int64, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, questionLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
 	answer, err := admin.FetchOffsets(ctx, group.name)
 	if errors.Is(err, kerr.GroupIDNotFound) {

@@ -20,7 +20,7 @@ func newTestLoad() (*Load, *Group, *watch) {
 	return load, group, &watch{load: load, group: group, ends: make([]int64, 1), positions: make([]int64, 1)}
 }
 
-// commit answers a commit of a position of partition 0.
+// commit delivers the response to an offset commit for partition 0.
 func commit(g *Group, position int64, code *kerr.Error) {
 	asked := &kmsg.OffsetCommitRequest{Topics: []kmsg.OffsetCommitRequestTopic{{Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: position}}}}}
 	answer := &kmsg.OffsetCommitResponse{Topics: []kmsg.OffsetCommitResponseTopic{{Partitions: []kmsg.OffsetCommitResponseTopicPartition{{}}}}}
@@ -30,8 +30,8 @@ func commit(g *Group, position int64, code *kerr.Error) {
 	g.done(nil, asked, answer, nil)
 }
 
-// TestWatchSees: log ends and positions that go back, and commits with answers that
-// nobody should get.
+// TestWatchSees: log ends and committed offsets that go back, and commit errors that no member
+// should get.
 func TestWatchSees(t *testing.T) {
 	for _, test := range []struct {
 		name string

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestCommandLine: nodes have their own addresses where they are given, further
-// arguments come last, of one node behind those of all.
+// TestCommandLine: nodes use their own addresses if given. Extra arguments come last, a node's own
+// after the common ones.
 func TestCommandLine(t *testing.T) {
 	ports := []Ports{{Kafka: 1, RPC: 2, HTTP: 3}, {Kafka: 1, RPC: 2, HTTP: 3}}
 	c, err := New(Config{Binary: "millrace", Dir: t.TempDir(), Ports: ports, Hosts: []string{"10.0.0.1", "10.0.0.2"}, Args: []string{"--of-all"},

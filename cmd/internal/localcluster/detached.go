@@ -30,9 +30,8 @@ func (c *Cluster) startDetached(n int) error {
 	return nil
 }
 
-// detachedPid is the process of a node, 0 if there is none. A process id can
-// belong to somebody else by now; where the system tells command lines, the one
-// of a node names its data folder.
+// detachedPid returns a node's process ID, or 0. The ID may have been reused, so where the system
+// exposes command lines, it checks that the process names the node's data directory.
 func (c *Cluster) detachedPid(n int) int {
 	text, err := os.ReadFile(c.pidFile(n))
 	if err != nil {

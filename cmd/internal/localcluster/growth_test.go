@@ -21,7 +21,7 @@ type growing struct {
 	*Cluster
 	ctx    context.Context
 	binary string
-	join   map[int][]string // by node: whom it is told to join
+	join   map[int][]string // by node: its join list
 	kafka  *client.Client
 	faults *durability.Faults
 	load   *durability.Load
@@ -55,7 +55,7 @@ func newGrowing(t *testing.T) *growing {
 	return g
 }
 
-// start starts nodes one after the other, or those that found a cluster at once.
+// start starts nodes one after the other, or all at once if they bootstrap a cluster.
 func (g *growing) start(nodes ...int) {
 	g.Helper()
 	for _, n := range nodes {
@@ -214,8 +214,8 @@ func TestOneBrokerBecomesThree(t *testing.T) {
 }
 
 // TestThreeBrokersBecomeFiveAndThree (M9): under load two brokers join and get their share
-// by themselves; then two of the old ones are emptied, stopped and forgotten. Nothing is
-// lost, and any one of the three that are left may die.
+// automatically; then two of the old ones are drained, stopped and removed. Nothing is lost, and
+// any one of the remaining three may die.
 func TestThreeBrokersBecomeFiveAndThree(t *testing.T) {
 	g := newGrowing(t)
 	for n := 1; n <= 3; n++ {
@@ -248,7 +248,7 @@ func TestThreeBrokersBecomeFiveAndThree(t *testing.T) {
 	g.check(3, 3, 4, 5)
 }
 
-// decommission empties nodes, stops them and has them forgotten, one after the other.
+// decommission drains, stops and removes nodes, one after the other.
 func (g *growing) decommission(nodes ...int) {
 	g.Helper()
 	for _, n := range nodes {
@@ -266,7 +266,7 @@ func (g *growing) decommission(nodes ...int) {
 	}
 }
 
-// TestThreeBrokersBecomeOne (M9): under load, all but one are emptied, stopped and forgotten.
+// TestThreeBrokersBecomeOne (M9): under load, all but one are drained, stopped and removed.
 func TestThreeBrokersBecomeOne(t *testing.T) {
 	g := newGrowing(t)
 	for n := 1; n <= 3; n++ {

@@ -1,13 +1,18 @@
-// Package localcluster runs broker processes of Millrace on this machine: for
-// the demo, the soak test and make cluster.
+// Package localcluster runs broker processes on this machine, for the demo, cmd/lab and tests.
 //
-// A [Cluster] is a folder with one folder a node (n1, n2, ...), each node's
-// standard error in n1.log, and its process id in n1.pid. A node is ready when
-// its log has a line that begins with "ready"; each start begins the log anew.
+//	ports, err := localcluster.FreePorts(3)
+//	c, err := localcluster.New(localcluster.Config{Binary: binary, Dir: dir, Ports: ports})
+//	defer c.Close(ctx)
+//	err = c.Start(ctx)
+//	err = c.Kill(1)
 //
-// Attached processes (the default) are children that die with this process: on
-// Linux the kernel sees to that even when this process is killed. Detached ones
-// stay; they are found again by their process id and data folder.
+// A [Cluster] is a directory with a data directory for each node (n1, n2, ...), the node's standard
+// error in n1.log, and its process ID in n1.pid. A node is ready when its log has a line that
+// begins with "ready"; each start begins a new log.
+//
+// Attached processes (the default) are children that die with this process: on Linux the kernel
+// ensures that even when this process is killed. Detached ones keep running; they are found again
+// by their process ID and data directory.
 package localcluster
 
 import (
@@ -29,7 +34,7 @@ import (
 const (
 	// readyTimeout bounds how long a node may take until it is ready.
 	readyTimeout = 30 * time.Second
-	// pollInterval is the pause between two looks at a log or a process.
+	// pollInterval is the pause between two polls of a log or a process.
 	pollInterval = 10 * time.Millisecond
 	// maxShown bounds how much of a log an error quotes, in bytes.
 	maxShown = 2000
@@ -39,7 +44,7 @@ const (
 type Config struct {
 	// Binary is the millrace executable.
 	Binary string
-	// Dir is the folder of the cluster; the data folder of node 1 is n1 in it.
+	// Dir is the cluster's directory; the data directory of node 1 is n1 in it.
 	Dir string
 	// Ports are the ports of each node, node 1 first.
 	Ports []Ports
@@ -48,9 +53,8 @@ type Config struct {
 	Hosts []string
 	// Args are further arguments of each `millrace server`.
 	Args []string
-	// Join, unless nil, gives the RPC addresses that a node is told to join, none for one
-	// that begins alone; without it each is told those of all nodes. It is asked at each
-	// start of the node.
+	// Join, unless nil, returns the RPC addresses that a node joins, or none for a node that starts
+	// alone. By default each node gets those of all nodes. It is called at each start of the node.
 	Join func(n int) []string
 	// NodeArgs, unless nil, gives further arguments of one node; they come last.
 	NodeArgs func(n int) []string
@@ -70,7 +74,7 @@ type Cluster struct {
 	exits  chan Exit
 }
 
-// Exit tells that an attached node ended without being told to.
+// Exit reports that an attached node exited unexpectedly.
 type Exit struct {
 	// Node is which one, counted from 1.
 	Node int
@@ -83,7 +87,7 @@ type node struct {
 	mu      sync.Mutex
 	command *exec.Cmd
 	ended   chan struct{} // closed when the process is gone
-	wanted  bool          // its end was asked for
+	wanted  bool          // it was told to stop
 	state   *os.ProcessState
 }
 
@@ -128,7 +132,7 @@ func (c *Cluster) HTTPAddr(n int) string { return c.address(n, c.config.Ports[n-
 // RPCAddr is the address at which other brokers reach a node.
 func (c *Cluster) RPCAddr(n int) string { return c.address(n, c.config.Ports[n-1].RPC) }
 
-// DataDir is the data folder of a node.
+// DataDir returns the data directory of a node.
 func (c *Cluster) DataDir(n int) string { return filepath.Join(c.config.Dir, fmt.Sprintf("n%d", n)) }
 
 // LogFile is where the node's standard error goes.
@@ -136,12 +140,12 @@ func (c *Cluster) LogFile(n int) string { return c.DataDir(n) + ".log" }
 
 func (c *Cluster) pidFile(n int) string { return c.DataDir(n) + ".pid" }
 
-// Exits tells of attached nodes that ended by themselves.
+// Exits returns the channel of unexpected exits of attached nodes.
 func (c *Cluster) Exits() <-chan Exit { return c.exits }
 
-// Start starts all nodes that do not run and waits until all are ready. It fails as
-// soon as one of them has: the others wait for it, and would until their time is
-// over. What it started runs on.
+// Start starts all nodes that are not running, and waits until all are ready. It fails as soon as
+// one of them does, because the others would wait for it until they time out. Nodes that it has
+// started keep running.
 func (c *Cluster) Start(ctx context.Context) error {
 	for n := 1; n <= c.Nodes(); n++ {
 		if err := c.StartNode(n); err != nil {
@@ -187,7 +191,7 @@ func (c *Cluster) StartNode(n int) error {
 
 // launch starts the process with its standard error in the log file.
 func (c *Cluster) launch(n int) (*exec.Cmd, error) {
-	// What the node said before is kept once, for who asks why it ended.
+	// The previous log is kept, to show why the node exited.
 	if err := os.Rename(c.LogFile(n), c.LogFile(n)+".old"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("log of node %d: %w", n, err)
 	}
@@ -253,8 +257,8 @@ func (c *Cluster) reap(n int, nd *node, command *exec.Cmd, ended chan struct{}) 
 		return
 	}
 	select {
-	case c.exits <- Exit{Node: n, Err: fmt.Errorf("broker %d ended by itself (%v): %s", n, err, c.lastWords(n))}:
-	default: // nobody listens; the first ones are kept
+	case c.exits <- Exit{Node: n, Err: fmt.Errorf("broker %d ended by itself (%v): %s", n, err, c.logTail(n))}:
+	default: // the channel is full; the first exits are kept
 	}
 }
 
@@ -280,11 +284,11 @@ func (c *Cluster) WaitReady(ctx context.Context, n int) error {
 			return nil
 		}
 		if !c.Running(n) {
-			return fmt.Errorf("broker %d did not start: %s", n, c.lastWords(n))
+			return fmt.Errorf("broker %d did not start: %s", n, c.logTail(n))
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("broker %d is not ready: %w; its log ends with: %s", n, ctx.Err(), c.lastWords(n))
+			return fmt.Errorf("broker %d is not ready: %w; its log ends with: %s", n, ctx.Err(), c.logTail(n))
 		case <-time.After(pollInterval):
 		}
 	}
@@ -321,8 +325,8 @@ func (c *Cluster) Kill(n int) error {
 	return err
 }
 
-// Stop ends an attached node with SIGTERM and waits until it is gone. That it
-// exited with another code than 0 is an error.
+// Stop ends an attached node with SIGTERM and waits until it is gone. A nonzero exit code is an
+// error.
 func (c *Cluster) Stop(ctx context.Context, n int) error {
 	if ran, err := c.end(ctx, n, syscall.SIGTERM); !ran || err != nil {
 		return err
@@ -331,12 +335,12 @@ func (c *Cluster) Stop(ctx context.Context, n int) error {
 	nd.mu.Lock()
 	defer nd.mu.Unlock()
 	if nd.state != nil && !nd.state.Success() {
-		return fmt.Errorf("broker %d ended with %s: %s", n, nd.state, c.lastWords(n))
+		return fmt.Errorf("broker %d ended with %s: %s", n, nd.state, c.logTail(n))
 	}
 	return nil
 }
 
-// end signals a node and waits until it is gone; ran is false if it was before.
+// end signals a node and waits until it is gone; ran is false if it was not running.
 func (c *Cluster) end(ctx context.Context, n int, how os.Signal) (ran bool, err error) {
 	nd := c.nodes[n-1]
 	nd.mu.Lock()
@@ -374,8 +378,8 @@ func (c *Cluster) Close(ctx context.Context) error {
 	return errors.Join(faults...)
 }
 
-// lastWords is the end of a node's log.
-func (c *Cluster) lastWords(n int) string {
+// logTail returns the end of a node's log.
+func (c *Cluster) logTail(n int) string {
 	text, err := os.ReadFile(c.LogFile(n))
 	if err != nil || len(text) == 0 {
 		return "(its log is empty)"
@@ -383,7 +387,7 @@ func (c *Cluster) lastWords(n int) string {
 	return strings.TrimSpace(string(text[max(0, len(text)-maxShown):]))
 }
 
-// cleanEnvironment is this process's without settings meant for other commands.
+// cleanEnvironment returns this process's environment without settings meant for other commands.
 func cleanEnvironment() []string {
 	var kept []string
 	for _, v := range os.Environ() {

@@ -132,7 +132,7 @@ func TestThreeProcesses(t *testing.T) {
 		t.Errorf("an end that was asked for was told as an accident: %v", e.Err)
 	default:
 	}
-	// Somebody else kills a node.
+	// A kill from outside.
 	process, err := os.FindProcess(c.Pid(1))
 	if err != nil {
 		t.Fatal(err)
@@ -221,7 +221,7 @@ func TestDetachedProcesses(t *testing.T) {
 	if was, err := second.StopDetached(ctx, 1); was || err != nil {
 		t.Errorf("stop again: %v, %v", was, err)
 	}
-	// The process id of somebody else is not a node.
+	// Another program's process ID is not a node.
 	if err := os.WriteFile(first.pidFile(1), fmt.Append(nil, os.Getpid()), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -230,8 +230,7 @@ func TestDetachedProcesses(t *testing.T) {
 	}
 }
 
-// TestFreePorts: nobody is given ports that somebody has, nor ports that the system
-// may hand out to a connection.
+// TestFreePorts: it never returns ports that are in use, nor ephemeral ones.
 func TestFreePorts(t *testing.T) {
 	seen := map[int]bool{}
 	var all [][]Ports // so that all stay in use

@@ -15,8 +15,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// robbed are three brokers that lose parts of their disks, and what was acknowledged.
-type robbed struct {
+// lossyCluster is three brokers that lose parts of their disks, and what was acknowledged.
+type lossyCluster struct {
 	*testing.T
 	*Cluster
 	ctx      context.Context
@@ -25,11 +25,11 @@ type robbed struct {
 }
 
 const (
-	robbedTopic      = "kept"
-	robbedPartitions = 3
+	robbedTopic     = "kept"
+	lossyPartitions = 3
 )
 
-func newRobbed(t *testing.T) *robbed {
+func newLossyCluster(t *testing.T) *lossyCluster {
 	t.Helper()
 	ports, err := FreePorts(3)
 	if err != nil {
@@ -42,17 +42,17 @@ func newRobbed(t *testing.T) *robbed {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	t.Cleanup(cancel)
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
-	r := &robbed{T: t, Cluster: c, ctx: ctx}
+	r := &lossyCluster{T: t, Cluster: c, ctx: ctx}
 	r.must(c.Start(ctx))
 	r.kafka, err = client.Open(ctx, c.Addrs())
 	r.must(err)
 	t.Cleanup(func() { r.kafka.Close() })
-	r.must(r.kafka.Admin().Create(ctx, client.TopicSpec{Name: robbedTopic, Partitions: robbedPartitions, Replicas: 3}))
+	r.must(r.kafka.Admin().Create(ctx, client.TopicSpec{Name: robbedTopic, Partitions: lossyPartitions, Replicas: 3}))
 	r.produce()
 	return r
 }
 
-func (r *robbed) must(err error) {
+func (r *lossyCluster) must(err error) {
 	r.Helper()
 	if err != nil {
 		r.Fatal(err)
@@ -60,7 +60,7 @@ func (r *robbed) must(err error) {
 }
 
 // produce adds 30 records, each acknowledged.
-func (r *robbed) produce() {
+func (r *lossyCluster) produce() {
 	r.Helper()
 	for range 30 {
 		r.must(r.kafka.Produce(r.ctx, &client.Record{Topic: robbedTopic, Key: fmt.Append(nil, r.produced), Value: fmt.Append(nil, r.produced)}))
@@ -68,7 +68,7 @@ func (r *robbed) produce() {
 	}
 }
 
-func (r *robbed) await(what string, done func() bool) {
+func (r *lossyCluster) await(what string, done func() bool) {
 	r.Helper()
 	for !done() {
 		select {
@@ -79,8 +79,8 @@ func (r *robbed) await(what string, done func() bool) {
 	}
 }
 
-// folder is where a node has a partition, "" if it has it not.
-func (r *robbed) folder(node, partition int) string {
+// folder returns the directory of a node's replica, or "" if it has none.
+func (r *lossyCluster) folder(node, partition int) string {
 	r.Helper()
 	found, err := filepath.Glob(filepath.Join(r.DataDir(node), "topics", robbedTopic, fmt.Sprintf("%d-*", partition), "manifest"))
 	r.must(err)
@@ -90,8 +90,8 @@ func (r *robbed) folder(node, partition int) string {
 	return filepath.Dir(found[0])
 }
 
-// incarnations are who a node's replicas are, by partition; 0 for one that it has not.
-func (r *robbed) incarnations(node int) (all [robbedPartitions]uint64) {
+// incarnations returns those of a node's replicas, by partition; 0 where it has none.
+func (r *lossyCluster) incarnations(node int) (all [lossyPartitions]uint64) {
 	r.Helper()
 	for p := range all {
 		if identity, err := log.ReadIdentity(vfs.OS(), r.folder(node, p)); err == nil {
@@ -101,9 +101,9 @@ func (r *robbed) incarnations(node int) (all [robbedPartitions]uint64) {
 	return all
 }
 
-// whole waits until a node has other replicas than before of the first so many partitions,
-// and all three brokers are in sync. Another loss before that might take the last copy.
-func (r *robbed) whole(node int, before [robbedPartitions]uint64, replaced int) {
+// awaitReplaced waits until a node has new replicas of the first replaced partitions, and all three
+// brokers are in sync. Another loss before that might take the last copy.
+func (r *lossyCluster) awaitReplaced(node int, before [lossyPartitions]uint64, replaced int) {
 	r.Helper()
 	r.await(fmt.Sprintf("node %d to have %d new replicas", node, replaced), func() bool {
 		if _, err := os.Stat(filepath.Join(r.DataDir(node), "votes.log")); err != nil {
@@ -116,10 +116,10 @@ func (r *robbed) whole(node int, before [robbedPartitions]uint64, replaced int) 
 		}
 		return true
 	})
-	r.produce() // by then the leaders know of them, and count the lost ones no more
+	r.produce() // by then the leaders know the new replicas, and no longer count the lost ones
 	r.await("three brokers to be in sync", func() bool {
 		details, err := r.kafka.Admin().Kadm().ListTopics(r.ctx, robbedTopic)
-		if err != nil || len(details[robbedTopic].Partitions) != robbedPartitions {
+		if err != nil || len(details[robbedTopic].Partitions) != lossyPartitions {
 			return false
 		}
 		for _, p := range details[robbedTopic].Partitions {
@@ -132,7 +132,7 @@ func (r *robbed) whole(node int, before [robbedPartitions]uint64, replaced int) 
 }
 
 // equal stops the cluster and requires that all nodes have all records, in equal files.
-func (r *robbed) equal() {
+func (r *lossyCluster) equal() {
 	r.Helper()
 	seen := map[string]bool{}
 	sub, err := r.kafka.Subscribe(r.ctx, client.Topics(robbedTopic))
@@ -145,7 +145,7 @@ func (r *robbed) equal() {
 	}
 	r.must(sub.Close())
 	r.must(r.Close(r.ctx))
-	for p := range robbedPartitions {
+	for p := range lossyPartitions {
 		logs := make([][]byte, 3)
 		for i := range logs {
 			logs[i], err = os.ReadFile(filepath.Join(r.folder(i+1, p), "00000000000000000000.log"))
@@ -160,11 +160,11 @@ func (r *robbed) equal() {
 	}
 }
 
-// TestLostFolderAndVotes (M1, M6): a broker loses the folder of a partition, its votes, or both,
-// while it runs or is stopped, and each time one of the others is away. It is replaced and nothing is
-// lost; in the end three brokers hold the same.
+// TestLostFolderAndVotes (M1, M6): a broker loses a partition's directory, its votes, or both,
+// while it runs or is stopped, and each time one of the others is down. The replica is replaced and
+// nothing is lost; in the end all three brokers hold the same.
 func TestLostFolderAndVotes(t *testing.T) {
-	r := newRobbed(t)
+	r := newLossyCluster(t)
 	loser, away := 1, 2
 	for _, loss := range []struct{ folder, votes, running bool }{
 		{folder: true, running: true}, {votes: true, running: true}, {folder: true, votes: true, running: true},
@@ -186,12 +186,12 @@ func TestLostFolderAndVotes(t *testing.T) {
 		if !loss.running {
 			r.must(r.StartNode(loser))
 			if loss.votes {
-				replaced = robbedPartitions // a running broker writes them anew
+				replaced = lossyPartitions // a running broker writes them anew
 			}
 		}
 		r.must(r.StartNode(away))
 		r.produce()
-		r.whole(loser, before, replaced)
+		r.awaitReplaced(loser, before, replaced)
 		loser, away = away, 6-loser-away
 	}
 	r.equal()
@@ -201,7 +201,7 @@ func TestLostFolderAndVotes(t *testing.T) {
 // replicas back, and gets them; another one comes back with an older copy of its disk. A
 // topic that was deleted meanwhile stays deleted.
 func TestReplacedDisks(t *testing.T) {
-	r := newRobbed(t)
+	r := newLossyCluster(t)
 	r.must(r.kafka.Admin().Create(r.ctx, client.TopicSpec{Name: "gone", Partitions: 2, Replicas: 3}))
 	r.must(r.kafka.Produce(r.ctx, &client.Record{Topic: "gone", Value: []byte("x")}))
 
@@ -210,7 +210,7 @@ func TestReplacedDisks(t *testing.T) {
 	r.must(os.CopyFS(older, os.DirFS(r.DataDir(2))))
 	same := r.incarnations(2)
 	r.must(r.StartNode(2))
-	r.whole(2, same, 0)
+	r.awaitReplaced(2, same, 0)
 
 	before := r.incarnations(1)
 	r.must(r.Kill(1))
@@ -220,14 +220,14 @@ func TestReplacedDisks(t *testing.T) {
 	r.must(r.Kill(1))
 	r.produce()
 	r.must(r.StartNode(1))
-	r.whole(1, before, robbedPartitions)
+	r.awaitReplaced(1, before, lossyPartitions)
 
 	r.must(r.Kill(2))
 	r.must(r.kafka.Admin().Delete(r.ctx, "gone"))
 	r.must(os.RemoveAll(r.DataDir(2)))
 	r.must(os.CopyFS(r.DataDir(2), os.DirFS(older)))
 	r.must(r.StartNode(2))
-	r.whole(2, same, robbedPartitions)
+	r.awaitReplaced(2, same, lossyPartitions)
 	for node := 1; node <= 3; node++ {
 		r.await("the deleted topic's folders to go", func() bool {
 			_, err := os.Stat(filepath.Join(r.DataDir(node), "topics", "gone"))

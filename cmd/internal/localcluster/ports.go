@@ -7,10 +7,10 @@ import (
 	"net"
 )
 
-// Ports of test clusters are in [lowestPort, highestPort): below the ephemeral ports
-// of every system (Linux hands out 32768 to 60999, others 49152 and up). A broker
-// that is killed comes back on its port; an ephemeral one may belong to somebody's
-// connection by then, or to a peer that dialled it and met itself.
+// Ports of test clusters are in [lowestPort, highestPort): below the ephemeral ports of every
+// system (Linux hands out 32768 to 60999, others 49152 and up). A killed broker comes back on its
+// port; an ephemeral one might by then belong to another connection, or to a peer that dialed it
+// and connected to itself.
 const (
 	lowestPort  = 20_000
 	highestPort = 26_000
@@ -31,8 +31,8 @@ type Ports struct {
 	RPC int
 	// HTTP is the port of readiness and metrics.
 	HTTP int
-	// reserved keeps others from being given the same ports: a listener that is
-	// closed when nobody knows the ports any more, or this process ends.
+	// reserved keeps other callers from getting the same ports. The listener is closed when the
+	// ports are garbage collected, or this process exits.
 	reserved net.Listener
 }
 
@@ -71,7 +71,7 @@ func FreePorts(n int) ([]Ports, error) {
 	return nil, errors.New("find free ports: all are in use")
 }
 
-// allFree reports whether nobody listens on count ports.
+// allFree reports whether count ports, from first on, are free.
 func allFree(first, count int) bool {
 	for port := first; port < first+count; port++ {
 		l, err := net.Listen("tcp", loopback(port))

@@ -14,9 +14,9 @@ import (
 	"github.com/millrace/millrace/cmd/internal/testbinary"
 )
 
-// TestBrokerAwayForLongerThanRetention (M1, M2): while a broker is away the others remove
-// what it would go on with. When it is back it copies their segments; it is killed in the
-// middle of that, twice, goes on, is in sync again, and its files are the others'.
+// TestBrokerAwayForLongerThanRetention (M1, M2): while a broker is down, the others delete the
+// entries that it needs next. When it is back it copies their segments. It is killed twice in the
+// middle of that, resumes, gets back in sync, and has the same files as the others.
 func TestBrokerAwayForLongerThanRetention(t *testing.T) {
 	ports, err := FreePorts(3)
 	if err != nil {

@@ -55,8 +55,8 @@ func serve(t *testing.T, binary, dir string, node, rpc int, join ...int) *broker
 	return b
 }
 
-// said is what the broker has printed.
-func (b *broker) said() string {
+// output returns what the broker has printed.
+func (b *broker) output() string {
 	text, err := os.ReadFile(b.log)
 	if err != nil {
 		b.Fatal(err)
@@ -64,13 +64,13 @@ func (b *broker) said() string {
 	return string(text)
 }
 
-// says waits until one line holds all these texts.
-func (b *broker) says(texts ...string) string {
+// awaitLine waits until one line holds all these texts.
+func (b *broker) awaitLine(texts ...string) string {
 	b.Helper()
 	var found string
 	deadline := time.Now().Add(time.Minute)
 	for found == "" {
-		for line := range strings.Lines(b.said()) {
+		for line := range strings.Lines(b.output()) {
 			has := true
 			for _, text := range texts {
 				has = has && strings.Contains(line, text)
@@ -80,7 +80,7 @@ func (b *broker) says(texts ...string) string {
 			}
 		}
 		if time.Now().After(deadline) {
-			b.Fatalf("no line with %q in:\n%s", texts, b.said())
+			b.Fatalf("no line with %q in:\n%s", texts, b.output())
 		}
 		<-time.After(pollInterval)
 	}
@@ -90,12 +90,12 @@ func (b *broker) says(texts ...string) string {
 // ready waits for the line that says so and returns the cluster id in it.
 func (b *broker) ready() string {
 	b.Helper()
-	_, rest, _ := strings.Cut(b.says("ready node="), "cluster=")
+	_, rest, _ := strings.Cut(b.awaitLine("ready node="), "cluster=")
 	id, _, _ := strings.Cut(rest, " ")
 	return id
 }
 
-func (b *broker) isReady() bool { return strings.Contains("\n"+b.said(), "\nready ") }
+func (b *broker) isReady() bool { return strings.Contains("\n"+b.output(), "\nready ") }
 
 // stop ends it gracefully.
 func (b *broker) stop() {
@@ -105,22 +105,22 @@ func (b *broker) stop() {
 	}
 	<-b.ended
 	if code := b.command.ProcessState.ExitCode(); code != 0 {
-		b.Fatalf("exit code %d:\n%s", code, b.said())
+		b.Fatalf("exit code %d:\n%s", code, b.output())
 	}
 }
 
-// refuses waits until it has ended by itself with this exit code.
-func (b *broker) refuses(code int, texts ...string) {
+// mustExit waits until the broker has exited by itself with this code.
+func (b *broker) mustExit(code int, texts ...string) {
 	b.Helper()
 	select {
 	case <-b.ended:
 	case <-time.After(time.Minute):
-		b.Fatalf("it runs:\n%s", b.said())
+		b.Fatalf("it runs:\n%s", b.output())
 	}
 	if got := b.command.ProcessState.ExitCode(); got != code {
 		b.Errorf("exit code %d, want %d", got, code)
 	}
-	b.says(texts...)
+	b.awaitLine(texts...)
 	if b.isReady() {
 		b.Error("it said that it is ready")
 	}
@@ -140,8 +140,7 @@ func rpcPorts(t *testing.T, n int) []int {
 	return ports
 }
 
-// TestTwoBrokersWithOneID: the second one waits and says what to do; the first
-// serves on.
+// TestTwoBrokersWithOneID: the second one waits and says what to do; the first keeps serving.
 func TestTwoBrokersWithOneID(t *testing.T) {
 	binary, port := testbinary.Build(t), rpcPorts(t, 4)
 	first := serve(t, binary, t.TempDir(), 1, port[0])
@@ -151,7 +150,7 @@ func TestTwoBrokersWithOneID(t *testing.T) {
 		t.Fatal("the second broker did not join")
 	}
 	twin := serve(t, binary, t.TempDir(), 2, port[2], port[0], port[2])
-	twin.says("waiting", "node id 2 belongs to the running broker at "+loopback(port[1]), "give this broker another --node-id")
+	twin.awaitLine("waiting", "node id 2 belongs to the running broker at "+loopback(port[1]), "give this broker another --node-id")
 	if twin.isReady() {
 		t.Error("two brokers are ready with one id")
 	}
@@ -162,19 +161,18 @@ func TestTwoBrokersWithOneID(t *testing.T) {
 	}
 }
 
-// TestTwoFoundersWithOneID: nothing is founded.
+// TestTwoFoundersWithOneID: no cluster is bootstrapped.
 func TestTwoFoundersWithOneID(t *testing.T) {
 	binary, port := testbinary.Build(t), rpcPorts(t, 2)
 	for i, b := range []*broker{serve(t, binary, t.TempDir(), 1, port[0], port...), serve(t, binary, t.TempDir(), 1, port[1], port...)} {
-		b.says("waiting", loopback(port[1-i]), "two nodes have the id 1", "give one of them another --node-id")
-		if strings.Contains(b.said(), "founded a cluster") || b.isReady() {
-			t.Errorf("a cluster was founded:\n%s", b.said())
+		b.awaitLine("waiting", loopback(port[1-i]), "two nodes have the id 1", "give one of them another --node-id")
+		if strings.Contains(b.output(), "founded a cluster") || b.isReady() {
+			t.Errorf("a cluster was founded:\n%s", b.output())
 		}
 	}
 }
 
-// TestBrokerOfAnotherCluster: it is not taken in, and says so; the cluster is as
-// it was.
+// TestBrokerOfAnotherCluster: it is not admitted, and says so; the cluster is unchanged.
 func TestBrokerOfAnotherCluster(t *testing.T) {
 	binary, port, dir := testbinary.Build(t), rpcPorts(t, 4), t.TempDir()
 	first := serve(t, binary, t.TempDir(), 1, port[0])
@@ -186,16 +184,16 @@ func TestBrokerOfAnotherCluster(t *testing.T) {
 	if got := back.ready(); got != own || own == cluster {
 		t.Errorf("it serves cluster %s now, its folder is of %s", got, own)
 	}
-	back.says("another cluster", "empty --data-dir", loopback(port[0]), cluster, own)
-	first.says("refused", cluster, own)
+	back.awaitLine("another cluster", "empty --data-dir", loopback(port[0]), cluster, own)
+	first.awaitLine("refused", cluster, own)
 	newcomer := serve(t, binary, t.TempDir(), 2, port[2], port[0], port[2])
 	if newcomer.ready() != cluster {
 		t.Error("the id was taken by the stranger")
 	}
 }
 
-// TestFolderOfAnother: what belongs to another node, or to a newer program, or is
-// in use, is refused before anything is touched.
+// TestFolderOfAnother: a data directory that belongs to another node or a newer version, or is in
+// use, is rejected before anything is touched.
 func TestFolderOfAnother(t *testing.T) {
 	binary, port := testbinary.Build(t), rpcPorts(t, 2)
 	dir, newer := t.TempDir(), t.TempDir()
@@ -203,7 +201,7 @@ func TestFolderOfAnother(t *testing.T) {
 	if err := os.WriteFile(format, []byte("millrace 99\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	serve(t, binary, newer, 1, port[1]).refuses(1, "error: ", newer, "FORMAT", "millrace 99")
+	serve(t, binary, newer, 1, port[1]).mustExit(1, "error: ", newer, "FORMAT", "millrace 99")
 	if text, err := os.ReadFile(format); err != nil || !bytes.Equal(text, []byte("millrace 99\n")) {
 		t.Errorf("FORMAT is %q now, %v", text, err)
 	}
@@ -213,9 +211,9 @@ func TestFolderOfAnother(t *testing.T) {
 
 	first := serve(t, binary, dir, 1, port[0])
 	first.ready()
-	serve(t, binary, dir, 1, port[1]).refuses(1, "error: ", dir, "in use")
-	serve(t, binary, t.TempDir(), 1, port[0]).refuses(1, "error: ", "--rpc-addr", loopback(port[0]), "address already in use")
+	serve(t, binary, dir, 1, port[1]).mustExit(1, "error: ", dir, "in use")
+	serve(t, binary, t.TempDir(), 1, port[0]).mustExit(1, "error: ", "--rpc-addr", loopback(port[0]), "address already in use")
 	first.stop()
-	serve(t, binary, dir, 7, port[0]).refuses(1, "error: ", dir, "node 1")
+	serve(t, binary, dir, 7, port[0]).mustExit(1, "error: ", dir, "node 1")
 	serve(t, binary, dir, 1, port[0]).ready() // and it is still good
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/cmd/internal/testbinary"
 )
 
-// founders are three brokers of the real binary that founded a cluster.
-type founders struct {
+// bootstrapped is three brokers of the real binary that have bootstrapped a cluster.
+type bootstrapped struct {
 	*testing.T
 	binary  string
 	ports   []int
@@ -22,10 +22,10 @@ type founders struct {
 	cluster string
 }
 
-// found starts three brokers with empty disks and one list.
-func found(t *testing.T) *founders {
+// bootstrap starts three brokers with empty disks and the same join list.
+func bootstrap(t *testing.T) *bootstrapped {
 	t.Helper()
-	f := &founders{T: t, binary: testbinary.Build(t), ports: rpcPorts(t, 3)}
+	f := &bootstrapped{T: t, binary: testbinary.Build(t), ports: rpcPorts(t, 3)}
 	for node := 1; node <= 3; node++ {
 		f.dirs[node-1] = t.TempDir()
 		f.start(node)
@@ -41,14 +41,14 @@ func found(t *testing.T) *founders {
 }
 
 // start starts a broker with the flags that it always has.
-func (f *founders) start(node int) *broker {
+func (f *bootstrapped) start(node int) *broker {
 	f.Helper()
 	f.brokers[node-1] = serve(f.T, f.binary, f.dirs[node-1], node, f.ports[node-1], f.ports...)
 	return f.brokers[node-1]
 }
 
 // kill ends a broker with SIGKILL; wipe also gives it an empty disk.
-func (f *founders) kill(node int) {
+func (f *bootstrapped) kill(node int) {
 	f.Helper()
 	b := f.brokers[node-1]
 	if err := b.command.Process.Kill(); err != nil {
@@ -57,20 +57,20 @@ func (f *founders) kill(node int) {
 	<-b.ended
 }
 
-func (f *founders) wipe(node int) {
+func (f *bootstrapped) wipe(node int) {
 	f.Helper()
 	f.kill(node)
 	f.dirs[node-1] = f.TempDir()
 }
 
-// nodeFile is what node.json says who a broker is.
+// nodeFile is a broker's identity in node.json.
 type nodeFile struct {
 	Node        int    `json:"node"`
 	Incarnation string `json:"incarnation"`
 	Cluster     string `json:"cluster"`
 }
 
-func (f *founders) identity(node int) (n nodeFile) {
+func (f *bootstrapped) identity(node int) (n nodeFile) {
 	f.Helper()
 	text, err := os.ReadFile(filepath.Join(f.dirs[node-1], "node.json"))
 	if err != nil {
@@ -82,13 +82,13 @@ func (f *founders) identity(node int) (n nodeFile) {
 	return n
 }
 
-// foundedNothing checks that wiped brokers wait.
-func (f *founders) foundedNothing(nodes ...int) {
+// mustNotBootstrap checks that wiped brokers wait.
+func (f *bootstrapped) mustNotBootstrap(nodes ...int) {
 	f.Helper()
 	for _, node := range nodes {
 		b := f.brokers[node-1]
-		if b.isReady() || strings.Contains(b.said(), "founded a cluster") {
-			f.Errorf("wiped broker %d does not wait:\n%s", node, b.said())
+		if b.isReady() || strings.Contains(b.output(), "founded a cluster") {
+			f.Errorf("wiped broker %d does not wait:\n%s", node, b.output())
 		}
 		if got := f.identity(node).Cluster; got != "" && got != f.cluster {
 			f.Errorf("wiped broker %d is of cluster %s", node, got)
@@ -96,33 +96,31 @@ func (f *founders) foundedNothing(nodes ...int) {
 	}
 }
 
-// TestTwoOfThreeFoundersWiped: restarted on empty disks with the flags they always
-// had, they are a majority that has forgotten everything. They wait for whom they
-// miss, say that the metadata group has no quorum, and found nothing, whether the
-// third is there or not.
+// TestTwoOfThreeFoundersWiped: restarted on empty disks with their usual flags, two brokers are a
+// majority that has forgotten everything. They wait for the missing one, say that the metadata
+// group has no quorum, and bootstrap nothing, whether the third is up or not.
 func TestTwoOfThreeFoundersWiped(t *testing.T) {
-	f := found(t)
+	f := bootstrap(t)
 	f.kill(3)
 	f.wipe(1)
 	f.wipe(2)
 	for node := 1; node <= 2; node++ {
-		f.start(node).says("waiting", loopback(f.ports[2]))
+		f.start(node).awaitLine("waiting", loopback(f.ports[2]))
 	}
-	f.foundedNothing(1, 2)
+	f.mustNotBootstrap(1, 2)
 	f.start(3)
 	for _, b := range f.brokers {
-		b.says("waiting", "no quorum")
+		b.awaitLine("waiting", "no quorum")
 	}
-	f.foundedNothing(1, 2, 3)
+	f.mustNotBootstrap(1, 2, 3)
 	if got := f.identity(3).Cluster; got != f.cluster {
 		t.Errorf("the broker that kept its disk is of cluster %q now, was of %q", got, f.cluster)
 	}
 }
 
-// TestOneOfThreeFoundersWiped: it joins the cluster of the others again, as somebody
-// new.
+// TestOneOfThreeFoundersWiped: the broker rejoins the cluster with a new identity.
 func TestOneOfThreeFoundersWiped(t *testing.T) {
-	f := found(t)
+	f := bootstrap(t)
 	before := f.identity(1)
 	c := open(t, f.brokers[1])
 	if err := c.Admin().Create(limited(t), client.TopicSpec{Name: "kept", Partitions: 1, Replicas: 3}); err != nil {
@@ -131,11 +129,11 @@ func TestOneOfThreeFoundersWiped(t *testing.T) {
 	if err := c.Produce(limited(t), &client.Record{Topic: "kept", Value: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
-	f.wipe(1) // the one that founded
+	f.wipe(1) // the one that bootstrapped
 	if got := f.start(1).ready(); got != f.cluster {
 		t.Errorf("it is of cluster %s, the others are of %s", got, f.cluster)
 	}
-	if strings.Contains(f.brokers[0].said(), "founded a cluster") {
+	if strings.Contains(f.brokers[0].output(), "founded a cluster") {
 		t.Error("it founded a cluster")
 	}
 	after := f.identity(1)
@@ -148,14 +146,14 @@ func TestOneOfThreeFoundersWiped(t *testing.T) {
 	}
 }
 
-// awaitVotes waits until the metadata group has given a vote to all three: before
-// that it cannot do without the founder.
-func (f *founders) awaitVotes() {
+// awaitVotes waits until all three are voters of the metadata group. Before that, the group cannot
+// lose the node that bootstrapped it.
+func (f *bootstrapped) awaitVotes() {
 	f.Helper()
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(pollInterval) {
 		votes := 0
 		for _, b := range f.brokers {
-			votes += strings.Count(b.said(), "giving a vote to")
+			votes += strings.Count(b.output(), "giving a vote to")
 		}
 		if votes >= 2 {
 			return
@@ -169,7 +167,7 @@ func (f *founders) awaitVotes() {
 // open opens a client of one broker.
 func open(t *testing.T, b *broker) *client.Client {
 	t.Helper()
-	_, rest, _ := strings.Cut(b.says("ready node="), "kafka=")
+	_, rest, _ := strings.Cut(b.awaitLine("ready node="), "kafka=")
 	address, _, _ := strings.Cut(rest, " ")
 	c, err := client.Open(limited(t), []string{address})
 	if err != nil {

@@ -72,7 +72,7 @@ func setup(flags *flag.FlagSet) command.Run {
 	flags.IntVar(&o.seconds, "seconds", 30, "how long each measurement in step takes")
 	flags.BoolVar(&o.fresh, "new", false, "a new replica, instead of one that was away")
 	flags.StringVar(&o.servers, "c", "", "configurations of the brokers, `key=value,...`")
-	flags.StringVar(&o.apart, "apart", "", "a `folder` on another disk for the broker that is behind")
+	flags.StringVar(&o.apart, "apart", "", "a `directory` on another disk for the broker that is behind")
 	return func(ctx context.Context) error { return run(ctx, o) }
 }
 

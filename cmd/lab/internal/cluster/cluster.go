@@ -32,7 +32,7 @@ var Command = command.Command{
 func setup(flags *flag.FlagSet) command.Run {
 	var binary string
 	command.BinaryFlag(flags, &binary)
-	dir := flags.String("dir", ".cluster", "the `folder` of the cluster")
+	dir := flags.String("dir", ".cluster", "the `directory` of the cluster")
 	return func(ctx context.Context) error { return run(ctx, binary, *dir, flags.Args(), os.Stdout) }
 }
 

@@ -59,7 +59,7 @@ func setup(flags *flag.FlagSet) command.Run {
 	flags.IntVar(&o.partitions, "partitions", 1000, "how many partitions, each on all three brokers; 0 for none")
 	flags.DurationVar(&o.settle, "settle", 30*time.Second, "how long to wait between the creation and the measurement")
 	flags.DurationVar(&o.watch, "watch", 20*time.Second, "how long to measure")
-	flags.StringVar(&o.profiles, "profiles", "", "a `folder` for profiles of the first broker")
+	flags.StringVar(&o.profiles, "profiles", "", "a `directory` for profiles of the first broker")
 	return func(ctx context.Context) error { return run(ctx, o, os.Stdout) }
 }
 
