@@ -1,15 +1,11 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
 )
@@ -43,37 +39,30 @@ func newClusterBrokersCmd(a *app) *cobra.Command {
 }
 
 func (o *clusterBrokersOptions) run(ctx context.Context, c *client.Client) error {
-	partitions, err := allPartitions(ctx, c, nil)
+	partitions, err := service(c).Partitions(ctx)
 	if err != nil {
-		return err
+		return explainAdmin(ctx, c, err)
 	}
-	d, err := describeCluster(ctx, c)
+	brokers, err := service(c).Brokers(ctx)
 	if err != nil {
-		return err
+		return explainAdmin(ctx, c, err)
 	}
-	drained, err := drainedBrokers(ctx, c, d.Brokers)
-	if err != nil {
-		return err
-	}
-	silent := silentBrokers(ctx, c, d.Brokers)
 	out := clusterBrokersOutput{Brokers: []brokerLoadOutput{}}
-	for _, b := range d.Brokers {
-		_, down := silent[b.NodeID]
-		load := brokerLoadOutput{brokerOutput: toBroker(b), Up: !down && !b.IsFenced, Drained: drained[b.NodeID]}
+	for _, b := range brokers {
+		load := brokerLoadOutput{brokerOutput: brokerOutput{b.ID, b.Address, b.Rack}, Up: b.Up, Drained: b.Drained}
 		for _, p := range partitions {
-			if p.Leader == b.NodeID {
+			if p.Leader == b.ID {
 				load.Leaders++
 			}
-			if p.Preferred == b.NodeID {
+			if p.Preferred == b.ID {
 				load.Preferred++
 			}
-			if slices.Contains(p.Replicas, b.NodeID) {
+			if slices.Contains(p.Replicas, b.ID) {
 				load.Replicas++
 			}
 		}
 		out.Brokers = append(out.Brokers, load)
 	}
-	slices.SortFunc(out.Brokers, func(a, b brokerLoadOutput) int { return int(a.Node - b.Node) })
 	return o.app.print(out, func(w io.Writer) {
 		t := newTable(">NODE", "KAFKA", "RACK", "STATE", ">LEADERS", ">PREFERRED", ">REPLICAS")
 		for _, b := range out.Brokers {
@@ -88,46 +77,4 @@ func (o *clusterBrokersOptions) run(ctx context.Context, c *client.Client) error
 		}
 		t.write(w)
 	})
-}
-
-// allPartitions asks for the partitions of these topics, or of all without any, in
-// order. A topic that does not exist is an error.
-func allPartitions(ctx context.Context, c *client.Client, topics []string) ([]clusterPartitionOutput, error) {
-	return partitionsOf(ctx, c, c.Kgo().Request, topics)
-}
-
-// asking sends a request to a broker, or to whichever can answer it.
-type asking func(context.Context, kmsg.Request) (kmsg.Response, error)
-
-// partitionsOf is allPartitions as who is asked knows them.
-func partitionsOf(ctx context.Context, c *client.Client, ask asking, topics []string) ([]clusterPartitionOutput, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	for _, name := range topics {
-		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = &name
-		request.Topics = append(request.Topics, topic)
-	}
-	response, err := ask(ctx, request)
-	if err != nil {
-		return nil, fmt.Errorf("describe partitions: %w", client.Typed(err))
-	}
-	all := []clusterPartitionOutput{}
-	for _, topic := range response.(*kmsg.MetadataResponse).Topics {
-		name := *topic.Topic // it is null only where one was asked for by its id
-		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-			return nil, aboutTopic(ctx, c, name, fmt.Errorf("describe topic %q: %w", name, client.Typed(err)), listTopics)
-		}
-		for _, p := range topic.Partitions {
-			out := clusterPartitionOutput{Topic: name, Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
-				Preferred: -1, Replicas: orEmpty(p.Replicas), ISR: orEmpty(p.ISR)}
-			if len(p.Replicas) > 0 {
-				out.Preferred = p.Replicas[0]
-			}
-			all = append(all, out)
-		}
-	}
-	slices.SortFunc(all, func(a, b clusterPartitionOutput) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return all, nil
 }

@@ -108,17 +108,17 @@ func (o *clusterConfigOptions) target() (client.Resource, client.Source) {
 
 // witness is the broker whose description tells the values: only a broker knows how it was started.
 func (o *clusterConfigOptions) witness(ctx context.Context, c *client.Client) (client.Resource, error) {
-	described, err := describeCluster(ctx, c)
+	brokers, err := service(c).Brokers(ctx)
 	if err != nil {
-		return client.Resource{}, err
+		return client.Resource{}, explainAdmin(ctx, c, err)
 	}
-	up, why, code := upBrokers(ctx, c, described.Brokers), "there is no such broker", kerr.BrokerIDNotRegistered
-	for _, b := range described.Brokers {
-		if o.node != nil && *o.node != b.NodeID {
+	why, code := "there is no such broker", kerr.BrokerIDNotRegistered
+	for _, b := range brokers {
+		if o.node != nil && *o.node != b.ID {
 			continue
 		}
-		if up(b.NodeID) {
-			return client.BrokerResource(b.NodeID), nil
+		if b.Up {
+			return client.BrokerResource(b.ID), nil
 		}
 		why, code = "it is down", kerr.BrokerNotAvailable
 	}

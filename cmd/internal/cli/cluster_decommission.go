@@ -5,14 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
 )
 
 type clusterDecommissionOptions struct {
@@ -62,98 +59,22 @@ millrace cluster undrain NODE.`,
 	return c
 }
 
-func (o *clusterDecommissionOptions) run(ctx context.Context, c *client.Client) error {
-	brokers, err := describeCluster(ctx, c)
+func (o *clusterDecommissionOptions) run(ctx context.Context, c *client.Client) (err error) {
+	var result admin.DecommissionResult
+	if o.dryRun {
+		result.Moves, err = service(c).PlanDecommission(ctx, o.broker)
+	} else {
+		options := o.app.moveOptions(ctx, c, fmt.Sprintf("decommission broker %d", o.broker), o.parallel)
+		result, err = service(c).Decommission(ctx, o.broker, options)
+	}
+	if errors.Is(err, admin.ErrTooFewBrokers) {
+		return advise(err, "start or add a broker, or give topics fewer replicas: millrace topic alter NAME... -r REPLICAS")
+	}
 	if err != nil {
-		return err
+		return o.app.explainMoves(ctx, c, err)
 	}
-	if !slices.ContainsFunc(brokers.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == o.broker }) {
-		why := fmt.Sprintf("no broker %d is registered", o.broker)
-		return aboutBroker(o.broker, &why, kerr.BrokerIDNotRegistered)
-	}
-	moves, err := o.plan(ctx, c)
-	if err != nil {
-		return err
-	}
-	out := clusterDecommissionOutput{Broker: o.broker, clusterMoveOutput: clusterMoveOutput{o.dryRun, moves}}
-	if !o.dryRun {
-		if out.Partitions, err = o.empty(ctx, c, moves); err != nil {
-			return err
-		}
-		up := upBrokers(ctx, c, brokers.Brokers)(o.broker)
-		if !up {
-			err = unregisterBroker(ctx, c, o.broker)
-			out.Unregistered, out.MetadataQuorum = true, true
-			if errors.Is(err, kerr.InvalidRequest) { // the others may hear it, and the client know its address by now
-				_, _ = allPartitions(ctx, c, nil)
-				up = upBrokers(ctx, c, brokers.Brokers)(o.broker)
-			}
-		}
-		if up {
-			out.Unregistered = false
-			out.MetadataQuorum, err = awaitQuorumWithout(ctx, c, o.broker)
-		}
-		if err != nil {
-			return err
-		}
-	}
+	out := clusterDecommissionOutput{o.broker, toMoveOutput(o.dryRun, result.Moves), result.Unregistered, result.MetadataQuorum}
 	return o.app.print(out, func(w io.Writer) { o.write(w, out) })
-}
-
-// plan lists what has to leave the broker.
-func (o *clusterDecommissionOptions) plan(ctx context.Context, c *client.Client) ([]partitionMove, error) {
-	topics, err := c.Admin().List(ctx, true)
-	if err != nil {
-		return nil, err
-	}
-	internal := func(a metadata.Assigned) bool {
-		return slices.ContainsFunc(topics, func(t client.Topic) bool { return t.Internal && planID(t.Name) == a.Topic })
-	}
-	moves, err := planMoves(ctx, c, nil, func(p *metadata.Plan) ([]metadata.Assigned, error) {
-		return p.Evacuate(metadata.NodeID(o.broker), everyPartition, internal)
-	})
-	if errors.Is(err, metadata.ErrTooFewBrokers) {
-		return nil, advise(fmt.Errorf("broker %d cannot be emptied: %w", o.broker, err), "start or add a broker, or give topics fewer replicas: millrace topic alter NAME... -r REPLICAS")
-	}
-	if err != nil {
-		return nil, err
-	}
-	leaving, err := leavingBroker(ctx, c, o.broker)
-	return append(leaving, moves...), err
-}
-
-// empty has everything leave the broker, and tells what did. Until it was marked as drained it
-// could get replicas, of topics that were created after the plan was made: so there is another
-// one, until nothing is left.
-func (o *clusterDecommissionOptions) empty(ctx context.Context, c *client.Client, moves []partitionMove) (done []partitionMove, err error) {
-	if err := setDrained(ctx, c, o.broker, true, false); err != nil {
-		return nil, err
-	}
-	for done = []partitionMove{}; ; {
-		if err := o.app.doMoves(ctx, c, fmt.Sprintf("decommission broker %d", o.broker), moves, o.parallel); err != nil {
-			return nil, err
-		}
-		done = append(done, moves...)
-		if moves, err = o.plan(ctx, c); err != nil || len(moves) == 0 {
-			return done, err
-		}
-	}
-}
-
-// leavingBroker lists the partitions that are on their way from a broker already: it is not
-// empty before they have left.
-func leavingBroker(ctx context.Context, c *client.Client, broker int32) ([]partitionMove, error) {
-	under, err := movesUnderWay(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	moves := []partitionMove{}
-	for _, m := range under.Sorted() {
-		if slices.Contains(m.RemovingReplicas, broker) {
-			moves = append(moves, moveBegun(m))
-		}
-	}
-	return moves, nil
 }
 
 func (o *clusterDecommissionOptions) write(w io.Writer, out clusterDecommissionOutput) {

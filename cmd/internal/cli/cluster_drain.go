@@ -5,20 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/admin"
 )
-
-// drainPoll is the pause between two looks at what a drained broker still leads.
-const drainPoll = 100 * time.Millisecond
 
 type clusterDrainOptions struct {
 	app    *app
@@ -35,7 +28,6 @@ type clusterDrainOutput struct {
 	SafeToStop     bool                `json:"safe_to_stop"`
 	MetadataQuorum bool                `json:"metadata_quorum"` // without the broker
 	NoQuorum       []noQuorumPartition `json:"no_quorum"`       // partitions, without the broker
-	down           bool
 }
 
 // noQuorumPartition is a partition that nobody can write to when the broker stops.
@@ -82,93 +74,33 @@ func brokerID(text string) (int32, error) {
 }
 
 func (o *clusterDrainOptions) run(ctx context.Context, c *client.Client) error {
-	if err := setDrained(ctx, c, o.broker, true, o.dryRun); err != nil {
-		return err
-	}
 	p := newProgress(o.app, fmt.Sprintf("drain broker %d", o.broker), "left to hand over or to catch up")
-	for {
-		out, movable, behind, err := o.look(ctx, c)
-		if err != nil {
-			return err
-		}
-		if o.dryRun || movable+behind == 0 {
-			return o.finish(out, movable)
-		}
-		p.left(movable + behind)
-		select {
-		case <-ctx.Done():
-			if movable == 0 {
-				return o.finish(out, movable)
-			}
-			return advise(late{fmt.Errorf("broker %d still leads %s that other brokers should lead; it stays drained", o.broker, count(movable, "partition"))},
-				"wait longer with --timeout; see what is behind: millrace cluster health")
-		case <-time.After(drainPoll):
-		}
+	status, err := service(c).Drain(ctx, o.broker, admin.DrainOptions{
+		DryRun: o.dryRun, Progress: func(s admin.DrainStatus) { p.left(s.Movable + s.CatchingUp) },
+	})
+	if errors.As(err, new(*admin.IncompleteError)) {
+		return advise(late{fmt.Errorf("broker %d still leads %s that other brokers should lead; it stays drained", o.broker, count(status.Movable, "partition"))},
+			"wait longer with --timeout; see what is behind: millrace cluster health")
 	}
-}
-
-// look tells how far it is. movable are the partitions that the broker leads and
-// another one can lead as soon as it is in sync; behind are the others that will have a
-// quorum without it when the replicas that are up have caught up.
-func (o *clusterDrainOptions) look(ctx context.Context, c *client.Client) (out clusterDrainOutput, movable, behind int, err error) {
-	out = clusterDrainOutput{Broker: o.broker, DryRun: o.dryRun, NoQuorum: []noQuorumPartition{}}
-	partitions, under, err := partitionsAndMoves(ctx, c, nil)
 	if err != nil {
-		return out, 0, 0, err
+		return explainAdmin(ctx, c, err)
 	}
-	brokers, err := describeCluster(ctx, c)
-	if err != nil {
-		return out, 0, 0, err
-	}
-	drained, err := drainedBrokers(ctx, c, brokers.Brokers)
-	if err != nil {
-		return out, 0, 0, err
-	}
-	up := upBrokers(ctx, c, brokers.Brokers)
-	out.down = !up(o.broker)
-	for _, p := range partitions {
-		if move, moves := under[p.Topic][p.Partition]; moves {
-			// Nobody leaves before all have come, and who has come has a vote already. One that is
-			// down may have come before.
-			copying := slices.DeleteFunc(without(move.AddingReplicas, p.ISR...), func(r int32) bool { return !up(r) })
-			p.Replicas = without(move.Replicas, copying...)
-		}
-		if p.Leader == o.broker {
-			out.Leaders++
-		}
-		others := slices.DeleteFunc(without(p.Replicas, o.broker), func(r int32) bool { return !up(r) })
-		quorum := len(p.Replicas)/2 + 1
-		missed := slices.Contains(p.Replicas, o.broker) && len(without(p.ISR, o.broker)) < quorum
-		if missed {
-			out.NoQuorum = append(out.NoQuorum, noQuorumPartition{p.Topic, p.Partition, p.Replicas, p.ISR})
-		}
-		switch {
-		case p.Leader == o.broker && slices.ContainsFunc(others, func(r int32) bool { return !drained[r] }):
-			movable++
-		case missed && len(others) >= quorum:
-			behind++
-		}
-	}
-	quorum, soon, err := quorumWithout(ctx, c, o.broker, up, drained)
-	if err != nil {
-		return out, 0, 0, err
-	}
-	if soon {
-		behind++
-	}
-	out.MetadataQuorum = quorum
-	out.SafeToStop = out.MetadataQuorum && len(out.NoQuorum) == 0
-	return out, movable, behind, nil
+	return o.finish(status)
 }
 
 // finish prints what is the case now.
-func (o *clusterDrainOptions) finish(out clusterDrainOutput, movable int) error {
+func (o *clusterDrainOptions) finish(status admin.DrainStatus) error {
+	out := clusterDrainOutput{Broker: o.broker, DryRun: o.dryRun, Leaders: status.Leaders,
+		SafeToStop: status.SafeToStop, MetadataQuorum: status.MetadataQuorum, NoQuorum: []noQuorumPartition{}}
+	for _, p := range status.NoQuorum {
+		out.NoQuorum = append(out.NoQuorum, noQuorumPartition{p.Topic, p.Partition, orEmpty(p.Replicas), orEmpty(p.ISR)})
+	}
 	err := o.app.print(out, func(w io.Writer) {
 		switch {
 		case o.dryRun:
 			writeOutcome(w, true, "drain", "", fmt.Sprint("broker ", o.broker))
-			fmt.Fprintf(w, "it leads %s, and %d can move to others\n", count(out.Leaders, "partition"), movable)
-		case out.down:
+			fmt.Fprintf(w, "it leads %s, and %d can move to others\n", count(out.Leaders, "partition"), status.Movable)
+		case status.Down:
 			fmt.Fprintf(w, "broker %d is down; it stays drained when it is back\n", o.broker)
 		case out.Leaders == 0:
 			fmt.Fprintf(w, "broker %d is drained: it leads nothing\n", o.broker)
@@ -180,7 +112,7 @@ func (o *clusterDrainOptions) finish(out clusterDrainOutput, movable int) error 
 			return
 		}
 		advice := "do not stop it: "
-		if out.down {
+		if status.Down {
 			advice = "start it again: "
 		}
 		if !out.MetadataQuorum {
@@ -199,92 +131,6 @@ func (o *clusterDrainOptions) finish(out clusterDrainOutput, movable int) error 
 		return &silent{exitError}
 	}
 	return err
-}
-
-// quorumWithout tells whether the metadata have a quorum without a broker; soon, if they will
-// have one: of two voters, a drained one loses its vote.
-func quorumWithout(ctx context.Context, c *client.Client, broker int32, up func(int32) bool, drained map[int32]bool) (quorum, soon bool, err error) {
-	voters, err := metadataVoters(ctx, c)
-	if err != nil {
-		return false, false, err
-	}
-	others := slices.DeleteFunc(without(voters, broker), func(v int32) bool { return !up(v) })
-	if !slices.Contains(voters, broker) || len(others) > len(voters)/2 {
-		return true, false, nil
-	}
-	if drained[broker] && len(voters) <= 2 {
-		for other, is := range drained {
-			soon = soon || !is && up(other)
-		}
-	}
-	return false, soon, nil
-}
-
-// awaitQuorumWithout waits as long as the metadata are about to have a quorum without a
-// drained broker, and tells whether they have one. The other drained brokers count as stopped:
-// who empties two, one after the other, may stop both at once, for good, and nobody could
-// give the votes that are left to others then.
-func awaitQuorumWithout(ctx context.Context, c *client.Client, broker int32) (bool, error) {
-	for {
-		brokers, err := describeCluster(ctx, c)
-		if err != nil {
-			return false, err
-		}
-		drained, err := drainedBrokers(ctx, c, brokers.Brokers)
-		if err != nil {
-			return false, err
-		}
-		up := upBrokers(ctx, c, brokers.Brokers)
-		stays := func(node int32) bool { return up(node) && !drained[node] }
-		quorum, soon, err := quorumWithout(ctx, c, broker, stays, drained)
-		if err != nil || !soon {
-			return quorum, err
-		}
-		select {
-		case <-ctx.Done():
-			return false, nil
-		case <-time.After(drainPoll):
-		}
-	}
-}
-
-// upBrokers tells of a broker whether it answers and the others list it.
-func upBrokers(ctx context.Context, c *client.Client, brokers []kmsg.DescribeClusterResponseBroker) func(node int32) bool {
-	silent := silentBrokers(ctx, c, brokers)
-	up := map[int32]bool{}
-	for _, b := range brokers {
-		_, down := silent[b.NodeID]
-		up[b.NodeID] = !down && !b.IsFenced
-	}
-	return func(node int32) bool { return up[node] }
-}
-
-func without(nodes []int32, gone ...int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n int32) bool { return slices.Contains(gone, n) })
-}
-
-// metadataVoters are the brokers that vote in the metadata group.
-func metadataVoters(ctx context.Context, c *client.Client) (voters []int32, err error) {
-	request := kmsg.NewPtrDescribeQuorumRequest()
-	topic := kmsg.NewDescribeQuorumRequestTopic()
-	topic.Topic = "__cluster_metadata"
-	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
-	request.Topics = append(request.Topics, topic)
-	answer, err := request.RequestWith(ctx, c.Kgo())
-	if err == nil {
-		err = kerr.ErrorForCode(answer.ErrorCode)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("describe the metadata group: %w", client.Typed(err))
-	}
-	for _, topic := range answer.Topics {
-		for _, p := range topic.Partitions {
-			for _, v := range p.CurrentVoters {
-				voters = append(voters, v.ReplicaID)
-			}
-		}
-	}
-	return voters, nil
 }
 
 type clusterUndrainOptions struct {
@@ -321,18 +167,11 @@ func newClusterUndrainCmd(a *app) *cobra.Command {
 }
 
 func (o *clusterUndrainOptions) run(ctx context.Context, c *client.Client) error {
-	brokers, err := describeCluster(ctx, c)
+	wasDrained, err := service(c).Undrain(ctx, o.broker, admin.DrainOptions{DryRun: o.dryRun})
 	if err != nil {
-		return err
+		return explainAdmin(ctx, c, err)
 	}
-	drained, err := drainedBrokers(ctx, c, brokers.Brokers)
-	if err != nil {
-		return err
-	}
-	if err := setDrained(ctx, c, o.broker, false, o.dryRun); err != nil {
-		return err
-	}
-	out := clusterUndrainOutput{Broker: o.broker, DryRun: o.dryRun, Drained: drained[o.broker]}
+	out := clusterUndrainOutput{Broker: o.broker, DryRun: o.dryRun, Drained: wasDrained}
 	return o.app.print(out, func(w io.Writer) {
 		switch {
 		case !out.Drained:
@@ -343,93 +182,4 @@ func (o *clusterUndrainOptions) run(ctx context.Context, c *client.Client) error
 			fmt.Fprintf(w, "broker %d is drained no more; what it should lead comes back by itself,\nor now with: millrace cluster leaders --elect preferred\n", o.broker)
 		}
 	})
-}
-
-// drainedKey is the configuration of a broker that says whether it is drained.
-const drainedKey = "millrace.drained"
-
-// setDrained marks a broker as drained or not, or only checks whether that can be.
-func setDrained(ctx context.Context, c *client.Client, broker int32, drained, validate bool) error {
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	request.ValidateOnly = validate
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(broker))
-	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	value := strconv.FormatBool(drained)
-	config.Name, config.Value = drainedKey, &value
-	resource.Configs = append(resource.Configs, config)
-	request.Resources = append(request.Resources, resource)
-	response, err := askAny(ctx, c, request)
-	if err != nil {
-		return fmt.Errorf("alter broker %d: %w", broker, client.Typed(err))
-	}
-	for _, answer := range response.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-		if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
-			return aboutBroker(broker, answer.ErrorMessage, err)
-		}
-	}
-	return nil
-}
-
-// aboutBroker is the refusal of a request about a broker.
-func aboutBroker(broker int32, message *string, err error) error {
-	what := fmt.Sprintf("broker %d", broker)
-	if message != nil && strings.Contains(*message, what) {
-		what = "" // it would be named twice
-	}
-	refusal := refused(what, message, err)
-	if errors.Is(err, kerr.BrokerIDNotRegistered) {
-		return advise(refusal, "see: millrace cluster brokers")
-	}
-	return refusal
-}
-
-// drainedBrokers asks which brokers are drained. A cluster of an older version knows of
-// none.
-func drainedBrokers(ctx context.Context, c *client.Client, brokers []kmsg.DescribeClusterResponseBroker) (map[int32]bool, error) {
-	request := kmsg.NewPtrDescribeConfigsRequest()
-	for _, b := range brokers {
-		resource := kmsg.NewDescribeConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.NodeID))
-		resource.ConfigNames = []string{drainedKey}
-		request.Resources = append(request.Resources, resource)
-	}
-	response, err := askAny(ctx, c, request)
-	if err != nil {
-		return nil, fmt.Errorf("describe brokers: %w", client.Typed(err))
-	}
-	drained := map[int32]bool{}
-	for _, r := range response.(*kmsg.DescribeConfigsResponse).Resources {
-		for _, config := range r.Configs {
-			if id, err := strconv.Atoi(r.ResourceName); err == nil && config.Name == drainedKey && config.Value != nil {
-				drained[int32(id)] = *config.Value == "true"
-			}
-		}
-	}
-	return drained, nil
-}
-
-// askRounds is how often askAny tries all brokers: a connection may break by itself.
-const askRounds = 2
-
-// askAny sends a request about brokers to any broker that answers: the client would
-// send it to the brokers that it is about, which may be down. One that does not answer is
-// not asked again before the others: it may have stopped a moment ago, and be listed still.
-func askAny(ctx context.Context, c *client.Client, request kmsg.Request) (response kmsg.Response, err error) {
-	brokers, err := describeCluster(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	err = kerr.BrokerNotAvailable
-	for range askRounds {
-		for _, b := range brokers.Brokers {
-			if b.IsFenced {
-				continue
-			}
-			if response, err = c.Kgo().Broker(int(b.NodeID)).Request(ctx, request); err == nil || ctx.Err() != nil {
-				return response, err
-			}
-		}
-	}
-	return nil, err
 }

@@ -5,22 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
 )
 
 const (
-	// probeTimeout bounds how long a listed broker may take to answer before it
-	// counts as down.
+	// probeTimeout bounds a request whose response only adds detail.
 	probeTimeout = 2 * time.Second
 	// healthInterval is the pause between two looks of --exit-when-healthy.
 	healthInterval = 200 * time.Millisecond
@@ -81,7 +75,7 @@ are brokers for, as after a cluster has grown: millrace topic alter gives them m
 
 func (o *clusterHealthOptions) run(ctx context.Context, c *client.Client) error {
 	var out healthOutput
-	err := pastDeadBrokers(ctx, func() (err error) {
+	err := retryOnDialError(ctx, func() (err error) {
 		out, err = health(ctx, c)
 		return err
 	})
@@ -97,10 +91,10 @@ func (o *clusterHealthOptions) run(ctx context.Context, c *client.Client) error 
 	return nil
 }
 
-// pastDeadBrokers asks once more where a broker could not be dialed. The client chooses
-// among all brokers that the cluster named, also those that died a moment ago, and gives
-// up where it chooses the same one twice.
-func pastDeadBrokers(ctx context.Context, ask func() error) error {
+// retryOnDialError repeats a read that failed because a broker could not be dialed. franz-go
+// chooses among all brokers that the cluster named, also those that died a moment ago, and gives up
+// when it chooses the same one twice.
+func retryOnDialError(ctx context.Context, ask func() error) error {
 	const most = 10
 	err := ask()
 	for i := 1; i < most && errors.As(err, new(*net.OpError)) && ctx.Err() == nil; i++ {
@@ -219,95 +213,22 @@ func (o *clusterHealthOptions) print(out healthOutput) error {
 	})
 }
 
-// health looks at every partition, and asks every broker for a sign of life. A
-// broker is down if the cluster calls it fenced, if it does not answer, or if it holds
-// a replica and is not listed. The metadata of topics list no fenced broker: one
-// without replicas would not be missed there.
+// health returns the cluster's health in the form in which it is printed.
 func health(ctx context.Context, c *client.Client) (healthOutput, error) {
-	adm := c.Admin().Kadm()
-	// With authorized operations kadm asks; without it may tell what it knew.
-	m, err := adm.Metadata(kadm.WithAuthorizedOps(ctx))
+	h, err := service(c).Health(ctx)
 	if err != nil {
-		return healthOutput{}, fmt.Errorf("describe cluster: %w", client.Typed(err))
+		return healthOutput{}, explainAdmin(ctx, c, err)
 	}
-	registered, err := describeCluster(ctx, c)
-	if err != nil {
-		return healthOutput{}, err
+	out := healthOutput{
+		Healthy: h.Healthy, Leaderless: h.Leaderless, UnderReplicated: h.UnderReplicated, Moving: h.Moving,
+		BrokersDown: orEmpty(h.BrokersDown), FewReplicas: h.FewReplicas,
+		systemFew: h.InternalFewReplicas, systemGrows: h.InternalGrowing, throttle: h.IdleThrottle,
 	}
-	down := silentBrokers(ctx, c, registered.Brokers)
-	for _, b := range registered.Brokers {
-		if b.IsFenced {
-			down[b.NodeID] = struct{}{}
-		}
+	for _, d := range h.Full {
+		out.DisksFull = append(out.DisksFull, toLowDisk(d))
 	}
-	partitions, under, err := partitionsSeen(ctx, c, nil)
-	if err != nil {
-		return healthOutput{}, err
-	}
-	out := healthOutput{BrokersDown: []int32{}, Moving: len(under.Sorted())}
-	for _, p := range partitions {
-		if len(p.ISR) < needed(p.Replicas, under[p.Topic][p.Partition]) {
-			out.UnderReplicated++
-		}
-	}
-	m.Topics.EachPartition(func(p kadm.PartitionDetail) {
-		if p.Leader < 0 {
-			out.Leaderless++
-		}
-		for _, r := range p.Replicas {
-			if !slices.Contains(m.Brokers.NodeIDs(), r) {
-				down[r] = struct{}{}
-			}
-		}
-		for _, r := range p.OfflineReplicas {
-			down[r] = struct{}{}
-		}
-	})
-	for _, t := range m.Topics {
-		few := slices.ContainsFunc(t.Partitions.Sorted(), func(p kadm.PartitionDetail) bool {
-			return len(without(p.Replicas, under[p.Topic][p.Partition].RemovingReplicas...)) < min(usualReplicas, len(registered.Brokers))
-		})
-		switch {
-		case few && t.IsInternal:
-			out.systemFew = true
-			out.systemGrows = out.systemGrows || len(under[t.Topic]) > 0
-		case few:
-			out.FewReplicas++
-		}
-	}
-	out.BrokersDown = append(out.BrokersDown, slices.Sorted(maps.Keys(down))...)
-	out.DisksFull = lowDisks(ctx, c, without(m.Brokers.NodeIDs(), out.BrokersDown...))
-	out.Damaged = damagedReplicas(ctx, c, without(m.Brokers.NodeIDs(), out.BrokersDown...))
-	out.Healthy = out.Leaderless == 0 && out.UnderReplicated == 0 && len(out.BrokersDown)+len(out.DisksFull)+len(out.Damaged) == 0
-	if out.Healthy && out.Moving == 0 && len(registered.Brokers) > 0 { // who interrupts a move leaves its throttle behind
-		out.throttle = throttleSet(ctx, c, registered.Brokers[0].NodeID)
+	for _, r := range h.Corrupt {
+		out.Damaged = append(out.Damaged, toDamagedReplica(r))
 	}
 	return out, nil
-}
-
-// silentBrokers are the registered brokers that do not answer, or that the metadata
-// do not list, so that the client does not know where to ask.
-func silentBrokers(ctx context.Context, c *client.Client, brokers []kmsg.DescribeClusterResponseBroker) map[int32]struct{} {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	down := map[int32]struct{}{}
-	var probes sync.WaitGroup
-	for _, b := range brokers {
-		probes.Go(func() {
-			broker, probe := c.Kgo().Broker(int(b.NodeID)), kmsg.NewPtrApiVersionsRequest()
-			probe.ClientSoftwareName, probe.ClientSoftwareVersion = "millrace-go", "1" // without them it is invalid
-			_, err := broker.Request(ctx, probe)
-			if err != nil { // once more: a connection may break by itself, or be an old one
-				_, err = broker.Request(ctx, probe)
-			}
-			if err != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				down[b.NodeID] = struct{}{}
-			}
-		})
-	}
-	probes.Wait()
-	return down
 }

@@ -1,17 +1,18 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"time"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/admin"
 )
 
 type clusterLeadersOptions struct {
@@ -38,9 +39,6 @@ type leaderOutput struct {
 
 // preferredElection is the one kind of election that there is.
 const preferredElection = "preferred"
-
-// electAnswer is what is left of --timeout for the broker's answer to come.
-const electAnswer = 500 * time.Millisecond
 
 func newClusterLeadersCmd(a *app) *cobra.Command {
 	o := clusterLeadersOptions{app: a}
@@ -84,24 +82,25 @@ func (o *clusterLeadersOptions) check() error {
 }
 
 func (o *clusterLeadersOptions) run(ctx context.Context, c *client.Client) error {
-	all, err := allPartitions(ctx, c, o.topics)
+	all, err := service(c).Partitions(ctx, o.topics...)
 	if err != nil {
-		return err
+		return explainAdmin(ctx, c, err)
+	}
+	misled := slices.DeleteFunc(all, func(p admin.Partition) bool { return p.Leader == p.Preferred })
+	elections := make([]admin.Election, len(misled))
+	if o.elect != "" && !o.dryRun {
+		if elections, err = service(c).ElectPreferred(ctx, misled); err != nil {
+			return explainAdmin(ctx, c, err)
+		}
 	}
 	out := clusterLeadersOutput{DryRun: o.dryRun, Partitions: []leaderOutput{}}
-	for _, p := range all {
-		if p.Leader != p.Preferred {
-			out.Partitions = append(out.Partitions, leaderOutput{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Preferred: p.Preferred})
-		}
-	}
-	var failed error
-	if o.elect != "" && !o.dryRun && len(out.Partitions) > 0 {
-		if failed, err = electPreferred(ctx, c, out.Partitions); err != nil {
-			return err
-		}
+	var faults []error
+	for i, p := range misled {
+		out.Partitions = append(out.Partitions, leaderOutput{p.Topic, p.Partition, p.Leader, p.Preferred, elections[i].Elected})
+		faults = append(faults, electionFault(elections[i].Err))
 	}
 	err = o.app.print(out, func(w io.Writer) { o.write(w, out) })
-	return errors.Join(failed, err)
+	return errors.Join(errors.Join(faults...), err)
 }
 
 func (o *clusterLeadersOptions) write(w io.Writer, out clusterLeadersOutput) {
@@ -131,60 +130,14 @@ func (o *clusterLeadersOptions) write(w io.Writer, out clusterLeadersOutput) {
 	}
 }
 
-// electPreferred asks for elections and notes which were held. failed are those that
-// were not; err is that of the request.
-func electPreferred(ctx context.Context, c *client.Client, partitions []leaderOutput) (failed, err error) {
-	request := kmsg.NewPtrElectLeadersRequest()
-	if deadline, ok := ctx.Deadline(); ok {
-		request.TimeoutMillis = int32(max(time.Until(deadline)-electAnswer, electAnswer).Milliseconds())
+// electionFault words the rejection of an election. nil stays nil.
+func electionFault(err error) error {
+	rejection, ok := errors.AsType[*admin.Error](err)
+	if !ok {
+		return err
 	}
-	at := map[string]map[int32]*leaderOutput{}
-	for i := range partitions {
-		p := &partitions[i]
-		if at[p.Topic] == nil {
-			at[p.Topic] = map[int32]*leaderOutput{}
-			topic := kmsg.NewElectLeadersRequestTopic()
-			topic.Topic = p.Topic
-			request.Topics = append(request.Topics, topic)
-		}
-		at[p.Topic][p.Partition] = p
-		last := &request.Topics[len(request.Topics)-1]
-		last.Partitions = append(last.Partitions, p.Partition)
-	}
-	answer, err := request.RequestWith(ctx, c.Kgo())
-	if err == nil {
-		err = kerr.ErrorForCode(answer.ErrorCode)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("elect leaders: %w", client.Typed(err))
-	}
-	var faults []error
-	for _, topic := range answer.Topics {
-		for i := range topic.Partitions {
-			p := at[topic.Topic][topic.Partitions[i].Partition]
-			if p == nil {
-				continue
-			}
-			fault := electionFault(topic.Topic, &topic.Partitions[i])
-			p.Elected = fault == nil
-			faults = append(faults, fault)
-		}
-	}
-	return errors.Join(faults...), nil
-}
-
-// electionFault is why an election was not held. That it is not needed any more is
-// none.
-func electionFault(topic string, p *kmsg.ElectLeadersResponseTopicPartition) error {
-	err := kerr.ErrorForCode(p.ErrorCode)
-	if err == nil || errors.Is(err, kerr.ElectionNotNeeded) {
-		return nil
-	}
-	why := client.Typed(err).Error()
-	if p.ErrorMessage != nil {
-		why = *p.ErrorMessage
-	}
-	fault := fmt.Errorf("elect the preferred leader of %s/%d: %s (%w)", topic, p.Partition, why, client.Typed(err))
+	typed := client.Typed(rejection.Code)
+	fault := fmt.Errorf("%s: %s (%w)", rejection.Op, cmp.Or(rejection.Message, typed.Error()), typed)
 	if errors.Is(err, kerr.PreferredLeaderNotAvailable) {
 		// Not for a time-out: it was answered, and the same would be answered now.
 		return advise(fault, "the replica must be up and in sync; see: millrace cluster health").named(kerr.PreferredLeaderNotAvailable.Message)

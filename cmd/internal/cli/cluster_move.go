@@ -2,17 +2,13 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
 )
 
 type clusterMoveOptions struct {
@@ -100,118 +96,33 @@ func (o *clusterMoveOptions) run(ctx context.Context, c *client.Client) error {
 	if o.cancel {
 		return o.takeBack(ctx, c)
 	}
-	all, under, err := partitionsAndMoves(ctx, c, []string{o.topic})
+	moves, err := service(c).PlanMove(ctx, o.topic, o.partitions, o.to)
+	if err == nil && o.dryRun {
+		err = service(c).CheckMoves(ctx, moves)
+	}
 	if err != nil {
-		return err
-	}
-	if err := o.checkPartitions(len(all)); err != nil {
-		return err
-	}
-	if o.dryRun {
-		if err := o.refusal(ctx, c, all); err != nil {
-			return err
-		}
-	}
-	moves := []partitionMove{}
-	for _, p := range all {
-		begun, moving := under[p.Topic][p.Partition]
-		if o.chosen(p.Partition) && (moving || !slices.Equal(p.Replicas, o.to)) {
-			from := p.Replicas
-			if moving {
-				from = moveBegun(begun).From
-			}
-			moves = append(moves, partitionMove{p.Topic, p.Partition, from, o.to})
-		}
+		return explainAdmin(ctx, c, err)
 	}
 	return o.app.move(ctx, c, "move "+o.topic, moves, o.dryRun, o.parallel)
 }
 
-// checkPartitions holds -p against a topic of so many.
-func (o *clusterMoveOptions) checkPartitions(count int) error {
-	for _, p := range o.partitions {
-		if p < 0 || int(p) >= count {
-			return noPartition(o.topic, p, count)
-		}
-	}
-	return nil
-}
-
-// chosen reports whether -p means a partition; without the flag it means all.
-func (o *clusterMoveOptions) chosen(partition int32) bool {
-	return len(o.partitions) == 0 || slices.Contains(o.partitions, partition)
-}
-
-// refusal is what the brokers would say against --to: their request has no dry run.
-func (o *clusterMoveOptions) refusal(ctx context.Context, c *client.Client, all []clusterPartitionOutput) error {
-	described, err := describeCluster(ctx, c)
-	if err != nil {
-		return err
-	}
-	drained, err := drainedBrokers(ctx, c, described.Brokers)
-	if err != nil {
-		return err
-	}
-	for i, id := range o.to {
-		comes := func(p clusterPartitionOutput) bool { return o.chosen(p.Partition) && !slices.Contains(p.Replicas, id) }
-		var why string
-		switch {
-		case !slices.ContainsFunc(described.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == id }):
-			why = fmt.Sprintf("there is no broker %d", id)
-		case slices.Contains(o.to[:i], id):
-			why = fmt.Sprintf("broker %d is named twice", id)
-		case drained[id] && slices.ContainsFunc(all, comes):
-			why = fmt.Sprintf("broker %d is drained", id)
-		default:
-			continue
-		}
-		return advise(refused("move "+o.topic, &why, kerr.InvalidReplicaAssignment), "see: millrace cluster brokers")
-	}
-	return nil
-}
-
-// takeBack cancels what is under way.
+// takeBack cancels the moves in progress.
 func (o *clusterMoveOptions) takeBack(ctx context.Context, c *client.Client) error {
-	if o.topic != "" {
-		all, err := allPartitions(ctx, c, []string{o.topic})
-		if err != nil {
-			return err
-		}
-		if err := o.checkPartitions(len(all)); err != nil {
-			return err
-		}
+	moves, err := service(c).PlanCancel(ctx, o.topic, o.partitions)
+	if err == nil && !o.dryRun {
+		moves, err = service(c).Cancel(ctx, moves)
 	}
-	under, err := movesUnderWay(ctx, c)
+	if err == nil && !o.dryRun && o.app.throttle.given {
+		err = service(c).SetThrottle(ctx, o.app.throttle.option())
+	}
 	if err != nil {
-		return err
-	}
-	moves := []partitionMove{}
-	for _, m := range under.Sorted() {
-		if o.topic != "" && m.Topic != o.topic || !o.chosen(m.Partition) {
-			continue
-		}
-		move := partitionMove{Topic: m.Topic, Partition: m.Partition, From: m.Replicas}
-		move.To = slices.DeleteFunc(slices.Clone(m.Replicas), func(r int32) bool { return slices.Contains(m.AddingReplicas, r) })
-		if !o.dryRun {
-			err := beginMove(ctx, c, m.Topic, m.Partition, nil)
-			if errors.Is(err, kerr.NoReassignmentInProgress) {
-				continue // it has ended, or was taken back before and is being tidied up
-			}
-			if err != nil {
-				return err
-			}
-		}
-		moves = append(moves, move)
-	}
-	if o.app.throttle.given && !o.dryRun {
-		if err := setThrottle(ctx, c, o.app.throttle.rate); err != nil {
-			return err
-		}
+		return explainAdmin(ctx, c, err)
 	}
 	return o.app.printMoves(moves, o.dryRun, true)
 }
 
 // move shows moves, or makes them and shows them then.
-func (a *app) move(ctx context.Context, c *client.Client, what string, moves []partitionMove, dryRun bool, parallel int) error {
+func (a *app) move(ctx context.Context, c *client.Client, what string, moves []admin.Move, dryRun bool, parallel int) error {
 	if !dryRun {
 		if err := a.doMoves(ctx, c, what, moves, parallel); err != nil {
 			return err
@@ -220,12 +131,13 @@ func (a *app) move(ctx context.Context, c *client.Client, what string, moves []p
 	return a.printMoves(moves, dryRun, false)
 }
 
-func (a *app) printMoves(moves []partitionMove, dryRun, back bool) error {
+func (a *app) printMoves(moves []admin.Move, dryRun, back bool) error {
 	header, none, do, did, what := "TO", "everything is where it should be", "move", "moved", "partition"
 	if back {
 		header, none, do, did, what = "BACK-TO", "nothing to take back is under way", "take back", "took back", "move"
 	}
-	return a.print(clusterMoveOutput{dryRun, moves}, func(w io.Writer) {
+	out := toMoveOutput(dryRun, moves)
+	return a.print(out, func(w io.Writer) {
 		if len(moves) == 0 {
 			fmt.Fprintln(w, none)
 			return
@@ -233,7 +145,7 @@ func (a *app) printMoves(moves []partitionMove, dryRun, back bool) error {
 		if dryRun {
 			header = "WOULD-GO-" + header
 		}
-		writeMoves(w, header, moves)
+		writeMoves(w, header, out.Partitions)
 		writeOutcome(w, dryRun, do, did, count(len(moves), what))
 	})
 }
@@ -274,12 +186,9 @@ begun goes on without it.`,
 }
 
 func (o *clusterBalanceOptions) run(ctx context.Context, c *client.Client) error {
-	moves, err := planMoves(ctx, c, o.topics, func(p *metadata.Plan) ([]metadata.Assigned, error) { return p.Balance(), nil })
-	if err == nil {
-		moves, err = withBegun(ctx, c, moves, func(topic string) bool { return len(o.topics) == 0 || slices.Contains(o.topics, topic) })
-	}
+	moves, err := service(c).PlanBalance(ctx, o.topics...)
 	if err != nil {
-		return err
+		return explainAdmin(ctx, c, err)
 	}
 	return o.app.move(ctx, c, "balance", moves, o.dryRun, o.parallel)
 }

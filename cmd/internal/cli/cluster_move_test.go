@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/server/admin"
 )
 
 // TestMoveBalanceDecommission: partitions go where they are sent, then evenly over all
@@ -270,7 +271,7 @@ func TestDryRunOfRefusedMove(t *testing.T) {
 
 // TestPlanOfMoves holds what a dry run shows, for which the one broker of TestGolden is too few.
 func TestPlanOfMoves(t *testing.T) {
-	moves := []partitionMove{{"golden-text", 0, []int32{1}, []int32{2, 1}}, {"golden-text", 1, []int32{1}, []int32{2, 1}}}
+	moves := []admin.Move{{Topic: "golden-text", From: []int32{1}, To: []int32{2, 1}}, {Topic: "golden-text", Partition: 1, From: []int32{1}, To: []int32{2, 1}}}
 	for _, format := range []string{"text", "json", "yaml"} {
 		var page strings.Builder
 		a := &app{Environment: Environment{Out: &page}, format: format}

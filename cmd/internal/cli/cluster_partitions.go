@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -49,13 +48,17 @@ func newClusterPartitionsCmd(a *app) *cobra.Command {
 }
 
 func (o *clusterPartitionsOptions) run(ctx context.Context, c *client.Client) error {
-	all, under, err := partitionsSeen(ctx, c, o.topics)
+	all, err := service(c).Partitions(ctx, o.topics...)
 	if err != nil {
-		return err
+		return explainAdmin(ctx, c, err)
 	}
-	out := clusterPartitionsOutput{Partitions: slices.DeleteFunc(all, func(p clusterPartitionOutput) bool {
-		return o.behind && len(p.ISR) >= needed(p.Replicas, under[p.Topic][p.Partition]) || o.offline && p.Leader >= 0
-	})}
+	out := clusterPartitionsOutput{Partitions: []clusterPartitionOutput{}}
+	for _, p := range all {
+		if (!o.behind || p.UnderReplicated) && (!o.offline || p.Leader < 0) {
+			out.Partitions = append(out.Partitions, clusterPartitionOutput{
+				p.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Preferred, orEmpty(p.Replicas), orEmpty(p.ISR)})
+		}
+	}
 	return o.app.print(out, func(w io.Writer) {
 		t := newTable("TOPIC", ">PARTITION", ">LEADER", ">PREFERRED", "REPLICAS", "ISR")
 		for _, p := range out.Partitions {

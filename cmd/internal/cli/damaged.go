@@ -2,14 +2,13 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/server/admin"
 )
 
 const (
@@ -19,7 +18,7 @@ const (
 	damageLookMost = time.Minute
 )
 
-// damagedReplica is one that its broker could not heal at once, see server.UnhealedTag.
+// damagedReplica is the JSON of an admin.CorruptReplica.
 type damagedReplica struct {
 	Node      int32  `json:"node"`
 	Topic     string `json:"topic"`
@@ -32,17 +31,8 @@ func (d damagedReplica) String() string {
 	return fmt.Sprintf("partition %d of %s is damaged on broker %d: %s", d.Partition, d.Topic, d.Node, d.Detail)
 }
 
-// damagedReplicas asks brokers for theirs. Of one that does not answer nothing is said.
-func damagedReplicas(ctx context.Context, c *client.Client, brokers []int32) (all []damagedReplica) {
-	askVolumes(ctx, c, brokers, server.UnhealedTag, func(node int32, content []byte) {
-		var list []damagedReplica
-		_ = json.Unmarshal(content, &list) // another product may mean something else by the tag
-		for _, d := range list {
-			d.Node = node
-			all = append(all, d)
-		}
-	})
-	return all
+func toDamagedReplica(r admin.CorruptReplica) damagedReplica {
+	return damagedReplica{r.Broker, r.Topic, r.Partition, r.Detail}
 }
 
 // watchDamage tells, once, of damage on the leader of a partition that is read. The client retries
@@ -59,10 +49,10 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 			}
 			topics := o.topics.all()
 			m, _ := c.Admin().Kadm().Metadata(ctx, topics...) // without it nobody is asked
-			for _, d := range damagedReplicas(ctx, c, m.Brokers.NodeIDs()) {
+			for _, d := range service(c).DiskFaults(ctx, m.Brokers.NodeIDs()).Corrupt {
 				read := slices.Contains(topics, d.Topic) && (len(o.partitions) == 0 || slices.Contains(o.partitions, d.Partition))
-				if read && m.Topics[d.Topic].Partitions[d.Partition].Leader == d.Node {
-					fmt.Fprintf(o.app.Err, "note: %v\nnote: reading waits at damaged records; %s\n", d, hintDamage)
+				if read && m.Topics[d.Topic].Partitions[d.Partition].Leader == d.Broker {
+					fmt.Fprintf(o.app.Err, "note: %v\nnote: reading waits at damaged records; %s\n", toDamagedReplica(d), hintDamage)
 					return
 				}
 			}

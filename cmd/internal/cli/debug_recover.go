@@ -227,6 +227,9 @@ func (o *debugRecoverOptions) write(w io.Writer, out debugRecoverOutput) {
 	fmt.Fprintln(w, "lost would be every record that was acknowledged and is not in that log; how many there are cannot be known")
 }
 
+// electAnswer is the part of --timeout that is kept for the broker's response.
+const electAnswer = 500 * time.Millisecond
+
 // ask sends the request to a broker that answers: any of them can do it.
 func (o *debugRecoverOptions) ask(ctx context.Context, c *client.Client, accept bool) (*server.RecoverReport, error) {
 	content, err := json.Marshal(server.RecoverRequest{AcceptDataLoss: accept, From: o.from, Gone: o.gone})
@@ -275,4 +278,25 @@ func (o *debugRecoverOptions) answer(response *kmsg.ElectLeadersResponse) (*serv
 		return nil, errors.New("recover partition: the broker's answer has no report")
 	}
 	return report, nil
+}
+
+// askAny sends a request to each broker that is not fenced until one responds, for two rounds. The
+// client would send it to the controller, which a cluster that needs a recovery may lack.
+func askAny(ctx context.Context, c *client.Client, request kmsg.Request) (response kmsg.Response, err error) {
+	brokers, err := describeCluster(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	err = kerr.BrokerNotAvailable
+	for range 2 {
+		for _, b := range brokers.Brokers {
+			if b.IsFenced {
+				continue
+			}
+			if response, err = c.Kgo().Broker(int(b.NodeID)).Request(ctx, request); err == nil || ctx.Err() != nil {
+				return response, err
+			}
+		}
+	}
+	return nil, err
 }

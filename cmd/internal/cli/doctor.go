@@ -84,7 +84,7 @@ func (a *app) requestVia(ctx context.Context, route doctor.Route, f func(context
 		return err
 	}
 	defer c.Close()
-	return pastDeadBrokers(ctx, func() error { return f(ctx, c) })
+	return retryOnDialError(ctx, func() error { return f(ctx, c) })
 }
 
 func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problems []string, err error) {

@@ -3,15 +3,16 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/server/admin"
 )
 
 // TestOnlyReplicaLost: a partition whose only replica is lost has no leader, whichever broker
@@ -108,41 +109,21 @@ func TestOthersWithoutALeader(t *testing.T) {
 		}
 		return out.Brokers[from-1].Replicas
 	}
+	before := held()
 	var errOut strings.Builder
-	move := partitionMove{Topic: "t", Partition: int32(topic.Partitions[0].Partition), From: []int32{int32(from)}, To: []int32{int32(topic.Partitions[1].Leader)}}
-	if _, err := (&app{Environment: Environment{Err: &errOut}}).stuckLast(t.Context(), cluster.Client(), []partitionMove{move}); err != nil ||
+	move := admin.Move{Topic: "t", Partition: int32(topic.Partitions[0].Partition), From: []int32{int32(from)}, To: []int32{int32(topic.Partitions[1].Leader)}}
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	err := service(cluster.Client()).Move(ctx, []admin.Move{move}, admin.MoveOptions{
+		Blocked: (&app{Environment: Environment{Err: &errOut}}).noteBlocked, Progress: func(admin.MoveProgress) { interrupt() },
+	})
+	if !errors.As(err, new(*admin.IncompleteError)) ||
 		errOut.String() != "note: 1 partition without a leader cannot move before one is there, such as t/"+gone+"\n" {
 		t.Errorf("%v: %s", err, errOut.String())
-	}
-	before := held()
-	if err := beginMove(t.Context(), cluster.Client(), move.Topic, move.Partition, move.To); err != nil {
-		t.Fatal(err)
 	}
 	replicas := fmt.Sprintf("%d,%d", topic.Partitions[1].Leader, from)
 	pollUntil(t, func() bool { return strings.Contains(do("cluster", "partitions", "--offline").out, " "+replicas+" ") })
 	if after := held(); after != before {
 		t.Errorf("broker %d has %d replicas, before the move %d", from, after, before)
 	}
-}
-
-// TestLeadersThatAreHandedOver: partitions that have no leader in turn, as while a broker is
-// drained, have lost none; only what never has one is without.
-func TestLeadersThatAreHandedOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		looks := [][]int32{{2, -1, -1}, {-1, 3, -1}, {2, -1, -1}} // the leaders of t/0, t/1 and t/2
-		look := func() (all []clusterPartitionOutput, err error) {
-			for p, leader := range looks[0] {
-				all = append(all, clusterPartitionOutput{Topic: "t", Partition: int32(p), Leader: leader})
-			}
-			if len(looks) > 1 {
-				looks = looks[1:]
-			}
-			return all, nil
-		}
-		leaderless := map[string]bool{"t/0": true, "t/1": true, "t/2": true}
-		awaitLeaders(t.Context(), leaderless, look)
-		if len(leaderless) != 1 || !leaderless["t/2"] {
-			t.Errorf("without a leader: %v, want t/2", leaderless)
-		}
-	})
 }

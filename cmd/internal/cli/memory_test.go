@@ -21,17 +21,6 @@ func TestHeapGrowthIsLimited(t *testing.T) {
 	}
 }
 
-// TestSprintEnds: also in a broker that never becomes ready.
-func TestSprintEnds(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	t.Setenv("GOGC", "")
-	processors := runtime.GOMAXPROCS(0)
-	synctest.Test(t, func(*testing.T) { sprint(nil, nil) })
-	if growth := debug.SetGCPercent(100); growth != heapGrowth || runtime.GOMAXPROCS(0) != processors {
-		t.Errorf("the heap grows by %d%%, on %d processors", growth, runtime.GOMAXPROCS(0))
-	}
-}
-
 func TestIdleBrokerGivesGarbageBack(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	t.Setenv("GOGC", "")

@@ -101,10 +101,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 	defer tuning.Wait()
 	ended := make(chan struct{})
 	defer close(ended)
-	tuning.Go(func() {
-		sprint(broker.Ready(), ended)
-		shrinkWhileIdle(ended)
-	})
+	tuning.Go(func() { shrinkWhileIdle(ended) })
 	ready := broker.Ready()
 	for {
 		select {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client/millracetest"
+	"github.com/millrace/millrace/server/admin"
 )
 
 func TestParseBytes(t *testing.T) {
@@ -29,15 +30,15 @@ func TestMoveThrottle(t *testing.T) {
 	cluster := millracetest.Start(t, millracetest.Nodes(3))
 	environ := []string{"MILLRACE_BROKERS=" + strings.Join(cluster.Addrs(), ",")}
 	do := func(stdin string, args ...string) outcome { return runIn(t, t.Context(), environ, stdin, args...) }
-	admin := cluster.Client().Admin().Kadm()
+	adm := cluster.Client().Admin().Kadm()
 	rate := func() string {
 		t.Helper()
-		configs, err := admin.DescribeBrokerConfigs(t.Context(), 1)
+		configs, err := adm.DescribeBrokerConfigs(t.Context(), 1)
 		if err != nil || configs[0].Err != nil {
 			t.Fatalf("%v, %+v", err, configs)
 		}
 		for _, c := range configs[0].Configs {
-			if c.Key == leaderRateKey {
+			if c.Key == "leader.replication.throttled.rate" {
 				return c.MaybeValue()
 			}
 		}
@@ -57,22 +58,22 @@ func TestMoveThrottle(t *testing.T) {
 	if o := do(records.String(), "produce", "t"); o.code != 0 {
 		t.Fatalf("exit %d\n%s", o.code, o.err)
 	}
-	topics, err := admin.ListTopics(t.Context(), "t")
+	topics, err := adm.ListTopics(t.Context(), "t")
 	if err != nil {
 		t.Fatal(err)
 	}
 	// What is left to copy is known also where nobody stays who has it.
 	from := topics["t"].Partitions[0].Replicas
-	move := partitionMove{Topic: "t", From: from, To: []int32{from[0]%3 + 1}}
+	move := admin.Move{Topic: "t", From: from, To: []int32{from[0]%3 + 1}}
 	moved := make(chan outcome, 1)
 	go func() {
 		moved <- do("", "cluster", "move", "t", "--to", strconv.Itoa(int(move.To[0])), "--throttle", "3MB")
 	}()
 	pollUntil(t, func() bool {
-		under, err := movesUnderWay(t.Context(), cluster.Client())
-		return err == nil && len(under.Sorted()) == 1
+		running, err := service(cluster.Client()).PlanCancel(t.Context(), "", nil)
+		return err == nil && len(running) == 1
 	})
-	if left, known := bytesLeft(t.Context(), cluster.Client(), []partitionMove{move}); !known || left == 0 {
+	if left, known := service(cluster.Client()).BytesLeft(t.Context(), []admin.Move{move}); !known || left == 0 {
 		t.Errorf("%d bytes left to copy, known: %t", left, known)
 	}
 	if o := <-moved; o.code != 0 {
@@ -106,9 +107,9 @@ func TestMoveThrottle(t *testing.T) {
 // are left to copy are known all the same, whether its replica is replaced or a new one.
 func aroundADeadBroker(t *testing.T, cluster *millracetest.Cluster) {
 	t.Helper()
-	c, replaced := cluster.Client(), partitionMove{Topic: "t", From: []int32{3, 1}, To: []int32{1, 2}}
+	c, replaced := cluster.Client(), admin.Move{Topic: "t", From: []int32{3, 1}, To: []int32{1, 2}}
 	pollUntil(t, func() bool { // until the brokers know that it is down
-		left, known := bytesLeft(t.Context(), c, []partitionMove{replaced})
+		left, known := service(c).BytesLeft(t.Context(), []admin.Move{replaced})
 		return known && left == 0
 	})
 	ctx, interrupt := context.WithCancel(t.Context())

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/admin"
 )
 
 type topicAlterOptions struct {
@@ -28,6 +28,7 @@ type topicAlterOptions struct {
 	parallel   int
 
 	topics []client.Topic // that the names stand for, as they were before
+	moves  []admin.Move
 	out    topicAlterOutput
 }
 
@@ -198,23 +199,19 @@ func (o *topicAlterOptions) resizes(t client.Topic) bool {
 
 // planReplicas notes the moves that -r needs.
 func (o *topicAlterOptions) planReplicas(ctx context.Context, c *client.Client) error {
-	if o.replicas == 0 {
+	if o.replicas == 0 || len(o.topics) == 0 {
 		return nil
 	}
-	chosen := map[segment.TopicID]bool{}
+	var names []string
 	for _, t := range o.topics {
-		chosen[planID(t.Name)] = true
+		names = append(names, t.Name)
 	}
-	moves, err := planMoves(ctx, c, nil, func(p *metadata.Plan) ([]metadata.Assigned, error) {
-		return p.Resize(o.replicas, func(a metadata.Assigned) bool { return chosen[a.Topic] })
-	})
-	if err == nil {
-		o.out.Partitions, err = withBegun(ctx, c, moves, func(topic string) bool { return chosen[planID(topic)] })
-	}
-	if errors.Is(err, metadata.ErrTooFewBrokers) {
+	moves, err := service(c).PlanReplicas(ctx, o.replicas, names...)
+	if errors.Is(err, admin.ErrTooFewBrokers) {
 		return advise(err, "add or undrain brokers, and see which are up with: millrace cluster brokers")
 	}
-	return err
+	o.moves, o.out.clusterMoveOutput = moves, toMoveOutput(o.dryRun, moves)
+	return explainAdmin(ctx, c, err)
 }
 
 // apply makes the changes. Each can be made again, so a command that failed halfway can be repeated.
@@ -237,7 +234,7 @@ func (o *topicAlterOptions) apply(ctx context.Context, c *client.Client) (err er
 	if err != nil || o.replicas == 0 {
 		return err
 	}
-	return o.app.doMoves(ctx, c, "alter "+strings.Join(o.names, " "), o.out.Partitions, o.parallel)
+	return o.app.doMoves(ctx, c, "alter "+strings.Join(o.names, " "), o.moves, o.parallel)
 }
 
 // choose finds the topics that are named.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -39,13 +40,14 @@ func (o *topicListOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	partitions, under, err := partitionsSeen(ctx, c, nil)
+	partitions, err := service(c).Partitions(ctx)
 	if err != nil {
-		return err
+		return explainAdmin(ctx, c, err)
 	}
 	replicas := map[string]int{} // without those that leave
 	for _, p := range partitions {
-		replicas[p.Topic] = max(replicas[p.Topic], len(without(p.Replicas, under[p.Topic][p.Partition].RemovingReplicas...)))
+		staying := slices.DeleteFunc(p.Replicas, func(r int32) bool { return slices.Contains(p.Removing, r) })
+		replicas[p.Topic] = max(replicas[p.Topic], len(staying))
 	}
 	out := topicListOutput{Topics: []topicOutput{}}
 	for _, t := range topics {

@@ -1,0 +1,168 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// unregisterWait is how long the controller may take to notice that a broker is down.
+const unregisterWait = 3 * time.Second
+
+// DecommissionResult is the outcome of [Service.Decommission]. The broker holds no replica.
+type DecommissionResult struct {
+	// Moves are the moves that emptied the broker.
+	Moves []Move
+	// Unregistered is true if the broker was down and the cluster has forgotten it.
+	Unregistered bool
+	// MetadataQuorum is true if the metadata has a quorum without this broker and the other drained
+	// ones. Do not stop the broker otherwise.
+	MetadataQuorum bool
+}
+
+// PlanDecommission returns the moves that empty a broker, including those in progress. The error
+// matches [ErrTooFewBrokers] if the other brokers are too few for a user's topic. The cluster's own
+// topics get fewer replicas instead.
+func (s *Service) PlanDecommission(ctx context.Context, broker int32) ([]Move, error) {
+	brokers, _, err := s.describeCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, registered := brokers.get(broker); !registered {
+		return nil, rejectedBroker(broker, kerr.BrokerIDNotRegistered.Code, new(fmt.Sprintf("no broker %d is registered", broker)))
+	}
+	moves, err := s.plan(ctx, nil, func(p *metadata.Plan, all []Partition) ([]metadata.Assigned, error) {
+		every := func(metadata.Assigned) bool { return true }
+		return p.Evacuate(metadata.NodeID(broker), every, func(a metadata.Assigned) bool { return all[a.Partition].Internal })
+	})
+	if errors.Is(err, ErrTooFewBrokers) {
+		return nil, fmt.Errorf("broker %d cannot be emptied: %w", broker, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	running, err := listMoves(ctx, s.routed())
+	if err != nil {
+		return nil, err
+	}
+	var leaving []Move
+	for _, id := range running.sorted() {
+		if slices.Contains(running[id].RemovingReplicas, broker) {
+			leaving = append(leaving, running.move(id))
+		}
+	}
+	return append(leaving, moves...), nil
+}
+
+// Decommission drains a broker and moves its replicas away, as [Service.Move] does. If the broker
+// is down, it then unregisters it. So for a broker that is up: call Decommission, stop the broker
+// if MetadataQuorum is true, and call it again.
+//
+// If [Service.PlanDecommission] fails, nothing is changed.
+func (s *Service) Decommission(ctx context.Context, broker int32, options MoveOptions) (DecommissionResult, error) {
+	if err := options.check(); err != nil {
+		return DecommissionResult{}, err
+	}
+	moves, err := s.evacuate(ctx, broker, options)
+	if err != nil {
+		return DecommissionResult{}, err
+	}
+	up, err := s.isUp(ctx, broker)
+	if err != nil {
+		return DecommissionResult{}, err
+	}
+	if !up {
+		err := s.unregister(ctx, broker)
+		if err == nil {
+			return DecommissionResult{Moves: moves, Unregistered: true, MetadataQuorum: true}, nil
+		}
+		if errors.Is(err, kerr.InvalidRequest) {
+			// The other brokers hear it. A metadata request teaches the transport its address.
+			_, _ = listPartitions(ctx, s.routed(), nil)
+			up, _ = s.isUp(ctx, broker)
+		}
+		if !up {
+			return DecommissionResult{}, err
+		}
+	}
+	quorum, err := s.awaitMetadataQuorumWithout(ctx, broker)
+	if err != nil {
+		return DecommissionResult{}, err
+	}
+	return DecommissionResult{Moves: moves, MetadataQuorum: quorum}, nil
+}
+
+// evacuate drains a broker and moves all its replicas away. Until the broker is drained it can get
+// replicas of topics that were created after the plan, so evacuate plans again until none is left.
+func (s *Service) evacuate(ctx context.Context, broker int32, options MoveOptions) (done []Move, err error) {
+	moves, err := s.PlanDecommission(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.setDrained(ctx, broker, true, false); err != nil {
+		return nil, err
+	}
+	for {
+		if err := s.Move(ctx, moves, options); err != nil {
+			return nil, err
+		}
+		done = append(done, moves...)
+		if moves, err = s.PlanDecommission(ctx, broker); err != nil || len(moves) == 0 {
+			return done, err
+		}
+	}
+}
+
+func (s *Service) isUp(ctx context.Context, broker int32) (bool, error) {
+	brokers, _, err := s.describeCluster(ctx)
+	if err != nil {
+		return false, err
+	}
+	brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.ID != broker })
+	s.probe(ctx, brokers)
+	return !brokers.down(broker), nil
+}
+
+// unregister makes the cluster forget a broker that is down.
+func (s *Service) unregister(ctx context.Context, broker int32) error {
+	for begun := time.Now(); ; {
+		request := kmsg.NewPtrUnregisterBrokerRequest()
+		request.BrokerID = broker
+		response, err := request.RequestWith(ctx, s.routed())
+		switch {
+		case err != nil:
+			return failed(fmt.Sprintf("unregister broker %d", broker), err)
+		case response.ErrorCode == 0:
+			return nil
+		case response.ErrorCode != kerr.InvalidRequest.Code || time.Since(begun) > unregisterWait || !sleep(ctx, pollInterval):
+			return rejectedBroker(broker, response.ErrorCode, response.ErrorMessage)
+		}
+	}
+}
+
+// awaitMetadataQuorumWithout waits while the metadata is about to have a quorum without a drained
+// broker, and reports whether it has one. The other drained brokers count as stopped: an operator
+// who empties two in turn may stop both at once, for good, and then no majority is left to give
+// their votes to others.
+func (s *Service) awaitMetadataQuorumWithout(ctx context.Context, broker int32) (bool, error) {
+	for {
+		brokers, err := s.brokers(ctx)
+		if err != nil {
+			return false, err
+		}
+		for i, b := range brokers {
+			brokers[i].Up = b.Up && !b.Drained
+		}
+		quorum, soon, err := s.metadataQuorumWithout(ctx, broker, brokers)
+		if err != nil || !soon || !sleep(ctx, pollInterval) {
+			return quorum, err
+		}
+	}
+}

@@ -1,0 +1,181 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// DrainOptions control [Service.Drain] and [Service.Undrain]. The zero value is valid.
+type DrainOptions struct {
+	// DryRun validates the change and reports the present state, and changes nothing.
+	DryRun bool
+	// Progress, unless nil, is called about ten times a second while Drain waits, on the caller's
+	// goroutine.
+	Progress func(DrainStatus)
+}
+
+// DrainStatus tells what still depends on a broker.
+type DrainStatus struct {
+	// SafeToStop is true if the metadata and every partition have a quorum without the broker.
+	SafeToStop bool
+	// MetadataQuorum is true if the metadata has a quorum without the broker.
+	MetadataQuorum bool
+	// NoQuorum are the partitions that have no quorum without the broker. Their Replicas omit those
+	// that are still being copied, which have no vote.
+	NoQuorum []Partition
+	// Down is true if the broker is down.
+	Down bool
+	// Leaders counts the partitions that the broker leads.
+	Leaders int
+	// Movable counts those of them that another broker can lead once it is in sync.
+	Movable int
+	// CatchingUp counts the other partitions, and the metadata, that will have a quorum without the
+	// broker once the replicas that are up have caught up.
+	CatchingUp int
+}
+
+// Drain moves leadership away from a broker and keeps it away. The broker keeps its replicas and
+// gets no new ones, until [Service.Undrain].
+//
+// Drain waits until Movable and CatchingUp are 0; check SafeToStop before stopping the broker. If
+// ctx ends during the wait, it returns the last status, with an [*IncompleteError] if Movable is
+// not 0. The broker stays drained.
+func (s *Service) Drain(ctx context.Context, broker int32, options DrainOptions) (DrainStatus, error) {
+	if err := s.setDrained(ctx, broker, true, options.DryRun); err != nil {
+		return DrainStatus{}, err
+	}
+	for {
+		status, err := s.drainStatus(ctx, broker)
+		if err != nil || options.DryRun || status.Movable+status.CatchingUp == 0 {
+			return status, err
+		}
+		if options.Progress != nil {
+			options.Progress(status)
+		}
+		if sleep(ctx, pollInterval) {
+			continue
+		}
+		if status.Movable > 0 {
+			err = &IncompleteError{Running: status.Movable, Err: ctx.Err()}
+		}
+		return status, err
+	}
+}
+
+// Undrain lets a broker lead partitions and get replicas again, and reports whether it was drained.
+// It does not wait: leadership returns by itself, or with [Service.ElectPreferred].
+func (s *Service) Undrain(ctx context.Context, broker int32, options DrainOptions) (wasDrained bool, err error) {
+	brokers, _, err := s.describeCluster(ctx)
+	if err != nil {
+		return false, err
+	}
+	if err := s.markDrained(ctx, brokers); err != nil {
+		return false, err
+	}
+	return brokers.drained(broker), s.setDrained(ctx, broker, false, options.DryRun)
+}
+
+// setDrained marks a broker as drained or not, or only validates that.
+func (s *Service) setDrained(ctx context.Context, broker int32, drained, validate bool) error {
+	config := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: drainedKey, Value: new(strconv.FormatBool(drained))}
+	rejection, err := s.alterBroker(ctx, strconv.Itoa(int(broker)), validate, config)
+	switch {
+	case err != nil:
+		return failed(fmt.Sprintf("alter broker %d", broker), err)
+	case rejection != nil:
+		return rejectedBroker(broker, rejection.ErrorCode, rejection.ErrorMessage)
+	}
+	return nil
+}
+
+func (s *Service) drainStatus(ctx context.Context, broker int32) (DrainStatus, error) {
+	partitions, moves, err := s.snapshot(ctx, nil)
+	if err != nil {
+		return DrainStatus{}, err
+	}
+	brokers, err := s.brokers(ctx)
+	if err != nil {
+		return DrainStatus{}, err
+	}
+	status := DrainStatus{Down: brokers.down(broker)}
+	for _, p := range partitions {
+		if move, moving := moves[p.id()]; moving {
+			// No replica leaves before all new ones are in sync, and one that is in sync has a vote.
+			// One that is down may have been in sync before.
+			copying := slices.DeleteFunc(without(move.AddingReplicas, p.ISR...), brokers.down)
+			p.Replicas = without(move.Replicas, copying...)
+		}
+		status.add(p, broker, brokers)
+	}
+	quorum, soon, err := s.metadataQuorumWithout(ctx, broker, brokers)
+	if err != nil {
+		return DrainStatus{}, err
+	}
+	if soon {
+		status.CatchingUp++
+	}
+	status.MetadataQuorum, status.SafeToStop = quorum, quorum && len(status.NoQuorum) == 0
+	return status, nil
+}
+
+// add counts a partition, whose Replicas are its voters.
+func (d *DrainStatus) add(p Partition, broker int32, brokers brokerList) {
+	if p.Leader == broker {
+		d.Leaders++
+	}
+	others := slices.DeleteFunc(without(p.Replicas, broker), brokers.down)
+	quorum := len(p.Replicas)/2 + 1
+	needed := slices.Contains(p.Replicas, broker) && len(without(p.ISR, broker)) < quorum
+	if needed {
+		d.NoQuorum = append(d.NoQuorum, p)
+	}
+	switch {
+	case p.Leader == broker && slices.ContainsFunc(others, func(id int32) bool { return !brokers.drained(id) }):
+		d.Movable++
+	case needed && len(others) >= quorum:
+		d.CatchingUp++
+	}
+}
+
+// metadataQuorumWithout reports whether the metadata has a quorum without a broker, or else whether
+// it soon will: of two voters, a drained one loses its vote.
+func (s *Service) metadataQuorumWithout(ctx context.Context, broker int32, brokers brokerList) (quorum, soon bool, err error) {
+	voters, err := s.metadataVoters(ctx)
+	if err != nil {
+		return false, false, err
+	}
+	others := slices.DeleteFunc(without(voters, broker), brokers.down)
+	if !slices.Contains(voters, broker) || len(others) > len(voters)/2 {
+		return true, false, nil
+	}
+	replacement := slices.ContainsFunc(brokers, func(b Broker) bool { return b.Up && !b.Drained })
+	return false, brokers.drained(broker) && len(voters) <= 2 && replacement, nil
+}
+
+// metadataVoters returns the brokers that vote in the metadata group.
+func (s *Service) metadataVoters(ctx context.Context) (voters []int32, err error) {
+	request := kmsg.NewPtrDescribeQuorumRequest()
+	request.Topics = []kmsg.DescribeQuorumRequestTopic{{
+		Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}},
+	}}
+	response, err := request.RequestWith(ctx, s.routed())
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	if err != nil {
+		return nil, failed("describe the metadata group", err)
+	}
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			for _, v := range p.CurrentVoters {
+				voters = append(voters, v.ReplicaID)
+			}
+		}
+	}
+	return voters, nil
+}

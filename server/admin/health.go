@@ -1,0 +1,186 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+// usualReplicas is how many replicas a partition needs to outlive a broker.
+const usualReplicas = 3
+
+// Health is the state of a cluster.
+type Health struct {
+	// Healthy is true if all brokers are up, every partition has a leader and enough replicas in
+	// sync, and no disk has a fault. The fields from Moving on do not affect it.
+	Healthy bool
+	// BrokersDown are the brokers that are fenced, do not respond, or hold an offline replica,
+	// sorted.
+	BrokersDown []int32
+	// Leaderless counts the partitions without a leader.
+	Leaderless int
+	// UnderReplicated counts the partitions with too few replicas in sync.
+	UnderReplicated int
+	// DiskFaults are those of the brokers that are up.
+	DiskFaults
+
+	// Moving counts the partitions with a move in progress.
+	Moving int
+	// FewReplicas counts the users' topics that have fewer than three replicas, although there are
+	// brokers for more.
+	FewReplicas int
+	// InternalFewReplicas is true if that also holds for one of the cluster's own topics.
+	InternalFewReplicas bool
+	// InternalGrowing is true if such a topic is being given more replicas.
+	InternalGrowing bool
+	// IdleThrottle is the throttle, in bytes per second, that an interrupted move has left on a
+	// healthy cluster in which nothing moves. It is 0 otherwise.
+	IdleThrottle int64
+}
+
+// DiskFaults is what brokers report about their disks.
+type DiskFaults struct {
+	// Full are the brokers that reject records for lack of space.
+	Full []FullDisk
+	// Corrupt are the replicas that their brokers could not repair at once.
+	Corrupt []CorruptReplica
+}
+
+// FullDisk is the disk of a broker that rejects records for lack of space.
+type FullDisk struct {
+	// Broker is the broker's ID.
+	Broker int32
+	// Detail is one line of text with the figures.
+	Detail string
+}
+
+// CorruptReplica is a replica that stays corrupt.
+type CorruptReplica struct {
+	// Broker is the ID of the broker that holds it.
+	Broker int32
+	// Topic and Partition name its partition.
+	Topic     string
+	Partition int32
+	// Detail is one line of text that tells why the last repair failed.
+	Detail string
+}
+
+// Health checks every partition and probes every broker. An unhealthy cluster is a result, not an
+// error: one broker that responds is enough.
+func (s *Service) Health(ctx context.Context) (Health, error) {
+	listing, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, s.routed())
+	if err != nil {
+		return Health{}, failed("describe cluster", err)
+	}
+	// Metadata omits fenced brokers, so one without replicas would not be missed there.
+	brokers, _, err := s.describeCluster(ctx)
+	if err != nil {
+		return Health{}, err
+	}
+	s.probe(ctx, brokers)
+	partitions, moves, err := s.observe(ctx, nil)
+	if err != nil {
+		return Health{}, err
+	}
+	h := Health{Moving: len(moves)}
+	for _, p := range partitions {
+		if p.UnderReplicated {
+			h.UnderReplicated++
+		}
+	}
+	for _, b := range brokers {
+		if !b.Up {
+			h.BrokersDown = append(h.BrokersDown, b.ID)
+		}
+	}
+	var listed []int32
+	for _, b := range listing.Brokers {
+		listed = append(listed, b.NodeID)
+	}
+	slices.Sort(listed)
+	for _, topic := range listing.Topics {
+		h.addTopic(topic, listed, moves, min(usualReplicas, len(brokers)))
+	}
+	slices.Sort(h.BrokersDown)
+	h.BrokersDown = slices.Compact(h.BrokersDown)
+	h.DiskFaults = s.DiskFaults(ctx, without(listed, h.BrokersDown...))
+	h.Healthy = h.Leaderless+h.UnderReplicated+len(h.BrokersDown)+len(h.Full)+len(h.Corrupt) == 0
+	if h.Healthy && h.Moving == 0 && len(brokers) > 0 {
+		h.IdleThrottle = s.throttle(ctx, brokers[0])
+	}
+	return h, nil
+}
+
+// addTopic counts a topic that should have wanted replicas. It may add duplicates to BrokersDown.
+func (h *Health) addTopic(topic kmsg.MetadataResponseTopic, listed []int32, moves reassignments, wanted int) {
+	var few, moving bool
+	for _, p := range topic.Partitions {
+		if p.Leader < 0 {
+			h.Leaderless++
+		}
+		h.BrokersDown = append(append(h.BrokersDown, without(p.Replicas, listed...)...), p.OfflineReplicas...)
+		move, found := moves[partitionID{*topic.Topic, p.Partition}]
+		few = few || len(without(p.Replicas, move.RemovingReplicas...)) < wanted
+		moving = moving || found
+	}
+	switch {
+	case few && topic.IsInternal:
+		h.InternalFewReplicas, h.InternalGrowing = true, h.InternalGrowing || moving
+	case few:
+		h.FewReplicas++
+	}
+}
+
+// DiskFaults asks the given brokers about their disks, and returns the faults in the order of the
+// brokers. It omits a broker that does not respond within two seconds.
+func (s *Service) DiskFaults(ctx context.Context, brokers []int32) DiskFaults {
+	var faults DiskFaults
+	none := []kmsg.DescribeLogDirsRequestTopic{} // nil would ask for all
+	responses := s.describeLogDirs(ctx, brokers, none)
+	for _, broker := range brokers {
+		for _, dir := range responses[broker] {
+			dir.UnknownTags.Each(func(tag uint32, content []byte) {
+				switch tag {
+				case tags.LowSpace:
+					faults.Full = append(faults.Full, FullDisk{broker, string(content)})
+				case tags.Unhealed:
+					var replicas []CorruptReplica
+					_ = json.Unmarshal(content, &replicas) // another product may use the tag otherwise
+					for _, r := range replicas {
+						r.Broker = broker
+						faults.Corrupt = append(faults.Corrupt, r)
+					}
+				}
+			})
+		}
+	}
+	return faults
+}
+
+// describeLogDirs returns the directories of the brokers that respond. It asks all at once, so that
+// a broker that hangs does not use up the time of the others.
+func (s *Service) describeLogDirs(ctx context.Context, brokers []int32, topics []kmsg.DescribeLogDirsRequestTopic) map[int32][]kmsg.DescribeLogDirsResponseDir {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	dirs := map[int32][]kmsg.DescribeLogDirsResponseDir{}
+	var mu sync.Mutex
+	var requests sync.WaitGroup
+	for _, broker := range brokers {
+		requests.Go(func() {
+			request := kmsg.NewPtrDescribeLogDirsRequest()
+			request.Topics = topics
+			if response, err := request.RequestWith(ctx, s.to(broker)); err == nil && response.ErrorCode == 0 {
+				mu.Lock()
+				defer mu.Unlock()
+				dirs[broker] = response.Dirs
+			}
+		})
+	}
+	requests.Wait()
+	return dirs
+}

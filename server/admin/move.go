@@ -1,0 +1,250 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// defaultParallel is low because each partition is copied as fast as its leader can send it.
+	defaultParallel = 5
+	// movePollInterval is the pause between two checks of the moves in progress.
+	movePollInterval = 200 * time.Millisecond
+	// electionWait is how long a partition must lack a leader to count as leaderless. It is longer
+	// than an election.
+	electionWait = 3 * time.Second
+	// reassignTimeout is how long the controller may take to begin or cancel a move.
+	reassignTimeout = 15 * time.Second
+)
+
+// Move takes a partition to other brokers.
+type Move struct {
+	// Topic and Partition name the partition.
+	Topic     string
+	Partition int32
+	// From are its replicas before the move.
+	From []int32
+	// To are its replicas after the move, the preferred leader first.
+	To []int32
+}
+
+func (m Move) id() partitionID { return partitionID{m.Topic, m.Partition} }
+
+// check rejects an empty target, which on the wire would cancel a move.
+func (m Move) check() error {
+	if len(m.To) == 0 {
+		return fmt.Errorf("move %s/%d: To names no broker; to take a move back, use Cancel", m.Topic, m.Partition)
+	}
+	return nil
+}
+
+// MoveOptions control how partitions are moved. The zero value is valid. The callbacks may be nil,
+// and run on the caller's goroutine.
+type MoveOptions struct {
+	// Parallel is how many partitions move at a time; 0 means 5.
+	Parallel int
+	// Throttle is passed to [Service.SetThrottle] before the first move, and is removed after the
+	// last. 0 leaves the cluster's throttle as it is.
+	Throttle int64
+	// Blocked is called before the first move if some cannot complete as things are: down are the
+	// brokers that are down and should get a replica, and leaderless the moves of partitions that
+	// have no leader to copy from. Such moves are begun last, and waited for like the others.
+	Blocked func(down []int32, leaderless []Move)
+	// Progress is called about five times a second.
+	Progress func(MoveProgress)
+}
+
+func (o MoveOptions) check() error {
+	if o.Parallel < 0 {
+		return fmt.Errorf("MoveOptions.Parallel is %d: want at least 1, or 0 for the default", o.Parallel)
+	}
+	if o.Throttle == 0 {
+		return nil
+	}
+	return checkThrottle(o.Throttle)
+}
+
+// MoveProgress tells how far a list of moves has come.
+type MoveProgress struct {
+	// Moves is the whole list, as [Service.BytesLeft] takes it. The callback must not modify it.
+	Moves []Move
+	// Running counts the moves in progress, and Waiting those that are not begun.
+	Running, Waiting int
+}
+
+// Move carries out moves and returns when all are complete. The partitions stay available
+// meanwhile. If ctx ends first, the error is usually an [*IncompleteError]; the moves that were
+// begun continue, and the throttle stays.
+func (s *Service) Move(ctx context.Context, moves []Move, options MoveOptions) error {
+	if err := options.check(); err != nil {
+		return err
+	}
+	for _, m := range moves {
+		if err := m.check(); err != nil {
+			return err
+		}
+	}
+	if options.Throttle != 0 {
+		if err := s.SetThrottle(ctx, options.Throttle); err != nil {
+			return err
+		}
+	}
+	moves, err := s.blockedLast(ctx, moves, options.Blocked)
+	if err != nil {
+		return err
+	}
+	progress := MoveProgress{Moves: moves, Waiting: len(moves)}
+	for {
+		err := s.advance(ctx, &progress, cmp.Or(options.Parallel, defaultParallel))
+		switch {
+		case err != nil && ctx.Err() == nil:
+			return err
+		case err != nil:
+		case progress.Running == 0 && options.Throttle > 0:
+			return s.SetThrottle(ctx, NoThrottle)
+		case progress.Running == 0:
+			return nil
+		case options.Progress != nil:
+			options.Progress(progress)
+		}
+		if err != nil || !sleep(ctx, movePollInterval) {
+			return &IncompleteError{progress.Running, progress.Waiting, ctx.Err()}
+		}
+	}
+}
+
+// advance counts the moves that still run, and begins more until parallel of them do. Moves that
+// others began do not count, so that they cannot hold these up.
+func (s *Service) advance(ctx context.Context, p *MoveProgress, parallel int) error {
+	running, err := listMoves(ctx, s.routed())
+	if err != nil {
+		return err
+	}
+	p.Running = 0
+	for _, m := range p.Moves[:len(p.Moves)-p.Waiting] {
+		if _, found := running[m.id()]; found {
+			p.Running++
+		}
+	}
+	for ; p.Waiting > 0 && p.Running < parallel; p.Waiting, p.Running = p.Waiting-1, p.Running+1 {
+		next := p.Moves[len(p.Moves)-p.Waiting]
+		if err := s.reassign(ctx, next.id(), next.To); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// blockedLast sorts the moves that cannot complete now to the end, where they do not keep the
+// others from running, and reports them.
+func (s *Service) blockedLast(ctx context.Context, moves []Move, report func([]int32, []Move)) ([]Move, error) {
+	if len(moves) == 0 {
+		return nil, nil
+	}
+	brokers, _, err := s.describeCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := func() ([]Partition, error) { return listPartitions(ctx, s.routed(), nil) }
+	all, err := list()
+	if err != nil {
+		return nil, err
+	}
+	states := map[partitionID]Partition{}
+	for _, p := range all {
+		states[p.id()] = p
+	}
+	noLeader := map[partitionID]bool{}
+	for _, m := range moves {
+		if states[m.id()].Leader < 0 {
+			noLeader[m.id()] = true
+		}
+	}
+	awaitLeaders(ctx, noLeader, list)
+	s.probe(ctx, brokers)
+	var ready, waiting, leaderless []Move
+	var down []int32
+	for _, m := range moves {
+		missing := slices.DeleteFunc(without(m.To, states[m.id()].ISR...), func(id int32) bool {
+			b, registered := brokers.get(id)
+			return b.Up || !registered // the controller rejects a move to an unknown broker
+		})
+		down = append(down, missing...)
+		switch {
+		case noLeader[m.id()]:
+			leaderless = append(leaderless, m)
+		case len(missing) > 0:
+			waiting = append(waiting, m)
+		default:
+			ready = append(ready, m)
+		}
+	}
+	if report != nil && len(ready) < len(moves) {
+		slices.Sort(down)
+		report(slices.Compact(down), leaderless)
+	}
+	return slices.Concat(ready, waiting, leaderless), nil
+}
+
+// awaitLeaders removes the partitions from leaderless that get a leader within electionWait. A
+// broker that was just drained hands over one partition after another, and each has none meanwhile.
+func awaitLeaders(ctx context.Context, leaderless map[partitionID]bool, list func() ([]Partition, error)) {
+	for begun := time.Now(); len(leaderless) > 0 && time.Since(begun) < electionWait && sleep(ctx, pollInterval); {
+		all, err := list()
+		if err != nil { // the next request reports it
+			return
+		}
+		for _, p := range all {
+			if p.Leader >= 0 {
+				delete(leaderless, p.id())
+			}
+		}
+	}
+}
+
+// Cancel takes back the moves in progress of the partitions that moves name, and returns those
+// that it took back: one may have completed since [Service.PlanCancel]. It does not wait for the
+// new replicas to be removed, and leaves the throttle as it is.
+func (s *Service) Cancel(ctx context.Context, moves []Move) (canceled []Move, err error) {
+	for _, m := range moves {
+		switch err := s.reassign(ctx, m.id(), nil); {
+		case err == nil:
+			canceled = append(canceled, m)
+		case !errors.Is(err, kerr.NoReassignmentInProgress):
+			return canceled, err
+		}
+	}
+	return canceled, nil
+}
+
+// reassign asks the controller for other replicas of one partition; nil cancels its move.
+func (s *Service) reassign(ctx context.Context, id partitionID, to []int32) error {
+	op := fmt.Sprintf("move %s/%d", id.topic, id.partition)
+	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	request.TimeoutMillis = int32(reassignTimeout.Milliseconds())
+	request.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
+		Topic: id.topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: id.partition, Replicas: to}},
+	}}
+	response, err := request.RequestWith(ctx, s.routed())
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	if err != nil {
+		return failed(op, err)
+	}
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 {
+				return rejected(op, id.topic, p.ErrorCode, p.ErrorMessage)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// probeTimeout is how long a broker may take to respond before it counts as down.
+	probeTimeout = 2 * time.Second
+	// pollInterval is the pause between two checks of something that takes a moment.
+	pollInterval = 100 * time.Millisecond
+)
+
+// Transport sends Kafka requests for a [Service]. It chooses the version of a request, and returns
+// when the context ends. It must be safe for concurrent use.
+type Transport interface {
+	// Request sends a request to any broker, or to the controller if it is a [kmsg.AdminRequest].
+	// It waits for a controller, and retries at another broker as needed. It also returns the ID of
+	// the broker that responded.
+	Request(ctx context.Context, request kmsg.Request) (response kmsg.Response, broker int32, err error)
+	// RequestBroker sends a request to one broker, once.
+	RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error)
+}
+
+// KgoTransport returns a Transport that uses a franz-go client, such as the one that the Kgo method
+// of a Millrace client returns. The caller closes the client.
+func KgoTransport(client *kgo.Client) Transport { return kgoTransport{client} }
+
+type kgoTransport struct{ client *kgo.Client }
+
+// Request implements [Transport]. The Service passes no request that franz-go would split.
+func (t kgoTransport) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, int32, error) {
+	shard := t.client.RequestSharded(ctx, request)[0]
+	return shard.Resp, shard.Meta.NodeID, shard.Err
+}
+
+// RequestBroker implements [Transport].
+func (t kgoTransport) RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
+	return t.client.Broker(int(broker)).Request(ctx, request)
+}
+
+// Service operates one cluster. It is safe for concurrent use and needs no closing.
+type Service struct{ transport Transport }
+
+// New returns a Service that sends its requests through transport.
+func New(transport Transport) *Service { return &Service{transport} }
+
+// sendFunc is one way to route a request.
+type sendFunc func(context.Context, kmsg.Request) (kmsg.Response, error)
+
+// Request implements [kmsg.Requestor], which gives responses their types.
+func (f sendFunc) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	return f(ctx, request)
+}
+
+// routed leaves the choice of the broker to the transport.
+func (s *Service) routed() sendFunc {
+	return func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+		response, _, err := s.transport.Request(ctx, request)
+		return response, err
+	}
+}
+
+// to sends an idempotent request to one broker. It tries twice, since the first attempt may use a
+// connection to a process that has ended.
+func (s *Service) to(broker int32) sendFunc {
+	return func(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+		response, err := s.transport.RequestBroker(ctx, broker, request)
+		if err != nil && ctx.Err() == nil {
+			response, err = s.transport.RequestBroker(ctx, broker, request)
+		}
+		return response, err
+	}
+}
+
+// toAnyOf sends an idempotent request about brokers to the first broker that responds. A Kafka
+// client would route it to the brokers that it names, which may be down. A broker that fails is
+// retried only after the others: it may have stopped a moment ago and still be listed.
+func (s *Service) toAnyOf(brokers []Broker) sendFunc {
+	return func(ctx context.Context, request kmsg.Request) (response kmsg.Response, err error) {
+		err = kerr.BrokerNotAvailable
+		for _, b := range slices.Concat(brokers, brokers) {
+			if !b.Up {
+				continue
+			}
+			if response, err = s.transport.RequestBroker(ctx, b.ID, request); err == nil || ctx.Err() != nil {
+				return response, err
+			}
+		}
+		return nil, err
+	}
+}
+
+// sleep pauses for d, and reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// without returns a copy of brokers that lacks the excluded ones.
+func without(brokers []int32, excluded ...int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(brokers), func(b int32) bool { return slices.Contains(excluded, b) })
+}
