@@ -1,588 +1,130 @@
 package replication
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"iter"
-	"log/slog"
-	"net"
-	"path/filepath"
-	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
-	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/votes"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Config says where a node is, who it is and whom it joins.
-type Config struct {
-	// FS is the file system of the data folder; vfs.OS() without.
-	FS vfs.FS
-	// DataDir is the data folder, made if absent.
-	DataDir string
-	// Node is the broker's id.
-	Node metadata.NodeID
-	// Listener accepts the other brokers. The host closes it.
-	Listener net.Listener
-	// Dial connects to a broker's RPC address; TCP without.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// RPCAddress is what other brokers dial to reach this one, host:port.
-	RPCAddress string
-	// KafkaAddress is what clients of other brokers are told, host:port.
-	KafkaAddress string
-	// Advertise, if set, chooses the addresses of a node that listens on every interface, in
-	// place of RPCAddress and KafkaAddress. self is the address of Join at which the node has
-	// reached itself; while it is empty, Advertise is called after each round of asking.
-	Advertise func(ctx context.Context, self string) (rpc, kafka string)
-	// Rack is the failure domain, empty for none.
-	Rack string
-	// Version is the program's version.
-	Version string
-	// Join are the RPC addresses of the cluster's brokers, this one included;
-	// none for a single node.
-	Join []string
-	// FoundWithout is the address of a founder that will never come.
-	FoundWithout string
-	// MetaStores opens the metadata group's storage; raft-boltdb without.
-	MetaStores StoreFactory
-	// Timings are raft's clocks; zero values are the defaults.
-	Timings Timings
-	// Policy says how a topic's logs are cut into segments and what they keep; without,
-	// segments have the topic's segment.bytes and everything is kept. The view has the defaults.
-	Policy func(*metadata.View, *metadata.Topic) Policy
-	// RetentionInterval is how often retention looks for what has expired; 5 minutes
-	// without.
-	RetentionInterval time.Duration
-	// RetentionWait is how long trims keep files for a member that acknowledges nothing;
-	// then it is seeded when it is back. An hour without.
-	RetentionWait time.Duration
-	// Cleaner says how logs are compacted. It is asked often, and must not wait; may be nil.
-	Cleaner func(*metadata.View) Cleaner
-	// CopyRates bounds, in bytes a second, what this node gives to replicas that are new
-	// or far behind, and what it takes in as files for its own. It is asked again whenever
-	// the metadata changes, and must not wait; 64 MiB each without.
-	CopyRates func(*metadata.View) (give, take int64)
-	// DiskReserve is how many bytes of the volume records leave free, 1 MiB at least, or
-	// DefaultReserve; see space.go. Without, they are taken until a write fails.
-	DiskReserve int64
-	// CacheBytes bounds the node's tail cache; 64 MiB without.
-	CacheBytes int64
-	// OpenFiles bounds the segments kept open, with two files each: so many that are
-	// sealed, and as many that are written. 1,024 without.
-	OpenFiles int
-	// LookInterval is how often a look is taken whether somebody removed the folder of a
-	// running replica; 5 seconds without.
-	LookInterval time.Duration
-	// Scrub says how often all replicas are read; never without.
-	Scrub Scrub
-	// Balance says when leadership goes back to preferred replicas; never without.
-	Balance Balance
-	// Rebalance says which replicas move by themselves; none without.
-	Rebalance Rebalance
-	// Observer hears what the partitions do; may be nil.
-	Observer Observer
-	// Logger is needed.
-	Logger *slog.Logger
-	// Fatal is called once, from any goroutine, when the disk can no longer be
-	// trusted: the process must end without asking it again. It must not wait for
-	// the host: Close waits for the goroutines that call it.
-	Fatal func(error)
-}
+// Host runs the replicas of one node and its member of the metadata group. All methods may be
+// called concurrently.
+type Host struct{ inner *host.Host }
 
-const (
-	defaultCacheBytes    = 64 << 20
-	defaultOpenFiles     = 1024
-	defaultCopyRate      = 64 << 20
-	defaultRetentionWait = time.Hour
-)
-
-// Host runs the replicas of one node and its part of the metadata group. All
-// methods may be called concurrently.
-type Host struct {
-	config     Config
-	logger     *slog.Logger
-	node       *Node
-	votes      *votes.File
-	disk       *diskState     // of the partitions' folder
-	logs       *vfs.Scheduled // the file system as the partitions' logs use it
-	mux        *transport.Mux
-	router     *transport.Router
-	heartbeats *transport.Heartbeats // of the partitions
-	meta       *MetaGroup
-	cache      *log.TailCache
-	files      *log.FileCache
-
-	detector *detector
-	healer   *healer
-	voucher  *voucher
-	ends     []notedEnd   // as the process before has left them
-	torn     atomic.Int64 // see TornTails
-
-	leaders  *leaderTable
-	watchers watchers
-	retainer *retainer
-	space    *nodeSpace
-	copying  *copying
-	flusher  *log.Flusher
-
-	checkpointer *log.Checkpointer
-
-	mu         sync.RWMutex
-	partitions map[transport.GroupID]*Partition
-	failed     map[transport.GroupID]failure // out of its group
-	left       map[transport.GroupID]leftReplica
-	gone       []*Partition                // without their folders; the reconciler stops them
-	unmade     map[transport.GroupID]error // could not be made yet
-	aside      map[string][]string         // folders in the quarantine that nobody was told of, by reason
-	links      map[metadata.NodeID]*link
-
-	speaking metadata.Incarnation // of the running replicas; the reconciler's alone
-	// followed is the view that everything here was last made to match, nil if something has
-	// to be looked at again; the reconciler's alone
-	followed *metadata.View
-	// stoppedFor are the recoveries that have heard of the replica here; the reconciler's alone
-	stoppedFor map[transport.GroupID]uint64
-	heirless   atomic.Bool // the reconciler waits for a leader, see recover.go
-	caughtUp   atomic.Bool
-	unsure     atomic.Bool   // confirmPolicies has failed last
-	settled    chan struct{} // closed when unknown folders were set aside once
-	poke       chan struct{} // asks the reconciler to look again
-	look       chan struct{} // asks lostLoop for a look at all folders
-	lost       chan struct{} // tells lostLoop that a replica is out of its group
-	vacate     chan struct{} // tells drainLoop that the volume is low
-	moving     chan struct{} // capacity 1: a leadership is on its way to another node
-	dating     chan struct{} // capacity 1: records are read for their timestamps
-	context    context.Context
-	cancel     context.CancelFunc
-	stop       chan struct{}
-	workers    sync.WaitGroup
-	leaving    atomic.Bool // HandOverAll was called
-	unsound    atomic.Bool // fatal was called
-	fatalOnce  sync.Once
-	closeOnce  sync.Once
-}
-
-// Open starts a node. It returns once the data folder is locked and read and the
-// node listens; WaitReady tells when it can serve.
+// Open starts a node. It returns once the data directory is locked and read and the node listens;
+// WaitReady tells when it can serve.
 func Open(ctx context.Context, config Config) (*Host, error) {
-	if config.FS == nil {
-		config.FS = vfs.OS()
+	inner, err := host.Open(ctx, config)
+	if err != nil {
+		return nil, err
 	}
-	h := &Host{
-		config: config, logger: config.Logger, leaders: newLeaderTable(),
-		partitions: map[transport.GroupID]*Partition{},
-		failed:     map[transport.GroupID]failure{},
-		unmade:     map[transport.GroupID]error{},
-		left:       map[transport.GroupID]leftReplica{},
-		aside:      map[string][]string{},
-		links:      map[metadata.NodeID]*link{},
-		stoppedFor: map[transport.GroupID]uint64{},
-		settled:    make(chan struct{}),
-		poke:       make(chan struct{}, 1),
-		look:       make(chan struct{}, 1),
-		lost:       make(chan struct{}, 1),
-		vacate:     make(chan struct{}, 1),
-		space:      newNodeSpace(&config),
-		moving:     make(chan struct{}, 1),
-		dating:     make(chan struct{}, 1),
-		stop:       make(chan struct{}),
-	}
-	h.retainer = newRetainer(h)
-	h.healer, h.voucher = newHealer(h), newVoucher(h)
-	h.context, h.cancel = context.WithCancel(context.Background())
-	if err := h.openParts(ctx); err != nil {
-		h.cancel()
-		return nil, errors.Join(h.explainFull(err), h.closeParts(), h.closeNode())
-	}
-	h.retainer.clock = newClockWatch(machineClock(), h.node.Clock())
-	h.workers.Go(newCleaner(h).run)
-	h.ends, _ = loadState(h, endsName, decodeEnds)
-	h.workers.Go(h.detector.run)
-	h.workers.Add(5)
-	go h.retainer.run()
-	go h.reconcileLoop()
-	go h.followPeers()
-	go h.watchInSync()
-	go h.settle()
-	h.workers.Go(func() { h.flusher.Run(h.stop, h.flushFailed) })
-	h.workers.Go(func() { h.checkpointer.Run(h.stop, h.flushFailed) })
-	h.workers.Go(h.balanceLoop)
-	h.workers.Go(h.rebalanceLoop)
-	h.workers.Go(h.drainLoop)
-	if config.DiskReserve != 0 {
-		h.workers.Go(h.spaceLoop)
-		h.workers.Go(h.shedLoop)
-	}
-	h.workers.Go(h.membershipLoop)
-	h.workers.Go(h.lostLoop)
-	h.workers.Go(h.announceLoop)
-	h.workers.Go(h.healer.run)
-	h.workers.Go(h.healer.relieve)
-	h.workers.Go(h.voucher.run)
-	h.workers.Go(h.scrubLoop)
-	h.workers.Go(h.endsLoop)
-	h.workers.Go(h.restFiles)
-	return h, nil
+	return &Host{inner}, nil
 }
 
-// restInterval is how often the segments are closed that were not used since.
-const restInterval = 5 * time.Second
-
-// restFiles has idle partitions keep no file open.
-func (h *Host) restFiles() {
-	tick := time.NewTicker(restInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-h.stop:
-			return
-		case <-tick.C:
-			h.files.Rest()
-		}
-	}
+// Backlogs returns how many records follow each committed offset, asking the partitions' leaders.
+// With dated it also looks up the timestamp of the first of them.
+func (h *Host) Backlogs(ctx context.Context, positions []Position, dated bool) map[Position]Backlog {
+	return h.inner.Backlogs(ctx, positions, dated)
 }
 
-func (h *Host) openParts(ctx context.Context) (err error) {
-	c := &h.config
-	if err := h.openNode(); err != nil {
-		return err
-	}
-	// Its name is durable before a replica is made: node.json, beside it, is replaced before
-	// any start is registered.
-	if err := c.FS.MkdirAll(h.topicsDir()); err != nil {
-		return fmt.Errorf("make the topics folder: %w", err)
-	}
-	h.disk = &diskState{folder: h.topicsDir(), logger: h.logger}
-	if h.logs, err = vfs.Schedule(c.FS, h.topicsDir()); err != nil {
-		return fmt.Errorf("open the volume of the topics folder: %w", err)
-	}
-	if h.votes, err = votes.Open(c.FS, filepath.Join(c.DataDir, "votes.log")); err != nil {
-		return err
-	}
-	h.logs.FS = reservedFS{h.logs.FS, &h.space.spaceMeter}
-	h.keepSpare()
-	h.cache = log.NewTailCache(orDefault(c.CacheBytes, defaultCacheBytes))
-	h.flusher, h.checkpointer = log.NewFlusher(), log.NewCheckpointer()
-	h.files = log.NewFileCache(orDefault(c.OpenFiles, defaultOpenFiles))
-	if c.Observer != nil {
-		h.files.Synced = c.Observer.Synced
-	}
-	h.mux = transport.New(transport.Config{
-		Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.node.Identity,
-	})
-	h.router = transport.NewRouter(transport.RouterConfig{Server: h.mux, OnGroupUp: h.hearGroupUp})
-	timings := c.Timings.withDefaults()
-	h.heartbeats = transport.NewHeartbeats(h.mux, timings.Heartbeat, timings.Beat)
-	h.detector = newDetector(h.context, h.mux, h.electors, h.logger) // peers' reports reach it as soon as they connect
-	h.detector.pace = h.votes.Pace
-	h.mux.Handle(transport.MethodGossip, h.handleGossip)
-	h.mux.Handle(transport.MethodMoveLeader, h.handleMoveLeader)
-	h.mux.Handle(transport.MethodLogSize, h.handleLogSize)
-	h.mux.Handle(transport.MethodSpaceLevel, h.space.handleLevel)
-	h.mux.Handle(transport.MethodLogStart, h.handleLogStart)
-	h.mux.Handle(transport.MethodBacklogs, h.handleBacklogs)
-	h.mux.Handle(transport.MethodReclaimed, h.handleReclaimed)
-	h.copying = newCopying(defaultCopyRate)
-	giveSeeds(h.mux.Handle, h.copying.out, func(group transport.GroupID) *Partition {
-		p, _ := h.Partition(group.Topic, group.Partition)
-		return p
-	})
-	h.meta, err = OpenMetaGroup(ctx, MetaConfig{
-		FS: c.FS, Dir: filepath.Join(c.DataDir, "metadata"), Node: h.node, Mux: h.mux, Router: h.router,
-		Stores: c.MetaStores, Join: c.Join, FoundWithout: c.FoundWithout, RPCAddress: c.RPCAddress,
-		KafkaAddress: c.KafkaAddress, Advertise: c.Advertise, Rack: c.Rack, Version: c.Version, Timings: c.Timings,
-		Logger: h.logger, Fatal: h.fatal, MakeRoom: func() { h.space.spare.giveUp(sparePiece) },
-	})
-	if err == nil {
-		h.mux.Handle(transport.MethodReplicaState, h.handleReplicaState)
-		h.mux.Handle(transport.MethodFrames, h.handleFrames)
-		h.mux.Handle(transport.MethodVouch, h.voucher.handle)
-	}
-	return err
+// Close stops the node at once, as a crash would, but closes its files.
+func (h *Host) Close() error { return h.inner.Close() }
+
+// ClusterID returns the cluster's id, empty until this node belongs to one.
+func (h *Host) ClusterID() string { return h.inner.ClusterID() }
+
+// DiskSpace measures the volume of this node's partitions.
+func (h *Host) DiskSpace() DiskSpace { return h.inner.DiskSpace() }
+
+// HandOver transfers the leadership of a partition that this node leads to another broker.
+func (h *Host) HandOver(ctx context.Context, p *Partition) error {
+	return h.inner.HandOver(ctx, p.inner())
 }
 
-func orDefault[T int | int64 | time.Duration](n, otherwise T) T {
-	if n == 0 {
-		return otherwise
-	}
-	return n
-}
+// HandOverAll begins a shutdown: it transfers every leadership, as far as that works until ctx
+// ends, and from then on the node accepts none and starts no election in a partition.
+func (h *Host) HandOverAll(ctx context.Context) { h.inner.HandOverAll(ctx) }
 
-// fatal reports the first error after which nothing may be acknowledged any more.
-func (h *Host) fatal(err error) {
-	h.unsound.Store(true)
-	h.fatalOnce.Do(func() {
-		h.logger.Error("storage failed: the broker stops", "err", err)
-		h.config.Fatal(err)
-	})
-}
+// Healing returns the counters of repairs from other replicas.
+func (h *Host) Healing() Healing { return h.inner.Healing() }
 
-// TornTails counts the logs whose unfinished last write was cut when they were opened.
-func (h *Host) TornTails() int64 { return h.torn.Load() }
+// Holdings returns totals over the local replicas. It asks neither the disk nor a peer.
+func (h *Host) Holdings() Holdings { return h.inner.Holdings() }
 
-// Meta is the metadata group.
-func (h *Host) Meta() *MetaGroup { return h.meta }
-
-// Node is this broker's id.
-func (h *Host) Node() metadata.NodeID { return h.node.ID() }
-
-// ClusterID is the cluster's id, empty until this node belongs to one.
-func (h *Host) ClusterID() string { return h.node.ClusterID() }
+// HungDisks returns the directories whose disk does not complete a write or sync.
+func (h *Host) HungDisks() []HungDisk { return h.inner.HungDisks() }
 
 // Incarnation identifies this node's disk.
-func (h *Host) Incarnation() metadata.Incarnation { return h.node.Incarnation() }
+func (h *Host) Incarnation() metadata.Incarnation { return h.inner.Incarnation() }
+
+// LastTerm returns the highest leader epoch known of a partition.
+func (h *Host) LastTerm(id segment.TopicID, p int32) segment.Term {
+	return h.inner.LastTerm(id, p)
+}
+
+// Leader returns a partition's leader; false if none is known to be ready and connected.
+func (h *Host) Leader(id segment.TopicID, p int32) (LeaderInfo, bool) {
+	return h.inner.Leader(id, p)
+}
+
+// LowOnSpace reports whether a broker is known to reject records for lack of space.
+func (h *Host) LowOnSpace(node metadata.NodeID) bool { return h.inner.LowOnSpace(node) }
+
+// Meta returns the metadata group.
+func (h *Host) Meta() *MetaGroup { return (*MetaGroup)(h.inner.Meta()) }
+
+// Missed reports whether a broker is known to be down, as opposed to not connected yet.
+func (h *Host) Missed(node metadata.NodeID) bool { return h.inner.Missed(node) }
+
+// MoveLeader transfers a partition's leadership to the replica on a node. Any node may call it.
+func (h *Host) MoveLeader(ctx context.Context, topic segment.TopicID, partition int32, to metadata.NodeID) error {
+	return h.inner.MoveLeader(ctx, topic, partition, to)
+}
+
+// Node returns this broker's id.
+func (h *Host) Node() metadata.NodeID { return h.inner.Node() }
+
+// Partition returns this node's replica of a partition, if it runs.
+func (h *Host) Partition(id segment.TopicID, p int32) (*Partition, bool) {
+	r, ok := h.inner.Partition(id, p)
+	return (*Partition)(r), ok
+}
+
+// Reachable reports whether clients should be told about a broker.
+func (h *Host) Reachable(node metadata.NodeID) bool { return h.inner.Reachable(node) }
+
+// Recover forces a partition that has lost its majority to continue with the log of one replica.
+// Records that only the others held are lost.
+func (h *Host) Recover(ctx context.Context, topic segment.TopicID, partition int32, from metadata.NodeID, gone []metadata.NodeID) (LeaderInfo, error) {
+	return h.inner.Recover(ctx, topic, partition, from, gone)
+}
+
+// ReplicaFailed returns why this node's replica is out of its group, nil if it is not.
+func (h *Host) ReplicaFailed(id segment.TopicID, p int32) error {
+	return h.inner.ReplicaFailed(id, p)
+}
+
+// Shutdown calls HandOverAll, closes the node and marks the stop as clean.
+func (h *Host) Shutdown(ctx context.Context) error { return h.inner.Shutdown(ctx) }
+
+// Survivors asks the brokers of a partition what is left of its replicas.
+func (h *Host) Survivors(ctx context.Context, topic segment.TopicID, partition int32) (*Survivors, error) {
+	return h.inner.Survivors(ctx, topic, partition)
+}
+
+// TornTails counts the logs whose incomplete last write was truncated when they were opened.
+func (h *Host) TornTails() int64 { return h.inner.TornTails() }
+
+// Unhealed lists the corrupt ranges for which no replica has an intact copy.
+func (h *Host) Unhealed() []Unhealed { return h.inner.Unhealed() }
 
 // Up reports whether a broker is connected; this one always is.
-func (h *Host) Up(node metadata.NodeID) bool {
-	return node == h.node.ID() || h.mux.Up(node)
-}
+func (h *Host) Up(node metadata.NodeID) bool { return h.inner.Up(node) }
 
-// Partition returns this node's replica.
-func (h *Host) Partition(id segment.TopicID, p int32) (*Partition, bool) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	partition, ok := h.partitions[transport.GroupID{Topic: id, Partition: p}]
-	return partition, ok
-}
+// WaitReady returns when the metadata is caught up, the cluster's bootstrap is complete, and every
+// local replica has a known leader or is out of its group.
+func (h *Host) WaitReady(ctx context.Context) error { return h.inner.WaitReady(ctx) }
 
-// ReplicaFailed says why this node's replica is out of its group, nil if it is not.
-func (h *Host) ReplicaFailed(id segment.TopicID, p int32) error {
-	group := transport.GroupID{Topic: id, Partition: p}
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	if partition, ok := h.partitions[group]; ok {
-		return partition.Failed()
-	}
-	return cmp.Or(h.failed[group].err, h.unmade[group])
-}
-
-// Leader is what is known of a partition's leadership. It is absent when no
-// leader is ready, as far as this node knows, or the leader is not connected.
-func (h *Host) Leader(id segment.TopicID, p int32) (LeaderInfo, bool) {
-	info, ok := h.leaders.get(transport.GroupID{Topic: id, Partition: p})
-	if !ok || info.Node == NoLeader || !h.Up(info.Node) {
-		return info, false
-	}
-	return info, true
-}
-
-// LastTerm is the highest leader epoch known of a partition.
-func (h *Host) LastTerm(id segment.TopicID, p int32) segment.Term {
-	info, _ := h.leaders.get(transport.GroupID{Topic: id, Partition: p})
-	return info.Term
-}
-
-// WatchLeaders makes a non-blocking send on ch whenever some leadership changed.
-func (h *Host) WatchLeaders(ch chan<- struct{}) (cancel func()) { return h.watchers.add(ch) }
-
-func (h *Host) notifyLeaders() {
-	h.watchers.notify()
-	if h.heirless.Load() {
-		poke(h.poke)
-	}
-}
-
-// WaitReady returns when the metadata is caught up, all founders of the cluster
-// have joined it, and every local replica is recovered (or is known to be out of
-// its group) and has a known leader. A new node also gives its connections a moment.
-func (h *Host) WaitReady(ctx context.Context) error {
-	changed := make(chan struct{}, 1)
-	defer h.WatchLeaders(changed)()
-	defer h.meta.Watch(changed)()
-	select {
-	case <-h.settled:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	defer h.complain(ctx)()
-	// Recovery of a replica is not announced by itself; look again now and then.
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !h.ready() {
-		select {
-		case <-changed:
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return h.meetPeers(ctx, tick.C)
-}
-
-// complain logs which partitions keep the node from being ready, until it is stopped.
-func (h *Host) complain(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var work sync.WaitGroup
-	work.Go(func() { complain(ctx, h.logger, h.trouble) })
-	return func() { cancel(); work.Wait() }
-}
-
-// trouble counts this node's partitions without a leader; see [MetaGroup.trouble], which
-// goes first: without the metadata group nobody says more of them.
-func (h *Host) trouble() (text string, grace int) {
-	if text, _ := h.meta.trouble(); text != "" {
-		return "", 0
-	}
-	first, count := "", 0
-	for topic, partition := range h.localReplicas() {
-		group := transport.GroupID{Topic: topic.ID, Partition: partition}
-		if h.replicaReady(group) || !h.has(group) { // or it is being recovered, and knows nothing yet
-			continue
-		}
-		if count++; count == 1 {
-			first = fmt.Sprintf("%s/%d", topic.Name, partition)
-		}
-	}
-	if count == 0 {
-		return "", 0
-	}
-	return fmt.Sprintf("partitions of this broker without a leader: %d, the first is %s: start the other brokers; to see all: millrace cluster partitions --offline", count, first), leaderlessGrace
-}
-
-// localReplicas yields the partitions that have a replica on this node, by name.
-func (h *Host) localReplicas() iter.Seq2[*metadata.Topic, int32] {
-	return func(yield func(*metadata.Topic, int32) bool) {
-		for topic := range h.meta.View().Topics() {
-			for i, p := range topic.Partitions {
-				here := slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.Node == h.node.ID() })
-				if here && !yield(topic, int32(i)) {
-					return
-				}
-			}
-		}
-	}
-}
-
-func (h *Host) ready() bool {
-	if _, founding := h.meta.View().Founding(); founding {
-		return false
-	}
-	for topic, partition := range h.localReplicas() {
-		if !h.replicaReady(transport.GroupID{Topic: topic.ID, Partition: partition}) {
-			return false
-		}
-	}
-	return true
-}
-
-func (h *Host) replicaReady(group transport.GroupID) bool {
-	if h.ReplicaFailed(group.Topic, group.Partition) != nil {
-		return true
-	}
-	if !h.has(group) {
-		return false
-	}
-	_, known := h.Leader(group.Topic, group.Partition)
-	return known
-}
-
-// settle waits for the metadata leader's commit index of this start, and only
-// then lets delete records act and sets unknown folders aside.
-func (h *Host) settle() {
-	defer h.workers.Done()
-	for h.meta.CaughtUp(h.context) != nil {
-		select {
-		case <-h.stop:
-			return
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-	h.caughtUp.Store(true)
-	poke(h.poke)
-}
-
-// poke wakes whoever reads from a channel of capacity 1.
-func poke(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
-// Shutdown moves leadership away (HandOverAll), as far as that works until ctx ends, and
-// closes the node with its clean-stop mark.
-func (h *Host) Shutdown(ctx context.Context) error {
-	h.HandOverAll(ctx)
-	return h.close(true)
-}
-
-// Close stops the node at once, as a crash would but for open files.
-func (h *Host) Close() error { return h.close(false) }
-
-func (h *Host) close(clean bool) (err error) {
-	h.closeOnce.Do(func() {
-		h.cancel()
-		close(h.stop)
-		h.workers.Wait()
-		h.space.makeRoom(0)
-		partitions := h.allPartitions()
-		errs := parallel(partitions, func(p *Partition) error { return p.Close() })
-		if clean && len(partitions) > 0 {
-			h.saveState(endsName, h.endsNow(true))
-		}
-		err = errors.Join(errors.Join(errs...), h.closeParts())
-		// The last durable thing: what was written behind the mark, or failed there,
-		// would count as stopped cleanly. Nor is it clean where storage failed and the
-		// stop was faster: the next start must not believe what it finds in the page
-		// cache.
-		if clean && err == nil && !h.unsound.Load() && (h.recovered() || h.node.CleanStop()) {
-			err = h.node.MarkClean()
-		}
-		err = errors.Join(err, h.closeNode())
-	})
-	return err
-}
-
-// recovered reports whether this start opened every replica of the node. If it
-// did not, the end of one may be as a crash left it, and no stop is clean.
-func (h *Host) recovered() bool {
-	select {
-	case <-h.settled:
-	default:
-		return false
-	}
-	return len(h.failedReplicas()) == 0
-}
-
-// closeParts closes everything but the identity of the data folder.
-func (h *Host) closeParts() error {
-	var errs []error
-	if h.heartbeats != nil {
-		h.heartbeats.Close()
-	}
-	if h.meta != nil {
-		errs = append(errs, h.meta.Close())
-	}
-	if h.router != nil {
-		errs = append(errs, h.router.Close())
-	}
-	switch {
-	case h.mux != nil:
-		errs = append(errs, h.mux.Close())
-	case h.config.Listener != nil:
-		errs = append(errs, h.config.Listener.Close())
-	}
-	if h.votes != nil {
-		errs = append(errs, h.votes.Close())
-	}
-	if h.logs != nil {
-		errs = append(errs, h.logs.Close())
-	}
-	return errors.Join(errs...)
-}
-
-// closeNode unlocks the data folder.
-func (h *Host) closeNode() error {
-	if h.node == nil {
-		return nil
-	}
-	return h.node.Close()
-}
+// WatchLeaders makes a non-blocking send on ch whenever a leadership changes.
+func (h *Host) WatchLeaders(ch chan<- struct{}) (cancel func()) { return h.inner.WatchLeaders(ch) }

@@ -1,49 +1,24 @@
 package replication
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"math/rand/v2"
-	"path/filepath"
-	"slices"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// The metadata group, file by file:
-//
-//	metagroup.go     MetaGroup: its life, the view, waiting for it
-//	metainstance.go  one run of raft, and the state machine behind it
-//	metaleader.go    what the leader does: naming the cluster, keeping the members
-//	metavotes.go     which of them vote
-//	metastuck.go     giving the leadership up when the disk hangs
-//	forward.go       a change from any node, once; reading at the leader's index
-//	quorum.go        how the members are, asked from any node
-//	introduce.go     who nodes say they are, and how far their logs go
-//	addresses.go     where brokers are dialled, and finding those that have moved
-//	founding.go      an empty disk: found a cluster, or find one
-//	join.go          being taken in, registering, becoming another disk
-//	metastore.go     the files
-//	metarecover.go   going on without the majority of the voters, on an operator's word
-
-// MetaConfig is what the metadata group needs of its node.
+// MetaConfig configures a metadata group that runs without a Host.
 type MetaConfig struct {
-	// FS is the file system of the data folder.
+	// FS is the file system of the data directory.
 	FS vfs.FS
 	// Dir is DATA/metadata.
 	Dir string
-	// Node is the identity of the data folder; the group writes into it.
+	// Node is the identity of the data directory; the group writes into it.
 	Node *Node
 	// Mux connects the nodes. OpenMetaGroup starts it; its owner closes it, after
 	// the group.
@@ -84,493 +59,76 @@ type MetaConfig struct {
 	MakeRoom func()
 }
 
-// MetaGroup is this node's part of the metadata group. All methods may be called
-// concurrently.
-type MetaGroup struct {
-	config   MetaConfig
-	logger   *slog.Logger
-	node     *Node
-	view     atomic.Pointer[metadata.View]
-	calls    *callTable
-	peers    upPeers
-	book     addressBook
-	disk     *diskState // of config.Dir
-	watchers watchers   // of view and leader
-	leaders  watchers   // of the leader alone
-	ctx      context.Context
-	cancel   context.CancelFunc
-	work     sync.WaitGroup
-	process  atomic.Uint64 // the session registered for this process
-	changing atomic.Int64  // changes on their way through the log of this leader
-	holding  atomic.Bool   // no more of them now; see handOver
-	replaced chan replaced // capacity 1: this disk must become another one
-	asked    chan struct{} // capacity 1: a node that was never seen has introduced itself
-	waiting  atomic.Pointer[string]
-	stored   atomic.Pointer[[]raft.ServerID] // the voters on disk, before raft runs
+// MetaGroup is this node's member of the raft group that holds the cluster's metadata. All methods
+// may be called concurrently.
+type MetaGroup metagroup.Group
 
-	mu       sync.Mutex
-	instance *metaInstance           // nil while this node is no member
-	visitors map[transport.Peer]bool // who introduced itself while this node was no member
-	moved    chan struct{}           // closed and replaced whenever the view changes
-	closed   bool
-}
+func (m *MetaGroup) inner() *metagroup.Group { return (*metagroup.Group)(m) }
 
-// OpenMetaGroup starts this node's part of the metadata group. It returns once
-// that is known to be possible: an error is about the data folder. Founding,
-// joining and catching up go on behind it; CaughtUp tells when they are done. A
-// node without a list founds a cluster of its own before this returns.
+// OpenMetaGroup starts the member, which bootstraps or joins its cluster in the background.
 func OpenMetaGroup(ctx context.Context, config MetaConfig) (*MetaGroup, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	if config.Stores == nil {
-		config.Stores = BoltStores
-	}
-	if config.SnapshotEntries == 0 {
-		config.SnapshotEntries = 8192
-	}
-	config.VoterPatience = orDefault(config.VoterPatience, defaultVoterPatience)
-	config.Timings = config.Timings.forMetadata()
-	config.Join = normalize(config.Join)
-	config.FoundWithout = strings.TrimSpace(config.FoundWithout)
-	if len(config.Join) > metadata.MaxFounders {
-		return nil, fmt.Errorf("%d --join addresses, at most %d", len(config.Join), metadata.MaxFounders)
-	}
-	if config.FoundWithout != "" && !slices.Contains(config.Join, config.FoundWithout) {
-		return nil, fmt.Errorf("--found-without %s is none of the --join addresses %s", config.FoundWithout, orNone(config.Join))
-	}
-	if len(config.Join) == 0 {
-		config.Advertise = nil // there is no list to find itself in
-	}
-	m := &MetaGroup{config: config, logger: config.Logger, node: config.Node, calls: newCallTable(),
-		replaced: make(chan replaced, 1), asked: make(chan struct{}, 1), visitors: map[transport.Peer]bool{}, moved: make(chan struct{})}
-	m.disk = &diskState{folder: config.Dir, logger: config.Logger}
-	m.book.unreachable = map[metadata.NodeID]string{}
-	if config.Advertise == nil {
-		m.book.rpc, m.book.kafka = config.RPCAddress, config.KafkaAddress
-	}
-	m.process.Store(newSession())
-	m.view.Store(&metadata.View{})
-	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.handle()
-	config.Mux.Start()
-	for _, p := range m.node.knownPeers() {
-		config.Mux.SetAddress(p.Node, p.Address)
-	}
-	member := m.node.member()
-	first, err := m.begin()
-	if err != nil {
-		return nil, errors.Join(err, m.Close())
-	}
-	m.work.Go(m.followView)
-	m.work.Go(m.findPeers)
-	m.work.Go(m.raiseStartsHourly)
-	m.work.Go(func() { m.run(first) })
-	m.work.Go(m.complain)
-	if config.FoundWithout != "" {
-		m.work.Go(m.doWithout)
-	}
-	if member {
-		m.work.Go(m.findStrangers)
-	}
-	return m, nil
-}
-
-// begin does what needs no other node.
-func (m *MetaGroup) begin() (start, error) {
-	switch {
-	case m.node.member():
-		return m.openMember()
-	case m.node.ClusterID() == "" && len(m.config.Join) == 0:
-		return start{}, m.found(1)
-	}
-	return start{}, nil
-}
-
-// start is what run begins with.
-type start struct {
-	stores MetaStores // of a member whose instance may not run before a peer was asked
-	lost   error      // a member's stores are gone: nothing may run as this incarnation
-}
-
-func newSession() uint64 {
-	for {
-		if s := rand.Uint64(); s != 0 {
-			return s
-		}
-	}
-}
-
-// run brings this node into the group and keeps it registered, until Close. When
-// the disk turns out to be an old copy, or to have lost its part of the group, it
-// becomes another disk and begins again.
-func (m *MetaGroup) run(first start) {
-	for m.ctx.Err() == nil {
-		err := m.live(first)
-		first = start{}
-		if m.ctx.Err() != nil {
-			return
-		}
-		if !errors.Is(err, errOtherDisk) {
-			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
-			return
-		}
-		if len(m.knownAddresses()) == 0 { // it would give up the only copy, and wait for ever
-			m.config.Fatal(refuseOwn(m.dataDir(), fmt.Errorf("node.json does not fit metadata/, and no other broker is known: %w", err)))
-			return
-		}
-		m.logger.Warn("this disk is no longer the broker it was: it joins again as a new incarnation", "err", err, "incarnation", m.node.Incarnation())
-		if err := m.becomeOther(); err != nil {
-			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
-			return
-		}
-	}
-}
-
-// live takes part until ctx ends or an error.
-func (m *MetaGroup) live(first start) error {
-	if first.lost != nil {
-		return first.lost
-	}
-	if first.stores != nil {
-		if err := m.askBeforeStart(first.stores); err != nil {
-			return errors.Join(err, first.stores.Close())
-		}
-		if err := m.startInstance(first.stores); err != nil {
-			return err
-		}
-	}
-	if m.current() == nil {
-		if err := m.enter(); err != nil {
-			return err
-		}
-	}
-	if err := m.register(); err != nil {
-		return err
-	}
-	return m.watchIncarnation()
-}
-
-// refusedInterval is how often a broker looks whether others refuse it as replaced. It may
-// have been given up while it was away, by those who now follow another metadata group.
-const refusedInterval = time.Second
-
-// watchIncarnation returns an error once the cluster has replaced this disk.
-func (m *MetaGroup) watchIncarnation() error {
-	tick := time.NewTicker(refusedInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case r := <-m.replaced:
-			if r.incarnation == m.node.Incarnation() {
-				return r.err
-			}
-			if err := m.register(); err != nil {
-				return err
-			}
-		case <-tick.C:
-			err := m.refusedAsReplaced(nil)
-			if err == nil && m.registrationOutdated() {
-				err = m.register()
-			}
-			if err != nil {
-				return err
-			}
-		case <-m.ctx.Done():
-			return m.ctx.Err()
-		}
-	}
-}
-
-// replaced is an incarnation of this disk that the cluster has replaced, and how
-// that was noticed. By the time it is heard the disk may be the next one.
-type replaced struct {
-	incarnation metadata.Incarnation
-	err         error
-}
-
-// current is the running instance, nil while there is none.
-func (m *MetaGroup) current() *metaInstance {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.instance
-}
-
-// View is the metadata as this node knows it.
-func (m *MetaGroup) View() *metadata.View { return m.view.Load() }
-
-// Watch makes a non-blocking send on ch whenever the view or the leader changed.
-func (m *MetaGroup) Watch(ch chan<- struct{}) (cancel func()) { return m.watchers.add(ch) }
-
-// publish shows a view to everybody, and wakes who waits for it. Views never go
-// back: an instance that begins again with an empty log, on a disk that became
-// another one, shows nothing until it has caught up with what was shown before.
-func (m *MetaGroup) publish(view *metadata.View) {
-	m.mu.Lock()
-	if view.Index() < m.view.Load().Index() {
-		m.mu.Unlock()
-		return
-	}
-	m.view.Store(view)
-	close(m.moved)
-	m.moved = make(chan struct{})
-	m.mu.Unlock()
-	m.watchers.notify()
-}
-
-// leaderMoved tells everybody who waits for a leader. It is called in raft's own
-// goroutines and does not wait.
-func (m *MetaGroup) leaderMoved() {
-	m.leaders.notify()
-	m.watchers.notify()
-}
-
-// waitView waits until the view is as wanted.
-func (m *MetaGroup) waitView(ctx context.Context, wanted func(*metadata.View) bool) error {
-	for {
-		m.mu.Lock()
-		moved := m.moved
-		m.mu.Unlock()
-		if wanted(m.View()) {
-			return nil
-		}
-		select {
-		case <-moved:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-m.ctx.Done():
-			return ErrClosed
-		}
-	}
-}
-
-// Leader is the broker that leads the metadata group, Kafka's controller, as far
-// as this node knows.
-func (m *MetaGroup) Leader() (metadata.NodeID, bool) {
-	in := m.current()
-	if in == nil {
-		return NoLeader, false
-	}
-	node, _, err := transport.ParseServerID(in.leader())
-	if err != nil {
-		return NoLeader, false
-	}
-	return node, true
-}
-
-// Waiting says in one line what keeps this node from taking part, empty if
-// nothing does. It is logged each 5 s.
-func (m *MetaGroup) Waiting() string {
-	if text := m.waiting.Load(); text != nil {
-		return *text
-	}
-	return ""
-}
-
-func (m *MetaGroup) waitFor(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	m.waiting.Store(&text)
-}
-
-func (m *MetaGroup) waitNoMore() { m.waiting.Store(nil) }
-
-const (
-	// complaintInterval is how often a node that cannot go on says why, after the
-	// first second.
-	complaintInterval = 5
-	// leaderlessGrace is how many seconds a member or a partition may be without a leader,
-	// or the cluster without some of its founders, before it says so: an election is no
-	// trouble.
-	leaderlessGrace = 3
-)
-
-// complain logs what the group waits for.
-func (m *MetaGroup) complain() { complain(m.ctx, m.logger, m.trouble) }
-
-// trouble is what the group waits for, empty for nothing, and for how many seconds that
-// is none.
-func (m *MetaGroup) trouble() (text string, grace int) {
-	if text = m.Waiting(); text != "" {
-		return text, 1
-	}
-	if m.leaderless() {
-		text = m.quorum()
-	}
-	if text == "" {
-		text = m.founding()
-	}
-	return text, leaderlessGrace
-}
-
-// complain logs trouble as long as there is some, now and then, until ctx ends.
-func complain(ctx context.Context, logger *slog.Logger, trouble func() (text string, grace int)) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	waited := 0 // seconds
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		text, grace := trouble()
-		if text == "" {
-			waited = 0
-			continue
-		}
-		waited++
-		if waited >= grace && (waited-grace)%complaintInterval == 0 {
-			logger.Warn("waiting: " + text)
-		}
-	}
-}
-
-// leaderless reports whether this node is a member and knows no leader that is
-// there.
-func (m *MetaGroup) leaderless() bool {
-	if m.current() == nil {
-		return false
-	}
-	_, known := m.liveLeader()
-	return !known
-}
-
-// liveLeader is Leader, if that very incarnation is connected or this node: after
-// a crash of the leader raft names it for a while, and another disk may answer in
-// its place.
-func (m *MetaGroup) liveLeader() (metadata.NodeID, bool) {
-	in := m.current()
-	if in == nil {
-		return NoLeader, false
-	}
-	id := in.leader()
-	node, _, err := transport.ParseServerID(id)
-	if err != nil || !m.answers(id) {
-		return NoLeader, false
-	}
-	return node, true
-}
-
-// followView keeps the mux and node.json in step with the brokers that the
-// metadata lists.
-func (m *MetaGroup) followView() {
-	changed := make(chan struct{}, 1)
-	defer m.Watch(changed)()
-	seen := map[metadata.NodeID]uint64{} // index of the registration last acted on
-	failed := false
-	for {
-		var retry <-chan time.Time
-		switch err := m.followBrokers(m.View(), seen); {
-		case err == nil:
-			failed = false
-		case mayPass(err): // what is saved is as old as after a crash a moment ago
-			if !failed {
-				m.logger.Warn("the brokers' addresses are not saved yet", "err", err)
-			}
-			failed, retry = true, time.After(saveRetry)
-		default:
-			m.config.Fatal(fmt.Errorf("metadata group: save the brokers' addresses: %w", err))
-			return
-		}
-		select {
-		case <-changed:
-		case <-retry:
-		case <-m.ctx.Done():
-			return
-		}
-	}
-}
-
-// saveRetry is how long to wait before node.json is written again that had no space.
-const saveRetry = time.Second
-
-func (m *MetaGroup) followBrokers(view *metadata.View, seen map[metadata.NodeID]uint64) error {
-	saved := m.forgetUnregistered(view)
-	peers := m.savedLater(view, saved)
-	for b := range view.Brokers() {
-		if b.Node == m.node.ID() {
-			m.checkOwn(b)
-			continue
-		}
-		if slices.ContainsFunc(peers, func(p peerEntry) bool { return p.Node == b.Node }) {
-			m.config.Mux.SetIncarnation(b.Node, b.Incarnation, b.Retired...)
-			continue
-		}
-		if seen[b.Node] != b.Index {
-			seen[b.Node] = b.Index
-			m.dialRegistered(b)
-			m.config.Mux.SetIncarnation(b.Node, b.Incarnation, b.Retired...)
-		}
-		peers = append(peers, peerEntry{b.Node, b.Incarnation, b.RPCAddress, b.Start, b.Session})
-	}
-	if len(peers) == 0 { // nothing known yet; what is saved is better
-		peers = saved
-	}
-	slices.SortFunc(peers, func(a, b peerEntry) int { return cmp.Compare(a.Node, b.Node) })
-	return m.node.setPeers(peers)
-}
-
-// savedLater are the saved brokers of which a view knows less. Until it has the registration of
-// this process it may be an old snapshot, or a part of the log.
-func (m *MetaGroup) savedLater(view *metadata.View, saved []peerEntry) []peerEntry {
-	if m.registeredIn(view) {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(saved), func(p peerEntry) bool {
-		b, ok := view.Broker(p.Node)
-		return ok && (b.Incarnation == p.Incarnation && b.Start >= p.Starts || slices.Contains(b.Retired, p.Incarnation) || view.Retired(p.Incarnation))
+	group, err := metagroup.Open(ctx, metagroup.Config{
+		FS:              config.FS,
+		Dir:             config.Dir,
+		Node:            config.Node.inner(),
+		Mux:             config.Mux,
+		Router:          config.Router,
+		Stores:          config.Stores,
+		Join:            config.Join,
+		FoundWithout:    config.FoundWithout,
+		RPCAddress:      config.RPCAddress,
+		KafkaAddress:    config.KafkaAddress,
+		Advertise:       config.Advertise,
+		Rack:            config.Rack,
+		Version:         config.Version,
+		Timings:         config.Timings,
+		SnapshotEntries: config.SnapshotEntries,
+		VoterPatience:   config.VoterPatience,
+		Logger:          config.Logger,
+		Fatal:           config.Fatal,
+		MakeRoom:        config.MakeRoom,
 	})
+	return (*MetaGroup)(group), err
 }
 
-// forgetUnregistered has the mux dial no broker any more that was unregistered, perhaps while
-// this one was down, and returns the others that are saved.
-func (m *MetaGroup) forgetUnregistered(view *metadata.View) []peerEntry {
-	return slices.DeleteFunc(slices.Clone(m.node.knownPeers()), func(p peerEntry) bool {
-		_, registered := view.Broker(p.Node)
-		gone := !registered && view.Retired(p.Incarnation)
-		if gone {
-			m.config.Mux.SetAddress(p.Node, "")
-		}
-		return gone
-	})
+// CaughtUp returns once the view holds every change that was acknowledged before the call.
+func (m *MetaGroup) CaughtUp(ctx context.Context) error { return m.inner().CaughtUp(ctx) }
+
+// Change commits a command through the leader, and returns its result and index once the view has
+// it.
+func (m *MetaGroup) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, uint64, error) {
+	return m.inner().Change(ctx, cmd)
 }
 
-// checkOwn notices that another incarnation has taken over this node's id.
-func (m *MetaGroup) checkOwn(own *metadata.Broker) {
-	if incarnation := m.node.Incarnation(); slices.Contains(own.Retired, incarnation) {
-		m.mustBecomeOther(incarnation, fmt.Errorf("%w: node id %d was taken over by the broker at %s (incarnation %s)", errOtherDisk, own.Node, own.RPCAddress, own.Incarnation))
-	}
-}
+// Close stops the member.
+func (m *MetaGroup) Close() error { return m.inner().Close() }
 
-func (m *MetaGroup) mustBecomeOther(incarnation metadata.Incarnation, err error) {
-	select {
-	case m.replaced <- replaced{incarnation, err}:
-	default:
-	}
-}
+// Leader returns the group's leader, if one is known.
+func (m *MetaGroup) Leader() (metadata.NodeID, bool) { return m.inner().Leader() }
 
-// Close stops this node's part. The leadership of the group is handed over first
-// if another member can take it at once.
-func (m *MetaGroup) Close() error {
-	m.mu.Lock()
-	first := !m.closed
-	m.closed = true
-	m.mu.Unlock()
-	if !first {
-		return nil
-	}
-	m.handOver()
-	m.unhandle()
-	m.cancel()
-	err := m.stopInstance()
-	m.work.Wait()
-	return errors.Join(err, m.stopInstance()) // run may have started one meanwhile
-}
+// Quorum asks the leader about the group's members.
+func (m *MetaGroup) Quorum(ctx context.Context) (Quorum, error) { return m.inner().Quorum(ctx) }
 
-// dataDir is the folder that DATA/metadata is in.
-func (m *MetaGroup) dataDir() string { return filepath.Dir(m.config.Dir) }
+// View returns the metadata as this node has applied it. A view never changes.
+func (m *MetaGroup) View() *metadata.View { return m.inner().View() }
 
-// serverID is this node as a member of the group.
-func (m *MetaGroup) serverID() raft.ServerID {
-	return transport.ServerID(m.node.ID(), uint64(m.node.Incarnation()))
-}
+// Waiting says what keeps this node from being a member, empty if nothing does.
+func (m *MetaGroup) Waiting() string { return m.inner().Waiting() }
+
+// Watch makes a non-blocking send on ch whenever the view changes.
+func (m *MetaGroup) Watch(ch chan<- struct{}) (cancel func()) { return m.inner().Watch(ch) }
+
+// Quorum describes the metadata group as its leader sees it.
+type Quorum = metagroup.Quorum
+
+// QuorumMember is one member of a Quorum.
+type QuorumMember = metagroup.QuorumMember
+
+// MetaStores keep the metadata group's log, vote and snapshots on disk.
+type MetaStores = datadir.MetaStores
+
+// StoreFactory opens the MetaStores in a directory.
+type StoreFactory = datadir.StoreFactory
+
+// BoltStores is the default StoreFactory; see package metadb.
+func BoltStores(fsys vfs.FS, dir string) (MetaStores, error) { return datadir.BoltStores(fsys, dir) }

@@ -1,0 +1,35 @@
+package replication
+
+import (
+	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/host"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
+)
+
+// Config says where a node is, who it is and whom it joins.
+type Config = host.Config
+
+// Timings are the time-outs of the raft groups.
+type Timings = raftutil.Timings
+
+// Policy is a topic's configuration as its logs need it.
+type Policy = replica.Policy
+
+// Cleaner configures compaction.
+type Cleaner = host.Cleaner
+
+// Scrub says how often all replicas are read and verified.
+type Scrub = host.Scrub
+
+// Balance says when leadership returns to preferred replicas.
+type Balance = host.Balance
+
+// Rebalance says which replicas move without an operator's command.
+type Rebalance = host.Rebalance
+
+// Observer is told what the partitions do, for metrics.
+type Observer = replica.Observer
+
+// DefaultReserve as Config.DiskReserve is 5 GiB or 5% of the volume, whichever is smaller.
+const DefaultReserve = diskspace.DefaultReserve

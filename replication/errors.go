@@ -1,0 +1,66 @@
+package replication
+
+import (
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/host"
+	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
+)
+
+// Errors of a proposal. What a client may do next depends only on which one it is.
+var (
+	ErrNotLeader      = replica.ErrNotLeader      // the batch was not appended and never will be
+	ErrUnknownOutcome = replica.ErrUnknownOutcome // the batch may or may not be committed
+	ErrClosed         = raftutil.ErrClosed        // the partition closed before the append
+)
+
+// Errors of a leadership transfer.
+var (
+	ErrNoLeader    = host.ErrNoLeader       // no ready leader is known
+	ErrNotInSync   = replica.ErrNotInSync   // the target is down or lags
+	ErrNoSuccessor = replica.ErrNoSuccessor // no follower holds the last entry
+	ErrOtherLeader = host.ErrOtherLeader    // another replica than the target won
+	ErrStopping    = replica.ErrStopping    // the target is shutting down
+)
+
+// Errors of the metadata group.
+var (
+	ErrMetadataUnavailable = metagroup.ErrMetadataUnavailable // no leader responded in time
+	ErrControllerResigned  = metagroup.ErrControllerResigned  // the leader's disk hangs
+)
+
+// Errors of opening a data directory. Their text says what to do.
+var (
+	ErrFolderFormat  = datadir.ErrFolderFormat  // written by a newer version, or not ours
+	ErrFolderInUse   = datadir.ErrFolderInUse   // locked by another process
+	ErrFolderOfOther = datadir.ErrFolderOfOther // belongs to another node id
+	ErrNodeFile      = datadir.ErrNodeFile      // node.json is missing or corrupt
+	ErrOwnFile       = datadir.ErrOwnFile       // the node may have forgotten its votes
+)
+
+// Errors that keep a replica out of its group.
+var (
+	ErrLostReplica    = host.ErrLostReplica    // its directory or vote record is missing
+	ErrVotesInDoubt   = host.ErrVotesInDoubt   // its last vote may be lost
+	ErrReplacedDisk   = host.ErrReplacedDisk   // the disk is an old copy
+	ErrBeingRecovered = host.ErrBeingRecovered // a forced recovery has stopped it
+)
+
+// Errors of the forced recovery of a partition.
+var (
+	ErrHasLeader     = host.ErrHasLeader     // no recovery is needed
+	ErrMayRun        = host.ErrMayRun        // replicas that were not given up may still run
+	ErrNotGone       = host.ErrNotGone       // a broker that was given up responds
+	ErrNoSurvivor    = host.ErrNoSurvivor    // no replica has a usable log
+	ErrRecoveryWaits = host.ErrRecoveryWaits // the recovery has begun but not ended
+	ErrNoMetadata    = host.ErrNoMetadata    // the metadata group has no quorum
+)
+
+// Errors of the tools for stopped brokers. Nothing was changed.
+var (
+	ErrHasQuorum = metagroup.ErrHasQuorum // the remaining brokers are a majority
+	ErrNoMember  = metagroup.ErrNoMember  // the directory holds no usable metadata
+	ErrNotHere   = host.ErrNotHere        // the directory has no such replica
+	ErrWhichNode = host.ErrWhichNode      // the directory's node id is unknown
+)

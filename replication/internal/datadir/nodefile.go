@@ -1,0 +1,205 @@
+package datadir
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// DATA/node.json is one JSON object, replaced as a whole (vfs.WriteFile):
+//
+//	{
+//	  "format": 12,                       segment.FormatNode2; absent in FormatNode1
+//	  "node": 1,                          node id
+//	  "incarnation": "9f3c01d2a4b5c6d7",  of the disk, 16 hexadecimal digits
+//	  "cluster": "kOq2Fv9sTbW3...",       empty: in no cluster yet
+//	  "member": true,                     DATA/metadata is of this incarnation and cluster
+//	  "boot": "f0a1...",                  boot and mounts at the last start, see bootID
+//	  "clean": false,                     the last stop was graceful
+//	  "metadata_index": 12,               see Node.MetadataIndex
+//	  "unmade": [7],                      topics at or below M, by index, that could not be made; absent if none
+//	  "starts": 3,                        start counter
+//	  "start_unused": true,               it was never offered to the cluster; absent if it may have been
+//	  "clock": 1700000000000,             wall clock when it was last believed, in ms since 1970; absent if never
+//	  "peers": [ {"node": 2, "incarnation": "...", "address": "host:port", "starts": 7, "session": "..."} ],
+//	  "checksum": "1c291ca3"              CRC32C of this object in compact form with "checksum": ""
+//	}
+//
+// Every later format keeps "format" and "checksum" as they are, so that this program can tell it
+// from damage.
+//
+// peers are the other brokers as this node last knew them. They are a hint where
+// to find the group before the metadata is there, and what an old copy of a disk
+// is recognised by before any raft instance runs on it.
+
+// NodeFile is the content of node.json.
+type NodeFile struct {
+	Node          metadata.NodeID
+	Incarnation   metadata.Incarnation
+	Cluster       string
+	Member        bool
+	Boot          string
+	Clean         bool
+	MetadataIndex uint64
+	Unmade        []uint64 // ascending
+	Starts        uint64
+	StartUnused   bool
+	Clock         int64
+	Peers         []Peer
+}
+
+// Peer is another broker as last known.
+type Peer struct {
+	Node        metadata.NodeID
+	Incarnation metadata.Incarnation
+	Address     string
+	Starts      uint64
+	Session     uint64 // the process that registered that start; 0 if not known
+}
+
+const (
+	// maxNodeFile bounds node.json in bytes.
+	maxNodeFile = 1 << 20
+	// MaxUnmade bounds the topics at or below M that could not be made.
+	MaxUnmade = 1024
+	// maxBootID bounds a boot id in bytes.
+	maxBootID = 128
+)
+
+// HexNumber is an incarnation as text: JSON readers round large numbers.
+type HexNumber uint64
+
+// MarshalText is 16 hexadecimal digits.
+func (h HexNumber) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%016x", uint64(h)), nil }
+
+// UnmarshalText reads what MarshalText wrote.
+func (h *HexNumber) UnmarshalText(text []byte) error {
+	v, err := strconv.ParseUint(string(text), 16, 64)
+	if err != nil || len(text) != 16 {
+		return fmt.Errorf("%q is not 16 hexadecimal digits", text)
+	}
+	*h = HexNumber(v)
+	return nil
+}
+
+// nodeJSON and peerJSON are the files' fields in their order on disk.
+type nodeJSON struct {
+	Format        segment.Format `json:"format,omitempty"`
+	Node          int32          `json:"node"`
+	Incarnation   HexNumber      `json:"incarnation"`
+	Cluster       string         `json:"cluster"`
+	Member        bool           `json:"member"`
+	Boot          string         `json:"boot"`
+	Clean         bool           `json:"clean"`
+	MetadataIndex uint64         `json:"metadata_index"`
+	Unmade        []uint64       `json:"unmade,omitempty"` // files without it stay readable
+	Starts        uint64         `json:"starts"`
+	StartUnused   bool           `json:"start_unused,omitempty"`
+	Clock         int64          `json:"clock,omitempty"` // files without it stay readable
+	Peers         []peerJSON     `json:"peers"`
+	Checksum      string         `json:"checksum"`
+}
+
+type peerJSON struct {
+	Node        int32     `json:"node"`
+	Incarnation HexNumber `json:"incarnation"`
+	Address     string    `json:"address"`
+	Starts      uint64    `json:"starts"`
+	Session     HexNumber `json:"session,omitempty"` // files without it stay readable
+}
+
+func (j nodeJSON) sum() (string, error) {
+	j.Checksum = ""
+	data, err := json.Marshal(j)
+	if err != nil {
+		return "", err
+	}
+	return nodeSum(data), nil
+}
+
+func nodeSum(compact []byte) string {
+	return fmt.Sprintf("%08x", crc32.Checksum(compact, crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// checkNodeFile checks the checksum, over the text and so whatever the fields are, and then the format.
+func checkNodeFile(data []byte) error {
+	var said struct {
+		Format   segment.Format
+		Checksum string
+	}
+	var compact bytes.Buffer
+	if err := cmp.Or(json.Unmarshal(data, &said), json.Compact(&compact, data)); err != nil {
+		return err
+	}
+	const field = `"checksum":"`
+	if sum := nodeSum(bytes.Replace(compact.Bytes(), []byte(field+said.Checksum), []byte(field), 1)); sum != said.Checksum {
+		return fmt.Errorf("checksum %q, the content has %s", said.Checksum, sum)
+	}
+	return said.Format.Check()
+}
+
+// encode is the content of node.json.
+func (f NodeFile) encode() (data []byte, err error) {
+	j := nodeJSON{Format: segment.FormatNode2, Node: int32(f.Node), Incarnation: HexNumber(f.Incarnation), Cluster: f.Cluster, Member: f.Member, Boot: f.Boot,
+		Clean: f.Clean, MetadataIndex: f.MetadataIndex, Unmade: f.Unmade, Starts: f.Starts, StartUnused: f.StartUnused, Clock: f.Clock, Peers: []peerJSON{}}
+	for _, p := range f.Peers {
+		j.Peers = append(j.Peers, peerJSON{int32(p.Node), HexNumber(p.Incarnation), p.Address, p.Starts, HexNumber(p.Session)})
+	}
+	if j.Checksum, err = j.sum(); err != nil {
+		return nil, err
+	}
+	if data, err = json.MarshalIndent(j, "", "  "); err != nil {
+		return nil, err
+	}
+	if len(data) >= maxNodeFile {
+		return nil, fmt.Errorf("%d bytes, at most %d", len(data), maxNodeFile)
+	}
+	return append(data, '\n'), nil
+}
+
+// ReadNodeFile reads the node.json of a data folder.
+func ReadNodeFile(fsys vfs.FS, dir string) (NodeFile, error) {
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, NodeFileName), maxNodeFile)
+	if err != nil {
+		return NodeFile{}, err
+	}
+	return decodeNodeFile(data)
+}
+
+// decodeNodeFile reads what encode wrote, and refuses everything else: a flipped
+// digit of the incarnation would be another broker.
+func decodeNodeFile(data []byte) (NodeFile, error) {
+	var j nodeJSON
+	if err := cmp.Or(checkNodeFile(data), json.Unmarshal(data, &j)); err != nil {
+		return NodeFile{}, err
+	}
+	switch {
+	case j.Node < 0 || j.Incarnation == 0:
+		return NodeFile{}, errors.New("no node id or incarnation")
+	case len(j.Cluster) > metadata.MaxClusterID || len(j.Boot) > maxBootID:
+		return NodeFile{}, errors.New("an id is too long")
+	case len(j.Unmade) > MaxUnmade || !slices.IsSorted(j.Unmade):
+		return NodeFile{}, errors.New("too many topics that could not be made, or out of order")
+	case j.Member && j.Cluster == "":
+		return NodeFile{}, errors.New("a member of no cluster")
+	}
+	f := NodeFile{Node: metadata.NodeID(j.Node), Incarnation: metadata.Incarnation(j.Incarnation), Cluster: j.Cluster, Member: j.Member,
+		Boot: j.Boot, Clean: j.Clean, MetadataIndex: j.MetadataIndex, Unmade: j.Unmade, Starts: j.Starts, StartUnused: j.StartUnused, Clock: j.Clock}
+	if len(f.Unmade) == 0 {
+		f.Unmade = nil
+	}
+	for _, p := range j.Peers {
+		f.Peers = append(f.Peers, Peer{metadata.NodeID(p.Node), metadata.Incarnation(p.Incarnation), p.Address, p.Starts, uint64(p.Session)})
+	}
+	return f, nil
+}

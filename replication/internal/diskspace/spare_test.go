@@ -1,0 +1,22 @@
+package diskspace
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// TestSpareThatWasRemovedComesBack: it is the first thing that somebody removes who needs space.
+func TestSpareThatWasRemovedComesBack(t *testing.T) {
+	s := &spareSpace{fs: crashfs.New(1), path: "/" + spareName}
+	s.grow(SpareLeast, SpareNear)
+	testutil.Must(t, s.fs.Remove(s.path))
+	if s.grow(SpareLeast, 0); s.size.Load() != 0 {
+		t.Errorf("%d bytes are counted on", s.size.Load())
+	}
+	s.grow(SpareLeast, SpareNear)
+	if info, err := s.fs.Stat(s.path); err != nil || info.Size() != SpareLeast {
+		t.Errorf("%v, %v", info, err)
+	}
+}

@@ -1,0 +1,129 @@
+package diskspace
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+const (
+	// Interval is how often the volume is measured at least, and how often a node says that
+	// it is low.
+	Interval = time.Second
+	// SpaceBelieved is how long that holds without being said again.
+	SpaceBelieved = 5 * Interval
+)
+
+// Tracker is what the replicas of a node know of space, here and on its peers. All methods
+// may be called concurrently.
+type Tracker struct {
+	meter
+	spare spareSpace
+	node  metadata.NodeID
+
+	hearing sync.Mutex                                   // held while short is replaced
+	short   atomic.Pointer[map[metadata.NodeID]shortage] // the peers that are; a map never changes
+}
+
+// shortage is what a peer has said last.
+type shortage struct {
+	level Level
+	at    time.Time
+}
+
+// NewTracker returns the tracker of a node's data directory. reserve is in bytes, or
+// DefaultReserve; with 0 nothing is rejected until a write fails.
+func NewTracker(fsys vfs.FS, dataDir string, node metadata.NodeID, reserve int64) *Tracker {
+	s := &Tracker{
+		meter: meter{fs: fsys, dir: filepath.Join(dataDir, "topics"), setting: reserve, changed: make(chan struct{}, 1)},
+		spare: spareSpace{fs: fsys, path: filepath.Join(dataDir, spareName)}, node: node,
+	}
+	s.short.Store(&map[metadata.NodeID]shortage{})
+	return s
+}
+
+// LevelOf is that of any node, as far as it is known here.
+func (s *Tracker) LevelOf(node metadata.NodeID) Level {
+	if node == s.node {
+		return s.level.Load()
+	}
+	if said, ok := (*s.short.Load())[node]; ok && time.Since(said.at) < SpaceBelieved {
+		return said.level
+	}
+	return Enough
+}
+
+func (s *Tracker) Low(node metadata.NodeID) bool { return s.LevelOf(node) != Enough }
+
+// Full reports a member of a group that takes no records.
+func (s *Tracker) Full(id raft.ServerID) bool {
+	node, _, err := transport.ParseServerID(id)
+	return err == nil && s.LevelOf(node) == Full
+}
+
+// HandleLevel takes a peer's level, which is one byte.
+func (s *Tracker) HandleLevel(r *transport.Request) {
+	if len(r.Body) != 1 || Level(r.Body[0]) > Full {
+		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: "no level of space"})
+		return
+	}
+	defer r.Reply()
+	s.hearing.Lock()
+	defer s.hearing.Unlock()
+	level, before := Level(r.Body[0]), s.LevelOf(r.Peer.Node)
+	short := maps.Clone(*s.short.Load())
+	if short[r.Peer.Node] = (shortage{level, time.Now()}); level == Enough {
+		delete(short, r.Peer.Node)
+	}
+	if s.short.Store(&short); level != before {
+		syncutil.Signal(s.changed)
+	}
+}
+
+// MakeRoom gives up spare space if the volume lacks room for n bytes and a few small files.
+func (s *Tracker) MakeRoom(n int64) {
+	if s.spare.size.Load() == 0 {
+		return
+	}
+	if d := s.Refresh(); d.Low && d.Free < n+sparePiece/2 {
+		s.spare.giveUp(n + sparePiece)
+	}
+}
+
+// AboveFloor reports whether bytes that may use the reserve leave what trims need.
+func (s *Tracker) AboveFloor(cost int64) bool {
+	if !s.Low(s.node) {
+		return true
+	}
+	return s.Refresh().Free+s.spare.size.Load()-cost >= Floor
+}
+
+// NoSpaceError is the error for what this node has no room for.
+func (s *Tracker) NoSpaceError() error {
+	return fmt.Errorf("%w: on broker %d %v: %s", vfs.ErrNoSpace, s.node, s.Refresh(), Advice)
+}
+
+// Level returns this node's level.
+func (s *Tracker) Level() Level { return s.level.Load() }
+
+// Changed receives when the level of this node or of a peer has changed. It has one reader.
+func (s *Tracker) Changed() <-chan struct{} { return s.changed }
+
+// AnyLow reports whether this node is low on space, or a peer has said that it is.
+func (s *Tracker) AnyLow() bool { return len(*s.short.Load()) > 0 || s.Low(s.node) }
+
+// Node returns the id of this node.
+func (s *Tracker) Node() metadata.NodeID { return s.node }
+
+// LimitFS returns fsys as logs must see it: its free space excludes the reserve.
+func (s *Tracker) LimitFS(fsys vfs.FS) vfs.FS { return reservedFS{fsys, &s.meter} }

@@ -1,0 +1,152 @@
+package host
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// wrecksOf are what crashes leave of an operation, which prepare returns, on a single node.
+func wrecksOf(t *testing.T, class string, prepare func(*hostNode) (run func())) (wrecks []crashfs.Wreck) {
+	draws := 24
+	if os.Getenv("MILLRACE_TORTURE") != "" {
+		draws = 200
+	}
+	synctest.Test(t, func(t *testing.T) {
+		n := hostsOn(t, 1<<20, crashfs.New(1)).nodes[0]
+		run := prepare(n)
+		synctest.Wait()
+		wrecks = n.fs.Wrecks(draws, func() { run(); synctest.Wait() })
+	})
+	t.Attr("cases", fmt.Sprintf("%d crash: %s", len(wrecks), class))
+	return wrecks
+}
+
+// startOnEach checks a node that has become ready on each wreck; for make test, on those at the
+// end and a sample of the others.
+func startOnEach(t *testing.T, wrecks []crashfs.Wreck, check func(n *hostNode, done bool)) {
+	for i, w := range wrecks {
+		if !w.Done && i%8 != 0 && os.Getenv("MILLRACE_TORTURE") == "" {
+			continue
+		}
+		synctest.Test(t, func(t *testing.T) {
+			n := hostsOn(t, 1<<20, w.Disk.Clone(0)).nodes[0]
+			fmt.Fprintln(n.logs, w.Where)
+			n.start()
+			n.cluster.ready()
+			check(n, w.Done)
+			if testutil.IsOnDisk(n.fs, "/data/quarantine") {
+				t.Error("something was set aside")
+			}
+		})
+	}
+}
+
+// written makes a topic with a record in each partition, and starts the node for that.
+func (n *hostNode) written(name string, partitions int) *metadata.Topic {
+	if n.host == nil {
+		n.start()
+		n.cluster.ready()
+	}
+	topic := n.cluster.create(name, partitions)
+	for p := range int32(partitions) {
+		n.cluster.produce(topic, p, 7)
+	}
+	return topic
+}
+
+func (n *hostNode) hasWritten(topic *metadata.Topic) {
+	for p := range topic.Partitions {
+		if found := testutil.Values(n.cluster.T, n.cluster.leader(topic, int32(p)).Log()); found[0] != 7 {
+			n.cluster.Errorf("%s/%d has %v", topic.Name, p, found)
+		}
+	}
+}
+
+// TestCrashInTopicDelete: the topic is whole, or goes with all its folders and votes.
+func TestCrashInTopicDelete(t *testing.T) {
+	var topic, other *metadata.Topic
+	confirmed := func(n *hostNode) {
+		testutil.Eventually(n.cluster.T, "the end of the deletion", func() bool { return !deleted(n.host.meta.View(), topic.ID) })
+	}
+	wrecks := wrecksOf(t, "topic delete", func(n *hostNode) func() {
+		topic, other = n.written("events", 2), n.written("other", 1)
+		return func() { n.cluster.remove(topic); confirmed(n) }
+	})
+	startOnEach(t, wrecks, func(n *hostNode, done bool) {
+		n.hasWritten(other)
+		if _, there := n.host.meta.View().Topic(topic.ID); there && !done {
+			n.hasWritten(topic)
+			return
+		}
+		confirmed(n)
+		if folders, _ := n.fs.List("/data/topics/events"); len(folders) > 0 || len(n.host.votes.Groups()) != 1 {
+			n.cluster.Errorf("left are the folders %v, and the votes of %v", folders, n.host.votes.Groups())
+		}
+		n.hasWritten(n.written("events", 1))
+	})
+}
+
+// TestCrashInFirstStart: from an empty disk to the first acknowledgement.
+func TestCrashInFirstStart(t *testing.T) {
+	var topic *metadata.Topic
+	wrecks := wrecksOf(t, "first start", func(n *hostNode) func() {
+		return func() { topic = n.written("events", 1) }
+	})
+	for _, w := range wrecks {
+		node, err := datadir.ReadNodeFile(w.Disk, "/data")
+		if err == nil && (!testutil.IsOnDisk(w.Disk, "/data/FORMAT") || node.Member && !testutil.IsOnDisk(w.Disk, "/data/metadata/raft.model")) {
+			t.Fatalf("%s: node.json is ahead of the folder", w.Where)
+		}
+	}
+	startOnEach(t, wrecks, func(n *hostNode, done bool) {
+		if done {
+			n.hasWritten(topic)
+		} else if _, there := n.host.meta.View().Topic(topic.ID); there {
+			n.cluster.produce(topic, 0, 8)
+		}
+	})
+}
+
+// TestCrashInReplicaRemoval: a folder that came back would be in the way of the next replica.
+func TestCrashInReplicaRemoval(t *testing.T) {
+	var folder string
+	for _, w := range wrecksOf(t, "folders", func(n *hostNode) func() {
+		topic := n.written("events", 1)
+		folder = n.folder(topic, 0)
+		return func() { testutil.Must(t, n.host.removeFolder(datadir.Assignment{Topic: topic})) }
+	}) {
+		if w.Done && testutil.IsOnDisk(w.Disk, folder) {
+			t.Errorf("%s: it is back", w.Where)
+		}
+	}
+}
+
+// TestCrashInSettingAside: a folder is in its place or in the quarantine, and in the end only there.
+func TestCrashInSettingAside(t *testing.T) {
+	for folder, move := range map[string]func(*Host) error{
+		"/data/topics/events/stray": func(h *Host) error { return h.quarantine("events", "stray", "") },
+		"/data/metadata":            func(h *Host) error { return h.meta.SetAside() },
+	} {
+		wrecks := wrecksOf(t, "folders", func(n *hostNode) func() {
+			n.written("events", 1)
+			testutil.Must(t, n.fs.MkdirAll(folder), n.fs.SyncDir(filepath.Dir(folder)))
+			return func() { testutil.Must(t, move(n.host)) }
+		})
+		if i := slices.IndexFunc(wrecks, func(w crashfs.Wreck) bool {
+			kept, _ := w.Disk.List("/data/quarantine")
+			there := testutil.IsOnDisk(w.Disk, folder)
+			return there && w.Done || !there && len(kept) == 0
+		}); i >= 0 {
+			t.Errorf("%s, %s: it is lost, or back", folder, wrecks[i].Where)
+		}
+	}
+}

@@ -1,0 +1,617 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// Config says where a node is, who it is and whom it joins.
+type Config struct {
+	// FS is the file system of the data folder; vfs.OS() without.
+	FS vfs.FS
+	// DataDir is the data folder, made if absent.
+	DataDir string
+	// Node is the broker's id.
+	Node metadata.NodeID
+	// Listener accepts the other brokers. The host closes it.
+	Listener net.Listener
+	// Dial connects to a broker's RPC address; TCP without.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// RPCAddress is what other brokers dial to reach this one, host:port.
+	RPCAddress string
+	// KafkaAddress is what clients of other brokers are told, host:port.
+	KafkaAddress string
+	// Advertise, if set, chooses the addresses of a node that listens on every interface, in
+	// place of RPCAddress and KafkaAddress. self is the address of Join at which the node has
+	// reached itself; while it is empty, Advertise is called after each round of asking.
+	Advertise func(ctx context.Context, self string) (rpc, kafka string)
+	// Rack is the failure domain, empty for none.
+	Rack string
+	// Version is the program's version.
+	Version string
+	// Join are the RPC addresses of the cluster's brokers, this one included;
+	// none for a single node.
+	Join []string
+	// FoundWithout is the address of a founder that will never come.
+	FoundWithout string
+	// MetaStores opens the metadata group's storage; raft-boltdb without.
+	MetaStores datadir.StoreFactory
+	// Timings are raft's clocks; zero values are the defaults.
+	Timings raftutil.Timings
+	// Policy says how a topic's logs are cut into segments and what they keep; without,
+	// segments have the topic's segment.bytes and everything is kept. The view has the defaults.
+	Policy func(*metadata.View, *metadata.Topic) replica.Policy
+	// RetentionInterval is how often retention looks for what has expired; 5 minutes
+	// without.
+	RetentionInterval time.Duration
+	// RetentionWait is how long trims keep files for a member that acknowledges nothing;
+	// then it is seeded when it is back. An hour without.
+	RetentionWait time.Duration
+	// Cleaner says how logs are compacted. It is asked often, and must not wait; may be nil.
+	Cleaner func(*metadata.View) Cleaner
+	// CopyRates bounds, in bytes a second, what this node gives to replicas that are new
+	// or far behind, and what it takes in as files for its own. It is asked again whenever
+	// the metadata changes, and must not wait; 64 MiB each without.
+	CopyRates func(*metadata.View) (give, take int64)
+	// DiskReserve is how many bytes of the volume records leave free, 1 MiB at least, or
+	// DefaultReserve; see space.go. Without, they are taken until a write fails.
+	DiskReserve int64
+	// CacheBytes bounds the node's tail cache; 64 MiB without.
+	CacheBytes int64
+	// OpenFiles bounds the segments kept open, with two files each: so many that are
+	// sealed, and as many that are written. 1,024 without.
+	OpenFiles int
+	// LookInterval is how often a look is taken whether somebody removed the folder of a
+	// running replica; 5 seconds without.
+	LookInterval time.Duration
+	// Scrub says how often all replicas are read; never without.
+	Scrub Scrub
+	// Balance says when leadership goes back to preferred replicas; never without.
+	Balance Balance
+	// Rebalance says which replicas move by themselves; none without.
+	Rebalance Rebalance
+	// Observer hears what the partitions do; may be nil.
+	Observer replica.Observer
+	// Logger is needed.
+	Logger *slog.Logger
+	// Fatal is called once, from any goroutine, when the disk can no longer be
+	// trusted: the process must end without asking it again. It must not wait for
+	// the host: Close waits for the goroutines that call it.
+	Fatal func(error)
+}
+
+const (
+	defaultCacheBytes    = 64 << 20
+	defaultOpenFiles     = 1024
+	defaultCopyRate      = 64 << 20
+	defaultRetentionWait = time.Hour
+)
+
+// Host runs the replicas of one node and its part of the metadata group. All
+// methods may be called concurrently.
+type Host struct {
+	config     Config
+	logger     *slog.Logger
+	node       *datadir.Node
+	votes      *votes.File
+	disk       *raftutil.DiskHealth // of the partitions' folder
+	logs       *vfs.Scheduled       // the file system as the partitions' logs use it
+	mux        *transport.Mux
+	router     *transport.Router
+	heartbeats *transport.Heartbeats // of the partitions
+	meta       *metagroup.Group
+	cache      *log.TailCache
+	files      *log.FileCache
+
+	detector *detector
+	healer   *healer
+	voucher  *voucher
+	ends     []notedEnd   // as the process before has left them
+	torn     atomic.Int64 // see TornTails
+
+	// announcing has a lock for each partition, shared among several. It is held while a replica's
+	// role is read and written into leaders.
+	announcing [64]sync.Mutex
+	leaders    *leaderTable
+	watchers   syncutil.Notifier
+	retainer   *retainer
+	space      *diskspace.Tracker
+	copying    *replica.Throttle
+	flusher    *log.Flusher
+
+	checkpointer *log.Checkpointer
+
+	mu         sync.RWMutex
+	partitions map[transport.GroupID]*replica.Replica
+	failed     map[transport.GroupID]failure // out of its group
+	left       map[transport.GroupID]leftReplica
+	gone       []*replica.Replica          // without their folders; the reconciler stops them
+	unmade     map[transport.GroupID]error // could not be made yet
+	aside      map[string][]string         // folders in the quarantine that nobody was told of, by reason
+	links      map[metadata.NodeID]*link
+
+	speaking metadata.Incarnation // of the running replicas; the reconciler's alone
+	// followed is the view that everything here was last made to match, nil if something has
+	// to be looked at again; the reconciler's alone
+	followed *metadata.View
+	// stoppedFor are the recoveries that have heard of the replica here; the reconciler's alone
+	stoppedFor map[transport.GroupID]uint64
+	heirless   atomic.Bool // the reconciler waits for a leader, see recover.go
+	caughtUp   atomic.Bool
+	unsure     atomic.Bool   // confirmPolicies has failed last
+	settled    chan struct{} // closed when unknown folders were set aside once
+	poke       chan struct{} // asks the reconciler to look again
+	look       chan struct{} // asks lostLoop for a look at all folders
+	lost       chan struct{} // tells lostLoop that a replica is out of its group
+	vacate     chan struct{} // tells drainLoop that the volume is low
+	moving     chan struct{} // capacity 1: a leadership is on its way to another node
+	dating     chan struct{} // capacity 1: records are read for their timestamps
+	context    context.Context
+	cancel     context.CancelFunc
+	stop       chan struct{}
+	workers    sync.WaitGroup
+	leaving    atomic.Bool // HandOverAll was called
+	unsound    atomic.Bool // fatal was called
+	fatalOnce  sync.Once
+	closeOnce  sync.Once
+}
+
+// Open starts a node. It returns once the data folder is locked and read and the
+// node listens; WaitReady tells when it can serve.
+func Open(ctx context.Context, config Config) (*Host, error) {
+	if config.FS == nil {
+		config.FS = vfs.OS()
+	}
+	h := &Host{
+		config: config, logger: config.Logger, leaders: newLeaderTable(),
+		partitions: map[transport.GroupID]*replica.Replica{},
+		failed:     map[transport.GroupID]failure{},
+		unmade:     map[transport.GroupID]error{},
+		left:       map[transport.GroupID]leftReplica{},
+		aside:      map[string][]string{},
+		links:      map[metadata.NodeID]*link{},
+		stoppedFor: map[transport.GroupID]uint64{},
+		settled:    make(chan struct{}),
+		poke:       make(chan struct{}, 1),
+		look:       make(chan struct{}, 1),
+		lost:       make(chan struct{}, 1),
+		vacate:     make(chan struct{}, 1),
+		space:      diskspace.NewTracker(config.FS, config.DataDir, config.Node, config.DiskReserve),
+		moving:     make(chan struct{}, 1),
+		dating:     make(chan struct{}, 1),
+		stop:       make(chan struct{}),
+	}
+	h.retainer = newRetainer(h)
+	h.healer, h.voucher = newHealer(h), newVoucher(h)
+	h.context, h.cancel = context.WithCancel(context.Background())
+	if err := h.openParts(ctx); err != nil {
+		h.cancel()
+		return nil, errors.Join(h.explainFull(err), h.closeParts(), h.closeNode())
+	}
+	h.retainer.clock = newClockWatch(machineClock(), h.node.Clock())
+	h.workers.Go(newCleaner(h).run)
+	h.ends, _ = loadState(h, endsName, decodeEnds)
+	h.workers.Go(h.detector.run)
+	h.workers.Add(5)
+	go h.retainer.run()
+	go h.reconcileLoop()
+	go h.followPeers()
+	go h.watchInSync()
+	go h.settle()
+	h.workers.Go(func() { h.flusher.Run(h.stop, h.flushFailed) })
+	h.workers.Go(func() { h.checkpointer.Run(h.stop, h.flushFailed) })
+	h.workers.Go(h.balanceLoop)
+	h.workers.Go(h.rebalanceLoop)
+	h.workers.Go(h.drainLoop)
+	if config.DiskReserve != 0 {
+		h.workers.Go(h.spaceLoop)
+		h.workers.Go(h.shedLoop)
+	}
+	h.workers.Go(h.membershipLoop)
+	h.workers.Go(h.lostLoop)
+	h.workers.Go(h.announceLoop)
+	h.workers.Go(h.healer.run)
+	h.workers.Go(h.healer.relieve)
+	h.workers.Go(h.voucher.run)
+	h.workers.Go(h.scrubLoop)
+	h.workers.Go(h.endsLoop)
+	h.workers.Go(h.restFiles)
+	return h, nil
+}
+
+// restInterval is how often the segments are closed that were not used since.
+const restInterval = 5 * time.Second
+
+// restFiles has idle partitions keep no file open.
+func (h *Host) restFiles() {
+	tick := time.NewTicker(restInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-h.stop:
+			return
+		case <-tick.C:
+			h.files.Rest()
+		}
+	}
+}
+
+func (h *Host) openParts(ctx context.Context) (err error) {
+	c := &h.config
+	if err := h.openNode(); err != nil {
+		return err
+	}
+	// Its name is durable before a replica is made: node.json, beside it, is replaced before
+	// any start is registered.
+	if err := c.FS.MkdirAll(h.topicsDir()); err != nil {
+		return fmt.Errorf("make the topics folder: %w", err)
+	}
+	h.disk = raftutil.NewDiskHealth(h.topicsDir(), h.logger)
+	if h.logs, err = vfs.Schedule(c.FS, h.topicsDir()); err != nil {
+		return fmt.Errorf("open the volume of the topics folder: %w", err)
+	}
+	if h.votes, err = votes.Open(c.FS, filepath.Join(c.DataDir, "votes.log")); err != nil {
+		return err
+	}
+	h.logs.FS = h.space.LimitFS(h.logs.FS)
+	h.keepSpare()
+	h.cache = log.NewTailCache(cmp.Or(c.CacheBytes, defaultCacheBytes))
+	h.flusher, h.checkpointer = log.NewFlusher(), log.NewCheckpointer()
+	h.files = log.NewFileCache(cmp.Or(c.OpenFiles, defaultOpenFiles))
+	if c.Observer != nil {
+		h.files.Synced = c.Observer.Synced
+	}
+	h.mux = transport.New(transport.Config{
+		Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.node.Identity,
+	})
+	h.router = transport.NewRouter(transport.RouterConfig{Server: h.mux, OnGroupUp: h.hearGroupUp})
+	timings := raftutil.PartitionTimings(c.Timings)
+	h.heartbeats = transport.NewHeartbeats(h.mux, timings.Heartbeat, timings.Beat)
+	h.detector = newDetector(h.context, h.mux, h.electors, h.logger) // peers' reports reach it as soon as they connect
+	h.detector.pace = h.votes.Pace
+	h.mux.Handle(transport.MethodGossip, h.handleGossip)
+	h.mux.Handle(transport.MethodMoveLeader, h.handleMoveLeader)
+	h.mux.Handle(transport.MethodLogSize, h.handleLogSize)
+	h.mux.Handle(transport.MethodSpaceLevel, h.space.HandleLevel)
+	h.mux.Handle(transport.MethodLogStart, h.handleLogStart)
+	h.mux.Handle(transport.MethodBacklogs, h.handleBacklogs)
+	h.mux.Handle(transport.MethodReclaimed, h.handleReclaimed)
+	h.copying = replica.NewThrottle(defaultCopyRate)
+	replica.ServeSnapshots(h.mux.Handle, h.copying.Out, func(group transport.GroupID) *replica.Replica {
+		p, _ := h.Partition(group.Topic, group.Partition)
+		return p
+	})
+	h.meta, err = metagroup.Open(ctx, metagroup.Config{
+		FS: c.FS, Dir: filepath.Join(c.DataDir, "metadata"), Node: h.node, Mux: h.mux, Router: h.router,
+		Stores: c.MetaStores, Join: c.Join, FoundWithout: c.FoundWithout, RPCAddress: c.RPCAddress,
+		KafkaAddress: c.KafkaAddress, Advertise: c.Advertise, Rack: c.Rack, Version: c.Version, Timings: c.Timings,
+		Logger: h.logger, Fatal: h.fatal, MakeRoom: h.space.ReleaseSpare,
+	})
+	if err == nil {
+		h.mux.Handle(transport.MethodReplicaState, h.handleReplicaState)
+		h.mux.Handle(transport.MethodFrames, h.handleFrames)
+		h.mux.Handle(transport.MethodVouch, h.voucher.handle)
+	}
+	return err
+}
+
+// fatal reports the first error after which nothing may be acknowledged any more.
+func (h *Host) fatal(err error) {
+	h.unsound.Store(true)
+	h.fatalOnce.Do(func() {
+		h.logger.Error("storage failed: the broker stops", "err", err)
+		h.config.Fatal(err)
+	})
+}
+
+// TornTails counts the logs whose unfinished last write was cut when they were opened.
+func (h *Host) TornTails() int64 { return h.torn.Load() }
+
+// Meta is the metadata group.
+func (h *Host) Meta() *metagroup.Group { return h.meta }
+
+// Node is this broker's id.
+func (h *Host) Node() metadata.NodeID { return h.node.ID() }
+
+// ClusterID is the cluster's id, empty until this node belongs to one.
+func (h *Host) ClusterID() string { return h.node.ClusterID() }
+
+// Incarnation identifies this node's disk.
+func (h *Host) Incarnation() metadata.Incarnation { return h.node.Incarnation() }
+
+// Up reports whether a broker is connected; this one always is.
+func (h *Host) Up(node metadata.NodeID) bool {
+	return node == h.node.ID() || h.mux.Up(node)
+}
+
+// Partition returns this node's replica.
+func (h *Host) Partition(id segment.TopicID, p int32) (*replica.Replica, bool) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	partition, ok := h.partitions[transport.GroupID{Topic: id, Partition: p}]
+	return partition, ok
+}
+
+// ReplicaFailed says why this node's replica is out of its group, nil if it is not.
+func (h *Host) ReplicaFailed(id segment.TopicID, p int32) error {
+	group := transport.GroupID{Topic: id, Partition: p}
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if partition, ok := h.partitions[group]; ok {
+		return partition.Failed()
+	}
+	return cmp.Or(h.failed[group].err, h.unmade[group])
+}
+
+// Leader is what is known of a partition's leadership. It is absent when no
+// leader is ready, as far as this node knows, or the leader is not connected.
+func (h *Host) Leader(id segment.TopicID, p int32) (LeaderInfo, bool) {
+	info, ok := h.leaders.get(transport.GroupID{Topic: id, Partition: p})
+	if !ok || info.Node == raftutil.NoLeader || !h.Up(info.Node) {
+		return info, false
+	}
+	return info, true
+}
+
+// LastTerm is the highest leader epoch known of a partition.
+func (h *Host) LastTerm(id segment.TopicID, p int32) segment.Term {
+	info, _ := h.leaders.get(transport.GroupID{Topic: id, Partition: p})
+	return info.Term
+}
+
+// WatchLeaders makes a non-blocking send on ch whenever some leadership changed.
+func (h *Host) WatchLeaders(ch chan<- struct{}) (cancel func()) { return h.watchers.Watch(ch) }
+
+func (h *Host) notifyLeaders() {
+	h.watchers.Notify()
+	if h.heirless.Load() {
+		syncutil.Signal(h.poke)
+	}
+}
+
+// WaitReady returns when the metadata is caught up, all founders of the cluster
+// have joined it, and every local replica is recovered (or is known to be out of
+// its group) and has a known leader. A new node also gives its connections a moment.
+func (h *Host) WaitReady(ctx context.Context) error {
+	changed := make(chan struct{}, 1)
+	defer h.WatchLeaders(changed)()
+	defer h.meta.Watch(changed)()
+	select {
+	case <-h.settled:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer h.complain(ctx)()
+	// Recovery of a replica is not announced by itself; look again now and then.
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for !h.ready() {
+		select {
+		case <-changed:
+		case <-tick.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return h.meetPeers(ctx, tick.C)
+}
+
+// complain logs which partitions keep the node from being ready, until it is stopped.
+func (h *Host) complain(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	work.Go(func() { metagroup.Complain(ctx, h.logger, h.trouble) })
+	return func() { cancel(); work.Wait() }
+}
+
+// trouble counts this node's partitions without a leader; see [Group.trouble], which
+// goes first: without the metadata group nobody says more of them.
+func (h *Host) trouble() (text string, grace int) {
+	if text, _ := h.meta.Trouble(); text != "" {
+		return "", 0
+	}
+	first, count := "", 0
+	for topic, partition := range h.localReplicas() {
+		group := transport.GroupID{Topic: topic.ID, Partition: partition}
+		if h.replicaReady(group) || !h.has(group) { // or it is being recovered, and knows nothing yet
+			continue
+		}
+		if count++; count == 1 {
+			first = fmt.Sprintf("%s/%d", topic.Name, partition)
+		}
+	}
+	if count == 0 {
+		return "", 0
+	}
+	return fmt.Sprintf("partitions of this broker without a leader: %d, the first is %s: start the other brokers; to see all: millrace cluster partitions --offline", count, first), metagroup.LeaderlessGrace
+}
+
+// localReplicas yields the partitions that have a replica on this node, by name.
+func (h *Host) localReplicas() iter.Seq2[*metadata.Topic, int32] {
+	return func(yield func(*metadata.Topic, int32) bool) {
+		for topic := range h.meta.View().Topics() {
+			for i, p := range topic.Partitions {
+				here := slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.Node == h.node.ID() })
+				if here && !yield(topic, int32(i)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (h *Host) ready() bool {
+	if _, founding := h.meta.View().Founding(); founding {
+		return false
+	}
+	for topic, partition := range h.localReplicas() {
+		if !h.replicaReady(transport.GroupID{Topic: topic.ID, Partition: partition}) {
+			return false
+		}
+	}
+	return true
+}
+
+func (h *Host) replicaReady(group transport.GroupID) bool {
+	if h.ReplicaFailed(group.Topic, group.Partition) != nil {
+		return true
+	}
+	if !h.has(group) {
+		return false
+	}
+	_, known := h.Leader(group.Topic, group.Partition)
+	return known
+}
+
+// settle waits for the metadata leader's commit index of this start, and only
+// then lets delete records act and sets unknown folders aside.
+func (h *Host) settle() {
+	defer h.workers.Done()
+	for h.meta.CaughtUp(h.context) != nil {
+		select {
+		case <-h.stop:
+			return
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+	h.caughtUp.Store(true)
+	syncutil.Signal(h.poke)
+}
+
+// Shutdown moves leadership away (HandOverAll), as far as that works until ctx ends, and
+// closes the node with its clean-stop mark.
+func (h *Host) Shutdown(ctx context.Context) error {
+	h.HandOverAll(ctx)
+	return h.close(true)
+}
+
+// Close stops the node at once, as a crash would but for open files.
+func (h *Host) Close() error { return h.close(false) }
+
+func (h *Host) close(clean bool) (err error) {
+	h.closeOnce.Do(func() {
+		h.cancel()
+		close(h.stop)
+		h.workers.Wait()
+		h.space.MakeRoom(0)
+		partitions := h.All()
+		errs := syncutil.Parallel(partitions, func(p *replica.Replica) error { return p.Close() })
+		if clean && len(partitions) > 0 {
+			h.saveState(endsName, h.endsNow(true))
+		}
+		err = errors.Join(errors.Join(errs...), h.closeParts())
+		// The last durable thing: what was written behind the mark, or failed there,
+		// would count as stopped cleanly. Nor is it clean where storage failed and the
+		// stop was faster: the next start must not believe what it finds in the page
+		// cache.
+		if clean && err == nil && !h.unsound.Load() && (h.recovered() || h.node.CleanStop()) {
+			err = h.node.MarkClean()
+		}
+		err = errors.Join(err, h.closeNode())
+	})
+	return err
+}
+
+// recovered reports whether this start opened every replica of the node. If it
+// did not, the end of one may be as a crash left it, and no stop is clean.
+func (h *Host) recovered() bool {
+	select {
+	case <-h.settled:
+	default:
+		return false
+	}
+	return len(h.failedReplicas()) == 0
+}
+
+// closeParts closes everything but the identity of the data folder.
+func (h *Host) closeParts() error {
+	var errs []error
+	if h.heartbeats != nil {
+		h.heartbeats.Close()
+	}
+	if h.meta != nil {
+		errs = append(errs, h.meta.Close())
+	}
+	if h.router != nil {
+		errs = append(errs, h.router.Close())
+	}
+	switch {
+	case h.mux != nil:
+		errs = append(errs, h.mux.Close())
+	case h.config.Listener != nil:
+		errs = append(errs, h.config.Listener.Close())
+	}
+	if h.votes != nil {
+		errs = append(errs, h.votes.Close())
+	}
+	if h.logs != nil {
+		errs = append(errs, h.logs.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// closeNode unlocks the data folder.
+func (h *Host) closeNode() error {
+	if h.node == nil {
+		return nil
+	}
+	return h.node.Close()
+}
+
+// HungDisks are the folders whose disk hangs now, none in general. Only calls that
+// store entries are watched: a disk to which nothing is written is not known to hang.
+func (h *Host) HungDisks() (hung []raftutil.HungDisk) {
+	for _, d := range []*raftutil.DiskHealth{h.disk, h.meta.Disk()} {
+		if one, is := d.Hung(); is {
+			hung = append(hung, one)
+		}
+	}
+	return hung
+}
+
+// Usage measures the volume of this node's partitions.
+func (h *Host) DiskSpace() diskspace.Usage { return h.space.Refresh() }
+
+// keepSpare makes the spare file as large as it should be.
+func (h *Host) keepSpare() { h.space.KeepSpare(len(h.All())) }
+
+// openNode locks the data directory.
+func (h *Host) openNode() error {
+	c := &h.config
+	return h.space.OpenDataDir(func() (err error) {
+		h.node, err = datadir.OpenChecked(c.FS, c.DataDir, c.Node, c.MetaStores)
+		return err
+	})
+}
+
+// explainFull adds what to do to the error of a start that had no space.
+func (h *Host) explainFull(err error) error {
+	if !diskerr.NoSpace(err) {
+		return err
+	}
+	return fmt.Errorf("the volume of %s is full: free a few megabytes outside of that folder, or enlarge it, and start again: %w", h.config.DataDir, err)
+}

@@ -1,0 +1,75 @@
+package host
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// TestRecoverOnlyReplica: the only replica of a partition has its log, and has lost its vote.
+// The other brokers still take its broker for the leader, since they heard of no other; that
+// broker knows better, and the partition can go on.
+func TestRecoverOnlyReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 2)
+		c.produceMany(topic, 0, 20)
+		only, other := c.nodes[1], c.nodes[0]
+		testutil.Eventually(t, "another broker to know the leader", func() bool {
+			info, known := other.host.Leader(topic.ID, 0)
+			return known && info.Node == 2
+		})
+		only.stop()
+		testutil.Must(t, only.fs.Remove("/data/votes.log"))
+		only.start()
+		only.failedWith(topic, 0, ErrLostReplica)
+		if info := c.recovered(other, topic, raftutil.NoLeader); info.Node != 2 {
+			t.Errorf("broker %d leads", info.Node)
+		}
+		c.holds(topic, metadata.NodeID(2), 20)
+		c.produceMany(topic, 20, 25)
+	})
+}
+
+// TestNothingToRecover: the only replica has lost its folder. That is said at once, whoever is
+// asked, and no recovery begins that could not end.
+func TestNothingToRecover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 2)
+		c.produceMany(topic, 0, 5)
+		only := c.nodes[1]
+		only.stop()
+		testutil.Must(t, only.fs.RemoveAll(only.folder(topic, 0)))
+		only.start()
+		only.failedWith(topic, 0, ErrLostReplica)
+		for _, n := range c.nodes {
+			testutil.Eventually(t, "the refusal", func() bool {
+				_, err := c.recover(n, topic, raftutil.NoLeader)
+				return errors.Is(err, ErrNoSurvivor)
+			})
+		}
+		if now, _ := only.host.Meta().View().Topic(topic.ID); now.Partitions[0].IsRecovering() {
+			t.Error("a recovery has begun")
+		}
+	})
+}
+
+// TestRecoverFromLostReplica: who names the wrong broker is told which one has a log, and not
+// to delete the topic.
+func TestRecoverFromLostReplica(t *testing.T) {
+	s := &Survivors{Leader: raftutil.NoLeader, Replicas: []ReplicaState{
+		{Node: 1, Up: true, Known: true, LastIndex: 40}, {Node: 2, Up: true, Missing: true}, {Node: 3},
+	}}
+	for _, from := range []metadata.NodeID{2, 3} {
+		err := s.check(from, []metadata.NodeID{3})
+		if !errors.Is(err, ErrNoSurvivor) || strings.Contains(err.Error(), "deleted") || !strings.Contains(err.Error(), "broker 1") {
+			t.Errorf("from broker %d: %v", from, err)
+		}
+	}
+}

@@ -1,0 +1,57 @@
+package host
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// TestSpaceOfAFormerRunIsFreed: a trim that was applied, and whose files were still
+// there when the broker died, is carried out by the next run without another trim.
+func TestSpaceOfAFormerRunIsFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		topic := c.create("events", 1)
+		for v := range uint64(3) {
+			c.produce(topic, 0, v)
+		}
+		n := c.nodes[0]
+		p, ok := n.host.Partition(topic.ID, 0)
+		if !ok {
+			t.Fatal("no replica")
+		}
+		options, term := log.Options{Dir: p.Log().Dir()}, p.Leadership().Term
+		n.stop()
+
+		// What raft and the broker did until they died: the trim is applied, and in a
+		// checkpoint, so that no start sees it again.
+		options.FS = n.fs.Mount()
+		l, err := log.Open(options)
+		testutil.Must(t, err)
+		frame := segment.EncodeTrim(0, segment.Trim{Start: 3, Through: l.LastIndex()})
+		a := l.Begin()
+		segment.Stamp(frame, a.NextOffset(), term)
+		testutil.Must(t, a.Stage(log.Entry{Index: a.NextIndex(), Term: term, Kind: segment.KindTrim, Frame: frame}))
+		trimmed := a.NextIndex() - 1
+		testutil.Must(t, a.Commit())
+		_, err = l.Apply(trimmed)
+		testutil.Must(t, err)
+		testutil.Must(t, l.WriteCheckpoint())
+		if l.FirstIndex() != 1 {
+			t.Fatal("the files went with the trim")
+		}
+		n.fs.Crash(crashfs.CrashOptions{})
+		_ = l.Close()
+
+		n.start()
+		c.ready()
+		testutil.Eventually(t, "the space to be freed", func() bool {
+			p, ok := n.host.Partition(topic.ID, 0)
+			return ok && p.Log().StartOffset() == 3 && p.Log().FirstIndex() == trimmed
+		})
+	})
+}

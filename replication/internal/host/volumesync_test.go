@@ -1,0 +1,61 @@
+package host
+
+import (
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// sharedDisk has another program on it whose files cannot be written.
+type sharedDisk struct {
+	vfs.FS
+	syncs atomic.Int32
+}
+
+type sharedVolume struct{ disk *sharedDisk }
+
+func (d *sharedDisk) OpenVolume(string) (vfs.Volume, error) { return sharedVolume{d}, nil }
+func (sharedVolume) Holds(string) bool                      { return true }
+func (sharedVolume) Close() error                           { return nil }
+
+func (v sharedVolume) Sync() error {
+	v.disk.syncs.Add(1)
+	return syscall.EIO
+}
+
+// TestWriteErrorOfAnotherProgram: the broker goes on, and the replicas that were to become
+// durable by the sync of the volume survive a power cut.
+func TestWriteErrorOfAnotherProgram(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		n := c.nodes[0]
+		n.stop()
+		disk := &sharedDisk{FS: n.fs.Mount()}
+		testutil.Must(t, n.tryStart(func(config *Config) {
+			config.FS = disk
+			config.Fatal = func(err error) { t.Errorf("the broker stops: %v", err) }
+		}))
+		c.ready()
+		topic := c.create("orders", worthABatch)
+		for p := range int32(worthABatch) {
+			c.produce(topic, p, 1)
+		}
+		if disk.syncs.Load() == 0 {
+			t.Fatal("no sync of the volume: nothing was tested")
+		}
+		n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+		n.stop()
+		n.start()
+		c.ready()
+		for p := range int32(worthABatch) {
+			if offset := c.produce(topic, p, 2); offset != 1 {
+				t.Errorf("partition %d goes on at offset %d, want 1", p, offset)
+			}
+		}
+	})
+}

@@ -1,0 +1,203 @@
+package metagroup
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// Where brokers are dialled. An address is text, and a name in it is resolved at each dial.
+// No safety rests on an address: every handshake checks cluster, node id and incarnation, so
+// a wrong one only costs time. A node learns of addresses in three ways:
+//
+//   - A broker introduces itself. That is current, and replaces what the mux has.
+//   - The metadata has its registration. That may be old, since every start replays the log,
+//     so it never replaces the address of a live connection.
+//   - While a broker is not connected, this node asks the --join list and the registered
+//     address again (findPeers). That repairs what the other two got wrong, without a quorum.
+
+// findInterval is how often a node looks for the brokers that it is not connected to.
+const findInterval = time.Second
+
+// addressBook is what a Group knows of addresses beyond the metadata and the mux.
+type addressBook struct {
+	mu sync.Mutex
+	// rpc and kafka are what this node advertises. They are empty until the first round of
+	// asking if Config.Advertise decides.
+	rpc, kafka string
+	// self is the address of the --join list at which this node has reached itself.
+	self string
+	// unreachable are the advertised addresses at which brokers did not answer while they
+	// answered at another one, which is dialled instead.
+	unreachable map[metadata.NodeID]string
+}
+
+// advertised are this node's addresses for brokers and for clients.
+func (m *Group) advertised() (rpc, kafka string) {
+	m.book.mu.Lock()
+	defer m.book.mu.Unlock()
+	return m.book.rpc, m.book.kafka
+}
+
+// findSelf lets Config.Advertise choose this node's addresses after a round of asking.
+func (m *Group) findSelf(answers []answer) {
+	if m.config.Advertise == nil {
+		return
+	}
+	var own []string
+	for _, a := range answers {
+		if a.err == nil && a.peer.Node == m.node.ID() && slices.Contains(m.config.Join, a.address) {
+			own = append(own, a.address)
+		}
+	}
+	m.book.mu.Lock()
+	self := m.book.self
+	m.book.mu.Unlock()
+	if self != "" && (len(own) == 0 || slices.Contains(own, self)) {
+		return
+	}
+	if len(own) > 0 {
+		self = own[0]
+	}
+	rpc, kafka := m.config.Advertise(m.ctx, self) // it may resolve names: no lock is held
+	m.book.mu.Lock()
+	changed := rpc != m.book.rpc || kafka != m.book.kafka
+	m.book.self, m.book.rpc, m.book.kafka = self, rpc, kafka
+	m.book.mu.Unlock()
+	if changed {
+		m.logger.Info("advertised addresses", "rpc", rpc, "kafka", kafka)
+	}
+}
+
+// registrationOutdated reports whether this process is registered with other addresses than
+// it advertises now, as when its own name began to resolve after it had joined.
+func (m *Group) registrationOutdated() bool {
+	view := m.View()
+	b, ok := view.Broker(m.node.ID())
+	rpc, kafka := m.advertised()
+	return ok && m.registeredIn(view) && (b.RPCAddress != rpc || b.KafkaAddress != kafka)
+}
+
+// dialAt has the mux dial a broker at the address that it advertises, unless that is known
+// to be unreachable.
+func (m *Group) dialAt(node metadata.NodeID, address string) {
+	m.book.mu.Lock()
+	defer m.book.mu.Unlock()
+	if m.book.unreachable[node] != address {
+		delete(m.book.unreachable, node)
+		m.config.Mux.SetAddress(node, address)
+	}
+}
+
+// dialRegistered is dialAt for a registration, which leaves a live connection alone.
+func (m *Group) dialRegistered(b *metadata.Broker) {
+	status, _ := m.config.Mux.Status(b.Node)
+	if !status.Up || status.Peer.Cluster == "" || slices.Contains(b.Retired, status.Peer.Incarnation) {
+		m.dialAt(b.Node, b.RPCAddress)
+	}
+}
+
+// AddressOf is where a broker is connected, or else where it is registered.
+func (m *Group) AddressOf(b *metadata.Broker) string {
+	if status, _ := m.config.Mux.Status(b.Node); status.Up && status.Peer.Incarnation == b.Incarnation {
+		return status.Address
+	}
+	return b.RPCAddress
+}
+
+// mayDial reports whether a peer is another broker of this cluster whose node id the
+// metadata has not given to another disk.
+func (m *Group) mayDial(peer transport.Peer) bool {
+	if peer.Cluster == "" || peer.Cluster != m.node.ClusterID() || peer.Node == m.node.ID() {
+		return false
+	}
+	view := m.View()
+	if known, registered := view.Broker(peer.Node); registered {
+		return known.Incarnation == peer.Incarnation
+	}
+	return !view.Retired(peer.Incarnation)
+}
+
+// findPeers looks for the brokers that are not connected while raft runs, until Close. Before
+// that, enter and askBeforeStart do the asking.
+func (m *Group) findPeers() {
+	tick := time.NewTicker(findInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-m.ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if m.current() == nil {
+			continue
+		}
+		var work sync.WaitGroup
+		for _, a := range m.ask(m.untriedAddresses()) {
+			if a.err == nil && a.said.Address != "" && m.mayDial(a.peer) && !m.config.Mux.Up(a.peer.Node) {
+				work.Go(func() { m.chooseAddress(a) })
+			}
+		}
+		work.Wait()
+	}
+}
+
+// untriedAddresses are those at which a missing broker, or this node itself, may be found and
+// which the mux does not dial anyway. A broker that is merely down has none.
+func (m *Group) untriedAddresses() []string {
+	view := m.View()
+	m.book.mu.Lock()
+	defer m.book.mu.Unlock()
+	missing := m.config.Advertise != nil && m.book.self == ""
+	addresses := slices.Clone(m.config.Join)
+	var tried []string
+	if m.config.Advertise == nil { // else findSelf needs the answers of this node
+		tried = append(tried, m.book.rpc)
+	}
+	for node := range m.otherNodes(nil) {
+		status, _ := m.config.Mux.Status(node)
+		if !errors.As(status.Err, new(*transport.RefusedError)) { // else another broker may be there
+			tried = append(tried, status.Address)
+		}
+		if status.Up {
+			continue
+		}
+		missing = true
+		addresses = append(addresses, m.book.unreachable[node])
+		if b, ok := view.Broker(node); ok {
+			addresses = append(addresses, b.RPCAddress)
+		}
+	}
+	if !missing {
+		return nil
+	}
+	return slices.DeleteFunc(normalize(addresses), func(a string) bool { return slices.Contains(tried, a) })
+}
+
+// chooseAddress has the mux dial a broker that has answered. Its advertised address comes first,
+// because an address of the --join list may be that of a load balancer.
+func (m *Group) chooseAddress(a answer) {
+	node, direct := a.peer.Node, a
+	if a.said.Address != a.address {
+		direct = m.askOne(a.said.Address)
+	}
+	m.book.mu.Lock()
+	defer m.book.mu.Unlock()
+	if direct.peer == a.peer {
+		delete(m.book.unreachable, node)
+		m.config.Mux.SetAddress(node, a.said.Address)
+		return
+	}
+	if m.ctx.Err() != nil || m.config.Mux.Up(node) {
+		return
+	}
+	m.book.unreachable[node] = a.said.Address
+	m.config.Mux.SetAddress(node, a.address)
+	m.logger.Warn("a broker does not answer at its advertised address and is dialled at another one; "+
+		"if this recurs, correct its --rpc-advertise",
+		"peer", node, "advertised", a.said.Address, "address", a.address, "err", direct.err)
+}

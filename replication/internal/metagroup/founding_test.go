@@ -1,0 +1,545 @@
+package metagroup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/segment"
+)
+
+func TestDecide(t *testing.T) {
+	list := []string{"a:1", "b:1", "c:1"}
+	id := func(node metadata.NodeID, cluster string) transport.Peer {
+		return transport.Peer{Node: node, Incarnation: metadata.Incarnation(0x10 + node), Cluster: cluster}
+	}
+	empty := func(address string, node metadata.NodeID) answer {
+		return answer{address: address, peer: id(node, ""), said: introduction{List: list}}
+	}
+	member := func(address string, node metadata.NodeID, cluster string) answer {
+		return answer{address: address, peer: id(node, cluster), said: introduction{List: list, Member: true}}
+	}
+	dead := func(address string) answer { return answer{address: address, err: transport.ErrPeerDown} }
+	refused := func(address string, peer transport.Peer, text string) answer {
+		return answer{address: address, peer: peer, err: &transport.RefusedError{Reason: transport.RefusedDuplicate, Text: text, Peer: peer}}
+	}
+	otherList := answer{address: "c:1", peer: id(3, ""), said: introduction{List: []string{"a:1", "c:1"}}}
+	reborn := transport.Peer{Node: 1, Incarnation: 0x77}
+	rows := []struct {
+		name    string
+		self    transport.Peer
+		without string
+		answers []answer
+		found   bool
+		cluster string
+		via     []string
+		trouble string // part of it
+	}{
+		{name: "the lowest id founds", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, found: true},
+		{name: "another waits for it", self: id(2, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 1 at a:1 founds"},
+		{name: "one is missing", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), dead("c:1")}, trouble: "c:1 does not answer"},
+		{name: "a name does not resolve", self: id(1, ""), answers: []answer{{address: "a:1", err: &net.DNSError{Name: "a"}}, empty("b:1", 2), empty("c:1", 3)}, trouble: "a:1 does not resolve yet"},
+		{name: "one has another list", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), otherList}, trouble: "node 3 at c:1 was started with --join a:1,c:1"},
+		{name: "two have one id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), {address: "c:1", peer: transport.Peer{Node: 2, Incarnation: 0x99}, said: introduction{List: list}}}, trouble: "b:1 and c:1 both have the node id 2"},
+		{name: "one has my id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), refused("c:1", reborn, "two nodes have the id 1")}, trouble: "c:1: two nodes have the id 1"},
+		{name: "one machine under two names", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 2)}, found: true},
+		{name: "I am not in my list", self: id(4, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "none of the --join addresses is this node itself"},
+		{name: "one belongs to a cluster", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
+		{name: "a cluster, and one that is dead", self: id(1, ""), answers: []answer{empty("a:1", 1), dead("b:1"), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
+		{name: "a cluster of which nobody is a member", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), {address: "c:1", peer: id(3, "C")}}, trouble: "no member of cluster C"},
+		{name: "the only one of a cluster has my id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), refused("c:1", transport.Peer{Node: 1, Incarnation: 0x55, Cluster: "C"}, "two nodes have the id 1")}, trouble: "two nodes have the id 1"},
+		{name: "two clusters", self: id(1, ""), answers: []answer{empty("a:1", 1), member("b:1", 2, "B"), member("c:1", 3, "C")}, trouble: "another address of --join to cluster B"},
+		{name: "one that never comes", self: id(1, ""), without: "c:1", answers: []answer{empty("a:1", 1), empty("b:1", 2), dead("c:1")}, found: true},
+		{name: "the lowest never comes", self: id(2, ""), without: "a:1", answers: []answer{dead("a:1"), empty("b:1", 2), empty("c:1", 3)}, found: true},
+		{name: "not the lowest of the others", self: id(3, ""), without: "a:1", answers: []answer{dead("a:1"), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 2 at b:1 founds"},
+		{name: "it came after all, with a cluster", self: id(2, ""), without: "a:1", answers: []answer{member("a:1", 1, "C"), empty("b:1", 2), empty("c:1", 3)}, cluster: "C", via: []string{"a:1"}},
+		{name: "without covers one address only", self: id(2, ""), without: "a:1", answers: []answer{dead("a:1"), empty("b:1", 2), dead("c:1")}, trouble: "c:1 does not answer"},
+		{name: "another disk founds nothing", self: id(1, "C"), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "no broker of cluster C answers"},
+		{name: "another disk joins its own", self: id(1, "C"), answers: []answer{empty("a:1", 1), member("b:1", 2, "B"), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
+	}
+	for _, row := range rows {
+		for i, a := range row.answers {
+			if a.peer.Node == row.self.Node && a.peer.Incarnation == row.self.Incarnation {
+				row.answers[i].peer = row.self
+			}
+		}
+		d := decide(row.self, list, row.without, row.answers)
+		trouble := strings.Join(d.trouble, "; ")
+		var via []string
+		for _, a := range d.via {
+			via = append(via, a.address)
+		}
+		if d.found != row.found || d.cluster != row.cluster || !slices.Equal(via, row.via) || !strings.Contains(trouble, row.trouble) {
+			t.Errorf("%s: %+v", row.name, d)
+		}
+		if !d.found && d.cluster == "" && trouble == "" {
+			t.Errorf("%s: waits without a reason", row.name)
+		}
+	}
+}
+
+func TestNormalize(t *testing.T) {
+	got := normalize([]string{" b:1", "a:1", "", "b:1 "})
+	if !slices.Equal(got, []string{"a:1", "b:1"}) {
+		t.Errorf("%q", got)
+	}
+}
+
+// ranAs reports whether raft ran as this server, as far as the log goes back.
+func (n *metaNode) ranAs(id raft.ServerID) bool {
+	return n.logs.Has(fmt.Sprintf("%q server=%s", "metadata replica runs", id))
+}
+
+// waits requires that the node waits for a reason that has this text.
+func (n *metaNode) waits(text string) {
+	n.net.Helper()
+	testutil.Eventually(n.net.T, "node to wait for: "+text, func() bool { return strings.Contains(n.group.Waiting(), text) })
+}
+
+func TestFoundersWaitForAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founders(3)
+		nodes[0].start()
+		nodes[1].start()
+		nodes[0].waits("host3:1 does not answer")
+		nodes[1].waits("host3:1 does not answer")
+		testutil.Eventually(t, "the line in the log", func() bool { return nodes[0].logs.Has("waiting: ") && nodes[0].logs.Has("host3:1") })
+		nodes[2].list = []string{"host3:1", "host1:1"}
+		nodes[2].start()
+		nodes[0].waits("node 3 at host3:1 was started with --join host1:1,host3:1")
+		nodes[2].stop()
+		nodes[2].list = []string{"host3:1", "host2:1", "host1:1"} // the order says nothing
+		nodes[2].start()
+		net.settled()
+		if !nodes[0].logs.Has("founded a cluster") || nodes[1].logs.Has("founded a cluster") || nodes[2].logs.Has("founded a cluster") {
+			t.Error("not exactly node 1 founded the cluster")
+		}
+		if text := nodes[1].group.Waiting(); text != "" {
+			t.Errorf("a serving node says that it waits: %s", text)
+		}
+	})
+}
+
+func TestFoundWithout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founders(3)
+		nodes[1].without = "host1:1"
+		nodes[1].start()
+		nodes[2].start()
+		net.settled()
+		cluster := nodes[1].node.ClusterID()
+		nodes[0].start() // it came after all
+		net.settled()
+		for _, n := range nodes {
+			if n.node.ClusterID() != cluster {
+				t.Errorf("node %d is in cluster %s", n.id, n.node.ClusterID())
+			}
+		}
+	})
+}
+
+// emptyBroker answers introductions like a broker with an empty disk, and asks
+// nobody.
+func (n *metaNode) emptyBroker() (stop func()) {
+	n.net.Helper()
+	listener, err := n.net.network.Listen(n.address)
+	testutil.Must(n.net.T, err)
+	own := transport.Identity{Node: n.id, Incarnation: datadir.NewIncarnation()}
+	mux := transport.New(transport.Config{Listener: listener, Dial: n.net.network.Dialer(transporttest.Host(n.address)),
+		Identity: func() transport.Identity { return own }, Logger: testutil.Discard()})
+	said, err := json.Marshal(introduction{Address: n.address, List: normalize(n.list)})
+	testutil.Must(n.net.T, err)
+	mux.Handle(transport.MethodFounding, func(r *transport.Request) { r.Reply(said) })
+	mux.Start()
+	return func() { _ = mux.Close() }
+}
+
+// twoOfThreeFounders founds a cluster whose third broker has an empty disk and never
+// joins; stop ends it.
+func twoOfThreeFounders(t *testing.T) (net *metaNet, nodes []*metaNode, stop func()) {
+	t.Helper()
+	net = newMetaNet(t)
+	nodes = net.founders(3)
+	stop = nodes[2].emptyBroker()
+	nodes[0].start()
+	nodes[1].start()
+	net.settled()
+	return net, nodes, stop
+}
+
+// founding requires that a node comes to see the founding as far as that; an empty
+// text stands for its end, when all registered brokers have a vote.
+func (n *metaNode) founding(want string) {
+	n.net.Helper()
+	testutil.Eventually(n.net.T, fmt.Sprintf("node %d to see the founding: %q", n.id, want), func() bool {
+		progress, _ := n.group.View().Founding()
+		return n.group.View().ClusterID() != "" && progress == want
+	})
+	if voters, _ := n.voters(); want == "" && len(voters) < n.group.View().BrokerCount() {
+		n.net.Errorf("node %d: the cluster is founded, and only %v vote: it would have no quorum without the first", n.id, voters)
+	}
+}
+
+// TestFoundingLastsUntilAllHaveJoined: also when the founders that have joined are
+// all started again before the third comes.
+func TestFoundingLastsUntilAllHaveJoined(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net, nodes, stop := twoOfThreeFounders(t)
+		for _, n := range nodes[:2] {
+			n.founding("2 of 3 founding brokers have joined")
+		}
+		stop()
+		for _, n := range nodes[:2] {
+			n.kill()
+		}
+		for _, n := range nodes[:2] {
+			n.start()
+		}
+		net.settled()
+		for _, n := range nodes[:2] {
+			n.founding("2 of 3 founding brokers have joined")
+		}
+		own := metadata.Replica{Node: 2, Incarnation: 7, NodeIncarnation: nodes[1].node.Incarnation()}
+		_, err := nodes[1].change(&metadata.CreateTopic{Name: "early", ID: segment.NewTopicID(), Partitions: []metadata.Partition{{Replicas: []metadata.Replica{own}}}})
+		var refused *metadata.Refusal
+		if !errors.As(err, &refused) || refused.Code != metadata.BeingFounded {
+			t.Errorf("a topic in a cluster that is being founded: %v", err)
+		}
+		testutil.Eventually(t, "the line in the log", func() bool {
+			return nodes[0].logs.Has("is being founded: 2 of 3 founding brokers have joined (node 1 at host1:1, node 2 at host2:1)")
+		})
+		nodes[2].start()
+		net.settled()
+		for _, n := range nodes {
+			n.founding("")
+		}
+		nodes[2].stop()
+		nodes[0].kill().start().serves()
+		nodes[0].founding("")
+		nodes[1].create("later")
+	})
+}
+
+// TestFounderWipedDuringTheFounding: the second founder loses its disk before the third
+// is there. It comes back as another incarnation, and the cluster is founded.
+func TestFounderWipedDuringTheFounding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes, stop := twoOfThreeFounders(t)
+		nodes[1].kill().wipe()
+		nodes[1].start()
+		stop()
+		nodes[2].start()
+		for _, n := range nodes {
+			n.serves()
+			n.founding("")
+		}
+		nodes[1].create("kept")
+	})
+}
+
+// TestDoWithoutAFounderThatNeverJoined: any broker may be told, also one that is a
+// member already.
+func TestDoWithoutAFounderThatNeverJoined(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes, stop := twoOfThreeFounders(t)
+		stop()
+		nodes[0].founding("2 of 3 founding brokers have joined")
+		nodes[1].stop()
+		nodes[1].without = "host3:1"
+		nodes[1].start()
+		for _, n := range nodes[:2] {
+			n.founding("")
+		}
+		nodes[0].create("kept")
+	})
+}
+
+// TestOneWipedFounderJoinsAgain: a node that lost its disk, the founder itself
+// included, is taken in as another incarnation, and its former self is gone.
+func TestOneWipedFounderJoinsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, victim := range []int{0, 2} {
+			net := newMetaNet(t)
+			nodes := net.founded(3)
+			nodes[1].create("kept")
+			cluster, before := nodes[victim].node.ClusterID(), nodes[victim].group.serverID()
+			nodes[victim].stop().wipe()
+			nodes[victim].start()
+			net.settled()
+			net.sameState()
+			if got := nodes[victim].node.ClusterID(); got != cluster {
+				t.Errorf("the wiped node is in cluster %s, not %s", got, cluster)
+			}
+			after := nodes[victim].group.serverID()
+			voters, others := net.leader().voters()
+			if before == after || !slices.Contains(voters, after) || slices.Contains(append(voters, others...), before) {
+				t.Errorf("before %s, after %s, voters %v, others %v", before, after, voters, others)
+			}
+			if _, ok := nodes[victim].group.View().TopicNamed("kept"); !ok {
+				t.Error("the wiped node did not get the metadata")
+			}
+		}
+	})
+}
+
+// TestTwoWipedFoundersFoundNothing: two of three founders on empty disks, with the
+// flags they had, must not found a second cluster beside the third one's.
+func TestTwoWipedFoundersFoundNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		cluster := nodes[2].node.ClusterID()
+		for _, n := range nodes {
+			n.stop()
+		}
+		nodes[0].wipe()
+		nodes[1].wipe()
+		nodes[0].start()
+		nodes[1].start()
+		nodes[0].waits("host3:1 does not answer") // the third is not up yet
+		nodes[2].start()
+		for _, n := range nodes[:2] {
+			n.waits("no quorum")
+		}
+		nodes[2].waits("no quorum: 1 of 3 voters are up")
+		testutil.Eventually(t, "the third node's line about the quorum", func() bool { return nodes[2].logs.Has("waiting: the metadata group of cluster") })
+		for _, n := range nodes[:2] {
+			testutil.Eventually(t, "the line about the quorum", func() bool { return n.logs.Has("no quorum") })
+			if n.node.ClusterID() != "" || n.node.IsMember() || n.group.current() != nil {
+				t.Errorf("node %d entered cluster %q without a quorum", n.id, n.node.ClusterID())
+			}
+		}
+		if nodes[2].node.ClusterID() != cluster {
+			t.Error("the third node left its cluster")
+		}
+	})
+}
+
+func TestSecondBrokerWithOneID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		owner := nodes[1].node.Incarnation()
+		twin := &metaNode{net: net, id: 2, address: "twin:1", list: nodes[0].list, logs: &testutil.LogBuffer{}}
+		twin.wipe()
+		net.nodes[102] = twin
+		defer delete(net.nodes, 102)
+		defer twin.stop()
+		twin.start()
+		testutil.Eventually(t, "one short line that says so", func() bool {
+			return twin.logs.Has(`msg="waiting: node id 2 belongs to the running broker at host2:1: give this broker another --node-id"`)
+		})
+		nodes[1].create("still-served")
+		if b, _ := nodes[0].group.View().Broker(2); b.Incarnation != owner {
+			t.Error("the newcomer took the id over")
+		}
+		if twin.node.ClusterID() != "" {
+			t.Error("the refused broker wrote the cluster id")
+		}
+		nodes[1].stop() // now the id is free
+		testutil.Eventually(t, "the newcomer to take the id over", func() bool {
+			b, _ := nodes[0].group.View().Broker(2)
+			return b.Incarnation == twin.node.Incarnation()
+		})
+		twin.serves()
+	})
+}
+
+func TestBrokerOfAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		alone := net.add(5).start() // a cluster of its own
+		alone.serves()
+		cluster := alone.node.ClusterID()
+		alone.stop()
+		nodes := net.founded(3)
+		alone.list = nodes[0].list
+		alone.start().serves()
+		if alone.node.ClusterID() != cluster || nodes[0].group.View().BrokerCount() != 3 {
+			t.Error("a broker of another cluster was taken in")
+		}
+		other := nodes[0].node.ClusterID()
+		testutil.Eventually(t, "a line that says so", func() bool {
+			return alone.logs.Has(`level=ERROR msg="a --join address belongs to another cluster`)
+		})
+		if !alone.logs.Has("its_cluster=" + other + " own_cluster=" + cluster) {
+			t.Error("the line does not name both clusters")
+		}
+		_, _, err := alone.mux.CallAddress(context.Background(), "host1:1", transport.MethodFounding, []byte("{}"))
+		if !errors.Is(err, transport.ErrRefusedIdentity) {
+			t.Errorf("the handshake between two clusters: %v", err)
+		}
+	})
+}
+
+// TestAnotherClusterIsSaidOnce: also when its brokers start after the stranger, and
+// once for all of them; a node among its own says nothing.
+func TestAnotherClusterIsSaidOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		alone := net.add(5).start()
+		alone.serves()
+		alone.stop()
+		nodes := net.founders(3)
+		alone.list = nodes[0].list
+		alone.start().serves()
+		for _, n := range nodes {
+			n.start()
+		}
+		for _, n := range nodes {
+			n.serves()
+		}
+		const line = "a --join address belongs to another cluster"
+		testutil.Eventually(t, "a line that says so", func() bool { return alone.logs.Has(line) })
+		alone.group.findStrangers() // all addresses answer now
+		nodes[0].group.findStrangers()
+		if n := alone.logs.Count(line); n != 2 {
+			t.Errorf("it is said %d times", n)
+		}
+		if nodes[0].logs.Has(line) {
+			t.Error("a member takes its own cluster for another one")
+		}
+	})
+}
+
+// TestComesBackElsewhere: the address book is what the metadata and the nodes
+// themselves say; the list is only for a beginning.
+func TestComesBackElsewhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		before := nodes[1].node.Incarnation()
+		nodes[0].stop() // so that node 2 is needed for a quorum, though node 3 cannot dial it
+		nodes[1].stop()
+		nodes[1].address, nodes[1].list = "elsewhere:9", nil
+		nodes[1].start()
+		nodes[1].serves()
+		testutil.Eventually(t, "node 3 to learn the address", func() bool {
+			b, _ := nodes[2].group.View().Broker(2)
+			return b.RPCAddress == "elsewhere:9"
+		})
+		if nodes[1].node.Incarnation() != before {
+			t.Error("a move made another incarnation")
+		}
+		nodes[0].start()
+		net.settled()
+	})
+}
+
+func TestFourthBrokerJoins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		net.founded(3)
+		fourth := net.add(4, "host2:1") // its own address need not be in the list
+		fourth.start()
+		net.settled()
+		fourth.create("from-the-fourth")
+		net.sameState()
+		fourth.stop()
+		fourth.list = nil // it knows its cluster now
+		fourth.start().serves()
+	})
+}
+
+func TestUnknownCommandStopsTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		n := net.add(1).start()
+		n.serves()
+		future := n.group.current().raft.Apply([]byte("what a newer version might write"), time.Second)
+		if err := future.Error(); err != nil {
+			t.Fatal(err)
+		}
+		testutil.Eventually(t, "the node to stop", func() bool { return n.fatalError() != nil })
+		if !errors.Is(n.fatalError(), metadata.ErrCorrupt) {
+			t.Errorf("stopped for %v", n.fatalError())
+		}
+		if err := n.group.current().raft.Snapshot().Error(); err == nil {
+			t.Error("a state that could not be followed was made a snapshot")
+		}
+	})
+}
+
+func TestNextMember(t *testing.T) {
+	state := metadata.NewState()
+	index := uint64(0)
+	apply := func(cmd metadata.Command) {
+		b, err := metadata.EncodeCommand(metadata.Origin{}, cmd)
+		if err != nil {
+			t.Fatal(err)
+		}
+		index++
+		if r, err := state.Apply(index, b); err != nil || r.Err() != nil {
+			t.Fatal(err, r.Err())
+		}
+	}
+	for n := metadata.NodeID(1); n <= 7; n++ {
+		apply(&metadata.RegisterBroker{Node: n, Incarnation: metadata.Incarnation(n), Start: 1, Session: 1})
+	}
+	apply(&metadata.RegisterBroker{Node: 3, Incarnation: 0x33, Replaces: 3, Start: 1, Session: 2})
+	apply(&metadata.RegisterBroker{Node: 8, Incarnation: 8, Start: 1, Session: 1})
+	apply(&metadata.UnregisterBroker{Node: 8, Incarnation: 8})
+	id := func(n metadata.NodeID, incarnation uint64) raft.ServerID { return transport.ServerID(n, incarnation) }
+	rows := []struct {
+		name             string
+		voters, others   []raft.ServerID
+		caughtUp, silent []raft.ServerID
+		want             string
+	}{
+		{name: "all are there", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 0x33), id(4, 4), id(5, 5)}, others: []raft.ServerID{id(6, 6), id(7, 7)},
+			caughtUp: []raft.ServerID{id(2, 2), id(3, 0x33), id(6, 6)}},
+		{name: "one is registered", voters: []raft.ServerID{id(1, 1)}, silent: []raft.ServerID{id(2, 2), id(3, 0x33), id(5, 5), id(6, 6), id(7, 7)}, want: "taking in 4/0000000000000004"},
+		{name: "nobody new answers", voters: []raft.ServerID{id(1, 1)}, silent: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)}},
+		{name: "two have caught up", voters: []raft.ServerID{id(1, 1)}, others: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
+			caughtUp: []raft.ServerID{id(4, 4), id(6, 6)}, want: "giving a vote to 4/0000000000000004"},
+		{name: "a vote would cost the quorum", voters: []raft.ServerID{id(1, 1), id(2, 2)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)}, caughtUp: nil},
+		{name: "replaced, its successor not caught up", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 3)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
+			caughtUp: []raft.ServerID{id(2, 2)}},
+		{name: "replaced, its successor caught up", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 3)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
+			caughtUp: []raft.ServerID{id(2, 2), id(3, 0x33)}, want: "removing the replaced disk 3/0000000000000003"},
+		{name: "replaced, but the rest is no quorum", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 3)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
+			caughtUp: []raft.ServerID{id(3, 0x33)}},
+		{name: "replaced without a vote", voters: []raft.ServerID{id(1, 1), id(2, 2), id(4, 4), id(5, 5), id(6, 6)}, others: []raft.ServerID{id(3, 3), id(3, 0x33), id(7, 7)}, want: "removing the replaced disk 3/0000000000000003"},
+		{name: "unregistered", voters: []raft.ServerID{id(1, 1), id(2, 2), id(8, 8)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
+			caughtUp: []raft.ServerID{id(2, 2)}, want: "removing the unregistered broker 8/0000000000000008"},
+		{name: "unregistered, but the rest is no quorum", voters: []raft.ServerID{id(1, 1), id(2, 2), id(8, 8)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)}},
+		{name: "unregistered without a vote", voters: []raft.ServerID{id(1, 1)}, others: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7), id(8, 8)}, want: "removing the unregistered broker 8/0000000000000008"},
+	}
+	for _, row := range rows {
+		g := groupMembers{own: id(1, 1), view: state.View(), matches: map[raft.ServerID]transport.Match{}, commit: 10,
+			answers: func(id raft.ServerID) bool { return !slices.Contains(row.silent, id) }, runs: func(raft.ServerID) bool { return true },
+			gone: func(raft.ServerID) bool { return false }}
+		for _, v := range row.voters {
+			g.servers = append(g.servers, raft.Server{Suffrage: raft.Voter, ID: v})
+		}
+		for _, o := range row.others {
+			g.servers = append(g.servers, raft.Server{Suffrage: raft.Nonvoter, ID: o})
+		}
+		for _, c := range row.caughtUp {
+			g.matches[c] = transport.Match{Index: 10}
+		}
+		got := ""
+		if step := g.next(); step != nil {
+			got = step.what + " " + string(step.id)
+		}
+		if got != row.want {
+			t.Errorf("%s: %q, want %q", row.name, got, row.want)
+		}
+	}
+}

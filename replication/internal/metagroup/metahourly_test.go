@@ -1,0 +1,78 @@
+package metagroup
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// TestStartCounterRisesHourly: a copy of the disk that is older than an hour must
+// be recognised, also of a process that never restarted.
+func TestStartCounterRisesHourly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		net.timings = testutil.LongTimings // an hour of quick ones takes the processor many seconds
+		n := net.add(1).start()
+		defer n.stop()
+		n.serves()
+		session := n.group.process.Load()
+		for hour := uint64(1); hour <= 2; hour++ {
+			<-time.After(Hourly) // virtual
+			synctest.Wait()
+			b, _ := n.group.View().Broker(1)
+			if n.node.Starts() != 1+hour || b.Start != 1+hour || b.Session != session {
+				t.Errorf("after %d hours: %d on disk, registered %+v", hour, n.node.Starts(), b)
+			}
+		}
+	})
+}
+
+// TestMetaFullDiskKeepsNode: node.json that cannot be written for lack of space is as
+// it was, which is no reason to end the broker: reads and deletions go on.
+func TestMetaFullDiskKeepsNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		net.timings = testutil.LongTimings // an hour of quick ones takes the processor many seconds
+		n := net.add(1).start()
+		defer n.stop()
+		n.serves()
+		full := n.fs.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: "node.json", Err: vfs.ErrNoSpace, Repeat: true})
+		second := net.add(2, n.address).start()
+		defer second.stop()
+		net.settled()
+		<-time.After(Hourly) // virtual
+		synctest.Wait()
+		if n.fatalError() != nil || n.node.Starts() != 1 || len(n.node.KnownPeers()) != 0 || full.Fired() < 2 {
+			t.Fatalf("%d failures: start %d, peers %v, ended by %v", full.Fired(), n.node.Starts(), n.node.KnownPeers(), n.fatalError())
+		}
+		full.Remove()
+		<-time.After(2 * saveRetry)
+		if len(n.node.KnownPeers()) != 1 {
+			t.Errorf("with space again: peers %v", n.node.KnownPeers())
+		}
+		<-time.After(Hourly)
+		synctest.Wait()
+		if b, _ := n.group.View().Broker(1); n.node.Starts() != 2 || b.Start != 2 {
+			t.Errorf("with space again: start %d, registered %d", n.node.Starts(), b.Start)
+		}
+	})
+}
+
+// TestVotersAreReadFromAFullDisk: nothing is written for that.
+func TestVotersAreReadFromAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newMetaNet(t).add(1).start()
+		defer n.stop()
+		n.serves()
+		synctest.Wait()
+		defer n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, Err: vfs.ErrNoSpace, Repeat: true}).Remove()
+		bare := n.group.current().stores.(*failStop).MetaStores // as at a start: failStop skips the write
+		if voters, err := n.group.storedVoters(bare); err != nil || len(voters) != 1 {
+			t.Errorf("voters %v: %v", voters, err)
+		}
+	})
+}

@@ -1,0 +1,280 @@
+package metagroup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// TestWhoVotes: the decisions about votes alone. Node 1 leads; all members are registered.
+func TestWhoVotes(t *testing.T) {
+	type nodes = []metadata.NodeID
+	for _, row := range []struct {
+		name                  string
+		voters, others        nodes
+		behind, gone, drained nodes
+		founders              uint32
+		want                  string
+	}{
+		{name: "alone", voters: nodes{1}},
+		{name: "a second waits for the third", voters: nodes{1}, others: nodes{2}},
+		{name: "a second where the third is behind", voters: nodes{1}, others: nodes{2, 3}, behind: nodes{3}},
+		{name: "a second when the third is there", voters: nodes{1}, others: nodes{2, 3}, want: "giving a vote to 2"},
+		{name: "the third", voters: nodes{1, 2}, others: nodes{3}, want: "giving a vote to 3"},
+		{name: "a cluster founded by two", voters: nodes{1}, others: nodes{2}, founders: 2, want: "giving a vote to 2"},
+		{name: "two of which none is drained", voters: nodes{1, 2}},
+		{name: "one of two is drained", voters: nodes{1, 2}, drained: nodes{2}, want: "taking the vote of 2"},
+		{name: "one of two is drained, and leads", voters: nodes{1, 2}, drained: nodes{1}, want: "handing over 1"},
+		{name: "both are drained", voters: nodes{1, 2}, drained: nodes{1, 2}},
+		{name: "one of two is drained, the other behind", voters: nodes{1, 2}, drained: nodes{1}, behind: nodes{2}},
+		{name: "the only voter is drained", voters: nodes{1}, others: nodes{2}, drained: nodes{1}, want: "giving a vote to 2"},
+		{name: "a drained one gets no second vote", voters: nodes{1}, others: nodes{2}, drained: nodes{2}},
+		{name: "one of three is drained", voters: nodes{1, 2, 3}, drained: nodes{3}},
+		{name: "away for a moment", voters: nodes{1, 2, 3, 4, 5}, others: nodes{6}, behind: nodes{5}},
+		{name: "gone, and another has no vote", voters: nodes{1, 2, 3, 4, 5}, others: nodes{6}, behind: nodes{5}, gone: nodes{5}, want: "taking the vote of 5"},
+		{name: "its vote is free", voters: nodes{1, 2, 3, 4}, others: nodes{5, 6}, behind: nodes{5}, gone: nodes{5}, want: "giving a vote to 6"},
+		{name: "gone, and nobody to get its vote", voters: nodes{1, 2, 3, 4, 5}, behind: nodes{5}, gone: nodes{5}},
+		{name: "gone, and the other is gone too", voters: nodes{1, 2, 3, 4, 5}, others: nodes{6}, behind: nodes{5, 6}, gone: nodes{5, 6}},
+		{name: "gone from three, nobody else is there", voters: nodes{1, 2, 3}, behind: nodes{3}, gone: nodes{3}},
+		{name: "gone from four", voters: nodes{1, 2, 3, 4}, behind: nodes{4}, gone: nodes{4}, want: "taking the vote of 4"},
+		{name: "two gone from five", voters: nodes{1, 2, 3, 4, 5}, others: nodes{6}, behind: nodes{4, 5}, gone: nodes{4, 5}, want: "taking the vote of 4"},
+		{name: "gone, but the rest is no quorum", voters: nodes{1, 2, 3, 4, 5}, others: nodes{6}, behind: nodes{3, 4, 5}, gone: nodes{5}},
+	} {
+		state := metadata.NewState()
+		index := uint64(0)
+		apply := func(cmd metadata.Command) {
+			b, err := metadata.EncodeCommand(metadata.Origin{}, cmd)
+			testutil.Must(t, err)
+			index++
+			r, err := state.Apply(index, b)
+			testutil.Must(t, err)
+			testutil.Must(t, r.Err())
+		}
+		if row.founders > 0 {
+			apply(&metadata.Found{ClusterID: "c", Founders: row.founders})
+		}
+		id := func(n metadata.NodeID) raft.ServerID { return transport.ServerID(n, uint64(n)) }
+		has := func(list nodes) func(raft.ServerID) bool {
+			return func(s raft.ServerID) bool {
+				return slices.ContainsFunc(list, func(n metadata.NodeID) bool { return id(n) == s })
+			}
+		}
+		g := groupMembers{own: id(1), matches: map[raft.ServerID]transport.Match{}, commit: 10,
+			answers: func(raft.ServerID) bool { return true }, runs: func(raft.ServerID) bool { return true }, gone: has(row.gone)}
+		for i, n := range slices.Concat(row.voters, row.others) {
+			apply(&metadata.RegisterBroker{Node: n, Incarnation: metadata.Incarnation(n), Start: 1, Session: 1})
+			if slices.Contains(row.drained, n) {
+				apply(&metadata.DrainBroker{Node: n, Drained: true})
+			}
+			suffrage := raft.Voter
+			if i >= len(row.voters) {
+				suffrage = raft.Nonvoter
+			}
+			g.servers = append(g.servers, raft.Server{Suffrage: suffrage, ID: id(n)})
+			if !slices.Contains(row.behind, n) {
+				g.matches[id(n)] = transport.Match{Index: 10}
+			}
+		}
+		g.view = state.View()
+		got := ""
+		if step := g.next(); step != nil {
+			node, _, _ := transport.ParseServerID(step.id)
+			got = step.what + " " + fmt.Sprint(node)
+		}
+		if got != row.want {
+			t.Errorf("%s: %q, want %q", row.name, got, row.want)
+		}
+	}
+}
+
+// TestAbsence: only the time that the leader has looked on counts, and only as long as the
+// member does not come back.
+func TestAbsence(t *testing.T) {
+	now := time.Now()
+	a := absences{last: now, of: map[raft.ServerID]time.Duration{}}
+	g := groupMembers{own: "1", commit: 10, servers: []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}},
+		matches: map[raft.ServerID]transport.Match{"2": {Index: 10}, "3": {Index: 9}}, answers: func(raft.ServerID) bool { return true }}
+	look := func(passed time.Duration) { now = now.Add(passed); a.look(now, &g) }
+	look(100 * time.Millisecond)
+	look(300 * time.Millisecond)
+	look(time.Hour) // the process was paused
+	if got := a.of["3"]; got != 400*time.Millisecond+maxAbsence || len(a.of) != 1 {
+		t.Errorf("away: %v", a.of)
+	}
+	g.matches["3"] = transport.Match{Index: 10}
+	look(time.Millisecond)
+	if len(a.of) != 0 {
+		t.Errorf("back, and away: %v", a.of)
+	}
+}
+
+// votes waits until every running node knows that exactly these vote.
+func (net *metaNet) votes(want ...metadata.NodeID) {
+	net.Helper()
+	net.votesAre(fmt.Sprintf("the voters to be %v", want), func(got []metadata.NodeID) bool { return slices.Equal(got, want) })
+}
+
+// votesAre waits until every running node knows of voters, ascending, that are as wanted.
+func (net *metaNet) votesAre(what string, wanted func([]metadata.NodeID) bool) {
+	net.Helper()
+	for _, n := range net.nodes {
+		if n.group == nil {
+			continue
+		}
+		testutil.Eventually(net.T, what, func() bool {
+			if n.group.current() == nil {
+				return false
+			}
+			var got []metadata.NodeID
+			voters, _ := n.voters()
+			for _, v := range voters {
+				node, _, _ := transport.ParseServerID(v)
+				got = append(got, node)
+			}
+			slices.Sort(got)
+			return wanted(got)
+		})
+	}
+}
+
+// TestMetaGrowsAndShrinks: from one broker to three and back to another one (M9 of the fault
+// catalogue, its metadata). At two, and before the last but one is stopped, the cluster
+// goes on without the other.
+func TestMetaGrowsAndShrinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		first := net.add(1).start()
+		first.serves()
+		first.create("one")
+		second := net.add(2, first.address).start()
+		second.serves()
+		net.votes(1)
+		second.stop()
+		first.create("without-the-second")
+		second.start()
+		third := net.add(3, second.address).start() // it knows the follower alone
+		third.serves()
+		net.votes(1, 2, 3)
+		first.kill()
+		second.create("without-the-first")
+		first.start()
+		first.serves()
+		leave := func(gone, rest *metaNode) {
+			t.Helper()
+			_, err := rest.change(&metadata.DrainBroker{Node: gone.id, Drained: true})
+			testutil.Must(t, err)
+			if len(rest.group.current().raft.GetConfiguration().Configuration().Servers) == 2 {
+				net.votes(rest.id)
+			}
+			incarnation := gone.node.Incarnation()
+			gone.stop()
+			_, err = rest.change(&metadata.UnregisterBroker{Node: gone.id, Incarnation: incarnation})
+			testutil.Must(t, err)
+		}
+		// The topics were made with replicas on their creators.
+		third.serves() // it may not have heard of the last one yet
+		for _, name := range []string{"one", "without-the-second", "without-the-first"} {
+			topic, _ := third.group.View().TopicNamed(name)
+			_, err := third.change(&metadata.DeleteTopic{ID: topic.ID})
+			testutil.Must(t, err)
+		}
+		leave(first, third)
+		net.votes(2, 3)
+		leave(second, third)
+		net.votes(3)
+		third.create("alone")
+	})
+}
+
+// TestMetaVoteOfTheDead: with five voters and a sixth member, one voter dies for good.
+// Its vote goes to the other, so that two more may die. Who is slow on a busy machine may
+// lose its vote too: nothing is said of who the voters are.
+func TestMetaVoteOfTheDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		net.patience = time.Second
+		nodes := net.founders(5)
+		for _, n := range nodes {
+			n.start()
+		}
+		nodes = append(nodes, net.add(6, nodes[0].address).start())
+		for _, n := range nodes {
+			n.serves()
+		}
+		var voters []metadata.NodeID
+		five := func(got []metadata.NodeID) bool { voters = got; return len(got) == maxVoters }
+		net.votesAre("five voters", five)
+		dead := voters[4]
+		nodes[dead-1].kill()
+		net.votesAre("five that live", func(got []metadata.NodeID) bool { return five(got) && !slices.Contains(got, dead) })
+		nodes[voters[0]-1].kill()
+		nodes[voters[1]-1].kill()
+		nodes[voters[2]-1].create("still")
+		for _, n := range nodes {
+			if n.group == nil {
+				n.start()
+			}
+			n.serves()
+		}
+		net.sameState()
+	})
+}
+
+// TestMetaDrainedLeaderOfTwo: of two voters the one that leads is drained, while the cluster
+// is changed all the time. It gives leadership and vote away all the same.
+func TestMetaDrainedLeaderOfTwo(t *testing.T) {
+	net := newMetaNet(t)
+	nodes := net.founded(2)
+	leader := net.leader()
+	other := nodes[2-leader.id]
+	ctx, cancel := context.WithCancel(t.Context())
+	var changing sync.WaitGroup
+	for range 8 {
+		changing.Go(func() {
+			for ctx.Err() == nil {
+				_, _, _ = other.group.Change(ctx, &metadata.AllocateProducerIDs{Node: other.id, Count: 10})
+			}
+		})
+	}
+	defer changing.Wait()
+	defer cancel()
+	_, err := other.change(&metadata.DrainBroker{Node: leader.id, Drained: true})
+	testutil.Must(t, err)
+	net.votes(other.id)
+	leader.stop()
+	other.create("alone")
+}
+
+// TestMetaHoldsChanges: while a leader hands over, no change enters its log, or the
+// successor would miss it and lose the election; it is made by whoever leads after that.
+func TestMetaHoldsChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newMetaNet(t).add(1).start()
+		n.serves()
+		n.group.holding.Store(true)
+		done := make(chan error, 1)
+		last := n.group.current().raft.LastIndex()
+		go func() {
+			_, err := n.change(&metadata.AllocateProducerIDs{Node: 1, Count: 10})
+			done <- err
+		}()
+		for range 50 {
+			testutil.Pause()
+		}
+		if now := n.group.current().raft.LastIndex(); now != last {
+			t.Errorf("the log has grown from %d to %d", last, now)
+		}
+		n.group.holding.Store(false)
+		testutil.Must(t, <-done)
+	})
+}

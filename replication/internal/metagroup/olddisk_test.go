@@ -1,0 +1,162 @@
+package metagroup
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// TestRolledBackDisk: a disk that is an old copy has forgotten votes; it must not
+// come back as the voter it was.
+func TestRolledBackDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		victim := nodes[2]
+		before := victim.group.serverID()
+		old := victim.stop().fs.Clone(77)
+		victim.start()
+		net.settled()
+		victim.stop()
+		victim.fs, victim.logs = old, &testutil.LogBuffer{}
+		victim.start()
+		net.settled()
+		after := victim.group.serverID()
+		voters, others := net.leader().voters()
+		if before == after || !slices.Contains(voters, after) || slices.Contains(append(voters, others...), before) {
+			t.Errorf("before %s, after %s, voters %v, others %v", before, after, voters, others)
+		}
+		if victim.ranAs(before) {
+			t.Errorf("raft ran as %s on the old copy", before)
+		}
+		if names, err := victim.fs.List("/data/quarantine"); err != nil || len(names) != 1 {
+			t.Errorf("set aside: %v, %v", names, err)
+		}
+		net.sameState()
+	})
+}
+
+// TestEveryAnswerIsHeardBeforeTheStart: one of those who are asked may know less than
+// another.
+func TestEveryAnswerIsHeardBeforeTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		victim := nodes[2]
+		before := victim.group.serverID()
+		old := victim.stop().fs.Clone(77)
+		victim.start()
+		net.settled()
+		testutil.Eventually(t, "the last start at the one who is to tell", func() bool {
+			return nodes[1].group.View().HasSession(victim.id, victim.group.process.Load())
+		})
+		victim.stop()
+		testutil.Forgetful(nodes[0].mux, nodes[0].address) // whose address comes first
+		victim.fs, victim.logs = old, &testutil.LogBuffer{}
+		victim.start()
+		testutil.Eventually(t, "another incarnation", func() bool { return victim.group.serverID() != before })
+		if victim.ranAs(before) {
+			t.Errorf("raft ran as %s on the old copy", before)
+		}
+	})
+}
+
+// TestSavedRegistrationCounts: after a start the view begins with what is old.
+func TestSavedRegistrationCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(2)
+		other, _ := nodes[0].group.View().Broker(nodes[1].id)
+		saved := []datadir.Peer{{Node: other.Node, Incarnation: other.Incarnation, Address: other.RPCAddress, Starts: other.Start + 5}}
+		testutil.Eventually(t, "what was saved", func() bool { // a change of the view saves what that has
+			testutil.Must(t, nodes[0].node.SetPeers(saved))
+			return nodes[0].group.knownOf(other.Node, other.Incarnation).Starts == other.Start+5
+		})
+	})
+}
+
+// TestOldDiskIsRefusedOnce: the folder of a former incarnation is put back. The
+// brokers refuse that one, and what a connection was refused for then is not said
+// of the incarnation that the disk becomes.
+func TestOldDiskIsRefusedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		victim := nodes[2]
+		old := victim.stop().fs.Clone(77)
+		victim.wipe()
+		victim.start()
+		net.settled()
+		victim.stop()
+		victim.fs, victim.logs = old, &testutil.LogBuffer{}
+		victim.start()
+		net.settled()
+		if n := victim.logs.Count("this disk is no longer the broker it was"); n != 1 {
+			t.Errorf("the disk became another one %d times", n)
+		}
+		b, _ := nodes[0].group.View().Broker(3)
+		if b.Incarnation != victim.node.Incarnation() || len(b.Retired) != 2 {
+			t.Errorf("incarnation %s, before it %v", b.Incarnation, b.Retired)
+		}
+	})
+}
+
+// TestRefusalOfAFormerIncarnation: what a peer refused, or what was noticed, while
+// this disk was another one is no news of the present one.
+func TestRefusalOfAFormerIncarnation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		n := net.add(1).start()
+		n.serves()
+		former := n.node.Identity()
+		former.Incarnation++
+		refusal := func(of transport.Peer) error {
+			return fmt.Errorf("handshake: %w", &transport.RefusedError{Reason: transport.RefusedRetired, Text: "replaced", ByPeer: true, Own: of})
+		}
+		if err := n.group.refusedAsReplaced(refusal(former)); err != nil {
+			t.Errorf("a refusal of the former incarnation: %v", err)
+		}
+		if err := n.group.refusedAsReplaced(refusal(n.node.Identity())); !errors.Is(err, errOtherDisk) {
+			t.Errorf("a refusal of the present incarnation: %v", err)
+		}
+		if err := n.group.judgeOwn(answer{err: refusal(former)}); err != nil {
+			t.Errorf("an answer to the former incarnation: %v", err)
+		}
+		n.group.mustBecomeOther(former.Incarnation, errOtherDisk)
+		n.create("still-the-same")
+		if n.logs.Has("this disk is no longer the broker it was") {
+			t.Error("the disk became another one for what its former self was told")
+		}
+	})
+}
+
+func TestLostMetadataFolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		for _, victim := range nodes[:2] {
+			before := victim.group.serverID()
+			victim.stop()
+			victim.logs = &testutil.LogBuffer{}
+			if err := victim.fs.RemoveAll("/data/metadata"); err != nil {
+				t.Fatal(err)
+			}
+			victim.start()
+			net.settled()
+			voters, _ := net.leader().voters()
+			if after := victim.group.serverID(); before == after || !slices.Contains(voters, after) || slices.Contains(voters, before) {
+				t.Errorf("before %s, after %s, voters %v", before, after, voters)
+			}
+			if victim.ranAs(before) {
+				t.Errorf("node %d ran as %s on an empty log before it became another", victim.id, before)
+			}
+		}
+		net.sameState()
+	})
+}

@@ -1,0 +1,305 @@
+package metagroup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/metadb"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// A metadata group that has lost the majority of its voters for good. On the word of an
+// operator it goes on with the log of one broker, which must not run meanwhile: the command
+// works on its data folder. It ends the log, in one write, with
+//
+//   - a configuration in which that broker is the only voter. It elects itself at its next
+//     start, and commits all that its log holds;
+//   - for each broker that was given up, the registration of a disk that nobody has. So
+//     the disk it had is retired: should it come back after all, this cluster refuses it, and
+//     its broker joins as a new, empty one. Two of them could go on as the old group
+//     otherwise. They can until they hear from this cluster, so it has to run before they do.
+//
+// The others of the old group come back as they are, and follow: their logs must not know
+// more than this one, so the one with the last entry is to be chosen, by term and then by
+// index. That log holds every committed change that any of them has, by Raft's own argument
+// (a log that ends in a later term comes from a leader that had them all). One that has
+// applied more since it started, or made a replica by what it knows, stops rather than forget
+// it (failStop.DeleteRange). Where it is sent a snapshot instead of entries it cannot tell; the
+// replicas that this does not name are kept (Partition.releasedBy).
+//
+// raft.RecoverCluster would not do: it leaves a snapshot and no log, and a broker whose own
+// log has another entry at that index would be sent the snapshot again and again.
+
+// Errors of the recovery of the metadata. Nothing was changed.
+var (
+	// ErrHasQuorum: the brokers that are not given up are a majority.
+	ErrHasQuorum = errors.New("the cluster's metadata has a quorum")
+	// ErrNoMember: the folder has no part of a cluster's metadata that could go on.
+	ErrNoMember = errors.New("the data folder holds no metadata of a cluster")
+)
+
+// MetadataMember is a broker as the log of a survivor has it. Its JSON is shown to
+// operators: fields may be added, never renamed.
+type MetadataMember struct {
+	// Node is the broker.
+	Node metadata.NodeID `json:"node"`
+	// Address is where other brokers dial it, empty if it is not registered.
+	Address string `json:"address"`
+	// Voter: it has a vote in the metadata group.
+	Voter bool `json:"voter"`
+}
+
+// MetadataSurvivor is the metadata in the data folder of a broker that does not run. Its
+// methods must not be called concurrently.
+type MetadataSurvivor struct {
+	// Cluster is the cluster's id, Node the broker.
+	Cluster string
+	Node    metadata.NodeID
+	// LastTerm and LastIndex are the last entry of its log: of several survivors the one
+	// with the highest term has to be chosen, and among equals that with the highest index.
+	LastTerm  segment.Term
+	LastIndex segment.Index
+	// Members are the brokers that the log knows, ascending.
+	Members []MetadataMember
+
+	own    *datadir.Node
+	stores datadir.MetaStores
+	view   *metadata.View
+}
+
+// OpenMetadataSurvivor locks the data folder of a broker, which fails if that runs, and reads
+// its metadata, without changing what it says. stores is BoltStores if nil. Close it.
+func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores datadir.StoreFactory) (*MetadataSurvivor, error) {
+	own, err := datadir.Inspect(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	if stores == nil {
+		stores = datadir.BoltStores
+	}
+	s := &MetadataSurvivor{Cluster: own.ClusterID(), Node: own.ID(), own: own}
+	if !own.IsMember() {
+		return nil, errors.Join(fmt.Errorf("%w: %s", ErrNoMember, dir), s.Close())
+	}
+	group := &Group{config: Config{FS: fsys, Dir: filepath.Join(dir, "metadata"), Stores: stores}, node: own}
+	if s.stores, err = group.openStores(); errors.Is(err, errOtherDisk) {
+		err = fmt.Errorf("%w: %w", ErrNoMember, err)
+	}
+	if err == nil {
+		err = s.read()
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Close gives the folder free.
+func (s *MetadataSurvivor) Close() error {
+	var err error
+	if s.stores != nil {
+		err = s.stores.Close()
+	}
+	return errors.Join(err, s.own.Close())
+}
+
+// read finds the state and the members at the end of the log. What is not committed there
+// will be, since this broker is to lead.
+func (s *MetadataSurvivor) read() error {
+	state, last, servers, err := newestSnapshot(s.stores.Snapshots())
+	if err != nil {
+		return err
+	}
+	end, err := s.stores.LastIndex()
+	if err != nil {
+		return fmt.Errorf("read the metadata log: %w", err)
+	}
+	for index := last.Index + 1; index <= end; index++ {
+		var entry raft.Log
+		if err := s.stores.GetLog(index, &entry); err != nil {
+			return fmt.Errorf("read entry %d of the metadata log: %w", index, err)
+		}
+		last = entry
+		switch entry.Type {
+		case raft.LogCommand:
+			if _, err := state.Apply(index, entry.Data); err != nil {
+				return fmt.Errorf("entry %d of the metadata log: %w", index, err)
+			}
+		case raft.LogConfiguration:
+			servers = raft.DecodeConfiguration(entry.Data).Servers
+		}
+	}
+	s.view, s.LastTerm, s.LastIndex = state.View(), segment.Term(last.Term), segment.Index(last.Index)
+	s.list(raftutil.VoterIDs(servers))
+	if len(s.voters()) == 0 || s.view.ClusterID() != s.Cluster {
+		return fmt.Errorf("%w: its log knows no voters of cluster %s", ErrNoMember, s.Cluster)
+	}
+	return nil
+}
+
+// newestSnapshot restores the newest snapshot that can be read, as raft does; an empty state
+// if there is none.
+func newestSnapshot(snapshots raft.SnapshotStore) (state *metadata.State, last raft.Log, servers []raft.Server, err error) {
+	all, err := snapshots.List()
+	if err != nil {
+		return nil, last, nil, fmt.Errorf("list the snapshots of the metadata: %w", err)
+	}
+	for _, snapshot := range all {
+		state = metadata.NewState()
+		meta, content, failed := snapshots.Open(snapshot.ID)
+		if failed == nil {
+			failed = errors.Join(state.Restore(content), content.Close())
+		}
+		if failed == nil {
+			return state, raft.Log{Index: meta.Index, Term: meta.Term}, meta.Configuration.Servers, nil
+		}
+		err = errors.Join(err, fmt.Errorf("read snapshot %s of the metadata: %w", snapshot.ID, failed))
+	}
+	return metadata.NewState(), last, nil, err
+}
+
+func (s *MetadataSurvivor) list(voters []raft.ServerID) {
+	for b := range s.view.Brokers() {
+		s.Members = append(s.Members, MetadataMember{Node: b.Node, Address: b.RPCAddress})
+	}
+	for _, id := range voters {
+		node, _, err := transport.ParseServerID(id)
+		if err != nil {
+			continue
+		}
+		i := slices.IndexFunc(s.Members, func(m MetadataMember) bool { return m.Node == node })
+		if i < 0 {
+			i, s.Members = len(s.Members), append(s.Members, MetadataMember{Node: node})
+		}
+		s.Members[i].Voter = true
+	}
+	slices.SortFunc(s.Members, func(a, b MetadataMember) int { return int(a.Node) - int(b.Node) })
+}
+
+func (s *MetadataSurvivor) voters() (nodes []metadata.NodeID) {
+	for _, m := range s.Members {
+		if m.Voter {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}
+
+// Missing is how many more voters have to be given up before the metadata can be recovered:
+// as long as it is above 0 the brokers that are left can elect a leader. It is a
+// [*metadata.Refusal] to give up this broker, or one that the metadata do not know.
+func (s *MetadataSurvivor) Missing(gone []metadata.NodeID) (int, error) {
+	for _, node := range gone {
+		switch {
+		case node == s.Node:
+			return 0, &metadata.Refusal{Code: metadata.InvalidReplicas, Detail: fmt.Sprintf("broker %d is the one whose metadata is to go on", node)}
+		case !slices.ContainsFunc(s.Members, func(m MetadataMember) bool { return m.Node == node }):
+			return 0, &metadata.Refusal{Code: metadata.UnknownBroker, Detail: fmt.Sprintf("no broker %d is registered", node)}
+		}
+	}
+	voters := s.voters()
+	left := slices.DeleteFunc(slices.Clone(voters), func(n metadata.NodeID) bool { return slices.Contains(gone, n) })
+	return max(0, len(left)-len(voters)/2), nil
+}
+
+// Recover makes this broker the only voter of the metadata group, from its next start on.
+// gone are the brokers whose disks are given up: no process may run on them now, and one that
+// comes back later is a new, empty broker. Changes of the metadata that were acknowledged and
+// are not in this log are lost. Afterwards the survivor can only be closed.
+func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
+	missing, err := s.Missing(gone)
+	if err != nil {
+		return err
+	}
+	if missing > 0 {
+		return fmt.Errorf("%w: without %s, %d of its %d voters are left", ErrHasQuorum, raftutil.FormatBrokers(gone), len(s.voters())/2+missing, len(s.voters()))
+	}
+	term, err := s.stores.GetUint64(votes.KeyCurrentTerm)
+	if err != nil && err.Error() != votes.ErrNotFound.Error() {
+		return fmt.Errorf("read the term of the metadata group: %w", err)
+	}
+	term = max(term, uint64(s.LastTerm)) + RecoveryTerms
+	entries, err := s.ending(term, gone)
+	if err != nil {
+		return err
+	}
+	if err := s.own.RaiseFormat(); err != nil {
+		return err
+	}
+	// The term is first: raft may find no entry above it.
+	if err := s.stores.SetUint64(votes.KeyCurrentTerm, term); err != nil {
+		return fmt.Errorf("store the term of the metadata group: %w", err)
+	}
+	if err := s.stores.StoreLogs(entries); err != nil {
+		return fmt.Errorf("end the metadata log: %w", err)
+	}
+	return nil
+}
+
+// RecoveryTerms is how far above every term that the survivor remembers it goes on: the
+// others may have had elections of which it has not heard, and no log of theirs may count
+// for more than this one.
+const RecoveryTerms = 1000
+
+// recoveryProducerIDs are skipped: the others may have given out ids of which the survivor has
+// not heard, to producers that still write. A second producer with such an id would have its
+// records taken for copies of theirs, acknowledged and not kept.
+const recoveryProducerIDs = 1000 * metadata.ProducerIDBlock
+
+// ending are the entries that the survivor's log is to end with.
+func (s *MetadataSurvivor) ending(term uint64, gone []metadata.NodeID) ([]*raft.Log, error) {
+	id := transport.ServerID(s.Node, uint64(s.own.Incarnation()))
+	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
+	entries := []*raft.Log{{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)}}
+	commands := []metadata.Command{&metadata.AllocateProducerIDs{Node: s.Node, Count: recoveryProducerIDs}}
+	for _, node := range gone {
+		if b, registered := s.view.Broker(node); registered { // else its disks are retired
+			commands = append(commands, &metadata.RegisterBroker{Node: node, Incarnation: datadir.NewIncarnation(), Replaces: b.Incarnation,
+				Start: 1, Session: newSession(), RPCAddress: b.RPCAddress, KafkaAddress: b.KafkaAddress, Rack: b.Rack, Version: b.Version})
+		}
+	}
+	for _, c := range commands {
+		command, err := metadata.EncodeCommand(metadata.Origin{}, c)
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, &raft.Log{Type: raft.LogCommand, Data: command})
+	}
+	for i, entry := range entries {
+		entry.Index, entry.Term = uint64(s.LastIndex)+1+uint64(i), term
+	}
+	return entries, nil
+}
+
+// StoredMetadata is whose the metadata in a data folder is, and what it says at the end of its log.
+// It changes nothing.
+func StoredMetadata(fsys vfs.FS, dir string) (datadir.StoreIdentity, *metadata.View, error) {
+	db, err := metadb.Read(fsys, filepath.Join(dir, datadir.MetadataName))
+	if err != nil {
+		return datadir.StoreIdentity{}, nil, err
+	}
+	identity, err := datadir.ReadIdentity(db)
+	s := MetadataSurvivor{Cluster: identity.Cluster, stores: db}
+	if err = cmp.Or(err, s.read()); err != nil {
+		return identity, nil, err
+	}
+	return identity, s.view, nil
+}
+
+// MayBeRecovered reports whether the metadata may have been through a forced recovery, which
+// leaves the group in a term above RecoveryTerms.
+func (m *Group) MayBeRecovered() bool {
+	in := m.current()
+	return in == nil || in.raft.CurrentTerm() > RecoveryTerms
+}

@@ -1,0 +1,113 @@
+package metagroup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"syscall"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// TestMetaSnapshotDuringAChange (M10): a snapshot has the committed members, which count again
+// when the change behind it is cut.
+func TestMetaSnapshotDuringAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMetaNet(t)
+		nodes := net.founded(3)
+		leader := net.leader()
+		leader.create("orders")
+		others := slices.DeleteFunc(nodes, func(n *metaNode) bool { return n == leader })
+		for _, n := range others {
+			net.network.Drop(transporttest.Host(leader.address), transporttest.Host(n.address))
+		}
+		in, stranger := leader.group.current(), transport.ServerID(9, 9)
+		in.raft.AddNonvoter(stranger, raft.ServerAddress(stranger), 0, 0)
+		testutil.Eventually(t, "the change to be appended", func() bool {
+			_, learners := leader.voters()
+			return len(learners) == 1
+		})
+		testutil.Must(t, in.raft.Snapshot().Error())
+		snapshots, err := in.stores.Snapshots().List()
+		testutil.Must(t, err)
+		if members := snapshots[0].Configuration.Servers; len(members) != 3 {
+			t.Errorf("the snapshot has the members %v", members)
+		}
+		leader.kill()
+		others[0].create("later")
+		leader.start()
+		net.settled()
+		net.sameState()
+	})
+}
+
+// halfReadStores are stores whose snapshots cannot be read to their end.
+type halfReadStores struct{ datadir.MetaStores }
+
+func (s halfReadStores) Snapshots() raft.SnapshotStore {
+	return halfReadSnapshots{s.MetaStores.Snapshots()}
+}
+
+type halfReadSnapshots struct{ raft.SnapshotStore }
+
+func (s halfReadSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, content, err := s.SnapshotStore.Open(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	return meta, io.NopCloser(io.MultiReader(io.LimitReader(content, meta.Size/2), iotest.ErrReader(syscall.EIO))), nil
+}
+
+// TestMetaRestoreFails (M12): the node ends and shows nothing of half a snapshot, its own or its
+// leader's, and the next start has the state of the others.
+func TestMetaRestoreFails(t *testing.T) {
+	for name, own := range map[string]bool{"its own": true, "its leader's": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				net := newMetaNet(t)
+				nodes := net.founded(3)
+				n, incarnation := nodes[2], nodes[2].node.Incarnation()
+				if !own {
+					n.stop()
+					nodes = nodes[:2]
+				}
+				for i := range 100 { // more than are kept behind a snapshot
+					nodes[0].create(fmt.Sprint("topic", i))
+				}
+				net.sameState()
+				for _, n := range nodes {
+					testutil.Must(t, n.group.current().raft.Snapshot().Error())
+				}
+				for _, other := range nodes[:2] { // a leader holds entries for who is away
+					other.stop().start().serves()
+				}
+				n.stop().stores = func(fsys vfs.FS, dir string) (datadir.MetaStores, error) {
+					stores, err := modelStores(fsys, dir)
+					return halfReadStores{stores}, err
+				}
+				n.start()
+				testutil.Eventually(t, "the node to end", func() bool { return n.fatalError() != nil })
+				if _, shown := n.group.View().TopicNamed("topic10"); shown || !errors.Is(n.fatalError(), syscall.EIO) {
+					t.Errorf("a part is shown: %t; it ended with: %v", shown, n.fatalError())
+				}
+				n.kill().stores = nil
+				n.start()
+				net.settled()
+				net.sameState()
+				if n.node.Incarnation() != incarnation {
+					t.Error("the disk was given up")
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,33 @@
+package raftutil
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestStoppedProcessDoesNotTakeItsDiskForHung: what was under way when a process was
+// stopped, or lost the processor to others, could not return meanwhile.
+func TestStoppedProcessDoesNotTakeItsDiskForHung(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stuck := 0
+		w := NewStoreWatch(nil, func() uint64 { return 1 }, func() { stuck++ })
+		w.Begin()
+		defer w.End()
+		now := time.Now()
+		for _, pause := range []time.Duration{StuckInterval, time.Minute, StuckInterval} {
+			now = now.Add(pause)
+			w.look(now)
+		}
+		if stuck > 0 {
+			t.Error("the disk counts as hung after the process was stopped")
+		}
+		for range StuckLimit / StuckInterval {
+			now = now.Add(StuckInterval)
+			w.look(now)
+		}
+		if stuck == 0 {
+			t.Error("a disk that hangs is not noticed after the process was stopped")
+		}
+	})
+}

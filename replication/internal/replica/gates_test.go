@@ -1,0 +1,89 @@
+package replica
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// TestPoisonedFollowerSaysNothing: after a failed append raft's idea of its last entry
+// may be wrong, so whatever it acknowledges or votes until it was started anew must
+// not reach a peer, though raft itself goes on answering.
+func TestPoisonedFollowerSaysNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTrio(t)
+		leader := g.leader()
+		follower := g.nodes[int(leader.id)%3]
+		in := follower.partition.current()
+		if !in.enter() { // keeps raft running behind the failure, for as long as close waits
+			t.Fatal("the instance is closing")
+		}
+		leave := sync.OnceFunc(in.leave)
+		t.Cleanup(leave)
+		follower.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Err: vfs.ErrNoSpace, Nth: 1})
+		leader.partition.Propose(t.Context(), testutil.Batch(-1, -1, -1, 1), Guard{})
+		testutil.Eventually(t, "the follower's append to fail", func() bool { return in.failure.Load() != nil })
+
+		facade, id := leader.partition.current().facade, g.replicaID(follower)
+		term := uint64(leader.role().Term)
+		header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte(leader.partition.ServerID()), Addr: []byte(leader.partition.ServerID())}
+		var vote raft.RequestVoteResponse
+		var remote *transport.RemoteError
+		err := facade.RequestVote(id, raft.ServerAddress(id), &raft.RequestVoteRequest{RPCHeader: header, Term: term}, &vote)
+		if !errors.As(err, &remote) || remote.Code != transport.CodeGroupUnknown {
+			t.Errorf("a vote of the poisoned follower: %+v, %v, want the answer of a group that is not here", vote, err)
+		}
+		var preVote raft.RequestPreVoteResponse
+		err = facade.RequestPreVote(id, raft.ServerAddress(id), &raft.RequestPreVoteRequest{RPCHeader: header, Term: term + 1}, &preVote)
+		if !errors.As(err, &remote) || remote.Code != transport.CodeGroupUnknown {
+			t.Errorf("a pre-vote of the poisoned follower: %+v, %v", preVote, err)
+		}
+		acknowledged := make(chan error, 1)
+		go func() { // it is held until the next instance is there
+			var resp raft.AppendEntriesResponse
+			acknowledged <- facade.AppendEntries(id, raft.ServerAddress(id), &raft.AppendEntriesRequest{RPCHeader: header, Term: term}, &resp)
+		}()
+		select {
+		case err := <-acknowledged:
+			t.Fatalf("the poisoned follower acknowledged a request (%v)", err)
+		case <-time.After(200 * time.Millisecond): // raft answers within microseconds
+		}
+		leave()
+		testutil.Must(t, <-acknowledged)
+		g.inStep()
+	})
+}
+
+// TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits: raft may win an election before
+// the instance is the replica's current one. The barrier that makes the leader ready
+// goes nowhere before that, and no other follows: the leader would never be ready.
+func TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTimedTrio(t, testutil.SteadyTimings)
+		n := g.leader()
+		p := n.partition
+		p.replaceInstance(nil)
+		p.restarts.Wait()
+		in, err := p.newInstance()
+		testutil.Must(t, err)
+		testutil.Eventually(t, "raft to lead", func() bool {
+			_ = in.facade.Campaign(t.Context())
+			return in.raft.State() == raft.Leader
+		})
+		for range 20 { // a watch that has begun too early hears of it, and its barrier goes
+			testutil.Pause()
+		}
+		p.run(in)
+		testutil.Eventually(t, "a ready leader", func() bool { return n.role().Ready })
+		g.inStep()
+	})
+}

@@ -1,0 +1,80 @@
+package replica
+
+import (
+	"context"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// An Inspector shows a replica's internals to tests of whole nodes. The product does not use it.
+type Inspector struct{ p *Replica }
+
+// Inspect returns the inspector of a replica.
+func Inspect(p *Replica) Inspector { return Inspector{p} }
+
+// Raft returns the running raft instance, nil between two.
+func (i Inspector) Raft() *raft.Raft {
+	if in := i.p.current(); in != nil {
+		return in.raft
+	}
+	return nil
+}
+
+// Transport returns the transport of the running raft instance.
+func (i Inspector) Transport() *transport.Facade { return i.p.current().facade }
+
+// OnProbation reports whether the end of the log is in doubt.
+func (i Inspector) OnProbation() bool { return i.p.probation.doubt() != 0 }
+
+// WithholdsVotes reports whether the replica grants no votes.
+func (i Inspector) WithholdsVotes() bool { return i.p.probation.withholds() }
+
+// TrimProposed reports whether retention has ever proposed a trim.
+func (i Inspector) TrimProposed() bool { return i.p.trimming.Load() != nil }
+
+// SeededUpTo returns the last index of the latest snapshot transfer that succeeded, 0 for none.
+func (i Inspector) SeededUpTo() uint64 {
+	p := i.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.seeding == nil || !p.seeding.finished || p.seeding.err != nil {
+		return 0
+	}
+	return uint64(p.seeding.request.Index)
+}
+
+// Acknowledged returns the last entry that every member holds, and the member that holds least.
+func (i Inspector) Acknowledged(term segment.Term) (segment.Index, raft.ServerID) {
+	return i.p.acknowledged(term)
+}
+
+// Propose proposes an internal entry.
+func (i Inspector) Propose(ctx context.Context, term segment.Term, frame []byte) *Proposal {
+	return i.p.proposeInternal(ctx, term, frame)
+}
+
+// StoreLeadership replaces the role without telling the node.
+func (i Inspector) StoreLeadership(l *Leadership) { i.p.leadership.Store(l) }
+
+// Lead replaces the role and tells the node.
+func (i Inspector) Lead(l Leadership) { i.p.lead(l) }
+
+// Locker returns the lock that guards the raft instance.
+func (i Inspector) Locker() sync.Locker { return &i.p.mu }
+
+// MarkStaging makes the replica believe that a snapshot transfer has left files.
+func (i Inspector) MarkStaging() { i.p.leftover.Store(true) }
+
+// Poisoned returns a function that reports whether an append has failed in the raft instance that
+// runs now, and whether that instance then asked another replica to campaign.
+func (i Inspector) Poisoned() func() (failed, handedOver bool) {
+	in := i.p.current()
+	return func() (bool, bool) {
+		failed := in.failure.Load() != nil
+		return failed, failed && in.succession != nil
+	}
+}

@@ -1,0 +1,37 @@
+package replica
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// TestTrimWaitsForLearners (docs/internals/raft.md#retention): a member without a vote needs every
+// entry as well. If files went without it, it would be copied again and again, and never be in
+// step.
+func TestTrimWaitsForLearners(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newTimedTrio(t, testutil.SteadyTimings)
+		testutil.Must(t, g.leader().append(1))
+		g.inStep()
+		learner := transport.ServerID(9, 9)
+		testutil.Eventually(t, "the learner to hold everything back", func() bool {
+			n := g.ready()
+			if n == nil {
+				return false
+			}
+			p := n.partition
+			if through, _ := p.acknowledged(p.Leadership().Term); through == 0 {
+				return false // its followers have not spoken yet
+			}
+			members, _ := p.Membership()
+			testutil.Must(t, members.AddNonvoter(learner))
+			if through, slowest := p.acknowledged(p.Leadership().Term); through != 0 || slowest != learner {
+				t.Errorf("files may go through entry %d, which %s has acknowledged", through, slowest)
+			}
+			return true
+		})
+	})
+}

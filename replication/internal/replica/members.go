@@ -1,0 +1,214 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+const (
+	// memberEnqueue bounds how long raft's main goroutine may take to accept a change;
+	// it is not waited for longer, since others need their changes too.
+	memberEnqueue = 200 * time.Millisecond
+	// memberLag is how long ago a replica may have come to hold all there was, to count as
+	// one that holds everything. One with a slower disk than the others never holds, at any
+	// moment, what is committed by then, as long as the partition is written to.
+	memberLag = 2 * time.Second
+)
+
+// Membership is a group's committed configuration, as its leader saw it at one moment. Its methods
+// change that configuration only: raft rejects them after any other change.
+type Membership struct {
+	// Servers are the members.
+	Servers []raft.Server
+	// Term is the leader's term.
+	Term segment.Term
+
+	in            *instance
+	index, commit segment.Index // of the configuration's entry; a commit index at or above it
+	matches       map[raft.ServerID]transport.Match
+}
+
+// Membership returns false while the latest configuration is not known to be committed.
+func (p *Replica) Membership() (Membership, bool) {
+	in, term := p.current(), p.Leadership().Term
+	if in == nil {
+		return Membership{}, false
+	}
+	servers, index, commit, ok := p.committedMembers(in)
+	if !ok {
+		return Membership{}, false
+	}
+	// The commit index is read before the matches, so a follower that has acknowledged it holds
+	// everything that was acknowledged to a client.
+	return Membership{Servers: servers, Term: term, in: in, index: index, commit: commit, matches: in.facade.Matches(term)}, true
+}
+
+// CaughtUp reports whether a follower holds everything that is committed, or lags only briefly.
+func (m Membership) CaughtUp(id raft.ServerID) bool { return follows(m.matches[id], m.commit) }
+
+// AddNonvoter adds a member without a vote.
+func (m Membership) AddNonvoter(id raft.ServerID) error {
+	return m.change(func(r *raft.Raft) { r.AddNonvoter(id, raft.ServerAddress(id), uint64(m.index), memberEnqueue) })
+}
+
+// AddVoter gives a member its vote.
+func (m Membership) AddVoter(id raft.ServerID) error {
+	return m.change(func(r *raft.Raft) { r.AddVoter(id, raft.ServerAddress(id), uint64(m.index), memberEnqueue) })
+}
+
+// Remove removes a member.
+func (m Membership) Remove(id raft.ServerID) error {
+	return m.change(func(r *raft.Raft) { r.RemoveServer(id, uint64(m.index), memberEnqueue) })
+}
+
+// change holds the proposal queue until the new configuration is in the log. That excludes a
+// leadership transfer, where an entry after the successor's last would cost it the election.
+func (m Membership) change(request func(*raft.Raft)) error {
+	p := m.in.partition
+	ctx, cancel := context.WithTimeout(context.Background(), memberEnqueue)
+	defer cancel()
+	if err := p.holdQueue(ctx); err != nil {
+		return err
+	}
+	defer p.letQueueGo()
+	// Nothing waits for raft's future, which would never resolve after a shutdown. The caller's
+	// next Membership shows the outcome.
+	request(m.in.raft)
+	return syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return p.Log().ConfigurationIndex() != m.index })
+}
+
+// Assign replaces the replica's assignment, and reports whether it changed.
+func (p *Replica) Assign(replicas []metadata.Replica) bool {
+	if slices.Equal(replicas, p.Assignment()) {
+		return false
+	}
+	p.roster.Store(&replicas)
+	for _, r := range replicas {
+		if p.isLost(r) {
+			p.ForgetPeer(r) // it never reports again
+		}
+	}
+	return true
+}
+
+// ForgetPeer discards what another replica has reported, after its connection was lost.
+func (p *Replica) ForgetPeer(r metadata.Replica) {
+	p.peers.Forget(transport.ServerID(r.Node, r.Incarnation))
+}
+
+// ConsistsOf reports whether these replicas vote in the group, and nobody else is in it.
+func (p *Replica) ConsistsOf(replicas []metadata.Replica) bool {
+	in := p.current()
+	if in == nil {
+		return true // nobody knows
+	}
+	servers, wanted := in.raft.GetConfiguration().Configuration().Servers, raftutil.ServerIDs(replicas)
+	return len(servers) == len(wanted) && !slices.ContainsFunc(servers, func(s raft.Server) bool {
+		return s.Suffrage != raft.Voter || !slices.Contains(wanted, s.ID)
+	})
+}
+
+// committedMembers are the members of the group, the entry that says so, and a commit index
+// at or above it; false while the latest configuration is not known to be committed. Raft
+// tells the members alone (GetConfiguration has no index, raft v1.8.0), so the log tells
+// which entry it is: the same before and after, and committed before, it is that of these.
+// One that waits for the disk is in neither yet.
+func (p *Replica) committedMembers(in *instance) (servers []raft.Server, index, commit segment.Index, ok bool) {
+	index, commit = p.Log().ConfigurationIndex(), segment.Index(in.raft.CommitIndex())
+	config := in.raft.GetConfiguration()
+	if config.Error() != nil || index > commit || in.store.regrouping.Load() || index != p.Log().ConfigurationIndex() {
+		return nil, 0, 0, false
+	}
+	return config.Configuration().Servers, index, commit, true
+}
+
+// CommittedIDs names the members of the group; none if committedMembers is false.
+func (p *Replica) CommittedIDs() (ids []raft.ServerID) {
+	in := p.current()
+	if in == nil {
+		return nil
+	}
+	servers, _, _, _ := p.committedMembers(in)
+	for _, s := range servers {
+		ids = append(ids, s.ID)
+	}
+	return ids
+}
+
+// follows reports whether a follower holds everything that is committed, or is just behind
+// it. One that was not there when it was last asked, or has said nothing for long, does
+// not: its broker may be there without it, and where nothing is written it once
+// acknowledged all there is.
+func follows(m transport.Match, commit segment.Index) bool {
+	return !m.Away && time.Since(m.At) < transport.InSyncLag && (m.Index >= commit || time.Since(m.CaughtUpAt) < memberLag)
+}
+
+// Assignment are the replicas that the partition is to have, in order of preference, and
+// behind them those that have not left yet.
+func (p *Replica) Assignment() []metadata.Replica { return *p.roster.Load() }
+
+// Voters are those of them that vote in the group now.
+func (p *Replica) Voters() []metadata.Replica {
+	in := p.current()
+	if in == nil {
+		return p.Assignment()
+	}
+	config := in.raft.GetConfiguration()
+	if config.Error() != nil {
+		return p.Assignment()
+	}
+	ids := raftutil.VoterIDs(config.Configuration().Servers)
+	return slices.DeleteFunc(slices.Clone(p.Assignment()), func(r metadata.Replica) bool {
+		return !slices.Contains(ids, transport.ServerID(r.Node, r.Incarnation))
+	})
+}
+
+// ReplicaOn is the partition's replica on a node, the last one if others were lost.
+func (p *Replica) ReplicaOn(node metadata.NodeID) (on metadata.Replica, ok bool) {
+	for _, r := range p.Assignment() {
+		if r.Node == node && (!ok || r.Index > on.Index) {
+			on, ok = r, true
+		}
+	}
+	return on, ok
+}
+
+// isLost reports whether the replica's node has another one in its place.
+func (p *Replica) isLost(r metadata.Replica) bool {
+	now, ok := p.ReplicaOn(r.Node)
+	return ok && now.Incarnation != r.Incarnation
+}
+
+// ReplacedBy reports whether the last recovery has put another replica in the place of
+// this one. One that was given to its node later has left in the ordinary way.
+// Which index is higher does not tell: metadata that was recovered uses them again.
+func (p *Replica) ReplacedBy(now metadata.Partition) bool {
+	return LastRecovery(now) != p.config.Recovery && !slices.Contains(raftutil.ServerIDs(now.Members()), p.config.Local)
+}
+
+// LastRecovery is the index at which a partition's recovery ended; 0 without one, or during one.
+func LastRecovery(p metadata.Partition) uint64 {
+	if p.Recovery == nil {
+		return 0
+	}
+	return p.Recovery.Ended
+}
+
+// ReleasedBy reports whether metadata that does not name this replica proves that its group went
+// on without it. A recovery that is under way hides the one before, which may have dropped it.
+// And metadata that was recovered may never have heard of it: by that, the group has reached
+// nothing since the replica came.
+func (p *Replica) ReleasedBy(now metadata.Partition) bool {
+	return !now.IsRecovering() && slices.ContainsFunc(p.Assignment(), func(r metadata.Replica) bool {
+		return transport.ServerID(r.Node, r.Incarnation) == p.config.Local && r.Index < now.Reached
+	})
+}

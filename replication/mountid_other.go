@@ -1,6 +1,0 @@
-//go:build !linux
-
-package replication
-
-// mountIDs knows no mounts: only Linux tells whether its page cache has survived.
-func mountIDs([]string) []string { return nil }

@@ -1,0 +1,46 @@
+package replication
+
+import (
+	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/host"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// NoLeader as LeaderInfo.Node says that the last known leader stepped down.
+const NoLeader = raftutil.NoLeader
+
+// LeaderInfo is what a node knows of a partition's leadership.
+type LeaderInfo = host.LeaderInfo
+
+// Position is an offset in a partition.
+type Position = host.Position
+
+// Backlog is what follows a Position.
+type Backlog = host.Backlog
+
+// DiskSpace describes the volume of a node's partitions.
+type DiskSpace = diskspace.Usage
+
+// HungDisk is a directory whose disk does not complete a write or sync.
+type HungDisk = raftutil.HungDisk
+
+// Holdings are totals over the replicas of a node.
+type Holdings = host.Holdings
+
+// Healing counts repairs from other replicas.
+type Healing = host.Healing
+
+// Unhealed is a corrupt range for which no replica has an intact copy.
+type Unhealed = host.Unhealed
+
+// Survivors are the candidates for a forced recovery of a partition.
+type Survivors = host.Survivors
+
+// ReplicaState is what is left of one replica.
+type ReplicaState = host.ReplicaState
+
+// CanGoOn returns an error unless a partition can be recovered from the replica on a node.
+func CanGoOn(replicas []ReplicaState, from metadata.NodeID) error {
+	return host.CanGoOn(replicas, from)
+}
