@@ -79,3 +79,19 @@ func ParallelUpTo[T any](limit int, items []T, do func(T) error) []error {
 	wait.Wait()
 	return errs
 }
+
+// Backoff yields pauses that double from Min up to Max. It is not safe for concurrent use.
+type Backoff struct {
+	Min, Max time.Duration
+
+	last time.Duration
+}
+
+// Next returns the pause before the next attempt.
+func (b *Backoff) Next() time.Duration {
+	b.last = min(max(2*b.last, b.Min), b.Max)
+	return b.last
+}
+
+// Reset makes the next pause Min again.
+func (b *Backoff) Reset() { b.last = 0 }
