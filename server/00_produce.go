@@ -242,7 +242,7 @@ func (p *producing) finish(ctx context.Context, r *request) (kmsg.Response, erro
 			if _, failed := item.known(); item.failure != nil || failed {
 				err = errAcksZero
 			} else {
-				p.node.meters.produced(item.topic, &item.header)
+				p.node.meters.Produced(item.topic, &item.header)
 			}
 		}
 		return nil, err
@@ -334,7 +334,7 @@ func (p *producing) await(ctx context.Context, item *produceItem, timer *time.Ti
 	if item.result, err = item.proposal.Result(); err != nil {
 		item.failure = p.outcome(item, err)
 	} else if !item.result.Duplicate {
-		p.node.meters.produced(item.topic, &item.header)
+		p.node.meters.Produced(item.topic, &item.header)
 	}
 	if errors.Is(err, replication.ErrNotLeader) {
 		item.lost = item.term

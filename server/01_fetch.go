@@ -329,7 +329,7 @@ func (f *fetching) response(session fetchSession) *fetchResponse {
 			hints[result.hint.node] = struct{}{}
 		}
 		resp.add(result)
-		f.node.meters.fetched(result.topic, result.size)
+		f.node.meters.Fetched(result.topic, result.size)
 	}
 	if f.body.Version >= 16 && len(hints) > 0 {
 		resp.brokers = f.node.endpoints(f.view, f.client, hints)

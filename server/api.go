@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -97,4 +98,13 @@ func lookup(table []api, key int16) *api {
 // repeatable reports whether to handle a request twice is as good as once.
 func (a *api) repeatable() bool {
 	return a.name == "Metadata" || a.name == "OffsetFetch" || strings.HasPrefix(a.name, "Describe") || strings.HasPrefix(a.name, "List")
+}
+
+// newMeters returns meters for the APIs of the table.
+func newMeters() *metrics.Meters {
+	names := map[int16]string{}
+	for _, row := range table {
+		names[row.key] = row.name
+	}
+	return metrics.New(names)
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -31,8 +33,8 @@ type Broker struct {
 	node     *node
 	host     *replication.Host
 	listener *network.Listener
-	http     *httpServer
-	meters   *meters
+	http     *httpapi.Server
+	meters   *metrics.Meters
 	info     Info
 	opened   time.Time
 
@@ -76,7 +78,7 @@ type Info struct {
 // broker can serve. Open waits for a name to listen on that does not resolve to this machine
 // yet. ctx bounds Open alone.
 func Open(ctx context.Context, config Config) (*Broker, error) {
-	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: newMeters(table[:]),
+	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: newMeters(),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
 	config, keysErr := config.withSettings()
 	b.config = config.withDefaults()
@@ -146,8 +148,8 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka.Addr().String(), RPC: s.rpc.Addr().String()}
 	if s.http != nil {
 		b.info.HTTP = s.http.Addr().String()
-		b.http = newHTTPServer(b, s.http)
-		b.workers.Go(b.http.serve)
+		b.http = httpapi.New(b.context, b.httpConfig())
+		b.workers.Go(func() { b.http.Serve(s.http) })
 	}
 	b.workers.Go(func() { b.node.leaders.run(b.node.cluster, b.context.Done()) })
 	b.workers.Go(func() { b.node.groups.follow(b.node, b.context.Done()) })
@@ -243,7 +245,7 @@ func (b *Broker) close(graceful bool) error {
 		b.listener.Wait()
 		b.closeErr = errors.Join(b.closeErr, b.node.groups.close())
 		if b.http != nil {
-			b.http.close()
+			b.http.Close()
 		}
 		b.workers.Wait()
 		close(b.closed)

@@ -20,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
 // testConfig is a broker on free ports over a temporary folder.
@@ -375,7 +377,7 @@ func TestHTTP(t *testing.T) {
 			t.Errorf("%s: %d %s", path, code, body)
 		}
 	}
-	var h health
+	var h httpapi.Health
 	if _, body := get("/healthz"); json.Unmarshal([]byte(body), &h) != nil || !h.Healthy || h.Brokers != 1 {
 		t.Errorf("/healthz: %s", body)
 	}

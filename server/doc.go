@@ -21,8 +21,6 @@
 //   - cluster.go, host.go    what the handlers need of the layer below
 //   - groups.go              the coordinators of package groups, wired up
 //   - errors.go              errors and the Kafka codes they become
-//   - http.go, metrics.go    health, metrics, version, profiles
-//   - meters.go, metrics_*.go        what is counted on the way, and what a scrape looks up
 //
 // Each API has a script in testdata/apis, which is played in every version: it shows what each
 // field does, or says why it does nothing (fields_test.go).

@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 	"errors"
+	"reflect"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
@@ -160,4 +162,39 @@ func changeFailure(err error) *failure {
 		return fail(kerr.RequestTimedOut, "the metadata group did not answer in time")
 	}
 	return fail(kerr.RequestTimedOut, "the metadata group could not make the change: "+err.Error())
+}
+
+// firstCode is the first error code in a response, at any depth; 0 if there is none.
+func firstCode(response kmsg.Response) int16 {
+	produce, hot := response.(*kmsg.ProduceResponse)
+	if !hot {
+		return firstCodeIn(reflect.Indirect(reflect.ValueOf(response)))
+	}
+	for i := range produce.Topics {
+		for j := range produce.Topics[i].Partitions {
+			if code := produce.Topics[i].Partitions[j].ErrorCode; code != 0 {
+				return code
+			}
+		}
+	}
+	return 0
+}
+
+// firstCodeIn relies on kmsg calling each such field ErrorCode, so that no API can be forgotten.
+func firstCodeIn(v reflect.Value) (code int16) {
+	switch {
+	case v.Kind() == reflect.Struct:
+		for i := 0; i < v.NumField() && code == 0; i++ {
+			if field := v.Field(i); field.Kind() != reflect.Int16 {
+				code = firstCodeIn(field)
+			} else if field.Int() != 0 && v.Type().Field(i).Name == "ErrorCode" {
+				code = int16(field.Int())
+			}
+		}
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
+		for i := 0; i < v.Len() && code == 0; i++ {
+			code = firstCodeIn(v.Index(i))
+		}
+	}
+	return code
 }

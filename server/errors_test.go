@@ -31,3 +31,14 @@ func TestMessagesFitOlderVersions(t *testing.T) {
 		}
 	}
 }
+
+// Every Produce response is searched for its first error code.
+func TestFirstCodeOfProduceDoesNotAllocate(t *testing.T) {
+	response := &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{
+		{Partitions: []kmsg.ProduceResponseTopicPartition{{}, {ErrorCode: 3}, {ErrorCode: 6}}},
+	}}
+	var code int16
+	if n := testing.AllocsPerRun(100, func() { code = firstCode(response) }); n != 0 || code != 3 {
+		t.Errorf("code %d with %v allocations", code, n)
+	}
+}

@@ -160,7 +160,7 @@ func (g groupService) dropTopics(n *node, view *metadata.View, known map[segment
 	}
 	if gone {
 		n.live.Prune(view)
-		n.meters.prune(n.cluster)
+		n.meters.Prune(n.cluster.View)
 	}
 	if len(known) == view.TopicCount() {
 		return

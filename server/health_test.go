@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
 // /healthz counts as a client does that looks at Metadata (millrace cluster health).
@@ -26,12 +27,13 @@ func TestHealthCountsAsClientsDo(t *testing.T) {
 	n.cluster.mu.Unlock()
 
 	recorder := httptest.NewRecorder()
-	(&httpServer{broker: &Broker{node: n.node}}).healthz(recorder, nil)
-	var got health
+	server := httpapi.New(t.Context(), httpapi.Config{Cluster: n.cluster, Logger: n.logger})
+	server.ServeHTTP(recorder, httptest.NewRequest("GET", "/healthz", nil))
+	var got httpapi.Health
 	if err := json.Unmarshal(recorder.Body.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	want := health{Controller: 1, Brokers: 3, Topics: 3, Leaderless: 2, UnderReplicated: 3, BrokersDown: []int32{3}}
+	want := httpapi.Health{Controller: 1, Brokers: 3, Topics: 3, Leaderless: 2, UnderReplicated: 3, BrokersDown: []int32{3}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/replication/metamodel"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
 // A broker alone keeps the leadership when its disk hangs. It says that it should get
@@ -40,7 +41,7 @@ func TestReadyzNamesAHungDisk(t *testing.T) {
 	acked := make(chan error, 1)
 	client.Produce(t.Context(), &kgo.Record{Topic: "events", Value: []byte("late")}, func(_ *kgo.Record, err error) { acked <- err })
 
-	var hung check
+	var hung httpapi.Check
 	eventually(t, "the hang to be noticed", func() bool {
 		status, checks := readyChecks(t, b)
 		hung = checks["disk_answers"]
@@ -68,7 +69,7 @@ func TestReadyzNamesAHungDisk(t *testing.T) {
 }
 
 // readyChecks is what /readyz?verbose answers.
-func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]check) {
+func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]httpapi.Check) {
 	t.Helper()
 	resp, err := http.Get("http://" + b.Info().HTTP + "/readyz?verbose")
 	if err != nil {
@@ -79,11 +80,11 @@ func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]check) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	var answer struct{ Checks []check }
+	var answer struct{ Checks []httpapi.Check }
 	if err := json.Unmarshal(body, &answer); err != nil {
 		t.Fatalf("%s: %v", body, err)
 	}
-	checks = map[string]check{}
+	checks = map[string]httpapi.Check{}
 	for _, c := range answer.Checks {
 		checks[c.Name] = c
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"flag"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,7 +14,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/millrace/millrace/server/internal/metrics"
 )
 
 const metricsReferencePage = "../docs/reference/metrics.md"
@@ -46,22 +48,21 @@ func TestReferenceMetrics(t *testing.T) {
 	s.commit(b, "g", 1)
 	s.reach(series{lagRecords: 0, lagSeconds: 0}, b)
 
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(b.http.metrics)
-	families, err := registry.Gather()
-	s.ok(err)
+	scraped := httptest.NewRecorder()
+	b.http.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
 	page := strings.ReplaceAll(metricsReferenceIntroduction, "~", "`")
-	for _, family := range families {
+	for _, family := range metricFamily.FindAllStringSubmatch(scraped.Body.String(), -1) {
+		name, help, kind, firstSeries := family[1], family[2], family[3], family[4]
 		var labels []string
-		for _, label := range family.GetMetric()[0].GetLabel() {
-			labels = append(labels, "`"+label.GetName()+"`")
+		for _, label := range metricLabel.FindAllStringSubmatch(firstSeries, -1) {
+			if label[1] != "le" { // a histogram's bucket
+				labels = append(labels, "`"+label[1]+"`")
+			}
 		}
-		page += fmt.Sprintf("| `%s` | %s | %s | %s |\n", family.GetName(),
-			strings.ToLower(family.GetType().String()), strings.Join(labels, ", "),
-			strings.ReplaceAll(family.GetHelp(), "|", `\|`))
+		page += fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, kind, strings.Join(labels, ", "), strings.ReplaceAll(help, "|", `\|`))
 	}
 	for _, name := range metricsInSource(t) {
-		if !strings.Contains(page, "| `"+metricPrefix+name+"` |") {
+		if !strings.Contains(page, "| `"+metrics.Prefix+name+"` |") {
 			t.Fatalf("%s has no series: make the broker of this test export one", name)
 		}
 	}
@@ -76,14 +77,20 @@ func TestReferenceMetrics(t *testing.T) {
 	}
 }
 
+// metricFamily matches the beginning of a metric in a scrape, and metricLabel the name of a label.
+var (
+	metricFamily = regexp.MustCompile(`# HELP (` + metrics.Prefix + `\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)`)
+	metricLabel  = regexp.MustCompile(`(\w+)="`)
+)
+
 // metricDeclaration matches the calls that name a metric.
 var metricDeclaration = regexp.MustCompile(
 	`(?:\.gauge\(|\.counter\(|newDurations\(|\.add\(prometheus\.\w+,)\s*"(\w+)"`)
 
-// metricsInSource returns the names of the metrics that this package can export. The exporter
+// metricsInSource returns the names of the metrics that a broker can export. The exporter
 // describes none in advance, so only the source can show that the page is complete.
 func metricsInSource(t *testing.T) (names []string) {
-	files, _ := filepath.Glob("*.go") // the pattern is valid
+	files, _ := filepath.Glob("internal/*/*.go") // the pattern is valid
 	for _, file := range files {
 		if strings.HasSuffix(file, "_test.go") {
 			continue

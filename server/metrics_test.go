@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
 // Each metric that a broker shows is moved by a known amount in one of these scenes.
@@ -158,12 +159,12 @@ func (s scraper) cluster() {
 // names has more topics and groups than may have series.
 func (s scraper) names() {
 	config := s.config()
-	config.Settings[maxNamesKey] = "2"
+	config.Settings[httpapi.MaxNamesKey] = "2"
 	b := openBroker(s, config)
 	s.create(b, "t", []int32{1})
 	s.commit(b, "a\xff\"\n", 0)
 	s.commit(b, "b", 0)
-	was := s.reach(series{"metrics_dropped_series": 0, fmt.Sprintf("consumer_group_members{group=%q}", groupLabel("a\xff\"\n")): 0}, b)
+	was := s.reach(series{"metrics_dropped_series": 0, `consumer_group_members{group="a?\"\n…350104c75f40d7d337cbc80d93e22e32"}`: 0}, b)
 	s.commit(b, "g", 0)
 	s.create(b, "u", []int32{1})
 	s.lacks(s.rose(was, series{"metrics_dropped_series": 2 + 4}, b), lagRecords, `consumer_group_members{group="g"}`, `topic_size_bytes{topic="u"}`)

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -46,7 +47,7 @@ type node struct {
 	processor chan struct{}     // slots for checking and compressing batches
 	searches  chan struct{}     // slots for searches by time
 	refusals  *refusals
-	meters    *meters
+	meters    *metrics.Meters
 	sessions  *sessionCache
 	ids       *producerIDs
 	leaders   *pulse
@@ -77,7 +78,7 @@ func newNode(c cluster, settings *configs.Broker, logger *slog.Logger) *node {
 		live:      configs.NewLive(c.Node(), settings, c.View),
 		sessions:  newSessionCache(settings.SessionSlots),
 		leaders:   newPulse(),
-		meters:    newMeters(table[:]),
+		meters:    newMeters(),
 		creating:  newCreations(),
 		apis:      table[:],
 	}

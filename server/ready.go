@@ -66,3 +66,13 @@ func (b *Broker) waitingFor() string {
 	}
 	return "it is catching up with the metadata and opening its replicas"
 }
+
+// closed reports whether a channel is closed.
+func closed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}

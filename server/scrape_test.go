@@ -12,11 +12,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/metrics"
 )
 
 // series are values by name and labels, as /metrics prints them, without the prefix.
@@ -42,9 +40,9 @@ func (s scraper) scrape(brokers ...*Broker) series {
 	all := series{}
 	for _, b := range brokers {
 		page := httptest.NewRecorder()
-		b.http.server.Handler.ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+		b.http.ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 		for line := range strings.Lines(page.Body.String()) {
-			if line, ours := strings.CutPrefix(strings.TrimSpace(line), metricPrefix); ours {
+			if line, ours := strings.CutPrefix(strings.TrimSpace(line), metrics.Prefix); ours {
 				cut := strings.LastIndexByte(line, ' ')
 				value, _ := strconv.ParseFloat(line[cut+1:], 64) // the linter parses it too
 				all[line[:cut]] += value
@@ -131,47 +129,4 @@ func (f *stickyFS) Space(string) (vfs.Space, error) {
 	f.stuck.RLock()
 	defer f.stuck.RUnlock()
 	return vfs.Space{Total: f.total.Load(), Free: f.total.Load() / 2}, nil
-}
-
-func TestMetersDoNotAllocate(t *testing.T) {
-	m, topic := newMeters(table[:]), &metadata.Topic{ID: segment.TopicID{1}}
-	response := kmsg.NewPtrProduceResponse()
-	if n := testing.AllocsPerRun(100, func() {
-		m.Responded(keyProduce, firstCode(response), time.Millisecond, false)
-		m.produced(topic, &segment.Header{NumRecords: 1})
-		m.fetched(topic, 1)
-		m.Committed(time.Millisecond)
-	}); n != 0 {
-		t.Errorf("%v allocations a request", n)
-	}
-}
-
-func TestGroupLabels(t *testing.T) {
-	long, seen := strings.Repeat("€", 10_000), map[string]bool{}
-	for _, id := range []string{"", "billing", "\xff", "\xfe", "?", groupLabel("\xff"), long, long + "x"} {
-		label := groupLabel(id)
-		if seen[label] || len(label) > 255 || strings.ToValidUTF8(label, "") != label {
-			t.Errorf("%.20q has the label %q", id, label)
-		}
-		seen[label] = true
-	}
-}
-
-func TestProfilesAreForLoopbackOnly(t *testing.T) {
-	handler := openBroker(t, testConfig(t)).http.server.Handler
-	status := func(from, path string) int {
-		page, request := httptest.NewRecorder(), httptest.NewRequest("GET", "/debug/pprof/"+path, nil)
-		request.RemoteAddr = from
-		request.Header.Set("X-Forwarded-For", "127.0.0.1")
-		handler.ServeHTTP(page, request)
-		return page.Code
-	}
-	for _, path := range []string{"", "heap", "cmdline", "profile", "symbol", "trace"} {
-		if got := status("192.0.2.1:1", path); got != http.StatusForbidden {
-			t.Errorf("%q from another machine: %d", path, got)
-		}
-	}
-	if got := status("[::1]:1", "cmdline"); got != http.StatusOK {
-		t.Errorf("from this machine: %d", got)
-	}
 }

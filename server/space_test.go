@@ -46,12 +46,12 @@ func TestSpaceIsTold(t *testing.T) {
 		if d := answer.Dirs[0]; d.TotalBytes != 1e9 || d.UsableBytes != free || (d.UnknownTags.Len() > 0) != low {
 			t.Errorf("%d bytes free: %+v", free, d)
 		}
-		healthz := (&httpServer{broker: b}).healthz
+		healthz := serving(b, "/healthz")
 		if says(healthz, `"disks_full":[1]`) != low || says(healthz, `"healthy":false`) != low {
 			t.Errorf("%d bytes free: /healthz is wrong", free)
 		}
 		for name, want := range map[string]float64{"free": float64(free), "total": 1e9, "reserve": 5e7} {
-			if line := fmt.Sprintf("millrace_storage_disk_%s_bytes %g\n", name, want); !says(b.http.metrics.ServeHTTP, line) {
+			if line := fmt.Sprintf("millrace_storage_disk_%s_bytes %g\n", name, want); !says(serving(b, "/metrics"), line) {
 				t.Errorf("/metrics lacks %q", line)
 			}
 		}
@@ -70,5 +70,12 @@ func TestLogDirIsAbsolute(t *testing.T) {
 	}
 	if dir := answer.Dirs[0].Dir; !filepath.IsAbs(dir) || filepath.Base(dir) != "data" {
 		t.Errorf("the folder is %s", dir)
+	}
+}
+
+// serving returns a handler that serves one path of a broker, whatever it is asked for.
+func serving(b *Broker, path string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		b.http.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package httpapi
 
 import (
 	"cmp"
@@ -18,21 +18,21 @@ import (
 )
 
 // A group's series come from its coordinator alone. Its lag in a topic is that of the partitions in
-// which it has committed a position. If the leader of one does not answer, the series is left out:
-// the sum of the others would look like a group that catches up.
+// which it has a committed offset. If the leader of one does not respond, the series is left out: the
+// sum of the others would look like a group that is catching up.
 
 const (
-	// backlogPatience is how long leaders are waited for; twice fits into scrapePatience.
-	backlogPatience = 800 * time.Millisecond
+	// backlogTimeout is how long to wait for leaders. Two such waits fit into sourceTimeout.
+	backlogTimeout = 800 * time.Millisecond
 	// maxGroupLabel is the longest name, in bytes, that is a label as it is.
 	maxGroupLabel = 200
-	// lagsPerName times maxNamesKey bounds the pairs of a group and a topic.
+	// lagsPerName times MaxNames bounds the pairs of a group and a topic.
 	lagsPerName = 5
 )
 
-// groupLabel makes a label of a name, which may be 32 KiB of any bytes. What had to be changed
-// ends in a hash behind an ellipsis. Names with an ellipsis get one too, so that no client can
-// choose another group's label.
+// groupLabel makes a label of a group id, which may be 32 KiB of any bytes. An id that had to be
+// changed ends in an ellipsis and a hash. Ids that contain an ellipsis get those too, so that no
+// client can choose another group's label.
 func groupLabel(id string) string {
 	if len(id) <= maxGroupLabel && utf8.ValidString(id) && !strings.Contains(id, "…") {
 		return id
@@ -41,18 +41,18 @@ func groupLabel(id string) string {
 	return fmt.Sprintf("%s…%x", strings.ToValidUTF8(id[:min(len(id), maxGroupLabel)], "?"), sum[:16])
 }
 
-// exportedGroups are those that have series, and how many have none. Groups with members go first:
-// abandoned ones pile up.
-func (b *Broker) exportedGroups() (exported []groups.Summary, dropped int) {
-	all := b.node.groups.coordinator.Summaries()
+// exportedGroups returns the groups that get series, and how many do not. Groups with members go
+// first, because abandoned ones pile up.
+func (b brokerMetrics) exportedGroups() (exported []groups.Summary, dropped int) {
+	all := b.Groups.Summaries()
 	slices.SortFunc(all, func(x, y groups.Summary) int {
 		return cmp.Or(cmp.Compare(min(y.Members, 1), min(x.Members, 1)), cmp.Compare(x.ID, y.ID))
 	})
-	n := min(len(all), int(b.node.settings.Number(maxNamesKey)))
+	n := min(len(all), b.MaxNames)
 	return all[:n], len(all) - n
 }
 
-func (b *Broker) groupMetrics(s *sample) {
+func (b brokerMetrics) groupMetrics(s *sample) {
 	exported, dropped := b.exportedGroups()
 	s.dropped += 2 * dropped
 	for _, g := range exported {
@@ -62,27 +62,29 @@ func (b *Broker) groupMetrics(s *sample) {
 	}
 }
 
-// groupLag finds out how far groups are behind. Records and seconds are two sources, because only
-// the second needs disks.
+// groupLag measures consumer lag. Records and seconds are separate sources, because only the second
+// needs disks.
 type groupLag struct {
-	broker *Broker
-	// timestamps are those of the records before which groups stood at the last scrape, so that a
-	// group that has stopped does not keep the files of idle partitions open. For seconds alone.
+	ctx    context.Context // see New
+	broker brokerMetrics
+	// timestamps caches, from the last scrape, the timestamp of the first unread record at each
+	// committed offset, so that a stopped group does not keep the files of idle partitions open. Only
+	// seconds uses it, which never runs twice at a time.
 	timestamps map[replication.Position]int64
 }
 
-// groupTopic are the labels of a lag.
+// groupTopic holds the labels of a lag series.
 type groupTopic struct{ group, topic string }
 
-// positions are the committed ones of the series for which there is room.
-func (l *groupLag) positions(s *sample) map[groupTopic][]replication.Position {
-	n := l.broker.node
-	view, room := n.cluster.View(), lagsPerName*int(n.settings.Number(maxNamesKey))
+// committedOffsets returns the committed offsets of each series for which there is room.
+func (l *groupLag) committedOffsets(s *sample) map[groupTopic][]replication.Position {
+	b := l.broker
+	view, room := b.Cluster.View(), lagsPerName*b.MaxNames
 	all := map[groupTopic][]replication.Position{}
 	exported, _ := l.broker.exportedGroups()
 	for _, g := range exported {
 		label := groupLabel(g.ID)
-		for _, p := range n.groups.coordinator.UnconfirmedOffsets(g.ID) { // by topic
+		for _, p := range b.Groups.UnconfirmedOffsets(g.ID) { // by topic
 			t, exists := view.TopicNamed(p.Topic)
 			if !exists || p.Offset < 0 {
 				continue
@@ -98,26 +100,26 @@ func (l *groupLag) positions(s *sample) map[groupTopic][]replication.Position {
 	return all
 }
 
-func (l *groupLag) ask(positions map[replication.Position]bool, dated bool) map[replication.Position]replication.Backlog {
-	ctx, cancel := context.WithTimeout(l.broker.context, backlogPatience)
+func (l *groupLag) askLeaders(positions map[replication.Position]bool, dated bool) map[replication.Position]replication.Backlog {
+	ctx, cancel := context.WithTimeout(l.ctx, backlogTimeout)
 	defer cancel()
-	return l.broker.host.Backlogs(ctx, slices.Collect(maps.Keys(positions)), dated)
+	return l.broker.Storage.Backlogs(ctx, slices.Collect(maps.Keys(positions)), dated)
 }
 
-// backlogs are those that are not empty, of each series whose leaders have all answered.
+// backlogs returns the non-empty backlogs of each series whose leaders have all responded.
 func (l *groupLag) backlogs(s *sample) map[groupTopic][]replication.Backlog {
-	positions, distinct := l.positions(s), map[replication.Position]bool{}
+	positions, distinct := l.committedOffsets(s), map[replication.Position]bool{}
 	for _, some := range positions {
 		for _, at := range some {
 			distinct[at] = true
 		}
 	}
-	answers, all := l.ask(distinct, false), map[groupTopic][]replication.Backlog{}
+	responses, all := l.askLeaders(distinct, false), map[groupTopic][]replication.Backlog{}
 	for series, some := range positions {
 		all[series] = nil
 		for _, at := range some {
-			b, answered := answers[at]
-			if !answered {
+			b, responded := responses[at]
+			if !responded {
 				delete(all, series)
 				s.dropped++
 				break
@@ -143,8 +145,8 @@ func (l *groupLag) records(s *sample) {
 
 func (l *groupLag) seconds(s *sample) {
 	all := l.backlogs(s)
-	l.date(all)
-	now := l.broker.node.now().UnixMilli()
+	l.fetchTimestamps(all)
+	now := time.Now().UnixMilli()
 	for series, backlogs := range all {
 		oldest := now
 		for _, b := range backlogs {
@@ -163,8 +165,8 @@ func (l *groupLag) seconds(s *sample) {
 	}
 }
 
-// date asks for the timestamps that are not known, and forgets those that are not needed.
-func (l *groupLag) date(all map[groupTopic][]replication.Backlog) {
+// fetchTimestamps asks for the timestamps that are not cached, and drops those no longer needed.
+func (l *groupLag) fetchTimestamps(all map[groupTopic][]replication.Backlog) {
 	kept, missing := map[replication.Position]int64{}, map[replication.Position]bool{}
 	for _, backlogs := range all {
 		for _, b := range backlogs {
@@ -175,7 +177,7 @@ func (l *groupLag) date(all map[groupTopic][]replication.Backlog) {
 			}
 		}
 	}
-	for at, b := range l.ask(missing, true) {
+	for at, b := range l.askLeaders(missing, true) {
 		kept[at] = b.Timestamp
 	}
 	l.timestamps = kept

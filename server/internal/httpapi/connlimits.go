@@ -1,4 +1,4 @@
-package server
+package httpapi
 
 import (
 	"net"
@@ -7,18 +7,19 @@ import (
 	"sync"
 )
 
-// limitHTTP is a http.Server.ConnState that keeps at most limit connections. The one that
-// has done nothing for longest makes room: a probe that was refused would get the broker restarted.
-func limitHTTP(limit int) func(net.Conn, http.ConnState) {
+// limitConnections returns an http.Server.ConnState that keeps at most limit connections. It closes
+// the least recently used one instead of the new one, because a probe that is rejected gets the broker
+// restarted.
+func limitConnections(limit int) func(net.Conn, http.ConnState) {
 	var mu sync.Mutex
-	var open []net.Conn // the last did something last
+	var open []net.Conn // in LRU order; guarded by mu
 	return func(c net.Conn, state http.ConnState) {
 		mu.Lock()
 		defer mu.Unlock()
 		if i := slices.Index(open, c); i >= 0 {
 			open = slices.Delete(open, i, i+1)
 		} else if state != http.StateNew {
-			return // it has made room
+			return // it was evicted
 		}
 		if state != http.StateClosed && state != http.StateHijacked {
 			open = append(open, c)

@@ -1,0 +1,91 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/metrics"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// Config is what a Server reads. All of it is called concurrently.
+type Config struct {
+	// Version is the program's version.
+	Version string
+	Logger  *slog.Logger
+	// MaxConnections bounds the open HTTP connections.
+	MaxConnections int
+	// MaxNames is the value of MaxNamesKey.
+	MaxNames int
+
+	// Ready is closed when the broker can serve, and Stopping when it begins to stop.
+	Ready, Stopping <-chan struct{}
+
+	Cluster Cluster
+	Storage Storage
+	Groups  Groups
+	Meters  *metrics.Meters
+	// Listeners are the listeners for Kafka clients, by the value of their label.
+	Listeners map[string]Listener
+	// RequestMemory returns the bytes that requests and responses hold now.
+	RequestMemory func() int64
+	// MinInSync returns the min.insync.replicas in force for a partition of a topic that needs so
+	// many replicas.
+	MinInSync func(t *metadata.Topic, needed int) int
+}
+
+// MaxNamesKey is the setting that bounds the topics, and the groups, with series of their own.
+const MaxNamesKey = "millrace.metrics.max.names"
+
+// Cluster is the cluster as this broker sees it. Its methods must not block.
+type Cluster interface {
+	// Node returns this broker's id.
+	Node() metadata.NodeID
+	View() *metadata.View
+	// Controller returns the leader of the metadata group, if one is known.
+	Controller() (metadata.NodeID, bool)
+	// Alive reports whether this broker reaches another.
+	Alive(metadata.NodeID) bool
+	// LowOnSpace reports whether a broker rejects records for lack of disk space.
+	LowOnSpace(metadata.NodeID) bool
+	// Leader returns the leader of a partition, if one is known.
+	Leader(topic segment.TopicID, partition int32) (replication.LeaderInfo, bool)
+}
+
+// Storage is the part of [replication.Host] that describes this broker's replicas and disks.
+// HungDisks must not block; the others may, for as long as a disk hangs.
+type Storage interface {
+	HungDisks() []replication.HungDisk
+	Holdings() replication.Holdings
+	Healing() replication.Healing
+	TornTails() int64
+	DiskSpace() replication.DiskSpace
+	Backlogs(ctx context.Context, positions []replication.Position, dated bool) map[replication.Position]replication.Backlog
+}
+
+// Groups is the part of [groups.Coordinator] that describes the groups coordinated here.
+type Groups interface {
+	Summaries() []groups.Summary
+	UnconfirmedOffsets(group string) []groups.Position
+}
+
+// Listener is the part of [network.Listener] that describes client connections.
+type Listener interface {
+	Connections() int
+	Stats() network.Stats
+}
+
+// alive reports whether a broker serves clients, as far as this one knows. This one does.
+func alive(c Cluster, node metadata.NodeID) bool { return node == c.Node() || c.Alive(node) }
+
+// controllerID returns the controller if it is alive, and otherwise -1, as DescribeCluster does.
+func controllerID(c Cluster) int32 {
+	if leader, ok := c.Controller(); ok && alive(c, leader) {
+		return int32(leader)
+	}
+	return -1
+}

@@ -1,0 +1,105 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"runtime"
+	"time"
+)
+
+const (
+	// headerTimeout bounds how long a client may take to send the header of a request.
+	headerTimeout = 10 * time.Second
+	// idleTimeout bounds how long a connection may be idle.
+	idleTimeout = time.Minute
+	// maxHeaderBytes bounds the header of a request.
+	maxHeaderBytes = 64 << 10
+)
+
+// Server serves the HTTP routes of one broker. Its methods may be called concurrently.
+type Server struct {
+	config  Config
+	server  *http.Server
+	metrics *exporter
+}
+
+// New returns a server that does not serve yet. ctx ends with the broker: from then on a scrape does
+// not wait for other brokers.
+func New(ctx context.Context, config Config) *Server {
+	s := &Server{config: config}
+	s.metrics = newExporter(metricSources(ctx, &s.config), config.Logger)
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") })
+	mux.HandleFunc("GET /readyz", s.readyz)
+	mux.HandleFunc("GET /healthz", s.healthz)
+	mux.Handle("GET /metrics", s.metrics)
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
+		writeText(w, http.StatusOK, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n")
+	})
+	mux.HandleFunc("GET /version", s.version)
+	mux.HandleFunc("/debug/pprof/", onLoopback(pprof.Index))
+	mux.HandleFunc("/debug/pprof/cmdline", onLoopback(pprof.Cmdline))
+	mux.HandleFunc("/debug/pprof/profile", onLoopback(pprof.Profile))
+	mux.HandleFunc("/debug/pprof/symbol", onLoopback(pprof.Symbol))
+	mux.HandleFunc("/debug/pprof/trace", onLoopback(pprof.Trace))
+	s.server = &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes}
+	s.server.ConnState = limitConnections(config.MaxConnections)
+	s.server.ErrorLog = slog.NewLogLogger(config.Logger.Handler(), slog.LevelWarn)
+	return s
+}
+
+// ServeHTTP implements http.Handler.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.server.Handler.ServeHTTP(w, r) }
+
+// Serve accepts connections until Close, and logs any other reason to stop.
+func (s *Server) Serve(socket net.Listener) {
+	if err := s.server.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
+		s.config.Logger.Error("the HTTP listener failed", "err", err)
+	}
+}
+
+// Close gives requests in flight a second and ends all connections. It then waits for the sources
+// of metrics that are still being read.
+func (s *Server) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if s.server.Shutdown(ctx) != nil {
+		s.server.Close()
+	}
+	s.metrics.close()
+}
+
+// onLoopback rejects clients on other machines: a profile shows what the broker does, and can slow
+// it down.
+func onLoopback(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		host, _, err := net.SplitHostPort(r.RemoteAddr)
+		if err != nil || !net.ParseIP(host).IsLoopback() {
+			writeText(w, http.StatusForbidden, "profiles are for clients on this machine\n")
+			return
+		}
+		h(w, r)
+	}
+}
+
+func (s *Server) version(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, map[string]string{"version": s.config.Version, "go": runtime.Version(),
+		"os": runtime.GOOS, "arch": runtime.GOARCH})
+}
+
+func writeText(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = w.Write([]byte(text)) // fails only if the client is gone
+}
+
+func writeJSON(w http.ResponseWriter, status int, value any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(value)
+}
