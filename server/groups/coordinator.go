@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/logging"
 )
 
 // Coordinator serves the groups of every partition of __consumer_offsets that this broker leads. It
@@ -17,7 +18,7 @@ type Coordinator struct {
 
 	footprints              footprints
 	groupCount, offsetCount counter
-	warnings                warnings
+	warnings                logging.Limiter
 }
 
 // ClientInfo identifies the sender of a request.
@@ -43,7 +44,7 @@ type ClientInfo struct {
 func New(cfg Config) *Coordinator {
 	cfg = cfg.withDefaults()
 	c := &Coordinator{cfg: cfg}
-	c.warnings.byMessage = make(map[string]*warning)
+	c.warnings = logging.Limiter{Period: warningPeriod, Lines: warningGroups, OncePerSubject: true}
 	c.runtime = coordinator.New(coordinator.Config{
 		Store: runtimeStore(cfg.Store), Partitions: cfg.Partitions, Barrier: barrierRecord,
 		Now: cfg.Now, Logger: cfg.Logger, Topic: offsetsTopic, LogName: "offsets log",

@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -74,49 +73,9 @@ const (
 	warningGroups = 10
 )
 
-// warnings limits the rate of log lines that clients can cause as often as they like.
-type warnings struct {
-	mu        sync.Mutex
-	byMessage map[string]*warning
-}
-
-// warning is the state of one message.
-type warning struct {
-	since   time.Time
-	groups  map[string]bool // logged in this period
-	leftOut int             // lines since the last one that was logged
-}
-
-// allow reports whether to log a line, and how many were left out before it.
-func (w *warnings) allow(message, group string, now time.Time) (leftOut int, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	state := w.byMessage[message]
-	if state == nil {
-		state = &warning{since: now, groups: map[string]bool{}}
-		w.byMessage[message] = state
-	}
-	if now.Sub(state.since) >= warningPeriod {
-		state.since = now
-		clear(state.groups)
-	}
-	if state.groups[group] || len(state.groups) >= warningGroups {
-		state.leftOut++
-		return 0, false
-	}
-	state.groups[group] = true
-	leftOut, state.leftOut = state.leftOut, 0
-	return leftOut, true
-}
-
 // warn logs a constant message about a group, at a limited rate.
 func (s *shard) warn(group, message string, args ...any) {
-	leftOut, ok := s.c.warnings.allow(message, group, s.c.cfg.Now())
-	if !ok {
-		return
+	if args, ok := s.c.warnings.Allow(s.c.cfg.Now(), message, group, args); ok {
+		s.Logger().Warn(message, append([]any{"group", group}, args...)...)
 	}
-	if leftOut > 0 {
-		args = append(args, "lines_left_out", leftOut)
-	}
-	s.Logger().Warn(message, append([]any{"group", group}, args...)...)
 }

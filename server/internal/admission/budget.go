@@ -12,8 +12,8 @@ import (
 // connection neither reads nor responds, so TCP applies backpressure to its client.
 //
 // FIFO order is right as long as every holder finishes. But behind thousands of connections that
-// will each stall until they are evicted, a good client would wait for an hour. So a budget that has
-// reason to doubt its queue turns LIFO: it serves the newest waiter first, and keeps its last
+// will each stall until they are evicted, a good client would wait for an hour. So a budget that
+// has reason to doubt its queue turns LIFO: it serves the newest waiter first, and keeps its last
 // quarter from the queue, for small reservations. Those do not wait at all.
 type budget struct {
 	size       int64 // constant
@@ -68,7 +68,8 @@ func (b *budget) evictedSince(t time.Time) bool {
 func (b *budget) admitLocked(n int64) bool {
 	ok := b.waiting.Len() == 0 && b.used+n <= b.size
 	if b.lifoLocked() {
-		// At most a quarter of what is free, so that a crowd of one size leaves room for smaller ones.
+		// At most a quarter of what is free, so that a crowd of one size leaves room for smaller
+		// ones.
 		ok = b.hasSpareLocked(n) || 4*n <= b.size-b.used
 	}
 	if ok {

@@ -8,8 +8,8 @@ import (
 )
 
 // limitConnections returns an http.Server.ConnState that keeps at most limit connections. It closes
-// the least recently used one instead of the new one, because a probe that is rejected gets the broker
-// restarted.
+// the least recently used one instead of the new one, because a probe that is rejected gets the
+// broker restarted.
 func limitConnections(limit int) func(net.Conn, http.ConnState) {
 	var mu sync.Mutex
 	var open []net.Conn // in LRU order; guarded by mu

@@ -13,10 +13,10 @@ import (
 	"github.com/millrace/millrace/server/internal/metrics"
 )
 
-// Metrics are needed most when something hangs. So a scrape reads each of its sources on a goroutine
-// of its own, and responds without those that are late. A source is never read twice at a time: one
-// that hangs holds one goroutine, however many scrapes come. What is not known is left out, never
-// guessed. Between two scrapes nothing runs.
+// Metrics are needed most when something hangs. So a scrape reads each of its sources on a
+// goroutine of its own, and responds without those that are late. A source is never read twice at a
+// time: one that hangs holds one goroutine, however many scrapes come. What is not known is left
+// out, never guessed. Between two scrapes nothing runs.
 
 const (
 	// sourceTimeout is how long a scrape waits for a source.
@@ -43,8 +43,8 @@ type metricSource struct {
 	inFlight *sample // nil unless read is running
 }
 
-// sample is the result of one read of a source. It belongs to that read until done is closed, and is
-// constant afterwards.
+// sample is the result of one read of a source. It belongs to that read until done is closed, and
+// is constant afterwards.
 type sample struct {
 	metrics []prometheus.Metric
 	descs   map[string]*prometheus.Desc
@@ -116,7 +116,8 @@ func (e *exporter) begin() (samples []*sample) {
 	return samples
 }
 
-// close waits for the reads in flight. Like the rest of a shutdown, it takes as long as the disk does.
+// close waits for the reads in flight. Like the rest of a shutdown, it takes as long as the disk
+// does.
 func (e *exporter) close() {
 	e.mu.Lock()
 	e.closed = true

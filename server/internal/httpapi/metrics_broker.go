@@ -6,7 +6,8 @@ import (
 )
 
 // The other packages keep plain numbers, which a scrape reads. Metrics named cluster_ describe the
-// whole cluster as this broker sees it. All others are this broker's share, and add up across brokers.
+// whole cluster as this broker sees it. All others are this broker's share, and add up across
+// brokers.
 
 // brokerMetrics has a method for each source of metrics but lag.
 type brokerMetrics struct{ *Config }

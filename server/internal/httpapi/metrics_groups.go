@@ -18,8 +18,8 @@ import (
 )
 
 // A group's series come from its coordinator alone. Its lag in a topic is that of the partitions in
-// which it has a committed offset. If the leader of one does not respond, the series is left out: the
-// sum of the others would look like a group that is catching up.
+// which it has a committed offset. If the leader of one does not respond, the series is left out:
+// the sum of the others would look like a group that is catching up.
 
 const (
 	// backlogTimeout is how long to wait for leaders. Two such waits fit into sourceTimeout.
@@ -68,8 +68,8 @@ type groupLag struct {
 	ctx    context.Context // see New
 	broker brokerMetrics
 	// timestamps caches, from the last scrape, the timestamp of the first unread record at each
-	// committed offset, so that a stopped group does not keep the files of idle partitions open. Only
-	// seconds uses it, which never runs twice at a time.
+	// committed offset, so that a stopped group does not keep the files of idle partitions open.
+	// Only seconds uses it, which never runs twice at a time.
 	timestamps map[replication.Position]int64
 }
 

@@ -28,8 +28,8 @@ type Server struct {
 	metrics *exporter
 }
 
-// New returns a server that does not serve yet. ctx ends with the broker: from then on a scrape does
-// not wait for other brokers.
+// New returns a server that does not serve yet. ctx ends with the broker: from then on a scrape
+// does not wait for other brokers.
 func New(ctx context.Context, config Config) *Server {
 	s := &Server{config: config}
 	s.metrics = newExporter(metricSources(ctx, &s.config), config.Logger)

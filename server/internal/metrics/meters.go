@@ -116,8 +116,8 @@ func (m *Meters) topic(t *metadata.Topic) *topicMeter {
 	return meter.(*topicMeter)
 }
 
-// Prune forgets deleted topics. It takes a new view for each topic, because one that was created and
-// used meanwhile would otherwise count as deleted.
+// Prune forgets deleted topics. It takes a new view for each topic, because one that was created
+// and used meanwhile would otherwise count as deleted.
 func (m *Meters) Prune(view func() *metadata.View) {
 	for id := range m.topics.Range {
 		if _, exists := view().Topic(id.(segment.TopicID)); !exists {
@@ -137,8 +137,8 @@ func (m *Meters) ReplicaDurations() []prometheus.Metric {
 // APICounts is what was counted of one API.
 type APICounts struct {
 	Name string
-	// ByError counts requests by the name of their error code, or as CONNECTION_CLOSED. It always has
-	// NONE, and other names only if they have occurred.
+	// ByError counts requests by the name of their error code, or as CONNECTION_CLOSED. It always
+	// has NONE, and other names only if they have occurred.
 	ByError map[string]int64
 	// Durations is nil until the API has been used.
 	Durations prometheus.Metric

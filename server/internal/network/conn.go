@@ -18,9 +18,9 @@ import (
 )
 
 // conn is one client connection. Its reader goroutine decodes requests and puts them, as calls,
-// into a bounded queue. Its writer goroutine takes them in that order, gets the response of each and
-// writes it. So responses keep the order of requests, while Pipelined requests, which begin on the
-// reader, overlap.
+// into a bounded queue. Its writer goroutine takes them in that order, gets the response of each
+// and writes it. So responses keep the order of requests, while Pipelined requests, which begin on
+// the reader, overlap.
 type conn struct {
 	listener *Listener
 	socket   net.Conn
@@ -91,7 +91,7 @@ func (c *conn) serve() {
 	<-written
 	c.cancel(admission.ErrDraining)
 	if err := context.Cause(c.ctx); !isNormalEnd(err) {
-		c.listener.warnings.warn(c.logger, "closed a client connection", "err", err)
+		c.listener.warn(c.logger, "closed a client connection", "err", err)
 	}
 }
 
@@ -191,7 +191,8 @@ func (c *conn) writeResponse(out *responseWriter, next *call) (err error) {
 
 // respond gets the response to a call within the memory for responses. Its size is known only once
 // it is built. If there is no memory then, an idempotent request's response is dropped and built
-// again when there is. That of a request that changed something must be kept, and is charged anyway.
+// again when there is. That of a request that changed something must be kept, and is charged
+// anyway.
 func (c *conn) respond(next *call) (*Response, error) {
 	route := &next.route
 	if route.Mode == LongPoll || route.Idempotent {

@@ -14,8 +14,8 @@ const (
 // descriptors is for connections: a broker without descriptors accepts no client, not even one that
 // would delete the excess topics. Idle replicas take no descriptors, so there may be more replicas.
 //
-// Connections may not take the segments' half either. Without a descriptor no segment can be created,
-// and no producer could write for as long as some client kept opening connections.
+// Connections may not take the segments' half either. Without a descriptor no segment can be
+// created, and no producer could write for as long as some client kept opening connections.
 func MaxOpenSegments(limit int64) int {
 	if limit <= 0 {
 		return maxSegments
@@ -23,8 +23,8 @@ func MaxOpenSegments(limit int64) int {
 	return int(min(max(1, limit/(2*2*segmentFiles)), maxSegments))
 }
 
-// MaxConnections returns how many clients may be connected under that limit. A part of their half is
-// set aside for files that are being replaced and for the other brokers.
+// MaxConnections returns how many clients may be connected under that limit. A part of their half
+// is set aside for files that are being replaced and for the other brokers.
 func MaxConnections(limit int64) int {
 	if limit <= 0 {
 		return math.MaxInt

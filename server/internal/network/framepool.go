@@ -6,8 +6,8 @@ import (
 )
 
 // Producers send five times as many bytes as the broker keeps of them. Left to the garbage
-// collector, each byte would be cleared, be copied as its frame grows, and often land on a page that
-// was just returned to the system. So frames of the usual sizes are reused.
+// collector, each byte would be cleared, be copied as its frame grows, and often land on a page
+// that was just returned to the system. So frames of the usual sizes are reused.
 
 const (
 	minPooledFrame = 32 << 10
@@ -43,7 +43,8 @@ func (f *framePool) get(size int) *PooledFrame {
 	return &PooledFrame{make([]byte, size, units*unit), home}
 }
 
-// Release returns the buffer to its pool. Nothing may point into it any more. On nil it does nothing.
+// Release returns the buffer to its pool. Nothing may point into it any more. On nil it does
+// nothing.
 func (p *PooledFrame) Release() {
 	if p != nil {
 		p.home.Put(p)

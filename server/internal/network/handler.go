@@ -81,7 +81,8 @@ type Session struct {
 	Principal string
 	// LocalAddr is the host:port at which the connection arrived, and RemoteAddr the client's.
 	LocalAddr, RemoteAddr string
-	// Backlogged reports whether the client has sent more requests, which wait behind the current one.
+	// Backlogged reports whether the client has sent more requests, which wait behind the current
+	// one.
 	Backlogged func() bool
 	// Drain closes the connection once the requests already read from it have had their responses.
 	Drain func()
@@ -101,8 +102,8 @@ func (s *Session) Host() string {
 // Request is a decoded request.
 type Request struct {
 	wire.Header
-	// Body is nil for a version of ApiVersions that the broker does not serve. Its byte slices point
-	// into the request's frame.
+	// Body is nil for a version of ApiVersions that the broker does not serve. Its byte slices
+	// point into the request's frame.
 	Body kmsg.Request
 	// Size is the length of the frame in bytes.
 	Size int

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/logging"
 )
 
 const (
@@ -24,6 +25,9 @@ const (
 	acceptBurst = 32
 	// maxSendfileCalls bounds the sendfile calls that a listener has in flight.
 	maxSendfileCalls = 64
+	// At most warningLines lines of one message are logged in each warningPeriod.
+	warningLines  = 20
+	warningPeriod = 10 * time.Second
 )
 
 // Config is what a Listener needs. All fields must be set. The functions are called again and
@@ -61,7 +65,7 @@ type Listener struct {
 	arrivals      *rate.Limiter // see pace
 	sendfileSlots chan struct{} // a semaphore
 	frames        framePool
-	warnings      rateLimitedLogger
+	warnings      logging.Limiter
 	counters      struct{ rejected, received, sent, sendfile, copied atomic.Int64 } // see Stats
 
 	mu struct {
@@ -80,8 +84,8 @@ type Stats struct {
 	Rejected int64
 	// ReceivedBytes and SentBytes count complete requests and responses.
 	ReceivedBytes, SentBytes int64
-	// SendfileBytes and CopiedBytes count the bytes of segment files that were sent by sendfile, and
-	// that were read and then written.
+	// SendfileBytes and CopiedBytes count the bytes of segment files that were sent by sendfile,
+	// and that were read and then written.
 	SendfileBytes, CopiedBytes int64
 }
 
@@ -90,6 +94,7 @@ func NewListener(socket net.Listener, config Config) *Listener {
 	l := &Listener{
 		config: config, socket: socket, stop: make(chan struct{}),
 		arrivals: rate.NewLimiter(0, acceptBurst), sendfileSlots: make(chan struct{}, maxSendfileCalls),
+		warnings: logging.Limiter{Period: warningPeriod, Lines: warningLines},
 	}
 	l.mu.conns = map[*conn]struct{}{}
 	l.mu.hosts = map[string]int{}
@@ -194,7 +199,7 @@ func (l *Listener) acceptLoop() {
 		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 			message = "file descriptors are running out: new clients wait; raise the limit (ulimit -n, LimitNOFILE)"
 		}
-		l.warnings.warn(l.config.Logger, message, "err", err, "connections", l.Connections(), "again_in", backoff)
+		l.warn(l.config.Logger, message, "err", err, "connections", l.Connections(), "again_in", backoff)
 		select {
 		case <-time.After(backoff):
 		case <-l.stop:
@@ -212,9 +217,9 @@ func (l *Listener) accept() (net.Conn, error) {
 	return l.socket.Accept()
 }
 
-// pace waits until the next connection may be accepted (KIP-612). Thousands that are set up at once,
-// each with its first request, would compete for the CPUs with the clients that are at work. The
-// price is that a good new client waits behind them in the system's queue.
+// pace waits until the next connection may be accepted (KIP-612). Thousands that are set up at
+// once, each with its first request, would compete for the CPUs with the clients that are at work.
+// The price is that a good new client waits behind them in the system's queue.
 func (l *Listener) pace() {
 	l.arrivals.SetLimit(rate.Limit(l.config.CreationRate()))
 	if wait := l.arrivals.Reserve().Delay(); wait > 0 {
@@ -240,7 +245,7 @@ func (l *Listener) admit(socket net.Conn) bool {
 	l.mu.Unlock()
 	if key != "" {
 		l.counters.rejected.Add(1)
-		l.warnings.warn(c.logger, "refused a client connection: there are too many", "config", key, "limit", limit)
+		l.warn(c.logger, "refused a client connection: there are too many", "config", key, "limit", limit)
 	}
 	if reject {
 		c.cancel(admission.ErrDraining)
@@ -262,5 +267,12 @@ func (l *Listener) forget(c *conn, host string) {
 	delete(l.mu.conns, c)
 	if l.mu.hosts[host]--; l.mu.hosts[host] == 0 {
 		delete(l.mu.hosts, host)
+	}
+}
+
+// warn logs a constant message that clients can cause, at a limited rate.
+func (l *Listener) warn(logger *slog.Logger, message string, args ...any) {
+	if args, ok := l.warnings.Allow(time.Now(), message, "", args); ok {
+		logger.Warn(message, args...)
 	}
 }

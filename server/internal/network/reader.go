@@ -18,8 +18,8 @@ const (
 	// handshakeTimeout is how long a new connection may take to begin its first request.
 	handshakeTimeout = 10 * time.Second
 	// frameTimeout is how long each piece of a request may take to arrive: its first readBuffer
-	// bytes, then admission.StallBytes at a time. So a client that sends a byte a second is dropped,
-	// and one that stops does not keep its memory.
+	// bytes, then admission.StallBytes at a time. So a client that sends a byte a second is
+	// dropped, and one that stops does not keep its memory.
 	frameTimeout = 30 * time.Second
 	// readBuffer is the size of the reader's buffer. Small requests come several to a read, and
 	// large ones bypass it. A request reserves no memory until it has filled the buffer.
@@ -95,8 +95,8 @@ func (c *conn) readHead(reader *bufio.Reader, idle time.Duration) (size int, rou
 	return size, route, err
 }
 
-// awaitFrame waits for the length of the next frame. A connection is idle from its last response on,
-// and only while it has no request in flight: a member may wait longer than that for its group.
+// awaitFrame waits for the length of the next frame. A connection is idle from its last response
+// on, and only while it has no request in flight: a member may wait longer than that for its group.
 func (c *conn) awaitFrame(reader *bufio.Reader, idle time.Duration) ([]byte, error) {
 	for left := idle; ; {
 		if err := c.setReadTimeout(left); err != nil {
@@ -169,8 +169,8 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 	return err
 }
 
-// readFrame reads a frame. That of a Produce request goes into a pooled buffer if one fits, but only
-// if the connection has produced as much before: a length alone must cost little.
+// readFrame reads a frame. That of a Produce request goes into a pooled buffer if one fits, but
+// only if the connection has produced as much before: a length alone must cost little.
 func (c *conn) readFrame(reader *bufio.Reader, size int, claim *admission.Claim) (frame []byte, pooled *PooledFrame, err error) {
 	if claim.Pool() == admission.ProducePool && c.session.Account.Produced() >= int64(size) {
 		pooled = c.listener.frames.get(size)

@@ -14,9 +14,9 @@ import (
 // descriptor's position, which many consumers would share here.
 type tcpSendfile struct {
 	raw syscall.RawConn
-	// slots is a semaphore for the calls in flight, each of which may wait for the disk and holds an
-	// OS thread meanwhile. A slot is held for one call, which fills the socket's buffer, and never
-	// while waiting for the client.
+	// slots is a semaphore for the calls in flight, each of which may wait for the disk and holds
+	// an OS thread meanwhile. A slot is held for one call, which fills the socket's buffer, and
+	// never while waiting for the client.
 	slots chan struct{}
 }
 

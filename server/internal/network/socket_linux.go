@@ -15,17 +15,18 @@ func onSocket(conn net.Conn, do func(socket int)) {
 	}
 }
 
-// limitUnsent bounds the bytes that a socket buffers beyond what its peer has room for. The system's
-// own bound applies if bytes is 0 or the option cannot be set.
+// limitUnsent bounds the bytes that a socket buffers beyond what its peer has room for. The
+// system's own bound applies if bytes is 0 or the option cannot be set.
 func limitUnsent(conn net.Conn, bytes int) {
 	onSocket(conn, func(socket int) { _ = unix.SetsockoptInt(socket, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
 }
 
 // hangUp closes a connection so that the client's next write fails. After an ordinary close that
 // write succeeds, maybe long after the broker is back, and a client that does not watch its idle
-// connections takes the missing response for a failure: franz-go then backs off for a second, whereas
-// it retries at once what it could not write. So a reset follows the orderly shutdown, which is all
-// that a reading client sees. There is no reset while responses are in flight: it would destroy them.
+// connections takes the missing response for a failure: franz-go then backs off for a second,
+// whereas it retries at once what it could not write. So a reset follows the orderly shutdown,
+// which is all that a reading client sees. There is no reset while responses are in flight: it
+// would destroy them.
 func hangUp(conn net.Conn) {
 	onSocket(conn, func(socket int) {
 		if unsent, err := unix.IoctlGetInt(socket, unix.SIOCOUTQ); err == nil && unsent == 0 && unix.Shutdown(socket, unix.SHUT_WR) == nil {

@@ -16,8 +16,8 @@ const (
 	// sendfileMin is the shortest file range that is sent by sendfile. A shorter one is cheaper to
 	// copy.
 	sendfileMin = 32 << 10
-	// writeStall is how long a client may take to accept the next admission.StallBytes of a response
-	// before it counts as gone.
+	// writeStall is how long a client may take to accept the next admission.StallBytes of a
+	// response before it counts as gone.
 	writeStall = 30 * time.Second
 	// writePiece is how many bytes are written at a time.
 	writePiece = 1 << 20
@@ -36,7 +36,8 @@ type sendfiler interface {
 	sendfile(file uintptr, position, n int64) (int64, error)
 }
 
-// responseWriter writes responses to one connection. Only that connection's writer goroutine uses it.
+// responseWriter writes responses to one connection. Only that connection's writer goroutine uses
+// it.
 type responseWriter struct {
 	listener *Listener
 	conn     net.Conn

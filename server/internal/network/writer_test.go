@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/server/internal/admission"
 )
 
-// sendFileRange sends most of a file from one end of a connection, checks what arrives at the other,
-// and returns its size and the counters.
+// sendFileRange sends most of a file from one end of a connection, checks what arrives at the
+// other, and returns its size and the counters.
 func sendFileRange(t *testing.T, from, to net.Conn) (int64, Stats) {
 	defer to.Close()
 	content := make([]byte, 200<<10)
@@ -46,8 +46,8 @@ func sendFileRange(t *testing.T, from, to net.Conn) (int64, Stats) {
 	return slice.Length, l.Stats()
 }
 
-// A socket that takes a little at a time gets the right bytes: the position is the writer's own, not
-// the descriptor's.
+// A socket that takes a little at a time gets the right bytes: the position is the writer's own,
+// not the descriptor's.
 func TestSendfileInSmallSteps(t *testing.T) {
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
