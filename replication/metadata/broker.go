@@ -111,7 +111,7 @@ func (r *RegisterBroker) apply(d *draft) Result {
 	if r.Node < 0 || r.Incarnation == 0 || r.Session == 0 {
 		return refuse(Malformed, "node %d, incarnation %s, session %d", r.Node, r.Incarnation, r.Session)
 	}
-	if refusal := d.checkVersion(r.Node, r.Version); refusal.Code != OK {
+	if refusal := d.TargetLevel().checkVersion(r.Node, r.Version); refusal.Code != OK {
 		return refusal // before the checks of the disk, see checkVersion
 	}
 	if other, ok := (*View)(&d.View).BrokerOf(r.Incarnation); ok && other.Node != r.Node {

@@ -127,18 +127,18 @@ func (v *View) CheckUpgrade(level Level, up func(*Broker) bool) error {
 	return nil
 }
 
-// CheckVersion returns a *[Refusal] if a broker that registers with a version lacks the target
-// level.
-func (v *View) CheckVersion(node NodeID, version string) error {
-	return v.checkVersion(node, version).Err()
+// CheckVersion returns a *[Refusal] if the version of a broker lacks this level, to which its
+// cluster is finalized.
+func (l Level) CheckVersion(node NodeID, version string) error {
+	return l.checkVersion(node, version).Err()
 }
 
 // checkVersion rejects with Malformed, on which release 0.1.0 logs the text and retries. Retired
 // or RolledBack would make it give up its incarnation, and with that every replica.
-func (v *View) checkVersion(node NodeID, version string) Result {
-	if _, highest := SplitVersion(version); highest < v.TargetLevel() {
+func (l Level) checkVersion(node NodeID, version string) Result {
+	if _, highest := SplitVersion(version); highest < l {
 		return refuse(Malformed, "the cluster is finalized at level %d, and broker %d runs a version that "+
-			"supports only up to level %d: start it with a newer version of millrace", v.TargetLevel(), node, highest)
+			"supports only up to level %d: start it with a newer version of millrace", l, node, highest)
 	}
 	return Result{}
 }

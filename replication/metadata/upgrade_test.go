@@ -116,9 +116,9 @@ func TestOldReleaseIsNeverToldToGiveUpItsDisk(t *testing.T) {
 	for _, r := range []*RegisterBroker{register(1), rolledBack, register(4), register(5)} {
 		const text = "runs a version that supports only up to level 1: start it with a newer version"
 		wantRefusal(t, m.do(r).Err(), Malformed, text)
-		wantRefusal(t, m.View().CheckVersion(r.Node, r.Version), Malformed, text)
+		wantRefusal(t, m.View().TargetLevel().CheckVersion(r.Node, r.Version), Malformed, text)
 	}
-	wantRefusal(t, m.View().CheckVersion(1, registerNew(1).Version), OK, "")
+	wantRefusal(t, m.View().TargetLevel().CheckVersion(1, registerNew(1).Version), OK, "")
 }
 
 func TestCheckUpgrade(t *testing.T) {

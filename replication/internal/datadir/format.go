@@ -9,15 +9,17 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
 // DATA/FORMAT is one line, "millrace N". N is a number of the list in package segment, and no
-// file in the folder has a higher one: a program raises it to the last that it knows, durably,
-// before it writes anything else. So one small file tells an older program that it must not
-// touch the folder, however many files there are. "millrace 1" is from before this rule, and
-// stands for all formats below segment.FormatNode2.
+// file in the directory has a higher one, so one small file tells an earlier release that it must
+// not touch the directory. A start raises N to the format of the base level, and a finalized
+// upgrade to that of the cluster's level, each durably before anything is written in the new
+// format. Nothing lowers it. "millrace 1" is from before this rule, and stands for all formats
+// below segment.FormatNode2.
 //
 // A FORMAT that has to be raised may be an old copy, and one that is missing says nothing. Then,
 // once, the files of the replicas are asked for their formats.
@@ -53,20 +55,45 @@ func CheckFormat(fsys vfs.FS, dir string) (segment.Format, error) {
 	}
 }
 
-// RaiseFormat lets this program write into the folder. After segment.ErrNewerFormat nothing
-// was changed.
+// RaiseFormat lets this program write into the directory at the base level, and reads the level
+// that it has. After segment.ErrNewerFormat nothing was changed. If FORMAT was lost, the metadata
+// raises it again before any replica opens.
 func (n *Node) RaiseFormat() error {
 	format, err := CheckFormat(n.fs, n.dir)
-	if err != nil || format == segment.NewestFormat {
+	if err != nil {
 		return err
+	}
+	for level := metadata.NewestLevel; level >= metadata.BaseLevel; level-- {
+		if format >= level.Format() {
+			n.level.Store(int32(level))
+			return nil
+		}
 	}
 	for _, dir := range ReplicaDirs(n.fs, n.dir, new(segment.Audit)) {
 		if err := log.CheckFormats(n.fs, dir); err != nil {
 			return err
 		}
 	}
-	if err := vfs.WriteFile(n.fs, n.Path(formatName), []byte(formatLine(segment.NewestFormat)+"\n")); err != nil {
+	return n.RaiseLevel(metadata.BaseLevel)
+}
+
+// Level returns the cluster level that FORMAT stands for, or 0 before RaiseFormat.
+func (n *Node) Level() metadata.Level { return metadata.Level(n.level.Load()) }
+
+// RaiseLevel raises FORMAT to that of a cluster level, unless it is that high already. RaiseFormat
+// must have been called, as Open does.
+func (n *Node) RaiseLevel(level metadata.Level) error {
+	n.writing.Lock()
+	defer n.writing.Unlock()
+	switch {
+	case level <= n.Level():
+		return nil
+	case n.closed:
+		return fmt.Errorf("write FORMAT: %w", fs.ErrClosed)
+	}
+	if err := vfs.WriteFile(n.fs, n.Path(formatName), []byte(formatLine(level.Format())+"\n")); err != nil {
 		return fmt.Errorf("write FORMAT: %w", err)
 	}
+	n.level.Store(int32(level))
 	return nil
 }

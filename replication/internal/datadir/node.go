@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -48,8 +49,9 @@ type Node struct {
 	boot      string
 	sameBoot  bool
 	cleanStop bool
+	level     atomic.Int32 // the metadata.Level of FORMAT; raised under writing
 
-	writing sync.Mutex // held while node.json is written, and before mu
+	writing sync.Mutex // held while node.json or FORMAT is written, and before mu
 	closed  bool       // guarded by writing
 
 	mu   sync.Mutex // never held over a call to the disk: the transport asks who we are

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/replication/internal/testutil"
-	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -16,7 +16,7 @@ func TestFormatIsRaisedFirst(t *testing.T) {
 		testutil.Must(t, vfs.WriteFile(disk, "/FORMAT", []byte("millrace 1\n")))
 		disk.Inject(crashfs.Fault{Op: crashfs.OpRename, PathContains: NodeFileName, Do: func() { disk.Crash(crashfs.CrashOptions{}) }})
 		_, _ = Open(disk.Mount(), "/", 1)
-		if format, err := CheckFormat(disk, "/"); format != segment.NewestFormat {
+		if format, err := CheckFormat(disk, "/"); format != metadata.BaseLevel.Format() {
 			t.Fatalf("seed %d: format %d, %v", seed, format, err)
 		}
 	}

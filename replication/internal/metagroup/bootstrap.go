@@ -384,6 +384,11 @@ func (m *Group) doWithout() {
 		return
 	}
 	_, _, err := m.Change(m.ctx, &metadata.FoundWithout{Founders: uint32(max(len(m.config.Join)-1, 1))})
+	if err == nil && m.View().Founders() == 0 {
+		// A bootstrap by one broker ends at once, and the leader sets no level. A rejection leaves
+		// that to the operator.
+		_, _, _ = m.Change(m.ctx, &metadata.SetLevel{Level: highestLevel(m.config.Version)})
+	}
 	switch {
 	case m.ctx.Err() != nil:
 	case err != nil:

@@ -91,13 +91,16 @@ func (m *Group) Change(ctx context.Context, cmd metadata.Command) (metadata.Resu
 	if err := m.WaitView(ctx, m.registeredIn); err != nil {
 		return none, 0, fmt.Errorf("%w: this node is not registered: %w", ErrMetadataUnavailable, err)
 	}
+	if err := m.checkSetLevel(ctx, cmd); err != nil {
+		return none, 0, err
+	}
 	sequence, done, err := m.calls.begin(ctx)
 	if err != nil {
 		return none, 0, fmt.Errorf("%w: %w", ErrMetadataUnavailable, err)
 	}
 	defer m.calls.end(sequence)
 	origin := metadata.Origin{Node: m.node.ID(), Session: m.process.Load(), Sequence: sequence, Done: done}
-	command, err := metadata.EncodeCommand(origin, cmd)
+	command, err := m.View().EncodeCommand(origin, cmd)
 	if err != nil {
 		return none, 0, err
 	}
@@ -205,6 +208,9 @@ func (m *Group) changeFrom(ctx context.Context, sender transport.Peer, command [
 	if registration, ok := cmd.(*metadata.RegisterBroker); ok {
 		return m.admit(ctx, in, registration)
 	}
+	if set, ok := cmd.(*metadata.SetLevel); ok {
+		return m.finalize(ctx, in, set.Level)
+	}
 	result, err := m.apply(ctx, in, command)
 	if err != nil {
 		return nil, err
@@ -228,6 +234,8 @@ func checkSender(sender transport.Peer, origin metadata.Origin, cmd metadata.Com
 		}
 		return nil
 	case *metadata.ConfirmDelete:
+		about = c.Node
+	case *metadata.ConfirmLevel:
 		about = c.Node
 	case *metadata.AllocateProducerIDs:
 		about = c.Node

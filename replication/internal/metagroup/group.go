@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
@@ -111,6 +112,9 @@ type Group struct {
 	asked    chan struct{} // capacity 1: a node that was never seen has introduced itself
 	waiting  atomic.Pointer[string]
 	stored   atomic.Pointer[[]raft.ServerID] // the voters on disk, before raft runs
+	// registering is held by the leader: with weight 1 while it commits a registration, and in full
+	// while it sets the cluster level.
+	registering *semaphore.Weighted
 
 	mu       sync.Mutex
 	instance *metaInstance           // nil while this node is no member
@@ -146,6 +150,7 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	if len(config.Join) == 0 {
 		config.Advertise = nil // there is no list to find itself in
 	}
+	config.Version = announcedVersion(config.Version)
 	m := &Group{config: config, logger: config.Logger, node: config.Node, calls: newCallTable(),
 		replaced: make(chan replaced, 1), asked: make(chan struct{}, 1), visitors: map[transport.Peer]bool{}, moved: make(chan struct{})}
 	m.disk = raftutil.NewDiskHealth(config.Dir, config.Logger)
@@ -153,6 +158,7 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	if config.Advertise == nil {
 		m.book.rpc, m.book.kafka = config.RPCAddress, config.KafkaAddress
 	}
+	m.registering = semaphore.NewWeighted(allRegistrations)
 	m.process.Store(newSession())
 	m.view.Store(&metadata.View{})
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -168,6 +174,7 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	}
 	m.work.Go(m.followView)
 	m.work.Go(m.findPeers)
+	m.work.Go(m.confirmLevels)
 	m.work.Go(m.raiseStartsHourly)
 	m.work.Go(func() { m.run(first) })
 	m.work.Go(m.complain)

@@ -24,6 +24,9 @@ import (
 type introduction struct {
 	// Address is where the sender is dialled; empty while it does not know that itself.
 	Address string `json:"address"`
+	// Version is the sender's release and the levels that it supports, as it registers them. Release
+	// 0.1.0 sends none.
+	Version string `json:"version,omitempty"`
 	// List is the sender's --join list, sorted; empty for none.
 	List []string `json:"list,omitempty"`
 	// Member: the sender has its part of its cluster's metadata group.
@@ -75,7 +78,7 @@ func decodeIntroduction(b []byte) (introduction, error) {
 // if that is unknown.
 func (m *Group) introduction(to metadata.NodeID, incarnation metadata.Incarnation) ([]byte, error) {
 	address, _ := m.advertised()
-	own := introduction{Address: address, List: m.config.Join, Member: m.node.IsMember(), You: m.knownOf(to, incarnation)}
+	own := introduction{Address: address, Version: m.config.Version, List: m.config.Join, Member: m.node.IsMember(), You: m.knownOf(to, incarnation)}
 	if in := m.current(); in != nil {
 		if up, err := in.up(); err == nil {
 			own.Up = &replicaUp{string(up.Replica), uint64(up.LastTerm), uint64(up.LastIndex), string(up.Leader)}
@@ -111,6 +114,10 @@ func (m *Group) handleIntroduction(r *transport.Request) {
 	theirs, err := decodeIntroduction(r.Body)
 	if err != nil {
 		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
+		return
+	}
+	if err := m.checkPeerVersion(r.Peer, theirs.Version); err != nil {
+		r.ReplyError(err)
 		return
 	}
 	m.meet(r.Peer, theirs)

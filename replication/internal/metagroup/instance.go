@@ -346,10 +346,11 @@ func (f *metaMachine) Apply(entry *raft.Log) any {
 		return metaAnswer{err: errMachineStopped}
 	}
 	result, err := f.state.Apply(entry.Index, entry.Data)
+	if err == nil {
+		err = f.group.followLevel(f.state.View())
+	}
 	if err != nil {
-		f.failed.Store(true)
-		f.group.config.Fatal(fmt.Errorf("metadata group: %w", err))
-		return metaAnswer{err: err}
+		return metaAnswer{err: f.stop(err)}
 	}
 	f.last.Store(entry.Index)
 	f.group.publish(f.state.View())
@@ -357,6 +358,15 @@ func (f *metaMachine) Apply(entry *raft.Log) any {
 		f.moved()
 	}
 	return metaAnswer{result: result}
+}
+
+// stop applies nothing any more, and ends the node unless that is closing anyway.
+func (f *metaMachine) stop(err error) error {
+	f.failed.Store(true)
+	if !errors.Is(err, raftutil.ErrClosed) {
+		f.group.config.Fatal(fmt.Errorf("metadata group: %w", err))
+	}
+	return err
 }
 
 // Snapshot implements raft.FSM.
@@ -380,10 +390,11 @@ func (f *metaMachine) Restore(from io.ReadCloser) error {
 	if topic, forgot := f.state.View().Forgot(before); forgot {
 		err = fmt.Errorf("%w (it lacks partitions of topic %s; started again, this broker keeps their folders in quarantine/)", ErrForgets, topic)
 	}
+	if err == nil {
+		err = f.group.followLevel(f.state.View())
+	}
 	if err != nil {
-		f.failed.Store(true)
-		f.group.config.Fatal(fmt.Errorf("metadata group: %w", err))
-		return err
+		return f.stop(err)
 	}
 	f.group.publish(f.state.View())
 	return nil

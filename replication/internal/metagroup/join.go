@@ -186,7 +186,7 @@ func Brief(err error) string {
 // joinVia asks members of the cluster, one after the other, to take this node in,
 // and starts its instance when one has done it. false: not yet.
 func (m *Group) joinVia(d decision) (bool, error) {
-	command, err := metadata.EncodeCommand(metadata.Origin{}, m.registration())
+	command, err := m.View().EncodeCommand(metadata.Origin{}, m.registration())
 	if err != nil {
 		return false, err
 	}
@@ -303,7 +303,7 @@ func (m *Group) register() error {
 }
 
 func (m *Group) registerOnce() (metadata.Result, error) {
-	command, err := metadata.EncodeCommand(metadata.Origin{}, m.registration())
+	command, err := m.View().EncodeCommand(metadata.Origin{}, m.registration())
 	if err != nil {
 		return metadata.Result{}, err
 	}
@@ -408,6 +408,9 @@ func (m *Group) joinHere(ctx context.Context, peer transport.Peer, body []byte) 
 // this node, and not at its address. A wiped disk's broker answers at the address
 // of its former self, as somebody else.
 func (m *Group) admit(ctx context.Context, in *metaInstance, r *metadata.RegisterBroker) ([]byte, error) {
+	if err := m.View().TargetLevel().CheckVersion(r.Node, r.Version); err != nil {
+		return encodeRefusal(err) // the broker retries for ever, which must not fill the log
+	}
 	r.Replaces = 0
 	if owner, ok := m.View().Broker(r.Node); ok && owner.Incarnation != r.Incarnation {
 		if m.alive(ctx, owner) {
@@ -416,10 +419,14 @@ func (m *Group) admit(ctx context.Context, in *metaInstance, r *metadata.Registe
 		}
 		r.Replaces = owner.Incarnation
 	}
-	command, err := metadata.EncodeCommand(metadata.Origin{}, r)
+	command, err := m.View().EncodeCommand(metadata.Origin{}, r)
 	if err != nil {
 		return nil, err
 	}
+	if err := m.registering.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer m.registering.Release(1)
 	result, err := m.apply(ctx, in, command)
 	if err != nil {
 		return nil, err

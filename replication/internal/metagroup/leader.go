@@ -109,13 +109,16 @@ func (m *Group) lead(in *metaInstance) {
 // writes it once more, which changes nothing.
 func (m *Group) becomeReady(in *metaInstance) error {
 	if m.View().ClusterID() != "" {
-		return in.await(m.ctx, in.raft.Barrier(0))
+		if err := in.await(m.ctx, in.raft.Barrier(0)); err != nil {
+			return err
+		}
+		return m.bootstrapAlone(in)
 	}
 	identity, err := datadir.ReadIdentity(in.stores)
 	if err != nil {
 		return fmt.Errorf("read the number of founders: %w", err)
 	}
-	command, err := metadata.EncodeCommand(metadata.Origin{}, &metadata.Found{ClusterID: m.node.ClusterID(), Founders: uint32(identity.Founders)})
+	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.Found{ClusterID: m.node.ClusterID(), Founders: uint32(identity.Founders)})
 	if err != nil {
 		return err
 	}
@@ -123,7 +126,10 @@ func (m *Group) becomeReady(in *metaInstance) error {
 	if err != nil {
 		return fmt.Errorf("name the cluster: %w", err)
 	}
-	return result.Err()
+	if err := result.Err(); err != nil {
+		return err
+	}
+	return m.bootstrapAlone(in)
 }
 
 // leadOnce takes the next step, if there is one.
@@ -168,7 +174,10 @@ func (m *Group) endFounding(ctx context.Context, in *metaInstance, members *grou
 	if !members.founded() {
 		return nil
 	}
-	command, err := metadata.EncodeCommand(metadata.Origin{}, &metadata.EndFounding{})
+	if done, err := m.bootstrapTogether(ctx, in); !done {
+		return err
+	}
+	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.EndFounding{})
 	if err != nil {
 		return err
 	}

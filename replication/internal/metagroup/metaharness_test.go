@@ -47,6 +47,7 @@ type metaNode struct {
 	stores  datadir.StoreFactory // modelStores without
 	logs    *testutil.LogBuffer
 
+	version    string // "test" without
 	advertised string // --rpc-advertise; address without
 	advertise  func(context.Context, string) (rpc, kafka string)
 
@@ -138,7 +139,7 @@ func (n *metaNode) tryStart() (err error) {
 	}
 	group, err := Open(context.Background(), Config{
 		FS: fsys, Dir: "/data/metadata", Node: node, Mux: mux, Router: router, Stores: stores, Join: n.list, FoundWithout: n.without,
-		RPCAddress: cmp.Or(n.advertised, n.address), Advertise: n.advertise, KafkaAddress: "k" + n.address, Version: "test", SnapshotEntries: 64, VoterPatience: n.net.patience,
+		RPCAddress: cmp.Or(n.advertised, n.address), Advertise: n.advertise, KafkaAddress: "k" + n.address, Version: cmp.Or(n.version, "test"), SnapshotEntries: 64, VoterPatience: n.net.patience,
 		Timings: n.net.timings, Logger: logger, Fatal: n.failed,
 	})
 	if err != nil {

@@ -230,11 +230,14 @@ func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
 		return fmt.Errorf("read the term of the metadata group: %w", err)
 	}
 	term = max(term, uint64(s.LastTerm)) + RecoveryTerms
-	entries, err := s.ending(term, gone)
-	if err != nil {
+	if err := s.own.RaiseFormat(); err != nil {
 		return err
 	}
-	if err := s.own.RaiseFormat(); err != nil {
+	if err := s.own.RaiseLevel(s.view.TargetLevel()); err != nil {
+		return err
+	}
+	entries, err := s.ending(term, gone)
+	if err != nil {
 		return err
 	}
 	// The term is first: raft may find no entry above it.
@@ -263,14 +266,21 @@ func (s *MetadataSurvivor) ending(term uint64, gone []metadata.NodeID) ([]*raft.
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
 	entries := []*raft.Log{{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)}}
 	commands := []metadata.Command{&metadata.AllocateProducerIDs{Node: s.Node, Count: recoveryProducerIDs}}
+	var placeholders []*metadata.RegisterBroker
 	for _, node := range gone {
 		if b, registered := s.view.Broker(node); registered { // else its disks are retired
-			commands = append(commands, &metadata.RegisterBroker{Node: node, Incarnation: datadir.NewIncarnation(), Replaces: b.Incarnation,
-				Start: 1, Session: newSession(), RPCAddress: b.RPCAddress, KafkaAddress: b.KafkaAddress, Rack: b.Rack, Version: b.Version})
+			placeholder := &metadata.RegisterBroker{Node: node, Incarnation: datadir.NewIncarnation(), Replaces: b.Incarnation,
+				Start: 1, Session: newSession(), RPCAddress: b.RPCAddress, KafkaAddress: b.KafkaAddress, Rack: b.Rack,
+				Version: placeholderVersion(b, s.own.Level())}
+			commands, placeholders = append(commands, placeholder), append(placeholders, placeholder)
 		}
 	}
-	for _, c := range commands {
-		command, err := metadata.EncodeCommand(metadata.Origin{}, c)
+	for i, c := range slices.Concat(commands, keepLevel(s.view, s.own.Level(), placeholders)) {
+		encode := s.view.EncodeCommand
+		if i >= len(commands) { // they set the level that the view lacks
+			encode = metadata.EncodeCommand
+		}
+		command, err := encode(metadata.Origin{}, c)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,262 @@
+package metagroup
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+
+	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// Raising the cluster level (docs/internals/metadata.md#cluster-levels), and what a crash after
+// each step leaves:
+//
+//	1 the leader checks that every broker responds and supports the level (finalize)
+//	      nothing has changed
+//	2 it commits SetLevel
+//	      there is no way back; every broker applies the command, at the latest after its restart
+//	3 each broker raises FORMAT before it publishes the view (followLevel)
+//	      the next start applies the command again, and finds FORMAT raised
+//	4 each broker commits ConfirmLevel (confirmLevels)
+//	      the next start sees in its view whether it has confirmed
+//	5 with the last confirmation the level is in force
+//
+// So nothing of the new level reaches a data directory that an earlier release would still open.
+
+// announcedVersion returns the version text with which a broker registers. A release that names
+// its levels keeps them, up to the newest: tests stand in for an earlier release that way.
+func announcedVersion(version string) string {
+	release, highest := metadata.SplitVersion(version)
+	if release == version {
+		highest = metadata.NewestLevel
+	}
+	return metadata.JoinVersion(release, min(highest, metadata.NewestLevel))
+}
+
+// highestLevel returns the highest level that an announced version supports.
+func highestLevel(version string) metadata.Level {
+	_, highest := metadata.SplitVersion(version)
+	return highest
+}
+
+// checkPeerVersion rejects the hello of a broker that lacks the cluster's level. Release 0.1.0
+// then waits, and logs the reason, before it runs Raft or a replica. A normal reply might tell it
+// that its disk is an old copy, and it would give up its replicas although it cannot rejoin.
+func (m *Group) checkPeerVersion(peer transport.Peer, version string) error {
+	view := m.View()
+	level := view.TargetLevel()
+	if m.node.IsMember() && !m.registeredIn(view) { // the view may not have caught up yet
+		level = max(level, m.node.Level())
+	}
+	var refusal *metadata.Refusal
+	if errors.As(level.CheckVersion(peer.Node, version), &refusal) {
+		return &transport.RemoteError{Code: transport.CodeBadRequest, Message: refusal.Detail}
+	}
+	return nil
+}
+
+// checkSetLevel rejects a SetLevel that cannot succeed before it is forwarded. The leader may run
+// an earlier release, which could only respond that it does not know the command.
+func (m *Group) checkSetLevel(ctx context.Context, cmd metadata.Command) error {
+	set, ok := cmd.(*metadata.SetLevel)
+	if !ok {
+		return nil
+	}
+	if err := m.CaughtUp(ctx); err != nil {
+		return err
+	}
+	return m.View().CheckUpgrade(set.Level, func(*metadata.Broker) bool { return true })
+}
+
+// allRegistrations is the weight of Group.registering that excludes every registration.
+const allRegistrations = math.MaxInt64
+
+// finalize handles SetLevel as the leader, and returns the encoded result. Even a rejected SetLevel
+// in the log would stop the brokers of an earlier release, so all checks come first.
+func (m *Group) finalize(ctx context.Context, in *metaInstance, level metadata.Level) ([]byte, error) {
+	silent := m.probeBrokers(ctx, level)
+	err := m.setLevel(ctx, in, level, func(b *metadata.Broker) bool {
+		return m.answers(brokerID(b)) && !silent[b.Incarnation]
+	})
+	if err != nil {
+		return encodeRefusal(err)
+	}
+	return metadata.EncodeResult(metadata.Result{Index: m.View().Index()}), nil
+}
+
+// encodeRefusal returns a *metadata.Refusal as an encoded result, and any other error as it is.
+func encodeRefusal(err error) ([]byte, error) {
+	if refusal, ok := errors.AsType[*metadata.Refusal](err); ok {
+		return metadata.EncodeResult(metadata.Result{Code: refusal.Code, Detail: refusal.Detail}), nil
+	}
+	return nil, err
+}
+
+// probeBrokers returns the other brokers that do not state now that they support a level above the
+// target. A connection alone does not tell: the broker may be frozen, or may have gone back to an
+// earlier release and not have registered yet.
+func (m *Group) probeBrokers(ctx context.Context, level metadata.Level) map[metadata.Incarnation]bool {
+	ctx, cancel := context.WithTimeout(ctx, introduceTimeout)
+	defer cancel()
+	view, silent := m.View(), map[metadata.Incarnation]bool{}
+	var mu sync.Mutex
+	var probes sync.WaitGroup
+	for b := range view.Brokers() {
+		if b.Node == m.node.ID() || level <= view.TargetLevel() {
+			continue
+		}
+		probes.Go(func() {
+			version, err := m.askVersion(ctx, b)
+			mu.Lock()
+			defer mu.Unlock()
+			silent[b.Incarnation] = err != nil || highestLevel(version) < level
+		})
+	}
+	probes.Wait()
+	return silent
+}
+
+func (m *Group) askVersion(ctx context.Context, b *metadata.Broker) (string, error) {
+	own, err := m.introduction(b.Node, b.Incarnation)
+	if err != nil {
+		return "", err
+	}
+	reply, err := m.config.Mux.Call(ctx, b.Node, transport.Control, transport.MethodFounding, own)
+	if err != nil {
+		return "", err
+	}
+	theirs, err := decodeIntroduction(reply)
+	return theirs.Version, err
+}
+
+// setLevel commits SetLevel as the leader, unless View.CheckUpgrade rejects the level or it is the
+// target already. The barrier applies the registrations that are in the log, and the lock keeps new
+// ones out until the command is there too, so each is either checked here or rejected after it.
+func (m *Group) setLevel(ctx context.Context, in *metaInstance, level metadata.Level, up func(*metadata.Broker) bool) error {
+	if err := m.registering.Acquire(ctx, allRegistrations); err != nil {
+		return err
+	}
+	defer m.registering.Release(allRegistrations)
+	if err := in.await(ctx, in.raft.Barrier(attemptTimeout)); err != nil {
+		return m.notLeader()
+	}
+	view := m.View()
+	if err := view.CheckUpgrade(level, up); err != nil || level == view.TargetLevel() {
+		return err
+	}
+	return m.commitLevel(ctx, in, level)
+}
+
+// commitLevel appends SetLevel outside of any session, where the state machine cannot fence it. A
+// second copy changes nothing.
+func (m *Group) commitLevel(ctx context.Context, in *metaInstance, level metadata.Level) error {
+	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.SetLevel{Level: level})
+	if err != nil {
+		return err
+	}
+	result, err := m.apply(ctx, in, command)
+	if err != nil {
+		return err
+	}
+	return result.Err()
+}
+
+// bootstrapAlone gives a cluster that one broker bootstraps the newest level. The leader calls it
+// before it admits any registration, its own included, so a crash in between is made up for.
+func (m *Group) bootstrapAlone(in *metaInstance) error {
+	view, level := m.View(), highestLevel(m.config.Version)
+	if view.BrokerCount() > 0 || view.Founders() > 0 || level <= view.TargetLevel() {
+		return nil
+	}
+	return m.commitLevel(m.ctx, in, level)
+}
+
+// bootstrapTogether gives a cluster that several brokers bootstrap the highest level that all
+// support, and reports whether bootstrap may end. It waits for the confirmations of the brokers
+// that are connected, so that the first clients find the level in force.
+func (m *Group) bootstrapTogether(ctx context.Context, in *metaInstance) (done bool, err error) {
+	view, level := m.View(), metadata.NewestLevel
+	done = true
+	for b := range view.Brokers() {
+		level = min(level, highestLevel(b.Version))
+		done = done && (view.Confirmed(b) || !m.answers(brokerID(b)))
+	}
+	if level > view.TargetLevel() {
+		return false, m.setLevel(ctx, in, level, func(*metadata.Broker) bool { return true })
+	}
+	return done, nil
+}
+
+// followLevel raises FORMAT to the target level of a view that is about to be published. It waits
+// for space on the disk as the stores do.
+func (m *Group) followLevel(view *metadata.View) error {
+	level := view.TargetLevel()
+	if level == metadata.BaseLevel {
+		return nil
+	}
+	if err := level.CheckVersion(m.node.ID(), m.config.Version); err != nil || level <= m.node.Level() {
+		return err
+	}
+	defer m.waitNoMore()
+	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
+		err := m.node.RaiseLevel(level)
+		if err == nil {
+			m.logger.Info("the data directory was raised to the cluster level", "cluster_level", int(level))
+		}
+		if err == nil || !diskerr.Transient(err) {
+			return err
+		}
+		if m.config.MakeRoom != nil {
+			m.config.MakeRoom()
+		}
+		m.waitFor("the data directory cannot be raised to cluster level %d: %v", level, err)
+		if m.pause(pause) != nil {
+			return raftutil.ErrClosed
+		}
+	}
+}
+
+// confirmLevels confirms each target level that waits for this broker, until Close. followLevel has
+// run for every view that it sees.
+func (m *Group) confirmLevels() {
+	var own *metadata.Broker
+	var level metadata.Level
+	awaited := func(view *metadata.View) bool {
+		own, _ = view.Broker(m.node.ID())
+		level = view.TargetLevel()
+		return m.registeredIn(view) && !view.Confirmed(own)
+	}
+	for m.WaitView(m.ctx, awaited) == nil {
+		_, _, err := m.Change(m.ctx, &metadata.ConfirmLevel{Node: own.Node, Incarnation: own.Incarnation, Level: level})
+		if err != nil && m.pause(maxRetry) != nil {
+			return
+		}
+	}
+}
+
+// keepLevel returns the commands that end a recovered log so that its level does not fall. The
+// survivor's FORMAT may know of a level that its log lacks. The placeholders for the disks that were
+// given up would never confirm it; a broker that takes such a place must support it.
+func keepLevel(view *metadata.View, level metadata.Level, placeholders []*metadata.RegisterBroker) (commands []metadata.Command) {
+	if level == view.Level() {
+		return nil
+	}
+	commands = append(commands, &metadata.SetLevel{Level: level})
+	for _, p := range placeholders {
+		commands = append(commands, &metadata.ConfirmLevel{Node: p.Node, Incarnation: p.Incarnation, Level: level})
+	}
+	return commands
+}
+
+// placeholderVersion returns a version with which a placeholder for a broker can register at a
+// level. The broker itself may have gone back while the upgrade was finalized.
+func placeholderVersion(b *metadata.Broker, level metadata.Level) string {
+	if release, highest := metadata.SplitVersion(b.Version); highest < level {
+		return metadata.JoinVersion(release, level)
+	}
+	return b.Version
+}
