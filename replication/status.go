@@ -3,6 +3,7 @@ package replication
 import (
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/host"
+	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -11,7 +12,7 @@ import (
 const NoLeader = raftutil.NoLeader
 
 // LeaderInfo is what a node knows of a partition's leadership.
-type LeaderInfo = host.LeaderInfo
+type LeaderInfo = leaders.Info
 
 // Position is an offset in a partition.
 type Position = host.Position

@@ -154,10 +154,7 @@ func TestUnregisteredBrokerIsNotMissed(t *testing.T) {
 		for _, n := range c.nodes[:4] {
 			testutil.Eventually(t, "the broker to be forgotten", func() bool {
 				_, dialled := n.host.mux.Status(gone.id)
-				d := n.host.detector
-				d.mu.Lock()
-				defer d.mu.Unlock()
-				return !dialled && n.host.linkTo(gone.id) == nil && d.inquiries[gone.id] == nil
+				return !dialled && !n.host.Missed(gone.id)
 			})
 		}
 	})

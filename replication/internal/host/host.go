@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
@@ -133,15 +134,11 @@ type Host struct {
 	ends     []notedEnd   // as the process before has left them
 	torn     atomic.Int64 // see TornTails
 
-	// announcing has a lock for each partition, shared among several. It is held while a replica's
-	// role is read and written into leaders.
-	announcing [64]sync.Mutex
-	leaders    *leaderTable
-	watchers   syncutil.Notifier
-	retainer   *retainer
-	space      *diskspace.Tracker
-	copying    *replica.Throttle
-	flusher    *log.Flusher
+	leaders  *leaders.Tracker
+	retainer *retainer
+	space    *diskspace.Tracker
+	copying  *replica.Throttle
+	flusher  *log.Flusher
 
 	checkpointer *log.Checkpointer
 
@@ -152,7 +149,6 @@ type Host struct {
 	gone       []*replica.Replica          // without their folders; the reconciler stops them
 	unmade     map[transport.GroupID]error // could not be made yet
 	aside      map[string][]string         // folders in the quarantine that nobody was told of, by reason
-	links      map[metadata.NodeID]*link
 
 	speaking metadata.Incarnation // of the running replicas; the reconciler's alone
 	// followed is the view that everything here was last made to match, nil if something has
@@ -187,13 +183,12 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		config.FS = vfs.OS()
 	}
 	h := &Host{
-		config: config, logger: config.Logger, leaders: newLeaderTable(),
+		config: config, logger: config.Logger,
 		partitions: map[transport.GroupID]*replica.Replica{},
 		failed:     map[transport.GroupID]failure{},
 		unmade:     map[transport.GroupID]error{},
 		left:       map[transport.GroupID]leftReplica{},
 		aside:      map[string][]string{},
-		links:      map[metadata.NodeID]*link{},
 		stoppedFor: map[transport.GroupID]uint64{},
 		settled:    make(chan struct{}),
 		poke:       make(chan struct{}, 1),
@@ -216,11 +211,13 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	h.workers.Go(newCleaner(h).run)
 	h.ends, _ = loadState(h, endsName, decodeEnds)
 	h.workers.Go(h.detector.run)
-	h.workers.Add(5)
+	h.workers.Go(func() { h.leaders.Run(h.context, h.meta) })
+	if config.CopyRates != nil {
+		h.workers.Go(h.followCopyRates)
+	}
+	h.workers.Add(3)
 	go h.retainer.run()
 	go h.reconcileLoop()
-	go h.followPeers()
-	go h.watchInSync()
 	go h.settle()
 	h.workers.Go(func() { h.flusher.Run(h.stop, h.flushFailed) })
 	h.workers.Go(func() { h.checkpointer.Run(h.stop, h.flushFailed) })
@@ -288,12 +285,14 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	h.mux = transport.New(transport.Config{
 		Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.node.Identity,
 	})
-	h.router = transport.NewRouter(transport.RouterConfig{Server: h.mux, OnGroupUp: h.hearGroupUp})
+	h.router = transport.NewRouter(transport.RouterConfig{Server: h.mux, OnGroupUp: func(from metadata.NodeID, up transport.GroupUp) {
+		h.leaders.HandleGroupUp(from, up) // set below, before the mux starts
+	}})
 	timings := raftutil.PartitionTimings(c.Timings)
 	h.heartbeats = transport.NewHeartbeats(h.mux, timings.Heartbeat, timings.Beat)
 	h.detector = newDetector(h.context, h.mux, h.electors, h.logger) // peers' reports reach it as soon as they connect
 	h.detector.pace = h.votes.Pace
-	h.mux.Handle(transport.MethodGossip, h.handleGossip)
+	h.leaders = h.newLeaders()
 	h.mux.Handle(transport.MethodMoveLeader, h.handleMoveLeader)
 	h.mux.Handle(transport.MethodLogSize, h.handleLogSize)
 	h.mux.Handle(transport.MethodSpaceLevel, h.space.HandleLevel)
@@ -343,11 +342,6 @@ func (h *Host) ClusterID() string { return h.node.ClusterID() }
 // Incarnation identifies this node's disk.
 func (h *Host) Incarnation() metadata.Incarnation { return h.node.Incarnation() }
 
-// Up reports whether a broker is connected; this one always is.
-func (h *Host) Up(node metadata.NodeID) bool {
-	return node == h.node.ID() || h.mux.Up(node)
-}
-
 // Partition returns this node's replica.
 func (h *Host) Partition(id segment.TopicID, p int32) (*replica.Replica, bool) {
 	h.mu.RLock()
@@ -365,32 +359,6 @@ func (h *Host) ReplicaFailed(id segment.TopicID, p int32) error {
 		return partition.Failed()
 	}
 	return cmp.Or(h.failed[group].err, h.unmade[group])
-}
-
-// Leader is what is known of a partition's leadership. It is absent when no
-// leader is ready, as far as this node knows, or the leader is not connected.
-func (h *Host) Leader(id segment.TopicID, p int32) (LeaderInfo, bool) {
-	info, ok := h.leaders.get(transport.GroupID{Topic: id, Partition: p})
-	if !ok || info.Node == raftutil.NoLeader || !h.Up(info.Node) {
-		return info, false
-	}
-	return info, true
-}
-
-// LastTerm is the highest leader epoch known of a partition.
-func (h *Host) LastTerm(id segment.TopicID, p int32) segment.Term {
-	info, _ := h.leaders.get(transport.GroupID{Topic: id, Partition: p})
-	return info.Term
-}
-
-// WatchLeaders makes a non-blocking send on ch whenever some leadership changed.
-func (h *Host) WatchLeaders(ch chan<- struct{}) (cancel func()) { return h.watchers.Watch(ch) }
-
-func (h *Host) notifyLeaders() {
-	h.watchers.Notify()
-	if h.heirless.Load() {
-		syncutil.Signal(h.poke)
-	}
 }
 
 // WaitReady returns when the metadata is caught up, all founders of the cluster
@@ -417,7 +385,10 @@ func (h *Host) WaitReady(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	return h.meetPeers(ctx, tick.C)
+	if h.node.Starts() > 1 {
+		return nil
+	}
+	return h.leaders.AwaitPeers(ctx, h.meta.View(), tick.C)
 }
 
 // complain logs which partitions keep the node from being ready, until it is stopped.

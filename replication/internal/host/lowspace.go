@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 )
 
 // What groups do about members that are short of space; space.go has the levels.
@@ -35,10 +34,7 @@ func (h *Host) spaceLoop() {
 			syncutil.Signal(h.poke)
 		}
 		if d.Low || wasLow {
-			for _, link := range h.allLinks() {
-				link.level.Store(true)
-				syncutil.Signal(link.wake)
-			}
+			h.leaders.TellSpaceLevel()
 		}
 		wasLow = d.Low
 		select {
@@ -56,14 +52,7 @@ func (h *Host) spaceLoop() {
 // askAgain has the leader of a replica that has refused entries send them once more.
 func (h *Host) askAgain(p *replica.Replica) {
 	if p.ClearStarved() {
-		h.tellPeers(p)
-	}
-}
-
-// sendLevel tells the peer this node's level. If that fails it is said again, or expires.
-func (l *link) sendLevel() {
-	if _, err := l.call(transport.MethodSpaceLevel, []byte{byte(l.host.space.Level())}); err != nil {
-		l.host.logger.Debug("a broker was not told of the space here", "peer", l.peer, "err", err)
+		h.leaders.TellPeers(p)
 	}
 }
 

@@ -115,7 +115,7 @@ func (h *Host) driveMembers(a datadir.Assignment) {
 	if !ok || !p.Leadership().Ready {
 		return
 	}
-	h.announce(p) // the last step may have changed who votes, and so who is in sync
+	h.leaders.Publish(p) // the last step may have changed who votes, and so who is in sync
 	members, ok := p.Membership()
 	if !ok {
 		return // a change is on its way
@@ -349,9 +349,9 @@ func (h *Host) assign(topics []*metadata.Topic) {
 		if !p.Assign(topic.Partitions[p.ID().Partition].Members()) {
 			continue
 		}
-		h.tellPeers(p) // a new one may be up already, and have heard nothing of this one
+		h.leaders.TellPeers(p) // a new one may be up already, and have heard nothing of this one
 		if p.Leadership().Ready {
-			h.announce(p)
+			h.leaders.Publish(p)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func TestTrimAsksAgainWhoDoesNotAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTrimmable(t)
 		n := c.nodes[2]
-		c.slowToRemove(n, 4*gossipTimeout)
+		c.slowToRemove(n, 8*time.Second)
 		n.host.mux.Handle(transport.MethodReclaimed, func(*transport.Request) {
 			n.host.mux.Handle(transport.MethodReclaimed, n.host.handleReclaimed)
 		})

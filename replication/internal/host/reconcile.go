@@ -311,7 +311,7 @@ func (h *Host) removeDeleted(view *metadata.View) (failed error) {
 				h.logger.Warn("closing a deleted replica", "topic", record.Name, "err", err)
 			}
 		}
-		h.leaders.forgetTopic(record.ID) // who led it was told to all brokers, with a replica or without
+		h.leaders.ForgetTopic(record.ID) // who led it was told to all brokers, with a replica or without
 		if err := h.removeFolders(record.Name, record.ID); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("remove deleted topic %s: %w", record.Name, err))
 			continue

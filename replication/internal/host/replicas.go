@@ -54,18 +54,7 @@ func (h *Host) setPartition(p *replica.Replica) {
 	if l := p.Log(); l.Health().Files > 0 { // the healer did not find it while it was being opened
 		h.healer.admit(l.Identity())
 	}
-	h.tellPeers(p)
-}
-
-// tellPeers says "group up" to the other replicas' nodes, and campaigns if nobody
-// needs to be asked.
-func (h *Host) tellPeers(p *replica.Replica) {
-	p.StandForElection()
-	for _, r := range p.Assignment() {
-		if link := h.linkTo(r.Node); link != nil {
-			link.up(p.ID())
-		}
-	}
+	h.leaders.TellPeers(p)
 }
 
 // failedReplicas are the groups of replicas that could not be opened.
@@ -93,7 +82,7 @@ func (h *Host) forget(group transport.GroupID) {
 	delete(h.unmade, group)
 	h.mu.Unlock()
 	if _, exists := h.meta.View().Topic(group.Topic); !exists {
-		h.leaders.forget(group)
+		h.leaders.Forget(group)
 	}
 }
 
@@ -156,122 +145,15 @@ func (h *Host) partitionConfig(a datadir.Assignment, l *log.Log) replica.Config 
 		Observer:   h.config.Observer,
 		Logger:     h.logger,
 		Fatal:      h.fatalFor(h.dir(a)),
-		Announce:   h.announce,
+		Announce:   h.leaders.Publish,
 		Network:    h.mux,
 		Heartbeats: h.heartbeats,
 		Copying:    h.copying,
 		Patience:   cmp.Or(h.config.RetentionWait, defaultRetentionWait),
 		Register:   h.router.Register,
 		Up:         h.mux.Up,
-		Restarted:  h.tellPeers,
+		Restarted:  h.leaders.TellPeers,
 		Tidy:       h.retainer.tidy,
 		SaidLost:   h.saidLost,
 	}
-}
-
-// followPeers keeps a link to every other broker, and tells those that come back everything
-// they may have missed. Their addresses are the metadata group's business, which may know a
-// later one than the view.
-func (h *Host) followPeers() {
-	defer h.workers.Done()
-	changed := make(chan struct{}, 1)
-	defer h.meta.Watch(changed)()
-	peers := make(chan struct{}, 1)
-	defer h.mux.WatchPeers(peers)()
-	seen := map[metadata.NodeID]uint64{} // the connections; 0: none
-	for {
-		view := h.meta.View()
-		if h.config.CopyRates != nil {
-			h.copying.Limit(h.config.CopyRates(view))
-		}
-		h.makeLinks(view)
-		for _, link := range h.allLinks() {
-			status, _ := h.mux.Status(link.peer)
-			before, now := seen[link.peer], status.Connection
-			seen[link.peer] = now
-			if before != 0 && before != now {
-				h.peerChanged(link, false)
-			}
-			// One that has started anew between two looks knows of nothing, and is told.
-			if now != 0 && before != now {
-				h.peerChanged(link, true)
-			}
-		}
-		select {
-		case <-h.stop:
-			return
-		case <-changed:
-		case <-peers:
-		}
-	}
-}
-
-// makeLinks starts a link for each broker that has none, and ends those of brokers that were
-// unregistered.
-func (h *Host) makeLinks(view *metadata.View) {
-	h.endLinks(view)
-	for broker := range view.Brokers() {
-		if broker.Node == h.node.ID() {
-			continue
-		}
-		h.mu.Lock()
-		if h.links[broker.Node] == nil {
-			link := newLink(h, broker.Node)
-			h.links[broker.Node] = link
-			h.workers.Add(1)
-			go link.run()
-		}
-		h.mu.Unlock()
-	}
-}
-
-// endLinks forgets the brokers that the metadata has forgotten.
-func (h *Host) endLinks(view *metadata.View) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for node, link := range h.links {
-		if _, registered := view.Broker(node); !registered {
-			close(link.stop)
-			delete(h.links, node)
-		}
-	}
-}
-
-func (h *Host) linkTo(node metadata.NodeID) *link {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.links[node]
-}
-
-func (h *Host) allLinks() []*link {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	links := make([]*link, 0, len(h.links))
-	for _, l := range h.links {
-		links = append(links, l)
-	}
-	return links
-}
-
-// peerChanged acts on a broker that connected or went away.
-func (h *Host) peerChanged(l *link, up bool) {
-	if up {
-		h.logger.Info("connected to a broker", "peer", l.peer)
-		l.report(h.leaders.between(h.node.ID(), l.peer)...)
-	} else {
-		h.logger.Info("connection to a broker is lost", "peer", l.peer)
-	}
-	for _, p := range h.All() {
-		replica, shared := p.ReplicaOn(l.peer)
-		if shared && up {
-			l.up(p.ID())
-		}
-		if shared && !up {
-			p.ForgetPeer(replica)
-		}
-		if shared && p.Leadership().Ready {
-			h.announce(p)
-		}
-	}
-	h.notifyLeaders()
 }

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -56,15 +55,6 @@ func (i Inspector) Acknowledged(term segment.Term) (segment.Index, raft.ServerID
 func (i Inspector) Propose(ctx context.Context, term segment.Term, frame []byte) *Proposal {
 	return i.p.proposeInternal(ctx, term, frame)
 }
-
-// StoreLeadership replaces the role without telling the node.
-func (i Inspector) StoreLeadership(l *Leadership) { i.p.leadership.Store(l) }
-
-// Lead replaces the role and tells the node.
-func (i Inspector) Lead(l Leadership) { i.p.lead(l) }
-
-// Locker returns the lock that guards the raft instance.
-func (i Inspector) Locker() sync.Locker { return &i.p.mu }
 
 // MarkStaging makes the replica believe that a snapshot transfer has left files.
 func (i Inspector) MarkStaging() { i.p.leftover.Store(true) }

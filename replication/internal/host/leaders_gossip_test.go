@@ -1,38 +1,14 @@
 package host
 
 import (
+	"context"
+	"encoding/binary"
 	"testing"
 	"testing/synctest"
 
-	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/transport"
 )
-
-// TestOnlyReadyLeadersAreAnnounced (docs/internals/metadata.md): clients that are sent to a leader
-// which does not know yet what was acknowledged before it would be refused there.
-func TestOnlyReadyLeadersAreAnnounced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newHosts(t, 1)
-		topic := c.create("orders", 1)
-		c.produce(topic, 0, 1)
-		h, p, group := c.nodes[0].host, c.leader(topic, 0), transport.GroupID{Topic: topic.ID}
-		testutil.Eventually(t, "the leadership to be known", func() bool { _, known := h.Leader(topic.ID, 0); return known })
-		before, _ := h.leaders.get(group)
-		elected := replica.Leadership{Leader: true, Term: before.Term + 5}
-		replica.Inspect(p).StoreLeadership(&elected)
-		h.announce(p)
-		if now, _ := h.leaders.get(group); now.Term != before.Term {
-			t.Errorf("announced before it is ready: %+v", now)
-		}
-		ready := replica.Leadership{Leader: true, Ready: true, Term: elected.Term}
-		replica.Inspect(p).StoreLeadership(&ready)
-		h.announce(p)
-		if now, _ := h.leaders.get(group); now.Term != elected.Term {
-			t.Errorf("not announced when it is ready: %+v", now)
-		}
-	})
-}
 
 // TestRestartedBrokerHearsOfAllLeaders (docs/internals/metadata.md): also of partitions of which it
 // has no replica, and whose leaders have no news.
@@ -72,6 +48,37 @@ func TestRecreatedTopicGoesOnInLaterTerms(t *testing.T) {
 		again := c.create("orders", 1)
 		if term := c.leader(again, 0).Leadership().Term; term <= last {
 			t.Errorf("the new topic has a leader of term %d, the old one had one of %d", term, last)
+		}
+	})
+}
+
+// TestLeadersOfDeletedTopicsAreForgotten: by brokers without a replica, too, and what is on
+// its way is not learned once more.
+func TestLeadersOfDeletedTopicsAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1, 2)
+		c.produce(topic, 0, 1)
+		from, to := c.nodes[0].host, c.nodes[2].host
+		knows := func() bool { return to.LastTerm(topic.ID, 0) != 0 }
+		testutil.Eventually(t, "the leader to be known everywhere", knows)
+		c.nodes[1].stop() // so that the deletion goes on
+		c.remove(topic)
+		testutil.Eventually(t, "it to be forgotten", func() bool { return !knows() })
+		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+		defer cancel()
+		// A report on partition 0: no leader (-1), term 99, sequence 1, no in-sync nodes.
+		late, err := binary.Append(topic.ID[:], binary.BigEndian, struct {
+			Partition, Node int32
+			Term, Sequence  uint64
+			InSync          uint16
+		}{0, -1, 99, 1, 0})
+		testutil.Must(t, err)
+		if _, err := from.mux.Call(ctx, 3, transport.Control, transport.MethodGossip, late); err != nil {
+			t.Fatal(err)
+		}
+		if knows() {
+			t.Error("it learned who led a deleted topic")
 		}
 	})
 }

@@ -1,0 +1,61 @@
+package leaders
+
+import (
+	"fmt"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// HandleGroupUp passes a peer's group-up message to the local replica. If the message was new, it
+// responds with the local replica's own, because the peer's replica may have started later. The
+// peer's next message is then not new, which ends the exchange.
+func (t *Tracker) HandleGroupUp(from metadata.NodeID, up transport.GroupUp) {
+	if up.Withholds && up.Leader == "" { // it started without a vote, so it does not lead
+		t.config.NotLeader(up.Group, from, up.Term)
+	}
+	p, ok := t.config.Replicas.Get(up.Group)
+	if !ok || !p.PeerUp(up) {
+		return
+	}
+	if link := t.linkTo(from); link != nil {
+		link.queueGroupUps(up.Group)
+	}
+}
+
+// handleGossip applies a peer's reports. One invalid report rejects the whole message.
+func (t *Tracker) handleGossip(r *transport.Request) {
+	self := t.config.Node
+	reports, err := decodeReports(r.Body)
+	for _, report := range reports {
+		if !report.allowed(r.Peer.Node, self) {
+			err = fmt.Errorf("%w: node %d says that node %d leads %s", errGossip, r.Peer.Node, report.info.Node, report.group)
+		}
+	}
+	if err != nil {
+		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
+		return
+	}
+	changed := false
+	for _, report := range reports {
+		switch {
+		case t.config.Deleted(report.group.Topic): // a late report, after the topic was forgotten
+		case report.info.Node != self:
+			if !t.table.learn(r.Peer.Node, report) {
+				continue
+			}
+			changed = true
+			if report.info.Node == raftutil.NoLeader {
+				t.config.NotLeader(report.group, r.Peer.Node, report.info.Term)
+			}
+		case t.table.retract(self, report):
+			changed = true
+			t.broadcast(report.group)
+		}
+	}
+	if changed { // a notification makes every waiting fetch check all its partitions
+		t.notify()
+	}
+	r.Reply()
+}

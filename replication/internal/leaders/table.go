@@ -1,0 +1,143 @@
+package leaders
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// Info is what brokers tell each other about a partition's leadership.
+type Info struct {
+	// Node is the leader, which is ready to serve. It is NoLeader after the leader has stepped
+	// down.
+	Node metadata.NodeID
+	// Term is the term of that leadership, the Kafka leader epoch.
+	Term segment.Term
+	// InSync lists the nodes whose replicas hold every acknowledged record, the leader included, in
+	// ascending order.
+	InSync []metadata.NodeID
+}
+
+// A table holds the last report on each group. The highest term wins. Within a term only that
+// term's leader reports, and it numbers its reports, because two of its messages may be handled in
+// either order.
+type table struct {
+	mu      sync.RWMutex
+	leaders map[transport.GroupID]entry
+}
+
+// entry is the last report on a group.
+type entry struct {
+	Info
+	by       metadata.NodeID // the author of the report: the leader of Term
+	sequence uint64          // numbers the author's reports on this group in Term, from 1
+}
+
+func newTable() *table {
+	return &table{leaders: map[transport.GroupID]entry{}}
+}
+
+// learn applies another node's report, and reports whether it was new.
+func (t *table) learn(by metadata.NodeID, r report) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	known, ok := t.leaders[r.group]
+	if ok && (r.info.Term < known.Term ||
+		r.info.Term == known.Term && (by != known.by || r.sequence <= known.sequence)) {
+		return false
+	}
+	t.leaders[r.group] = entry{r.info, by, r.sequence}
+	return true
+}
+
+// publish applies this node's own report on a partition that it leads or has led, and reports
+// whether it was new.
+func (t *table) publish(own metadata.NodeID, group transport.GroupID, info Info) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	known, ok := t.leaders[group]
+	sequence := uint64(1)
+	switch {
+	case ok && info.Term < known.Term:
+		return false
+	case ok && info.Term == known.Term && (known.by != own ||
+		info.Node == known.Node && slices.Equal(info.InSync, known.InSync)):
+		return false
+	case ok && info.Term == known.Term:
+		sequence = known.sequence + 1
+	}
+	t.leaders[group] = entry{info, own, sequence}
+	return true
+}
+
+// get returns the last report on the group.
+func (t *table) get(group transport.GroupID) (Info, bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	entry, ok := t.leaders[group]
+	return entry.Info, ok
+}
+
+// reportBy returns the last report on the group, and whether node made it.
+func (t *table) reportBy(node metadata.NodeID, group transport.GroupID) (report, bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	entry, ok := t.leaders[group]
+	return report{group, entry.Info, entry.sequence}, ok && entry.by == node
+}
+
+// claimBy returns the last report on the group, and whether node claimed in it to lead.
+func (t *table) claimBy(node metadata.NodeID, group transport.GroupID) (report, bool) {
+	report, said := t.reportBy(node, group)
+	return report, said && report.info.Node == node
+}
+
+// groupsToReport lists the groups that this node must report to a peer that has just connected:
+// those on which it made the last report, and those that the peer last claimed to lead.
+func (t *table) groupsToReport(own, peer metadata.NodeID) (groups []transport.GroupID) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for group, entry := range t.leaders {
+		if entry.by == own || entry.by == peer && entry.Node == peer {
+			groups = append(groups, group)
+		}
+	}
+	return groups
+}
+
+// retract handles a peer's echo of this node's claim to lead, and reports whether it retracted the
+// claim. The running process writes its reports to the table before it sends them, so a claim that
+// is not there came from an earlier process, whose leadership ended with it.
+//
+// Two peers may echo different reports. A retraction numbered after the older one is not new to the
+// peer that has the newer one, so this node then retracts again.
+func (t *table) retract(own metadata.NodeID, r report) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	known, ok := t.leaders[r.group]
+	newer := r.sequence > known.sequence || r.sequence == known.sequence && known.Node != own
+	if ok && (r.info.Term < known.Term || r.info.Term == known.Term && (known.by != own || !newer)) {
+		return false
+	}
+	t.leaders[r.group] = entry{Info{Node: raftutil.NoLeader, Term: r.info.Term}, own, r.sequence + 1}
+	return true
+}
+
+// forget drops a deleted group.
+func (t *table) forget(group transport.GroupID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.leaders, group)
+}
+
+// forgetTopic drops all groups of a deleted topic.
+func (t *table) forgetTopic(id segment.TopicID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.leaders, func(group transport.GroupID, _ entry) bool { return group.Topic == id })
+}
