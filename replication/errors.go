@@ -32,11 +32,11 @@ var (
 
 // Errors of opening a data directory. Their text says what to do.
 var (
-	ErrFolderFormat  = datadir.ErrFolderFormat  // written by a newer version, or not ours
-	ErrFolderInUse   = datadir.ErrFolderInUse   // locked by another process
-	ErrFolderOfOther = datadir.ErrFolderOfOther // belongs to another node id
-	ErrNodeFile      = datadir.ErrNodeFile      // node.json is missing or corrupt
-	ErrOwnFile       = datadir.ErrOwnFile       // the node may have forgotten its votes
+	ErrFolderFormat  = datadir.ErrFormat    // written by a newer version, or not ours
+	ErrFolderInUse   = datadir.ErrInUse     // locked by another process
+	ErrFolderOfOther = datadir.ErrOtherNode // belongs to another node id
+	ErrNodeFile      = datadir.ErrNodeFile  // node.json is missing or corrupt
+	ErrOwnFile       = datadir.ErrOwnFile   // the node may have forgotten its votes
 )
 
 // Errors that keep a replica out of its group.

@@ -29,7 +29,7 @@ const formatName = "FORMAT"
 // formatLine is what FORMAT says, without the end of the line.
 func formatLine(format segment.Format) string { return fmt.Sprintf("millrace %d", format) }
 
-// CheckFormat reads FORMAT; 0 if there is none. What this program cannot use is ErrFolderFormat,
+// CheckFormat reads FORMAT; 0 if there is none. What this program cannot use is ErrFormat,
 // and segment.ErrNewerFormat too if a later one wrote it.
 func CheckFormat(fsys vfs.FS, dir string) (segment.Format, error) {
 	path := filepath.Join(dir, formatName)
@@ -45,11 +45,11 @@ func CheckFormat(fsys vfs.FS, dir string) (segment.Format, error) {
 	switch format := segment.Format(number); {
 	case line != formatLine(format) || format != 1 && format < segment.FormatNode2:
 		return 0, fmt.Errorf("%w: %s says %.40q, which no version of millrace writes: if this is the folder of a broker, remove that file, and the next start writes it anew",
-			ErrFolderFormat, path, line)
+			ErrFormat, path, line)
 	case format > segment.NewestFormat:
 		// The line has no checksum, so a flipped bit looks the same.
 		return 0, fmt.Errorf("%w: %s says %q: %w (if no newer one has ever run on this folder, the file is damaged: remove that file, and the next start asks the others)",
-			ErrFolderFormat, path, line, format.Check())
+			ErrFormat, path, line, format.Check())
 	default:
 		return format, nil
 	}

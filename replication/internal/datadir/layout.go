@@ -22,14 +22,14 @@ func LastStop(fsys vfs.FS, dir string) log.Options {
 
 // ReplicaDirs are the paths of all replicas in a data folder. What cannot be listed is noted.
 func ReplicaDirs(fsys vfs.FS, dir string, found *segment.Audit) (paths []string) {
-	for _, topic := range Subdirs(fsys, filepath.Join(dir, "topics"), found) {
-		paths = append(paths, Subdirs(fsys, topic, found)...)
+	for _, topic := range subdirs(fsys, filepath.Join(dir, "topics"), found) {
+		paths = append(paths, subdirs(fsys, topic, found)...)
 	}
 	return paths
 }
 
-// Subdirs are the paths of the folders in one, which need not exist.
-func Subdirs(fsys vfs.FS, dir string, found *segment.Audit) (paths []string) {
+// subdirs are the paths of the folders in one, which need not exist.
+func subdirs(fsys vfs.FS, dir string, found *segment.Audit) (paths []string) {
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		found.Failed(dir, err)

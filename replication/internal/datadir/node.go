@@ -30,12 +30,12 @@ import (
 
 // Errors of opening a data folder. Test with errors.Is; the text says what to do.
 var (
-	// ErrFolderFormat is a folder of another version, or none of ours.
-	ErrFolderFormat = errors.New("data folder has another format")
-	// ErrFolderInUse is a folder that another process has open.
-	ErrFolderInUse = errors.New("data folder is in use")
-	// ErrFolderOfOther is a folder of another node id.
-	ErrFolderOfOther = errors.New("data folder belongs to another node")
+	// ErrFormat is a folder of another version, or none of ours.
+	ErrFormat = errors.New("data folder has another format")
+	// ErrInUse is a folder that another process has open.
+	ErrInUse = errors.New("data folder is in use")
+	// ErrOtherNode is a folder of another node id.
+	ErrOtherNode = errors.New("data folder belongs to another node")
 	// ErrNodeFile is a node.json that is lost or damaged beside data that needs it.
 	ErrNodeFile = errors.New("node.json cannot be used")
 )
@@ -90,7 +90,7 @@ func OpenInBoot(fsys vfs.FS, dir string, id metadata.NodeID, boot string, checks
 func lockDir(fsys vfs.FS, dir string) (io.Closer, error) {
 	lock, err := fsys.Lock(filepath.Join(dir, "LOCK"))
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("%w: another process has %s open: stop it, or choose another --data-dir", ErrFolderInUse, dir)
+		return nil, fmt.Errorf("%w: another process has %s open: stop it, or choose another --data-dir", ErrInUse, dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lock data folder %s: %w", dir, err)
@@ -103,7 +103,7 @@ func lockDir(fsys vfs.FS, dir string) (io.Closer, error) {
 func Inspect(fsys vfs.FS, dir string) (*Node, error) {
 	format, err := CheckFormat(fsys, dir)
 	if err == nil && format == 0 {
-		err = fmt.Errorf("%w: %s is no data folder of a broker", ErrFolderFormat, dir)
+		err = fmt.Errorf("%w: %s is no data folder of a broker", ErrFormat, dir)
 	}
 	if err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (n *Node) Reload() (err error) {
 func (n *Node) load(id metadata.NodeID, checks []func(*Node) error) error {
 	switch err := n.Reload(); {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := n.refuseOrphans(); err != nil {
+		if err := n.rejectUnownedData(); err != nil {
 			return err
 		}
 		n.file = NodeFile{Node: id, Incarnation: NewIncarnation()}
@@ -163,7 +163,7 @@ func (n *Node) load(id metadata.NodeID, checks []func(*Node) error) error {
 	}
 	if n.file.Node != id {
 		return fmt.Errorf("%w: %s belongs to node %d, not to node %d: start with --node-id %d, or choose another --data-dir",
-			ErrFolderOfOther, n.dir, n.file.Node, id, n.file.Node)
+			ErrOtherNode, n.dir, n.file.Node, id, n.file.Node)
 	}
 	if err := n.RaiseFormat(); err != nil {
 		return err
@@ -187,9 +187,9 @@ func (n *Node) RecordBoot() error {
 	return n.Update(func(f *NodeFile) { f.Boot = n.boot })
 }
 
-// refuseOrphans keeps a node from taking data for its own without knowing whose
+// rejectUnownedData keeps a node from taking data for its own without knowing whose
 // they are: it would found a new cluster over them.
-func (n *Node) refuseOrphans() error {
+func (n *Node) rejectUnownedData() error {
 	names, err := n.fs.List(n.dir)
 	if err != nil {
 		return fmt.Errorf("list data folder: %w", err)

@@ -132,11 +132,11 @@ func TestOpenNodeRefuses(t *testing.T) {
 		want  error
 		text  string
 	}{
-		{"a newer format", map[string]string{"FORMAT": "millrace 999\n", "node.json": string(good)}, ErrFolderFormat, `says "millrace 999": written by a newer`},
+		{"a newer format", map[string]string{"FORMAT": "millrace 999\n", "node.json": string(good)}, ErrFormat, `says "millrace 999": written by a newer`},
 		{"a newer node.json", map[string]string{"FORMAT": "millrace 1\n", "node.json": fmt.Sprintf(newer, nodeSum(fmt.Appendf(nil, newer, "")))}, segment.ErrNewerFormat, "node.json"},
-		{"another program's", map[string]string{"FORMAT": "cafebabe"}, ErrFolderFormat, "FORMAT"},
+		{"another program's", map[string]string{"FORMAT": "cafebabe"}, ErrFormat, "FORMAT"},
 		{"an endless format", map[string]string{"FORMAT": strings.Repeat("x", 2000)}, vfs.ErrTooLarge, "FORMAT"},
-		{"another node's", map[string]string{"FORMAT": "millrace 1\n", "node.json": string(mustEncode(t, NodeFile{Node: 8, Incarnation: 1}))}, ErrFolderOfOther, "belongs to node 8, not to node 3: start with --node-id 8"},
+		{"another node's", map[string]string{"FORMAT": "millrace 1\n", "node.json": string(mustEncode(t, NodeFile{Node: 8, Incarnation: 1}))}, ErrOtherNode, "belongs to node 8, not to node 3: start with --node-id 8"},
 		{"a flipped digit", map[string]string{"FORMAT": "millrace 1\n", "node.json": string(flipped)}, ErrNodeFile, "checksum"},
 		{"an empty node.json", map[string]string{"FORMAT": "millrace 1\n", "node.json": ""}, ErrNodeFile, "node.json"},
 		{"node.json lost", map[string]string{"FORMAT": "millrace 1\n", "votes.log": "x"}, ErrNodeFile, "has votes.log but no node.json"},
@@ -164,7 +164,7 @@ func TestOpenNodeRefuses(t *testing.T) {
 				t.Errorf("%s: %s was changed: %v", row.name, name, err)
 			}
 		}
-		if errors.Is(row.want, ErrFolderFormat) {
+		if errors.Is(row.want, ErrFormat) {
 			if names, _ := fs.List("/d"); len(names) != len(row.files) {
 				t.Errorf("%s: the folder was touched: %v", row.name, names)
 			}
@@ -191,7 +191,7 @@ func TestFolderInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Open(vfs.OS(), dir, 1)
-	if !errors.Is(err, ErrFolderInUse) || !strings.Contains(err.Error(), dir) {
+	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("opened twice: %v", err)
 	}
 	if err := errors.Join(n.RecordBoot(), n.Close()); err != nil {

@@ -139,7 +139,7 @@ func TestForgottenPartitionIsKept(t *testing.T) {
 			var stopped atomic.Bool
 			only.stop()
 			testutil.Must(t, only.tryStart(func(config *Config) {
-				config.Fatal = func(err error) { stopped.CompareAndSwap(false, errors.Is(err, metagroup.ErrForgets)) }
+				config.Fatal = func(err error) { stopped.CompareAndSwap(false, errors.Is(err, metagroup.ErrLeaderLacksHistory)) }
 			}))
 			c.ready()
 			survivor.stop()

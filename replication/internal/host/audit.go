@@ -25,7 +25,7 @@ import (
 // are left.
 //
 // What is wrong is among the findings. The error says that the folder cannot be listed, is neither
-// of the two, or of another version (ErrFolderFormat); or it is that of the context.
+// of the two, or of another version (ErrFormat); or it is that of the context.
 func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(left int)) (segment.Audit, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -86,7 +86,7 @@ func auditVotes(fsys vfs.FS, dir string) segment.Audit {
 // auditReplica reads one replica, with what its data folder says if it is still in one.
 func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, error) {
 	data := filepath.Join(dir, "..", "..", "..")
-	if _, err := datadir.CheckFormat(fsys, data); errors.Is(err, datadir.ErrFolderFormat) {
+	if _, err := datadir.CheckFormat(fsys, data); errors.Is(err, datadir.ErrFormat) {
 		return segment.Audit{}, err
 	}
 	return auditReplicas(ctx, datadir.LastStop(fsys, data), data, []string{dir}, func(int) {})

@@ -16,7 +16,7 @@ import (
 // deaf makes a node refuse one of the metadata group's methods until hear is called.
 func (n *hostNode) deaf(method transport.Method) (hear func()) {
 	n.host.mux.Handle(method, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
-	handler := n.host.meta.MetaMethods()[method]
+	handler := n.host.meta.Handlers()[method]
 	return sync.OnceFunc(func() { n.host.mux.Handle(method, handler) })
 }
 

@@ -395,14 +395,14 @@ func (h *Host) WaitReady(ctx context.Context) error {
 func (h *Host) complain(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var work sync.WaitGroup
-	work.Go(func() { metagroup.Complain(ctx, h.logger, h.trouble) })
+	work.Go(func() { metagroup.LogWaiting(ctx, h.logger, h.trouble) })
 	return func() { cancel(); work.Wait() }
 }
 
 // trouble counts this node's partitions without a leader; see [Group.trouble], which
 // goes first: without the metadata group nobody says more of them.
 func (h *Host) trouble() (text string, grace int) {
-	if text, _ := h.meta.Trouble(); text != "" {
+	if text, _ := h.meta.WaitReason(); text != "" {
 		return "", 0
 	}
 	first, count := "", 0

@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
 
@@ -21,7 +20,7 @@ func TestStartThatIsNotRegisteredDoesNotRise(t *testing.T) {
 		alone := c.nodes[0].host.node
 		testutil.Must(t, alone.UseStart())
 		before := alone.Starts()
-		<-time.After(metagroup.Hourly + time.Second) // virtual
+		<-time.After(time.Hour + time.Second) // virtual
 		if now := alone.Starts(); now != before {
 			t.Errorf("the counter rose from %d to %d", before, now)
 		}

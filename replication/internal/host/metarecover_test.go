@@ -38,7 +38,7 @@ func TestRecoverMetadata(t *testing.T) {
 		c.holds(orders, 1, 30)
 		survivor, wiped, found := c.nodes[0], c.nodes[1], c.nodes[2]
 		before := testutil.Values(t, partitionOn(t, survivor, orders).Log())
-		if _, err := survivor.survivor(); !errors.Is(err, datadir.ErrFolderInUse) {
+		if _, err := survivor.survivor(); !errors.Is(err, datadir.ErrInUse) {
 			t.Fatalf("the metadata of a running broker was opened: %v", err)
 		}
 		for _, n := range c.nodes {

@@ -267,7 +267,7 @@ func TestFlippedBitsInOwnFiles(t *testing.T) {
 				disk := n.fs.Clone(1)
 				testutil.Must(t, disk.FlipBit("/data/"+name, int64(bit)))
 				got, doubt, err := knows(disk)
-				refused := (errors.Is(err, datadir.ErrOwnFile) || errors.Is(err, datadir.ErrFolderFormat)) && strings.Contains(err.Error(), name)
+				refused := (errors.Is(err, datadir.ErrOwnFile) || errors.Is(err, datadir.ErrFormat)) && strings.Contains(err.Error(), name)
 				if !refused && !doubt && got != want {
 					t.Fatalf("bit %d of %s: %v: it knows %s, and knew %s", bit, name, err, got, want)
 				}

@@ -72,7 +72,7 @@ type FolderRepair struct {
 	stop log.Options // how the logs were left
 }
 
-// PlanFolderRepair locks a data folder, which is ErrFolderInUse if its broker runs, reads all of it
+// PlanFolderRepair locks a data folder, which is ErrInUse if its broker runs, reads all of it
 // and changes nothing. hopeless are partitions, as TOPIC/PARTITION, whose other replicas have no
 // good copy either; progress is that of AuditFolder. Close it.
 func PlanFolderRepair(ctx context.Context, fsys vfs.FS, dir string, hopeless []string, progress func(left int)) (*FolderRepair, error) {

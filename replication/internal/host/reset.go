@@ -53,7 +53,7 @@ type NodeReset struct {
 	peers []datadir.Peer
 }
 
-// PlanNodeReset locks a data folder, which is ErrFolderInUse if its broker runs, and changes
+// PlanNodeReset locks a data folder, which is ErrInUse if its broker runs, and changes
 // nothing. node is the broker's id, or negative if the folder is to tell. Close it.
 func PlanNodeReset(fsys vfs.FS, dir string, node metadata.NodeID) (*NodeReset, error) {
 	folder, err := openStoppedFolder(fsys, dir)

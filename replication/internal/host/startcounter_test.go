@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
-	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -19,7 +18,7 @@ func TestCopyDoesNotCountUpAlone(t *testing.T) {
 	ways := map[string]func(*hostNode){"restarts": func(n *hostNode) { n.stop(); n.start() }}
 	// A virtual hour takes many seconds; TestStartThatIsNotRegisteredDoesNotRise always spends one.
 	if os.Getenv("MILLRACE_TEST_LONG") != "" {
-		ways["hours"] = func(*hostNode) { time.Sleep(metagroup.Hourly + time.Second) }
+		ways["hours"] = func(*hostNode) { time.Sleep(time.Hour + time.Second) }
 	}
 	for name, alone := range ways {
 		t.Run(name, func(t *testing.T) {

@@ -38,13 +38,13 @@ type addressBook struct {
 
 // advertised are this node's addresses for brokers and for clients.
 func (m *Group) advertised() (rpc, kafka string) {
-	m.book.mu.Lock()
-	defer m.book.mu.Unlock()
-	return m.book.rpc, m.book.kafka
+	m.addresses.mu.Lock()
+	defer m.addresses.mu.Unlock()
+	return m.addresses.rpc, m.addresses.kafka
 }
 
 // findSelf lets Config.Advertise choose this node's addresses after a round of asking.
-func (m *Group) findSelf(answers []answer) {
+func (m *Group) findSelf(answers []probeResult) {
 	if m.config.Advertise == nil {
 		return
 	}
@@ -54,9 +54,9 @@ func (m *Group) findSelf(answers []answer) {
 			own = append(own, a.address)
 		}
 	}
-	m.book.mu.Lock()
-	self := m.book.self
-	m.book.mu.Unlock()
+	m.addresses.mu.Lock()
+	self := m.addresses.self
+	m.addresses.mu.Unlock()
 	if self != "" && (len(own) == 0 || slices.Contains(own, self)) {
 		return
 	}
@@ -64,10 +64,10 @@ func (m *Group) findSelf(answers []answer) {
 		self = own[0]
 	}
 	rpc, kafka := m.config.Advertise(m.ctx, self) // it may resolve names: no lock is held
-	m.book.mu.Lock()
-	changed := rpc != m.book.rpc || kafka != m.book.kafka
-	m.book.self, m.book.rpc, m.book.kafka = self, rpc, kafka
-	m.book.mu.Unlock()
+	m.addresses.mu.Lock()
+	changed := rpc != m.addresses.rpc || kafka != m.addresses.kafka
+	m.addresses.self, m.addresses.rpc, m.addresses.kafka = self, rpc, kafka
+	m.addresses.mu.Unlock()
 	if changed {
 		m.logger.Info("advertised addresses", "rpc", rpc, "kafka", kafka)
 	}
@@ -85,10 +85,10 @@ func (m *Group) registrationOutdated() bool {
 // dialAt has the mux dial a broker at the address that it advertises, unless that is known
 // to be unreachable.
 func (m *Group) dialAt(node metadata.NodeID, address string) {
-	m.book.mu.Lock()
-	defer m.book.mu.Unlock()
-	if m.book.unreachable[node] != address {
-		delete(m.book.unreachable, node)
+	m.addresses.mu.Lock()
+	defer m.addresses.mu.Unlock()
+	if m.addresses.unreachable[node] != address {
+		delete(m.addresses.unreachable, node)
 		m.config.Mux.SetAddress(node, address)
 	}
 }
@@ -123,7 +123,7 @@ func (m *Group) mayDial(peer transport.Peer) bool {
 }
 
 // findPeers looks for the brokers that are not connected while raft runs, until Close. Before
-// that, enter and askBeforeStart do the asking.
+// that, enter and checkDiskWithPeers do the asking.
 func (m *Group) findPeers() {
 	tick := time.NewTicker(findInterval)
 	defer tick.Stop()
@@ -137,8 +137,8 @@ func (m *Group) findPeers() {
 			continue
 		}
 		var work sync.WaitGroup
-		for _, a := range m.ask(m.untriedAddresses()) {
-			if a.err == nil && a.said.Address != "" && m.mayDial(a.peer) && !m.config.Mux.Up(a.peer.Node) {
+		for _, a := range m.probeAll(m.untriedAddresses()) {
+			if a.err == nil && a.hello.Address != "" && m.mayDial(a.peer) && !m.config.Mux.Up(a.peer.Node) {
 				work.Go(func() { m.chooseAddress(a) })
 			}
 		}
@@ -150,13 +150,13 @@ func (m *Group) findPeers() {
 // which the mux does not dial anyway. A broker that is merely down has none.
 func (m *Group) untriedAddresses() []string {
 	view := m.View()
-	m.book.mu.Lock()
-	defer m.book.mu.Unlock()
-	missing := m.config.Advertise != nil && m.book.self == ""
+	m.addresses.mu.Lock()
+	defer m.addresses.mu.Unlock()
+	missing := m.config.Advertise != nil && m.addresses.self == ""
 	addresses := slices.Clone(m.config.Join)
 	var tried []string
 	if m.config.Advertise == nil { // else findSelf needs the answers of this node
-		tried = append(tried, m.book.rpc)
+		tried = append(tried, m.addresses.rpc)
 	}
 	for node := range m.otherNodes(nil) {
 		status, _ := m.config.Mux.Status(node)
@@ -167,7 +167,7 @@ func (m *Group) untriedAddresses() []string {
 			continue
 		}
 		missing = true
-		addresses = append(addresses, m.book.unreachable[node])
+		addresses = append(addresses, m.addresses.unreachable[node])
 		if b, ok := view.Broker(node); ok {
 			addresses = append(addresses, b.RPCAddress)
 		}
@@ -180,24 +180,24 @@ func (m *Group) untriedAddresses() []string {
 
 // chooseAddress has the mux dial a broker that has answered. Its advertised address comes first,
 // because an address of the --join list may be that of a load balancer.
-func (m *Group) chooseAddress(a answer) {
+func (m *Group) chooseAddress(a probeResult) {
 	node, direct := a.peer.Node, a
-	if a.said.Address != a.address {
-		direct = m.askOne(a.said.Address)
+	if a.hello.Address != a.address {
+		direct = m.probe(a.hello.Address)
 	}
-	m.book.mu.Lock()
-	defer m.book.mu.Unlock()
+	m.addresses.mu.Lock()
+	defer m.addresses.mu.Unlock()
 	if direct.peer == a.peer {
-		delete(m.book.unreachable, node)
-		m.config.Mux.SetAddress(node, a.said.Address)
+		delete(m.addresses.unreachable, node)
+		m.config.Mux.SetAddress(node, a.hello.Address)
 		return
 	}
 	if m.ctx.Err() != nil || m.config.Mux.Up(node) {
 		return
 	}
-	m.book.unreachable[node] = a.said.Address
+	m.addresses.unreachable[node] = a.hello.Address
 	m.config.Mux.SetAddress(node, a.address)
 	m.logger.Warn("a broker does not answer at its advertised address and is dialled at another one; "+
 		"if this recurs, correct its --rpc-advertise",
-		"peer", node, "advertised", a.said.Address, "address", a.address, "err", direct.err)
+		"peer", node, "advertised", a.hello.Address, "address", a.address, "err", direct.err)
 }

@@ -47,67 +47,67 @@ import (
 // DATA/metadata until then. Until as many have registered and vote the cluster is
 // being founded (metadata.View.Founding): nobody is ready, and no topic gets fewer
 // replicas for good because its creation came before the second broker. Then the
-// leader ends that with a command of its own (endFounding).
+// leader ends that with a command of its own (endBootstrap).
 
-// answer is what came back from one address.
-type answer struct {
+// probeResult is what came back from one address.
+type probeResult struct {
 	address string
 	peer    transport.Peer // who it is, as far as the handshake got; may be known with an error too
-	said    introduction
+	hello   peerHello
 	err     error
 }
 
 // unresolved reports whether the address has a name that does not resolve.
-func (a answer) unresolved() bool { return errors.As(a.err, new(*net.DNSError)) }
+func (a probeResult) unresolved() bool { return errors.As(a.err, new(*net.DNSError)) }
 
 // decision is what a node with an empty disk does next.
 type decision struct {
-	found   bool     // found the cluster
-	count   int      // of its founders
-	cluster string   // join this cluster
-	via     []answer // members of it
-	trouble []string // or wait, for these reasons
-	soon    bool     // which are only that another node is about to found the cluster
+	bootstrap bool          // found the cluster
+	count     int           // of its founders
+	cluster   string        // join this cluster
+	via       []probeResult // members of it
+	reasons   []string      // or wait, for these reasons
+	soon      bool          // which are only that another node is about to found the cluster
 }
 
 // decide is the rule above, as a pure function. without is an address that need
 // not answer, empty for none.
-func decide(self transport.Identity, list []string, without string, answers []answer) decision {
+func decide(self transport.Identity, list []string, without string, answers []probeResult) decision {
 	if d, ok := decideJoin(self, answers); ok {
 		return d
 	}
 	if self.Cluster != "" {
-		return decision{trouble: []string{fmt.Sprintf("no broker of cluster %s answers at %s", self.Cluster, strings.Join(list, ", "))}}
+		return decision{reasons: []string{fmt.Sprintf("no broker of cluster %s answers at %s", self.Cluster, strings.Join(list, ", "))}}
 	}
 	var trouble []string
-	ids := map[metadata.NodeID]answer{}
+	ids := map[metadata.NodeID]probeResult{}
 	met := false
 	for _, a := range answers {
 		if a.err == nil && a.peer == self {
 			met = true
 		}
-		if problem := judgeFounder(self, list, without, a, ids); problem != "" {
+		if problem := checkBootstrapPeer(self, list, without, a, ids); problem != "" {
 			trouble = append(trouble, problem)
 		}
 	}
-	if !met && !slices.ContainsFunc(answers, answer.unresolved) { // such a name may be its own
+	if !met && !slices.ContainsFunc(answers, probeResult.unresolved) { // such a name may be its own
 		trouble = append(trouble, "none of the --join addresses is this node itself (node "+fmt.Sprint(self.Node)+"): to found a cluster, the list must hold its own --rpc-addr or --rpc-advertise")
 	}
 	if len(trouble) > 0 {
-		return decision{trouble: trouble}
+		return decision{reasons: trouble}
 	}
 	lowest := self.Node
 	for id := range ids {
 		lowest = min(lowest, id)
 	}
 	if lowest == self.Node {
-		return decision{found: true, count: len(ids)}
+		return decision{bootstrap: true, count: len(ids)}
 	}
-	return decision{soon: true, trouble: []string{fmt.Sprintf("node %d at %s founds the cluster", lowest, ids[lowest].address)}}
+	return decision{soon: true, reasons: []string{fmt.Sprintf("node %d at %s founds the cluster", lowest, ids[lowest].address)}}
 }
 
 // decideJoin looks for a cluster among the answers, refused ones included.
-func decideJoin(self transport.Identity, answers []answer) (decision, bool) {
+func decideJoin(self transport.Identity, answers []probeResult) (decision, bool) {
 	var d decision
 	for _, a := range answers {
 		cluster := a.peer.Cluster
@@ -115,33 +115,33 @@ func decideJoin(self transport.Identity, answers []answer) (decision, bool) {
 			continue
 		}
 		if self.Cluster != "" && cluster != self.Cluster {
-			d.trouble = append(d.trouble, fmt.Sprintf("node %d at %s belongs to cluster %s, this node to cluster %s", a.peer.Node, a.address, cluster, self.Cluster))
+			d.reasons = append(d.reasons, fmt.Sprintf("node %d at %s belongs to cluster %s, this node to cluster %s", a.peer.Node, a.address, cluster, self.Cluster))
 			continue
 		}
 		if d.cluster != "" && d.cluster != cluster {
-			return decision{trouble: []string{fmt.Sprintf("%s belongs to cluster %s, another address of --join to cluster %s", a.address, cluster, d.cluster)}}, true
+			return decision{reasons: []string{fmt.Sprintf("%s belongs to cluster %s, another address of --join to cluster %s", a.address, cluster, d.cluster)}}, true
 		}
 		d.cluster = cluster
 		switch {
 		case a.err != nil:
-			d.trouble = append(d.trouble, fmt.Sprintf("%s: %s", a.address, Brief(a.err)))
-		case a.said.Member:
+			d.reasons = append(d.reasons, fmt.Sprintf("%s: %s", a.address, Brief(a.err)))
+		case a.hello.Member:
 			d.via = append(d.via, a)
 		}
 	}
 	if d.cluster == "" {
-		return decision{trouble: d.trouble}, len(d.trouble) > 0
+		return decision{reasons: d.reasons}, len(d.reasons) > 0
 	}
 	if len(d.via) == 0 {
-		d.trouble = append(d.trouble, fmt.Sprintf("no member of cluster %s lets this node ask", d.cluster))
+		d.reasons = append(d.reasons, fmt.Sprintf("no member of cluster %s lets this node ask", d.cluster))
 		d.cluster = ""
 	}
 	return d, true
 }
 
-// judgeFounder says what speaks against founding with the node that gave this
+// checkBootstrapPeer says what speaks against founding with the node that gave this
 // answer, and enters its id.
-func judgeFounder(self transport.Identity, list []string, without string, a answer, ids map[metadata.NodeID]answer) string {
+func checkBootstrapPeer(self transport.Identity, list []string, without string, a probeResult, ids map[metadata.NodeID]probeResult) string {
 	if a.err != nil {
 		var refused *transport.RefusedError
 		if errors.As(a.err, &refused) {
@@ -155,8 +155,8 @@ func judgeFounder(self transport.Identity, list []string, without string, a answ
 		}
 		return fmt.Sprintf("%s does not answer (%s)", a.address, Brief(a.err))
 	}
-	if a.peer != self && !slices.Equal(a.said.List, list) {
-		return fmt.Sprintf("node %d at %s was started with --join %s, this node with --join %s", a.peer.Node, a.address, orNone(a.said.List), orNone(list))
+	if a.peer != self && !slices.Equal(a.hello.List, list) {
+		return fmt.Sprintf("node %d at %s was started with --join %s, this node with --join %s", a.peer.Node, a.address, orNone(a.hello.List), orNone(list))
 	}
 	if other, taken := ids[a.peer.Node]; taken && other.peer != a.peer {
 		return fmt.Sprintf("%s and %s both have the node id %d: give one of them another --node-id", other.address, a.address, a.peer.Node)
@@ -186,36 +186,36 @@ func normalize(list []string) []string {
 }
 
 const (
-	// minAsk and maxAsk bound the pause between two rounds of asking.
-	minAsk = 50 * time.Millisecond
-	maxAsk = 250 * time.Millisecond
-	// soonAsk is the pause once there is a founder or a cluster, when what remains to wait for is
+	// minProbePause and maxProbePause bound the pause between two rounds of asking.
+	minProbePause = 50 * time.Millisecond
+	maxProbePause = 250 * time.Millisecond
+	// fastProbePause is the pause once there is a founder or a cluster, when what remains to wait for is
 	// a few syncs. It grows by a quarter each round, since the node may be refused for good.
-	soonAsk = 3 * time.Millisecond
+	fastProbePause = 3 * time.Millisecond
 )
 
-// enter brings a node that is no member into a cluster: its own, if it is to
+// bootstrapOrJoin brings a node that is no member into a cluster: its own, if it is to
 // found one. It returns when this node's instance runs.
-func (m *Group) enter() error {
-	defer m.waitNoMore()
-	for pause, soon := minAsk, soonAsk; ; pause = min(2*pause, maxAsk) {
-		d := decide(m.node.Identity(), m.config.Join, m.config.FoundWithout, m.ask(m.knownAddresses()))
+func (m *Group) bootstrapOrJoin() error {
+	defer m.clearWaiting()
+	for pause, soon := minProbePause, fastProbePause; ; pause = min(2*pause, maxProbePause) {
+		d := decide(m.node.Identity(), m.config.Join, m.config.FoundWithout, m.probeAll(m.knownAddresses()))
 		if m.ctx.Err() != nil {
 			return m.ctx.Err()
 		}
 		switch {
-		case d.found:
-			return m.found(d.count)
+		case d.bootstrap:
+			return m.bootstrap(d.count)
 		case d.cluster != "":
 			joined, err := m.joinVia(d)
 			if joined || err != nil {
 				return err
 			}
 		default:
-			m.waitFor("%s", strings.Join(d.trouble, "; "))
+			m.setWaiting("%s", strings.Join(d.reasons, "; "))
 		}
 		if d.soon || d.cluster != "" {
-			pause, soon = soon, min(soon+soon/4, maxAsk)
+			pause, soon = soon, min(soon+soon/4, maxProbePause)
 		}
 		if err := m.pause(pause); err != nil {
 			return err
@@ -264,23 +264,23 @@ func (m *Group) knownAddresses() []string {
 	return normalize(addresses)
 }
 
-// ask asks all addresses at once who they are.
-func (m *Group) ask(addresses []string) []answer {
-	answers := make([]answer, len(addresses))
+// probeAll asks all addresses at once who they are.
+func (m *Group) probeAll(addresses []string) []probeResult {
+	answers := make([]probeResult, len(addresses))
 	var work sync.WaitGroup
 	for i, address := range addresses {
-		work.Go(func() { answers[i] = m.askOne(address) })
+		work.Go(func() { answers[i] = m.probe(address) })
 	}
 	work.Wait()
 	m.findSelf(answers)
 	return answers
 }
 
-func (m *Group) askOne(address string) answer {
-	ctx, cancel := context.WithTimeout(m.ctx, introduceTimeout)
+func (m *Group) probe(address string) probeResult {
+	ctx, cancel := context.WithTimeout(m.ctx, helloTimeout)
 	defer cancel()
-	a := answer{address: address}
-	own, err := m.introduction(raftutil.NoLeader, 0)
+	a := probeResult{address: address}
+	own, err := m.encodeHello(raftutil.NoLeader, 0)
 	if err != nil {
 		a.err = err
 		return a
@@ -290,25 +290,25 @@ func (m *Group) askOne(address string) answer {
 	if a.err != nil {
 		return a
 	}
-	if a.said, a.err = decodeIntroduction(reply); a.err == nil {
-		m.meet(a.peer, a.said)
+	if a.hello, a.err = decodeHello(reply); a.err == nil {
+		m.learnFromHello(a.peer, a.hello)
 	}
 	return a
 }
 
 const (
-	// minStrangerAsk and maxStrangerAsk bound the pause between two questions to a
+	// minForeignProbePause and maxForeignProbePause bound the pause between two questions to a
 	// listed address that has not answered a member yet.
-	minStrangerAsk = 250 * time.Millisecond
-	maxStrangerAsk = 10 * time.Second
+	minForeignProbePause = 250 * time.Millisecond
+	maxForeignProbePause = 10 * time.Second
 )
 
-// findStrangers looks for listed addresses that belong to another cluster than this
+// warnOfForeignClusters looks for listed addresses that belong to another cluster than this
 // node's folder, and says so once for each such cluster. The list serves a member
 // to find its peers only, so a node that is complete without them would serve its
 // own cluster without a word, and who started it believes that it has joined the
 // other. Each address is asked until it has answered: its broker may start later.
-func (m *Group) findStrangers() {
+func (m *Group) warnOfForeignClusters() {
 	var (
 		work sync.WaitGroup
 		mu   sync.Mutex
@@ -334,8 +334,8 @@ func (m *Group) findStrangers() {
 // if this node stops before. A broker that is in none yet may found another one a
 // moment later.
 func (m *Group) clusterAt(address string) string {
-	for pause := minStrangerAsk; ; pause = min(2*pause, maxStrangerAsk) {
-		if a := m.askOne(address); a.peer.Incarnation != 0 && a.peer.Cluster != "" {
+	for pause := minForeignProbePause; ; pause = min(2*pause, maxForeignProbePause) {
+		if a := m.probe(address); a.peer.Incarnation != 0 && a.peer.Cluster != "" {
 			return a.peer.Cluster
 		}
 		select {
@@ -353,8 +353,8 @@ func newClusterID() string {
 	return base64.RawURLEncoding.EncodeToString(b[:])
 }
 
-// found makes this node the first member of a new cluster of so many founders.
-func (m *Group) found(founders int) error {
+// bootstrap makes this node the first member of a new cluster of so many founders.
+func (m *Group) bootstrap(founders int) error {
 	cluster := newClusterID()
 	stores, err := m.createStores(cluster, founders)
 	if err != nil {
@@ -362,7 +362,7 @@ func (m *Group) found(founders int) error {
 	}
 	id := m.serverID()
 	only := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
-	err = raft.BootstrapCluster(m.metaRaftConfig(id), stores, stores, stores.Snapshots(), nil, only)
+	err = raft.BootstrapCluster(m.raftConfig(id), stores, stores, stores.Snapshots(), nil, only)
 	if err == nil {
 		err = m.node.BecomeMember(cluster, nil)
 	}
@@ -373,10 +373,10 @@ func (m *Group) found(founders int) error {
 	return m.startInstance(stores)
 }
 
-// doWithout ends the founding of a cluster that waits for a founder which will
+// bootstrapWithout ends the founding of a cluster that waits for a founder which will
 // never come (--found-without), also where the others have joined already. Any
 // broker may be told.
-func (m *Group) doWithout() {
+func (m *Group) bootstrapWithout() {
 	if m.WaitView(m.ctx, m.registeredIn) != nil {
 		return
 	}
@@ -398,9 +398,9 @@ func (m *Group) doWithout() {
 	}
 }
 
-// founding says which founders are there while the cluster is being founded; else
+// bootstrapStatus says which founders are there while the cluster is being founded; else
 // it is empty.
-func (m *Group) founding() string {
+func (m *Group) bootstrapStatus() string {
 	view := m.View()
 	progress, founding := view.Founding()
 	if !founding {

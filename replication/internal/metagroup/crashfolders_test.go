@@ -19,8 +19,8 @@ import (
 // a sector, or the next one would bring it onto the disk by chance.
 func TestMetadataOutlivesAFailedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		n := net.founders(1)[0].start()
+		net := newTestCluster(t)
+		n := net.bootstrapNodes(1)[0].start()
 		net.settled()
 		own := metadata.Replica{Node: n.id, Incarnation: 7, NodeIncarnation: n.node.Incarnation()}
 		topic := &metadata.CreateTopic{Name: "t", ID: segment.NewTopicID(), Configs: map[string]string{"long": strings.Repeat("x", 20_000)},

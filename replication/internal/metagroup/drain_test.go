@@ -15,8 +15,8 @@ import (
 // down; its disk joins again as a new broker, and never runs as the old one.
 func TestUnregisteredBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		gone := nodes[2]
 		old := gone.node.Incarnation()
 		gone.stop()

@@ -13,14 +13,14 @@ func (m *Group) VoterState() (raftutil.VoterState, bool) {
 	m.mu.Lock()
 	in, closed := m.instance, m.closed
 	m.mu.Unlock()
-	if in == nil || closed || !in.facade.MayVote() {
+	if in == nil || closed || !in.transport.MayVote() {
 		return raftutil.VoterState{}, false
 	}
-	up, err := in.up()
+	up, err := in.groupUp()
 	if err != nil {
 		return raftutil.VoterState{}, false
 	}
-	return raftutil.VoterState{GroupUp: up, Voters: raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers), LastLeader: in.facade.LastLeader()}, true
+	return raftutil.VoterState{GroupUp: up, Voters: raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers), LastLeader: in.transport.LastLeader()}, true
 }
 
 // Leaderless implements elector. Raft itself is as quick in the metadata group, unless its
@@ -41,8 +41,8 @@ func (m *Group) StartElection(begun func()) {
 		begun()
 		return
 	}
-	in.gate.Lock()
-	defer in.gate.Unlock()
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	if in.closing || !in.campaigning.CompareAndSwap(false, true) {
 		begun()
 		return
@@ -55,10 +55,10 @@ func (m *Group) StartElection(begun func()) {
 }
 
 // campaign asks raft for an election and returns when it has begun.
-func (m *Group) campaign(in *metaInstance) {
+func (m *Group) campaign(in *instance) {
 	ctx, cancel := context.WithTimeout(m.ctx, raftutil.CampaignTimeout)
 	defer cancel()
-	if err := in.facade.Campaign(ctx); err != nil {
+	if err := in.transport.Campaign(ctx); err != nil {
 		m.logger.Debug("no election of the metadata leader started", "err", err)
 	}
 }

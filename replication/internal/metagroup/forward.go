@@ -99,7 +99,7 @@ func (m *Group) Change(ctx context.Context, cmd metadata.Command) (metadata.Resu
 		return none, 0, fmt.Errorf("%w: %w", ErrMetadataUnavailable, err)
 	}
 	defer m.calls.end(sequence)
-	origin := metadata.Origin{Node: m.node.ID(), Session: m.process.Load(), Sequence: sequence, Done: done}
+	origin := metadata.Origin{Node: m.node.ID(), Session: m.session.Load(), Sequence: sequence, Done: done}
 	command, err := m.View().EncodeCommand(origin, cmd)
 	if err != nil {
 		return none, 0, err
@@ -137,7 +137,7 @@ func (m *Group) changeUntil(ctx context.Context, command []byte) (result metadat
 // leader is asked at once. Every error of an attempt is of a kind that may pass.
 func (m *Group) retry(ctx context.Context, attempt func(context.Context) error) error {
 	moved := make(chan struct{}, 1)
-	defer m.leaders.Watch(moved)()
+	defer m.leaderWatchers.Watch(moved)()
 	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
 		once, cancel := context.WithTimeout(ctx, attemptTimeout)
 		stop := context.AfterFunc(m.ctx, cancel)
@@ -160,21 +160,21 @@ func (m *Group) retry(ctx context.Context, attempt func(context.Context) error) 
 
 // attempt sends a command to the leader, which may be this node.
 func (m *Group) attempt(ctx context.Context, command []byte) (metadata.Result, error) {
-	reply, err := m.askLeader(ctx, transport.MethodMetaChange, command, m.changeHere)
+	reply, err := m.callLeader(ctx, transport.MethodMetaChange, command, m.applyLocalChange)
 	if err != nil {
 		return metadata.Result{}, err
 	}
 	return metadata.DecodeResult(reply)
 }
 
-// askLeader gets the answer of the group's leader: by here if this node is it.
-func (m *Group) askLeader(ctx context.Context, method transport.Method, body []byte, here func(context.Context, []byte) ([]byte, error)) ([]byte, error) {
+// callLeader gets the answer of the group's leader: by here if this node is it.
+func (m *Group) callLeader(ctx context.Context, method transport.Method, body []byte, here func(context.Context, []byte) ([]byte, error)) ([]byte, error) {
 	node, known := m.liveLeader()
 	switch {
 	case !known && m.hasResigned():
 		return nil, ErrControllerResigned
 	case !known:
-		return nil, errNoMetaLeader
+		return nil, errNoLeader
 	case node == m.node.ID():
 		return here(ctx, body)
 	}
@@ -185,14 +185,14 @@ func (m *Group) askLeader(ctx context.Context, method transport.Method, body []b
 	return m.config.Mux.Call(ctx, node, class, method, body)
 }
 
-// changeHere takes a command of this node as the leader and returns its encoded
+// applyLocalChange takes a command of this node as the leader and returns its encoded
 // result.
-func (m *Group) changeHere(ctx context.Context, command []byte) ([]byte, error) {
-	return m.changeFrom(ctx, m.node.Identity(), command)
+func (m *Group) applyLocalChange(ctx context.Context, command []byte) ([]byte, error) {
+	return m.applyChange(ctx, m.node.Identity(), command)
 }
 
-// changeFrom takes a command of a node, named as by its handshake.
-func (m *Group) changeFrom(ctx context.Context, sender transport.Peer, command []byte) ([]byte, error) {
+// applyChange takes a command of a node, named as by its handshake.
+func (m *Group) applyChange(ctx context.Context, sender transport.Peer, command []byte) ([]byte, error) {
 	in := m.current()
 	if in == nil || !in.leads() {
 		return nil, m.notLeader()
@@ -254,10 +254,10 @@ func checkSender(sender transport.Peer, origin metadata.Origin, cmd metadata.Com
 }
 
 // apply puts a command into the log and waits until it is applied here.
-func (m *Group) apply(ctx context.Context, in *metaInstance, command []byte) (metadata.Result, error) {
-	m.changing.Add(1) // before the look at holding, which is set before changing is looked at
-	defer m.changing.Add(-1)
-	if m.holding.Load() {
+func (m *Group) apply(ctx context.Context, in *instance, command []byte) (metadata.Result, error) {
+	m.changesInFlight.Add(1) // before the look at holding, which is set before changing is looked at
+	defer m.changesInFlight.Add(-1)
+	if m.changesPaused.Load() {
 		return metadata.Result{}, m.notLeader()
 	}
 	var future raft.ApplyFuture
@@ -272,7 +272,7 @@ func (m *Group) apply(ctx context.Context, in *metaInstance, command []byte) (me
 	case err != nil:
 		return metadata.Result{}, &transport.RemoteError{Code: rpccode.MetadataOutcomeUnknown, Message: "metadata change: " + err.Error()}
 	}
-	answer, ok := future.Response().(metaAnswer)
+	answer, ok := future.Response().(applyResponse)
 	if !ok {
 		return metadata.Result{}, fmt.Errorf("metadata change: the state machine answered with a %T", future.Response())
 	}
@@ -284,18 +284,18 @@ func (m *Group) notLeader() error {
 	if node, known := m.liveLeader(); known && node != m.node.ID() {
 		return &transport.RemoteError{Code: rpccode.NotMetadataLeader, Message: fmt.Sprintf("node %d does not lead the metadata group, node %d does", m.node.ID(), node)}
 	}
-	return &transport.RemoteError{Code: rpccode.NoMetadataQuorum, Message: m.quorum()}
+	return &transport.RemoteError{Code: rpccode.NoMetadataQuorum, Message: m.quorumStatus()}
 }
 
-// quorum says in words which voters are there.
-func (m *Group) quorum() string {
+// quorumStatus says in words which voters are there.
+func (m *Group) quorumStatus() string {
 	var voters []raft.ServerID
 	if in := m.current(); in != nil {
 		voters = raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers)
 		if m.hasResigned() {
 			return fmt.Sprintf("%v (cluster %s)", ErrControllerResigned, m.node.ClusterID())
 		}
-	} else if stored := m.stored.Load(); stored != nil {
+	} else if stored := m.diskVoters.Load(); stored != nil {
 		voters = *stored
 	}
 	if len(voters) == 0 {
@@ -303,7 +303,7 @@ func (m *Group) quorum() string {
 	}
 	var missing []string
 	for _, id := range voters {
-		if !m.answers(id) {
+		if !m.connected(id) {
 			missing = append(missing, m.describeVoter(id))
 		}
 	}
@@ -342,7 +342,7 @@ func (m *Group) describeVoter(id raft.ServerID) string {
 func (m *Group) CaughtUp(ctx context.Context) error {
 	var index uint64
 	err := m.retry(ctx, func(ctx context.Context) error {
-		reply, err := m.askLeader(ctx, transport.MethodReadIndex, nil, m.readIndexHere)
+		reply, err := m.callLeader(ctx, transport.MethodReadIndex, nil, m.serveReadIndex)
 		if err != nil {
 			return err
 		}
@@ -358,20 +358,20 @@ func (m *Group) CaughtUp(ctx context.Context) error {
 	return m.WaitView(ctx, func(v *metadata.View) bool { return v.Index() >= index })
 }
 
-// readIndexHere answers with the index of the leader's view (Raft thesis, section
+// serveReadIndex answers with the index of the leader's view (Raft thesis, section
 // 6.4). A change is acknowledged only after its leader has applied it, and a
 // leader that has passed its barrier has applied all of earlier terms; so the
 // view holds every acknowledged change, if this node still led when it was read:
 // that is what a majority confirms afterwards. raft's commit index would not do:
 // entries that the state machine never sees move it too.
-func (m *Group) readIndexHere(ctx context.Context, _ []byte) ([]byte, error) {
+func (m *Group) serveReadIndex(ctx context.Context, _ []byte) ([]byte, error) {
 	in := m.current()
 	if in == nil || !in.leads() {
 		return nil, m.notLeader()
 	}
 	term := segment.Term(in.readyTerm.Load())
 	index := m.View().Index()
-	if err := in.facade.Confirm(ctx, term); err != nil || !in.leads() {
+	if err := in.transport.Confirm(ctx, term); err != nil || !in.leads() {
 		return nil, m.notLeader()
 	}
 	return binary.BigEndian.AppendUint64(nil, index), nil
@@ -390,27 +390,27 @@ func (m *Group) serve(r *transport.Request, answer func(context.Context, []byte)
 	r.Reply(reply)
 }
 
-// MetaMethods are the methods that the metadata group answers.
-func (m *Group) MetaMethods() map[transport.Method]transport.Handler {
+// Handlers are the methods that the metadata group answers.
+func (m *Group) Handlers() map[transport.Method]transport.Handler {
 	return map[transport.Method]transport.Handler{
-		transport.MethodFounding: m.handleIntroduction,
+		transport.MethodFounding: m.handleHello,
 		transport.MethodJoin:     m.handleJoin,
 		transport.MethodMetaChange: func(r *transport.Request) {
-			m.serve(r, func(ctx context.Context, command []byte) ([]byte, error) { return m.changeFrom(ctx, r.Peer, command) })
+			m.serve(r, func(ctx context.Context, command []byte) ([]byte, error) { return m.applyChange(ctx, r.Peer, command) })
 		},
-		transport.MethodReadIndex: func(r *transport.Request) { m.serve(r, m.readIndexHere) },
-		transport.MethodQuorum:    func(r *transport.Request) { m.serve(r, m.quorumHere) },
+		transport.MethodReadIndex: func(r *transport.Request) { m.serve(r, m.serveReadIndex) },
+		transport.MethodQuorum:    func(r *transport.Request) { m.serve(r, m.serveQuorum) },
 	}
 }
 
-func (m *Group) handle() {
-	for method, handler := range m.MetaMethods() {
+func (m *Group) registerHandlers() {
+	for method, handler := range m.Handlers() {
 		m.config.Mux.Handle(method, handler)
 	}
 }
 
-func (m *Group) unhandle() {
-	for method := range m.MetaMethods() {
+func (m *Group) unregisterHandlers() {
+	for method := range m.Handlers() {
 		m.config.Mux.Handle(method, nil)
 	}
 }

@@ -19,11 +19,11 @@ import (
 func TestMetaChangeIsOfItsSender(t *testing.T) { synctest.Test(t, testMetaChangeIsOfItsSender) }
 
 func testMetaChangeIsOfItsSender(t *testing.T) {
-	net := newMetaNet(t)
+	net := newTestCluster(t)
 	net.timings.Heartbeat = testutil.LongTimings.Heartbeat // the leader stays
-	net.founded(3)
+	net.bootstrapped(3)
 	leader := net.leader()
-	var sender, third *metaNode
+	var sender, third *testNode
 	for _, n := range net.nodes {
 		switch {
 		case n == leader:
@@ -33,8 +33,8 @@ func testMetaChangeIsOfItsSender(t *testing.T) {
 			third = n
 		}
 	}
-	own := metadata.Origin{Node: sender.id, Session: sender.group.process.Load(), Sequence: 1000, Done: 1000}
-	others := metadata.Origin{Node: third.id, Session: third.group.process.Load(), Sequence: 1000, Done: 1000}
+	own := metadata.Origin{Node: sender.id, Session: sender.group.session.Load(), Sequence: 1000, Done: 1000}
+	others := metadata.Origin{Node: third.id, Session: third.group.session.Load(), Sequence: 1000, Done: 1000}
 	change := &metadata.DeleteTopic{ID: segment.TopicID{1}}
 	registration, foreign := sender.group.registration(), third.group.registration()
 	wrongDisk := *registration

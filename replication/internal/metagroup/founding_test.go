@@ -27,49 +27,49 @@ func TestDecide(t *testing.T) {
 	id := func(node metadata.NodeID, cluster string) transport.Peer {
 		return transport.Peer{Node: node, Incarnation: metadata.Incarnation(0x10 + node), Cluster: cluster}
 	}
-	empty := func(address string, node metadata.NodeID) answer {
-		return answer{address: address, peer: id(node, ""), said: introduction{List: list}}
+	empty := func(address string, node metadata.NodeID) probeResult {
+		return probeResult{address: address, peer: id(node, ""), hello: peerHello{List: list}}
 	}
-	member := func(address string, node metadata.NodeID, cluster string) answer {
-		return answer{address: address, peer: id(node, cluster), said: introduction{List: list, Member: true}}
+	member := func(address string, node metadata.NodeID, cluster string) probeResult {
+		return probeResult{address: address, peer: id(node, cluster), hello: peerHello{List: list, Member: true}}
 	}
-	dead := func(address string) answer { return answer{address: address, err: transport.ErrPeerDown} }
-	refused := func(address string, peer transport.Peer, text string) answer {
-		return answer{address: address, peer: peer, err: &transport.RefusedError{Reason: transport.RefusedDuplicate, Text: text, Peer: peer}}
+	dead := func(address string) probeResult { return probeResult{address: address, err: transport.ErrPeerDown} }
+	refused := func(address string, peer transport.Peer, text string) probeResult {
+		return probeResult{address: address, peer: peer, err: &transport.RefusedError{Reason: transport.RefusedDuplicate, Text: text, Peer: peer}}
 	}
-	otherList := answer{address: "c:1", peer: id(3, ""), said: introduction{List: []string{"a:1", "c:1"}}}
+	otherList := probeResult{address: "c:1", peer: id(3, ""), hello: peerHello{List: []string{"a:1", "c:1"}}}
 	reborn := transport.Peer{Node: 1, Incarnation: 0x77}
 	rows := []struct {
 		name    string
 		self    transport.Peer
 		without string
-		answers []answer
+		answers []probeResult
 		found   bool
 		cluster string
 		via     []string
 		trouble string // part of it
 	}{
-		{name: "the lowest id founds", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, found: true},
-		{name: "another waits for it", self: id(2, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 1 at a:1 founds"},
-		{name: "one is missing", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), dead("c:1")}, trouble: "c:1 does not answer"},
-		{name: "a name does not resolve", self: id(1, ""), answers: []answer{{address: "a:1", err: &net.DNSError{Name: "a"}}, empty("b:1", 2), empty("c:1", 3)}, trouble: "a:1 does not resolve yet"},
-		{name: "one has another list", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), otherList}, trouble: "node 3 at c:1 was started with --join a:1,c:1"},
-		{name: "two have one id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), {address: "c:1", peer: transport.Peer{Node: 2, Incarnation: 0x99}, said: introduction{List: list}}}, trouble: "b:1 and c:1 both have the node id 2"},
-		{name: "one has my id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), refused("c:1", reborn, "two nodes have the id 1")}, trouble: "c:1: two nodes have the id 1"},
-		{name: "one machine under two names", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 2)}, found: true},
-		{name: "I am not in my list", self: id(4, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "none of the --join addresses is this node itself"},
-		{name: "one belongs to a cluster", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
-		{name: "a cluster, and one that is dead", self: id(1, ""), answers: []answer{empty("a:1", 1), dead("b:1"), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
-		{name: "a cluster of which nobody is a member", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), {address: "c:1", peer: id(3, "C")}}, trouble: "no member of cluster C"},
-		{name: "the only one of a cluster has my id", self: id(1, ""), answers: []answer{empty("a:1", 1), empty("b:1", 2), refused("c:1", transport.Peer{Node: 1, Incarnation: 0x55, Cluster: "C"}, "two nodes have the id 1")}, trouble: "two nodes have the id 1"},
-		{name: "two clusters", self: id(1, ""), answers: []answer{empty("a:1", 1), member("b:1", 2, "B"), member("c:1", 3, "C")}, trouble: "another address of --join to cluster B"},
-		{name: "one that never comes", self: id(1, ""), without: "c:1", answers: []answer{empty("a:1", 1), empty("b:1", 2), dead("c:1")}, found: true},
-		{name: "the lowest never comes", self: id(2, ""), without: "a:1", answers: []answer{dead("a:1"), empty("b:1", 2), empty("c:1", 3)}, found: true},
-		{name: "not the lowest of the others", self: id(3, ""), without: "a:1", answers: []answer{dead("a:1"), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 2 at b:1 founds"},
-		{name: "it came after all, with a cluster", self: id(2, ""), without: "a:1", answers: []answer{member("a:1", 1, "C"), empty("b:1", 2), empty("c:1", 3)}, cluster: "C", via: []string{"a:1"}},
-		{name: "without covers one address only", self: id(2, ""), without: "a:1", answers: []answer{dead("a:1"), empty("b:1", 2), dead("c:1")}, trouble: "c:1 does not answer"},
-		{name: "another disk founds nothing", self: id(1, "C"), answers: []answer{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "no broker of cluster C answers"},
-		{name: "another disk joins its own", self: id(1, "C"), answers: []answer{empty("a:1", 1), member("b:1", 2, "B"), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
+		{name: "the lowest id founds", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, found: true},
+		{name: "another waits for it", self: id(2, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 1 at a:1 founds"},
+		{name: "one is missing", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), dead("c:1")}, trouble: "c:1 does not answer"},
+		{name: "a name does not resolve", self: id(1, ""), answers: []probeResult{{address: "a:1", err: &net.DNSError{Name: "a"}}, empty("b:1", 2), empty("c:1", 3)}, trouble: "a:1 does not resolve yet"},
+		{name: "one has another list", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), otherList}, trouble: "node 3 at c:1 was started with --join a:1,c:1"},
+		{name: "two have one id", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), {address: "c:1", peer: transport.Peer{Node: 2, Incarnation: 0x99}, hello: peerHello{List: list}}}, trouble: "b:1 and c:1 both have the node id 2"},
+		{name: "one has my id", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), refused("c:1", reborn, "two nodes have the id 1")}, trouble: "c:1: two nodes have the id 1"},
+		{name: "one machine under two names", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), empty("c:1", 2)}, found: true},
+		{name: "I am not in my list", self: id(4, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "none of the --join addresses is this node itself"},
+		{name: "one belongs to a cluster", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
+		{name: "a cluster, and one that is dead", self: id(1, ""), answers: []probeResult{empty("a:1", 1), dead("b:1"), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
+		{name: "a cluster of which nobody is a member", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), {address: "c:1", peer: id(3, "C")}}, trouble: "no member of cluster C"},
+		{name: "the only one of a cluster has my id", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), refused("c:1", transport.Peer{Node: 1, Incarnation: 0x55, Cluster: "C"}, "two nodes have the id 1")}, trouble: "two nodes have the id 1"},
+		{name: "two clusters", self: id(1, ""), answers: []probeResult{empty("a:1", 1), member("b:1", 2, "B"), member("c:1", 3, "C")}, trouble: "another address of --join to cluster B"},
+		{name: "one that never comes", self: id(1, ""), without: "c:1", answers: []probeResult{empty("a:1", 1), empty("b:1", 2), dead("c:1")}, found: true},
+		{name: "the lowest never comes", self: id(2, ""), without: "a:1", answers: []probeResult{dead("a:1"), empty("b:1", 2), empty("c:1", 3)}, found: true},
+		{name: "not the lowest of the others", self: id(3, ""), without: "a:1", answers: []probeResult{dead("a:1"), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 2 at b:1 founds"},
+		{name: "it came after all, with a cluster", self: id(2, ""), without: "a:1", answers: []probeResult{member("a:1", 1, "C"), empty("b:1", 2), empty("c:1", 3)}, cluster: "C", via: []string{"a:1"}},
+		{name: "without covers one address only", self: id(2, ""), without: "a:1", answers: []probeResult{dead("a:1"), empty("b:1", 2), dead("c:1")}, trouble: "c:1 does not answer"},
+		{name: "another disk founds nothing", self: id(1, "C"), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "no broker of cluster C answers"},
+		{name: "another disk joins its own", self: id(1, "C"), answers: []probeResult{empty("a:1", 1), member("b:1", 2, "B"), member("c:1", 3, "C")}, cluster: "C", via: []string{"c:1"}},
 	}
 	for _, row := range rows {
 		for i, a := range row.answers {
@@ -78,15 +78,15 @@ func TestDecide(t *testing.T) {
 			}
 		}
 		d := decide(row.self, list, row.without, row.answers)
-		trouble := strings.Join(d.trouble, "; ")
+		trouble := strings.Join(d.reasons, "; ")
 		var via []string
 		for _, a := range d.via {
 			via = append(via, a.address)
 		}
-		if d.found != row.found || d.cluster != row.cluster || !slices.Equal(via, row.via) || !strings.Contains(trouble, row.trouble) {
+		if d.bootstrap != row.found || d.cluster != row.cluster || !slices.Equal(via, row.via) || !strings.Contains(trouble, row.trouble) {
 			t.Errorf("%s: %+v", row.name, d)
 		}
-		if !d.found && d.cluster == "" && trouble == "" {
+		if !d.bootstrap && d.cluster == "" && trouble == "" {
 			t.Errorf("%s: waits without a reason", row.name)
 		}
 	}
@@ -100,20 +100,20 @@ func TestNormalize(t *testing.T) {
 }
 
 // ranAs reports whether raft ran as this server, as far as the log goes back.
-func (n *metaNode) ranAs(id raft.ServerID) bool {
+func (n *testNode) ranAs(id raft.ServerID) bool {
 	return n.logs.Has(fmt.Sprintf("%q server=%s", "metadata replica runs", id))
 }
 
 // waits requires that the node waits for a reason that has this text.
-func (n *metaNode) waits(text string) {
+func (n *testNode) waits(text string) {
 	n.net.Helper()
 	testutil.Eventually(n.net.T, "node to wait for: "+text, func() bool { return strings.Contains(n.group.Waiting(), text) })
 }
 
 func TestFoundersWaitForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founders(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapNodes(3)
 		nodes[0].start()
 		nodes[1].start()
 		nodes[0].waits("host3:1 does not answer")
@@ -137,8 +137,8 @@ func TestFoundersWaitForAll(t *testing.T) {
 
 func TestFoundWithout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founders(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapNodes(3)
 		nodes[1].without = "host1:1"
 		nodes[1].start()
 		nodes[2].start()
@@ -156,26 +156,26 @@ func TestFoundWithout(t *testing.T) {
 
 // emptyBroker answers introductions like a broker with an empty disk, and asks
 // nobody.
-func (n *metaNode) emptyBroker() (stop func()) {
+func (n *testNode) emptyBroker() (stop func()) {
 	n.net.Helper()
 	listener, err := n.net.network.Listen(n.address)
 	testutil.Must(n.net.T, err)
 	own := transport.Identity{Node: n.id, Incarnation: datadir.NewIncarnation()}
 	mux := transport.New(transport.Config{Listener: listener, Dial: n.net.network.Dialer(transporttest.Host(n.address)),
 		Identity: func() transport.Identity { return own }, Logger: testutil.Discard()})
-	said, err := json.Marshal(introduction{Address: n.address, List: normalize(n.list)})
+	said, err := json.Marshal(peerHello{Address: n.address, List: normalize(n.list)})
 	testutil.Must(n.net.T, err)
 	mux.Handle(transport.MethodFounding, func(r *transport.Request) { r.Reply(said) })
 	mux.Start()
 	return func() { _ = mux.Close() }
 }
 
-// twoOfThreeFounders founds a cluster whose third broker has an empty disk and never
+// twoOfThreeJoined founds a cluster whose third broker has an empty disk and never
 // joins; stop ends it.
-func twoOfThreeFounders(t *testing.T) (net *metaNet, nodes []*metaNode, stop func()) {
+func twoOfThreeJoined(t *testing.T) (net *testCluster, nodes []*testNode, stop func()) {
 	t.Helper()
-	net = newMetaNet(t)
-	nodes = net.founders(3)
+	net = newTestCluster(t)
+	nodes = net.bootstrapNodes(3)
 	stop = nodes[2].emptyBroker()
 	nodes[0].start()
 	nodes[1].start()
@@ -183,9 +183,9 @@ func twoOfThreeFounders(t *testing.T) (net *metaNet, nodes []*metaNode, stop fun
 	return net, nodes, stop
 }
 
-// founding requires that a node comes to see the founding as far as that; an empty
+// wantBootstrapProgress requires that a node comes to see the founding as far as that; an empty
 // text stands for its end, when all registered brokers have a vote.
-func (n *metaNode) founding(want string) {
+func (n *testNode) wantBootstrapProgress(want string) {
 	n.net.Helper()
 	testutil.Eventually(n.net.T, fmt.Sprintf("node %d to see the founding: %q", n.id, want), func() bool {
 		progress, _ := n.group.View().Founding()
@@ -200,9 +200,9 @@ func (n *metaNode) founding(want string) {
 // all started again before the third comes.
 func TestFoundingLastsUntilAllHaveJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, nodes, stop := twoOfThreeFounders(t)
+		net, nodes, stop := twoOfThreeJoined(t)
 		for _, n := range nodes[:2] {
-			n.founding("2 of 3 founding brokers have joined")
+			n.wantBootstrapProgress("2 of 3 founding brokers have joined")
 		}
 		stop()
 		for _, n := range nodes[:2] {
@@ -213,7 +213,7 @@ func TestFoundingLastsUntilAllHaveJoined(t *testing.T) {
 		}
 		net.settled()
 		for _, n := range nodes[:2] {
-			n.founding("2 of 3 founding brokers have joined")
+			n.wantBootstrapProgress("2 of 3 founding brokers have joined")
 		}
 		own := metadata.Replica{Node: 2, Incarnation: 7, NodeIncarnation: nodes[1].node.Incarnation()}
 		_, err := nodes[1].change(&metadata.CreateTopic{Name: "early", ID: segment.NewTopicID(), Partitions: []metadata.Partition{{Replicas: []metadata.Replica{own}}}})
@@ -227,11 +227,11 @@ func TestFoundingLastsUntilAllHaveJoined(t *testing.T) {
 		nodes[2].start()
 		net.settled()
 		for _, n := range nodes {
-			n.founding("")
+			n.wantBootstrapProgress("")
 		}
 		nodes[2].stop()
 		nodes[0].kill().start().serves()
-		nodes[0].founding("")
+		nodes[0].wantBootstrapProgress("")
 		nodes[1].create("later")
 	})
 }
@@ -240,14 +240,14 @@ func TestFoundingLastsUntilAllHaveJoined(t *testing.T) {
 // is there. It comes back as another incarnation, and the cluster is founded.
 func TestFounderWipedDuringTheFounding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, nodes, stop := twoOfThreeFounders(t)
+		_, nodes, stop := twoOfThreeJoined(t)
 		nodes[1].kill().wipe()
 		nodes[1].start()
 		stop()
 		nodes[2].start()
 		for _, n := range nodes {
 			n.serves()
-			n.founding("")
+			n.wantBootstrapProgress("")
 		}
 		nodes[1].create("kept")
 	})
@@ -257,14 +257,14 @@ func TestFounderWipedDuringTheFounding(t *testing.T) {
 // member already.
 func TestDoWithoutAFounderThatNeverJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, nodes, stop := twoOfThreeFounders(t)
+		_, nodes, stop := twoOfThreeJoined(t)
 		stop()
-		nodes[0].founding("2 of 3 founding brokers have joined")
+		nodes[0].wantBootstrapProgress("2 of 3 founding brokers have joined")
 		nodes[1].stop()
 		nodes[1].without = "host3:1"
 		nodes[1].start()
 		for _, n := range nodes[:2] {
-			n.founding("")
+			n.wantBootstrapProgress("")
 		}
 		nodes[0].create("kept")
 	})
@@ -275,8 +275,8 @@ func TestDoWithoutAFounderThatNeverJoined(t *testing.T) {
 func TestOneWipedFounderJoinsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, victim := range []int{0, 2} {
-			net := newMetaNet(t)
-			nodes := net.founded(3)
+			net := newTestCluster(t)
+			nodes := net.bootstrapped(3)
 			nodes[1].create("kept")
 			cluster, before := nodes[victim].node.ClusterID(), nodes[victim].group.serverID()
 			nodes[victim].stop().wipe()
@@ -302,8 +302,8 @@ func TestOneWipedFounderJoinsAgain(t *testing.T) {
 // flags they had, must not found a second cluster beside the third one's.
 func TestTwoWipedFoundersFoundNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		cluster := nodes[2].node.ClusterID()
 		for _, n := range nodes {
 			n.stop()
@@ -333,10 +333,10 @@ func TestTwoWipedFoundersFoundNothing(t *testing.T) {
 
 func TestSecondBrokerWithOneID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		owner := nodes[1].node.Incarnation()
-		twin := &metaNode{net: net, id: 2, address: "twin:1", list: nodes[0].list, logs: &testutil.LogBuffer{}}
+		twin := &testNode{net: net, id: 2, address: "twin:1", list: nodes[0].list, logs: &testutil.LogBuffer{}}
 		twin.wipe()
 		net.nodes[102] = twin
 		defer delete(net.nodes, 102)
@@ -363,12 +363,12 @@ func TestSecondBrokerWithOneID(t *testing.T) {
 
 func TestBrokerOfAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		alone := net.add(5).start() // a cluster of its own
 		alone.serves()
 		cluster := alone.node.ClusterID()
 		alone.stop()
-		nodes := net.founded(3)
+		nodes := net.bootstrapped(3)
 		alone.list = nodes[0].list
 		alone.start().serves()
 		if alone.node.ClusterID() != cluster || nodes[0].group.View().BrokerCount() != 3 {
@@ -392,11 +392,11 @@ func TestBrokerOfAnotherCluster(t *testing.T) {
 // once for all of them; a node among its own says nothing.
 func TestAnotherClusterIsSaidOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		alone := net.add(5).start()
 		alone.serves()
 		alone.stop()
-		nodes := net.founders(3)
+		nodes := net.bootstrapNodes(3)
 		alone.list = nodes[0].list
 		alone.start().serves()
 		for _, n := range nodes {
@@ -407,8 +407,8 @@ func TestAnotherClusterIsSaidOnce(t *testing.T) {
 		}
 		const line = "a --join address belongs to another cluster"
 		testutil.Eventually(t, "a line that says so", func() bool { return alone.logs.Has(line) })
-		alone.group.findStrangers() // all addresses answer now
-		nodes[0].group.findStrangers()
+		alone.group.warnOfForeignClusters() // all addresses answer now
+		nodes[0].group.warnOfForeignClusters()
 		if n := alone.logs.Count(line); n != 2 {
 			t.Errorf("it is said %d times", n)
 		}
@@ -422,8 +422,8 @@ func TestAnotherClusterIsSaidOnce(t *testing.T) {
 // themselves say; the list is only for a beginning.
 func TestComesBackElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		before := nodes[1].node.Incarnation()
 		nodes[0].stop() // so that node 2 is needed for a quorum, though node 3 cannot dial it
 		nodes[1].stop()
@@ -444,8 +444,8 @@ func TestComesBackElsewhere(t *testing.T) {
 
 func TestFourthBrokerJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		net.founded(3)
+		net := newTestCluster(t)
+		net.bootstrapped(3)
 		fourth := net.add(4, "host2:1") // its own address need not be in the list
 		fourth.start()
 		net.settled()
@@ -459,7 +459,7 @@ func TestFourthBrokerJoins(t *testing.T) {
 
 func TestUnknownCommandStopsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		n := net.add(1).start()
 		n.serves()
 		future := n.group.current().raft.Apply([]byte("what a newer version might write"), time.Second)
@@ -522,9 +522,9 @@ func TestNextMember(t *testing.T) {
 		{name: "unregistered without a vote", voters: []raft.ServerID{id(1, 1)}, others: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7), id(8, 8)}, want: "removing the unregistered broker 8/0000000000000008"},
 	}
 	for _, row := range rows {
-		g := groupMembers{own: id(1, 1), view: state.View(), matches: map[raft.ServerID]transport.Match{}, commit: 10,
-			answers: func(id raft.ServerID) bool { return !slices.Contains(row.silent, id) }, runs: func(raft.ServerID) bool { return true },
-			gone: func(raft.ServerID) bool { return false }}
+		g := membership{self: id(1, 1), view: state.View(), matches: map[raft.ServerID]transport.Match{}, commit: 10,
+			connected: func(id raft.ServerID) bool { return !slices.Contains(row.silent, id) }, running: func(raft.ServerID) bool { return true },
+			absentTooLong: func(raft.ServerID) bool { return false }}
 		for _, v := range row.voters {
 			g.servers = append(g.servers, raft.Server{Suffrage: raft.Voter, ID: v})
 		}

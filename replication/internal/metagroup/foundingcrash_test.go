@@ -12,7 +12,7 @@ import (
 // crashing starts the node so that its nth change of the disk is the last one
 // before a power cut, and ends what is left. False: it made fewer changes before
 // it served.
-func (n *metaNode) crashing(nth int) bool {
+func (n *testNode) crashing(nth int) bool {
 	cut := make(chan struct{})
 	disk := n.fs
 	fault := disk.Inject(crashfs.Fault{Op: crashfs.OpChange, Nth: nth, Do: func() {
@@ -47,7 +47,7 @@ func (n *metaNode) crashing(nth int) bool {
 func TestCrashWhileFounding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for nth := 1; ; nth++ {
-			net := newMetaNet(t)
+			net := newTestCluster(t)
 			n := net.add(1)
 			crashed := n.crashing(nth)
 			n.start().serves()
@@ -70,7 +70,7 @@ func TestCrashWhileFounding(t *testing.T) {
 func TestCrashWhileJoining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for nth, crashed := 1, true; crashed; nth += 2 {
-			net := newMetaNet(t)
+			net := newTestCluster(t)
 			first := net.add(1).start()
 			first.serves()
 			second := net.add(2, "host1:1")

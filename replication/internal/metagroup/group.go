@@ -92,35 +92,35 @@ type Config struct {
 // Group is this node's part of the metadata group. All methods may be called
 // concurrently.
 type Group struct {
-	config   Config
-	logger   *slog.Logger
-	node     *datadir.Node
-	view     atomic.Pointer[metadata.View]
-	calls    *callTable
-	peers    raftutil.PeerStates
-	book     addressBook
-	disk     *raftutil.DiskHealth // of config.Dir
-	watchers syncutil.Notifier    // of view and leader
-	leaders  syncutil.Notifier    // of the leader alone
-	ctx      context.Context
-	cancel   context.CancelFunc
-	work     sync.WaitGroup
-	process  atomic.Uint64 // the session registered for this process
-	changing atomic.Int64  // changes on their way through the log of this leader
-	holding  atomic.Bool   // no more of them now; see handOver
-	replaced chan replaced // capacity 1: this disk must become another one
-	asked    chan struct{} // capacity 1: a node that was never seen has introduced itself
-	waiting  atomic.Pointer[string]
-	stored   atomic.Pointer[[]raft.ServerID] // the voters on disk, before raft runs
+	config          Config
+	logger          *slog.Logger
+	node            *datadir.Node
+	view            atomic.Pointer[metadata.View]
+	calls           *callTable
+	peers           raftutil.PeerStates
+	addresses       addressBook
+	disk            *raftutil.DiskHealth // of config.Dir
+	watchers        syncutil.Notifier    // of view and leader
+	leaderWatchers  syncutil.Notifier    // of the leader alone
+	ctx             context.Context
+	cancel          context.CancelFunc
+	work            sync.WaitGroup
+	session         atomic.Uint64    // the session registered for this process
+	changesInFlight atomic.Int64     // changes on their way through the log of this leader
+	changesPaused   atomic.Bool      // no more of them now; see handOver
+	replaced        chan replacement // capacity 1: this disk must become another one
+	asked           chan struct{}    // capacity 1: a node that was never seen has introduced itself
+	waitText        atomic.Pointer[string]
+	diskVoters      atomic.Pointer[[]raft.ServerID] // the voters on disk, before raft runs
 	// registering is held by the leader: with weight 1 while it commits a registration, and in full
 	// while it sets the cluster level.
 	registering *semaphore.Weighted
 
-	mu       sync.Mutex
-	instance *metaInstance           // nil while this node is no member
-	visitors map[transport.Peer]bool // who introduced itself while this node was no member
-	moved    chan struct{}           // closed and replaced whenever the view changes
-	closed   bool
+	mu          sync.Mutex
+	instance    *instance               // nil while this node is no member
+	visitors    map[transport.Peer]bool // who introduced itself while this node was no member
+	viewChanged chan struct{}           // closed and replaced whenever the view changes
+	closed      bool
 }
 
 // Open starts this node's part of the metadata group. It returns once
@@ -152,23 +152,23 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	}
 	config.Version = announcedVersion(config.Version)
 	m := &Group{config: config, logger: config.Logger, node: config.Node, calls: newCallTable(),
-		replaced: make(chan replaced, 1), asked: make(chan struct{}, 1), visitors: map[transport.Peer]bool{}, moved: make(chan struct{})}
+		replaced: make(chan replacement, 1), asked: make(chan struct{}, 1), visitors: map[transport.Peer]bool{}, viewChanged: make(chan struct{})}
 	m.disk = raftutil.NewDiskHealth(config.Dir, config.Logger)
-	m.book.unreachable = map[metadata.NodeID]string{}
+	m.addresses.unreachable = map[metadata.NodeID]string{}
 	if config.Advertise == nil {
-		m.book.rpc, m.book.kafka = config.RPCAddress, config.KafkaAddress
+		m.addresses.rpc, m.addresses.kafka = config.RPCAddress, config.KafkaAddress
 	}
 	m.registering = semaphore.NewWeighted(allRegistrations)
-	m.process.Store(newSession())
+	m.session.Store(newSession())
 	m.view.Store(&metadata.View{})
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.handle()
+	m.registerHandlers()
 	config.Mux.Start()
 	for _, p := range m.node.KnownPeers() {
 		config.Mux.SetAddress(p.Node, p.Address)
 	}
 	member := m.node.IsMember()
-	first, err := m.begin()
+	first, err := m.startLocal()
 	if err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
@@ -177,29 +177,29 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	m.work.Go(m.confirmLevels)
 	m.work.Go(m.raiseStartsHourly)
 	m.work.Go(func() { m.run(first) })
-	m.work.Go(m.complain)
+	m.work.Go(m.logWaiting)
 	if config.FoundWithout != "" {
-		m.work.Go(m.doWithout)
+		m.work.Go(m.bootstrapWithout)
 	}
 	if member {
-		m.work.Go(m.findStrangers)
+		m.work.Go(m.warnOfForeignClusters)
 	}
 	return m, nil
 }
 
-// begin does what needs no other node.
-func (m *Group) begin() (start, error) {
+// startLocal does what needs no other node.
+func (m *Group) startLocal() (startState, error) {
 	switch {
 	case m.node.IsMember():
 		return m.openMember()
 	case m.node.ClusterID() == "" && len(m.config.Join) == 0:
-		return start{}, m.found(1)
+		return startState{}, m.bootstrap(1)
 	}
-	return start{}, nil
+	return startState{}, nil
 }
 
-// start is what run begins with.
-type start struct {
+// startState is what run begins with.
+type startState struct {
 	stores datadir.MetaStores // of a member whose instance may not run before a peer was asked
 	lost   error              // a member's stores are gone: nothing may run as this incarnation
 }
@@ -215,14 +215,14 @@ func newSession() uint64 {
 // run brings this node into the group and keeps it registered, until Close. When
 // the disk turns out to be an old copy, or to have lost its part of the group, it
 // becomes another disk and begins again.
-func (m *Group) run(first start) {
+func (m *Group) run(first startState) {
 	for m.ctx.Err() == nil {
-		err := m.live(first)
-		first = start{}
+		err := m.runIncarnation(first)
+		first = startState{}
 		if m.ctx.Err() != nil {
 			return
 		}
-		if !errors.Is(err, errOtherDisk) {
+		if !errors.Is(err, errStaleDisk) {
 			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
 			return
 		}
@@ -231,20 +231,20 @@ func (m *Group) run(first start) {
 			return
 		}
 		m.logger.Warn("this disk is no longer the broker it was: it joins again as a new incarnation", "err", err, "incarnation", m.node.Incarnation())
-		if err := m.becomeOther(); err != nil {
+		if err := m.reincarnate(); err != nil {
 			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
 			return
 		}
 	}
 }
 
-// live takes part until ctx ends or an error.
-func (m *Group) live(first start) error {
+// runIncarnation takes part until ctx ends or an error.
+func (m *Group) runIncarnation(first startState) error {
 	if first.lost != nil {
 		return first.lost
 	}
 	if first.stores != nil {
-		if err := m.askBeforeStart(first.stores); err != nil {
+		if err := m.checkDiskWithPeers(first.stores); err != nil {
 			return errors.Join(err, first.stores.Close())
 		}
 		if err := m.startInstance(first.stores); err != nil {
@@ -252,7 +252,7 @@ func (m *Group) live(first start) error {
 		}
 	}
 	if m.current() == nil {
-		if err := m.enter(); err != nil {
+		if err := m.bootstrapOrJoin(); err != nil {
 			return err
 		}
 	}
@@ -262,13 +262,13 @@ func (m *Group) live(first start) error {
 	return m.watchIncarnation()
 }
 
-// refusedInterval is how often a broker looks whether others refuse it as replaced. It may
+// retiredCheckInterval is how often a broker looks whether others refuse it as replaced. It may
 // have been given up while it was away, by those who now follow another metadata group.
-const refusedInterval = time.Second
+const retiredCheckInterval = time.Second
 
 // watchIncarnation returns an error once the cluster has replaced this disk.
 func (m *Group) watchIncarnation() error {
-	tick := time.NewTicker(refusedInterval)
+	tick := time.NewTicker(retiredCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -280,7 +280,7 @@ func (m *Group) watchIncarnation() error {
 				return err
 			}
 		case <-tick.C:
-			err := m.refusedAsReplaced(nil)
+			err := m.rejectedAsReplaced(nil)
 			if err == nil && m.registrationOutdated() {
 				err = m.register()
 			}
@@ -293,15 +293,15 @@ func (m *Group) watchIncarnation() error {
 	}
 }
 
-// replaced is an incarnation of this disk that the cluster has replaced, and how
+// replacement is an incarnation of this disk that the cluster has replaced, and how
 // that was noticed. By the time it is heard the disk may be the next one.
-type replaced struct {
+type replacement struct {
 	incarnation metadata.Incarnation
 	err         error
 }
 
 // current is the running instance, nil while there is none.
-func (m *Group) current() *metaInstance {
+func (m *Group) current() *instance {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.instance
@@ -323,16 +323,16 @@ func (m *Group) publish(view *metadata.View) {
 		return
 	}
 	m.view.Store(view)
-	close(m.moved)
-	m.moved = make(chan struct{})
+	close(m.viewChanged)
+	m.viewChanged = make(chan struct{})
 	m.mu.Unlock()
 	m.watchers.Notify()
 }
 
-// leaderMoved tells everybody who waits for a leader. It is called in raft's own
+// notifyLeaderChange tells everybody who waits for a leader. It is called in raft's own
 // goroutines and does not wait.
-func (m *Group) leaderMoved() {
-	m.leaders.Notify()
+func (m *Group) notifyLeaderChange() {
+	m.leaderWatchers.Notify()
 	m.watchers.Notify()
 }
 
@@ -340,7 +340,7 @@ func (m *Group) leaderMoved() {
 func (m *Group) WaitView(ctx context.Context, wanted func(*metadata.View) bool) error {
 	for {
 		m.mu.Lock()
-		moved := m.moved
+		moved := m.viewChanged
 		m.mu.Unlock()
 		if wanted(m.View()) {
 			return nil
@@ -372,49 +372,49 @@ func (m *Group) Leader() (metadata.NodeID, bool) {
 // Waiting says in one line what keeps this node from taking part, empty if
 // nothing does. It is logged each 5 s.
 func (m *Group) Waiting() string {
-	if text := m.waiting.Load(); text != nil {
+	if text := m.waitText.Load(); text != nil {
 		return *text
 	}
 	return ""
 }
 
-func (m *Group) waitFor(format string, args ...any) {
+func (m *Group) setWaiting(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	m.waiting.Store(&text)
+	m.waitText.Store(&text)
 }
 
-func (m *Group) waitNoMore() { m.waiting.Store(nil) }
+func (m *Group) clearWaiting() { m.waitText.Store(nil) }
 
 const (
-	// complaintInterval is how often a node that cannot go on says why, after the
+	// waitLogInterval is how often a node that cannot go on says why, after the
 	// first second.
-	complaintInterval = 5
+	waitLogInterval = 5
 	// LeaderlessGrace is how many seconds a member or a partition may be without a leader,
 	// or the cluster without some of its founders, before it says so: an election is no
 	// trouble.
 	LeaderlessGrace = 3
 )
 
-// complain logs what the group waits for.
-func (m *Group) complain() { Complain(m.ctx, m.logger, m.Trouble) }
+// logWaiting logs what the group waits for.
+func (m *Group) logWaiting() { LogWaiting(m.ctx, m.logger, m.WaitReason) }
 
-// Trouble is what the group waits for, empty for nothing, and for how many seconds that
+// WaitReason is what the group waits for, empty for nothing, and for how many seconds that
 // is none.
-func (m *Group) Trouble() (text string, grace int) {
+func (m *Group) WaitReason() (text string, grace int) {
 	if text = m.Waiting(); text != "" {
 		return text, 1
 	}
 	if m.leaderless() {
-		text = m.quorum()
+		text = m.quorumStatus()
 	}
 	if text == "" {
-		text = m.founding()
+		text = m.bootstrapStatus()
 	}
 	return text, LeaderlessGrace
 }
 
-// Complain logs trouble as long as there is some, now and then, until ctx ends.
-func Complain(ctx context.Context, logger *slog.Logger, trouble func() (text string, grace int)) {
+// LogWaiting logs trouble as long as there is some, now and then, until ctx ends.
+func LogWaiting(ctx context.Context, logger *slog.Logger, trouble func() (text string, grace int)) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	waited := 0 // seconds
@@ -430,7 +430,7 @@ func Complain(ctx context.Context, logger *slog.Logger, trouble func() (text str
 			continue
 		}
 		waited++
-		if waited >= grace && (waited-grace)%complaintInterval == 0 {
+		if waited >= grace && (waited-grace)%waitLogInterval == 0 {
 			logger.Warn("waiting: " + text)
 		}
 	}
@@ -456,7 +456,7 @@ func (m *Group) liveLeader() (metadata.NodeID, bool) {
 	}
 	id := in.leader()
 	node, _, err := transport.ParseServerID(id)
-	if err != nil || !m.answers(id) {
+	if err != nil || !m.connected(id) {
 		return raftutil.NoLeader, false
 	}
 	return node, true
@@ -497,10 +497,10 @@ const saveRetry = time.Second
 
 func (m *Group) followBrokers(view *metadata.View, seen map[metadata.NodeID]uint64) error {
 	saved := m.forgetUnregistered(view)
-	peers := m.savedLater(view, saved)
+	peers := m.newerSavedPeers(view, saved)
 	for b := range view.Brokers() {
 		if b.Node == m.node.ID() {
-			m.checkOwn(b)
+			m.checkOwnRegistration(b)
 			continue
 		}
 		if slices.ContainsFunc(peers, func(p datadir.Peer) bool { return p.Node == b.Node }) {
@@ -521,9 +521,9 @@ func (m *Group) followBrokers(view *metadata.View, seen map[metadata.NodeID]uint
 	return m.node.SetPeers(peers)
 }
 
-// savedLater are the saved brokers of which a view knows less. Until it has the registration of
+// newerSavedPeers are the saved brokers of which a view knows less. Until it has the registration of
 // this process it may be an old snapshot, or a part of the log.
-func (m *Group) savedLater(view *metadata.View, saved []datadir.Peer) []datadir.Peer {
+func (m *Group) newerSavedPeers(view *metadata.View, saved []datadir.Peer) []datadir.Peer {
 	if m.registeredIn(view) {
 		return nil
 	}
@@ -546,16 +546,16 @@ func (m *Group) forgetUnregistered(view *metadata.View) []datadir.Peer {
 	})
 }
 
-// checkOwn notices that another incarnation has taken over this node's id.
-func (m *Group) checkOwn(own *metadata.Broker) {
+// checkOwnRegistration notices that another incarnation has taken over this node's id.
+func (m *Group) checkOwnRegistration(own *metadata.Broker) {
 	if incarnation := m.node.Incarnation(); slices.Contains(own.Retired, incarnation) {
-		m.mustBecomeOther(incarnation, fmt.Errorf("%w: node id %d was taken over by the broker at %s (incarnation %s)", errOtherDisk, own.Node, own.RPCAddress, own.Incarnation))
+		m.requestReincarnation(incarnation, fmt.Errorf("%w: node id %d was taken over by the broker at %s (incarnation %s)", errStaleDisk, own.Node, own.RPCAddress, own.Incarnation))
 	}
 }
 
-func (m *Group) mustBecomeOther(incarnation metadata.Incarnation, err error) {
+func (m *Group) requestReincarnation(incarnation metadata.Incarnation, err error) {
 	select {
-	case m.replaced <- replaced{incarnation, err}:
+	case m.replaced <- replacement{incarnation, err}:
 	default:
 	}
 }
@@ -571,7 +571,7 @@ func (m *Group) Close() error {
 		return nil
 	}
 	m.handOver()
-	m.unhandle()
+	m.unregisterHandlers()
 	m.cancel()
 	err := m.stopInstance()
 	m.work.Wait()
@@ -587,7 +587,7 @@ func (m *Group) serverID() raft.ServerID {
 }
 
 // Session identifies this process in the broker's registration.
-func (m *Group) Session() uint64 { return m.process.Load() }
+func (m *Group) Session() uint64 { return m.session.Load() }
 
 // Disk returns the health of the disk that holds the group's stores.
 func (m *Group) Disk() *raftutil.DiskHealth { return m.disk }

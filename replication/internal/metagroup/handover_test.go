@@ -15,8 +15,8 @@ import (
 // when the node comes back (seen in the soak: three seconds without a leader).
 func TestMetaStoppingNodeStandsForNoElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		first := nodes[0]
 		for _, other := range nodes[1:] {
 			net.network.Isolate(transporttest.Host(first.address), transporttest.Host(other.address))
@@ -27,7 +27,7 @@ func TestMetaStoppingNodeStandsForNoElection(t *testing.T) {
 			_, leader := in.raft.LeaderWithID()
 			return leader == ""
 		})
-		own, err := in.up()
+		own, err := in.groupUp()
 		testutil.Must(t, err)
 		stop := func(closed bool) {
 			m.mu.Lock()

@@ -15,9 +15,9 @@ import (
 // follower that has lost its vote another one at once.
 func TestMetaMembersAreHeldToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		net.timings.Heartbeat = testutil.LongTimings.Heartbeat // another leader would not be held
-		nodes := net.founded(3)
+		nodes := net.bootstrapped(3)
 		var m *Group
 		testutil.Eventually(t, "a leader", func() bool {
 			for _, n := range nodes {
@@ -30,7 +30,7 @@ func TestMetaMembersAreHeldToo(t *testing.T) {
 		in := m.current()
 		voters := func() int { return len(raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers)) }
 		testutil.Eventually(t, "three voters", func() bool { return voters() == 3 })
-		m.holding.Store(true)
+		m.changesPaused.Store(true)
 		for _, s := range in.raft.GetConfiguration().Configuration().Servers {
 			if s.ID != in.id {
 				testutil.Must(t, in.raft.DemoteVoter(s.ID, 0, testutil.Timeout).Error())
@@ -43,7 +43,7 @@ func TestMetaMembersAreHeldToo(t *testing.T) {
 			}
 			testutil.Pause()
 		}
-		m.holding.Store(false)
+		m.changesPaused.Store(false)
 		testutil.Eventually(t, "the vote", func() bool { return voters() == 3 || in.raft.State() != raft.Leader })
 	})
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// An introduction is what two nodes tell each other whenever one of them starts:
+// An peerHello is what two nodes tell each other whenever one of them starts:
 // request and answer of MethodFounding have the same form. Node id, incarnation
 // and cluster are in the handshake; the rest is here, as JSON, because it is sent
 // seldom and newer versions add to it.
-type introduction struct {
+type peerHello struct {
 	// Address is where the sender is dialled; empty while it does not know that itself.
 	Address string `json:"address"`
 	// Version is the sender's release and the levels that it supports, as it registers them. Release
@@ -31,14 +31,14 @@ type introduction struct {
 	List []string `json:"list,omitempty"`
 	// Member: the sender has its part of its cluster's metadata group.
 	Member bool `json:"member,omitempty"`
-	// You is what the sender knows of the receiver's registration.
-	You *registered `json:"you,omitempty"`
+	// Receiver is what the sender knows of the receiver's registration.
+	Receiver *knownRegistration `json:"you,omitempty"`
 	// Up is the sender's replica of the metadata group, nil while it does not run.
 	Up *replicaUp `json:"up,omitempty"`
 }
 
-// registered is a broker as the metadata has it.
-type registered struct {
+// knownRegistration is a broker as the metadata has it.
+type knownRegistration struct {
 	Incarnation datadir.HexNumber `json:"incarnation"`        // of the broker now
 	Starts      uint64            `json:"starts"`             // its start counter
 	Replaced    bool              `json:"replaced,omitempty"` // the receiver's incarnation was replaced by it
@@ -54,54 +54,54 @@ type replicaUp struct {
 }
 
 const (
-	// maxIntroduction bounds an introduction in bytes.
-	maxIntroduction = 256 << 10
-	// introduceTimeout bounds one introduction.
-	introduceTimeout = time.Second
+	// maxHelloSize bounds an introduction in bytes.
+	maxHelloSize = 256 << 10
+	// helloTimeout bounds one introduction.
+	helloTimeout = time.Second
 	// upInterval is how often a replica without a leader, or that is no member yet,
 	// introduces itself again, and the leader to who is no member yet.
 	upInterval = 250 * time.Millisecond
 )
 
-func decodeIntroduction(b []byte) (introduction, error) {
-	var i introduction
-	if len(b) > maxIntroduction {
-		return i, fmt.Errorf("introduction of %d bytes, at most %d", len(b), maxIntroduction)
+func decodeHello(b []byte) (peerHello, error) {
+	var i peerHello
+	if len(b) > maxHelloSize {
+		return i, fmt.Errorf("introduction of %d bytes, at most %d", len(b), maxHelloSize)
 	}
 	if err := json.Unmarshal(b, &i); err != nil {
-		return introduction{}, fmt.Errorf("decode introduction: %w", err)
+		return peerHello{}, fmt.Errorf("decode introduction: %w", err)
 	}
 	return i, nil
 }
 
 // introduce is what this node says of itself to a node; to nobody in particular
 // if that is unknown.
-func (m *Group) introduction(to metadata.NodeID, incarnation metadata.Incarnation) ([]byte, error) {
+func (m *Group) encodeHello(to metadata.NodeID, incarnation metadata.Incarnation) ([]byte, error) {
 	address, _ := m.advertised()
-	own := introduction{Address: address, Version: m.config.Version, List: m.config.Join, Member: m.node.IsMember(), You: m.knownOf(to, incarnation)}
+	own := peerHello{Address: address, Version: m.config.Version, List: m.config.Join, Member: m.node.IsMember(), Receiver: m.registrationOf(to, incarnation)}
 	if in := m.current(); in != nil {
-		if up, err := in.up(); err == nil {
+		if up, err := in.groupUp(); err == nil {
 			own.Up = &replicaUp{string(up.Replica), uint64(up.LastTerm), uint64(up.LastIndex), string(up.Leader)}
 		}
 	}
 	return json.Marshal(own)
 }
 
-// knownOf is the registration of a broker as far as this node knows: in its view, and as
+// registrationOf is the registration of a broker as far as this node knows: in its view, and as
 // saved. After a start the view begins with what is old.
-func (m *Group) knownOf(node metadata.NodeID, incarnation metadata.Incarnation) *registered {
+func (m *Group) registrationOf(node metadata.NodeID, incarnation metadata.Incarnation) *knownRegistration {
 	view := m.View()
-	var known *registered
+	var known *knownRegistration
 	if b, ok := view.Broker(node); ok {
-		known = &registered{datadir.HexNumber(b.Incarnation), b.Start, slices.Contains(b.Retired, incarnation) || view.Retired(incarnation), datadir.HexNumber(b.Session)}
+		known = &knownRegistration{datadir.HexNumber(b.Incarnation), b.Start, slices.Contains(b.Retired, incarnation) || view.Retired(incarnation), datadir.HexNumber(b.Session)}
 	} else if view.Retired(incarnation) {
-		return &registered{Replaced: true}
+		return &knownRegistration{Replaced: true}
 	}
 	for _, p := range m.node.KnownPeers() {
 		switch {
 		case p.Node != node:
 		case known == nil:
-			known = &registered{Incarnation: datadir.HexNumber(p.Incarnation), Starts: p.Starts, Session: datadir.HexNumber(p.Session)}
+			known = &knownRegistration{Incarnation: datadir.HexNumber(p.Incarnation), Starts: p.Starts, Session: datadir.HexNumber(p.Session)}
 		case known.Incarnation == datadir.HexNumber(p.Incarnation) && known.Starts < p.Starts:
 			known.Starts, known.Session = p.Starts, datadir.HexNumber(p.Session)
 		}
@@ -109,9 +109,9 @@ func (m *Group) knownOf(node metadata.NodeID, incarnation metadata.Incarnation) 
 	return known
 }
 
-// handleIntroduction answers an introduction with this node's own.
-func (m *Group) handleIntroduction(r *transport.Request) {
-	theirs, err := decodeIntroduction(r.Body)
+// handleHello answers an introduction with this node's own.
+func (m *Group) handleHello(r *transport.Request) {
+	theirs, err := decodeHello(r.Body)
 	if err != nil {
 		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
 		return
@@ -120,11 +120,11 @@ func (m *Group) handleIntroduction(r *transport.Request) {
 		r.ReplyError(err)
 		return
 	}
-	m.meet(r.Peer, theirs)
+	m.learnFromHello(r.Peer, theirs)
 	if !m.node.IsMember() && r.Peer.Node != m.node.ID() {
 		m.visited(r.Peer)
 	}
-	own, err := m.introduction(r.Peer.Node, r.Peer.Incarnation)
+	own, err := m.encodeHello(r.Peer.Node, r.Peer.Incarnation)
 	if err != nil {
 		r.ReplyError(err)
 		return
@@ -132,9 +132,9 @@ func (m *Group) handleIntroduction(r *transport.Request) {
 	r.Reply(own)
 }
 
-// meet learns from an introduction: where a broker is now, which may be another
+// learnFromHello learns from an introduction: where a broker is now, which may be another
 // place than the metadata has, and how far its log goes.
-func (m *Group) meet(peer transport.Peer, theirs introduction) {
+func (m *Group) learnFromHello(peer transport.Peer, theirs peerHello) {
 	own := m.node.Identity()
 	if peer.Cluster == "" || peer.Cluster != own.Cluster || peer.Node == own.Node {
 		return
@@ -142,19 +142,19 @@ func (m *Group) meet(peer transport.Peer, theirs introduction) {
 	if theirs.Address != "" && m.mayDial(peer) {
 		m.dialAt(peer.Node, theirs.Address)
 	}
-	m.noticeCopy(peer, theirs)
+	m.detectRollback(peer, theirs)
 	if theirs.Up == nil || theirs.Up.Replica != string(transport.ServerID(peer.Node, uint64(peer.Incarnation))) {
 		return
 	}
 	news := m.peers.Record(transport.GroupUp{Replica: raft.ServerID(theirs.Up.Replica), LastTerm: segment.Term(theirs.Up.LastTerm),
 		LastIndex: segment.Index(theirs.Up.LastIndex), Leader: raft.ServerID(theirs.Up.Leader)})
 	if in := m.current(); in != nil && news {
-		in.look()
+		in.wakeAnnouncer()
 	}
 }
 
-// up is this replica's own line.
-func (in *metaInstance) up() (transport.GroupUp, error) {
+// groupUp is this replica's own line.
+func (in *instance) groupUp() (transport.GroupUp, error) {
 	last := in.raft.LastIndex()
 	term, err := in.termOf(last)
 	if err != nil {
@@ -165,7 +165,7 @@ func (in *metaInstance) up() (transport.GroupUp, error) {
 }
 
 // termOf is the term of an entry, which a snapshot may have replaced.
-func (in *metaInstance) termOf(index uint64) (uint64, error) {
+func (in *instance) termOf(index uint64) (uint64, error) {
 	if index == 0 {
 		return 0, nil
 	}
@@ -181,15 +181,15 @@ func (in *metaInstance) termOf(index uint64) (uint64, error) {
 	return snapshots[0].Term, nil
 }
 
-// look makes sayUp look again.
-func (in *metaInstance) look() {
-	syncutil.Signal(in.poke)
+// wakeAnnouncer makes announce look again.
+func (in *instance) wakeAnnouncer() {
+	syncutil.Signal(in.peerNews)
 }
 
-// sayUp tells the others that this replica runs, which ends the waiting of calls that their
+// announce tells the others that this replica runs, which ends the waiting of calls that their
 // transports hold for it, and lets the longest log campaign as soon as a majority is up and nobody
 // knows a leader (docs/internals/failover.md#group-up).
-func (m *Group) sayUp(in *metaInstance) {
+func (m *Group) announce(in *instance) {
 	changed := make(chan struct{}, 1)
 	defer m.Watch(changed)()
 	defer m.config.Mux.WatchPeers(changed)()
@@ -198,7 +198,7 @@ func (m *Group) sayUp(in *metaInstance) {
 	told := map[metadata.NodeID]transport.Peer{}
 	var campaigned time.Time
 	for {
-		m.forgetGone()
+		m.forgetDisconnected()
 		due := m.tellPeers(in, told)
 		if time.Since(campaigned) > m.config.Timings.Election && m.campaignIfFirst(in) {
 			campaigned = time.Now()
@@ -211,16 +211,16 @@ func (m *Group) sayUp(in *metaInstance) {
 		case <-in.stopped:
 			return
 		case <-changed:
-		case <-in.poke:
+		case <-in.peerNews:
 		case <-ticks:
 		}
 	}
 }
 
-// forgetGone forgets what peers said that are no longer connected.
-func (m *Group) forgetGone() {
+// forgetDisconnected forgets what peers said that are no longer connected.
+func (m *Group) forgetDisconnected() {
 	for _, id := range m.peers.All() {
-		if !m.answers(id) {
+		if !m.connected(id) {
 			m.peers.Forget(id)
 		}
 	}
@@ -230,7 +230,7 @@ func (m *Group) forgetGone() {
 // they are now, to all while it has no leader or is no member, and as the leader to
 // each that is no member yet. It reports whether it must do so again without being
 // asked.
-func (m *Group) tellPeers(in *metaInstance, told map[metadata.NodeID]transport.Peer) (again bool) {
+func (m *Group) tellPeers(in *instance, told map[metadata.NodeID]transport.Peer) (again bool) {
 	servers := in.raft.GetConfiguration().Configuration().Servers
 	_, led := m.Leader()
 	toAll := !led || !isMember(servers, in.id)
@@ -242,24 +242,24 @@ func (m *Group) tellPeers(in *metaInstance, told map[metadata.NodeID]transport.P
 			delete(told, node)
 			continue
 		}
-		outside := m.leftOutside(in, servers, status.Peer)
+		outside := m.awaitsMembership(in, servers, status.Peer)
 		again = again || outside
 		first := told[node] != status.Peer
 		if !first && !toAll && !outside {
 			continue
 		}
 		told[node] = status.Peer
-		work.Go(func() { m.introduceTo(in, status.Peer, first) })
+		work.Go(func() { m.sendHello(in, status.Peer, first) })
 	}
 	work.Wait()
 	return again
 }
 
-// leftOutside reports whether this node leads and a broker is registered and no
+// awaitsMembership reports whether this node leads and a broker is registered and no
 // member yet. Its replica may have begun to run after the leader introduced itself,
 // and may know others only, since a follower had it registered: nobody but the
 // leader knows who waits for whom.
-func (m *Group) leftOutside(in *metaInstance, servers []raft.Server, peer transport.Peer) bool {
+func (m *Group) awaitsMembership(in *instance, servers []raft.Server, peer transport.Peer) bool {
 	b, ok := m.View().Broker(peer.Node)
 	return ok && b.Incarnation == peer.Incarnation && in.raft.State() == raft.Leader && !isMember(servers, brokerID(b))
 }
@@ -291,16 +291,16 @@ func (m *Group) otherNodes(servers []raft.Server) map[metadata.NodeID]bool {
 	return nodes
 }
 
-// introduceTo introduces this replica to a connected broker; announce also ends
+// sendHello introduces this replica to a connected broker; announce also ends
 // the waiting of what is held there.
-func (m *Group) introduceTo(in *metaInstance, peer transport.Peer, announce bool) {
-	ctx, cancel := context.WithTimeout(m.ctx, introduceTimeout)
+func (m *Group) sendHello(in *instance, peer transport.Peer, announce bool) {
+	ctx, cancel := context.WithTimeout(m.ctx, helloTimeout)
 	defer cancel()
-	own, err := m.introduction(peer.Node, peer.Incarnation)
+	own, err := m.encodeHello(peer.Node, peer.Incarnation)
 	if err != nil {
 		return
 	}
-	if up, err := in.up(); err == nil && announce {
+	if up, err := in.groupUp(); err == nil && announce {
 		if err := m.config.Router.Announce(ctx, peer.Node, up); err != nil {
 			m.logger.Debug("metadata replica not announced", "peer", peer.Node, "err", err)
 		}
@@ -309,8 +309,8 @@ func (m *Group) introduceTo(in *metaInstance, peer transport.Peer, announce bool
 	if err != nil {
 		return
 	}
-	if theirs, err := decodeIntroduction(reply); err == nil {
-		m.meet(peer, theirs)
+	if theirs, err := decodeHello(reply); err == nil {
+		m.learnFromHello(peer, theirs)
 	}
 }
 
@@ -318,14 +318,14 @@ func (m *Group) introduceTo(in *metaInstance, peer transport.Peer, announce bool
 // single voter always is. It reports whether it did. A node that is stopping has
 // just handed its leadership over, and what it knows of the others is old: the term
 // of its election would stay on its disk and depose its successor at the next start.
-func (m *Group) campaignIfFirst(in *metaInstance) bool {
+func (m *Group) campaignIfFirst(in *instance) bool {
 	m.mu.Lock()
 	closed := m.closed
 	m.mu.Unlock()
 	if closed {
 		return false
 	}
-	own, err := in.up()
+	own, err := in.groupUp()
 	if err != nil {
 		return false
 	}

@@ -23,24 +23,24 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// metaInstance is one run of raft in the metadata group.
-type metaInstance struct {
+// instance is one run of raft in the metadata group.
+type instance struct {
 	id          raft.ServerID
 	raft        *raft.Raft
-	facade      *transport.Facade
+	transport   *transport.Facade
 	stores      datadir.MetaStores
 	readyTerm   atomic.Uint64 // the term in which this instance leads and has applied all that came before
 	stopped     chan struct{}
 	abandoned   chan struct{}  // closed when raft is not going to answer any more
-	poke        chan struct{}  // capacity 1: a peer said something new
+	peerNews    chan struct{}  // capacity 1: a peer said something new
 	work        sync.WaitGroup // joined by stop
 	campaigning atomic.Bool    // a goroutine of work asks raft for an election, see stand
 	resigned    atomic.Uint64  // the last term that it gave up because the disk hung
 
-	gate    sync.Mutex // guards closing against await, and letGo
-	closing bool
-	futures sync.WaitGroup // waiters for raft's futures
-	letGo   chan struct{}  // closed and replaced when a term is given up
+	mu           sync.Mutex // guards closing against await, and termResigned
+	closing      bool
+	futures      sync.WaitGroup // waiters for raft's futures
+	termResigned chan struct{}  // closed and replaced when a term is given up
 }
 
 // futureGrace bounds how long stop waits for raft to answer its futures. Those
@@ -51,13 +51,13 @@ const futureGrace = time.Second
 // AppendEntries, also where nothing has happened, and that of a large topic has 70 KiB.
 const cachedEntries = 16
 
-// takeGrace is how long stop lets raft take what it was handed. Raft that is shut
+// drainGrace is how long stop lets raft take what it was handed. Raft that is shut
 // down leaves the futures of what is still in its channels without an answer
 // (measured), and with them whoever waits; what it has taken it answers.
-const takeGrace = 100 * time.Millisecond
+const drainGrace = 100 * time.Millisecond
 
-// metaRaftConfig are the settings of the metadata group: ordinary snapshots.
-func (m *Group) metaRaftConfig(id raft.ServerID) *raft.Config {
+// raftConfig are the settings of the metadata group: ordinary snapshots.
+func (m *Group) raftConfig(id raft.ServerID) *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = id
 	config.HeartbeatTimeout = m.config.Timings.Heartbeat
@@ -106,7 +106,7 @@ func (m *Group) createStores(cluster string, founders int) (datadir.MetaStores, 
 	return stores, nil
 }
 
-// openStores opens the stores of a member; errOtherDisk if they are not those
+// openStores opens the stores of a member; errStaleDisk if they are not those
 // that this incarnation took part with. That is said only of what is known to be
 // missing or to be somebody else's, for it cannot be undone: this disk would be
 // another broker from then on, and what its replicas hold lost. What cannot be
@@ -114,7 +114,7 @@ func (m *Group) createStores(cluster string, founders int) (datadir.MetaStores, 
 func (m *Group) openStores() (datadir.MetaStores, error) {
 	switch _, err := m.config.FS.Stat(m.config.Dir); {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w: %s is lost: %w", errOtherDisk, m.config.Dir, err)
+		return nil, fmt.Errorf("%w: %s is lost: %w", errStaleDisk, m.config.Dir, err)
 	case err != nil:
 		return nil, fmt.Errorf("look for the metadata store: %w", err)
 	}
@@ -133,7 +133,7 @@ func (m *Group) openStores() (datadir.MetaStores, error) {
 	case err != nil && err.Error() != votes.ErrNotFound.Error():
 		return nil, errors.Join(fmt.Errorf("read whose the metadata store in %s is: %w", m.config.Dir, err), stores.Close())
 	case err != nil || found != m.identity(m.node.ClusterID()):
-		lost := fmt.Errorf("%w: %s does not hold the metadata of %s", errOtherDisk, m.config.Dir, m.serverID())
+		lost := fmt.Errorf("%w: %s does not hold the metadata of %s", errStaleDisk, m.config.Dir, m.serverID())
 		return nil, errors.Join(lost, stores.Close())
 	}
 	return stores, nil
@@ -170,9 +170,9 @@ func (m *Group) startInstance(stores datadir.MetaStores) error {
 	if err != nil {
 		return errors.Join(err, stores.Close())
 	}
-	in := &metaInstance{id: id, facade: facade, stopped: make(chan struct{}), abandoned: make(chan struct{}),
-		poke: make(chan struct{}, 1), letGo: make(chan struct{})}
-	machine := &metaMachine{group: m, state: metadata.NewState(), moved: facade.CommitMoved}
+	in := &instance{id: id, transport: facade, stopped: make(chan struct{}), abandoned: make(chan struct{}),
+		peerNews: make(chan struct{}, 1), termResigned: make(chan struct{})}
+	machine := &fsm{group: m, state: metadata.NewState(), commitMoved: facade.CommitMoved}
 	stores = &failStop{MetaStores: stores, failed: func(err error) {
 		facade.Silence()
 		if !diskerr.Unwritten(err) { // else it was stopped while it waited for space
@@ -180,11 +180,11 @@ func (m *Group) startInstance(stores datadir.MetaStores) error {
 		}
 	}, awaitSpace: func(tries int, err error) bool {
 		return m.awaitSpace(in, tries, err)
-	}, applied: func() uint64 { return max(machine.last.Load(), m.node.MetadataIndex()) }, watch: raftutil.NewStoreWatch(m.disk, func() uint64 { return 0 }, func() { m.diskHangs(in) })}
+	}, applied: func() uint64 { return max(machine.last.Load(), m.node.MetadataIndex()) }, watch: raftutil.NewStoreWatch(m.disk, func() uint64 { return 0 }, func() { m.onDiskHang(in) })}
 	in.stores = stores
 	logs, err := raft.NewLogCache(cachedEntries, stores)
 	if err == nil {
-		in.raft, err = raftutil.NewRaft(m.metaRaftConfig(id), machine, logs, stores, stores.Snapshots(), facade)
+		in.raft, err = raftutil.NewRaft(m.raftConfig(id), machine, logs, stores, stores.Snapshots(), facade)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("start the metadata group: %w", err), facade.Close(), stores.Close())
@@ -192,7 +192,7 @@ func (m *Group) startInstance(stores datadir.MetaStores) error {
 	facade.Bind(in.raft)
 	in.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if _, ok := o.Data.(raft.LeaderObservation); ok {
-			m.leaderMoved()
+			m.notifyLeaderChange()
 		}
 		return false // nothing is sent; this runs in raft's goroutine
 	}))
@@ -210,7 +210,7 @@ func (m *Group) startInstance(stores datadir.MetaStores) error {
 		return err
 	}
 	in.work.Go(func() { m.watchLeadership(in) })
-	in.work.Go(func() { m.sayUp(in) })
+	in.work.Go(func() { m.announce(in) })
 	return nil
 }
 
@@ -221,9 +221,9 @@ func (m *Group) storedVoters(stores datadir.MetaStores) ([]raft.ServerID, error)
 	if err != nil {
 		return nil, err
 	}
-	config := m.metaRaftConfig(id)
+	config := m.raftConfig(id)
 	config.NoSnapshotRestoreOnStart = true
-	machine := &metaMachine{group: m, state: metadata.NewState()}
+	machine := &fsm{group: m, state: metadata.NewState()}
 	configuration, err := storedConfiguration(config, machine, stores, facade)
 	if err = errors.Join(err, facade.Close()); err != nil {
 		return nil, fmt.Errorf("read the members of the metadata group: %w", err)
@@ -255,19 +255,19 @@ func (m *Group) stopInstance() error {
 }
 
 // stop ends the instance in the order of docs/internals/transport.md#shutdown.
-func (in *metaInstance) stop() error {
-	in.gate.Lock()
+func (in *instance) stop() error {
+	in.mu.Lock()
 	in.closing = true
-	in.gate.Unlock()
+	in.mu.Unlock()
 	close(in.stopped)
 	answered := make(chan struct{})
 	go func() {
 		in.futures.Wait()
 		close(answered)
 	}()
-	wait(answered, takeGrace)
+	wait(answered, drainGrace)
 	future := in.raft.Shutdown()
-	err := in.facade.Close()
+	err := in.transport.Close()
 	err = errors.Join(err, future.Error())
 	close(in.abandoned)
 	in.work.Wait()
@@ -286,23 +286,23 @@ func wait(ch <-chan struct{}, atMost time.Duration) {
 }
 
 // await waits for one of raft's futures, until ctx ends or the instance stops.
-func (in *metaInstance) await(ctx context.Context, future raft.Future) error {
+func (in *instance) await(ctx context.Context, future raft.Future) error {
 	raftutil.EndFutureWith(future, in.abandoned)
 	return in.awaitCall(ctx, future.Error)
 }
 
 // awaitCall is await for a call that waits for raft in the same way, as those do that
 // hand it something while it waits for the disk.
-func (in *metaInstance) awaitCall(ctx context.Context, call func() error) error {
+func (in *instance) awaitCall(ctx context.Context, call func() error) error {
 	done := make(chan error, 1)
-	in.gate.Lock()
+	in.mu.Lock()
 	if in.closing {
-		in.gate.Unlock()
+		in.mu.Unlock()
 		return raft.ErrRaftShutdown
 	}
-	letGo := in.letGo
+	letGo := in.termResigned
 	in.futures.Go(func() { done <- call() })
-	in.gate.Unlock()
+	in.mu.Unlock()
 	select {
 	case err := <-done:
 		return err
@@ -317,51 +317,51 @@ func (in *metaInstance) awaitCall(ctx context.Context, call func() error) error 
 
 // leads reports whether the instance leads and has applied all that came before
 // its term, so that its view is at least every acknowledged change.
-func (in *metaInstance) leads() bool {
+func (in *instance) leads() bool {
 	term := in.readyTerm.Load()
 	return term != 0 && term > in.resigned.Load() && in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term
 }
 
-// metaMachine is raft's state machine over metadata.State.
-type metaMachine struct {
-	group  *Group
-	state  *metadata.State
-	moved  func()        // the commit index has moved, which the followers should hear of; may be nil
-	failed atomic.Bool   // a command could not be followed; nothing is applied any more
-	last   atomic.Uint64 // entry of the log that was applied
+// fsm is raft's state machine over metadata.State.
+type fsm struct {
+	group       *Group
+	state       *metadata.State
+	commitMoved func()        // the commit index has moved, which the followers should hear of; may be nil
+	failed      atomic.Bool   // a command could not be followed; nothing is applied any more
+	last        atomic.Uint64 // entry of the log that was applied
 }
 
-// metaAnswer is what Apply responds to the future.
-type metaAnswer struct {
+// applyResponse is what Apply responds to the future.
+type applyResponse struct {
 	result metadata.Result
 	err    error
 }
 
-var errMachineStopped = errors.New("the metadata could not be followed any further; the node stops")
+var errFSMStopped = errors.New("the metadata could not be followed any further; the node stops")
 
 // Apply implements raft.FSM. A command that this program does not know ends the
 // node: the other replicas may have changed their state by it.
-func (f *metaMachine) Apply(entry *raft.Log) any {
+func (f *fsm) Apply(entry *raft.Log) any {
 	if f.failed.Load() {
-		return metaAnswer{err: errMachineStopped}
+		return applyResponse{err: errFSMStopped}
 	}
 	result, err := f.state.Apply(entry.Index, entry.Data)
 	if err == nil {
 		err = f.group.followLevel(f.state.View())
 	}
 	if err != nil {
-		return metaAnswer{err: f.stop(err)}
+		return applyResponse{err: f.stop(err)}
 	}
 	f.last.Store(entry.Index)
 	f.group.publish(f.state.View())
-	if f.moved != nil {
-		f.moved()
+	if f.commitMoved != nil {
+		f.commitMoved()
 	}
-	return metaAnswer{result: result}
+	return applyResponse{result: result}
 }
 
 // stop applies nothing any more, and ends the node unless that is closing anyway.
-func (f *metaMachine) stop(err error) error {
+func (f *fsm) stop(err error) error {
 	f.failed.Store(true)
 	if !errors.Is(err, raftutil.ErrClosed) {
 		f.group.config.Fatal(fmt.Errorf("metadata group: %w", err))
@@ -370,25 +370,25 @@ func (f *metaMachine) stop(err error) error {
 }
 
 // Snapshot implements raft.FSM.
-func (f *metaMachine) Snapshot() (raft.FSMSnapshot, error) {
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.failed.Load() {
-		return nil, errMachineStopped
+		return nil, errFSMStopped
 	}
-	return metaSnapshot{f.state.View()}, nil
+	return fsmSnapshot{f.state.View()}, nil
 }
 
 // Restore implements raft.FSM. Whatever runs relies on a topic's partitions staying what they are,
 // so a snapshot that has forgotten some ends the node. The next start begins with that snapshot,
 // and sets their folders aside.
-func (f *metaMachine) Restore(from io.ReadCloser) error {
+func (f *fsm) Restore(from io.ReadCloser) error {
 	defer from.Close()
 	if f.failed.Load() {
-		return errMachineStopped
+		return errFSMStopped
 	}
 	before := f.state.View()
 	err := f.state.Restore(from)
 	if topic, forgot := f.state.View().Forgot(before); forgot {
-		err = fmt.Errorf("%w (it lacks partitions of topic %s; started again, this broker keeps their folders in quarantine/)", ErrForgets, topic)
+		err = fmt.Errorf("%w (it lacks partitions of topic %s; started again, this broker keeps their folders in quarantine/)", ErrLeaderLacksHistory, topic)
 	}
 	if err == nil {
 		err = f.group.followLevel(f.state.View())
@@ -400,11 +400,11 @@ func (f *metaMachine) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// metaSnapshot is one view, which never changes.
-type metaSnapshot struct{ view *metadata.View }
+// fsmSnapshot is one view, which never changes.
+type fsmSnapshot struct{ view *metadata.View }
 
 // Persist implements raft.FSMSnapshot.
-func (s metaSnapshot) Persist(sink raft.SnapshotSink) error {
+func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.view.WriteSnapshot(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
@@ -412,4 +412,4 @@ func (s metaSnapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (metaSnapshot) Release() {}
+func (fsmSnapshot) Release() {}

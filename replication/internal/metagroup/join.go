@@ -28,11 +28,11 @@ import (
 //
 // A member whose DATA/metadata is lost, or whose whole disk is an old copy, has
 // forgotten votes and acknowledgements of its incarnation. It becomes another
-// disk (becomeOther): that one may join its cluster, and found none.
+// disk (reincarnate): that one may join its cluster, and found none.
 
-// errOtherDisk is a disk that is not the one that the cluster knows by its
+// errStaleDisk is a disk that is not the one that the cluster knows by its
 // incarnation.
-var errOtherDisk = errors.New("this disk is not what the cluster knows it as")
+var errStaleDisk = errors.New("this disk is not what the cluster knows it as")
 
 // aliveTimeout is how long the leader waits for the present owner of a node id.
 const aliveTimeout = time.Second
@@ -40,49 +40,49 @@ const aliveTimeout = time.Second
 // registration is this process as the metadata should have it.
 func (m *Group) registration() *metadata.RegisterBroker {
 	rpc, kafka := m.advertised()
-	return &metadata.RegisterBroker{Node: m.node.ID(), Incarnation: m.node.Incarnation(), Start: m.node.Starts(), Session: m.process.Load(),
+	return &metadata.RegisterBroker{Node: m.node.ID(), Incarnation: m.node.Incarnation(), Start: m.node.Starts(), Session: m.session.Load(),
 		RPCAddress: rpc, KafkaAddress: kafka, Rack: m.config.Rack, Version: m.config.Version}
 }
 
 // openMember opens the stores of a member. It runs raft at once if this node has
-// never seen another broker, nor been told of one; else a peer is asked first, see askBeforeStart.
-func (m *Group) openMember() (start, error) {
+// never seen another broker, nor been told of one; else a peer is asked first, see checkDiskWithPeers.
+func (m *Group) openMember() (startState, error) {
 	stores, err := m.openStores()
-	if errors.Is(err, errOtherDisk) {
-		return start{lost: err}, nil
+	if errors.Is(err, errStaleDisk) {
+		return startState{lost: err}, nil
 	}
 	if err != nil {
-		return start{}, err
+		return startState{}, err
 	}
 	if len(m.knownAddresses()) > 0 { // a copy of the disk may be older than the first peer
-		return start{stores: stores}, nil
+		return startState{stores: stores}, nil
 	}
-	return start{}, m.startInstance(stores)
+	return startState{}, m.startInstance(stores)
 }
 
 // soleVoterWait is how long a node that is the only voter on its disk waits for
 // an answer of the brokers that it has met.
 const soleVoterWait = 3 * time.Second
 
-// askBeforeStart asks the brokers that this node knew whether its disk is an old
+// checkDiskWithPeers asks the brokers that this node knew whether its disk is an old
 // copy, before raft runs on it: an old copy would vote and acknowledge as if it
 // remembered what it has lost. One answer of a member is enough; without any there
 // is no quorum in any case, unless this node is the only voter. That one starts
 // when all have answered that they are no members, or are silent for a while.
-func (m *Group) askBeforeStart(stores datadir.MetaStores) error {
-	defer m.waitNoMore()
+func (m *Group) checkDiskWithPeers(stores datadir.MetaStores) error {
+	defer m.clearWaiting()
 	voters, err := m.storedVoters(stores)
 	if err != nil {
 		return err
 	}
-	m.stored.Store(&voters)
+	m.diskVoters.Store(&voters)
 	own, began := m.node.Identity(), time.Now()
 	alone := len(voters) == 1 && voters[0] == m.serverID()
-	for pause := minAsk; ; pause = min(2*pause, maxAsk) {
-		answers := m.ask(m.knownAddresses())
+	for pause := minProbePause; ; pause = min(2*pause, maxProbePause) {
+		answers := m.probeAll(m.knownAddresses())
 		silent, heard := 0, false
 		for _, a := range answers { // all: who has just started itself knows less than another
-			if err := m.judgeOwn(a); err != nil {
+			if err := m.checkRollback(a); err != nil {
 				return err
 			}
 			heard = heard || a.err == nil && a.peer.Cluster == own.Cluster && a.peer.Node != own.Node
@@ -96,41 +96,41 @@ func (m *Group) askBeforeStart(stores datadir.MetaStores) error {
 		if alone && (silent == 0 || time.Since(began) > soleVoterWait) {
 			return nil
 		}
-		m.waitFor("%s; no member answers: %s", m.quorum(), describe(answers))
+		m.setWaiting("%s; no member answers: %s", m.quorumStatus(), describeFailures(answers))
 		if err := m.pause(pause); err != nil {
 			return err
 		}
 	}
 }
 
-// judgeOwn decides by a peer's answer whether this disk is an old copy. The start
+// checkRollback decides by a peer's answer whether this disk is an old copy. The start
 // counter was raised on this disk before anything else, so an honest disk is
 // above whatever was registered.
-func (m *Group) judgeOwn(a answer) error {
-	if err := m.retired(a.err); err != nil {
+func (m *Group) checkRollback(a probeResult) error {
+	if err := m.checkRetired(a.err); err != nil {
 		return err
 	}
-	you := a.said.You
+	you := a.hello.Receiver
 	switch {
 	case a.err != nil || you == nil || a.peer.Cluster != m.node.ClusterID() || a.peer.Node == m.node.ID():
 		return nil
 	case you.Replaced:
-		return fmt.Errorf("%w: incarnation %s was replaced", errOtherDisk, m.node.Incarnation())
+		return fmt.Errorf("%w: incarnation %s was replaced", errStaleDisk, m.node.Incarnation())
 	case metadata.Incarnation(you.Incarnation) == m.node.Incarnation() && you.Starts >= m.node.Starts():
-		return fmt.Errorf("%w: node %d at %s has seen start %d of it, and this is start %d: the disk is an old copy", errOtherDisk, a.peer.Node, a.address, you.Starts, m.node.Starts())
+		return fmt.Errorf("%w: node %d at %s has seen start %d of it, and this is start %d: the disk is an old copy", errStaleDisk, a.peer.Node, a.address, you.Starts, m.node.Starts())
 	}
 	return nil
 }
 
-// noticeCopy finds out that this disk is an old copy while raft runs on it. On one from before
+// detectRollback finds out that this disk is an old copy while raft runs on it. On one from before
 // the cluster grew this node is the only voter and has met nobody, so that it could ask nobody
 // either. Those who know it better introduce themselves as soon as they are connected.
-func (m *Group) noticeCopy(peer transport.Peer, theirs introduction) {
-	own, starts, you := m.node.Incarnation(), m.node.Starts(), theirs.You
+func (m *Group) detectRollback(peer transport.Peer, theirs peerHello) {
+	own, starts, you := m.node.Incarnation(), m.node.Starts(), theirs.Receiver
 	if you == nil || metadata.Incarnation(you.Incarnation) != own || m.current() == nil {
 		return
 	}
-	other := you.Session != 0 && uint64(you.Session) != m.process.Load()
+	other := you.Session != 0 && uint64(you.Session) != m.session.Load()
 	if you.Starts < starts || you.Starts == starts && !other {
 		return
 	}
@@ -139,22 +139,22 @@ func (m *Group) noticeCopy(peer transport.Peer, theirs introduction) {
 			m.logger.Warn("the address of a broker is not saved", "peer", peer.Node, "err", err)
 		}
 	}
-	m.mustBecomeOther(own, fmt.Errorf("%w: node %d has seen start %d of it by another process, and this is start %d: the disk is an old copy", errOtherDisk, peer.Node, you.Starts, starts))
+	m.requestReincarnation(own, fmt.Errorf("%w: node %d has seen start %d of it by another process, and this is start %d: the disk is an old copy", errStaleDisk, peer.Node, you.Starts, starts))
 }
 
-// retired is errOtherDisk if a peer has refused this very incarnation as replaced.
+// checkRetired is errStaleDisk if a peer has refused this very incarnation as replaced.
 // What it refused while this disk was another one, which an old status may still
 // say, is no news of the present one.
-func (m *Group) retired(err error) error {
+func (m *Group) checkRetired(err error) error {
 	var refused *transport.RefusedError
 	if errors.As(err, &refused) && refused.ByPeer && refused.Reason == transport.RefusedRetired && refused.Own.Incarnation == m.node.Incarnation() {
-		return fmt.Errorf("%w: %s", errOtherDisk, refused.Text)
+		return fmt.Errorf("%w: %s", errStaleDisk, refused.Text)
 	}
 	return nil
 }
 
-// describe lists what the addresses said.
-func describe(answers []answer) string {
+// describeFailures lists what the addresses said.
+func describeFailures(answers []probeResult) string {
 	var lines []string
 	for _, a := range answers {
 		if a.err != nil {
@@ -190,7 +190,7 @@ func (m *Group) joinVia(d decision) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	trouble := d.trouble
+	trouble := d.reasons
 	for _, member := range d.via {
 		address := member.address
 		ctx, cancel := context.WithTimeout(m.ctx, attemptTimeout+aliveTimeout)
@@ -207,34 +207,34 @@ func (m *Group) joinVia(d decision) (bool, error) {
 			trouble = append(trouble, fmt.Sprintf("%s: %s", address, Brief(err)))
 			continue
 		}
-		if err := m.judgeResult(result); err != nil {
+		if err := m.checkRegistrationResult(result); err != nil {
 			return false, err
 		}
 		if result.Err() == nil {
 			return true, m.becomeMember(d)
 		}
 		if result.Code == metadata.DuplicateNode { // says the leader, whoever was asked
-			m.waitFor("%s", refusalText(result))
+			m.setWaiting("%s", rejectionText(result))
 			return false, nil
 		}
-		trouble = append(trouble, fmt.Sprintf("%s: %s", address, refusalText(result)))
+		trouble = append(trouble, fmt.Sprintf("%s: %s", address, rejectionText(result)))
 	}
-	m.waitFor("joining cluster %s: %s", d.cluster, strings.Join(trouble, "; "))
+	m.setWaiting("joining cluster %s: %s", d.cluster, strings.Join(trouble, "; "))
 	return false, nil
 }
 
-// refusalText is a refusal with what to do about it.
-func refusalText(r metadata.Result) string {
+// rejectionText is a refusal with what to do about it.
+func rejectionText(r metadata.Result) string {
 	if r.Code == metadata.DuplicateNode {
 		return r.Detail + ": give this broker another --node-id"
 	}
 	return r.Err().Error()
 }
 
-// judgeResult is errOtherDisk if a registration was refused for what the disk is.
-func (m *Group) judgeResult(r metadata.Result) error {
+// checkRegistrationResult is errStaleDisk if a registration was refused for what the disk is.
+func (m *Group) checkRegistrationResult(r metadata.Result) error {
 	if r.Code == metadata.Retired || r.Code == metadata.RolledBack {
-		return fmt.Errorf("%w: %s", errOtherDisk, r.Detail)
+		return fmt.Errorf("%w: %s", errStaleDisk, r.Detail)
 	}
 	return nil
 }
@@ -262,19 +262,19 @@ func (m *Group) becomeMember(d decision) error {
 // register makes this process known to the group and returns when this node's own
 // view has it.
 func (m *Group) register() error {
-	defer m.waitNoMore()
+	defer m.clearWaiting()
 	if err := m.useStart(); err != nil {
 		return err
 	}
 	moved := make(chan struct{}, 1)
-	defer m.leaders.Watch(moved)()
+	defer m.leaderWatchers.Watch(moved)()
 	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
 		result, err := m.registerOnce()
 		if err == nil {
-			if err := m.judgeResult(result); err != nil {
+			if err := m.checkRegistrationResult(result); err != nil {
 				return err
 			}
-			if result.Err() == nil && m.awaitOwn() == nil {
+			if result.Err() == nil && m.awaitRegistration() == nil {
 				return nil
 			}
 		}
@@ -286,12 +286,12 @@ func (m *Group) register() error {
 		default:
 		}
 		switch {
-		case m.refusedAsReplaced(err) != nil:
-			return m.refusedAsReplaced(err)
+		case m.rejectedAsReplaced(err) != nil:
+			return m.rejectedAsReplaced(err)
 		case err == nil && result.Err() != nil:
-			m.waitFor("registering with cluster %s: %s", m.node.ClusterID(), refusalText(result))
+			m.setWaiting("registering with cluster %s: %s", m.node.ClusterID(), rejectionText(result))
 		case err != nil:
-			m.waitFor("%s (%s)", m.quorum(), Brief(err))
+			m.setWaiting("%s (%s)", m.quorumStatus(), Brief(err))
 		}
 		select {
 		case <-time.After(pause):
@@ -312,8 +312,8 @@ func (m *Group) registerOnce() (metadata.Result, error) {
 	return m.attempt(ctx, command)
 }
 
-// awaitOwn waits until the view has this process.
-func (m *Group) awaitOwn() error {
+// awaitRegistration waits until the view has this process.
+func (m *Group) awaitRegistration() error {
 	ctx, cancel := context.WithTimeout(m.ctx, attemptTimeout)
 	defer cancel()
 	return m.WaitView(ctx, m.registeredIn)
@@ -321,12 +321,12 @@ func (m *Group) awaitOwn() error {
 
 // registeredIn reports whether a view has the registration of this process.
 func (m *Group) registeredIn(view *metadata.View) bool {
-	return view.HasSession(m.node.ID(), m.process.Load())
+	return view.HasSession(m.node.ID(), m.session.Load())
 }
 
-// refusedAsReplaced is errOtherDisk if a peer's handshake refuses this incarnation
+// rejectedAsReplaced is errStaleDisk if a peer's handshake refuses this incarnation
 // as replaced: then nothing else can reach it, not even the registration.
-func (m *Group) refusedAsReplaced(err error) error {
+func (m *Group) rejectedAsReplaced(err error) error {
 	causes := []error{err}
 	for _, p := range m.node.KnownPeers() {
 		if status, ok := m.config.Mux.Status(p.Node); ok {
@@ -334,24 +334,24 @@ func (m *Group) refusedAsReplaced(err error) error {
 		}
 	}
 	for _, cause := range causes {
-		if err := m.retired(cause); err != nil {
+		if err := m.checkRetired(cause); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// becomeOther makes this disk another one: what it has of the metadata group is
+// reincarnate makes this disk another one: what it has of the metadata group is
 // set aside, then a new incarnation is drawn. A crash in between leaves a member
 // without DATA/metadata, which comes here again.
-func (m *Group) becomeOther() error {
+func (m *Group) reincarnate() error {
 	if err := m.stopInstance(); err != nil {
 		m.logger.Debug("stop the metadata group", "err", err)
 	}
 	if err := m.SetAside(); err != nil {
 		return fmt.Errorf("set the metadata folder aside: %w", err)
 	}
-	m.process.Store(newSession())
+	m.session.Store(newSession())
 	defer m.watchers.Notify() // replicas that run speak for the old one, and joining may take long
 	return m.node.Reincarnate()
 }
@@ -362,7 +362,7 @@ func (m *Group) SetAside() error {
 	if _, err := fsys.Stat(m.config.Dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	name := fmt.Sprintf("metadata-%s-%016x", m.node.Incarnation(), m.process.Load())
+	name := fmt.Sprintf("metadata-%s-%016x", m.node.Incarnation(), m.session.Load())
 	return datadir.Quarantine(fsys, m.config.Dir, filepath.Join(m.dataDir(), "quarantine", name))
 }
 
@@ -375,10 +375,10 @@ const (
 // handleJoin answers a node that wants to be taken in, or a member that passes
 // its request on to the leader.
 func (m *Group) handleJoin(r *transport.Request) {
-	m.serve(r, func(ctx context.Context, body []byte) ([]byte, error) { return m.joinHere(ctx, r.Peer, body) })
+	m.serve(r, func(ctx context.Context, body []byte) ([]byte, error) { return m.serveJoin(ctx, r.Peer, body) })
 }
 
-func (m *Group) joinHere(ctx context.Context, peer transport.Peer, body []byte) ([]byte, error) {
+func (m *Group) serveJoin(ctx context.Context, peer transport.Peer, body []byte) ([]byte, error) {
 	if len(body) < 1 || body[0] > joinRelayed {
 		return nil, &transport.RemoteError{Code: transport.CodeBadRequest, Message: "a malformed request to join"}
 	}
@@ -396,7 +396,7 @@ func (m *Group) joinHere(ctx context.Context, peer transport.Peer, body []byte) 
 	case !known:
 		return nil, m.notLeader()
 	case leader == m.node.ID():
-		return m.changeFrom(ctx, transport.Peer{Node: newcomer.Node, Incarnation: newcomer.Incarnation}, command)
+		return m.applyChange(ctx, transport.Peer{Node: newcomer.Node, Incarnation: newcomer.Incarnation}, command)
 	case relayed:
 		return nil, m.notLeader()
 	}
@@ -407,7 +407,7 @@ func (m *Group) joinHere(ctx context.Context, peer transport.Peer, body []byte) 
 // node id takes that over only if the present owner is dead: not connected to
 // this node, and not at its address. A wiped disk's broker answers at the address
 // of its former self, as somebody else.
-func (m *Group) admit(ctx context.Context, in *metaInstance, r *metadata.RegisterBroker) ([]byte, error) {
+func (m *Group) admit(ctx context.Context, in *instance, r *metadata.RegisterBroker) ([]byte, error) {
 	if err := m.View().TargetLevel().CheckVersion(r.Node, r.Version); err != nil {
 		return encodeRefusal(err) // the broker retries for ever, which must not fill the log
 	}
@@ -436,12 +436,12 @@ func (m *Group) admit(ctx context.Context, in *metaInstance, r *metadata.Registe
 
 // alive reports whether this incarnation of a broker runs.
 func (m *Group) alive(ctx context.Context, b *metadata.Broker) bool {
-	if b.Node == m.node.ID() || m.answers(brokerID(b)) {
+	if b.Node == m.node.ID() || m.connected(brokerID(b)) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, aliveTimeout)
 	defer cancel()
-	own, err := m.introduction(b.Node, b.Incarnation)
+	own, err := m.encodeHello(b.Node, b.Incarnation)
 	if err != nil {
 		return false
 	}

@@ -22,11 +22,11 @@ const (
 	// leaderInterval is how often the leader looks at its members, beside when the
 	// view or a peer changed.
 	leaderInterval = 100 * time.Millisecond
-	// foundingInterval is the same while the cluster is being founded, which needs
+	// maxBootstrapInterval is the same while the cluster is being founded, which needs
 	// several steps one after the other, and everybody waits for them. After a change the
-	// next one is near, so the pause then begins at foundingPause and doubles.
-	foundingInterval = 10 * time.Millisecond
-	foundingPause    = time.Millisecond
+	// next one is near, so the pause then begins at minBootstrapInterval and doubles.
+	maxBootstrapInterval = 10 * time.Millisecond
+	minBootstrapInterval = time.Millisecond
 	// memberTimeout bounds one change of the members.
 	memberTimeout = 5 * time.Second
 	// defaultVoterPatience is how long a voter may be away, or behind, before its vote is
@@ -49,7 +49,7 @@ func (m *Group) Leads() bool {
 }
 
 // watchLeadership does the leader's work whenever this instance leads.
-func (m *Group) watchLeadership(in *metaInstance) {
+func (m *Group) watchLeadership(in *instance) {
 	for {
 		select {
 		case <-in.stopped:
@@ -65,7 +65,7 @@ func (m *Group) watchLeadership(in *metaInstance) {
 // lead works until the leadership of this term ends. The barrier comes first: the
 // state machine never sees raft's no-op, and until it has applied everything of
 // earlier terms this leader knows less than was acknowledged.
-func (m *Group) lead(in *metaInstance) {
+func (m *Group) lead(in *instance) {
 	term := in.raft.CurrentTerm()
 	err := m.becomeReady(in)
 	// A disk that hung, or had no space, may have outlasted the try, and nobody else will lead.
@@ -79,24 +79,24 @@ func (m *Group) lead(in *metaInstance) {
 	in.readyTerm.Store(term)
 	defer in.readyTerm.CompareAndSwap(term, 0)
 	m.logger.Info("this node leads the metadata group", "term", term)
-	m.leaderMoved()
+	m.notifyLeaderChange()
 	changed := make(chan struct{}, 1)
 	defer m.Watch(changed)()
 	defer m.config.Mux.WatchPeers(changed)()
 	away := absences{last: time.Now(), of: map[raft.ServerID]time.Duration{}}
-	for pause := foundingPause; in.leads(); {
+	for pause := minBootstrapInterval; in.leads(); {
 		if err := m.leadOnce(in, term, &away); err != nil {
 			m.logger.Debug("metadata leader", "term", term, "err", err)
 		}
 		interval := leaderInterval
 		if m.View().Founders() > 0 {
-			interval, pause = pause, min(2*pause, foundingInterval)
+			interval, pause = pause, min(2*pause, maxBootstrapInterval)
 		}
 		select {
 		case <-in.stopped:
 			return
 		case <-changed:
-			pause = foundingPause
+			pause = minBootstrapInterval
 		case <-time.After(interval):
 		}
 	}
@@ -107,7 +107,7 @@ func (m *Group) lead(in *metaInstance) {
 // barrier; it was in node.json before this group had a leader, so a crash in
 // between names no other cluster. A later leader that has not applied anything yet
 // writes it once more, which changes nothing.
-func (m *Group) becomeReady(in *metaInstance) error {
+func (m *Group) becomeReady(in *instance) error {
 	if m.View().ClusterID() != "" {
 		if err := in.await(m.ctx, in.raft.Barrier(0)); err != nil {
 			return err
@@ -133,22 +133,22 @@ func (m *Group) becomeReady(in *metaInstance) error {
 }
 
 // leadOnce takes the next step, if there is one.
-func (m *Group) leadOnce(in *metaInstance, term uint64, away *absences) error {
+func (m *Group) leadOnce(in *instance, term uint64, away *absences) error {
 	ctx, cancel := context.WithTimeout(m.ctx, memberTimeout)
 	defer cancel()
 	future := in.raft.GetConfiguration()
 	if err := in.await(ctx, future); err != nil {
 		return fmt.Errorf("read the members: %w", err)
 	}
-	members := groupMembers{
-		own: in.id, servers: future.Configuration().Servers, view: m.View(), matches: in.facade.Matches(segment.Term(term)),
-		commit: segment.Index(in.raft.CommitIndex()), answers: m.answers, runs: m.peers.Has,
+	members := membership{
+		self: in.id, servers: future.Configuration().Servers, view: m.View(), matches: in.transport.Matches(segment.Term(term)),
+		commit: segment.Index(in.raft.CommitIndex()), connected: m.connected, running: m.peers.Has,
 	}
-	away.look(time.Now(), &members)
-	members.gone = func(id raft.ServerID) bool { return away.of[id] >= m.config.VoterPatience }
+	away.update(time.Now(), &members)
+	members.absentTooLong = func(id raft.ServerID) bool { return away.of[id] >= m.config.VoterPatience }
 	step := members.next()
 	if step == nil {
-		return m.endFounding(ctx, in, &members)
+		return m.endBootstrap(ctx, in, &members)
 	}
 	if step.run == nil {
 		if now := time.Now(); now.Sub(away.handedOver) > handOverPause {
@@ -157,9 +157,9 @@ func (m *Group) leadOnce(in *metaInstance, term uint64, away *absences) error {
 		}
 		return nil
 	}
-	m.changing.Add(1) // it is a change as any other: not while the leadership is handed over
-	defer m.changing.Add(-1)
-	if m.holding.Load() {
+	m.changesInFlight.Add(1) // it is a change as any other: not while the leadership is handed over
+	defer m.changesInFlight.Add(-1)
+	if m.changesPaused.Load() {
 		return nil
 	}
 	m.logger.Info("metadata group: "+step.what, "server", step.id)
@@ -169,9 +169,9 @@ func (m *Group) leadOnce(in *metaInstance, term uint64, away *absences) error {
 	return nil
 }
 
-// endFounding says that the cluster is founded, when it is.
-func (m *Group) endFounding(ctx context.Context, in *metaInstance, members *groupMembers) error {
-	if !members.founded() {
+// endBootstrap says that the cluster is founded, when it is.
+func (m *Group) endBootstrap(ctx context.Context, in *instance, members *membership) error {
+	if !members.bootstrapComplete() {
 		return nil
 	}
 	if done, err := m.bootstrapTogether(ctx, in); !done {
@@ -192,8 +192,8 @@ func (m *Group) endFounding(ctx context.Context, in *metaInstance, members *grou
 	return nil
 }
 
-// answers reports whether this very incarnation of a broker is connected.
-func (m *Group) answers(id raft.ServerID) bool {
+// connected reports whether this very incarnation of a broker is connected.
+func (m *Group) connected(id raft.ServerID) bool {
 	node, incarnation, err := transport.ParseServerID(id)
 	if err != nil {
 		return false
@@ -205,18 +205,18 @@ func (m *Group) answers(id raft.ServerID) bool {
 	return ok && status.Up && uint64(status.Peer.Incarnation) == incarnation
 }
 
-// groupMembers is what the leader decides the next change of the members by. The
+// membership is what the leader decides the next change of the members by. The
 // raft configuration is the fact, the registered brokers are the intent; one
 // change at a time leads from one to the other, and each can be repeated.
-type groupMembers struct {
-	own     raft.ServerID
-	servers []raft.Server // in order of the configuration
-	view    *metadata.View
-	matches map[raft.ServerID]transport.Match
-	commit  segment.Index
-	answers func(raft.ServerID) bool // this incarnation of the broker is connected
-	runs    func(raft.ServerID) bool // and has said that its replica of the group runs
-	gone    func(raft.ServerID) bool // it has been away, or behind, for longer than is waited for
+type membership struct {
+	self          raft.ServerID
+	servers       []raft.Server // in order of the configuration
+	view          *metadata.View
+	matches       map[raft.ServerID]transport.Match
+	commit        segment.Index
+	connected     func(raft.ServerID) bool // this incarnation of the broker is connected
+	running       func(raft.ServerID) bool // and has said that its replica of the group runs
+	absentTooLong func(raft.ServerID) bool // it has been away, or behind, for longer than is waited for
 }
 
 // memberStep is one change. Without run it is no change of the members: the leadership
@@ -228,16 +228,16 @@ type memberStep struct {
 }
 
 // caughtUp: the server answers and holds all that is committed.
-func (g *groupMembers) caughtUp(id raft.ServerID) bool {
-	if id == g.own {
+func (g *membership) caughtUp(id raft.ServerID) bool {
+	if id == g.self {
 		return true
 	}
 	match, ok := g.matches[id]
-	return ok && match.Index >= g.commit && g.answers(id)
+	return ok && match.Index >= g.commit && g.connected(id)
 }
 
-// safe: with these voters, a majority is there and caught up.
-func (g *groupMembers) safe(voters []raft.ServerID) bool {
+// hasQuorum: with these voters, a majority is there and caught up.
+func (g *membership) hasQuorum(voters []raft.ServerID) bool {
 	ready := 0
 	for _, id := range voters {
 		if g.caughtUp(id) {
@@ -252,7 +252,7 @@ func (g *groupMembers) safe(voters []raft.ServerID) bool {
 // member whose disk was replaced goes, when its successor is caught up, and one that
 // was unregistered when a quorum is there without it; a voter that the others are
 // safer without loses its vote; members that are caught up get a vote, up to maxVoters.
-func (g *groupMembers) next() *memberStep {
+func (g *membership) next() *memberStep {
 	present := map[raft.ServerID]bool{}
 	var voters []raft.ServerID
 	for _, s := range g.servers {
@@ -262,7 +262,7 @@ func (g *groupMembers) next() *memberStep {
 		}
 	}
 	for b := range g.view.Brokers() {
-		if id := brokerID(b); !present[id] && g.runs(id) && g.answers(id) {
+		if id := brokerID(b); !present[id] && g.running(id) && g.connected(id) {
 			return &memberStep{"taking in", id, func(r *raft.Raft, previous uint64) raft.IndexFuture {
 				return r.AddNonvoter(id, raft.ServerAddress(id), previous, memberTimeout)
 			}}
@@ -277,10 +277,10 @@ func (g *groupMembers) next() *memberStep {
 	return g.promotion(voters)
 }
 
-// founded: the cluster is still being founded, and need not be any more. All its
+// bootstrapComplete: the cluster is still being founded, and need not be any more. All its
 // founders have registered, and as many vote, so that the loss of any minority of
 // them leaves a quorum from the first acknowledgement on.
-func (g *groupMembers) founded() bool {
+func (g *membership) bootstrapComplete() bool {
 	founders, voters := g.view.Founders(), 0
 	for _, s := range g.servers {
 		if s.Suffrage == raft.Voter && g.registered(s.ID) {
@@ -290,10 +290,10 @@ func (g *groupMembers) founded() bool {
 	return founders > 0 && g.view.BrokerCount() >= founders && voters >= min(founders, maxVoters)
 }
 
-func (g *groupMembers) removal(voters []raft.ServerID) *memberStep {
+func (g *membership) removal(voters []raft.ServerID) *memberStep {
 	for _, s := range g.servers {
 		node, incarnation, err := transport.ParseServerID(s.ID)
-		if err != nil || s.ID == g.own {
+		if err != nil || s.ID == g.self {
 			continue
 		}
 		successor, registered := g.view.Broker(node)
@@ -303,7 +303,7 @@ func (g *groupMembers) removal(voters []raft.ServerID) *memberStep {
 			continue
 		}
 		rest := raftutil.Without(voters, s.ID)
-		if s.Suffrage == raft.Voter && (replaced && !g.caughtUp(brokerID(successor)) || !g.safe(rest)) {
+		if s.Suffrage == raft.Voter && (replaced && !g.caughtUp(brokerID(successor)) || !g.hasQuorum(rest)) {
 			continue
 		}
 		id, what := s.ID, "removing the replaced disk"
@@ -322,7 +322,7 @@ func brokerID(b *metadata.Broker) raft.ServerID {
 	return transport.ServerID(b.Node, uint64(b.Incarnation))
 }
 
-func (g *groupMembers) registered(id raft.ServerID) bool {
+func (g *membership) registered(id raft.ServerID) bool {
 	node, _, err := transport.ParseServerID(id)
 	b, ok := g.view.Broker(node)
 	return err == nil && ok && brokerID(b) == id
@@ -338,20 +338,20 @@ func (m *Group) handOver() {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, handOverTimeout)
 	defer cancel()
-	m.holding.Store(true)
-	defer m.holding.Store(false)
-	if err := syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return m.changing.Load() == 0 }); err != nil {
+	m.changesPaused.Store(true)
+	defer m.changesPaused.Store(false)
+	if err := syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return m.changesInFlight.Load() == 0 }); err != nil {
 		m.logger.Debug("metadata leadership stays: changes are under way", "err", err)
 		return
 	}
 	term, last := segment.Term(in.raft.CurrentTerm()), segment.Index(in.raft.LastIndex())
 	for _, s := range in.raft.GetConfiguration().Configuration().Servers {
-		if s.ID == in.id || s.Suffrage != raft.Voter || !m.answers(s.ID) {
+		if s.ID == in.id || s.Suffrage != raft.Voter || !m.connected(s.ID) {
 			continue
 		}
-		err := syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return in.facade.Matches(term)[s.ID].Index >= last })
+		err := syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return in.transport.Matches(term)[s.ID].Index >= last })
 		if err == nil {
-			err = in.facade.RequestCampaign(ctx, s.ID, term)
+			err = in.transport.RequestCampaign(ctx, s.ID, term)
 		}
 		if err == nil {
 			err = syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return in.raft.State() != raft.Leader })
@@ -363,4 +363,4 @@ func (m *Group) handOver() {
 	}
 }
 
-var errNoMetaLeader = errors.New("the metadata group has no leader that this node knows")
+var errNoLeader = errors.New("the metadata group has no leader that this node knows")

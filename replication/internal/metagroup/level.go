@@ -77,10 +77,10 @@ const allRegistrations = math.MaxInt64
 
 // finalize handles SetLevel as the leader, and returns the encoded result. Even a rejected SetLevel
 // in the log would stop the brokers of an earlier release, so all checks come first.
-func (m *Group) finalize(ctx context.Context, in *metaInstance, level metadata.Level) ([]byte, error) {
+func (m *Group) finalize(ctx context.Context, in *instance, level metadata.Level) ([]byte, error) {
 	silent := m.probeBrokers(ctx, level)
 	err := m.setLevel(ctx, in, level, func(b *metadata.Broker) bool {
-		return m.answers(brokerID(b)) && !silent[b.Incarnation]
+		return m.connected(brokerID(b)) && !silent[b.Incarnation]
 	})
 	if err != nil {
 		return encodeRefusal(err)
@@ -100,7 +100,7 @@ func encodeRefusal(err error) ([]byte, error) {
 // target. A connection alone does not tell: the broker may be frozen, or may have gone back to an
 // earlier release and not have registered yet.
 func (m *Group) probeBrokers(ctx context.Context, level metadata.Level) map[metadata.Incarnation]bool {
-	ctx, cancel := context.WithTimeout(ctx, introduceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	view, silent := m.View(), map[metadata.Incarnation]bool{}
 	var mu sync.Mutex
@@ -121,7 +121,7 @@ func (m *Group) probeBrokers(ctx context.Context, level metadata.Level) map[meta
 }
 
 func (m *Group) askVersion(ctx context.Context, b *metadata.Broker) (string, error) {
-	own, err := m.introduction(b.Node, b.Incarnation)
+	own, err := m.encodeHello(b.Node, b.Incarnation)
 	if err != nil {
 		return "", err
 	}
@@ -129,14 +129,14 @@ func (m *Group) askVersion(ctx context.Context, b *metadata.Broker) (string, err
 	if err != nil {
 		return "", err
 	}
-	theirs, err := decodeIntroduction(reply)
+	theirs, err := decodeHello(reply)
 	return theirs.Version, err
 }
 
 // setLevel commits SetLevel as the leader, unless View.CheckUpgrade rejects the level or it is the
 // target already. The barrier applies the registrations that are in the log, and the lock keeps new
 // ones out until the command is there too, so each is either checked here or rejected after it.
-func (m *Group) setLevel(ctx context.Context, in *metaInstance, level metadata.Level, up func(*metadata.Broker) bool) error {
+func (m *Group) setLevel(ctx context.Context, in *instance, level metadata.Level, up func(*metadata.Broker) bool) error {
 	if err := m.registering.Acquire(ctx, allRegistrations); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (m *Group) setLevel(ctx context.Context, in *metaInstance, level metadata.L
 
 // commitLevel appends SetLevel outside of any session, where the state machine cannot fence it. A
 // second copy changes nothing.
-func (m *Group) commitLevel(ctx context.Context, in *metaInstance, level metadata.Level) error {
+func (m *Group) commitLevel(ctx context.Context, in *instance, level metadata.Level) error {
 	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.SetLevel{Level: level})
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func (m *Group) commitLevel(ctx context.Context, in *metaInstance, level metadat
 
 // bootstrapAlone gives a cluster that one broker bootstraps the newest level. The leader calls it
 // before it admits any registration, its own included, so a crash in between is made up for.
-func (m *Group) bootstrapAlone(in *metaInstance) error {
+func (m *Group) bootstrapAlone(in *instance) error {
 	view, level := m.View(), highestLevel(m.config.Version)
 	if view.BrokerCount() > 0 || view.Founders() > 0 || level <= view.TargetLevel() {
 		return nil
@@ -178,12 +178,12 @@ func (m *Group) bootstrapAlone(in *metaInstance) error {
 // bootstrapTogether gives a cluster that several brokers bootstrap the highest level that all
 // support, and reports whether bootstrap may end. It waits for the confirmations of the brokers
 // that are connected, so that the first clients find the level in force.
-func (m *Group) bootstrapTogether(ctx context.Context, in *metaInstance) (done bool, err error) {
+func (m *Group) bootstrapTogether(ctx context.Context, in *instance) (done bool, err error) {
 	view, level := m.View(), metadata.NewestLevel
 	done = true
 	for b := range view.Brokers() {
 		level = min(level, highestLevel(b.Version))
-		done = done && (view.Confirmed(b) || !m.answers(brokerID(b)))
+		done = done && (view.Confirmed(b) || !m.connected(brokerID(b)))
 	}
 	if level > view.TargetLevel() {
 		return false, m.setLevel(ctx, in, level, func(*metadata.Broker) bool { return true })
@@ -201,7 +201,7 @@ func (m *Group) followLevel(view *metadata.View) error {
 	if err := level.CheckVersion(m.node.ID(), m.config.Version); err != nil || level <= m.node.Level() {
 		return err
 	}
-	defer m.waitNoMore()
+	defer m.clearWaiting()
 	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
 		err := m.node.RaiseLevel(level)
 		if err == nil {
@@ -213,7 +213,7 @@ func (m *Group) followLevel(view *metadata.View) error {
 		if m.config.MakeRoom != nil {
 			m.config.MakeRoom()
 		}
-		m.waitFor("the data directory cannot be raised to cluster level %d: %v", level, err)
+		m.setWaiting("the data directory cannot be raised to cluster level %d: %v", level, err)
 		if m.pause(pause) != nil {
 			return raftutil.ErrClosed
 		}

@@ -26,14 +26,14 @@ var oldVersion = metadata.JoinVersion("old", 1)
 const lacksLevel = "runs a version that supports only up to level 1"
 
 // restartAs restarts the node with a version; "" is that of this build.
-func (n *metaNode) restartAs(version string) *metaNode {
+func (n *testNode) restartAs(version string) *testNode {
 	n.stop().version = version
 	return n.start()
 }
 
 // upgraded returns a cluster of three at level 1 whose nodes all support level 2.
-func (net *metaNet) upgraded() []*metaNode {
-	nodes := net.founders(3)
+func (net *testCluster) upgraded() []*testNode {
+	nodes := net.bootstrapNodes(3)
 	for _, n := range nodes {
 		n.restartAs(oldVersion)
 	}
@@ -46,14 +46,14 @@ func (net *metaNet) upgraded() []*metaNode {
 }
 
 // dirLevel reads the level from FORMAT.
-func (n *metaNode) dirLevel() metadata.Level {
+func (n *testNode) dirLevel() metadata.Level {
 	format, err := datadir.CheckFormat(n.fs, "/data")
 	testutil.Must(n.net.T, err)
 	return metadata.Level(1 + format - metadata.BaseLevel.Format())
 }
 
 // wantLevel waits until all running nodes have a level in force, and checks their FORMAT.
-func (net *metaNet) wantLevel(level metadata.Level) {
+func (net *testCluster) wantLevel(level metadata.Level) {
 	net.Helper()
 	for _, n := range net.nodes {
 		if n.group == nil {
@@ -68,7 +68,7 @@ func (net *metaNet) wantLevel(level metadata.Level) {
 }
 
 // wantLogOfLevel1 fails if a log holds a command that would stop an old release.
-func (net *metaNet) wantLogOfLevel1() {
+func (net *testCluster) wantLogOfLevel1() {
 	net.Helper()
 	net.wantLevel(1)
 	stores := net.leader().group.current().stores
@@ -84,7 +84,7 @@ func (net *metaNet) wantLogOfLevel1() {
 	}
 }
 
-func (n *metaNode) setLevel(level metadata.Level) error {
+func (n *testNode) setLevel(level metadata.Level) error {
 	_, err := n.change(&metadata.SetLevel{Level: level})
 	return err
 }
@@ -105,8 +105,8 @@ func TestNewClusterStartsAtTheLevelOfAllItsBrokers(t *testing.T) {
 		{[]string{"", "", oldVersion}, 1}, {[]string{oldVersion, "", ""}, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			net := newMetaNet(t)
-			nodes := net.founders(len(tt.versions))
+			net := newTestCluster(t)
+			nodes := net.bootstrapNodes(len(tt.versions))
 			for i, n := range nodes {
 				n.restartAs(tt.versions[i])
 			}
@@ -125,7 +125,7 @@ func TestNewClusterStartsAtTheLevelOfAllItsBrokers(t *testing.T) {
 
 func TestSingleNodeKeepsItsLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		n := net.add(1)
 		for _, version := range []string{oldVersion, "", oldVersion, ""} {
 			n.restartAs(version)
@@ -139,7 +139,7 @@ func TestSingleNodeKeepsItsLevel(t *testing.T) {
 func TestCrashWhileBootstrappingKeepsTheNewestLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for nth, crashed := 1, true; crashed; nth++ {
-			net := newMetaNet(t)
+			net := newTestCluster(t)
 			n := net.add(1)
 			crashed = n.crashing(nth)
 			n.start()
@@ -151,7 +151,7 @@ func TestCrashWhileBootstrappingKeepsTheNewestLevel(t *testing.T) {
 
 func TestJoiningBrokerTakesTheLevelOfTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.upgraded()
 		fourth := net.add(4, nodes[0].address).start()
 		net.wantLogOfLevel1()
@@ -177,7 +177,7 @@ func TestJoiningBrokerTakesTheLevelOfTheCluster(t *testing.T) {
 
 func TestRejectedFinalizationChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.upgraded()
 		wantRefusal(t, nodes[0].setLevel(3), metadata.InvalidLevel, "level 3 is unknown")
 		wantRefusal(t, nodes[0].setLevel(0), metadata.InvalidLevel, "never falls")
@@ -204,7 +204,7 @@ func TestRejectedFinalizationChangesNothing(t *testing.T) {
 // A broker that has gone back is connected before it registers, with the same incarnation.
 func TestFinalizationAsksEachBrokerForItsVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.upgraded()
 		leader := net.leader()
 		follower := nodes[leader.id%3].stop()
@@ -222,7 +222,7 @@ func TestCrashWhileFinalizing(t *testing.T) {
 	for _, offset := range []metadata.NodeID{0, 1} {
 		for nth, crashed := 1, true; crashed; nth++ {
 			synctest.Test(t, func(t *testing.T) {
-				net := newMetaNet(t)
+				net := newTestCluster(t)
 				nodes := net.upgraded()
 				leader := net.leader().id - 1
 				victim, other := nodes[(leader+offset)%3], nodes[(leader+2)%3]
@@ -268,7 +268,7 @@ func TestCrashWhileFinalizing(t *testing.T) {
 
 func TestFormatWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.upgraded()
 		leader := net.leader()
 		full := nodes[leader.id%3]
@@ -289,7 +289,7 @@ func TestFinalizationRacesABrokerThatGoesBack(t *testing.T) {
 	outcomes := map[string]int{}
 	for step := range 16 {
 		synctest.Test(t, func(t *testing.T) {
-			net := newMetaNet(t)
+			net := newTestCluster(t)
 			nodes := net.upgraded()
 			leader := net.leader()
 			back := nodes[leader.id%3]
@@ -332,7 +332,7 @@ func TestFinalizationRacesABrokerThatGoesBack(t *testing.T) {
 
 func TestOldReleaseCannotJoinAFinalizedCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.upgraded()
 		third := nodes[2].stop()
 		backup := third.fs.Clone(3)
@@ -345,7 +345,7 @@ func TestOldReleaseCannotJoinAFinalizedCluster(t *testing.T) {
 		finalized := third.stop().fs
 		third.fs = backup
 		fourth := net.add(4, nodes[0].address)
-		for _, n := range []*metaNode{third, fourth} {
+		for _, n := range []*testNode{third, fourth} {
 			n.restartAs(oldVersion)
 			testutil.Eventually(t, "the reason in the log", func() bool { return n.logs.Count(lacksLevel) > 1 })
 			if n.group.current() != nil || n.dirLevel() != 1 {
@@ -375,15 +375,15 @@ func TestOldReleaseCannotJoinAFinalizedCluster(t *testing.T) {
 
 func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 	for name, tt := range map[string]struct {
-		prepare func(nodes []*metaNode)
+		prepare func(nodes []*testNode)
 		want    metadata.Level
 	}{
-		"not finalized": {func([]*metaNode) {}, 1},
-		"finalized": {func(nodes []*metaNode) {
+		"not finalized": {func([]*testNode) {}, 1},
+		"finalized": {func(nodes []*testNode) {
 			testutil.Must(nodes[0].net.T, nodes[0].setLevel(2))
 			nodes[0].net.wantLevel(2)
 		}, 2},
-		"a confirmation is missing": {func(nodes []*metaNode) {
+		"a confirmation is missing": {func(nodes []*testNode) {
 			leader := nodes[0].net.leader()
 			for _, n := range nodes[1:] {
 				if n != leader {
@@ -392,7 +392,7 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 			}
 			testutil.Must(nodes[0].net.T, nodes[0].setLevel(2))
 		}, 2},
-		"only FORMAT knows": {func(nodes []*metaNode) {
+		"only FORMAT knows": {func(nodes []*testNode) {
 			nodes[1].restartAs(oldVersion).serves()
 			nodes[0].serves()
 			testutil.Must(nodes[0].net.T, nodes[0].node.RaiseLevel(2))
@@ -400,7 +400,7 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net := newMetaNet(t)
+				net := newTestCluster(t)
 				nodes := net.upgraded()
 				tt.prepare(nodes)
 				gone := nodes[1].node.Incarnation()
@@ -422,7 +422,7 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 
 func TestLostFormatIsRaisedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		n := net.add(1).start()
 		net.wantLevel(2)
 		testutil.Must(t, n.stop().fs.Remove("/data/FORMAT"))

@@ -19,15 +19,15 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// metaTrio is three founders that have settled, and the one that leads.
-func metaTrio(t *testing.T) (net *metaNet, leader *metaNode, others []*metaNode) {
+// newTrio is three founders that have settled, and the one that leads.
+func newTrio(t *testing.T) (net *testCluster, leader *testNode, others []*testNode) {
 	t.Helper()
-	return newMetaNet(t).trio()
+	return newTestCluster(t).trio()
 }
 
-func (net *metaNet) trio() (_ *metaNet, leader *metaNode, others []*metaNode) {
+func (net *testCluster) trio() (_ *testCluster, leader *testNode, others []*testNode) {
 	net.Helper()
-	nodes := net.founded(3)
+	nodes := net.bootstrapped(3)
 	leader = net.leader()
 	for _, n := range nodes {
 		if n != leader {
@@ -41,14 +41,14 @@ func (net *metaNet) trio() (_ *metaNet, leader *metaNode, others []*metaNode) {
 // yet may lack changes that were acknowledged, which commit with its first entry.
 func TestMetaLeaderIsReadyOnlyBehindItsBarrier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, old, others := metaTrio(t)
+		_, old, others := newTrio(t)
 		next := others[0]
 		in := next.group.current()
 		before := in.raft.CurrentTerm()
 		release := make(chan struct{})
 		goOn := sync.OnceFunc(func() { close(release) })
 		t.Cleanup(goOn) // before the nodes stop, which waits for their writes
-		for _, n := range []*metaNode{old, others[1]} {
+		for _, n := range []*testNode{old, others[1]} {
 			n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "raft.model", Repeat: true, Do: func() {
 				if in.raft.State() == raft.Leader { // votes are written before
 					<-release
@@ -56,7 +56,7 @@ func TestMetaLeaderIsReadyOnlyBehindItsBarrier(t *testing.T) {
 			}})
 		}
 		testutil.Eventually(t, "another leader", func() bool {
-			_ = in.facade.Campaign(t.Context())
+			_ = in.transport.Campaign(t.Context())
 			return in.raft.State() == raft.Leader && in.raft.CurrentTerm() > before
 		})
 		for looks := 0; in.raft.State() == raft.Leader; looks++ {
@@ -77,9 +77,9 @@ func TestMetaLeaderIsReadyOnlyBehindItsBarrier(t *testing.T) {
 // would let a node believe that it has caught up.
 func TestMetaReadIndexNeedsAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, leader, others := metaTrio(t)
+		net, leader, others := newTrio(t)
 		in := leader.group.current()
-		host := func(n *metaNode) string { return transporttest.Host(n.address) }
+		host := func(n *testNode) string { return transporttest.Host(n.address) }
 		net.network.Isolate(host(leader), host(others[0]), host(others[1]))
 		for range 5 { // what was under way arrives
 			testutil.Pause()
@@ -87,7 +87,7 @@ func TestMetaReadIndexNeedsAMajority(t *testing.T) {
 		led := in.leads()
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()
-		if index, err := leader.group.readIndexHere(ctx, nil); err == nil {
+		if index, err := leader.group.serveReadIndex(ctx, nil); err == nil {
 			t.Errorf("a leader that reaches nobody answered with %x", index)
 		}
 		if !led {
@@ -102,7 +102,7 @@ func TestMetaReadIndexNeedsAMajority(t *testing.T) {
 // confirms it has taken the index of its view before.
 func TestMetaReadIndexOfAReadyLeaderAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, leader, others := metaTrio(t)
+		net, leader, others := newTrio(t)
 		in := leader.group.current()
 		for _, n := range others { // long enough to become ready meanwhile
 			net.network.Delay(transporttest.Host(leader.address), transporttest.Host(n.address), 40*time.Millisecond)
@@ -112,7 +112,7 @@ func TestMetaReadIndexOfAReadyLeaderAlone(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()
 		go func() {
-			_, err := leader.group.readIndexHere(ctx, nil)
+			_, err := leader.group.serveReadIndex(ctx, nil)
 			answered <- err
 		}()
 		testutil.Eventually(t, "an answer, or the question to the majority", func() bool {
@@ -136,8 +136,8 @@ func TestMetaMemberHasItsStores(t *testing.T) {
 	for what, id := range map[string]metadata.NodeID{"founder": 1, "joiner": 3} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net := newMetaNet(t)
-				nodes := net.founders(3)
+				net := newTestCluster(t)
+				nodes := net.bootstrapNodes(3)
 				n := nodes[id-1]
 				var cut atomic.Bool
 				n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Do: func() {
@@ -164,14 +164,14 @@ func TestMetaMemberHasItsStores(t *testing.T) {
 // did to the state is not known here.
 func TestMetaNothingIsAppliedBehindAnUnknownCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newMetaNet(t).add(1).start()
+		n := newTestCluster(t).add(1).start()
 		n.serves()
 		view := n.group.View()
 		known, err := metadata.EncodeCommand(metadata.Origin{}, n.group.registration())
 		testutil.Must(t, err)
-		machine := &metaMachine{group: n.group, state: metadata.NewState()}
+		machine := &fsm{group: n.group, state: metadata.NewState()}
 		for i, data := range [][]byte{[]byte("what a newer version might write"), known} {
-			if a := machine.Apply(&raft.Log{Index: view.Index() + 1 + uint64(i), Data: data}).(metaAnswer); a.err == nil {
+			if a := machine.Apply(&raft.Log{Index: view.Index() + 1 + uint64(i), Data: data}).(applyResponse); a.err == nil {
 				t.Errorf("command %d was applied: %+v", i, a.result)
 			}
 		}

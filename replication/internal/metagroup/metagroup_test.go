@@ -15,7 +15,7 @@ import (
 
 func TestMetaSingleNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		began := time.Now()
 		n := net.add(1).start()
 		n.serves()
@@ -42,8 +42,8 @@ func TestMetaSingleNode(t *testing.T) {
 
 func TestMetaTrioFoundsAndRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founders(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapNodes(3)
 		for _, n := range []int{2, 0, 1} {
 			nodes[n].start()
 		}
@@ -71,8 +71,8 @@ func TestMetaTrioFoundsAndRestarts(t *testing.T) {
 
 func TestMetaFiveVotersOthersFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(7)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(7)
 		voters, others := net.leader().voters()
 		if len(voters) != 5 || len(others) != 2 {
 			t.Fatalf("%d voters, %d others", len(voters), len(others))
@@ -87,8 +87,8 @@ func TestMetaFiveVotersOthersFollow(t *testing.T) {
 // TestMetaLeaderKills changes the metadata through all nodes while leaders die
 // under them: each change takes effect once, and what was acknowledged stays.
 func TestMetaLeaderKills(t *testing.T) {
-	net := newMetaNet(t)
-	nodes := net.founded(3)
+	net := newTestCluster(t)
+	nodes := net.bootstrapped(3)
 	var mu sync.Mutex
 	blocks := map[int64]bool{}
 	for round := range 3 {
@@ -132,10 +132,10 @@ func TestMetaLeaderKills(t *testing.T) {
 // its answers are lost.
 func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		leader := net.leader()
-		var other *metaNode
+		var other *testNode
 		for _, n := range nodes {
 			if n != leader {
 				other = n
@@ -163,8 +163,8 @@ func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
 
 func TestMetaRefusalIsTyped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		nodes[1].create("a")
 		for _, n := range nodes {
 			_, err := n.change(&metadata.CreateTopic{Name: "a", ID: [16]byte{9}})
@@ -178,8 +178,8 @@ func TestMetaRefusalIsTyped(t *testing.T) {
 
 func TestMetaChangeWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		nodes[1].stop()
 		nodes[2].stop()
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
@@ -198,8 +198,8 @@ func TestMetaChangeWithoutQuorum(t *testing.T) {
 // away then gets the snapshot, and all restart from theirs.
 func TestMetaSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		nodes[2].stop()
 		for range 100 {
 			if _, err := nodes[0].change(&metadata.AllocateProducerIDs{Node: 1, Count: 1}); err != nil {
@@ -235,7 +235,7 @@ func TestMetaSnapshot(t *testing.T) {
 
 func TestMetaWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		n := net.add(1).start()
 		n.serves()
 		changed := make(chan struct{}, 1)
@@ -260,8 +260,8 @@ func TestMetaWatch(t *testing.T) {
 // be silent when the group loses its quorum.
 func TestMetaSaysThatTheLeaderIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		nodes[0].kill()
 		nodes[1].kill()
 		testutil.Eventually(t, "a line about the quorum", func() bool {

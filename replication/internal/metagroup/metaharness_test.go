@@ -23,22 +23,22 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// metaNet is a number of nodes with nothing but their part of the metadata group,
+// testCluster is a number of nodes with nothing but their part of the metadata group,
 // in one process, over a network in memory and on crashing file systems.
-type metaNet struct {
+type testCluster struct {
 	*testing.T
 	network *transporttest.Network
 	timings raftutil.Timings
-	nodes   map[metadata.NodeID]*metaNode
+	nodes   map[metadata.NodeID]*testNode
 	// patience is VoterPatience of the nodes that start.
 	patience time.Duration
 	// names is DNS: the address of each name:port that ends in ".svc:1".
 	names sync.Map
 }
 
-// metaNode is one of them: its disk, and the process that runs on it, if any.
-type metaNode struct {
-	net     *metaNet
+// testNode is one of them: its disk, and the process that runs on it, if any.
+type testNode struct {
+	net     *testCluster
 	id      metadata.NodeID
 	address string
 	fs      *crashfs.FS
@@ -59,8 +59,8 @@ type metaNode struct {
 	fatal  error
 }
 
-func newMetaNet(t *testing.T) *metaNet {
-	net := &metaNet{T: t, network: transporttest.New(), timings: raftutil.Timings{Heartbeat: 250 * time.Millisecond, Commit: 50 * time.Millisecond}, nodes: map[metadata.NodeID]*metaNode{}}
+func newTestCluster(t *testing.T) *testCluster {
+	net := &testCluster{T: t, network: transporttest.New(), timings: raftutil.Timings{Heartbeat: 250 * time.Millisecond, Commit: 50 * time.Millisecond}, nodes: map[metadata.NodeID]*testNode{}}
 	t.Cleanup(func() {
 		for _, n := range net.nodes {
 			n.stop()
@@ -76,30 +76,30 @@ func newMetaNet(t *testing.T) *metaNet {
 }
 
 // add makes a node with an empty disk.
-func (net *metaNet) add(id metadata.NodeID, list ...string) *metaNode {
-	n := &metaNode{net: net, id: id, address: metaAddress(id), list: list, logs: &testutil.LogBuffer{}}
+func (net *testCluster) add(id metadata.NodeID, list ...string) *testNode {
+	n := &testNode{net: net, id: id, address: nodeAddress(id), list: list, logs: &testutil.LogBuffer{}}
 	n.wipe()
 	net.nodes[id] = n
 	return n
 }
 
-// founders makes nodes 1 to count with the same list.
-func (net *metaNet) founders(count int) []*metaNode {
+// bootstrapNodes makes nodes 1 to count with the same list.
+func (net *testCluster) bootstrapNodes(count int) []*testNode {
 	var list []string
 	for id := 1; id <= count; id++ {
-		list = append(list, metaAddress(metadata.NodeID(id)))
+		list = append(list, nodeAddress(metadata.NodeID(id)))
 	}
-	var nodes []*metaNode
+	var nodes []*testNode
 	for id := 1; id <= count; id++ {
 		nodes = append(nodes, net.add(metadata.NodeID(id), list...))
 	}
 	return nodes
 }
 
-// founded starts such nodes, and waits until their cluster has settled.
-func (net *metaNet) founded(count int) []*metaNode {
+// bootstrapped starts such nodes, and waits until their cluster has settled.
+func (net *testCluster) bootstrapped(count int) []*testNode {
 	net.Helper()
-	nodes := net.founders(count)
+	nodes := net.bootstrapNodes(count)
 	for _, n := range nodes {
 		n.start()
 	}
@@ -107,12 +107,12 @@ func (net *metaNet) founded(count int) []*metaNode {
 	return nodes
 }
 
-func metaAddress(id metadata.NodeID) string { return fmt.Sprintf("host%d:1", id) }
+func nodeAddress(id metadata.NodeID) string { return fmt.Sprintf("host%d:1", id) }
 
 // wipe gives the node an empty disk.
-func (n *metaNode) wipe() { n.fs = crashfs.New(int64(n.id)) }
+func (n *testNode) wipe() { n.fs = crashfs.New(int64(n.id)) }
 
-func (n *metaNode) start() *metaNode {
+func (n *testNode) start() *testNode {
 	n.net.Helper()
 	if err := n.tryStart(); err != nil {
 		n.net.Fatal(err)
@@ -120,7 +120,7 @@ func (n *metaNode) start() *metaNode {
 	return n
 }
 
-func (n *metaNode) tryStart() (err error) {
+func (n *testNode) tryStart() (err error) {
 	logger := slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	fsys := n.fs.Mount() // of this boot: what a crash leaves behind of this process touches no later one
 	node, err := datadir.OpenInBoot(fsys, "/data", n.id, "boot")
@@ -151,7 +151,7 @@ func (n *metaNode) tryStart() (err error) {
 	return nil
 }
 
-func (n *metaNode) failed(err error) {
+func (n *testNode) failed(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.fatal == nil {
@@ -159,14 +159,14 @@ func (n *metaNode) failed(err error) {
 	}
 }
 
-func (n *metaNode) fatalError() error {
+func (n *testNode) fatalError() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.fatal
 }
 
 // stop ends the process; the disk stays as it is.
-func (n *metaNode) stop() *metaNode {
+func (n *testNode) stop() *testNode {
 	n.mu.Lock()
 	node, mux, router, group := n.node, n.mux, n.router, n.group
 	n.node, n.mux, n.router, n.group = nil, nil, nil, nil
@@ -183,7 +183,7 @@ func (n *metaNode) stop() *metaNode {
 
 // kill ends the process without a word: first its connections break, so that it
 // cannot hand anything over, and what its disk has not synced is lost.
-func (n *metaNode) kill() *metaNode {
+func (n *testNode) kill() *testNode {
 	for _, other := range n.net.nodes {
 		n.net.network.Cut(transporttest.Host(n.address), transporttest.Host(other.address))
 		n.net.network.Cut(transporttest.Host(other.address), transporttest.Host(n.address))
@@ -198,7 +198,7 @@ func (n *metaNode) kill() *metaNode {
 }
 
 // serves waits until the node is registered and caught up.
-func (n *metaNode) serves() {
+func (n *testNode) serves() {
 	n.net.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
@@ -212,14 +212,14 @@ func (n *metaNode) serves() {
 }
 
 // change makes a change through this node.
-func (n *metaNode) change(cmd metadata.Command) (metadata.Result, error) {
+func (n *testNode) change(cmd metadata.Command) (metadata.Result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	result, _, err := n.group.Change(ctx, cmd)
 	return result, err
 }
 
-func (n *metaNode) create(name string) segment.TopicID {
+func (n *testNode) create(name string) segment.TopicID {
 	n.net.Helper()
 	id := segment.NewTopicID()
 	own := metadata.Replica{Node: n.id, Incarnation: 7, NodeIncarnation: n.node.Incarnation()}
@@ -233,7 +233,7 @@ func (n *metaNode) create(name string) segment.TopicID {
 	return id
 }
 
-func (n *metaNode) voters() (voters, others []raft.ServerID) {
+func (n *testNode) voters() (voters, others []raft.ServerID) {
 	for _, s := range n.group.current().raft.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {
 			voters = append(voters, s.ID)
@@ -245,9 +245,9 @@ func (n *metaNode) voters() (voters, others []raft.ServerID) {
 }
 
 // leader waits for a node that leads.
-func (net *metaNet) leader() *metaNode {
+func (net *testCluster) leader() *testNode {
 	net.Helper()
-	var found *metaNode
+	var found *testNode
 	testutil.Eventually(net.T, "a metadata leader", func() bool {
 		for _, n := range net.nodes {
 			if n.group == nil {
@@ -265,7 +265,7 @@ func (net *metaNet) leader() *metaNode {
 // settled waits until all running nodes are members, as many as possible with a
 // vote, and nobody else is, and all know it: what only the leader knows may yet be
 // undone.
-func (net *metaNet) settled() {
+func (net *testCluster) settled() {
 	net.Helper()
 	running := 0
 	for _, n := range net.nodes {
@@ -296,7 +296,7 @@ func (net *metaNet) settled() {
 }
 
 // grows: the cluster was founded by a single node.
-func (net *metaNet) grows() bool {
+func (net *testCluster) grows() bool {
 	for _, n := range net.nodes {
 		if len(n.list) == 0 {
 			return true
@@ -307,7 +307,7 @@ func (net *metaNet) grows() bool {
 
 // sameState requires that all running nodes hold the same bytes once they are at
 // the same index. Each view is taken once: the metadata may go on meanwhile.
-func (net *metaNet) sameState() {
+func (net *testCluster) sameState() {
 	net.Helper()
 	leader := net.leader()
 	for _, n := range net.nodes {
@@ -335,8 +335,8 @@ func viewBytes(t *testing.T, v *metadata.View) []byte {
 }
 
 func TestMetadataNetworkCanBeCut(t *testing.T) {
-	net := newMetaNet(t)
-	nodes := net.founders(2)
+	net := newTestCluster(t)
+	nodes := net.bootstrapNodes(2)
 	for _, n := range nodes {
 		n.start()
 	}

@@ -14,14 +14,14 @@ import (
 // be recognised, also of a process that never restarted.
 func TestStartCounterRisesHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		net.timings = testutil.LongTimings // an hour of quick ones takes the processor many seconds
 		n := net.add(1).start()
 		defer n.stop()
 		n.serves()
-		session := n.group.process.Load()
+		session := n.group.session.Load()
 		for hour := uint64(1); hour <= 2; hour++ {
-			<-time.After(Hourly) // virtual
+			<-time.After(startRaiseInterval) // virtual
 			synctest.Wait()
 			b, _ := n.group.View().Broker(1)
 			if n.node.Starts() != 1+hour || b.Start != 1+hour || b.Session != session {
@@ -35,7 +35,7 @@ func TestStartCounterRisesHourly(t *testing.T) {
 // it was, which is no reason to end the broker: reads and deletions go on.
 func TestMetaFullDiskKeepsNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		net.timings = testutil.LongTimings // an hour of quick ones takes the processor many seconds
 		n := net.add(1).start()
 		defer n.stop()
@@ -44,7 +44,7 @@ func TestMetaFullDiskKeepsNode(t *testing.T) {
 		second := net.add(2, n.address).start()
 		defer second.stop()
 		net.settled()
-		<-time.After(Hourly) // virtual
+		<-time.After(startRaiseInterval) // virtual
 		synctest.Wait()
 		if n.fatalError() != nil || n.node.Starts() != 1 || len(n.node.KnownPeers()) != 0 || full.Fired() < 2 {
 			t.Fatalf("%d failures: start %d, peers %v, ended by %v", full.Fired(), n.node.Starts(), n.node.KnownPeers(), n.fatalError())
@@ -54,7 +54,7 @@ func TestMetaFullDiskKeepsNode(t *testing.T) {
 		if len(n.node.KnownPeers()) != 1 {
 			t.Errorf("with space again: peers %v", n.node.KnownPeers())
 		}
-		<-time.After(Hourly)
+		<-time.After(startRaiseInterval)
 		synctest.Wait()
 		if b, _ := n.group.View().Broker(1); n.node.Starts() != 2 || b.Start != 2 {
 			t.Errorf("with space again: start %d, registered %d", n.node.Starts(), b.Start)
@@ -65,7 +65,7 @@ func TestMetaFullDiskKeepsNode(t *testing.T) {
 // TestVotersAreReadFromAFullDisk: nothing is written for that.
 func TestVotersAreReadFromAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newMetaNet(t).add(1).start()
+		n := newTestCluster(t).add(1).start()
 		defer n.stop()
 		n.serves()
 		synctest.Wait()

@@ -34,14 +34,14 @@ func (b badIdentity) Get(key []byte) ([]byte, error) {
 // bytes that nobody can make sense of; the node does not start.
 func TestMetaDiskThatCannotBeReadStaysWhoItIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newMetaNet(t).add(1).start()
+		n := newTestCluster(t).add(1).start()
 		n.serves()
 		before := n.node.Incarnation()
 		n.stop()
 		refuses := func(what string, stores datadir.StoreFactory) {
 			t.Helper()
 			n.stores = stores
-			if err := n.tryStart(); err == nil || errors.Is(err, errOtherDisk) {
+			if err := n.tryStart(); err == nil || errors.Is(err, errStaleDisk) {
 				t.Fatalf("%s: started with %v", what, err)
 			}
 			if _, err := n.fs.Mount().Stat("/data/quarantine"); !errors.Is(err, fs.ErrNotExist) {
@@ -76,12 +76,12 @@ func TestMetaDiskThatCannotBeReadStaysWhoItIs(t *testing.T) {
 // TestMetaDiskOfAnotherBecomesAnother: what is missing for certain, or names another
 // owner, makes the disk another one.
 func TestMetaDiskOfAnotherBecomesAnother(t *testing.T) {
-	for what, spoil := range map[string]func(t *testing.T, n *metaNode){
-		"no folder": func(t *testing.T, n *metaNode) { testutil.Must(t, n.fs.RemoveAll("/data/metadata")) },
-		"empty": func(t *testing.T, n *metaNode) {
+	for what, spoil := range map[string]func(t *testing.T, n *testNode){
+		"no folder": func(t *testing.T, n *testNode) { testutil.Must(t, n.fs.RemoveAll("/data/metadata")) },
+		"empty": func(t *testing.T, n *testNode) {
 			testutil.Must(t, errors.Join(n.fs.RemoveAll("/data/metadata"), n.fs.MkdirAll("/data/metadata")))
 		},
-		"another's": func(t *testing.T, n *metaNode) {
+		"another's": func(t *testing.T, n *testNode) {
 			stores, err := metamodel.Open(n.fs, "/data/metadata")
 			testutil.Must(t, err)
 			text, err := stores.Get(datadir.IdentityKey)
@@ -92,8 +92,8 @@ func TestMetaDiskOfAnotherBecomesAnother(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net := newMetaNet(t)
-				nodes := net.founded(3)
+				net := newTestCluster(t)
+				nodes := net.bootstrapped(3)
 				n := nodes[1]
 				before := n.node.Incarnation()
 				n.stop()

@@ -18,8 +18,8 @@ import (
 // does not run yet. The newcomer knows only the follower.
 func TestMetaJoinThroughAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		leader := net.leader()
 		follower := nodes[int(leader.id)%3]
 		newcomer := net.add(4, follower.address)
@@ -45,7 +45,7 @@ func TestMetaJoinThroughAFollower(t *testing.T) {
 // before its view lists any.
 func TestMetaTellsWhoHasIntroducedItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newMetaNet(t).add(1).start()
+		n := newTestCluster(t).add(1).start()
 		n.serves()
 		n.group.peers.Record(transport.GroupUp{Replica: transport.ServerID(9, 1)})
 		if !n.group.otherNodes(nil)[9] {

@@ -16,8 +16,8 @@ import (
 // again.
 func TestRecoverMetadataEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		topic := nodes[0].create("orders")
 		for _, n := range nodes {
 			n.stop()
@@ -67,8 +67,8 @@ func TestMetadataIsNotForgotten(t *testing.T) {
 		want                                 error
 	}{
 		"behind what was applied":          {applied: 5, cut: 6},
-		"what was applied":                 {applied: 5, cut: 5, want: ErrForgets},
-		"what the snapshot has":            {snapshot: 4, snapshotTerm: 1, cut: 4, want: ErrForgets},
+		"what was applied":                 {applied: 5, cut: 5, want: ErrLeaderLacksHistory},
+		"what the snapshot has":            {snapshot: 4, snapshotTerm: 1, cut: 4, want: ErrLeaderLacksHistory},
 		"what a leader's snapshot removed": {snapshot: 4, snapshotTerm: 2, cut: 3},
 	} {
 		fs := crashfs.New(1)
@@ -96,8 +96,8 @@ func TestMetadataIsNotForgotten(t *testing.T) {
 // knows more goes on; the second follows it as the broker that it was.
 func TestRecoverMetadataWithAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(5)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(5)
 		second := nodes[1]
 		own := second.node.Incarnation()
 		second.stop()

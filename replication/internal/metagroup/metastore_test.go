@@ -62,8 +62,8 @@ func TestFailStop(t *testing.T) {
 // voice in the group is silenced.
 func TestMetaStoreFailureStopsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		victim := net.leader()
 		broken := errors.New("input/output error")
 		victim.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Err: broken})

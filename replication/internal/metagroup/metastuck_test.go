@@ -20,19 +20,19 @@ import (
 )
 
 // hang makes every write and sync of the node's metadata log hang until release.
-func (n *metaNode) hang() (release func()) {
+func (n *testNode) hang() (release func()) {
 	return testutil.Stall(n.net.T, n.fs, "raft.model")
 }
 
-// longMetaTrio is metaTrio with clocks that leave elections to those who are asked to.
-func longMetaTrio(t *testing.T) (net *metaNet, leader *metaNode, others []*metaNode) {
-	net = newMetaNet(t)
+// newSlowTrio is newTrio with clocks that leave elections to those who are asked to.
+func newSlowTrio(t *testing.T) (net *testCluster, leader *testNode, others []*testNode) {
+	net = newTestCluster(t)
 	net.timings.Heartbeat = testutil.LongTimings.Heartbeat
 	return net.trio()
 }
 
 // createSoon starts to make a topic through the node, and says how that ends.
-func (n *metaNode) createSoon(ctx context.Context, name string) <-chan error {
+func (n *testNode) createSoon(ctx context.Context, name string) <-chan error {
 	done := make(chan error, 1)
 	replica := metadata.Replica{Node: n.id, Incarnation: 7, NodeIncarnation: n.node.Incarnation()}
 	go func() {
@@ -43,7 +43,7 @@ func (n *metaNode) createSoon(ctx context.Context, name string) <-chan error {
 }
 
 // replacedIn waits for another leader and says how long that took.
-func (net *metaNet) replacedIn(old *metaNode) (next *metaNode, took time.Duration) {
+func (net *testCluster) replacedIn(old *testNode) (next *testNode, took time.Duration) {
 	began := time.Now()
 	testutil.Eventually(net.T, "the next metadata leader", func() bool {
 		for _, n := range net.nodes {
@@ -60,7 +60,7 @@ func (net *metaNet) replacedIn(old *metaNode) (next *metaNode, took time.Duratio
 // ever, and no change of the metadata would be made in the whole cluster.
 func TestMetaLeaderWithHungDiskIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, old, others := longMetaTrio(t)
+		net, old, others := newSlowTrio(t)
 		term := old.group.current().raft.CurrentTerm()
 		release, began := old.hang(), time.Now()
 		first, second := others[0].createSoon(t.Context(), "first"), old.createSoon(t.Context(), "second")
@@ -82,7 +82,7 @@ func TestMetaLeaderWithHungDiskIsReplaced(t *testing.T) {
 		if _, known := old.group.liveLeader(); known || old.group.current().leads() {
 			t.Error("the node whose disk hangs knows a leader, which can be none but itself")
 		}
-		if up, err := old.group.current().up(); err != nil || up.Leader != "" {
+		if up, err := old.group.current().groupUp(); err != nil || up.Leader != "" {
 			t.Errorf("the node whose disk hangs tells its peers that %s leads, %v", up.Leader, err)
 		}
 		began = time.Now()
@@ -113,8 +113,8 @@ func TestMetaLeaderWithHungDiskIsReplaced(t *testing.T) {
 // could lead instead. It gives up when they are.
 func TestHungMetaLeaderWaitsForVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, old, others := longMetaTrio(t)
-		host := func(n *metaNode) string { return transporttest.Host(n.address) }
+		net, old, others := newSlowTrio(t)
+		host := func(n *testNode) string { return transporttest.Host(n.address) }
 		net.network.Isolate(host(others[1]), host(old), host(others[0]))
 		testutil.Eventually(t, "the follower to be gone", func() bool { return !old.mux.Up(others[1].id) })
 		release := old.hang()
@@ -137,10 +137,10 @@ func TestHungMetaLeaderWaitsForVoters(t *testing.T) {
 // TestMetaSuccessors: when the first voter that is asked fails, the next one is.
 func TestMetaSuccessors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, old, others := longMetaTrio(t)
+		net, old, others := newSlowTrio(t)
 		in := old.group.current()
 		testutil.Eventually(t, "both followers to have acknowledged everything", func() bool {
-			matches, last := in.facade.Matches(segment.Term(in.raft.CurrentTerm())), segment.Index(in.raft.LastIndex())
+			matches, last := in.transport.Matches(segment.Term(in.raft.CurrentTerm())), segment.Index(in.raft.LastIndex())
 			return matches[others[0].group.serverID()].Index == last && matches[others[1].group.serverID()].Index == last
 		})
 		deaf, voters := others[0], raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers)

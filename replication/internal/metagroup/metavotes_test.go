@@ -69,8 +69,8 @@ func TestWhoVotes(t *testing.T) {
 				return slices.ContainsFunc(list, func(n metadata.NodeID) bool { return id(n) == s })
 			}
 		}
-		g := groupMembers{own: id(1), matches: map[raft.ServerID]transport.Match{}, commit: 10,
-			answers: func(raft.ServerID) bool { return true }, runs: func(raft.ServerID) bool { return true }, gone: has(row.gone)}
+		g := membership{self: id(1), matches: map[raft.ServerID]transport.Match{}, commit: 10,
+			connected: func(raft.ServerID) bool { return true }, running: func(raft.ServerID) bool { return true }, absentTooLong: has(row.gone)}
 		for i, n := range slices.Concat(row.voters, row.others) {
 			apply(&metadata.RegisterBroker{Node: n, Incarnation: metadata.Incarnation(n), Start: 1, Session: 1})
 			if slices.Contains(row.drained, n) {
@@ -102,9 +102,9 @@ func TestWhoVotes(t *testing.T) {
 func TestAbsence(t *testing.T) {
 	now := time.Now()
 	a := absences{last: now, of: map[raft.ServerID]time.Duration{}}
-	g := groupMembers{own: "1", commit: 10, servers: []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}},
-		matches: map[raft.ServerID]transport.Match{"2": {Index: 10}, "3": {Index: 9}}, answers: func(raft.ServerID) bool { return true }}
-	look := func(passed time.Duration) { now = now.Add(passed); a.look(now, &g) }
+	g := membership{self: "1", commit: 10, servers: []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}},
+		matches: map[raft.ServerID]transport.Match{"2": {Index: 10}, "3": {Index: 9}}, connected: func(raft.ServerID) bool { return true }}
+	look := func(passed time.Duration) { now = now.Add(passed); a.update(now, &g) }
 	look(100 * time.Millisecond)
 	look(300 * time.Millisecond)
 	look(time.Hour) // the process was paused
@@ -119,13 +119,13 @@ func TestAbsence(t *testing.T) {
 }
 
 // votes waits until every running node knows that exactly these vote.
-func (net *metaNet) votes(want ...metadata.NodeID) {
+func (net *testCluster) votes(want ...metadata.NodeID) {
 	net.Helper()
 	net.votesAre(fmt.Sprintf("the voters to be %v", want), func(got []metadata.NodeID) bool { return slices.Equal(got, want) })
 }
 
 // votesAre waits until every running node knows of voters, ascending, that are as wanted.
-func (net *metaNet) votesAre(what string, wanted func([]metadata.NodeID) bool) {
+func (net *testCluster) votesAre(what string, wanted func([]metadata.NodeID) bool) {
 	net.Helper()
 	for _, n := range net.nodes {
 		if n.group == nil {
@@ -152,7 +152,7 @@ func (net *metaNet) votesAre(what string, wanted func([]metadata.NodeID) bool) {
 // goes on without the other.
 func TestMetaGrowsAndShrinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		first := net.add(1).start()
 		first.serves()
 		first.create("one")
@@ -169,7 +169,7 @@ func TestMetaGrowsAndShrinks(t *testing.T) {
 		second.create("without-the-first")
 		first.start()
 		first.serves()
-		leave := func(gone, rest *metaNode) {
+		leave := func(gone, rest *testNode) {
 			t.Helper()
 			_, err := rest.change(&metadata.DrainBroker{Node: gone.id, Drained: true})
 			testutil.Must(t, err)
@@ -201,9 +201,9 @@ func TestMetaGrowsAndShrinks(t *testing.T) {
 // lose its vote too: nothing is said of who the voters are.
 func TestMetaVoteOfTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		net.patience = time.Second
-		nodes := net.founders(5)
+		nodes := net.bootstrapNodes(5)
 		for _, n := range nodes {
 			n.start()
 		}
@@ -233,8 +233,8 @@ func TestMetaVoteOfTheDead(t *testing.T) {
 // TestMetaDrainedLeaderOfTwo: of two voters the one that leads is drained, while the cluster
 // is changed all the time. It gives leadership and vote away all the same.
 func TestMetaDrainedLeaderOfTwo(t *testing.T) {
-	net := newMetaNet(t)
-	nodes := net.founded(2)
+	net := newTestCluster(t)
+	nodes := net.bootstrapped(2)
 	leader := net.leader()
 	other := nodes[2-leader.id]
 	ctx, cancel := context.WithCancel(t.Context())
@@ -259,9 +259,9 @@ func TestMetaDrainedLeaderOfTwo(t *testing.T) {
 // successor would miss it and lose the election; it is made by whoever leads after that.
 func TestMetaHoldsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newMetaNet(t).add(1).start()
+		n := newTestCluster(t).add(1).start()
 		n.serves()
-		n.group.holding.Store(true)
+		n.group.changesPaused.Store(true)
 		done := make(chan error, 1)
 		last := n.group.current().raft.LastIndex()
 		go func() {
@@ -274,7 +274,7 @@ func TestMetaHoldsChanges(t *testing.T) {
 		if now := n.group.current().raft.LastIndex(); now != last {
 			t.Errorf("the log has grown from %d to %d", last, now)
 		}
-		n.group.holding.Store(false)
+		n.group.changesPaused.Store(false)
 		testutil.Must(t, <-done)
 	})
 }

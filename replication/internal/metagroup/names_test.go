@@ -16,7 +16,7 @@ import (
 )
 
 // dialer dials from an address, and resolves the names that end in ".svc:1" each time.
-func (n *metaNet) dialer(from string) func(context.Context, string) (net.Conn, error) {
+func (n *testCluster) dialer(from string) func(context.Context, string) (net.Conn, error) {
 	dial := n.network.Dialer(transporttest.Host(from))
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		if !strings.HasSuffix(address, ".svc:1") {
@@ -33,16 +33,16 @@ func serviceName(id metadata.NodeID) string { return fmt.Sprintf("m%d.svc:1", id
 
 // namedFounders are three nodes whose --join list has names. They advertise their addresses, as
 // version 0.1.0 does.
-func (n *metaNet) namedFounders() (nodes []*metaNode) {
+func (n *testCluster) namedFounders() (nodes []*testNode) {
 	for id := metadata.NodeID(1); id <= 3; id++ {
 		nodes = append(nodes, n.add(id, serviceName(1), serviceName(2), serviceName(3)))
-		n.names.Store(serviceName(id), metaAddress(id))
+		n.names.Store(serviceName(id), nodeAddress(id))
 	}
 	return nodes
 }
 
 // connected waits until every running node is connected to every other.
-func (n *metaNet) connected() {
+func (n *testCluster) connected() {
 	n.Helper()
 	for _, from := range n.nodes {
 		for _, to := range n.nodes {
@@ -57,7 +57,7 @@ func (n *metaNet) connected() {
 // registrations that hold the old ones.
 func TestAllAddressesChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.namedFounders()
 		for round := range 7 {
 			for i, n := range nodes {
@@ -82,8 +82,8 @@ func TestAllAddressesChange(t *testing.T) {
 // TestOldRegistrationLeavesALiveConnection replays a registration from before a move.
 func TestOldRegistrationLeavesALiveConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		net.sameState()
 		old := nodes[0].group.View()
 		nodes[1].stop().address = "elsewhere:1"
@@ -102,13 +102,13 @@ func TestOldRegistrationLeavesALiveConnection(t *testing.T) {
 // TestJoinIsAskedAgain: every broker has wrong addresses for all others, and only the list helps.
 func TestJoinIsAskedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.namedFounders()
 		for _, n := range nodes {
 			n.start()
 		}
 		net.settled()
-		time.Sleep(5 * time.Second) // findStrangers has ended
+		time.Sleep(5 * time.Second) // warnOfForeignClusters has ended
 		for _, n := range nodes {
 			for _, other := range nodes {
 				n.mux.SetAddress(other.id, "gone:1")
@@ -124,7 +124,7 @@ func TestJoinIsAskedAgain(t *testing.T) {
 // second one joins it by an address that works.
 func TestAdvertisedNameResolvesNowhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		first := net.add(1)
 		first.advertised = "container.svc:1"
 		first.start().serves()
@@ -143,7 +143,7 @@ func TestAdvertisedNameResolvesNowhere(t *testing.T) {
 // at which it has reached itself, also if that resolves only after it has registered.
 func TestOwnNameResolvesLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		nodes := net.namedFounders()
 		late := nodes[2]
 		net.names.Delete(serviceName(late.id))
@@ -156,7 +156,7 @@ func TestOwnNameResolvesLate(t *testing.T) {
 		if text := late.group.Waiting(); strings.Contains(text, "--rpc-addr") {
 			t.Errorf("the flags are right, and it says: %s", text)
 		}
-		registeredAt := func(n *metaNode, rpc, kafka string) {
+		registeredAt := func(n *testNode, rpc, kafka string) {
 			t.Helper()
 			testutil.Eventually(t, "a registration at "+rpc, func() bool {
 				b, ok := nodes[0].group.View().Broker(n.id)

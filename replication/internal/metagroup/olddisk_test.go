@@ -16,8 +16,8 @@ import (
 // come back as the voter it was.
 func TestRolledBackDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		victim := nodes[2]
 		before := victim.group.serverID()
 		old := victim.stop().fs.Clone(77)
@@ -46,15 +46,15 @@ func TestRolledBackDisk(t *testing.T) {
 // another.
 func TestEveryAnswerIsHeardBeforeTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		victim := nodes[2]
 		before := victim.group.serverID()
 		old := victim.stop().fs.Clone(77)
 		victim.start()
 		net.settled()
 		testutil.Eventually(t, "the last start at the one who is to tell", func() bool {
-			return nodes[1].group.View().HasSession(victim.id, victim.group.process.Load())
+			return nodes[1].group.View().HasSession(victim.id, victim.group.session.Load())
 		})
 		victim.stop()
 		testutil.Forgetful(nodes[0].mux, nodes[0].address) // whose address comes first
@@ -70,13 +70,13 @@ func TestEveryAnswerIsHeardBeforeTheStart(t *testing.T) {
 // TestSavedRegistrationCounts: after a start the view begins with what is old.
 func TestSavedRegistrationCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(2)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(2)
 		other, _ := nodes[0].group.View().Broker(nodes[1].id)
 		saved := []datadir.Peer{{Node: other.Node, Incarnation: other.Incarnation, Address: other.RPCAddress, Starts: other.Start + 5}}
 		testutil.Eventually(t, "what was saved", func() bool { // a change of the view saves what that has
 			testutil.Must(t, nodes[0].node.SetPeers(saved))
-			return nodes[0].group.knownOf(other.Node, other.Incarnation).Starts == other.Start+5
+			return nodes[0].group.registrationOf(other.Node, other.Incarnation).Starts == other.Start+5
 		})
 	})
 }
@@ -86,8 +86,8 @@ func TestSavedRegistrationCounts(t *testing.T) {
 // of the incarnation that the disk becomes.
 func TestOldDiskIsRefusedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		victim := nodes[2]
 		old := victim.stop().fs.Clone(77)
 		victim.wipe()
@@ -111,7 +111,7 @@ func TestOldDiskIsRefusedOnce(t *testing.T) {
 // this disk was another one is no news of the present one.
 func TestRefusalOfAFormerIncarnation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
+		net := newTestCluster(t)
 		n := net.add(1).start()
 		n.serves()
 		former := n.node.Identity()
@@ -119,16 +119,16 @@ func TestRefusalOfAFormerIncarnation(t *testing.T) {
 		refusal := func(of transport.Peer) error {
 			return fmt.Errorf("handshake: %w", &transport.RefusedError{Reason: transport.RefusedRetired, Text: "replaced", ByPeer: true, Own: of})
 		}
-		if err := n.group.refusedAsReplaced(refusal(former)); err != nil {
+		if err := n.group.rejectedAsReplaced(refusal(former)); err != nil {
 			t.Errorf("a refusal of the former incarnation: %v", err)
 		}
-		if err := n.group.refusedAsReplaced(refusal(n.node.Identity())); !errors.Is(err, errOtherDisk) {
+		if err := n.group.rejectedAsReplaced(refusal(n.node.Identity())); !errors.Is(err, errStaleDisk) {
 			t.Errorf("a refusal of the present incarnation: %v", err)
 		}
-		if err := n.group.judgeOwn(answer{err: refusal(former)}); err != nil {
+		if err := n.group.checkRollback(probeResult{err: refusal(former)}); err != nil {
 			t.Errorf("an answer to the former incarnation: %v", err)
 		}
-		n.group.mustBecomeOther(former.Incarnation, errOtherDisk)
+		n.group.requestReincarnation(former.Incarnation, errStaleDisk)
 		n.create("still-the-same")
 		if n.logs.Has("this disk is no longer the broker it was") {
 			t.Error("the disk became another one for what its former self was told")
@@ -138,8 +138,8 @@ func TestRefusalOfAFormerIncarnation(t *testing.T) {
 
 func TestLostMetadataFolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		for _, victim := range nodes[:2] {
 			before := victim.group.serverID()
 			victim.stop()

@@ -49,7 +49,7 @@ type QuorumMember struct {
 // waits for a leader until ctx ends.
 func (m *Group) Quorum(ctx context.Context) (q Quorum, err error) {
 	err = m.retry(ctx, func(ctx context.Context) error {
-		reply, err := m.askLeader(ctx, transport.MethodQuorum, nil, m.quorumHere)
+		reply, err := m.callLeader(ctx, transport.MethodQuorum, nil, m.serveQuorum)
 		if err == nil {
 			q, err = decodeQuorum(reply)
 		}
@@ -58,8 +58,8 @@ func (m *Group) Quorum(ctx context.Context) (q Quorum, err error) {
 	return q, err
 }
 
-// quorumHere answers as the leader.
-func (m *Group) quorumHere(ctx context.Context, _ []byte) ([]byte, error) {
+// serveQuorum answers as the leader.
+func (m *Group) serveQuorum(ctx context.Context, _ []byte) ([]byte, error) {
 	in := m.current()
 	if in == nil || !in.leads() {
 		return nil, m.notLeader()
@@ -69,7 +69,7 @@ func (m *Group) quorumHere(ctx context.Context, _ []byte) ([]byte, error) {
 		return nil, m.notLeader()
 	}
 	q := Quorum{Leader: m.node.ID(), Term: segment.Term(in.raft.CurrentTerm()), Commit: segment.Index(in.raft.CommitIndex())}
-	matches := in.facade.Matches(q.Term)
+	matches := in.transport.Matches(q.Term)
 	last := segment.Index(in.raft.LastIndex())
 	for _, s := range future.Configuration().Servers {
 		node, incarnation, err := transport.ParseServerID(s.ID)

@@ -17,8 +17,8 @@ import (
 // has stopped.
 func TestQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		nodes[0].create("a") // so that there is something to hold
 		began := time.Now()
 		for _, n := range nodes {

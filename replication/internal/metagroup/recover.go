@@ -73,7 +73,7 @@ type MetadataSurvivor struct {
 	// Members are the brokers that the log knows, ascending.
 	Members []MetadataMember
 
-	own    *datadir.Node
+	node   *datadir.Node
 	stores datadir.MetaStores
 	view   *metadata.View
 }
@@ -88,12 +88,12 @@ func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores datadir.StoreFactory) 
 	if stores == nil {
 		stores = datadir.BoltStores
 	}
-	s := &MetadataSurvivor{Cluster: own.ClusterID(), Node: own.ID(), own: own}
+	s := &MetadataSurvivor{Cluster: own.ClusterID(), Node: own.ID(), node: own}
 	if !own.IsMember() {
 		return nil, errors.Join(fmt.Errorf("%w: %s", ErrNoMember, dir), s.Close())
 	}
 	group := &Group{config: Config{FS: fsys, Dir: filepath.Join(dir, "metadata"), Stores: stores}, node: own}
-	if s.stores, err = group.openStores(); errors.Is(err, errOtherDisk) {
+	if s.stores, err = group.openStores(); errors.Is(err, errStaleDisk) {
 		err = fmt.Errorf("%w: %w", ErrNoMember, err)
 	}
 	if err == nil {
@@ -111,7 +111,7 @@ func (s *MetadataSurvivor) Close() error {
 	if s.stores != nil {
 		err = s.stores.Close()
 	}
-	return errors.Join(err, s.own.Close())
+	return errors.Join(err, s.node.Close())
 }
 
 // read finds the state and the members at the end of the log. What is not committed there
@@ -141,7 +141,7 @@ func (s *MetadataSurvivor) read() error {
 		}
 	}
 	s.view, s.LastTerm, s.LastIndex = state.View(), segment.Term(last.Term), segment.Index(last.Index)
-	s.list(raftutil.VoterIDs(servers))
+	s.listMembers(raftutil.VoterIDs(servers))
 	if len(s.voters()) == 0 || s.view.ClusterID() != s.Cluster {
 		return fmt.Errorf("%w: its log knows no voters of cluster %s", ErrNoMember, s.Cluster)
 	}
@@ -169,7 +169,7 @@ func newestSnapshot(snapshots raft.SnapshotStore) (state *metadata.State, last r
 	return metadata.NewState(), last, nil, err
 }
 
-func (s *MetadataSurvivor) list(voters []raft.ServerID) {
+func (s *MetadataSurvivor) listMembers(voters []raft.ServerID) {
 	for b := range s.view.Brokers() {
 		s.Members = append(s.Members, MetadataMember{Node: b.Node, Address: b.RPCAddress})
 	}
@@ -230,13 +230,13 @@ func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
 		return fmt.Errorf("read the term of the metadata group: %w", err)
 	}
 	term = max(term, uint64(s.LastTerm)) + RecoveryTerms
-	if err := s.own.RaiseFormat(); err != nil {
+	if err := s.node.RaiseFormat(); err != nil {
 		return err
 	}
-	if err := s.own.RaiseLevel(s.view.TargetLevel()); err != nil {
+	if err := s.node.RaiseLevel(s.view.TargetLevel()); err != nil {
 		return err
 	}
-	entries, err := s.ending(term, gone)
+	entries, err := s.recoveryEntries(term, gone)
 	if err != nil {
 		return err
 	}
@@ -260,9 +260,9 @@ const RecoveryTerms = 1000
 // records taken for copies of theirs, acknowledged and not kept.
 const recoveryProducerIDs = 1000 * metadata.ProducerIDBlock
 
-// ending are the entries that the survivor's log is to end with.
-func (s *MetadataSurvivor) ending(term uint64, gone []metadata.NodeID) ([]*raft.Log, error) {
-	id := transport.ServerID(s.Node, uint64(s.own.Incarnation()))
+// recoveryEntries are the entries that the survivor's log is to end with.
+func (s *MetadataSurvivor) recoveryEntries(term uint64, gone []metadata.NodeID) ([]*raft.Log, error) {
+	id := transport.ServerID(s.Node, uint64(s.node.Incarnation()))
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
 	entries := []*raft.Log{{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)}}
 	commands := []metadata.Command{&metadata.AllocateProducerIDs{Node: s.Node, Count: recoveryProducerIDs}}
@@ -271,11 +271,11 @@ func (s *MetadataSurvivor) ending(term uint64, gone []metadata.NodeID) ([]*raft.
 		if b, registered := s.view.Broker(node); registered { // else its disks are retired
 			placeholder := &metadata.RegisterBroker{Node: node, Incarnation: datadir.NewIncarnation(), Replaces: b.Incarnation,
 				Start: 1, Session: newSession(), RPCAddress: b.RPCAddress, KafkaAddress: b.KafkaAddress, Rack: b.Rack,
-				Version: placeholderVersion(b, s.own.Level())}
+				Version: placeholderVersion(b, s.node.Level())}
 			commands, placeholders = append(commands, placeholder), append(placeholders, placeholder)
 		}
 	}
-	for i, c := range slices.Concat(commands, keepLevel(s.view, s.own.Level(), placeholders)) {
+	for i, c := range slices.Concat(commands, keepLevel(s.view, s.node.Level(), placeholders)) {
 		encode := s.view.EncodeCommand
 		if i >= len(commands) { // they set the level that the view lacks
 			encode = metadata.EncodeCommand

@@ -14,8 +14,8 @@ import (
 // keep the later addresses and start counters.
 func TestSavedPeersOutliveAnOlderSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		nodes[0].create("orders")
 		net.sameState()
 		for _, n := range nodes {

@@ -13,11 +13,11 @@ import (
 // that the cluster has seen, and a copy does not.
 //
 // A copy must not get there by itself, as it would by starts that fail, or by hours in which it
-// reaches nobody. So a member's number is unused until it has passed askBeforeStart and is about
+// reaches nobody. So a member's number is unused until it has passed checkDiskWithPeers and is about
 // to be registered. One that is unused is not raised: the next start takes it again.
 
-// Hourly is how often a running node raises its start counter.
-const Hourly = time.Hour
+// startRaiseInterval is how often a running node raises its start counter.
+const startRaiseInterval = time.Hour
 
 // UseStart is that of the node, and waits for space on the disk.
 func (m *Group) useStart() error {
@@ -26,7 +26,7 @@ func (m *Group) useStart() error {
 		if err == nil || !diskerr.Transient(err) {
 			return err
 		}
-		m.waitFor("this start cannot be noted on the disk: %v", err)
+		m.setWaiting("this start cannot be noted on the disk: %v", err)
 		if err := m.pause(pause); err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func (m *Group) useStart() error {
 // metadata, so that a copy of the disk that is older than an hour is recognised. An
 // hour that is left out, for lack of space, only makes that longer.
 func (m *Group) raiseStartsHourly() {
-	ticker := time.NewTicker(Hourly)
+	ticker := time.NewTicker(startRaiseInterval)
 	defer ticker.Stop()
 	for {
 		select {

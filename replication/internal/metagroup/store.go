@@ -28,16 +28,16 @@ type failStop struct {
 }
 
 var (
-	errPoisonedMeta = errors.New("the metadata store has failed before")
-	// ErrForgets is a leader that knows less than was committed: the state that is made of
+	errPoisoned = errors.New("the metadata store has failed before")
+	// ErrLeaderLacksHistory is a leader that knows less than was committed: the state that is made of
 	// the entries would differ from its own for ever, and nobody would notice.
-	ErrForgets = errors.New("the leader of the metadata group does not know what this broker has applied: " +
+	ErrLeaderLacksHistory = errors.New("the leader of the metadata group does not know what this broker has applied: " +
 		"was the cluster's metadata recovered on a broker that knew less than this one, or has this one run alone on an old copy of its disk?")
 )
 
 func (s *failStop) write(what string, do func() error) error {
 	if s.poisoned.Load() {
-		return errPoisonedMeta
+		return errPoisoned
 	}
 	err := do()
 	for tries := 1; diskerr.Unwritten(err) && s.awaitSpace != nil && s.awaitSpace(tries, err); tries++ {
@@ -77,7 +77,7 @@ func (s *failStop) DeleteRange(first, last uint64) error {
 	return s.write("cut the metadata log", func() error {
 		end, err := s.LastIndex()
 		if err == nil && last >= end {
-			err = s.mayCut(first)
+			err = s.checkTruncation(first)
 		}
 		if err != nil {
 			return err
@@ -86,9 +86,9 @@ func (s *failStop) DeleteRange(first, last uint64) error {
 	})
 }
 
-// mayCut is an error if the state was made of an entry from first on. One behind a snapshot
+// checkTruncation is an error if the state was made of an entry from first on. One behind a snapshot
 // of another term is no part of it: the log ended otherwise when a leader sent the snapshot.
-func (s *failStop) mayCut(first uint64) error {
+func (s *failStop) checkTruncation(first uint64) error {
 	known := s.applied()
 	snapshots, err := s.Snapshots().List()
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *failStop) mayCut(first uint64) error {
 		}
 	}
 	if first <= known {
-		return fmt.Errorf("%w (it lacks entry %d, and %d was applied)", ErrForgets, first, known)
+		return fmt.Errorf("%w (it lacks entry %d, and %d was applied)", ErrLeaderLacksHistory, first, known)
 	}
 	return nil
 }
@@ -129,9 +129,9 @@ func (s *failStop) Snapshots() raft.SnapshotStore {
 	return failStopSnapshots{s.MetaStores.Snapshots(), s}
 }
 
-// wroteSnapshot judges the error of a snapshot, this node's own or a leader's. Raft tries again
+// checkSnapshotError judges the error of a snapshot, this node's own or a leader's. Raft tries again
 // after any, which is right where space or descriptors were lacking.
-func (s *failStop) wroteSnapshot(err error) error {
+func (s *failStop) checkSnapshotError(err error) error {
 	if diskerr.Fatal(err) {
 		return s.fail("write a snapshot", err)
 	}
@@ -148,7 +148,7 @@ type failStopSnapshots struct {
 func (s failStopSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
 	if err != nil {
-		return nil, s.stores.wroteSnapshot(err)
+		return nil, s.stores.checkSnapshotError(err)
 	}
 	return failStopSink{sink, s.stores}, nil
 }
@@ -162,8 +162,8 @@ type failStopSink struct {
 // Write implements raft.SnapshotSink.
 func (s failStopSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
-	return n, s.stores.wroteSnapshot(err)
+	return n, s.stores.checkSnapshotError(err)
 }
 
 // Close implements raft.SnapshotSink.
-func (s failStopSink) Close() error { return s.stores.wroteSnapshot(s.SnapshotSink.Close()) }
+func (s failStopSink) Close() error { return s.stores.checkSnapshotError(s.SnapshotSink.Close()) }

@@ -23,11 +23,11 @@ import (
 // when the change behind it is cut.
 func TestMetaSnapshotDuringAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newMetaNet(t)
-		nodes := net.founded(3)
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
 		leader := net.leader()
 		leader.create("orders")
-		others := slices.DeleteFunc(nodes, func(n *metaNode) bool { return n == leader })
+		others := slices.DeleteFunc(nodes, func(n *testNode) bool { return n == leader })
 		for _, n := range others {
 			net.network.Drop(transporttest.Host(leader.address), transporttest.Host(n.address))
 		}
@@ -74,8 +74,8 @@ func TestMetaRestoreFails(t *testing.T) {
 	for name, own := range map[string]bool{"its own": true, "its leader's": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net := newMetaNet(t)
-				nodes := net.founded(3)
+				net := newTestCluster(t)
+				nodes := net.bootstrapped(3)
 				n, incarnation := nodes[2], nodes[2].node.Incarnation()
 				if !own {
 					n.stop()

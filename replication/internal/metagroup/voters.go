@@ -29,7 +29,7 @@ type absences struct {
 	handedOver time.Time
 }
 
-func (a *absences) look(now time.Time, g *groupMembers) {
+func (a *absences) update(now time.Time, g *membership) {
 	passed := min(now.Sub(a.last), maxAbsence)
 	a.last = now
 	for _, s := range g.servers {
@@ -44,14 +44,14 @@ func (a *absences) look(now time.Time, g *groupMembers) {
 // demotion takes a vote away: that of a voter that has been away for too long, if there is
 // somebody to get it or the number of voters is even; and that of a drained one of two. It
 // stays a member, and may get a vote when it is back.
-func (g *groupMembers) demotion(voters []raft.ServerID) *memberStep {
+func (g *membership) demotion(voters []raft.ServerID) *memberStep {
 	even := len(voters)%2 == 0
 	for _, id := range voters {
-		long, drained := g.gone(id) && (even || g.waiting() > 0), len(voters) == 2 && g.drained(id) && !g.drained(raftutil.Without(voters, id)[0])
+		long, drained := g.absentTooLong(id) && (even || g.promotable() > 0), len(voters) == 2 && g.drained(id) && !g.drained(raftutil.Without(voters, id)[0])
 		switch {
-		case !long && !drained, !g.safe(raftutil.Without(voters, id)):
+		case !long && !drained, !g.hasQuorum(raftutil.Without(voters, id)):
 			continue
-		case id == g.own: // without a vote it could not lead
+		case id == g.self: // without a vote it could not lead
 			return &memberStep{what: "handing over", id: id}
 		}
 		return &memberStep{"taking the vote of", id, func(r *raft.Raft, previous uint64) raft.IndexFuture {
@@ -62,13 +62,13 @@ func (g *groupMembers) demotion(voters []raft.ServerID) *memberStep {
 }
 
 // promotion gives a member that holds everything a vote.
-func (g *groupMembers) promotion(voters []raft.ServerID) *memberStep {
-	if len(voters) >= maxVoters || len(voters) == 1 && !g.mayBeTwo(voters[0]) {
+func (g *membership) promotion(voters []raft.ServerID) *memberStep {
+	if len(voters) >= maxVoters || len(voters) == 1 && !g.mayAddSecondVoter(voters[0]) {
 		return nil
 	}
 	for _, s := range g.servers {
 		id := s.ID
-		if s.Suffrage == raft.Voter || !g.registered(id) || !g.caughtUp(id) || !g.safe(append(raftutil.Without(voters, id), id)) ||
+		if s.Suffrage == raft.Voter || !g.registered(id) || !g.caughtUp(id) || !g.hasQuorum(append(raftutil.Without(voters, id), id)) ||
 			len(voters) == 1 && g.drained(id) {
 			continue
 		}
@@ -79,14 +79,14 @@ func (g *groupMembers) promotion(voters []raft.ServerID) *memberStep {
 	return nil
 }
 
-// mayBeTwo: the only voter may get a second: when a third can follow at once, when it is
+// mayAddSecondVoter: the only voter may get a second: when a third can follow at once, when it is
 // to be stopped, and where a cluster is founded by two, who want it so.
-func (g *groupMembers) mayBeTwo(only raft.ServerID) bool {
-	return g.view.Founders() == 2 || g.waiting() >= 2 || g.drained(only)
+func (g *membership) mayAddSecondVoter(only raft.ServerID) bool {
+	return g.view.Founders() == 2 || g.promotable() >= 2 || g.drained(only)
 }
 
-// waiting counts the members that could be given a vote.
-func (g *groupMembers) waiting() int {
+// promotable counts the members that could be given a vote.
+func (g *membership) promotable() int {
 	count := 0
 	for _, s := range g.servers {
 		if s.Suffrage != raft.Voter && g.registered(s.ID) && g.caughtUp(s.ID) {
@@ -97,7 +97,7 @@ func (g *groupMembers) waiting() int {
 }
 
 // drained reports whether a member is to be stopped.
-func (g *groupMembers) drained(id raft.ServerID) bool {
+func (g *membership) drained(id raft.ServerID) bool {
 	node, _, err := transport.ParseServerID(id)
 	return err == nil && g.view.Drained(metadata.NodeID(node))
 }
