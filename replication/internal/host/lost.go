@@ -261,7 +261,7 @@ func (h *Host) replaceLost() (waiting bool) {
 	return waiting
 }
 
-// callLeader asks the broker that is known to lead a group whether it does now, with a majority.
+// askLeader asks the broker that is known to lead a group whether it does now, with a majority.
 // What it said before may be of an earlier process: that broker may have lost its replica too,
 // and this one be the last copy.
 func (h *Host) askLeader(ctx context.Context, group transport.GroupID) (said ReplicaState, err error) {

@@ -24,7 +24,7 @@ func (in *instance) hasResigned() bool {
 	return resigned > 0 && resigned >= in.raft.CurrentTerm()
 }
 
-// onDiskHang gives the leadership up, if this instance has it and the others can
+// diskHangs gives the leadership up, if this instance has it and the others can
 // elect another without it. It is called again while the disk hangs: until they can,
 // and then for proposals that came past the look at the role.
 func (in *instance) diskHangs() {
