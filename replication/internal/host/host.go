@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/failover"
 	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
@@ -128,7 +129,7 @@ type Host struct {
 	cache      *log.TailCache
 	files      *log.FileCache
 
-	detector *detector
+	detector *failover.Detector
 	healer   *healer
 	voucher  *voucher
 	ends     []notedEnd   // as the process before has left them
@@ -210,7 +211,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	h.retainer.clock = newClockWatch(machineClock(), h.node.Clock())
 	h.workers.Go(newCleaner(h).run)
 	h.ends, _ = loadState(h, endsName, decodeEnds)
-	h.workers.Go(h.detector.run)
+	h.workers.Go(func() { h.detector.Run(h.context) })
 	h.workers.Go(func() { h.leaders.Run(h.context, h.meta) })
 	if config.CopyRates != nil {
 		h.workers.Go(h.followCopyRates)
@@ -290,8 +291,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	}})
 	timings := raftutil.PartitionTimings(c.Timings)
 	h.heartbeats = transport.NewHeartbeats(h.mux, timings.Heartbeat, timings.Beat)
-	h.detector = newDetector(h.context, h.mux, h.electors, h.logger) // peers' reports reach it as soon as they connect
-	h.detector.pace = h.votes.Pace
+	h.detector = failover.New(failover.Config{Peers: h.mux, Candidates: h.candidates, VoteLatency: h.votes.Pace, Logger: h.logger})
 	h.leaders = h.newLeaders()
 	h.mux.Handle(transport.MethodMoveLeader, h.handleMoveLeader)
 	h.mux.Handle(transport.MethodLogSize, h.handleLogSize)

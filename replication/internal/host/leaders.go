@@ -11,7 +11,7 @@ import (
 func (h *Host) newLeaders() *leaders.Tracker {
 	return leaders.New(leaders.Config{
 		Node: h.node.ID(), Peers: h.mux, Router: h.router, Replicas: h, Logger: h.logger,
-		Deleted: h.isDeleted, NotLeader: h.detector.deny,
+		Deleted: h.isDeleted, NotLeader: h.detector.NotLeader,
 		SpaceLevel: func() byte { return byte(h.space.Level()) },
 		Changed: func() {
 			if h.heirless.Load() {

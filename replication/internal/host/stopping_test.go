@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
@@ -69,8 +67,7 @@ func TestRetiredReplicaIsTheLastChoice(t *testing.T) {
 		c := newHosts(t, 3)
 		topic := c.create("orders", 1)
 		c.inSync(topic, 0)
-		var choices []transport.Agreement
-		var voters []raft.ServerID
+		var ends []transport.GroupUp
 		for i, n := range c.nodes {
 			p := partitionOn(t, n, topic)
 			if i == 0 { // the preferred
@@ -80,12 +77,11 @@ func TestRetiredReplicaIsTheLastChoice(t *testing.T) {
 			if !ok {
 				t.Fatalf("the replica on node %d does not agree", n.id)
 			}
-			voters = st.Voters
-			choices = append(choices, transport.Agreement{Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex})
+			ends = append(ends, st.GroupUp)
 		}
-		retired := suspected{VoterState: raftutil.VoterState{Voters: voters}, choices: choices}
-		if rank, majority := retired.rank(); rank != 2 || !majority {
-			t.Errorf("it is choice %d of 0 to 2, by a majority: %v", rank, majority)
+		// The failure detector lets the longest log campaign first.
+		if !raftutil.Longer(ends[1], ends[0]) || !raftutil.Longer(ends[2], ends[0]) {
+			t.Errorf("the retired replica does not report the shortest log: %+v", ends)
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (t *Tracker) Reachable(node metadata.NodeID) bool {
 // partitions are about to get new leaders. It turns true before Reachable turns false, and false as
 // soon as the broker is heard again. It is never true for this node.
 func (t *Tracker) Missed(node metadata.NodeID) bool {
-	return node != t.config.Node && t.config.Peers.Verdict(node) != transport.Present
+	return node != t.config.Node && t.config.Peers.Liveness(node) != transport.Present
 }
 
 // AwaitPeers waits until this node has lasting connections to all brokers of the view, for at most

@@ -35,7 +35,7 @@ type Peers interface {
 	Up(node metadata.NodeID) bool
 	Lasting(node metadata.NodeID) bool
 	Status(node metadata.NodeID) (status transport.Status, known bool)
-	Verdict(node metadata.NodeID) transport.Verdict
+	Liveness(node metadata.NodeID) transport.Liveness
 	WatchPeers(ch chan<- struct{}) (cancel func())
 }
 

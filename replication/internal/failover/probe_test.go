@@ -1,4 +1,4 @@
-package host
+package failover
 
 import (
 	"errors"
@@ -14,20 +14,20 @@ import (
 // node 3 has no vote, in the other node 2. Each asks the other what that cannot agree
 // to, and its question is no reason for the other to ask again at once.
 func TestTwoThatNeverAgreeAskNoFaster(t *testing.T) {
-	inBubble(t, 3, 2, func(w *watched) {
-		w.network.Delay(watchedHost(2), watchedHost(3), time.Millisecond)
-		w.network.Delay(watchedHost(3), watchedHost(2), time.Millisecond)
+	inBubble(t, 3, 2, func(w *testCluster) {
+		w.network.Delay(hostName(2), hostName(3), time.Millisecond)
+		w.network.Delay(hostName(3), hostName(2), time.Millisecond)
 		w.mu.Lock()
 		w.nodes[2].replicas[0].silent = true
 		w.nodes[1].replicas[1].silent = true
 		w.mu.Unlock()
 		w.fault(func() { w.kill(1) })
 		w.pass(time.Minute)
-		w.wantStood(nil)
+		w.wantCampaigns(nil)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if most := 2 * (int(time.Minute/askLate) + 10); w.asked > most || w.asked == 0 {
-			t.Errorf("%d messages in a minute, at most %d", w.asked, most)
+		if most := 2 * (int(time.Minute/maxPollInterval) + 10); w.messages > most || w.messages == 0 {
+			t.Errorf("%d messages in a minute, at most %d", w.messages, most)
 		}
 	})
 }
@@ -35,13 +35,13 @@ func TestTwoThatNeverAgreeAskNoFaster(t *testing.T) {
 // TestStrangersGetNoOpinion: who names no cluster, or a node id that is none of the
 // cluster's, could make this node remember any number of askers.
 func TestStrangersGetNoOpinion(t *testing.T) {
-	inBubble(t, 3, 1, func(w *watched) {
+	inBubble(t, 3, 1, func(w *testCluster) {
 		w.fault(func() { w.kill(1) })
 		w.mu.Lock()
 		w.nodes[2].replicas[0].silent = true // so that the inquiry goes on
 		w.mu.Unlock()
 		w.pass(time.Second)
-		question := transport.EncodeSuspicions([]transport.Suspicion{{Leader: watchedID(1)}})
+		question := transport.EncodeSuspicions([]transport.Suspicion{{Leader: serverID(1)}})
 		for _, peer := range []transport.Identity{
 			{Node: 9, Incarnation: 9, Cluster: "c"},
 			{Node: 3, Incarnation: 33},
@@ -49,7 +49,7 @@ func TestStrangersGetNoOpinion(t *testing.T) {
 			stranger := transport.New(transport.Config{Dial: w.network.Dialer("elsewhere"),
 				Identity: func() transport.Identity { return peer }, Logger: slog.New(slog.DiscardHandler)})
 			stranger.Start()
-			stranger.SetAddress(2, watchedHost(2)+":1")
+			stranger.SetAddress(2, hostName(2)+":1")
 			_, err := stranger.Call(w.t.Context(), 2, transport.Control, transport.MethodSuspect, question)
 			var remote *transport.RemoteError
 			if !errors.As(err, &remote) || remote.Code != rpccode.UnknownBroker {
@@ -68,13 +68,13 @@ func TestStrangersGetNoOpinion(t *testing.T) {
 // ever.
 func TestSlowElectionsEnd(t *testing.T) {
 	for _, d := range []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, 800 * time.Millisecond, 1500 * time.Millisecond} {
-		inBubble(t, 3, 1, func(w *watched) {
-			w.wins = func(r *watchedReplica) bool {
-				turn := len(w.stood)
+		inBubble(t, 3, 1, func(w *testCluster) {
+			w.wins = func(r *fakeReplica) bool {
+				turn := len(w.campaigns)
 				time.AfterFunc(d, func() {
 					w.mu.Lock()
 					defer w.mu.Unlock()
-					if len(w.stood) != turn { // a later term has begun
+					if len(w.campaigns) != turn { // a later term has begun
 						return
 					}
 					for _, n := range w.nodes {
@@ -87,8 +87,8 @@ func TestSlowElectionsEnd(t *testing.T) {
 			w.pass(time.Minute)
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			if leader := w.nodes[1].replicas[0].state.Leader; leader == "" || len(w.stood) > 8 {
-				t.Errorf("elections of %v: %d in a minute, and %q leads", d, len(w.stood), leader)
+			if leader := w.nodes[1].replicas[0].state.Leader; leader == "" || len(w.campaigns) > 8 {
+				t.Errorf("elections of %v: %d in a minute, and %q leads", d, len(w.campaigns), leader)
 			}
 		})
 	}
@@ -98,8 +98,8 @@ func TestSlowElectionsEnd(t *testing.T) {
 // The second choice does not begin them anew.
 func TestManyElectionsAreNotOvertaken(t *testing.T) {
 	const groups = 1000
-	inBubble(t, 3, groups, func(w *watched) {
-		w.wins = func(r *watchedReplica) bool {
+	inBubble(t, 3, groups, func(w *testCluster) {
+		w.wins = func(r *fakeReplica) bool {
 			time.AfterFunc(1500*time.Millisecond, func() {
 				w.mu.Lock()
 				defer w.mu.Unlock()
@@ -113,8 +113,8 @@ func TestManyElectionsAreNotOvertaken(t *testing.T) {
 		w.pass(time.Minute)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if len(w.stood) != groups {
-			t.Errorf("%d elections of %d groups", len(w.stood), groups)
+		if len(w.campaigns) != groups {
+			t.Errorf("%d elections of %d groups", len(w.campaigns), groups)
 		}
 	})
 }
@@ -123,15 +123,15 @@ func TestManyElectionsAreNotOvertaken(t *testing.T) {
 // for it does not grow with the number of groups, and the others go on when it ends.
 func TestCampaignsThatDoNotBeginAreBounded(t *testing.T) {
 	const groups = 3 * maxCampaigns
-	inBubble(t, 3, groups, func(w *watched) {
+	inBubble(t, 3, groups, func(w *testCluster) {
 		var begun []func()
 		w.hangs = func(f func()) { begun = append(begun, f) }
 		w.fault(func() { w.kill(1) })
 		for _, want := range []int{maxCampaigns, 2 * maxCampaigns, groups} {
 			w.pass(100 * time.Millisecond)
 			w.mu.Lock()
-			if len(w.stood) != want {
-				t.Errorf("%d campaigns, want %d", len(w.stood), want)
+			if len(w.campaigns) != want {
+				t.Errorf("%d campaigns, want %d", len(w.campaigns), want)
 			}
 			ended := begun
 			begun = nil
@@ -146,24 +146,24 @@ func TestCampaignsThatDoNotBeginAreBounded(t *testing.T) {
 // TestLateAnswerIsNoReasonToStandAgain: a peer is too busy with the elections to answer
 // in one round. What has stood waits for the outcome all the same.
 func TestLateAnswerIsNoReasonToStandAgain(t *testing.T) {
-	inBubble(t, 3, 1, func(w *watched) {
-		w.wins = func(*watchedReplica) bool { return false }
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.wins = func(*fakeReplica) bool { return false }
 		w.fault(func() { w.kill(1) })
 		w.pass(20 * time.Millisecond)
-		w.network.Delay(watchedHost(3), watchedHost(2), askTimeout+50*time.Millisecond)
-		w.pass(askTimeout + 100*time.Millisecond)
-		w.network.Delay(watchedHost(3), watchedHost(2), 0)
-		w.pass(campaignAgain - askTimeout - 200*time.Millisecond)
+		w.network.Delay(hostName(3), hostName(2), pollTimeout+50*time.Millisecond)
+		w.pass(pollTimeout + 100*time.Millisecond)
+		w.network.Delay(hostName(3), hostName(2), 0)
+		w.pass(campaignRetry - pollTimeout - 200*time.Millisecond)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		stood := 0
-		for _, c := range w.stood {
+		for _, c := range w.campaigns {
 			if c.node == 2 {
 				stood++
 			}
 		}
 		if stood != 1 {
-			t.Errorf("the first choice stood %d times: %+v", stood, w.stood)
+			t.Errorf("the first choice stood %d times: %+v", stood, w.campaigns)
 		}
 	})
 }

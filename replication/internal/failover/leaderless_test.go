@@ -1,0 +1,216 @@
+package failover
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// wantFirstCampaign wants a node to have stood for group 0 as the first, about a second
+// after the fault.
+func (w *testCluster) wantFirstCampaign(id metadata.NodeID) {
+	w.t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.campaigns) == 0 || w.campaigns[0].node != id || w.campaigns[0].after < electionTimeout || w.campaigns[0].after > electionTimeout+2*scanInterval {
+		w.t.Errorf("stood: %+v, want node %d after %v", w.campaigns, id, electionTimeout)
+	}
+}
+
+// TestElectionThatCameToNothing: nobody is down, and nobody leads. The longest log
+// stands first, and then the others, each with time for its election.
+func TestElectionThatCameToNothing(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.log(3, 5, 99)
+		w.log(2, 5, 98)
+		failures := 4
+		w.wins = func(*fakeReplica) bool { failures--; return failures < 0 }
+		w.fault(func() { w.forget(1, 2, 3) })
+		w.pass(time.Minute)
+		w.wantFirstCampaign(3)
+		if len(w.campaigns) != 5 {
+			t.Fatalf("stood: %+v", w.campaigns)
+		}
+		for i, next := range []metadata.NodeID{2, 1, 3} {
+			took := w.campaigns[i+1].after - w.campaigns[i].after
+			if w.campaigns[i+1].node != next || took < electionTimeout-scanInterval || took > electionTimeout+2*scanInterval {
+				t.Errorf("node %d after %v", w.campaigns[i+1].node, took)
+			}
+		}
+	})
+}
+
+// TestManyOrphansAreAdoptedInTurn: a thousand elections at once would all fail again.
+func TestManyOrphansAreAdoptedInTurn(t *testing.T) {
+	inBubble(t, 3, 1000, func(w *testCluster) {
+		w.log(3, 5, 99)
+		w.fault(func() { w.forget(1, 2, 3) })
+		w.pass(30 * time.Second)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		at := map[time.Duration]int{}
+		for _, c := range w.campaigns {
+			at[c.after.Truncate(scanInterval)]++
+		}
+		for after, count := range at {
+			if count > 3*maxLeaderlessPolls {
+				t.Errorf("%d elections at once, after %v", count, after)
+			}
+		}
+		for _, r := range w.nodes[0].replicas {
+			if r.state.Leader == "" {
+				t.Fatalf("group %d has no leader after 30 s", r.state.Group.Partition)
+			}
+		}
+	})
+}
+
+// TestWhoHearsNoLeaderDeposesNobody: one link is broken, or a replica has just
+// started. The others have a leader.
+func TestWhoHearsNoLeaderDeposesNobody(t *testing.T) {
+	for _, alone := range [][]metadata.NodeID{{2}, {2, 3}} {
+		inBubble(t, 5, 1, func(w *testCluster) {
+			w.fault(func() { w.forget(alone...) })
+			w.pass(time.Minute)
+			w.wantCampaigns(nil)
+			if w.messages > 100 { // 4 a round, and fewer and fewer rounds
+				t.Errorf("%d questions in a minute", w.messages)
+			}
+		})
+	}
+}
+
+// TestLeaderThatIsNone: the others still follow a replica that leads no more; its
+// process was back before anybody missed it, or it stepped down.
+func TestLeaderThatIsNone(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.fault(func() { w.forget(1) })
+		w.pass(time.Minute)
+		w.wantFirstCampaign(1)
+		if len(w.campaigns) != 1 {
+			t.Errorf("stood: %+v", w.campaigns)
+		}
+	})
+}
+
+// TestDeniedLeader: it has no vote any more, and its node says that it does not lead.
+func TestDeniedLeader(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		by        metadata.NodeID
+		term, now segment.Term
+		elects    bool
+	}{
+		{"in this term", 1, 7, 7, true},
+		{"in an earlier term", 1, 6, 7, false},
+		{"by another", 3, 7, 7, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inBubble(t, 3, 1, func(w *testCluster) {
+				w.log(2, 5, 99)
+				w.mu.Lock()
+				for _, n := range w.nodes {
+					n.replicas[0].state.Term = c.now
+				}
+				w.nodes[0].replicas[0].silent = true
+				w.mu.Unlock()
+				w.fault(func() {
+					for _, n := range w.nodes[1:] {
+						n.detector.NotLeader(transport.GroupID{}, c.by, c.term)
+					}
+				})
+				w.pass(time.Minute)
+				if c.elects {
+					w.wantFirstCampaign(2)
+				} else {
+					w.wantCampaigns(nil)
+				}
+				for _, n := range w.nodes[1:] {
+					if left := len(n.detector.notLeaders); left > 0 {
+						t.Errorf("node %d remembers %d denials", n.id, left)
+					}
+				}
+			})
+		})
+	}
+}
+
+// TestDenialsOfSeveral: the leader's node says that it leads no more, and then another
+// replica starts without a vote and says the same of itself.
+func TestDenialsOfSeveral(t *testing.T) {
+	inBubble(t, 5, 1, func(w *testCluster) {
+		w.log(2, 5, 99)
+		w.mu.Lock()
+		for _, silent := range []int{0, 4} {
+			w.nodes[silent].replicas[0].silent = true
+		}
+		w.mu.Unlock()
+		w.fault(func() {
+			for _, n := range w.nodes[1:4] {
+				n.detector.NotLeader(transport.GroupID{}, 1, 7)
+				n.detector.NotLeader(transport.GroupID{}, 5, 7)
+			}
+		})
+		w.pass(time.Minute)
+		w.wantFirstCampaign(2)
+	})
+}
+
+// TestCandidateLeftAlone stands as soon as there is somebody to elect it.
+func TestCandidateLeftAlone(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.log(2, 5, 99)
+		w.network.Isolate(hostName(1), hostName(2), hostName(3))
+		w.network.Isolate(hostName(2), hostName(3))
+		w.forget(1, 2, 3)
+		w.pass(time.Minute)
+		w.fault(w.network.RestoreAll)
+		w.pass(5 * time.Second)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if len(w.campaigns) == 0 || w.campaigns[0].after > 3*time.Second { // dialling again takes up to 2 s
+			t.Errorf("stood: %+v", w.campaigns)
+		}
+	})
+}
+
+// TestSlowDisksHaveTheirTime: who stands in the way of every election that takes longer
+// than usual never has a leader.
+func TestSlowDisksHaveTheirTime(t *testing.T) {
+	d := New(Config{VoteLatency: func() time.Duration { return 0 }})
+	if got := d.timeout(2, 1); got != 2*electionTimeout {
+		t.Errorf("with a fast disk %s", got)
+	}
+	const sync = 200 * time.Millisecond
+	d.voteLatency = func() time.Duration { return sync }
+	if got := d.timeout(1, 1); got < electionTimeout+4*sync {
+		t.Errorf("with a slow disk %s, and an election takes four syncs", got)
+	}
+}
+
+// TestTurnsAfterLongWithoutAMajority: to have asked in vain says nothing of how long an election
+// takes. The first one with the majority back fails, and the same replica is the only one to win.
+func TestTurnsAfterLongWithoutAMajority(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.log(3, 5, 99)
+		tries := 0
+		w.wins = func(r *fakeReplica) bool {
+			if r == w.nodes[2].replicas[0] {
+				tries++
+			}
+			return tries == 2
+		}
+		w.fault(func() { w.forget(3) })
+		w.pass(time.Minute)
+		w.fault(func() { w.forget(1, 2) })
+		w.pass(time.Minute)
+		own := slices.DeleteFunc(w.campaigns, func(c campaign) bool { return c.node != 3 })
+		if len(own) != 2 || own[1].after-own[0].after > 4*electionTimeout {
+			t.Errorf("stood: %+v", own)
+		}
+	})
+}
