@@ -6,21 +6,21 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A topic gets more partitions in two steps. AddPartitions gives the brokers their replicas, which
-// begin groups as those of a new topic do. AnnouncePartitions lets clients know of them: a producer
-// sends a share of its keys to a partition as soon as it hears of it, and would wait for one that
-// has no leader. The second step is in the log too, so that no broker, whatever it has heard of
-// leaders since it started, tells a client of fewer partitions than before.
+// A topic gets more partitions in two steps. AddPartitions assigns their replicas, which start Raft
+// groups as those of a new topic do. AnnouncePartitions makes them visible to clients: a producer
+// sends a share of its keys to a partition as soon as it learns of it, and would block on one that
+// has no leader. The second step is in the log too, so that no broker, whatever it has learned
+// about leaders since it started, reports fewer partitions to a client than before.
 
-// Addition is a row of partitions that a topic got after it was created. It ends where the next
-// one begins.
+// Addition is a range of partitions that was added after the topic was created. It ends where the
+// next one begins.
 type Addition struct {
 	// First is the number of its first partition.
 	First int32
-	// Index is where in the metadata log it was made.
+	// Index is the metadata index at which the range was added.
 	Index uint64
-	// ID is the incarnation that its very first replica was given. Metadata that was recovered may
-	// give out the same numbers again, even at the same index, but not this.
+	// ID is the incarnation of the range's first replica. Recovered metadata may reuse partition
+	// numbers, even at the same index, but not this ID.
 	ID uint64
 }
 
@@ -41,10 +41,11 @@ func codeAdditions(c *coder, t *Topic) {
 	}
 }
 
-// Announced is how many partitions clients are told of, from 0 on.
+// Announced returns how many partitions, from 0 on, are visible to clients.
 func (t *Topic) Announced() int { return len(t.Partitions) - int(t.Unannounced) }
 
-// Created is the index of the record that made a partition: Index, unless it was added later.
+// Created returns the metadata index at which a partition was created: Index, unless it was added
+// later.
 func (t *Topic) Created(partition int32) uint64 {
 	for _, a := range slices.Backward(t.Additions) {
 		if partition >= a.First {
@@ -54,8 +55,8 @@ func (t *Topic) Created(partition int32) uint64 {
 	return t.Index
 }
 
-// Forgot names a topic that this view has, but without partitions that it had in an earlier one.
-// No command does that: it takes metadata that was recovered from a shorter log.
+// Forgot returns a topic that lacks partitions in this view that it had in an earlier one. No
+// command does that: the metadata was recovered from a shorter log.
 func (v *View) Forgot(before *View) (name string, forgot bool) {
 	for was := range before.Topics() {
 		now, ok := v.Topic(was.ID)
@@ -66,15 +67,15 @@ func (v *View) Forgot(before *View) (name string, forgot bool) {
 	return "", false
 }
 
-// AddPartitions gives a topic more partitions, which are not announced yet. The system's own
-// topics get none: their number decides which partition has the state of a group.
+// AddPartitions adds partitions to a topic, without announcing them. Internal topics get none:
+// their partition count decides which partition holds a group's state.
 //
 //	16 topic id | i32 first | partitions as in CreateTopic
 type AddPartitions struct {
 	// Topic is the topic.
 	Topic segment.TopicID
-	// First is how many partitions the sender saw. If there are more by now it is refused with
-	// AssignmentChanged: two who ask for six must not make nine of three.
+	// First is the partition count that the sender saw. If it has changed, the command is rejected
+	// with AssignmentChanged: two requests for six must not turn three into nine.
 	First int32
 	// Partitions are the new ones, as in CreateTopic.
 	Partitions []Partition
@@ -92,11 +93,11 @@ func (a *AddPartitions) apply(d *draft) Result {
 	topic, ok := d.topics.get(a.Topic[:])
 	switch {
 	case !ok:
-		return refuse(UnknownTopic, "no topic has the id %s", a.Topic)
+		return reject(UnknownTopic, "no topic has the id %s", a.Topic)
 	case topic.Internal:
-		return refuse(InvalidTopicName, "%s is the system's own: with more partitions, what it holds would be looked for in the wrong one", topic.Name)
+		return reject(InvalidTopicName, "%s is the system's own: with more partitions, what it holds would be looked for in the wrong one", topic.Name)
 	case int(a.First) != len(topic.Partitions):
-		return refuse(AssignmentChanged, "topic %s has %d partitions, not %d", topic.Name, len(topic.Partitions), a.First)
+		return reject(AssignmentChanged, "topic %s has %d partitions, not %d", topic.Name, len(topic.Partitions), a.First)
 	}
 	if r := d.checkPartitions(len(topic.Partitions), a.Partitions); r.Code != OK {
 		return r
@@ -109,13 +110,13 @@ func (a *AddPartitions) apply(d *draft) Result {
 	return Result{}
 }
 
-// AnnouncePartitions lets clients know of partitions that were added. It never takes any back.
+// AnnouncePartitions makes added partitions visible to clients. It never hides any again.
 //
 //	16 topic id | i32 count
 type AnnouncePartitions struct {
 	// Topic is the topic.
 	Topic segment.TopicID
-	// Count is how many it has for clients from now on.
+	// Count is the partition count that clients see from now on.
 	Count int32
 }
 
@@ -127,9 +128,9 @@ func (a *AnnouncePartitions) fields(c *coder) {
 }
 
 func (a *AnnouncePartitions) apply(d *draft) Result {
-	topic, _, refusal := d.partitionOf(a.Topic, a.Count-1)
-	if refusal.Code != OK || int(a.Count) <= topic.Announced() {
-		return refusal
+	topic, _, rejection := d.partitionOf(a.Topic, a.Count-1)
+	if rejection.Code != OK || int(a.Count) <= topic.Announced() {
+		return rejection
 	}
 	next := *topic
 	next.Unannounced = int32(len(topic.Partitions)) - a.Count

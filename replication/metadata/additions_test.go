@@ -61,7 +61,7 @@ func TestSnapshotVersion8(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := recovering(t)
-	want.want(OK, &BrokerFilled{Node: 5, Incarnation: 0x1001})
+	want.want(OK, &InitialRebalanceDone{Node: 5, Incarnation: 0x1001})
 	if !bytes.Equal(m.bytes(), want.bytes()) {
 		t.Error("another state than the one that was written")
 	}

@@ -2,20 +2,20 @@ package metadata
 
 import "github.com/millrace/millrace/segment"
 
-// AlterAssignment gives a partition the replicas that it is to have, the preferred
-// leader first; see retarget. It names the picture that it was planned by: a replica
-// that is to come back may have left since, and must not be made again as who it was.
+// AlterAssignment sets the target replicas of a partition, the preferred leader first; see
+// retarget. It names the state that it was planned from: a replica that is to come back may have
+// been removed since, and must not be recreated with its old incarnation.
 //
 //	16 topic id | u32 partition | u64 seen | u8 settled | u32 n, n x (i32 node, u64 replica, u64 node incarnation)
 type AlterAssignment struct {
 	// Topic and Partition name the group.
 	Topic     segment.TopicID
 	Partition int32
-	// Seen is Partition.Changed as the sender saw it, Settled what IsSettled was.
+	// Seen and Settled are Partition.Changed and IsSettled as the sender saw them.
 	Seen    uint64
 	Settled bool
-	// Target are the replicas, 1 to MaxReplicas: those that stay and come back by their
-	// incarnations, new ones with one that the sender has drawn.
+	// Target lists 1 to MaxReplicas replicas: those that stay or come back with their incarnations,
+	// and new ones with an incarnation that the sender has generated.
 	Target []Replica
 }
 
@@ -30,18 +30,18 @@ func (a *AlterAssignment) fields(c *coder) {
 }
 
 func (a *AlterAssignment) apply(d *draft) Result {
-	topic, p, refusal := d.partitionOf(a.Topic, a.Partition)
+	topic, p, rejection := d.partitionOf(a.Topic, a.Partition)
 	switch {
-	case refusal.Code != OK:
-		return refusal
+	case rejection.Code != OK:
+		return rejection
 	case p.Changed != a.Seen || p.IsSettled() != a.Settled:
-		return refuse(AssignmentChanged, "topic %s, partition %d: its replicas are as of index %d, reached %t", topic.Name, a.Partition, p.Changed, p.IsSettled())
+		return reject(AssignmentChanged, "topic %s, partition %d: its replicas are as of index %d, reached %t", topic.Name, a.Partition, p.Changed, p.IsSettled())
 	}
 	for _, r := range a.Target {
-		// What it has it keeps, and what leaves may come back.
+		// A drained broker keeps its replica, and may get back one that is being removed.
 		present := find(p.Replicas, r.Node, 0) >= 0 || find(p.Leaving, r.Node, 0) >= 0
 		if !present && (*View)(&d.View).Drained(r.Node) {
-			return refuse(DrainedBroker, "partition %d: broker %d is drained", a.Partition, r.Node)
+			return reject(DrainedBroker, "partition %d: broker %d is drained", a.Partition, r.Node)
 		}
 	}
 	return d.retarget(topic, a.Partition, a.Target)

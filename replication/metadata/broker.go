@@ -12,31 +12,31 @@ type Broker struct {
 	Node NodeID
 	// Incarnation is the disk that the id belongs to now.
 	Incarnation Incarnation
-	// Retired lists the incarnations it had before, which must not come back.
+	// Retired lists its earlier incarnations, which must not come back.
 	Retired []Incarnation
-	// Start counts the registrations of this incarnation's disk: at each process
-	// start and each hour the disk's own counter is raised and made known here,
-	// so that a disk with a lower one is recognised as an old copy.
+	// Start is the start counter of this incarnation's disk. The broker raises and registers it at
+	// each process start and each hour, so that a disk with a lower one is recognized as an old
+	// copy.
 	Start uint64
 	// Session is the process that registered last.
 	Session uint64
 	// RPCAddress is where other brokers dial it, host:port.
 	RPCAddress string
-	// KafkaAddress is what clients are told, host:port.
+	// KafkaAddress is the address advertised to clients, host:port.
 	KafkaAddress string
 	// Rack is its failure domain, empty when it has none.
 	Rack string
 	// Version is its release and the levels that it supports; see [SplitVersion].
 	Version string
-	// Index is where in the metadata log it registered last.
+	// Index is the metadata index of its last registration.
 	Index uint64
-	// Drained: it gets no new replica, and no leadership that another can have.
+	// Drained is set if it gets no new replica, and no leadership that another broker can take.
 	Drained bool
-	// Filled: it has had its share of the replicas; see BrokerFilled.
+	// Filled is set once it has received its share of the replicas; see InitialRebalanceDone.
 	Filled bool
 }
 
-// brokerSize is the least size of an encoded broker.
+// brokerSize is the minimum size of an encoded broker.
 const brokerSize = 4 + 8 + 4 + 8 + 8 + 4*4 + 8
 
 // codeBroker codes a broker in snapshots:
@@ -61,14 +61,13 @@ func codeBroker(c *coder, b *Broker) {
 	if c.version >= 6 {
 		c.bool(&b.Filled)
 	} else {
-		b.Filled = true // it was there before anything moved by itself
+		b.Filled = true // it predates automatic rebalancing
 	}
 }
 
-// RegisterBroker makes a process known: at each of its starts, when it comes back
-// at another address, and each hour. A new incarnation takes a node id over only
-// when it names the one it replaces; that name is filled in by the metadata
-// leader once it has found the old one dead.
+// RegisterBroker registers a broker process: at each start, when its address changes, and each
+// hour. A new incarnation takes over a node id only if it names the one that it replaces. The
+// metadata leader fills in that name once it has found the old one dead.
 //
 //	i32 node | u64 incarnation | u64 replaces | u64 start | u64 session |
 //	4 x (u32 length, text): rpc, kafka, rack, version
@@ -85,7 +84,7 @@ type RegisterBroker struct {
 	Session uint64
 	// RPCAddress is where other brokers dial it, host:port.
 	RPCAddress string
-	// KafkaAddress is what clients are told, host:port.
+	// KafkaAddress is the address advertised to clients, host:port.
 	KafkaAddress string
 	// Rack is its failure domain, empty when it has none.
 	Rack string
@@ -109,24 +108,24 @@ func (r *RegisterBroker) fields(c *coder) {
 
 func (r *RegisterBroker) apply(d *draft) Result {
 	if r.Node < 0 || r.Incarnation == 0 || r.Session == 0 {
-		return refuse(Malformed, "node %d, incarnation %s, session %d", r.Node, r.Incarnation, r.Session)
+		return reject(Malformed, "node %d, incarnation %s, session %d", r.Node, r.Incarnation, r.Session)
 	}
-	if refusal := d.TargetLevel().checkVersion(r.Node, r.Version); refusal.Code != OK {
-		return refusal // before the checks of the disk, see checkVersion
+	if rejection := d.TargetLevel().checkVersion(r.Node, r.Version); rejection.Code != OK {
+		return rejection // before the checks of the disk, see checkVersion
 	}
 	if other, ok := (*View)(&d.View).BrokerOf(r.Incarnation); ok && other.Node != r.Node {
-		return refuse(DuplicateNode, "incarnation %s is registered as node %d: the data folder was copied", r.Incarnation, other.Node)
+		return reject(DuplicateNode, "incarnation %s is registered as node %d: the data folder was copied", r.Incarnation, other.Node)
 	}
 	if (*View)(&d.View).Retired(r.Incarnation) {
-		return refuse(Retired, "incarnation %s belonged to a broker that was unregistered", r.Incarnation)
+		return reject(Retired, "incarnation %s belonged to a broker that was unregistered", r.Incarnation)
 	}
 	next := Broker{Node: r.Node, Incarnation: r.Incarnation, Start: r.Start, Session: r.Session, RPCAddress: r.RPCAddress,
 		KafkaAddress: r.KafkaAddress, Rack: r.Rack, Version: r.Version, Index: d.index,
-		Filled: d.founders > 0 || d.brokers.size() == 0} // founders begin alike
+		Filled: d.founders > 0 || d.brokers.size() == 0} // the first brokers start out balanced
 	present, ok := d.brokers.get(nodeKey(r.Node))
 	if ok {
-		if refusal := r.judge(present); refusal.Code != OK {
-			return refusal
+		if rejection := r.checkAgainst(present); rejection.Code != OK {
+			return rejection
 		}
 		next.Retired, next.Drained, next.Filled = present.Retired, present.Drained, present.Filled
 		if present.Incarnation != r.Incarnation {
@@ -140,19 +139,19 @@ func (r *RegisterBroker) apply(d *draft) Result {
 	return Result{}
 }
 
-// judge compares the registration with the one there is.
-func (r *RegisterBroker) judge(present *Broker) Result {
+// checkAgainst validates the registration against the existing one.
+func (r *RegisterBroker) checkAgainst(present *Broker) Result {
 	switch {
 	case slices.Contains(present.Retired, r.Incarnation):
-		return refuse(Retired, "incarnation %s of node %d was replaced by %s", r.Incarnation, r.Node, present.Incarnation)
+		return reject(Retired, "incarnation %s of node %d was replaced by %s", r.Incarnation, r.Node, present.Incarnation)
 	case present.Incarnation != r.Incarnation && r.Replaces != present.Incarnation:
-		return refuse(DuplicateNode, "node id %d belongs to the broker at %s (incarnation %s)", r.Node, present.RPCAddress, present.Incarnation)
+		return reject(DuplicateNode, "node id %d belongs to the broker at %s (incarnation %s)", r.Node, present.RPCAddress, present.Incarnation)
 	case present.Incarnation != r.Incarnation:
 		return Result{}
 	case r.Start < present.Start:
-		return refuse(RolledBack, "start %d of node %d, but start %d was registered: the disk is an old copy", r.Start, r.Node, present.Start)
+		return reject(RolledBack, "start %d of node %d, but start %d was registered: the disk is an old copy", r.Start, r.Node, present.Start)
 	case r.Start == present.Start && r.Session != present.Session:
-		return refuse(RolledBack, "start %d of node %d was registered by another process: the disk is a copy", r.Start, r.Node)
+		return reject(RolledBack, "start %d of node %d was registered by another process: the disk is a copy", r.Start, r.Node)
 	}
 	return Result{}
 }

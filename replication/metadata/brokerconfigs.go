@@ -5,9 +5,8 @@ import "maps"
 // EveryBroker stands for all brokers in AlterBrokerConfigs, also for those that come later.
 const EveryBroker NodeID = -1
 
-// AlterBrokerConfigs sets and removes configurations that brokers follow while they run, of
-// one broker or of all; keys in neither list stay as they are. Those of a broker go with it
-// when it is unregistered.
+// AlterBrokerConfigs sets and removes dynamic configurations of one broker or of all. Keys in
+// neither list stay as they are. Those of a broker are removed when it is unregistered.
 //
 //	i32 node | set: configs as in codeTopic | u32 n, n x (u32 length, key)
 type AlterBrokerConfigs struct {
@@ -29,7 +28,7 @@ func (b *AlterBrokerConfigs) fields(c *coder) {
 
 func (b *AlterBrokerConfigs) apply(d *draft) Result {
 	if _, ok := (*View)(&d.View).Broker(b.Node); !ok && b.Node != EveryBroker {
-		return refuse(UnknownBroker, "no broker %d is registered", b.Node)
+		return reject(UnknownBroker, "no broker %d is registered", b.Node)
 	}
 	present, _ := d.configs.get(nodeKey(b.Node))
 	configs := maps.Clone(present)
@@ -41,7 +40,7 @@ func (b *AlterBrokerConfigs) apply(d *draft) Result {
 	}
 	maps.Copy(configs, b.Set)
 	if len(configs) > MaxConfigs {
-		return refuse(Malformed, "%d configurations, at most %d", len(configs), MaxConfigs)
+		return reject(Malformed, "%d configurations, at most %d", len(configs), MaxConfigs)
 	}
 	d.setConfigs(b.Node, configs)
 	return Result{}
@@ -57,8 +56,8 @@ func (d *draft) setConfigs(node NodeID, configs map[string]string) {
 	d.configs = d.configs.put(nodeKey(node), configs)
 }
 
-// BrokerConfig is a configuration that a broker follows while it runs: its own, else that of
-// all brokers (every is true then); false if neither is set.
+// BrokerConfig returns a dynamic configuration of a broker: its own, else that of all brokers
+// (every is true then). ok is false if neither is set.
 func (v *View) BrokerConfig(node NodeID, key string) (value string, every, ok bool) {
 	own, _ := v.configs.get(nodeKey(node))
 	if value, ok = own[key]; ok {
@@ -69,16 +68,17 @@ func (v *View) BrokerConfig(node NodeID, key string) (value string, every, ok bo
 	return value, ok, ok
 }
 
-// BrokerConfigs are the configurations that are set for just this broker, or for EveryBroker.
+// BrokerConfigs returns the configurations that are set for just this broker, or for EveryBroker.
 func (v *View) BrokerConfigs(node NodeID) map[string]string {
 	configs, _ := v.configs.get(nodeKey(node))
 	return configs
 }
 
-// ConfigsVersion is compared with ==: views with the same one have the same configurations of brokers.
+// ConfigsVersion is comparable with ==. Views with equal versions have the same broker
+// configurations.
 type ConfigsVersion struct{ configs table[map[string]string] }
 
-// BrokerConfigsVersion is another one whenever a configuration of a broker has changed.
+// BrokerConfigsVersion returns a value that changes whenever a broker configuration does.
 func (v *View) BrokerConfigsVersion() ConfigsVersion { return ConfigsVersion{v.configs} }
 
 // brokerConfigs are the configurations of a broker in snapshots.

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Limits of everything decoded here, far above what a cluster holds; they bound
-// what damaged bytes can make a node allocate.
+// Limits of everything decoded here, far above what a cluster holds. They bound what corrupt bytes
+// can make a node allocate.
 const (
 	// MaxString is the longest text in bytes.
 	MaxString = 64 << 10
@@ -174,7 +174,7 @@ func (c *coder) configs(v *map[string]string) {
 	}
 }
 
-// finish reports the first error; bytes left over are one.
+// finish returns the first error. Trailing bytes are an error.
 func (c *coder) finish() error {
 	if c.err == nil && c.decoding && len(c.buf) > 0 {
 		c.fail("%d bytes too many", len(c.buf))

@@ -16,29 +16,29 @@ var ErrUnknownCommand = errors.New("metadata: a command of a newer version")
 type number uint8
 
 const (
-	numberFound               number = 1
-	numberRegisterBroker      number = 2
-	numberCreateTopic         number = 3
-	numberDeleteTopic         number = 4
-	numberConfirmDelete       number = 5
-	numberAlterTopicConfigs   number = 6
-	numberAllocateProducerIDs number = 7
-	numberFoundWithout        number = 8
-	numberEndFounding         number = 9
-	numberReplaceReplicas     number = 10
-	numberReplicasLeft        number = 11
-	numberAlterAssignment     number = 12
-	numberUnregisterBroker    number = 13
-	numberDrainBroker         number = 14
-	numberRecoverPartition    number = 15
-	numberBrokerConfigs       number = 20
-	numberBrokerFilled        number = 16
-	numberReplicaStopped      number = 21
-	numberReplaceConfigs      number = 30
-	numberAddPartitions       number = 22
-	numberAnnouncePartitions  number = 23
-	numberSetLevel            number = 24
-	numberConfirmLevel        number = 25
+	numberBootstrapCluster     number = 1
+	numberRegisterBroker       number = 2
+	numberCreateTopic          number = 3
+	numberDeleteTopic          number = 4
+	numberConfirmDelete        number = 5
+	numberAlterTopicConfigs    number = 6
+	numberAllocateProducerIDs  number = 7
+	numberBootstrapWithout     number = 8
+	numberEndBootstrap         number = 9
+	numberReplaceReplicas      number = 10
+	numberReplicasLeft         number = 11
+	numberAlterAssignment      number = 12
+	numberUnregisterBroker     number = 13
+	numberDrainBroker          number = 14
+	numberRecoverPartition     number = 15
+	numberBrokerConfigs        number = 20
+	numberInitialRebalanceDone number = 16
+	numberReplicaStopped       number = 21
+	numberReplaceConfigs       number = 30
+	numberAddPartitions        number = 22
+	numberAnnouncePartitions   number = 23
+	numberSetLevel             number = 24
+	numberConfirmLevel         number = 25
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -47,7 +47,7 @@ type Command interface {
 	number() number
 	// fields codes the body, in the layout drawn above each command.
 	fields(*coder)
-	// apply changes the picture that is being made, or refuses and changes nothing.
+	// apply changes the draft of the next view, or rejects the command and changes nothing.
 	apply(*draft) Result
 }
 
@@ -60,29 +60,29 @@ type spec struct {
 // commands is the table of everything that can be in the log. The table of levels says when each
 // may be written.
 var commands = map[number]spec{
-	numberFound:               {2, func() Command { return new(Found) }},
-	numberRegisterBroker:      {1, func() Command { return new(RegisterBroker) }},
-	numberCreateTopic:         {1, func() Command { return new(CreateTopic) }},
-	numberDeleteTopic:         {1, func() Command { return new(DeleteTopic) }},
-	numberConfirmDelete:       {1, func() Command { return new(ConfirmDelete) }},
-	numberAlterTopicConfigs:   {1, func() Command { return new(AlterTopicConfigs) }},
-	numberReplaceConfigs:      {1, func() Command { return new(ReplaceConfigs) }},
-	numberAllocateProducerIDs: {1, func() Command { return new(AllocateProducerIDs) }},
-	numberFoundWithout:        {1, func() Command { return new(FoundWithout) }},
-	numberEndFounding:         {1, func() Command { return new(EndFounding) }},
-	numberReplaceReplicas:     {1, func() Command { return new(ReplaceReplicas) }},
-	numberReplicasLeft:        {1, func() Command { return new(ReplicasLeft) }},
-	numberAlterAssignment:     {1, func() Command { return new(AlterAssignment) }},
-	numberUnregisterBroker:    {1, func() Command { return new(UnregisterBroker) }},
-	numberDrainBroker:         {1, func() Command { return new(DrainBroker) }},
-	numberRecoverPartition:    {1, func() Command { return new(RecoverPartition) }},
-	numberReplicaStopped:      {1, func() Command { return new(ReplicaStopped) }},
-	numberBrokerConfigs:       {1, func() Command { return new(AlterBrokerConfigs) }},
-	numberBrokerFilled:        {1, func() Command { return new(BrokerFilled) }},
-	numberAddPartitions:       {1, func() Command { return new(AddPartitions) }},
-	numberAnnouncePartitions:  {1, func() Command { return new(AnnouncePartitions) }},
-	numberSetLevel:            {1, func() Command { return new(SetLevel) }},
-	numberConfirmLevel:        {1, func() Command { return new(ConfirmLevel) }},
+	numberBootstrapCluster:     {2, func() Command { return new(BootstrapCluster) }},
+	numberRegisterBroker:       {1, func() Command { return new(RegisterBroker) }},
+	numberCreateTopic:          {1, func() Command { return new(CreateTopic) }},
+	numberDeleteTopic:          {1, func() Command { return new(DeleteTopic) }},
+	numberConfirmDelete:        {1, func() Command { return new(ConfirmDelete) }},
+	numberAlterTopicConfigs:    {1, func() Command { return new(AlterTopicConfigs) }},
+	numberReplaceConfigs:       {1, func() Command { return new(ReplaceConfigs) }},
+	numberAllocateProducerIDs:  {1, func() Command { return new(AllocateProducerIDs) }},
+	numberBootstrapWithout:     {1, func() Command { return new(BootstrapWithout) }},
+	numberEndBootstrap:         {1, func() Command { return new(EndBootstrap) }},
+	numberReplaceReplicas:      {1, func() Command { return new(ReplaceReplicas) }},
+	numberReplicasLeft:         {1, func() Command { return new(ReplicasLeft) }},
+	numberAlterAssignment:      {1, func() Command { return new(AlterAssignment) }},
+	numberUnregisterBroker:     {1, func() Command { return new(UnregisterBroker) }},
+	numberDrainBroker:          {1, func() Command { return new(DrainBroker) }},
+	numberRecoverPartition:     {1, func() Command { return new(RecoverPartition) }},
+	numberReplicaStopped:       {1, func() Command { return new(ReplicaStopped) }},
+	numberBrokerConfigs:        {1, func() Command { return new(AlterBrokerConfigs) }},
+	numberInitialRebalanceDone: {1, func() Command { return new(InitialRebalanceDone) }},
+	numberAddPartitions:        {1, func() Command { return new(AddPartitions) }},
+	numberAnnouncePartitions:   {1, func() Command { return new(AnnouncePartitions) }},
+	numberSetLevel:             {1, func() Command { return new(SetLevel) }},
+	numberConfirmLevel:         {1, func() Command { return new(ConfirmLevel) }},
 }
 
 // The envelope of a command:
@@ -107,17 +107,16 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Origin says who sent a command, so that its second copy is recognised.
+// Origin identifies the sender of a command, so that a duplicate is recognized.
 type Origin struct {
 	// Node is the sender.
 	Node NodeID
-	// Session is drawn by the sender at process start and registered with
-	// RegisterBroker; zero puts the command outside of any session, where it may
-	// take effect once for each copy.
+	// Session is generated by the sender at process start and registered with RegisterBroker. Zero
+	// puts the command outside of any session, where each copy may take effect.
 	Session uint64
 	// Sequence numbers the commands of a session, from 1.
 	Sequence uint64
-	// Done is a promise of the sender: every sequence below was answered.
+	// Done states that the sender has received the results of all lower sequences.
 	Done uint64
 }
 
@@ -146,8 +145,8 @@ func encode(o Origin, n number, version, flags uint8, body func(*coder)) ([]byte
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), nil
 }
 
-// DecodeCommand reads what EncodeCommand wrote. The error is ErrUnknownCommand
-// or ErrCorrupt; with ErrUnknownCommand, ignorable tells whether to go on.
+// DecodeCommand decodes what EncodeCommand wrote. The error is ErrUnknownCommand or ErrCorrupt;
+// with ErrUnknownCommand, ignorable tells whether the command may be skipped.
 func DecodeCommand(b []byte) (o Origin, cmd Command, ignorable bool, err error) {
 	if len(b) < envelopeSize+checksumSize || len(b) > MaxCommand {
 		return o, nil, false, fmt.Errorf("decode command: %w: %d bytes", ErrCorrupt, len(b))

@@ -19,7 +19,7 @@ var goldenOrigin = Origin{Node: 2, Session: 0x1122334455667788, Sequence: 7, Don
 
 // goldenCommands is one command of each kind with every field set.
 var goldenCommands = map[string]Command{
-	"found": &Found{ClusterID: "kOq2Fv9sTbW3", Founders: 3},
+	"found": &BootstrapCluster{ClusterID: "kOq2Fv9sTbW3", Founders: 3},
 	"register_broker": &RegisterBroker{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8, Replaces: 0xb1b2b3b4b5b6b7b8, Start: 9, Session: 0xc1c2,
 		RPCAddress: "10.0.0.3:33145", KafkaAddress: "broker-3.example:9092", Rack: "eu-1a", Version: "0.1.0"},
 	"create_topic": &CreateTopic{Name: "orders.eu", ID: segment.TopicID{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16},
@@ -34,8 +34,8 @@ var goldenCommands = map[string]Command{
 	"replace_configs":     &ReplaceConfigs{Topic: topicID(6), Node: 2, Seen: map[string]string{"a": "1"}, Configs: map[string]string{"a": "2", "b": ""}},
 	"add_partitions":      add(3, 2, 1, 2),
 	"announce_partitions": &AnnouncePartitions{Topic: topicID(1), Count: 5},
-	"found_without":       &FoundWithout{Founders: 2},
-	"end_founding":        &EndFounding{},
+	"found_without":       &BootstrapWithout{Founders: 2},
+	"end_founding":        &EndBootstrap{},
 	"replicas_left":       &ReplicasLeft{Topic: topicID(7), Partition: 3, Changed: 19},
 	"replace_replicas": &ReplaceReplicas{Node: 3, NodeIncarnation: 0xa1a2a3a4a5a6a7a8, Lost: []LostReplica{
 		{Topic: topicID(7), Partition: 3, Incarnation: 0x91, Successor: 0x92}, {Topic: topicID(8), Incarnation: 0x93, Successor: 0x94}}},
@@ -50,7 +50,7 @@ var goldenCommands = map[string]Command{
 	"broker_configs": &AlterBrokerConfigs{Node: EveryBroker, Set: map[string]string{"a": "1", "b": ""}, Remove: []string{"c", "d"}},
 	"set_level":      &SetLevel{Level: 2},
 	"confirm_level":  &ConfirmLevel{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8, Level: 2},
-	"broker_filled":  &BrokerFilled{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8},
+	"broker_filled":  &InitialRebalanceDone{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8},
 }
 
 // goldenBytes are the committed bytes of an older layout, which must stay readable.
@@ -115,12 +115,12 @@ func TestCommandGolden(t *testing.T) {
 	}
 }
 
-func TestFoundVersion1(t *testing.T) {
+func TestBootstrapClusterVersion1(t *testing.T) {
 	origin, cmd, _, err := DecodeCommand(goldenBytes(t, "command_found_v1"))
 	if err != nil || origin != goldenOrigin {
 		t.Fatalf("%v, origin %+v", err, origin)
 	}
-	if diff := cmp.Diff(&Found{ClusterID: "kOq2Fv9sTbW3"}, cmd); diff != "" {
+	if diff := cmp.Diff(&BootstrapCluster{ClusterID: "kOq2Fv9sTbW3"}, cmd); diff != "" {
 		t.Errorf("(-written +read):\n%s", diff)
 	}
 }
@@ -145,7 +145,7 @@ func reseal(b []byte) []byte {
 	return b
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejects(t *testing.T) {
 	rows := []struct {
 		name    string
 		corrupt func(b []byte) []byte
@@ -164,7 +164,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{"absurd text length", func(b []byte) []byte { b[envelopeSize] = 0xff; return reseal(b) }, ErrCorrupt},
 	}
 	for _, row := range rows {
-		b, err := EncodeCommand(goldenOrigin, &Found{ClusterID: "cluster"})
+		b, err := EncodeCommand(goldenOrigin, &BootstrapCluster{ClusterID: "cluster"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -214,8 +214,8 @@ func TestConfigKeysMustAscend(t *testing.T) {
 	wantError(t, err, ErrCorrupt)
 }
 
-func TestEncodeRefusesLongText(t *testing.T) {
-	_, err := EncodeCommand(Origin{}, &Found{ClusterID: strings.Repeat("x", MaxString+1)})
+func TestEncodeRejectsLongText(t *testing.T) {
+	_, err := EncodeCommand(Origin{}, &BootstrapCluster{ClusterID: strings.Repeat("x", MaxString+1)})
 	wantError(t, err, ErrCorrupt)
 }
 

@@ -1,9 +1,9 @@
 package metadata
 
-// DrainBroker marks a broker as drained, or takes the mark away. A drained broker
-// keeps the replicas it has; the state machine refuses it new ones, and the brokers
-// give it no leadership that another in-sync replica can have. The mark belongs to the
-// node id: it outlives restarts of the broker and the replacement of its disk.
+// DrainBroker marks a broker as drained, or removes the mark. A drained broker keeps its replicas;
+// the state machine rejects new ones for it, and the brokers give it no leadership that another
+// in-sync replica can take. The mark belongs to the node id: it outlives restarts of the broker and
+// the replacement of its disk.
 //
 //	i32 node | u8 drained
 type DrainBroker struct {
@@ -23,7 +23,7 @@ func (b *DrainBroker) fields(c *coder) {
 func (b *DrainBroker) apply(d *draft) Result {
 	present, ok := (*View)(&d.View).Broker(b.Node)
 	if !ok {
-		return refuse(UnknownBroker, "no broker %d is registered", b.Node)
+		return reject(UnknownBroker, "no broker %d is registered", b.Node)
 	}
 	next := *present
 	next.Drained = b.Drained

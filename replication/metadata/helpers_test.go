@@ -80,10 +80,10 @@ func create(name string, id byte, nodes ...NodeID) *CreateTopic {
 	return &CreateTopic{Name: name, ID: topicID(id), Partitions: []Partition{p}}
 }
 
-// trio is a machine with a founded cluster of brokers 1, 2 and 3.
+// trio is a machine with a bootstrapped cluster of brokers 1, 2 and 3.
 func trio(t *testing.T) *machine {
 	m := newMachine(t)
-	m.want(OK, &Found{ClusterID: "c1"})
+	m.want(OK, &BootstrapCluster{ClusterID: "c1"})
 	for n := NodeID(1); n <= 3; n++ {
 		m.want(OK, register(n))
 	}

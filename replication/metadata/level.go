@@ -44,11 +44,11 @@ var levels = [NewestLevel + 1]levelSpec{
 		format:   segment.FormatSnapshot9,
 		snapshot: 9,
 		commands: map[number]uint8{
-			numberFound: 2, numberRegisterBroker: 1, numberCreateTopic: 1, numberDeleteTopic: 1,
+			numberBootstrapCluster: 2, numberRegisterBroker: 1, numberCreateTopic: 1, numberDeleteTopic: 1,
 			numberConfirmDelete: 1, numberAlterTopicConfigs: 1, numberAllocateProducerIDs: 1,
-			numberFoundWithout: 1, numberEndFounding: 1, numberReplaceReplicas: 1,
+			numberBootstrapWithout: 1, numberEndBootstrap: 1, numberReplaceReplicas: 1,
 			numberReplicasLeft: 1, numberAlterAssignment: 1, numberUnregisterBroker: 1,
-			numberDrainBroker: 1, numberRecoverPartition: 1, numberBrokerFilled: 1,
+			numberDrainBroker: 1, numberRecoverPartition: 1, numberInitialRebalanceDone: 1,
 			numberBrokerConfigs: 1, numberReplicaStopped: 1, numberAddPartitions: 1,
 			numberAnnouncePartitions: 1, numberReplaceConfigs: 1,
 		},
@@ -123,10 +123,10 @@ func (v *View) Require(level Level, what string) error {
 	case level <= v.Level():
 		return nil
 	case level <= v.TargetLevel():
-		return refuse(LevelPending, "%s needs cluster level %d, which not all brokers have confirmed yet; "+
+		return reject(LevelPending, "%s needs cluster level %d, which not all brokers have confirmed yet; "+
 			"see: millrace cluster upgrade status", what, level).Err()
 	}
-	return refuse(LevelTooLow, "%s needs cluster level %d, and the cluster is at level %d; "+
+	return reject(LevelTooLow, "%s needs cluster level %d, and the cluster is at level %d; "+
 		"upgrade all brokers, then run: millrace cluster upgrade finalize", what, level, v.Level()).Err()
 }
 

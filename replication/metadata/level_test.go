@@ -116,7 +116,7 @@ func TestEncodeCommandFollowsTheLevel(t *testing.T) {
 	t.Cleanup(func() { levels = saved })
 	levels[1].commands, levels[2].commands = maps.Clone(saved[1].commands), maps.Clone(saved[2].commands)
 	delete(levels[1].commands, numberDrainBroker)
-	levels[1].commands[numberFound], levels[2].commands[numberFound] = 1, 2
+	levels[1].commands[numberBootstrapCluster], levels[2].commands[numberBootstrapCluster] = 1, 2
 	levels[2].commands[numberDrainBroker] = 1
 
 	m := upgraded(t)

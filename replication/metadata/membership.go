@@ -6,21 +6,20 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// The replicas of a partition as they are meant to be, and how that changes after the
-// topic was created. What the raft group makes of it is a fact that only the group
-// knows; its leader drives the one toward the other, one change at a time. So a command
-// here says only what is wanted, and who is still needed until that has come about:
-// a replica that is no longer wanted is kept in Leaving, and by its node, until the
-// leader says that the group's committed configuration is without it (ReplicasLeft).
+// The metadata holds the target replicas of a partition. The actual members are known only to its
+// Raft group, whose leader moves them toward the target, one change at a time. So a command here
+// states only the target, and which replicas are still needed until it is reached: a replica that
+// is no longer wanted stays in Leaving, and on its broker, until the leader reports that the
+// group's committed configuration is without it (ReplicasLeft).
 
-// IsSettled reports whether the group was said to be as it is to be.
+// IsSettled reports whether the leader has reported that the group matches the target.
 func (p Partition) IsSettled() bool { return p.Reached == p.Changed }
 
-// IsJoining reports whether one of Replicas may be no voter yet.
+// IsJoining reports whether one of Replicas may not be a voter yet.
 func (p Partition) IsJoining(r Replica) bool { return r.Index > p.Reached }
 
-// Since is the index of the record that gave a replica to its node: only a node that has
-// not come that far may make the folder.
+// Since returns the metadata index at which a replica was assigned to its broker. Only a broker
+// that has not yet acted on that index may create the directory.
 func (t *Topic) Since(partition int32, r Replica) uint64 {
 	if r.Index != 0 {
 		return r.Index
@@ -28,25 +27,25 @@ func (t *Topic) Since(partition int32, r Replica) uint64 {
 	return t.Created(partition)
 }
 
-// Members are the replicas that a partition is to have, in order of preference, and
-// behind them those that have not left yet.
+// Members returns the target replicas in order of preference, followed by those that have not left
+// yet.
 func (p Partition) Members() []Replica { return append(slices.Clone(p.Replicas), p.Leaving...) }
 
-// find is where a replica of a node is in a list, -1 without; incarnation 0 is any.
+// find returns the position of a node's replica in a list, or -1. Incarnation 0 matches any.
 func find(replicas []Replica, node NodeID, incarnation uint64) int {
 	return slices.IndexFunc(replicas, func(r Replica) bool {
 		return r.Node == node && (incarnation == 0 || r.Incarnation == incarnation)
 	})
 }
 
-// partitionOf is a topic's partition, or why it is none.
+// partitionOf returns a topic's partition, or the rejection if there is none.
 func (d *draft) partitionOf(id segment.TopicID, number int32) (*Topic, *Partition, Result) {
 	topic, ok := d.topics.get(id[:])
 	if !ok {
-		return nil, nil, refuse(UnknownTopic, "no topic has the id %s", id)
+		return nil, nil, reject(UnknownTopic, "no topic has the id %s", id)
 	}
 	if number < 0 || int(number) >= len(topic.Partitions) {
-		return nil, nil, refuse(InvalidPartitions, "topic %s has no partition %d", topic.Name, number)
+		return nil, nil, reject(InvalidPartitions, "topic %s has no partition %d", topic.Name, number)
 	}
 	return topic, &topic.Partitions[number], Result{}
 }
@@ -59,10 +58,9 @@ func (d *draft) putPartition(topic *Topic, number int32, p Partition) {
 	d.putTopic(&next)
 }
 
-// ReplicasLeft says, by the leader of a partition, that the committed configuration of
-// its group has all replicas that it is to have and none of those that leave: their
-// nodes may delete them. It is about one state of the partition, and changes no later one,
-// in which a replica may have come back.
+// ReplicasLeft is a partition leader's report that the committed configuration of its group has all
+// target replicas and none of the leaving ones, so their brokers may delete those. It refers to one
+// state of the partition and does not affect a later one, in which a replica may have come back.
 //
 //	16 topic id | u32 partition | u64 changed
 type ReplicasLeft struct {
@@ -82,9 +80,9 @@ func (r *ReplicasLeft) fields(c *coder) {
 }
 
 func (r *ReplicasLeft) apply(d *draft) Result {
-	topic, p, refusal := d.partitionOf(r.Topic, r.Partition)
-	if refusal.Code != OK || p.Changed != r.Changed || p.IsSettled() || p.IsRecovering() {
-		return refusal
+	topic, p, rejection := d.partitionOf(r.Topic, r.Partition)
+	if rejection.Code != OK || p.Changed != r.Changed || p.IsSettled() || p.IsRecovering() {
+		return rejection
 	}
 	d.putPartition(topic, r.Partition, Partition{Replicas: p.Replicas, Changed: p.Changed, Reached: p.Changed, Recovery: p.Recovery})
 	return Result{}

@@ -8,8 +8,8 @@ import (
 // MaxTopicName is the longest topic name in bytes, as in Kafka.
 const MaxTopicName = 249
 
-// CheckTopicName applies Kafka's rules: 1 to 249 of a-z, A-Z, 0-9, '.', '_' and
-// '-', and neither "." nor ".." (a topic is a folder). The error says which rule.
+// CheckTopicName applies Kafka's rules: 1 to 249 of a-z, A-Z, 0-9, '.', '_' and '-', and neither
+// "." nor ".." (a topic is a directory). The error says which rule was broken.
 func CheckTopicName(name string) error {
 	switch {
 	case name == "":
@@ -35,7 +35,7 @@ func topicNameByte(b byte) bool {
 	return b == '.' || b == '_' || b == '-'
 }
 
-// collisionKey is the name as metrics hold it, where '.' becomes '_'. Two topics
-// with one key would share their metrics, so Kafka refuses the second; hence the
-// key is unique and serves as the key of the topics' table.
+// collisionKey returns the name as metrics hold it, where '.' becomes '_'. Two topics with one key
+// would share their metrics, so Kafka rejects the second; hence the key is unique and serves as the
+// key of the table of topics.
 func collisionKey(name string) []byte { return []byte(strings.ReplaceAll(name, ".", "_")) }

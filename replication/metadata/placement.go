@@ -11,7 +11,7 @@ import (
 // brokers.
 var ErrTooFewBrokers = errors.New("more replicas wanted than there are brokers")
 
-// Placement is what Place decides by.
+// Placement is the input of Place.
 type Placement struct {
 	// Partitions is how many partitions to place, 1 to MaxPartitions.
 	Partitions int
@@ -25,9 +25,8 @@ type Placement struct {
 	Leaders map[NodeID]int
 	// Replicas is how many replicas each broker has already, see ReplicaCounts.
 	Replicas map[NodeID]int
-	// Random draws a number in [0, n); where followers begin is left to chance,
-	// so that a broker's partitions do not all share the same followers. The same
-	// draws give the same placement.
+	// Random returns a number in [0, n). Where followers begin is random, so that a broker's
+	// partitions do not all share the same followers. The same numbers give the same placement.
 	Random func(n int) int
 }
 
@@ -42,8 +41,8 @@ func (v *View) PreferredLeaders() map[NodeID]int {
 	return leaders
 }
 
-// ReplicaCounts counts the replicas that each broker is to hold, or still has to keep
-// until they have left their groups.
+// ReplicaCounts counts the replicas that each broker is assigned, or must keep until they have left
+// their groups.
 func (v *View) ReplicaCounts() map[NodeID]int {
 	counts := map[NodeID]int{}
 	for t := range v.Topics() {
@@ -61,14 +60,13 @@ func (v *View) ReplicaCounts() map[NodeID]int {
 	return counts
 }
 
-// Place puts each partition's replicas on distinct brokers, the preferred leader
-// first, by the rules of Kafka (KIP-36): no rack holds a second replica of a
-// partition before each rack holds one; and beyond Kafka's, none a third before
-// each holds two, as long as it has brokers for them, so that the loss of a rack
-// takes no majority that it need not take. Within that the topic is even:
-// preferred leaders go round the brokers, and a follower goes to the broker with
-// the fewest replicas, of this topic first and then of the whole cluster. Kafka's
-// way, followers at a distance that grows with each round, decides between equals.
+// Place puts each partition's replicas on distinct brokers, the preferred leader first, by the
+// rules of Kafka (KIP-36): no rack holds a second replica of a partition before each rack holds
+// one. Beyond Kafka's rules, none holds a third before each holds two, as long as it has brokers
+// for them, so that the loss of a rack costs no majority that could be kept. Within that the topic
+// is balanced: preferred leaders are assigned round-robin, and a follower goes to the broker with
+// the fewest replicas, of this topic first and then of the whole cluster. Ties are broken in
+// Kafka's way, by a distance from the leader that grows with each round.
 func Place(p Placement) ([][]NodeID, error) {
 	switch {
 	case p.Partitions < 1 || p.Partitions > MaxPartitions:
@@ -79,25 +77,25 @@ func Place(p Placement) ([][]NodeID, error) {
 		return nil, fmt.Errorf("place topic: %w: %d replicas, %d brokers", ErrTooFewBrokers, p.Factor, len(p.Brokers))
 	}
 	r := newRing(p)
-	shift := p.Random(len(r.seats))
+	shift := p.Random(len(r.candidates))
 	placed := make([][]NodeID, p.Partitions)
 	for i := range placed {
-		if i > 0 && i%len(r.seats) == 0 {
+		if i > 0 && i%len(r.candidates) == 0 {
 			shift++
 		}
-		placed[i] = r.place(i%len(r.seats), shift, p.Factor)
+		placed[i] = r.place(i%len(r.candidates), shift, p.Factor)
 	}
 	return placed, nil
 }
 
-// ring is the candidates in the order in which they become preferred leaders:
-// racks alternate, and within that who leads least comes first.
-type ring struct{ seats []seat }
+// ring holds the candidates in the order in which they become preferred leaders: racks alternate,
+// and within a rack the broker that leads the fewest partitions comes first.
+type ring struct{ candidates []candidate }
 
-// seat is a broker in the ring.
-type seat struct {
+// candidate is a broker in the ring.
+type candidate struct {
 	node  NodeID
-	rack  int // number of its rack; without racks each broker is one of its own
+	rack  int // number of its rack; without racks each broker has its own
 	topic int // replicas of the new topic, those it will lead included
 	total int // replicas of all other topics
 }
@@ -116,7 +114,7 @@ func newRing(p Placement) *ring {
 	})
 	r := &ring{}
 	add := func(b *Broker, rack int) {
-		r.seats = append(r.seats, seat{node: b.Node, rack: rack, total: p.Replicas[b.Node]})
+		r.candidates = append(r.candidates, candidate{node: b.Node, rack: rack, total: p.Replicas[b.Node]})
 	}
 	if slices.ContainsFunc(sorted, func(b *Broker) bool { return b.Rack == "" }) {
 		for i, b := range sorted {
@@ -131,7 +129,7 @@ func newRing(p Placement) *ring {
 			}
 			byRack[b.Rack] = append(byRack[b.Rack], b)
 		}
-		for len(r.seats) < len(sorted) {
+		for len(r.candidates) < len(sorted) {
 			for number, rack := range order {
 				if waiting := byRack[rack]; len(waiting) > 0 {
 					add(waiting[0], number)
@@ -140,23 +138,23 @@ func newRing(p Placement) *ring {
 			}
 		}
 	}
-	for i := range min(p.Partitions, len(r.seats)) {
-		// The first ones lead one partition more, if they do not come out even.
-		r.seats[i].topic = (p.Partitions - i + len(r.seats) - 1) / len(r.seats)
+	for i := range min(p.Partitions, len(r.candidates)) {
+		// The first brokers lead one more partition if the count does not divide evenly.
+		r.candidates[i].topic = (p.Partitions - i + len(r.candidates) - 1) / len(r.candidates)
 	}
 	return r
 }
 
-// place chooses the replicas of one partition, its leader being the seat first.
+// place chooses the replicas of one partition whose leader is the candidate at first.
 func (r *ring) place(first, shift, factor int) []NodeID {
-	n := len(r.seats)
-	chosen := []NodeID{r.seats[first].node}
-	inRack := map[int]int{r.seats[first].rack: 1}
+	n := len(r.candidates)
+	chosen := []NodeID{r.candidates[first].node}
+	inRack := map[int]int{r.candidates[first].rack: 1}
 	taken := make([]bool, n)
 	taken[first] = true
 	for len(chosen) < factor {
 		best := -1
-		for k := range n - 1 { // equals in the order of their distance
+		for k := range n - 1 { // ties in the order of their distance
 			i := (first + 1 + (shift+k)%(n-1)) % n
 			if taken[i] || best >= 0 && !r.before(i, best, inRack) {
 				continue
@@ -164,15 +162,15 @@ func (r *ring) place(first, shift, factor int) []NodeID {
 			best = i
 		}
 		taken[best] = true
-		r.seats[best].topic++
-		inRack[r.seats[best].rack]++
-		chosen = append(chosen, r.seats[best].node)
+		r.candidates[best].topic++
+		inRack[r.candidates[best].rack]++
+		chosen = append(chosen, r.candidates[best].node)
 	}
 	return chosen
 }
 
-// before tells whether seat a is to get the next replica rather than seat b.
+// before reports whether candidate a gets the next replica rather than candidate b.
 func (r *ring) before(a, b int, inRack map[int]int) bool {
-	x, y := &r.seats[a], &r.seats[b]
+	x, y := &r.candidates[a], &r.candidates[b]
 	return cmp.Or(cmp.Compare(inRack[x.rack], inRack[y.rack]), cmp.Compare(x.topic, y.topic), cmp.Compare(x.total, y.total)) < 0
 }

@@ -19,20 +19,19 @@ type Assigned struct {
 	Nodes []NodeID
 }
 
-// Plan works out where replicas should move. It is a picture that its methods change:
-// each returns what is different from before, and the next one goes on from there. It is
-// deterministic, moves no more replicas than its goal needs, and follows the rules of
-// Place: no broker has two replicas of a partition, and racks count if all brokers have
-// one. Racks are never spread worse by Balance and Share; Evacuate and Resize spread them
-// as well as the brokers allow. Where it can choose, it spreads the replicas and the
-// preferred leaders of each topic too.
+// Plan computes where replicas should move. Its methods change the planned assignment: each returns
+// the partitions that it changed, and the next one continues from there. It is deterministic, moves
+// no more replicas than its goal needs, and follows the rules of Place: no broker has two replicas
+// of a partition, and racks count if all brokers have one. Balance and Share never worsen the
+// spread over racks; Evacuate and Resize spread as well as the brokers allow. Where it has a
+// choice, it also spreads the replicas and the preferred leaders of each topic.
 type Plan struct {
 	brokers    []*Broker // that can get replicas, by id
 	rack       map[NodeID]string
 	partitions []Assigned
 	replicas   map[NodeID]int
 	leaders    map[NodeID]int
-	// replicasOf and leadersOf are the same for each topic.
+	// replicasOf and leadersOf are the same counts per topic.
 	replicasOf map[topicOn]int
 	leadersOf  map[topicOn]int
 }
@@ -43,14 +42,14 @@ type topicOn struct {
 	node  NodeID
 }
 
-// NewPlan begins with partitions as they are. Replicas are moved only to brokers that are
-// not drained; all brokers count, whose replicas may be moved away.
+// NewPlan starts from the current assignment. Replicas move only to brokers that are not drained,
+// but may move away from any of the brokers.
 func NewPlan(brokers []*Broker, partitions []Assigned) *Plan {
 	p := &Plan{rack: map[NodeID]string{}, replicas: map[NodeID]int{}, leaders: map[NodeID]int{},
 		replicasOf: map[topicOn]int{}, leadersOf: map[topicOn]int{}}
 	racks := !slices.ContainsFunc(brokers, func(b *Broker) bool { return b.Rack == "" })
 	for _, b := range brokers {
-		p.rack[b.Node] = fmt.Sprint(b.Node) // each one of its own
+		p.rack[b.Node] = fmt.Sprint(b.Node) // without racks each broker has its own
 		if racks {
 			p.rack[b.Node] = "rack " + b.Rack
 		}
@@ -67,7 +66,7 @@ func NewPlan(brokers []*Broker, partitions []Assigned) *Plan {
 	return p
 }
 
-// count takes a partition's replicas in or out of the counts.
+// count adds a partition's replicas to the counts, or subtracts them.
 func (p *Plan) count(a Assigned, by int) {
 	for i, n := range a.Nodes {
 		p.replicas[n] += by
@@ -79,14 +78,14 @@ func (p *Plan) count(a Assigned, by int) {
 	}
 }
 
-// set gives a partition other replicas.
+// set replaces the replicas of a partition.
 func (p *Plan) set(i int, nodes []NodeID) {
 	p.count(p.partitions[i], -1)
 	p.partitions[i].Nodes = nodes
 	p.count(p.partitions[i], 1)
 }
 
-// since are the partitions that differ from an older picture.
+// since returns the partitions that differ from an earlier assignment.
 func (p *Plan) since(before []Assigned) (changed []Assigned) {
 	for i, a := range p.partitions {
 		if !slices.Equal(a.Nodes, before[i].Nodes) {
@@ -96,9 +95,9 @@ func (p *Plan) since(before []Assigned) (changed []Assigned) {
 	return changed
 }
 
-// crowding is how unevenly brokers are spread over racks: the sum over the racks of the
-// square of their number, which is least when they are spread evenly.
-func (p *Plan) crowding(nodes []NodeID) (sum int) {
+// rackSkew measures how unevenly brokers are spread over racks: the sum of the squares of their
+// number per rack, which is lowest for an even spread.
+func (p *Plan) rackSkew(nodes []NodeID) (sum int) {
 	inRack := map[string]int{}
 	for _, n := range nodes {
 		inRack[p.rack[n]]++
@@ -109,9 +108,8 @@ func (p *Plan) crowding(nodes []NodeID) (sum int) {
 	return sum
 }
 
-// best is the broker that should get another replica of a partition that has these: in
-// the rack with the fewest of them, and then the one with the fewest replicas, of this
-// topic first.
+// best returns the broker for another replica of a partition that is on nodes: one in the rack with
+// the fewest of its replicas, and then the one with the fewest replicas, of this topic first.
 func (p *Plan) best(topic segment.TopicID, nodes []NodeID) (NodeID, bool) {
 	var fit []NodeID
 	for _, b := range p.brokers {
@@ -122,21 +120,21 @@ func (p *Plan) best(topic segment.TopicID, nodes []NodeID) (NodeID, bool) {
 	if len(fit) == 0 {
 		return 0, false
 	}
-	with := func(n NodeID) int { return p.crowding(append(slices.Clone(nodes), n)) }
+	with := func(n NodeID) int { return p.rackSkew(append(slices.Clone(nodes), n)) }
 	return slices.MinFunc(fit, func(a, b NodeID) int {
 		return cmp.Or(cmp.Compare(with(a), with(b)), cmp.Compare(p.replicasOf[topicOn{topic, a}], p.replicasOf[topicOn{topic, b}]),
 			cmp.Compare(p.replicas[a], p.replicas[b]))
 	}), true
 }
 
-// excess is the replica that a partition should do without: one on a broker that can get
-// none, else one of the fullest rack, and of several the last.
+// excess returns the position of the replica to remove: one on an ineligible broker, else one in
+// the fullest rack, and of several the last.
 func (p *Plan) excess(nodes []NodeID) int {
 	chosen, least := 0, 0
 	for at := range nodes {
-		cost := p.crowding(slices.Delete(slices.Clone(nodes), at, at+1))
-		if p.able(nodes[at]) {
-			cost += len(nodes) * len(nodes) // more than any crowding
+		cost := p.rackSkew(slices.Delete(slices.Clone(nodes), at, at+1))
+		if p.eligible(nodes[at]) {
+			cost += len(nodes) * len(nodes) // more than any rack skew
 		}
 		if at == 0 || cost <= least {
 			chosen, least = at, cost
@@ -145,13 +143,13 @@ func (p *Plan) excess(nodes []NodeID) int {
 	return chosen
 }
 
-// able reports whether a broker can get replicas.
-func (p *Plan) able(node NodeID) bool {
+// eligible reports whether a broker can get replicas.
+func (p *Plan) eligible(node NodeID) bool {
 	return slices.ContainsFunc(p.brokers, func(b *Broker) bool { return b.Node == node })
 }
 
-// Evacuate moves the replicas of the chosen partitions away from a broker. One that has
-// nowhere to go is given up if its partition may have fewer and has others; else it is
+// Evacuate moves the replicas of the chosen partitions away from a broker. A replica that has
+// nowhere to go is dropped if its partition may have fewer and has others; otherwise the error is
 // ErrTooFewBrokers, and nothing is changed.
 func (p *Plan) Evacuate(node NodeID, chosen, mayHaveFewer func(Assigned) bool) ([]Assigned, error) {
 	before := slices.Clone(p.partitions)
@@ -180,9 +178,9 @@ func (p *Plan) Evacuate(node NodeID, chosen, mayHaveFewer func(Assigned) bool) (
 	return p.since(before), nil
 }
 
-// Resize gives the chosen partitions so many replicas: new ones where they spread best, or
-// fewer, first of all on brokers that can get none. Their preferred leaders are spread
-// then. ErrTooFewBrokers if there are fewer brokers that can get one.
+// Resize sets the replication factor of the chosen partitions. It adds replicas where they spread
+// best, or removes them, first from ineligible brokers, and then spreads the preferred leaders. The
+// error is ErrTooFewBrokers if too few brokers are eligible.
 func (p *Plan) Resize(factor int, chosen func(Assigned) bool) ([]Assigned, error) {
 	if factor < 1 || factor > MaxReplicas {
 		return nil, fmt.Errorf("%d replicas, 1 to %d are possible", factor, MaxReplicas)
@@ -208,7 +206,7 @@ func (p *Plan) Resize(factor int, chosen func(Assigned) bool) ([]Assigned, error
 		p.set(i, next)
 	}
 	changed := func(i int) bool { return len(p.partitions[i].Nodes) != len(before[i].Nodes) }
-	for p.prefer(changed, p.able) {
+	for p.prefer(changed, p.eligible) {
 	}
 	return p.since(before), nil
 }
@@ -219,44 +217,45 @@ func (p *Plan) restore(before []Assigned) {
 	}
 }
 
-// Balance spreads racks, then replicas and then preferred leaders evenly, these within each
-// topic first and then over all. Only what is too much on one broker moves, to where there is
-// too little. Preferring another leader moves nothing.
+// Balance spreads racks, then replicas and then preferred leaders evenly, the last within each
+// topic first and then overall. Replicas move only from brokers with too many to brokers with too
+// few. Changing the preferred leader moves no data.
 func (p *Plan) Balance() []Assigned {
 	before := slices.Clone(p.partitions)
 	for i := range p.partitions {
-		for p.uncrowd(i) {
+		for p.spreadRacks(i) {
 		}
 	}
-	for p.level(p.able) {
+	for p.evenOut(p.eligible) {
 	}
-	for p.prefer(func(int) bool { return true }, p.able) {
+	for p.prefer(func(int) bool { return true }, p.eligible) {
 	}
 	return p.since(before)
 }
 
-// Share gives brokers their share of the replicas, from those that have the most, and when
-// they have it, of the preferred leaders: at most so many partitions, the next call goes
-// on. Nothing moves between other brokers. Nothing is left to do when it returns nothing.
+// Share gives brokers their share of the replicas, taken from those that have the most, and then
+// their share of the preferred leaders. It changes at most limit partitions, and the next call
+// continues. Nothing moves between other brokers. An empty result means that it is done.
 func (p *Plan) Share(among []NodeID, limit int) []Assigned {
 	before := slices.Clone(p.partitions)
-	to := func(n NodeID) bool { return slices.Contains(among, n) && p.able(n) }
-	for step := 0; step < limit && p.level(to); step++ {
+	to := func(n NodeID) bool { return slices.Contains(among, n) && p.eligible(n) }
+	for step := 0; step < limit && p.evenOut(to); step++ {
 	}
 	changed := p.since(before)
 	if len(changed) > 0 {
 		return changed
 	}
-	led := func(i int) bool { return p.able(p.partitions[i].Nodes[0]) } // what a drained one should not lead is no share
+	// a drained broker's leaderships are no share
+	led := func(i int) bool { return p.eligible(p.partitions[i].Nodes[0]) }
 	for step := 0; step < limit && p.prefer(led, to); step++ {
 	}
 	return p.since(before)
 }
 
-// uncrowd moves one replica of a partition to a rack with fewer of them.
-func (p *Plan) uncrowd(i int) bool {
+// spreadRacks moves one replica of a partition to a rack with fewer of them.
+func (p *Plan) spreadRacks(i int) bool {
 	nodes := p.partitions[i].Nodes
-	least, chosen := p.crowding(nodes), []NodeID(nil)
+	least, chosen := p.rackSkew(nodes), []NodeID(nil)
 	for at := range nodes {
 		rest := slices.Delete(slices.Clone(nodes), at, at+1)
 		to, ok := p.best(p.partitions[i].Topic, rest)
@@ -265,7 +264,7 @@ func (p *Plan) uncrowd(i int) bool {
 		}
 		next := slices.Clone(nodes)
 		next[at] = to
-		if c := p.crowding(next); c < least {
+		if c := p.rackSkew(next); c < least {
 			least, chosen = c, next
 		}
 	}
@@ -276,8 +275,8 @@ func (p *Plan) uncrowd(i int) bool {
 	return true
 }
 
-// level moves one replica to one of these brokers from one with at least two more.
-func (p *Plan) level(taker func(NodeID) bool) bool {
+// evenOut moves one replica to a broker that taker accepts from one with at least two more.
+func (p *Plan) evenOut(taker func(NodeID) bool) bool {
 	byCount := func(a, b NodeID) int { return cmp.Or(cmp.Compare(p.replicas[a], p.replicas[b]), cmp.Compare(a, b)) }
 	var to []NodeID
 	for _, b := range p.brokers {
@@ -300,9 +299,9 @@ func (p *Plan) level(taker func(NodeID) bool) bool {
 	return false
 }
 
-// shift moves the replica of one partition between two brokers, if racks are not spread
-// worse by it: of the topic of which the first has the most more than the second, and of
-// a partition that it is not the preferred leader of, if possible.
+// shift moves one replica between two brokers, unless that worsens the spread over racks. It picks
+// the topic in which the source exceeds the target most, and if possible a partition whose
+// preferred leader is not the source.
 func (p *Plan) shift(from, to NodeID) bool {
 	var chosen []NodeID
 	var which, most int
@@ -320,7 +319,7 @@ func (p *Plan) shift(from, to NodeID) bool {
 		}
 		next := slices.Clone(a.Nodes)
 		next[at] = to
-		if p.crowding(next) <= p.crowding(a.Nodes) {
+		if p.rackSkew(next) <= p.rackSkew(a.Nodes) {
 			chosen, which, most = next, i, gain
 		}
 	}
@@ -331,10 +330,9 @@ func (p *Plan) shift(from, to NodeID) bool {
 	return true
 }
 
-// prefer makes another replica of one of these partitions the preferred leader, where the
-// present one is on a broker that can get no replica, or where that spreads them better:
-// within the topic, or over all topics without spreading them worse within this one. It
-// takes the one that gains the most.
+// prefer makes another replica of one of these partitions the preferred leader, if the present one
+// is on an ineligible broker, or if that spreads leaders better: within the topic, or overall
+// without worsening the topic. It makes the change that gains the most.
 func (p *Plan) prefer(among func(int) bool, taker func(NodeID) bool) bool {
 	able := map[NodeID]bool{}
 	for _, b := range p.brokers {

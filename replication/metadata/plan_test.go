@@ -276,11 +276,11 @@ func checkBalance(rt *rapid.T, p *Plan, brokers []*Broker, before []Assigned) {
 	}
 	for i, a := range p.partitions {
 		for _, other := range a.Nodes[1:] {
-			if more := p.leadersOf[topicOn{a.Topic, a.Nodes[0]}] - p.leadersOf[topicOn{a.Topic, other}]; more > 1 && p.able(other) {
+			if more := p.leadersOf[topicOn{a.Topic, a.Nodes[0]}] - p.leadersOf[topicOn{a.Topic, other}]; more > 1 && p.eligible(other) {
 				rt.Fatalf("broker %d is to lead %d more of topic %d than broker %d, which could lead %v", a.Nodes[0], more, a.Topic[0], other, a.Nodes)
 			}
 		}
-		if p.crowding(a.Nodes) > p.crowding(before[i].Nodes) {
+		if p.rackSkew(a.Nodes) > p.rackSkew(before[i].Nodes) {
 			rt.Fatalf("the racks of %v are spread worse in %v", before[i].Nodes, a.Nodes)
 		}
 	}

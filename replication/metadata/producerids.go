@@ -6,8 +6,8 @@ import "math"
 // Kafka.
 const ProducerIDBlock = 1000
 
-// AllocateProducerIDs gives a broker a block of producer ids that no other gets.
-// What a broker has not used when it stops is skipped, never given again.
+// AllocateProducerIDs gives a broker a block of producer ids that no other broker gets. Ids that a
+// broker has not used when it stops are skipped, never reused.
 //
 //	i32 node | i32 count
 type AllocateProducerIDs struct {
@@ -26,10 +26,10 @@ func (a *AllocateProducerIDs) fields(c *coder) {
 
 func (a *AllocateProducerIDs) apply(d *draft) Result {
 	if a.Count < 1 || a.Count > 1_000_000 {
-		return refuse(Malformed, "a block of %d producer ids", a.Count)
+		return reject(Malformed, "a block of %d producer ids", a.Count)
 	}
 	if d.nextProducerID > math.MaxInt64-int64(a.Count) {
-		return refuse(Malformed, "producer ids are used up")
+		return reject(Malformed, "producer ids are used up")
 	}
 	first := d.nextProducerID
 	d.nextProducerID += int64(a.Count)

@@ -2,13 +2,13 @@ package metadata
 
 import "slices"
 
-// What a client names are brokers; what the metadata holds are replicas. Here the one
-// becomes the other, by one picture of the cluster.
+// Clients name brokers, and the metadata holds replicas. This file translates between the two,
+// using one view.
 
-// Reassign is the change that gives a partition replicas on these nodes, the preferred
-// leader first: those that it has there stay, one that is on its way out comes back, and
-// the others are new, with incarnations from draw. The topic must be of this view. What
-// is wrong with the nodes is said by the state machine, when the change is applied.
+// Reassign returns the command that puts a partition's replicas on these nodes, the preferred
+// leader first: existing replicas stay, one that is leaving comes back, and the others are new,
+// with incarnations from draw. The topic must be from this view. The state machine validates the
+// nodes when it applies the command.
 func (v *View) Reassign(topic *Topic, number int32, nodes []NodeID, draw func() uint64) *AlterAssignment {
 	p := topic.Partitions[number]
 	a := &AlterAssignment{Topic: topic.ID, Partition: number, Seen: p.Changed, Settled: p.IsSettled()}
@@ -26,8 +26,8 @@ func (v *View) Reassign(topic *Topic, number int32, nodes []NodeID, draw func() 
 	return a
 }
 
-// returning is the replica on its way out that can come back to a node: the last one,
-// since those before it were lost and replaced by it.
+// returning returns the leaving replica that can come back to a node: the last one, since those
+// before it were lost and replaced by it.
 func (p Partition) returning(node NodeID) (Replica, bool) {
 	for i := len(p.Leaving) - 1; i >= 0; i-- {
 		if p.Leaving[i].Node == node {
@@ -37,7 +37,7 @@ func (p Partition) returning(node NodeID) (Replica, bool) {
 	return Replica{}, false
 }
 
-// On is the replica that a node is to run: its one of Replicas, else the one that it has
+// On returns the replica that a node must run: its entry in Replicas, else the one that it keeps
 // until that has left.
 func (p Partition) On(node NodeID) (Replica, bool) {
 	if i := find(p.Replicas, node, 0); i >= 0 {
@@ -46,9 +46,9 @@ func (p Partition) On(node NodeID) (Replica, bool) {
 	return p.returning(node)
 }
 
-// CancelReassignment is the change that takes the moves of a partition back: it gets the
-// brokers that it had when its group was last as it was to be. False if it is to have
-// these already. A lost replica that is being replaced is no move: that goes on.
+// CancelReassignment returns the command that reverts a partition to the brokers that it had when
+// its group last matched the target, and false if those are the target already. The replacement of
+// a lost replica is not a reassignment, and continues.
 func (v *View) CancelReassignment(topic *Topic, number int32) (*AlterAssignment, bool) {
 	p := topic.Partitions[number]
 	a := &AlterAssignment{Topic: topic.ID, Partition: number, Seen: p.Changed, Settled: p.IsSettled()}
@@ -66,8 +66,8 @@ func (v *View) CancelReassignment(topic *Topic, number int32) (*AlterAssignment,
 	return a, len(adding) > 0 || len(a.Target) > len(p.Replicas)
 }
 
-// Moves tells which brokers a partition is being moved to and which away from, until its
-// group has come to what it is to be. One whose lost replica is replaced is neither.
+// Moves returns the brokers that a partition is moving to and away from, until its group matches
+// the target. A broker whose lost replica is being replaced is in neither list.
 func (p Partition) Moves() (adding, removing []NodeID) {
 	for _, r := range p.Replicas {
 		if !p.had(r.Node) {
@@ -82,15 +82,15 @@ func (p Partition) Moves() (adding, removing []NodeID) {
 	return adding, removing
 }
 
-// Needed is how many replicas in sync are enough for a partition not to be under-replicated:
-// while it is moved, as many as it had, or is to have if these are fewer. New ones that are
-// still copied are no loss.
+// Needed returns how many in-sync replicas keep a partition from being under-replicated. During a
+// reassignment that is the old replica count, or the new one if it is lower: new replicas that are
+// still copying do not count as missing.
 func (p Partition) Needed() int {
 	adding, removing := p.Moves()
 	return len(p.Replicas) + len(removing) - max(len(adding), len(removing))
 }
 
-// had reports whether a broker had a replica when the group was last as it was to be.
+// had reports whether a broker had a replica when the group last matched the target.
 func (p Partition) had(node NodeID) bool {
 	recovered := func(r Replica) bool { return p.Recovery != nil && r.Index == p.Recovery.Ended }
 	old := func(r Replica) bool { return r.Node == node && (!p.IsJoining(r) || recovered(r)) }

@@ -53,7 +53,7 @@ func outcomeOf(m *machine) string {
 	return strings.Join(text, ", ")
 }
 
-// TestRecovery holds whose log goes on, and that nobody begins before every replica that
+// TestRecovery holds whose log goes on, and that no new replica starts before every replica that
 // may run has stopped.
 func TestRecovery(t *testing.T) {
 	type said struct {
@@ -182,7 +182,7 @@ func mustTopic(m *machine) *Topic {
 }
 
 // TestRecoveryOfAnotherDisk: a broker speaks for the disk that it has. Of the one that held
-// the replica only the operator can say that nobody runs it.
+// the replica only the operator can say that no process runs it.
 func TestRecoveryOfAnotherDisk(t *testing.T) {
 	m := trio(t)
 	m.want(OK, create("orders", 1, 1, 2, 3))

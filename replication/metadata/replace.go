@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// LostReplica is a replica that its broker has lost, and the one that takes its place.
+// LostReplica is a replica that its broker has lost, and the one that replaces it.
 type LostReplica struct {
 	// Topic and Partition name the group.
 	Topic     segment.TopicID
@@ -26,11 +26,10 @@ func codeLostReplica(c *coder, r *LostReplica) {
 	code64(c, &r.Successor)
 }
 
-// ReplaceReplicas says, by a broker, that it can no longer speak for some of its replicas,
-// and gives it a new one in the place of each. The lost ones are kept in Leaving, since
-// their groups still count them. One that its partition is not to have any more is passed
-// over: it was replaced by another copy of this command, or is on its way out and needs no
-// successor.
+// ReplaceReplicas is a broker's report that it has lost some of its replicas, and assigns it a new
+// one for each. The lost ones stay in Leaving, since their groups still count them. A replica that
+// is no longer in the target is skipped: another copy of this command replaced it, or it is leaving
+// and needs no successor.
 //
 //	i32 node | u64 node incarnation | u32 n, n x (16 topic id, u32 partition, u64 lost, u64 successor)
 type ReplaceReplicas struct {
@@ -52,11 +51,11 @@ func (r *ReplaceReplicas) fields(c *coder) {
 func (r *ReplaceReplicas) apply(d *draft) Result {
 	broker, ok := d.brokers.get(nodeKey(r.Node))
 	if !ok || broker.Incarnation != r.NodeIncarnation {
-		return refuse(StaleBroker, "broker %d is not registered as incarnation %s", r.Node, r.NodeIncarnation)
+		return reject(StaleBroker, "broker %d is not registered as incarnation %s", r.Node, r.NodeIncarnation)
 	}
 	for _, lost := range r.Lost {
 		if lost.Successor == 0 || lost.Successor == lost.Incarnation {
-			return refuse(Malformed, "topic id %s, partition %d: %016x cannot take the place of %016x", lost.Topic, lost.Partition, lost.Successor, lost.Incarnation)
+			return reject(Malformed, "topic id %s, partition %d: %016x cannot take the place of %016x", lost.Topic, lost.Partition, lost.Successor, lost.Incarnation)
 		}
 	}
 	// A topic is copied once, not for each of its partitions: a disk can have held
@@ -88,8 +87,8 @@ func (r *ReplaceReplicas) apply(d *draft) Result {
 	return Result{}
 }
 
-// replace is the partition with a new replica in the place of a lost one; false if it is
-// not to have that, or already has as many on their way out as can be.
+// replace returns the partition with a new replica in place of a lost one. It returns false if the
+// lost one is not in the target, or the partition already has as many leaving replicas as it can.
 func (p Partition) replace(r *ReplaceReplicas, lost LostReplica, index uint64) (Partition, bool) {
 	i := find(p.Replicas, r.Node, lost.Incarnation)
 	if i < 0 || p.IsRecovering() || lost.Incarnation == 0 || find(p.Members(), r.Node, lost.Successor) >= 0 || len(p.Replicas)+len(p.Leaving) >= MaxReplicas {
@@ -102,8 +101,8 @@ func (p Partition) replace(r *ReplaceReplicas, lost LostReplica, index uint64) (
 	return next, true
 }
 
-// Successor is the replica that takes the place of one in Leaving, on the same broker:
-// that has lost the other, which never speaks again. False for one that only moves away.
+// Successor returns the replica that replaces one in Leaving on the same broker, which has lost the
+// old one for good. It returns false for a replica that only moves away.
 func (p Partition) Successor(leaving Replica) (Replica, bool) {
 	if i := find(p.Replicas, leaving.Node, 0); i >= 0 {
 		return p.Replicas[i], true

@@ -6,14 +6,14 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// ReplaceConfigs replaces all configurations of a topic or a broker, if they are still those that
-// the sender has seen; else it is refused with ConfigsChanged. The state machine knows no keys:
-// so this is what lets a sender append to a list, or check one key against another, while
-// others make changes through other brokers.
+// ReplaceConfigs is a compare-and-swap of all configurations of a topic or a broker. If they are no
+// longer those that the sender saw, it is rejected with ConfigsChanged. The state machine knows no
+// keys, so this is what lets a sender append to a list, or check one key against another, while
+// other brokers make changes too.
 //
 //	16 topic id | i32 node | seen, configs: each as in codeTopic
 type ReplaceConfigs struct {
-	// Topic is the topic; zero if it is about Node.
+	// Topic is the topic, or zero for the configurations of Node.
 	Topic segment.TopicID
 	// Node is a registered broker, or EveryBroker.
 	Node NodeID
@@ -40,15 +40,15 @@ func (r *ReplaceConfigs) apply(d *draft) Result {
 	case isTopic:
 		present = topic.Configs
 	case !r.Topic.IsZero():
-		return refuse(UnknownTopic, "no topic has the id %s", r.Topic)
+		return reject(UnknownTopic, "no topic has the id %s", r.Topic)
 	case !registered && r.Node != EveryBroker:
-		return refuse(UnknownBroker, "no broker %d is registered", r.Node)
+		return reject(UnknownBroker, "no broker %d is registered", r.Node)
 	}
 	switch {
 	case len(r.Configs) > MaxConfigs:
-		return refuse(Malformed, "%d configurations, at most %d", len(r.Configs), MaxConfigs)
+		return reject(Malformed, "%d configurations, at most %d", len(r.Configs), MaxConfigs)
 	case !maps.Equal(present, r.Seen):
-		return refuse(ConfigsChanged, "somebody else was faster")
+		return reject(ConfigsChanged, "somebody else was faster")
 	case isTopic:
 		next := *topic
 		next.Configs = r.Configs

@@ -15,7 +15,7 @@ const (
 	// Fenced is a command of a process that is not the registered one of its
 	// node: it has not registered yet, or another has registered since.
 	Fenced Code = 2
-	// Expired is a late copy of a command whose sender has its answer.
+	// Expired is a late copy of a command whose sender has received its result.
 	Expired Code = 3
 	// Malformed is a command whose fields contradict each other.
 	Malformed Code = 4
@@ -43,22 +43,21 @@ const (
 	// RolledBack is a start counter below the registered one, or equal to it in
 	// another process: an old copy of the disk.
 	RolledBack Code = 14
-	// BeingFounded is a topic before all founders of the cluster have joined.
+	// BeingFounded is a topic that is created before the cluster's bootstrap has ended.
 	BeingFounded Code = 15
 	// DrainedBroker is a new replica for a broker that is drained; the topic must be
 	// placed anew.
 	DrainedBroker Code = 16
 	// UnknownBroker is a node id that no broker is registered with.
 	UnknownBroker Code = 17
-	// HoldsReplicas is a broker that cannot be unregistered, since it is to hold
-	// replicas.
+	// HoldsReplicas is a broker that cannot be unregistered, since replicas are assigned to it.
 	HoldsReplicas Code = 18
-	// AssignmentChanged is a change of a partition's replicas that was planned by
-	// another picture of them; it must be planned anew.
+	// AssignmentChanged is a change of a partition's replicas that was planned from a stale view;
+	// it must be planned again.
 	AssignmentChanged Code = 19
 	// BeingRecovered is a change of the replicas of a partition that is being recovered.
 	BeingRecovered Code = 20
-	// ConfigsChanged are configurations that were made from others than there are now.
+	// ConfigsChanged are configurations that were derived from stale ones.
 	ConfigsChanged Code = 21
 	// LevelTooLow is a feature that needs a higher cluster level than the target.
 	LevelTooLow Code = 22
@@ -77,7 +76,7 @@ var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "
 	"the configurations were changed", "cluster level too low", "cluster level not in force yet", "invalid cluster level",
 	"a broker is away"}
 
-// String is the code in words.
+// String returns the code in words.
 func (c Code) String() string {
 	if int(c) < len(codeNames) {
 		return codeNames[c]
@@ -85,14 +84,14 @@ func (c Code) String() string {
 	return fmt.Sprintf("code %d", uint8(c))
 }
 
-// Result is what a command answers, the same on every replica.
+// Result is the outcome of a command, the same on every replica.
 type Result struct {
-	// Code is OK, Ignored or the reason of a refusal.
+	// Code is OK, Ignored or the reason for a rejection.
 	Code Code
-	// Detail explains a refusal in one line.
+	// Detail explains a rejection in one line.
 	Detail string
-	// Index is where in the log the command took effect; a second copy of it
-	// answers with the index of the first.
+	// Index is the index at which the command took effect. A duplicate returns that of the first
+	// copy.
 	Index uint64
 	// StartTerm is, for CreateTopic, the term at which the groups start.
 	StartTerm uint64
@@ -102,7 +101,7 @@ type Result struct {
 	Count int32
 }
 
-// Err is nil for OK and Ignored, otherwise a *Refusal.
+// Err returns nil for OK and Ignored, and otherwise a *Refusal.
 func (r Result) Err() error {
 	if r.Code == OK || r.Code == Ignored {
 		return nil
@@ -110,7 +109,7 @@ func (r Result) Err() error {
 	return &Refusal{Code: r.Code, Detail: r.Detail}
 }
 
-// Refusal is a Result that is no success, as an error.
+// Refusal is the Result of a rejected command, as an error.
 type Refusal struct {
 	// Code is the reason; never OK.
 	Code Code
@@ -118,14 +117,14 @@ type Refusal struct {
 	Detail string
 }
 
-// Error is the reason and its explanation.
+// Error returns the reason and its explanation.
 func (e *Refusal) Error() string { return e.Code.String() + ": " + e.Detail }
 
-func refuse(code Code, format string, args ...any) Result {
+func reject(code Code, format string, args ...any) Result {
 	return Result{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// resultSize is the least size of an encoded result.
+// resultSize is the minimum size of an encoded result.
 const resultSize = 1 + 4 + 8 + 8 + 8 + 4
 
 func codeResult(c *coder, r *Result) {
@@ -137,7 +136,7 @@ func codeResult(c *coder, r *Result) {
 	code32(c, &r.Count)
 }
 
-// EncodeResult is the answer of a leader to the node that forwarded a command:
+// EncodeResult encodes the leader's response to the node that forwarded a command:
 //
 //	u8 code | u32 length, detail | u64 index | u64 start term | i64 first id | i32 count
 func EncodeResult(r Result) []byte {
@@ -149,7 +148,7 @@ func EncodeResult(r Result) []byte {
 	return c.buf
 }
 
-// DecodeResult reads what EncodeResult wrote; ErrCorrupt otherwise.
+// DecodeResult decodes what EncodeResult wrote, or returns ErrCorrupt.
 func DecodeResult(b []byte) (Result, error) {
 	var r Result
 	c := coder{buf: b, decoding: true}

@@ -2,27 +2,27 @@ package metadata
 
 import "slices"
 
-// answer is the result of one command of a session.
-type answer struct {
+// cachedResult is the result of one command of a session.
+type cachedResult struct {
 	Sequence uint64
 	Result   Result
 }
 
-// session holds what the registered process of a node may still ask again. It is
-// replaced, never changed.
+// session holds the results that the registered process of a node may still ask for by retrying. It
+// is replaced, never modified.
 type session struct {
 	// ID is the process, as registered.
 	ID uint64
-	// Done: the sender has the answers of all sequences below.
+	// Done is the sequence below which the sender has received all results.
 	Done uint64
-	// Answers are the ones it may not have, in order of their application.
-	Answers []answer
+	// Results are those that it may not have received, in the order of their application.
+	Results []cachedResult
 }
 
-// sessionSize is the least size of an encoded session.
+// sessionSize is the minimum size of an encoded session.
 const sessionSize = 8 + 8 + 4
 
-func codeAnswer(c *coder, a *answer) {
+func codeCachedResult(c *coder, a *cachedResult) {
 	code64(c, &a.Sequence)
 	codeResult(c, &a.Result)
 }
@@ -33,26 +33,25 @@ func codeAnswer(c *coder, a *answer) {
 func codeSession(c *coder, s *session) {
 	code64(c, &s.ID)
 	code64(c, &s.Done)
-	list(c, &s.Answers, 8+resultSize, codeAnswer)
+	list(c, &s.Results, 8+resultSize, codeCachedResult)
 }
 
-// admit decides whether a command is to be applied. If not, the result is its
-// answer.
+// admit reports whether a command is to be applied. If not, it also returns the command's result.
 func (d *draft) admit(o Origin) (Result, bool) {
 	if o.Session == 0 {
 		return Result{}, true
 	}
 	s, ok := d.sessions.get(nodeKey(o.Node))
 	if !ok || s.ID != o.Session {
-		return refuse(Fenced, "node %d has not registered this process, or registered another since", o.Node), false
+		return reject(Fenced, "node %d has not registered this process, or registered another since", o.Node), false
 	}
-	for _, a := range s.Answers {
+	for _, a := range s.Results {
 		if a.Sequence == o.Sequence {
 			return a.Result, false
 		}
 	}
 	if o.Sequence < s.Done {
-		return refuse(Expired, "command %d of node %d was answered before", o.Sequence, o.Node), false
+		return reject(Expired, "command %d of node %d was answered before", o.Sequence, o.Node), false
 	}
 	return Result{}, true
 }
@@ -66,10 +65,10 @@ func (d *draft) remember(o Origin, r Result) {
 	if !ok || s.ID != o.Session {
 		return
 	}
-	next := session{ID: s.ID, Done: max(s.Done, o.Done), Answers: slices.Clone(s.Answers)}
-	next.Answers = slices.DeleteFunc(next.Answers, func(a answer) bool { return a.Sequence < next.Done })
+	next := session{ID: s.ID, Done: max(s.Done, o.Done), Results: slices.Clone(s.Results)}
+	next.Results = slices.DeleteFunc(next.Results, func(a cachedResult) bool { return a.Sequence < next.Done })
 	if o.Sequence >= next.Done {
-		next.Answers = append(next.Answers, answer{o.Sequence, r})
+		next.Results = append(next.Results, cachedResult{o.Sequence, r})
 	}
 	d.sessions = d.sessions.put(nodeKey(o.Node), &next)
 }

@@ -34,7 +34,7 @@ const (
 func (v *View) WriteSnapshot(w io.Writer) error {
 	version := levels[v.TargetLevel()].snapshot
 	c := coder{buf: make([]byte, snapshotHeader, 4096), version: version}
-	p := v.pieces()
+	p := v.snapshotBody()
 	p.code(&c)
 	if err := c.finish(); err != nil {
 		return fmt.Errorf("encode metadata snapshot: %w", err)
@@ -53,8 +53,8 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	return nil
 }
 
-// Restore replaces the state by a snapshot. On an error (ErrCorrupt, a newer
-// version as ErrUnknownCommand, or one of the reader) the state is as before.
+// Restore replaces the state with a snapshot. After an error (ErrCorrupt, ErrUnknownCommand for a
+// newer version or level, or the reader's) the state is unchanged.
 func (s *State) Restore(r io.Reader) error {
 	view, err := ReadSnapshot(r)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *State) Restore(r io.Reader) error {
 
 // ReadSnapshot reads what WriteSnapshot wrote.
 func ReadSnapshot(r io.Reader) (*View, error) {
-	// The length in the header is not believed: ReadFrom grows with what comes.
+	// The length in the header is not trusted: ReadFrom grows with what arrives.
 	var buf bytes.Buffer
 	if _, err := buf.ReadFrom(io.LimitReader(r, MaxSnapshot+1)); err != nil {
 		return nil, fmt.Errorf("read metadata snapshot: %w", err)
@@ -86,7 +86,7 @@ func ReadSnapshot(r io.Reader) (*View, error) {
 	if n := binary.BigEndian.Uint64(b[12:]); n != uint64(sum-snapshotHeader) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: body of %d bytes in %d", ErrCorrupt, n, sum-snapshotHeader)
 	}
-	var p pieces
+	var p snapshotBody
 	c := coder{buf: b[snapshotHeader:sum], decoding: true, version: uint8(version)}
 	p.code(&c)
 	if err := c.finish(); err != nil {
@@ -106,8 +106,8 @@ func codeNodeSession(c *coder, s *nodeSession) {
 	codeSession(c, &s.session)
 }
 
-// pieces is a view taken apart into lists.
-type pieces struct {
+// snapshotBody is a view as the lists that a snapshot holds.
+type snapshotBody struct {
 	index          uint64
 	cluster        string
 	founders       uint32
@@ -123,7 +123,7 @@ type pieces struct {
 	confirmed      []Incarnation
 }
 
-func (p *pieces) code(c *coder) {
+func (p *snapshotBody) code(c *coder) {
 	code64(c, &p.index)
 	c.text(&p.cluster)
 	if c.version >= 2 {
@@ -148,8 +148,8 @@ func (p *pieces) code(c *coder) {
 	}
 }
 
-func (v *View) pieces() pieces {
-	p := pieces{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
+func (v *View) snapshotBody() snapshotBody {
+	p := snapshotBody{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
 		level: v.Level(), target: v.TargetLevel(), confirmed: v.confirmed}
 	for b := range v.brokers.values() {
 		p.brokers = append(p.brokers, *b)
@@ -175,8 +175,8 @@ func (v *View) pieces() pieces {
 	return p
 }
 
-// view puts the lists together. Two items under one key are damage.
-func (p *pieces) view() (*View, error) {
+// view builds a view from the lists. A duplicate key is corruption.
+func (p *snapshotBody) view() (*View, error) {
 	if p.founders > MaxFounders {
 		return nil, fmt.Errorf("read metadata snapshot: %w: %d founders, at most %d", ErrCorrupt, p.founders, MaxFounders)
 	}

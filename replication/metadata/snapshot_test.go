@@ -78,7 +78,7 @@ func filled(m *machine) *machine {
 // recovered.
 func recovering(t *testing.T) *machine {
 	m := configured(t)
-	m.want(OK, &BrokerFilled{Node: 1, Incarnation: 0x1001})
+	m.want(OK, &InitialRebalanceDone{Node: 1, Incarnation: 0x1001})
 	for _, name := range []string{"orders.eu", "__consumer_offsets"} {
 		topic, _ := m.View().TopicNamed(name)
 		recover := &RecoverPartition{Topic: topic.ID, View: m.index, From: -1, Term: 7, Gone: []uint64{0x9002}}
@@ -96,7 +96,7 @@ func recovering(t *testing.T) *machine {
 
 func TestSnapshotGolden(t *testing.T) {
 	m := recovering(t)
-	m.want(OK, &BrokerFilled{Node: 5, Incarnation: 0x1001}) // another disk
+	m.want(OK, &InitialRebalanceDone{Node: 5, Incarnation: 0x1001}) // another disk
 	if b, _ := m.View().Broker(5); b.Filled {
 		t.Error("a broker is filled by what was said of another disk")
 	}
@@ -121,7 +121,7 @@ func TestSnapshotGolden(t *testing.T) {
 }
 
 // TestSnapshotVersion1 reads the state of busy as it was written before the number
-// of founders was: such a cluster waits for nobody.
+// of founders was: such a cluster waits for no broker.
 func TestSnapshotVersion1(t *testing.T) {
 	m := newMachine(t)
 	if err := m.Restore(bytes.NewReader(goldenBytes(t, "snapshot_v1"))); err != nil {
@@ -176,8 +176,8 @@ func TestSnapshotVersion7(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := configured(t)
-	want.want(OK, &BrokerFilled{Node: 1, Incarnation: 0x1001})
-	want.want(OK, &BrokerFilled{Node: 5, Incarnation: 0x1001})
+	want.want(OK, &InitialRebalanceDone{Node: 1, Incarnation: 0x1001})
+	want.want(OK, &InitialRebalanceDone{Node: 5, Incarnation: 0x1001})
 	if !bytes.Equal(m.bytes(), want.bytes()) {
 		t.Error("another state than the one that was written")
 	}
@@ -189,10 +189,10 @@ func TestEmptySnapshot(t *testing.T) {
 	if err := restored.Restore(bytes.NewReader(m.bytes())); err != nil {
 		t.Fatal(err)
 	}
-	restored.want(OK, &Found{ClusterID: "c"})
+	restored.want(OK, &BootstrapCluster{ClusterID: "c"})
 }
 
-func TestRestoreRefuses(t *testing.T) {
+func TestRestoreRejects(t *testing.T) {
 	whole := busy(t).bytes()
 	rows := []struct {
 		name    string
@@ -230,7 +230,7 @@ func TestRestoreRefuses(t *testing.T) {
 }
 
 func TestSnapshotRefusesDoubles(t *testing.T) {
-	rows := map[string]pieces{
+	rows := map[string]snapshotBody{
 		"broker": {brokers: []Broker{{Node: 1}, {Node: 1}}},
 		"topic":  {topics: []Topic{{Name: "a.b", ID: topicID(1)}, {Name: "a_b", ID: topicID(2)}}},
 		"id":     {topics: []Topic{{Name: "a", ID: topicID(1)}, {Name: "b", ID: topicID(1)}}},
@@ -283,7 +283,7 @@ func drawCommand(r *rapid.T) (Origin, Command) {
 	case 10:
 		return o, &AnnouncePartitions{Topic: topicID(1), Count: int32(id)}
 	case 0:
-		return o, &Found{ClusterID: fmt.Sprint("c", node), Founders: rapid.Uint32Range(0, 4).Draw(r, "founders")}
+		return o, &BootstrapCluster{ClusterID: fmt.Sprint("c", node), Founders: rapid.Uint32Range(0, 4).Draw(r, "founders")}
 	case 1:
 		c := register(node)
 		c.Start, c.Session = uint64(rapid.IntRange(1, 4).Draw(r, "start")), uint64(rapid.IntRange(1, 2).Draw(r, "process"))
@@ -295,7 +295,7 @@ func drawCommand(r *rapid.T) (Origin, Command) {
 	case 4:
 		return o, &ConfirmDelete{Node: node, IDs: []segment.TopicID{topicID(id)}}
 	case 6:
-		return o, &FoundWithout{Founders: rapid.Uint32Range(0, 4).Draw(r, "founders")}
+		return o, &BootstrapWithout{Founders: rapid.Uint32Range(0, 4).Draw(r, "founders")}
 	case 7:
 		return o, &AlterBrokerConfigs{Node: node - 1, Set: map[string]string{fmt.Sprint(id): "1"}, Remove: []string{fmt.Sprint(id + 1)}}
 	case 5:
@@ -310,7 +310,7 @@ func FuzzRestore(f *testing.F) {
 		f.Fatal(err)
 	}
 	s := NewState()
-	for i, cmd := range []Command{&Found{ClusterID: "c"}, register(1), register(2), create("a", 1, 1, 2), &DeleteTopic{ID: topicID(1)}, create("b", 2, 1)} {
+	for i, cmd := range []Command{&BootstrapCluster{ClusterID: "c"}, register(1), register(2), create("a", 1, 1, 2), &DeleteTopic{ID: topicID(1)}, create("b", 2, 1)} {
 		b, err := EncodeCommand(Origin{}, cmd)
 		if err != nil {
 			f.Fatal(err)
@@ -324,7 +324,7 @@ func FuzzRestore(f *testing.F) {
 	}
 	f.Add(empty.Bytes())
 	f.Add(full.Bytes())
-	early, err := EncodeCommand(Origin{}, &Found{ClusterID: "c", Founders: 3})
+	early, err := EncodeCommand(Origin{}, &BootstrapCluster{ClusterID: "c", Founders: 3})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -9,24 +9,23 @@ import (
 // ErrIndex is the error of a command that is not after the last applied one.
 var ErrIndex = errors.New("metadata: the log goes back")
 
-// State is the state machine. Apply and Restore belong to one goroutine; View
-// and Snapshot may be called from any.
+// State is the state machine. Apply and Restore must be called from one goroutine; View may be
+// called from any.
 type State struct{ view atomic.Pointer[View] }
 
-// NewState is the state before the first command.
+// NewState returns the state before the first command.
 func NewState() *State {
 	s := &State{}
 	s.view.Store(&View{})
 	return s
 }
 
-// View is the state as of the last applied command.
+// View returns the state as of the last applied command.
 func (s *State) View() *View { return s.view.Load() }
 
-// Apply takes the command at an index of the log, encoded by EncodeCommand. An
-// error means that this program cannot know what the command does (it is
-// ErrUnknownCommand, ErrCorrupt or ErrIndex): nothing has changed, and the node
-// must stop. A refusal is not an error but a Result.
+// Apply applies the encoded command at an index of the log. An error means that this program cannot
+// know what the command does (it is ErrUnknownCommand, ErrCorrupt or ErrIndex): nothing has
+// changed, and the node must stop. A rejection is not an error but a Result.
 func (s *State) Apply(index uint64, command []byte) (Result, error) {
 	old := s.view.Load()
 	if index <= old.index {
@@ -45,7 +44,7 @@ func (s *State) Apply(index uint64, command []byte) (Result, error) {
 	result, admitted := next.admit(origin)
 	if admitted {
 		result = cmd.apply(&next)
-		if result.Code != OK { // a refusal changes nothing, whatever it tried
+		if result.Code != OK { // a rejected command changes nothing
 			next = draft{*old}
 			next.index = index
 		}

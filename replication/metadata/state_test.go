@@ -12,23 +12,23 @@ import (
 
 func TestFound(t *testing.T) {
 	m := newMachine(t)
-	m.want(Malformed, &Found{})
-	m.want(Malformed, &Found{ClusterID: strings.Repeat("c", MaxClusterID+1)})
-	m.want(OK, &Found{ClusterID: "c1"})
-	m.want(OK, &Found{ClusterID: "c1"})
-	m.want(OtherCluster, &Found{ClusterID: "c2"})
+	m.want(Malformed, &BootstrapCluster{})
+	m.want(Malformed, &BootstrapCluster{ClusterID: strings.Repeat("c", MaxClusterID+1)})
+	m.want(OK, &BootstrapCluster{ClusterID: "c1"})
+	m.want(OK, &BootstrapCluster{ClusterID: "c1"})
+	m.want(OtherCluster, &BootstrapCluster{ClusterID: "c2"})
 	if got := m.View().ClusterID(); got != "c1" {
 		t.Errorf("cluster %q", got)
 	}
 }
 
-// TestFounding: until all founders have registered no topic can be created, and
+// TestBootstrap: until all first brokers have registered no topic can be created, and
 // once they have nothing brings that back.
-func TestFounding(t *testing.T) {
+func TestBootstrap(t *testing.T) {
 	m := newMachine(t)
 	founding := func(want string) {
 		t.Helper()
-		progress, ok := m.View().Founding()
+		progress, ok := m.View().Bootstrapping()
 		if progress != want || ok != (want != "") {
 			t.Fatalf("founding %v: %q, want %q", ok, progress, want)
 		}
@@ -36,12 +36,12 @@ func TestFounding(t *testing.T) {
 		if err := restored.Restore(bytes.NewReader(m.bytes())); err != nil {
 			t.Fatal(err)
 		}
-		if again, _ := restored.View().Founding(); again != want {
+		if again, _ := restored.View().Bootstrapping(); again != want {
 			t.Fatalf("after a snapshot: %q, want %q", again, want)
 		}
 	}
-	m.want(Malformed, &Found{ClusterID: "c1", Founders: MaxFounders + 1})
-	m.want(OK, &Found{ClusterID: "c1", Founders: 3})
+	m.want(Malformed, &BootstrapCluster{ClusterID: "c1", Founders: MaxFounders + 1})
+	m.want(OK, &BootstrapCluster{ClusterID: "c1", Founders: 3})
 	founding("0 of 3 founding brokers have joined")
 	m.want(OK, register(1))
 	founding("1 of 3 founding brokers have joined")
@@ -52,36 +52,36 @@ func TestFounding(t *testing.T) {
 	wiped := register(2)
 	wiped.Incarnation, wiped.Replaces, wiped.Session = 0xf2, 0x1002, 0x7002
 	m.want(OK, wiped)
-	m.want(OK, &Found{ClusterID: "c1", Founders: 9}) // of a leader that has not applied the first
+	m.want(OK, &BootstrapCluster{ClusterID: "c1", Founders: 9}) // of a leader that has not applied the first
 	founding("2 of 3 founding brokers have joined")
-	m.want(BeingFounded, &EndFounding{})
+	m.want(BeingFounded, &EndBootstrap{})
 	m.want(OK, register(3))
 	founding("all 3 founding brokers have joined, and some wait for their vote")
 	m.want(BeingFounded, create("a", 1, 1))
-	m.want(OK, &EndFounding{})
+	m.want(OK, &EndBootstrap{})
 	founding("")
-	m.want(OK, &EndFounding{})
-	m.want(OK, &Found{ClusterID: "c1", Founders: 9})
-	m.want(OK, &FoundWithout{Founders: 9})
+	m.want(OK, &EndBootstrap{})
+	m.want(OK, &BootstrapCluster{ClusterID: "c1", Founders: 9})
+	m.want(OK, &BootstrapWithout{Founders: 9})
 	founding("")
 	m.want(OK, create("a", 1, 1))
 }
 
-// TestFoundWithout: who does without a founder lowers the number, and never raises
+// TestBootstrapWithout: the command lowers the number, and never raises
 // it.
-func TestFoundWithout(t *testing.T) {
+func TestBootstrapWithout(t *testing.T) {
 	m := newMachine(t)
-	m.want(OK, &Found{ClusterID: "c1", Founders: 4})
+	m.want(OK, &BootstrapCluster{ClusterID: "c1", Founders: 4})
 	m.want(OK, register(1))
-	m.want(Malformed, &FoundWithout{})
-	m.want(OK, &FoundWithout{Founders: 5})
-	m.want(OK, &FoundWithout{Founders: 3})
+	m.want(Malformed, &BootstrapWithout{})
+	m.want(OK, &BootstrapWithout{Founders: 5})
+	m.want(OK, &BootstrapWithout{Founders: 3})
 	m.want(OK, register(2))
-	if progress, _ := m.View().Founding(); progress != "2 of 3 founding brokers have joined" {
+	if progress, _ := m.View().Bootstrapping(); progress != "2 of 3 founding brokers have joined" {
 		t.Fatal(progress)
 	}
-	m.want(OK, &FoundWithout{Founders: 2})
-	m.want(OK, &EndFounding{})
+	m.want(OK, &BootstrapWithout{Founders: 2})
+	m.want(OK, &EndBootstrap{})
 	m.want(OK, create("a", 1, 1))
 }
 
@@ -257,7 +257,7 @@ func TestProducerIDsNeverTwice(t *testing.T) {
 	}
 }
 
-// TestSession: the second copy of a command answers like the first and changes
+// TestSession: the second copy of a command has the result of the first and changes
 // nothing, whatever the command is and whatever came between.
 func TestSession(t *testing.T) {
 	m := trio(t)
@@ -290,8 +290,8 @@ func TestSession(t *testing.T) {
 		t.Errorf("a copy of an answered command: %+v", late)
 	}
 	s, _ := m.View().sessions.get(nodeKey(1))
-	if len(s.Answers) != 2 || s.Done != 3 {
-		t.Errorf("%d answers kept, done %d", len(s.Answers), s.Done)
+	if len(s.Results) != 2 || s.Done != 3 {
+		t.Errorf("%d answers kept, done %d", len(s.Results), s.Done)
 	}
 }
 
@@ -310,7 +310,7 @@ func TestSessionIsFenced(t *testing.T) {
 	if m.View().NextProducerID() != 0 {
 		t.Error("a fenced command took effect")
 	}
-	// The hourly registration is of the same process: its answers must stay.
+	// The hourly registration is of the same process: its results must stay.
 	o := Origin{Node: 1, Session: 0x6001, Sequence: 1, Done: 1}
 	first := m.from(o, &AllocateProducerIDs{Node: 1, Count: 1})
 	restarted.Start = 3

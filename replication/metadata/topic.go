@@ -18,18 +18,18 @@ const (
 	MaxConfigs = 1_000
 )
 
-// Replica is one copy of a partition: which broker holds it and as who.
+// Replica is one copy of a partition: the broker that holds it, and its identity.
 type Replica struct {
 	// Node is the broker that holds the replica.
 	Node NodeID
-	// Incarnation identifies the replica's folder: 64 random bits, not zero. A
-	// replica that lost its folder comes back as another incarnation.
+	// Incarnation identifies the replica's directory: 64 random bits, not zero. A replica that lost
+	// its directory comes back as another incarnation.
 	Incarnation uint64
-	// NodeIncarnation is the disk of the broker that the replica was meant for
-	// when it was created; only that one may make the folder.
+	// NodeIncarnation is the broker's disk that the replica was assigned to when it was created.
+	// Only that disk may create the directory.
 	NodeIncarnation Incarnation
-	// Index is where in the metadata log the replica was given to its node; 0 for one
-	// that the partition was created with, see Topic.Since.
+	// Index is the metadata index at which the replica was assigned, or 0 for one that the
+	// partition was created with; see Topic.Since.
 	Index uint64
 }
 
@@ -47,19 +47,18 @@ func codeStoredReplica(c *coder, r *Replica) {
 	code64(c, &r.Index)
 }
 
-// Partition is the intended state of a partition; what its raft group has made of
-// it is known to that group.
+// Partition is the target state of a partition. The actual state is known to its Raft group.
 type Partition struct {
-	// Replicas are the copies that it is to have, the preferred leader first.
+	// Replicas are the target replicas, the preferred leader first.
 	Replicas []Replica
-	// Leaving are replicas that it is to have no longer, and that may still be members
-	// of the group: their nodes keep them, and run them if they can. A node that is in
-	// both lists has lost the one in this.
+	// Leaving are replicas that were removed from the target and may still be members of the group:
+	// their brokers keep them, and run them if they can. A broker that is in both lists has lost
+	// the replica in this one.
 	Leaving []Replica
-	// Changed is where in the metadata log Replicas changed last, 0 if never since the
-	// topic was created.
+	// Changed is the metadata index of the last change of Replicas, or 0 if there was none since
+	// the topic was created.
 	Changed uint64
-	// Reached is the last Changed that the group's committed configuration came up to.
+	// Reached is the last Changed that the group's committed configuration has matched.
 	Reached uint64
 	// Recovery is the last recovery of the partition, nil if there was none.
 	Recovery *Recovery
@@ -68,8 +67,7 @@ type Partition struct {
 // codePartition codes a partition as it is created.
 func codePartition(c *coder, p *Partition) { list(c, &p.Replicas, replicaSize, codeReplica) }
 
-// codeStoredPartition is a partition in snapshots; before version 4 the one it was
-// created with.
+// codeStoredPartition codes a partition in snapshots; before version 4, as it was created.
 func codeStoredPartition(c *coder, p *Partition) {
 	if c.version < 4 {
 		codePartition(c, p)
@@ -91,20 +89,20 @@ type Topic struct {
 	Name string
 	// ID is the topic's identity; a re-created topic has another.
 	ID segment.TopicID
-	// Index is where in the metadata log it was created.
+	// Index is the metadata index at which it was created.
 	Index uint64
 	// Configs are the configurations set on the topic, as text.
 	Configs map[string]string
 	// Partitions are its partitions, by number.
 	Partitions []Partition
-	// StartTerm is where the terms of its groups begin: above every leader epoch
-	// that clients can have seen of a deleted topic of this name.
+	// StartTerm is the first term of its groups: above every leader epoch that clients can have
+	// seen of a deleted topic of this name.
 	StartTerm uint64
-	// Internal topics are the system's own, such as __consumer_offsets.
+	// Internal marks the broker's own topics, such as __consumer_offsets.
 	Internal bool
-	// Additions say which partitions came after its creation, oldest first.
+	// Additions lists the partitions that were added after its creation, oldest first.
 	Additions []Addition
-	// Unannounced is how many of the last partitions clients are not told of yet.
+	// Unannounced is how many of the last partitions are not yet visible to clients.
 	Unannounced int32
 }
 
@@ -133,14 +131,14 @@ func codeTopic(c *coder, t *Topic) {
 	}
 }
 
-// Deletion is a topic that is deleted, but whose folders may still exist. A broker
-// that was down removes its replicas when it sees the record.
+// Deletion is a deleted topic whose directories may still exist. A broker that was down removes its
+// replicas when it sees the record.
 type Deletion struct {
 	// ID is the deleted topic.
 	ID segment.TopicID
 	// Name is the name it had.
 	Name string
-	// Index is where in the metadata log it was deleted.
+	// Index is the metadata index at which it was deleted.
 	Index uint64
 	// Waiting are the brokers that have not confirmed, ascending.
 	Waiting []NodeID
@@ -158,8 +156,8 @@ func codeDeletion(c *coder, d *Deletion) {
 	list(c, &d.Waiting, 4, code32[NodeID])
 }
 
-// CreateTopic makes a topic. The sender has drawn the ids, so a second copy
-// creates nothing: it is recognised by the topic id. The result has the StartTerm.
+// CreateTopic creates a topic. The sender generates the ids, so a second copy is recognized by the
+// topic id and creates nothing. The result has the StartTerm.
 //
 //	u32 length, name | 16 id | configs | partitions | u8 internal     as in codeTopic, version 1
 type CreateTopic struct {
@@ -172,7 +170,7 @@ type CreateTopic struct {
 	// Partitions are the replicas of each partition, placed and with their
 	// incarnations; the node incarnations must still be the registered ones.
 	Partitions []Partition
-	// Internal marks one of the system's own topics.
+	// Internal marks one of the broker's own topics.
 	Internal bool
 }
 
@@ -188,32 +186,32 @@ func (t *CreateTopic) fields(c *coder) {
 
 func (t *CreateTopic) apply(d *draft) Result {
 	if err := CheckTopicName(t.Name); err != nil {
-		return refuse(InvalidTopicName, "%v", err)
+		return reject(InvalidTopicName, "%v", err)
 	}
 	if same, ok := d.topics.get(t.ID[:]); ok && same.Name == t.Name {
 		return Result{StartTerm: same.StartTerm, Index: same.Index}
 	}
 	if _, used := d.topics.get(t.ID[:]); used || t.ID.IsZero() {
-		return refuse(Malformed, "topic id %s cannot be used for %s", t.ID, t.Name)
+		return reject(Malformed, "topic id %s cannot be used for %s", t.ID, t.Name)
 	}
 	if _, used := d.deletions.get(t.ID[:]); used {
-		return refuse(UnknownTopic, "topic %s with id %s was deleted", t.Name, t.ID)
+		return reject(UnknownTopic, "topic %s with id %s was deleted", t.Name, t.ID)
 	}
 	if other, ok := d.names.get(collisionKey(t.Name)); ok {
 		if other.Name == t.Name {
-			return refuse(TopicExists, "topic %s exists", t.Name)
+			return reject(TopicExists, "topic %s exists", t.Name)
 		}
-		return refuse(InvalidTopicName, "topic %s differs from topic %s only in '.' and '_'", t.Name, other.Name)
+		return reject(InvalidTopicName, "topic %s differs from topic %s only in '.' and '_'", t.Name, other.Name)
 	}
 	if len(t.Configs) > MaxConfigs {
-		return refuse(Malformed, "%d configurations, at most %d", len(t.Configs), MaxConfigs)
+		return reject(Malformed, "%d configurations, at most %d", len(t.Configs), MaxConfigs)
 	}
 	if r := d.checkPartitions(0, t.Partitions); r.Code != OK {
 		return r
 	}
-	// Fewer brokers than the cluster will have would get its replicas, for good.
-	if progress, founding := (*View)(&d.View).Founding(); founding {
-		return refuse(BeingFounded, "%s; topics can be created after that", progress)
+	// During bootstrap its replicas would be placed on too few brokers, for good.
+	if progress, founding := (*View)(&d.View).Bootstrapping(); founding {
+		return reject(BeingFounded, "%s; topics can be created after that", progress)
 	}
 	last, _ := d.terms.get([]byte(t.Name))
 	topic := &Topic{Name: t.Name, ID: t.ID, Index: d.index, Configs: t.Configs, Partitions: t.Partitions, StartTerm: last + 1, Internal: t.Internal}
@@ -222,29 +220,29 @@ func (t *CreateTopic) apply(d *draft) Result {
 	return Result{StartTerm: topic.StartTerm}
 }
 
-// checkPartitions judges new partitions, whose numbers begin with first.
+// checkPartitions validates new partitions, whose numbers start at first.
 func (d *draft) checkPartitions(first int, partitions []Partition) Result {
 	if n := first + len(partitions); n == first || n > MaxPartitions {
-		return refuse(InvalidPartitions, "%d partitions, %d to %d are possible", n, first+1, MaxPartitions)
+		return reject(InvalidPartitions, "%d partitions, %d to %d are possible", n, first+1, MaxPartitions)
 	}
 	for i, p := range partitions {
 		i += first
 		if n := len(p.Replicas); n < 1 || n > MaxReplicas {
-			return refuse(InvalidReplicas, "partition %d has %d replicas, 1 to %d are possible", i, n, MaxReplicas)
+			return reject(InvalidReplicas, "partition %d has %d replicas, 1 to %d are possible", i, n, MaxReplicas)
 		}
 		for j, r := range p.Replicas {
 			broker, ok := d.brokers.get(nodeKey(r.Node))
 			switch {
 			case !ok || r.Node < 0:
-				return refuse(InvalidReplicas, "partition %d: no broker %d", i, r.Node)
+				return reject(InvalidReplicas, "partition %d: no broker %d", i, r.Node)
 			case slices.ContainsFunc(p.Replicas[:j], func(o Replica) bool { return o.Node == r.Node }):
-				return refuse(InvalidReplicas, "partition %d has broker %d twice", i, r.Node)
+				return reject(InvalidReplicas, "partition %d has broker %d twice", i, r.Node)
 			case r.Incarnation == 0:
-				return refuse(Malformed, "partition %d: broker %d without a replica incarnation", i, r.Node)
+				return reject(Malformed, "partition %d: broker %d without a replica incarnation", i, r.Node)
 			case broker.Incarnation != r.NodeIncarnation:
-				return refuse(StaleBroker, "partition %d: broker %d is incarnation %s, not %s", i, r.Node, broker.Incarnation, r.NodeIncarnation)
+				return reject(StaleBroker, "partition %d: broker %d is incarnation %s, not %s", i, r.Node, broker.Incarnation, r.NodeIncarnation)
 			case broker.Drained:
-				return refuse(DrainedBroker, "partition %d: broker %d is drained", i, r.Node)
+				return reject(DrainedBroker, "partition %d: broker %d is drained", i, r.Node)
 			}
 		}
 	}
@@ -273,7 +271,7 @@ func (t *DeleteTopic) fields(c *coder) {
 func (t *DeleteTopic) apply(d *draft) Result {
 	topic, ok := d.topics.get(t.ID[:])
 	if !ok {
-		return refuse(UnknownTopic, "no topic has the id %s", t.ID)
+		return reject(UnknownTopic, "no topic has the id %s", t.ID)
 	}
 	gone := &Deletion{ID: topic.ID, Name: topic.Name, Index: d.index}
 	for b := range d.brokers.values() {
@@ -286,9 +284,8 @@ func (t *DeleteTopic) apply(d *draft) Result {
 	return Result{}
 }
 
-// ConfirmDelete says that a broker holds nothing of deleted topics any more. The
-// last broker's confirmation removes the record. Topics without a record are
-// passed over.
+// ConfirmDelete is a broker's report that it holds nothing of these deleted topics any more. The
+// last broker's confirmation removes the record. Topics without a record are skipped.
 //
 //	i32 node | u32 n, n x 16 id
 type ConfirmDelete struct {
@@ -314,7 +311,7 @@ func (t *ConfirmDelete) apply(d *draft) Result {
 	return Result{}
 }
 
-// confirm takes a broker from those that a deletion waits for.
+// confirm removes a broker from those that a deletion waits for.
 func (d *draft) confirm(gone *Deletion, node NodeID) {
 	next := *gone
 	next.Waiting = slices.DeleteFunc(slices.Clone(gone.Waiting), func(n NodeID) bool { return n == node })
@@ -349,7 +346,7 @@ func (t *AlterTopicConfigs) fields(c *coder) {
 func (t *AlterTopicConfigs) apply(d *draft) Result {
 	topic, ok := d.topics.get(t.ID[:])
 	if !ok {
-		return refuse(UnknownTopic, "no topic has the id %s", t.ID)
+		return reject(UnknownTopic, "no topic has the id %s", t.ID)
 	}
 	configs := maps.Clone(topic.Configs)
 	if configs == nil {
@@ -360,7 +357,7 @@ func (t *AlterTopicConfigs) apply(d *draft) Result {
 	}
 	maps.Copy(configs, t.Set)
 	if len(configs) > MaxConfigs {
-		return refuse(Malformed, "%d configurations, at most %d", len(configs), MaxConfigs)
+		return reject(Malformed, "%d configurations, at most %d", len(configs), MaxConfigs)
 	}
 	next := *topic
 	next.Configs = configs
@@ -373,7 +370,7 @@ func (d *draft) putTopic(t *Topic) {
 	d.topics = d.topics.put(t.ID[:], t)
 }
 
-// termSize is the least size of a last known term: a name and the term.
+// termSize is the minimum size of an encoded lastTerm.
 const termSize = 4 + 8
 
 // lastTerm is the highest term known of a deleted topic's name.

@@ -45,7 +45,7 @@ func (s *SetLevel) apply(d *draft) Result {
 }
 
 func levelFalls(asked, target Level) Result {
-	return refuse(InvalidLevel, "the cluster is finalized at level %d and cannot go to level %d: "+
+	return reject(InvalidLevel, "the cluster is finalized at level %d and cannot go to level %d: "+
 		"a level never falls", target, asked)
 }
 
@@ -105,7 +105,7 @@ func (v *View) CheckUpgrade(level Level, up func(*Broker) bool) error {
 	case level == v.TargetLevel():
 		return nil
 	case level > NewestLevel:
-		return refuse(InvalidLevel, "level %d is unknown: this version supports levels %d to %d",
+		return reject(InvalidLevel, "level %d is unknown: this version supports levels %d to %d",
 			level, BaseLevel, NewestLevel).Err()
 	}
 	var old, away []NodeID
@@ -118,10 +118,10 @@ func (v *View) CheckUpgrade(level Level, up func(*Broker) bool) error {
 	}
 	switch {
 	case len(old) > 0:
-		return refuse(InvalidLevel, "level %d is not supported by %s: upgrade every broker first",
+		return reject(InvalidLevel, "level %d is not supported by %s: upgrade every broker first",
 			level, nameBrokers(old)).Err()
 	case len(away) > 0:
-		return refuse(BrokerAway, "level %d needs every broker, and there is no response from %s: "+
+		return reject(BrokerAway, "level %d needs every broker, and there is no response from %s: "+
 			"start what is down, or remove it with millrace cluster decommission", level, nameBrokers(away)).Err()
 	}
 	return nil
@@ -137,7 +137,7 @@ func (l Level) CheckVersion(node NodeID, version string) error {
 // or RolledBack would make it give up its incarnation, and with that every replica.
 func (l Level) checkVersion(node NodeID, version string) Result {
 	if _, highest := SplitVersion(version); highest < l {
-		return refuse(Malformed, "the cluster is finalized at level %d, and broker %d runs a version that "+
+		return reject(Malformed, "the cluster is finalized at level %d, and broker %d runs a version that "+
 			"supports only up to level %d: start it with a newer version of millrace", l, node, highest)
 	}
 	return Result{}

@@ -91,7 +91,7 @@ func TestPendingLevelFollowsTheBrokers(t *testing.T) {
 
 func TestLevelOfAClusterWithoutBrokersIsInForceAtOnce(t *testing.T) {
 	m := newMachine(t)
-	m.want(OK, &Found{ClusterID: "c"})
+	m.want(OK, &BootstrapCluster{ClusterID: "c"})
 	m.want(OK, &SetLevel{Level: 2})
 	m.wantLevels(2, 2)
 }

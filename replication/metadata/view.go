@@ -8,14 +8,13 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// View is the cluster as of one index of the metadata log. It never changes: a
-// request reads one View from begin to end and sees one consistent picture, and
-// what its methods return must not be modified. The zero value is the state
-// before the first command.
+// View is the cluster as of one index of the metadata log. It is immutable: a request that uses one
+// View throughout sees a consistent state, and must not modify what the methods return. The zero
+// value is the state before the first command.
 type View struct {
 	index          uint64
 	cluster        string
-	founders       uint32 // brokers that found the cluster together; 0: it is founded
+	founders       uint32 // brokers that bootstrap the cluster together; 0 once that has ended
 	nextProducerID int64
 	brokers        table[*Broker]     // by node
 	names          table[*Topic]      // by collision key
@@ -32,20 +31,20 @@ type View struct {
 	confirmed          []Incarnation
 }
 
-// draft is the next view while a command makes it.
+// draft is the next view while a command builds it.
 type draft struct{ View }
 
-// Try is the *Refusal that a command would meet if it came next, or nil. It changes nothing.
+// Try returns the *Refusal that a command would get if it came next, or nil. It changes nothing.
 func (v *View) Try(cmd Command) error {
 	next := draft{*v}
 	next.index++
 	return cmd.apply(&next).Err()
 }
 
-// Index is the position in the metadata log that the view reflects.
+// Index returns the index of the metadata log that the view reflects.
 func (v *View) Index() uint64 { return v.index }
 
-// ClusterID is the cluster's id, empty before it was founded.
+// ClusterID returns the cluster's id, which is empty before bootstrap.
 func (v *View) ClusterID() string { return v.cluster }
 
 // Broker returns a registered broker.
@@ -69,7 +68,7 @@ func (v *View) BrokerOf(i Incarnation) (*Broker, bool) {
 // Brokers yields the registered brokers in order of their ids.
 func (v *View) Brokers() iter.Seq[*Broker] { return v.brokers.values() }
 
-// BrokerCount is the number of registered brokers.
+// BrokerCount returns the number of registered brokers.
 func (v *View) BrokerCount() int { return v.brokers.size() }
 
 // Topic returns the topic with this id.
@@ -87,8 +86,8 @@ func (v *View) TopicNamed(name string) (*Topic, bool) {
 // Topics yields all topics in order of their names ('.' sorts as '_').
 func (v *View) Topics() iter.Seq[*Topic] { return v.names.values() }
 
-// TopicsSince lists the topics that are not as in an earlier view, oldest first; all if that
-// is nil. A topic in a view never changes, so this costs a comparison for each.
+// TopicsSince returns the topics that differ from an earlier view, oldest first, or all if that is
+// nil. A topic in a view never changes, so this costs one comparison for each.
 func (v *View) TopicsSince(before *View) (changed []*Topic) {
 	for topic := range v.Topics() {
 		if before != nil {
@@ -102,7 +101,7 @@ func (v *View) TopicsSince(before *View) (changed []*Topic) {
 	return changed
 }
 
-// TopicCount is the number of topics.
+// TopicCount returns the number of topics.
 func (v *View) TopicCount() int { return v.topics.size() }
 
 // Deletion returns the record of a deleted topic that some broker has not yet
@@ -112,7 +111,7 @@ func (v *View) Deletion(id segment.TopicID) (*Deletion, bool) { return v.deletio
 // Deletions yields the records of deleted topics in order of their ids.
 func (v *View) Deletions() iter.Seq[*Deletion] { return v.deletions.values() }
 
-// NextProducerID is where the next block of producer ids begins.
+// NextProducerID returns the first id of the next block of producer ids.
 func (v *View) NextProducerID() int64 { return v.nextProducerID }
 
 // HasSession reports whether a process is the registered one of its node, so
