@@ -51,7 +51,7 @@ cluster-clean: lab ## stop the three brokers and remove their data
 # none of them ends alone. make lint runs go vet.
 test: ## run the tests, with a sample of each campaign (under 4 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -timeout 15m $(GOTESTFLAGS) \
-	  ./replication ./cmd/internal/cli ./cmd/internal/localcluster ./server ./log ./client ./...
+	  ./replication ./cmd/internal/cli ./cmd/internal/localcluster ./server ./server/internal/api ./log ./client ./...
 	$(GO) -C client/millraceotel test -count=1 -vet=off $(GOTESTFLAGS) .
 
 help: ## show this list
@@ -80,7 +80,7 @@ lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	$(GO) -C client/millraceotel run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code
-	$(GO) test -count=1 -run '^TestReference' ./server ./server/internal/configs ./cmd/internal/cli -update
+	$(GO) test -count=1 -run '^TestReference' ./server ./server/internal/api ./server/internal/configs ./cmd/internal/cli -update
 	$(GO) test -count=1 -run '^TestReference' ./cmd/internal/configkeys -update
 
 race: export CGO_ENABLED = 1
@@ -112,7 +112,7 @@ interop: ## install and try Kafka clients of five languages (ONLY=regexp selects
 	$(GO) -C cmd/internal/interop test -count=1 -tags interop -timeout 30m $(GOTESTFLAGS) -clients '$(value ONLY)'
 
 schemas: ## compare all APIs with the definitions in Kafka's client jar (needs Maven)
-	$(GO) test -count=1 -tags interop -run TestSchemas -v ./server
+	$(GO) test -count=1 -tags interop -run TestSchemas -v ./server/internal/api
 
 ##@ Long tests
 

@@ -15,6 +15,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/api/routing"
 )
 
 func TestMalformedAddresses(t *testing.T) {
@@ -96,7 +99,7 @@ func onFakeMachine(c Config, names map[string]string) (*Config, *strings.Builder
 		switch host := hostOf(address); {
 		case isWildcard(host):
 			address = withHost(address, "::")
-		case host != "10.0.0.1" && !isLoopback(host):
+		case host != "10.0.0.1" && !routing.IsLoopback(host):
 			return nil, os.NewSyscallError("bind", syscall.EADDRNOTAVAIL)
 		}
 		return fakeSocket{address: address}, nil
@@ -244,7 +247,7 @@ func TestBrokerRegistersAndTellsItsName(t *testing.T) {
 	direct := kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, b.KafkaAddr())
 	})
-	told, err := kadm.NewClient(newClient(t, []string{b.KafkaAddr()}, direct)).BrokerMetadata(t.Context())
+	told, err := kadm.NewClient(apitest.NewClient(t, []string{b.KafkaAddr()}, direct)).BrokerMetadata(t.Context())
 	if err != nil || len(told.Brokers) != 1 || told.Brokers[0].Host != "m1.svc" {
 		t.Errorf("clients are told %+v: %v", told.Brokers, err)
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace/millrace/server/internal/api/routing"
 )
 
 // lookupTimeout bounds a lookup that only helps to choose among addresses.
@@ -41,8 +43,8 @@ func newAdvertiser(ctx context.Context, c *Config, s *sockets) *advertiser {
 	if a.kafka, typed = a.given("--advertise", c.Advertise, c.KafkaAddr, s.kafka); typed {
 		a.named = a.kafka
 	}
-	local := func(address string) bool { return isLoopback(hostOf(address)) || isWildcard(hostOf(address)) }
-	if isLoopback(hostOf(a.rpc)) && c.RPCAdvertise == "" && len(c.Join) > 0 && !slices.ContainsFunc(c.Join, local) {
+	local := func(address string) bool { return routing.IsLoopback(hostOf(address)) || isWildcard(hostOf(address)) }
+	if routing.IsLoopback(hostOf(a.rpc)) && c.RPCAdvertise == "" && len(c.Join) > 0 && !slices.ContainsFunc(c.Join, local) {
 		c.Logger.Warn("--rpc-addr is a loopback address, which brokers on other machines cannot reach", "address", a.rpc)
 	}
 	return a
@@ -99,7 +101,7 @@ func (a *advertiser) choose(ctx context.Context, self string) (rpc, kafka string
 	case !isWildcard(hostOf(rpc)):
 	case self != "" && a.alwaysLeadsHere(ctx, hostOf(self)):
 		rpc = self
-	case outbound != nil && !a.hostnameIsPublic() && !(isLoopback(*outbound) && a.hostnameResolves()):
+	case outbound != nil && !a.hostnameIsPublic() && !(routing.IsLoopback(*outbound) && a.hostnameResolves()):
 		rpc = replaceWildcard(rpc, *outbound)
 	default:
 		rpc = replaceWildcard(rpc, a.hostname)
@@ -116,7 +118,7 @@ func (a *advertiser) prefersHostname(rpc string) bool {
 	switch host := hostOf(rpc); {
 	case !isWildcard(hostOf(a.kafka)), strings.HasPrefix(host, a.hostname+"."): // the same name, qualified
 		return false
-	case isLoopback(host), !isWildcard(hostOf(a.rpc)):
+	case routing.IsLoopback(host), !isWildcard(hostOf(a.rpc)):
 		return a.hostnameResolves()
 	}
 	return a.hostnameIsPublic()
@@ -132,8 +134,8 @@ func (a *advertiser) hostnameIsPublic() bool {
 // address for each broker; a load balancer, which stands alone in the list; and a loopback address
 // among those of other machines.
 func (a *advertiser) alwaysLeadsHere(ctx context.Context, host string) bool {
-	remote := func(address string) bool { return !isLoopback(hostOf(address)) }
-	if isWildcard(host) || isLoopback(host) && slices.ContainsFunc(a.config.Join, remote) {
+	remote := func(address string) bool { return !routing.IsLoopback(hostOf(address)) }
+	if isWildcard(host) || routing.IsLoopback(host) && slices.ContainsFunc(a.config.Join, remote) {
 		return false
 	}
 	if len(a.config.Join) == 1 { // a connection to an address of this machine comes from that address
@@ -175,7 +177,7 @@ func (a *advertiser) dial(ctx context.Context, address string) (net.Conn, error)
 		return nil, err
 	}
 	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok {
-		if known := a.outbound.Load(); known == nil || isLoopback(*known) && !local.IP.IsLoopback() {
+		if known := a.outbound.Load(); known == nil || routing.IsLoopback(*known) && !local.IP.IsLoopback() {
 			a.outbound.CompareAndSwap(known, new(local.IP.String()))
 		}
 	}

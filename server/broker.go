@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/replication"
-	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/api"
+	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/httpapi"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
@@ -30,8 +29,9 @@ const (
 // Broker is a running broker. All methods may be called concurrently.
 type Broker struct {
 	config   Config
-	node     *node
 	host     *replication.Host
+	router   *routing.Router
+	api      *api.Dispatcher
 	listener *network.Listener
 	http     *httpapi.Server
 	meters   *metrics.Meters
@@ -78,7 +78,7 @@ type Info struct {
 // broker can serve. Open waits for a name to listen on that does not resolve to this machine
 // yet. ctx bounds Open alone.
 func Open(ctx context.Context, config Config) (*Broker, error) {
-	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: newMeters(),
+	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: metrics.New(api.Names()),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
 	config, keysErr := config.withSettings()
 	b.config = config.withDefaults()
@@ -101,60 +101,6 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	}
 	b.assemble(settings, sockets)
 	return b, nil
-}
-
-// hostConfig is the configuration of the layer below.
-func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Config {
-	c := &b.config
-	rpc, kafka := b.advertiser.defaults()
-	live := configs.NewDynamic(metadata.NodeID(c.NodeID), settings)
-	config := replication.Config{
-		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
-		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
-		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
-		OpenFiles: network.MaxOpenSegments(network.FileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
-		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return live.At(v).Policy(t) },
-		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.At(v).Cleaner() },
-		RetentionInterval: settings.RetentionCheck, RetentionWait: settings.RetentionWait,
-		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.CopyRates(metadata.NodeID(c.NodeID), v) },
-		DiskReserve: settings.Number("millrace.disk.reserve"),
-		Observer:    b.meters,
-		Fatal: func(err error) {
-			select {
-			case b.fatal <- err:
-			default:
-			}
-		},
-	}
-	if b.advertiser.hasChoice() {
-		config.Advertise, config.Dial = b.advertiser.choose, b.advertiser.dial
-	}
-	return config
-}
-
-// assemble puts the handlers over the host and starts the broker's goroutines.
-func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
-	b.node = newNode(hostCluster{b.host}, settings, b.config.Logger)
-	b.node.advertised, b.node.rack = b.advertiser.named, b.config.Rack
-	b.node.listen, b.node.dataDir = s.kafka.Addr().String(), b.config.DataDir
-	if absolute, err := filepath.Abs(b.config.DataDir); err == nil { // clients do not know the working directory
-		b.node.dataDir = absolute
-	}
-	b.node.stopping, b.node.draining = b.stopping, b.draining
-	b.node.meters = b.meters // the host has begun to count
-	b.node.groups = newGroupService(b.node)
-	b.node.status = b.status
-	b.listener = network.NewListener(s.kafka, b.node.listenerConfig())
-	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka.Addr().String(), RPC: s.rpc.Addr().String()}
-	if s.http != nil {
-		b.info.HTTP = s.http.Addr().String()
-		b.http = httpapi.New(b.context, b.httpConfig())
-		b.workers.Go(func() { b.http.Serve(s.http) })
-	}
-	b.workers.Go(func() { b.node.leaders.run(b.node.cluster, b.context.Done()) })
-	b.workers.Go(func() { b.node.groups.follow(b.node, b.context.Done()) })
-	b.workers.Go(b.begin)
-	go b.watchFatal()
 }
 
 // begin accepts clients once the metadata is caught up, so that none is told of
@@ -243,7 +189,7 @@ func (b *Broker) close(graceful bool) error {
 			b.closeErr = b.host.Close()
 		}
 		b.listener.Wait()
-		b.closeErr = errors.Join(b.closeErr, b.node.groups.close())
+		b.closeErr = errors.Join(b.closeErr, b.api.Close())
 		if b.http != nil {
 			b.http.Close()
 		}
@@ -261,7 +207,7 @@ func (b *Broker) closeGracefully() error {
 	defer cancel()
 	b.host.HandOverAll(ctx)
 	b.host.HandOverAll(ctx) // what found its followers busy, while clients can still be told
-	b.farewell(ctx)
+	b.router.AwaitRedirects(ctx, b.listener.Connections)
 	b.drain()
 	b.listener.Drain(drainGrace)
 	b.cancel()

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
@@ -59,17 +60,6 @@ func awaitReady(t testing.TB, b *Broker) {
 	}
 }
 
-// newClient is a franz-go client with the given options.
-func newClient(t testing.TB, brokers []string, options ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...)}, options...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
-
 // createTopic1 creates a topic and waits until every broker knows it and a leader
 // of each partition: a broker hears of a topic a moment after the one that made it.
 func createTopic1(t testing.TB, c *kgo.Client, name string, partitions int32, factor int16) {
@@ -84,7 +74,7 @@ func createTopic1(t testing.TB, c *kgo.Client, name string, partitions int32, fa
 		t.Fatal(err)
 	}
 	for _, b := range brokers {
-		eventually(t, fmt.Sprintf("broker %d knows topic %s", b.NodeID, name), func() bool {
+		apitest.Eventually(t, fmt.Sprintf("broker %d knows topic %s", b.NodeID, name), func() bool {
 			return knowsTopic(t, c.Broker(int(b.NodeID)), name)
 		})
 	}
@@ -111,7 +101,7 @@ func knowsTopic(t testing.TB, b *kgo.Broker, name string) bool {
 // read reads count records from the start of a topic.
 func read(t testing.TB, brokers []string, topic string, count int) []*kgo.Record {
 	t.Helper()
-	c := newClient(t, brokers, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	c := apitest.NewClient(t, brokers, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var records []*kgo.Record
@@ -133,7 +123,7 @@ func TestSingleNode(t *testing.T) {
 	want := 0
 	produce := func() {
 		for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
-			c := newClient(t, []string{b.KafkaAddr()}, kgo.ProducerBatchCompression(codec))
+			c := apitest.NewClient(t, []string{b.KafkaAddr()}, kgo.ProducerBatchCompression(codec))
 			for i := range 100 {
 				c.Produce(t.Context(), &kgo.Record{Topic: "events", Key: fmt.Appendf(nil, "k%d", i), Value: fmt.Appendf(nil, "%06d %s", want+i, strings.Repeat("payload ", i))}, func(_ *kgo.Record, err error) {
 					if err != nil {
@@ -155,7 +145,7 @@ func TestSingleNode(t *testing.T) {
 			}
 		}
 	}
-	createTopic1(t, newClient(t, []string{b.KafkaAddr()}), "events", 1, 1)
+	createTopic1(t, apitest.NewClient(t, []string{b.KafkaAddr()}), "events", 1, 1)
 	produce()
 	check()
 	if err := b.Close(); err != nil {
@@ -183,9 +173,9 @@ func TestGroupOnASingleNode(t *testing.T) {
 	config.Settings = map[string]string{"group.initial.rebalance.delay.ms": "0"}
 	b := openBroker(t, config)
 	brokers := []string{b.KafkaAddr()}
-	createTopic1(t, newClient(t, brokers), "events", 3, 1)
+	createTopic1(t, apitest.NewClient(t, brokers), "events", 3, 1)
 	send := func(from, to int) {
-		c := newClient(t, brokers)
+		c := apitest.NewClient(t, brokers)
 		for i := from; i < to; i++ {
 			if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "events", Value: fmt.Appendf(nil, "%d", i)}).FirstErr(); err != nil {
 				t.Fatal(err)
@@ -193,7 +183,7 @@ func TestGroupOnASingleNode(t *testing.T) {
 		}
 	}
 	take := func(count int) map[string]bool {
-		c := newClient(t, brokers, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("events"), kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+		c := apitest.NewClient(t, brokers, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("events"), kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		defer c.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -216,7 +206,7 @@ func TestGroupOnASingleNode(t *testing.T) {
 	if got := take(20); !got["30"] || got["29"] {
 		t.Fatalf("the group did not go on where it was: %v", got)
 	}
-	lags, err := kadm.NewClient(newClient(t, brokers)).Lag(t.Context(), "g")
+	lags, err := kadm.NewClient(apitest.NewClient(t, brokers)).Lag(t.Context(), "g")
 	if err != nil || lags["g"].Lag.Total() != 0 {
 		t.Fatalf("lag %d, %v", lags["g"].Lag.Total(), err)
 	}
@@ -225,7 +215,7 @@ func TestGroupOnASingleNode(t *testing.T) {
 // An idempotent producer's retry is found to be a copy, also after a restart.
 func TestAdministrationOfASingleNode(t *testing.T) {
 	b := openBroker(t, testConfig(t))
-	c := newClient(t, []string{b.KafkaAddr()})
+	c := apitest.NewClient(t, []string{b.KafkaAddr()})
 	admin := kadm.NewClient(c)
 	createTopic1(t, c, "a", 2, -1)
 	resp, err := admin.CreateTopic(t.Context(), 1, 1, nil, "a")
@@ -254,7 +244,7 @@ func TestAdministrationOfASingleNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	createTopic1(t, c, "a", 1, 1)
-	c = newClient(t, []string{b.KafkaAddr()}) // the first holds on to the id of the topic that is gone
+	c = apitest.NewClient(t, []string{b.KafkaAddr()}) // the first holds on to the id of the topic that is gone
 	if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -312,7 +302,7 @@ func openThreeWith(t *testing.T, settings map[string]string) (configs []Config, 
 // Three brokers found a cluster, share leadership, and go on without one.
 func TestThreeNodes(t *testing.T) {
 	configs, brokers, addrs := openThree(t)
-	c := newClient(t, addrs)
+	c := apitest.NewClient(t, addrs)
 	createTopic1(t, c, "events", 6, 3)
 	details, err := kadm.NewClient(c).ListTopics(t.Context(), "events")
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/configs"
 )
 
@@ -28,21 +29,21 @@ type alteredTopic struct {
 // edit alters a resource, and waits until all brokers have heard of it.
 func (a alteredTopic) edit(resource string, edits ...string) {
 	a.Helper()
-	w := dial(a, a.brokers[0].KafkaAddr())
-	defer w.close()
-	w.mustEdit(a, resource, edits...)
+	w := apitest.Dial(a, a.brokers[0].KafkaAddr())
+	defer w.Close()
+	w.MustEdit(a, resource, edits...)
 	for _, b := range a.brokers {
-		succeeded(a.T, b.host.Meta().CaughtUp(a.Context()))
+		apitest.Must(a.T, b.host.Meta().CaughtUp(a.Context()))
 	}
 }
 
 // atLeader asks one broker after the other, until the answer is final.
-func (a alteredTopic) atLeader(ask func(*rawClient) int16) (err error) {
+func (a alteredTopic) atLeader(ask func(*apitest.Client) int16) (err error) {
 	next := 0
-	eventually(a, "a leader answers", func() bool {
+	apitest.Eventually(a, "a leader answers", func() bool {
 		next++
-		w := dial(a, a.brokers[next%3].KafkaAddr())
-		defer w.close()
+		w := apitest.Dial(a, a.brokers[next%3].KafkaAddr())
+		defer w.Close()
 		err = kerr.ErrorForCode(ask(w))
 		return !kerr.IsRetriable(err)
 	})
@@ -52,8 +53,8 @@ func (a alteredTopic) atLeader(ask func(*rawClient) int16) (err error) {
 // write produces a batch, and gives its offset.
 func (a alteredTopic) write(frame []byte, want error) (offset segment.Offset) {
 	a.Helper()
-	err := a.atLeader(func(w *rawClient) int16 {
-		got := w.request(a, produceRequest(a.name, 0, frame)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+	err := a.atLeader(func(w *apitest.Client) int16 {
+		got := w.Request(a, apitest.ProduceRequest(a.name, 0, frame)).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 		offset = segment.Offset(got.BaseOffset)
 		return got.ErrorCode
 	})
@@ -65,10 +66,10 @@ func (a alteredTopic) write(frame []byte, want error) (offset segment.Offset) {
 
 // fetch is the header of a batch as a client without a name gets it.
 func (a alteredTopic) fetch(offset segment.Offset) (h segment.Header) {
-	topic := fetchTopicOf(a.name, segment.TopicID{}, 0)
+	topic := apitest.FetchTopic(a.name, segment.TopicID{}, 0)
 	topic.Partitions[0].FetchOffset = int64(offset)
-	succeeded(a.T, a.atLeader(func(w *rawClient) int16 {
-		got := w.request(a, fetchRequest(12, topic)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	apitest.Must(a.T, a.atLeader(func(w *apitest.Client) int16 {
+		got := w.Request(a, apitest.FetchRequest(12, topic)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		h, _ = segment.DecodeHeader(got.RecordBatches)
 		return got.ErrorCode
 	}))
@@ -87,7 +88,7 @@ func (a alteredTopic) all(holds func(*log.Log) bool) bool {
 // stored waits until the first batch from an offset on is as wanted, on every replica.
 func (a alteredTopic) stored(offset segment.Offset, wanted func(segment.Header) bool) {
 	a.Helper()
-	eventually(a, "all replicas have the batch as wanted", func() bool {
+	apitest.Eventually(a, "all replicas have the batch as wanted", func() bool {
 		return a.all(func(l *log.Log) bool {
 			s, err := l.Read(offset, l.HighWatermark(), 1, true)
 			if err != nil {
@@ -109,7 +110,7 @@ func (a alteredTopic) rolls(frame []byte, tries int) {
 	a.write(frame, nil)
 	for range tries {
 		offset := a.write(frame, nil)
-		eventually(a, "all have it", func() bool { return a.all(func(l *log.Log) bool { return l.HighWatermark() > offset }) })
+		apitest.Eventually(a, "all have it", func() bool { return a.all(func(l *log.Log) bool { return l.HighWatermark() > offset }) })
 		if a.all(func(l *log.Log) bool {
 			names, _ := filepath.Glob(filepath.Join(l.Dir(), fmt.Sprintf("%020d.log", offset)))
 			return len(names) == 1
@@ -121,8 +122,8 @@ func (a alteredTopic) rolls(frame []byte, tries int) {
 }
 
 func (a alteredTopic) expires() {
-	offset := a.write(batchOf(0), nil)
-	eventually(a, "the record is gone", func() bool { return a.all(func(l *log.Log) bool { return l.StartOffset() > offset }) })
+	offset := a.write(apitest.Batch(0), nil)
+	apitest.Eventually(a, "the record is gone", func() bool { return a.all(func(l *log.Log) bool { return l.StartOffset() > offset }) })
 }
 
 // keylessBatch has one record of some size and age.
@@ -132,8 +133,8 @@ func keylessBatch(size int, age time.Duration) []byte {
 
 func storedAtLevel(codec segment.Codec, level int) func(alteredTopic) {
 	return func(a alteredTopic) {
-		want, _ := segment.Recode(proseBatch(), codec, level, 1<<20)
-		a.stored(a.write(proseBatch(), nil), func(h segment.Header) bool { return h.Attributes.Codec() == codec && h.FrameSize() == len(want) })
+		want, _ := segment.Recode(apitest.ProseBatch(), codec, level, 1<<20)
+		a.stored(a.write(apitest.ProseBatch(), nil), func(h segment.Header) bool { return h.Attributes.Codec() == codec && h.FrameSize() == len(want) })
 	}
 }
 
@@ -144,9 +145,9 @@ var configEffects = []struct {
 }{
 	{"retention.ms=1", alteredTopic.expires},
 	{"retention.bytes=0", alteredTopic.expires},
-	{"segment.ms=1", func(a alteredTopic) { a.rolls(batchOf(0), 5000) }},
+	{"segment.ms=1", func(a alteredTopic) { a.rolls(apitest.Batch(0), 5000) }},
 	{"segment.bytes=1048576 compression.type=uncompressed", func(a alteredTopic) { a.rolls(keylessBatch(600_000, 0), 100) }},
-	{"max.message.bytes=100", func(a alteredTopic) { a.write(bigBatch(), kerr.MessageTooLarge) }},
+	{"max.message.bytes=100", func(a alteredTopic) { a.write(apitest.BigBatch(), kerr.MessageTooLarge) }},
 	{"compression.type=gzip compression.gzip.level=1", storedAtLevel(segment.CodecGzip, 1)},
 	{"compression.type=lz4 compression.lz4.level=1", storedAtLevel(segment.CodecLZ4, 1)},
 	{"compression.type=zstd compression.zstd.level=7", storedAtLevel(segment.CodecZstd, 7)},
@@ -157,14 +158,14 @@ var configEffects = []struct {
 		a.stored(a.write(keylessBatch(1, 2*time.Hour), nil), func(h segment.Header) bool { return time.Since(time.UnixMilli(h.MaxTimestamp)) < time.Hour })
 	}},
 	{"millrace.fetch.inflate=never", func(a alteredTopic) {
-		if codec := a.fetch(a.write(bigBatch(), nil)).Attributes.Codec(); codec != segment.CodecZstd {
+		if codec := a.fetch(a.write(apitest.BigBatch(), nil)).Attributes.Codec(); codec != segment.CodecZstd {
 			a.Errorf("sent as %v", codec)
 		}
 	}},
 	{"cleanup.policy=compact max.compaction.lag.ms=1", func(a alteredTopic) {
 		a.write(keylessBatch(1, 0), kerr.InvalidRecord)
-		old := a.write(batchOf(1), nil)
-		a.write(batchOf(2), nil)
+		old := a.write(apitest.Batch(1), nil)
+		a.write(apitest.Batch(2), nil)
 		a.stored(old, func(h segment.Header) bool { return h.BaseOffset > old || h.NumRecords == 0 })
 	}},
 }
@@ -174,11 +175,11 @@ var configEffects = []struct {
 func TestConfigsTakeEffect(t *testing.T) {
 	configs, brokers, addrs := openThreeWith(t, map[string]string{"log.retention.check.interval.ms": "20",
 		"millrace.cleaner.horizon.interval.ms": "10", "log.cleaner.backoff.ms": "3600000"})
-	client := newClient(t, addrs)
+	client := apitest.NewClient(t, addrs)
 	running := func(t *testing.T, name string) alteredTopic {
 		createTopic1(t, client, name, 1, 3)
 		a := alteredTopic{t, brokers, name}
-		a.write(batchOf(0), nil)
+		a.write(apitest.Batch(0), nil)
 		return a
 	}
 	running(t, "plain").edit("", "log.cleaner.backoff.ms=20")
@@ -204,8 +205,8 @@ func TestConfigsTakeEffect(t *testing.T) {
 	// A topic that was compacted is so no more, and takes a batch that is larger than a write round.
 	a := alteredTopic{t, brokers, "plain"}
 	a.edit(a.name, "max.message.bytes=10000000", "millrace.compression=none")
-	twice := a.write(batchOf(1), nil)
-	a.write(batchOf(2), nil)
+	twice := a.write(apitest.Batch(1), nil)
+	a.write(apitest.Batch(2), nil)
 	large := a.write(keylessBatch(9<<20, 0), nil)
 	a.edit(a.name, "max.message.bytes=100")
 	for _, b := range brokers {
@@ -214,7 +215,7 @@ func TestConfigsTakeEffect(t *testing.T) {
 	for i := range brokers {
 		configs[i].KafkaAddr = "127.0.0.1:0"
 		b, err := Open(t.Context(), configs[i])
-		succeeded(t, err)
+		apitest.Must(t, err)
 		brokers[i] = b
 	}
 	for _, b := range brokers {
@@ -223,7 +224,7 @@ func TestConfigsTakeEffect(t *testing.T) {
 	for i, effect := range configEffects {
 		t.Run("restarted/"+effect.edits, func(t *testing.T) { effect.shows(alteredTopic{t, brokers, fmt.Sprint("t", i)}) })
 	}
-	a.stored(a.write(batchOf(3), nil), func(h segment.Header) bool { return h.BaseOffset > large })
+	a.stored(a.write(apitest.Batch(3), nil), func(h segment.Header) bool { return h.BaseOffset > large })
 	a.stored(twice, func(h segment.Header) bool { return h.BaseOffset == twice && h.NumRecords == 1 })
 	if size := a.fetch(large).FrameSize(); size < 9<<20 {
 		t.Errorf("of a batch above the present limit %d bytes are sent", size)
@@ -235,21 +236,21 @@ func TestConfigsTakeEffect(t *testing.T) {
 // appendAtOnce: of appends through all brokers none is lost.
 func appendAtOnce(t *testing.T, addrs []string) {
 	const key, each = "leader.replication.throttled.replicas", 8
-	var wires []*rawClient
+	var wires []*apitest.Client
 	for i, addr := range addrs {
-		w := dial(t, addr)
-		defer w.close()
+		w := apitest.Dial(t, addr)
+		defer w.Close()
 		for j := range each {
-			w.send(t, editRequest("plain", fmt.Sprintf("%s+=%d:%d", key, i, j)))
+			w.Send(t, apitest.EditRequest("plain", fmt.Sprintf("%s+=%d:%d", key, i, j)))
 		}
 		wires = append(wires, w)
 	}
 	for i := range each * len(wires) {
-		wires[i/each].receive(t)
+		wires[i/each].Receive(t)
 	}
 	for _, w := range wires {
-		w.mustEdit(t, "plain") // waits for the metadata however long it takes
-		if value, _, _ := strings.Cut(w.config(t, "plain", key), "@"); len(configs.SplitList(value)) != each*len(wires) {
+		w.MustEdit(t, "plain") // waits for the metadata however long it takes
+		if value, _, _ := strings.Cut(w.Config(t, "plain", key), "@"); len(configs.SplitList(value)) != each*len(wires) {
 			t.Errorf("the list is %s", value)
 		}
 	}

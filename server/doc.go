@@ -1,35 +1,35 @@
-// Package server is a Millrace broker: it speaks the Kafka protocol to clients
-// over the partitions of package replication.
+// Package server runs a Millrace broker, which serves the Kafka protocol from replicated
+// partitions. Its main type is [Broker]. Any number of brokers can run in one process.
 //
-// Package internal/network reads requests and writes responses; dispatch.go connects it with the
-// handlers. Produce begins on a connection's reader (00_produce.go): each request, or convoy of
-// small ones, has a goroutine that checks and compresses while earlier ones wait for the disk, and
-// offers its batches to the partitions when the request before it has.
+//	broker, err := server.Open(ctx, server.Config{DataDir: dir, KafkaAddr: "127.0.0.1:0"})
+//	if err != nil {
+//		return err
+//	}
+//	defer broker.Close()
+//	if err := broker.WaitReady(ctx); err != nil {
+//		return err
+//	}
+//	// Kafka clients can now connect to broker.KafkaAddr().
 //
-// # The files
+// The caller must call [Broker.Close], and should set [Config.OnFatal] to learn that the broker
+// has stopped because its disk failed. The brokers of a new cluster wait for each other, so open
+// all of them before waiting for one.
 //
-// One file an API key, named by the key: 00_produce.go, 01_fetch.go and so on.
-// api.go has the one table of them; dispatch, ApiVersions and the tests are made
-// from it. Beside the handlers:
-//
-//   - broker.go, config.go, ready.go   a whole broker: Open, WaitReady, Close, Kill
-//   - fetch_encode.go, fetch_session.go, inflate.go   the parts of Fetch
-//   - batch.go, convoy.go, growth.go, refusals.go   the parts of Produce
-//   - vacancies.go, farewell.go      clients of a leader that is gone, or going
-//   - creation.go            new topics, asked for or automatic
-//   - recover.go             a partition that has lost the majority of its replicas
-//   - cluster.go, host.go    what the handlers need of the layer below
-//   - groups.go              the coordinators of package groups, wired up
-//   - errors.go              errors and the Kafka codes they become
-//
-// Each API has a script in testdata/apis, which is played in every version: it shows what each
-// field does, or says why it does nothing (fields_test.go).
+// This package only connects the broker's components; docs/architecture.md describes them.
 //
 // # Rules
 //
-// An error code is a promise. What may be in the log is never answered with a
-// code that says it is not (errors.go); OFFSET_OUT_OF_RANGE, which makes
-// consumers jump, is said by a ready leader only; and a leader is ready only when
-// its no-op is applied, because before that its high watermark may lie below
-// records that were acknowledged.
+// An error code is a promise. If a batch may be in the log, the producer never gets a code that
+// says that it is not. Only a ready leader returns OFFSET_OUT_OF_RANGE, which makes consumers reset
+// their offsets. A leader is ready only once it has applied the no-op of its term, because before
+// that its high watermark may be below acknowledged records.
+//
+// The broker trusts no length or count from the network. It allocates a frame as the bytes arrive,
+// and only Produce and group requests may be large. It scans a body before it decodes it, bounds
+// decompression by the size of the output, and takes memory from broker-wide budgets. A request can
+// close its own connection but never stop the broker, since handlers run under recover.
+//
+// The broker sends the bytes of a segment file unchanged, straight from the file, once their
+// checksum is verified. Those bytes are never modified afterwards (package segment), because the
+// socket still refers to their pages after sendfile has returned.
 package server

@@ -10,30 +10,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
 // TestStoppingBrokerSendsClientsOn: who writes to a broker while that stops is told, again
 // and again, who leads now, and does not find its connection closed instead.
 func TestStoppingBrokerSendsClientsOn(t *testing.T) {
 	configs, brokers, addrs := openThree(t)
-	createTopic1(t, newClient(t, addrs), "events", 1, 3)
-	topic, _ := brokers[0].node.cluster.View().TopicNamed("events")
+	createTopic1(t, apitest.NewClient(t, addrs), "events", 1, 3)
+	topic, _ := brokers[0].host.Meta().View().TopicNamed("events")
 	const often = 10
 	for range 5 { // a machine that is too busy may hold the client up until the broker has gone
 		leader := metadata.NodeID(0)
-		eventually(t, "all replicas are in sync", func() bool {
-			info, known := brokers[0].node.cluster.Leader(topic.ID, 0)
+		apitest.Eventually(t, "all replicas are in sync", func() bool {
+			info, known := brokers[0].host.Leader(topic.ID, 0)
 			leader = info.Node
 			return known && len(info.InSync) == len(brokers)
 		})
-		c, stopped := dial(t, addrs[leader-1]), make(chan error, 1)
-		if _, served := c.produce(t, "events"); !served { // else the stop may come before the connection is accepted
+		c, stopped := apitest.Dial(t, addrs[leader-1]), make(chan error, 1)
+		if _, served := produceRaw(t, c, "events"); !served { // else the stop may come before the connection is accepted
 			t.Fatal("a broker that runs closed the connection")
 		}
 		go func() { stopped <- brokers[leader-1].Close() }()
 		sentOn := 0
 		for sentOn < often {
-			got, answered := c.produce(t, "events")
+			got, answered := produceRaw(t, c, "events")
 			if !answered {
 				break
 			}
@@ -43,11 +44,11 @@ func TestStoppingBrokerSendsClientsOn(t *testing.T) {
 				if err != nil {
 					break
 				}
-				c.close()
-				c = &rawClient{Conn: again}
+				c.Close()
+				c = &apitest.Client{Conn: again}
 			}
 		}
-		c.close()
+		c.Close()
 		if err := <-stopped; err != nil {
 			t.Fatal(err)
 		}
@@ -59,11 +60,10 @@ func TestStoppingBrokerSendsClientsOn(t *testing.T) {
 	t.Error("clients of a broker that stops are not sent on")
 }
 
-// produce writes one batch; false if the connection has ended.
-func (w *rawClient) produce(t *testing.T, topic string) (kmsg.ProduceResponseTopicPartition, bool) {
-	req := produceRequest(topic, 0, batchOf(0))
-	w.next++
-	if _, err := w.Write(frame(w.next, req)); err != nil {
+// produceRaw writes one batch; false if the connection has ended.
+func produceRaw(t *testing.T, w *apitest.Client, topic string) (kmsg.ProduceResponseTopicPartition, bool) {
+	req := apitest.ProduceRequest(topic, 0, apitest.Batch(0))
+	if _, err := w.Write(apitest.Frame(1, req)); err != nil {
 		return kmsg.ProduceResponseTopicPartition{}, false
 	}
 	var prefix [4]byte
@@ -74,5 +74,5 @@ func (w *rawClient) produce(t *testing.T, topic string) (kmsg.ProduceResponseTop
 	if _, err := io.ReadFull(w, body); err != nil {
 		return kmsg.ProduceResponseTopicPartition{}, false
 	}
-	return decodeAnswer(t, req, body[4:]).(*kmsg.ProduceResponse).Topics[0].Partitions[0], true
+	return apitest.DecodeResponse(t, req, body[4:]).(*kmsg.ProduceResponse).Topics[0].Partitions[0], true
 }

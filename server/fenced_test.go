@@ -8,17 +8,19 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
 // listed are the ids of the brokers in a broker's answer to Metadata.
 func listed(t *testing.T, addr string) []int32 {
 	t.Helper()
-	c := dial(t, addr)
-	defer c.close()
+	c := apitest.Dial(t, addr)
+	defer c.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(12)
 	ids := []int32{}
-	for _, b := range c.request(t, req).(*kmsg.MetadataResponse).Brokers {
+	for _, b := range c.Request(t, req).(*kmsg.MetadataResponse).Brokers {
 		ids = append(ids, b.NodeID)
 	}
 	return ids
@@ -28,8 +30,8 @@ func listed(t *testing.T, addr string) []int32 {
 // dead one; as soon as it is back they are told of it again.
 func TestDeadBrokersAreNotListed(t *testing.T) {
 	configs, brokers, addrs := openThree(t)
-	admin := kadm.NewClient(newClient(t, addrs))
-	createTopic1(t, newClient(t, addrs), "events", 3, 3)
+	admin := kadm.NewClient(apitest.NewClient(t, addrs))
+	createTopic1(t, apitest.NewClient(t, addrs), "events", 3, 3)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("events", 0, 0, -1)
 	if err := admin.CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
@@ -44,8 +46,8 @@ func TestDeadBrokersAreNotListed(t *testing.T) {
 	}
 	// The others see its connections break a moment later; a client that asked before
 	// that may have to ask again.
-	for _, admin := range []*kadm.Client{admin, kadm.NewClient(newClient(t, addrs))} {
-		eventually(t, "groups are listed", func() bool {
+	for _, admin := range []*kadm.Client{admin, kadm.NewClient(apitest.NewClient(t, addrs))} {
+		apitest.Eventually(t, "groups are listed", func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			groups, err := admin.ListGroups(ctx)
@@ -54,7 +56,7 @@ func TestDeadBrokersAreNotListed(t *testing.T) {
 		})
 	}
 	rest := []int32{1, int32(4 - victim)}
-	eventually(t, "the dead broker is not listed", func() bool { return cmp.Equal(rest, listed(t, addrs[0])) })
+	apitest.Eventually(t, "the dead broker is not listed", func() bool { return cmp.Equal(rest, listed(t, addrs[0])) })
 	brokers[victim] = openBroker(t, configs[victim])
-	eventually(t, "the broker is listed again", func() bool { return len(listed(t, addrs[0])) == 3 })
+	apitest.Eventually(t, "the broker is listed again", func() bool { return len(listed(t, addrs[0])) == 3 })
 }

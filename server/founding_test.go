@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
 // founder is a broker to be, with the ports it will listen on.
@@ -80,21 +81,21 @@ func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
 		f.open(t)
 	}
 	first := nodes[0].broker
-	eventually(t, "two brokers register", func() bool { return first.node.cluster.View().BrokerCount() == 2 })
-	progress, founding := first.node.cluster.View().Founding()
+	apitest.Eventually(t, "two brokers register", func() bool { return first.host.Meta().View().BrokerCount() == 2 })
+	progress, founding := first.host.Meta().View().Founding()
 	if !founding || progress != "2 of 3 founding brokers have joined" {
 		t.Fatalf("founding %v: %s", founding, progress)
 	}
-	impatient := creationOf("early", -1, -1)
+	impatient := apitest.CreationOf("early", -1, -1)
 	impatient.TimeoutMillis = 100
-	if code, message := outcomeOf(dialOnce(t, first).request(t, impatient)); code != kerr.LeaderNotAvailable.Code || !strings.Contains(message, progress) {
+	if code, message := apitest.OutcomeOf(dialOnce(t, first).Request(t, impatient)); code != kerr.LeaderNotAvailable.Code || !strings.Contains(message, progress) {
 		t.Errorf("CreateTopics: code %d, %q", code, message)
 	}
-	waiting := []kmsg.Request{creationOf("early", -1, -1), automaticCreationOf("automatic"), &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}}
-	var connections []*rawClient
+	waiting := []kmsg.Request{apitest.CreationOf("early", -1, -1), apitest.AutomaticCreationOf("automatic"), &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}}
+	var connections []*apitest.Client
 	for _, req := range waiting {
 		c := dialOnce(t, first)
-		c.send(t, req)
+		c.Send(t, req)
 		connections = append(connections, c)
 	}
 	for _, f := range nodes[:2] {
@@ -110,24 +111,24 @@ func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
 		t.Errorf("/readyz answers %d", got)
 	}
 	for _, c := range connections {
-		c.receive(t)
+		c.Receive(t)
 	}
-	for _, name := range []string{"early", "automatic", offsetsTopic} {
-		if topic, ok := first.node.cluster.View().TopicNamed(name); !ok || replicasOf(topic.Partitions) != 3 {
+	for _, name := range []string{"early", "automatic", apitest.OffsetsTopic} {
+		if topic, ok := first.host.Meta().View().TopicNamed(name); !ok || len(topic.Partitions[0].Replicas) != 3 {
 			t.Errorf("topic %s: %+v, want three replicas", name, topic)
 		}
 	}
 }
 
 // dialOnce connects to a broker as soon as its port is open, as a start-up script does.
-func dialOnce(t *testing.T, b *Broker) *rawClient {
+func dialOnce(t *testing.T, b *Broker) *apitest.Client {
 	t.Helper()
-	eventually(t, "the port is open", func() bool {
+	apitest.Eventually(t, "the port is open", func() bool {
 		c, err := net.Dial("tcp", b.KafkaAddr())
 		return err == nil && c.Close() == nil
 	})
-	c := dial(t, b.KafkaAddr())
-	t.Cleanup(c.close)
+	c := apitest.Dial(t, b.KafkaAddr())
+	t.Cleanup(func() { c.Close() })
 	return c
 }
 
@@ -149,7 +150,7 @@ func TestTopicsOfANewClusterHaveAllReplicas(t *testing.T) {
 		f.open(t)
 	}
 	awaitReady(t, nodes[0].broker)
-	client := newClient(t, []string{nodes[0].broker.KafkaAddr()}, kgo.ConsumeTopics("pay"), kgo.ConsumerGroup("g"))
+	client := apitest.NewClient(t, []string{nodes[0].broker.KafkaAddr()}, kgo.ConsumeTopics("pay"), kgo.ConsumerGroup("g"))
 	createTopic1(t, client, "pay", -1, -1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -159,8 +160,8 @@ func TestTopicsOfANewClusterHaveAllReplicas(t *testing.T) {
 	if got := client.PollFetches(ctx); got.NumRecords() != 1 {
 		t.Fatalf("%d records: %v", got.NumRecords(), got.Err())
 	}
-	for _, name := range []string{"pay", offsetsTopic} {
-		topic, ok := nodes[0].broker.node.cluster.View().TopicNamed(name)
+	for _, name := range []string{"pay", apitest.OffsetsTopic} {
+		topic, ok := nodes[0].broker.host.Meta().View().TopicNamed(name)
 		if !ok || slices.ContainsFunc(topic.Partitions, func(p metadata.Partition) bool { return len(p.Replicas) != 3 }) {
 			t.Errorf("topic %s: %+v", name, topic)
 		}

@@ -1,23 +1,20 @@
 package server
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metamodel"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
@@ -29,7 +26,7 @@ func TestReadyzNamesAHungDisk(t *testing.T) {
 	config.FS, config.DataDir = fsys, "/data"
 	config.MetaStores = func(f vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(f, dir) }
 	b := openBroker(t, config)
-	client := newClient(t, []string{b.KafkaAddr()})
+	client := apitest.NewClient(t, []string{b.KafkaAddr()})
 	createTopic1(t, client, "events", 1, 1)
 	back := make(chan struct{})
 	fault := fsys.Inject(crashfs.Fault{Op: crashfs.OpChange, PathContains: "/topics/", Repeat: true, Stall: back})
@@ -42,7 +39,7 @@ func TestReadyzNamesAHungDisk(t *testing.T) {
 	client.Produce(t.Context(), &kgo.Record{Topic: "events", Value: []byte("late")}, func(_ *kgo.Record, err error) { acked <- err })
 
 	var hung httpapi.Check
-	eventually(t, "the hang to be noticed", func() bool {
+	apitest.Eventually(t, "the hang to be noticed", func() bool {
 		status, checks := readyChecks(t, b)
 		hung = checks["disk_answers"]
 		return !hung.OK && status == http.StatusServiceUnavailable
@@ -89,19 +86,4 @@ func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]httpapi
 		checks[c.Name] = c
 	}
 	return resp.StatusCode, checks
-}
-
-// The controller gave up because its disk hangs. Those who asked for the controller
-// look for the next one; those who asked any broker try again.
-func TestResignedControllerSendsClientsOn(t *testing.T) {
-	n := newTestNode(t, 1, nil)
-	n.cluster.mu.Lock()
-	n.cluster.changeErr = fmt.Errorf("%w: %w (last: %w)", replication.ErrMetadataUnavailable, context.Canceled, replication.ErrControllerResigned)
-	n.cluster.mu.Unlock()
-	if got := n.call(t, createRequest("x", 1, 1)).(*kmsg.CreateTopicsResponse).Topics[0]; got.ErrorCode != kerr.NotController.Code {
-		t.Errorf("create: code %d", got.ErrorCode)
-	}
-	if _, failure := n.creating.automatic(t.Context(), n.node, "automatic"); failure == nil || failure.code != kerr.LeaderNotAvailable.Code {
-		t.Errorf("a topic that is made because somebody asks for it: %v", failure)
-	}
 }

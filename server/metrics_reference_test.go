@@ -1,7 +1,6 @@
 package server
 
 import (
-	"flag"
 	"fmt"
 	"net/http/httptest"
 	"os"
@@ -13,9 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/millrace/millrace/server/internal/metrics"
+	"github.com/millrace/millrace/server/internal/referencetest"
 )
 
 const metricsReferencePage = "../docs/reference/metrics.md"
@@ -67,14 +65,9 @@ func TestReferenceMetrics(t *testing.T) {
 		}
 	}
 
-	if update := flag.Lookup("update"); update != nil && update.Value.String() == "true" {
-		s.ok(os.WriteFile(metricsReferencePage, []byte(page), 0o644))
-	}
-	stored, err := os.ReadFile(metricsReferencePage)
-	s.ok(err)
-	if diff := cmp.Diff(string(stored), page); diff != "" {
-		t.Errorf("docs/reference/metrics.md is out of date; run make docs (-stored +generated):\n%s", diff)
-	}
+	var p referencetest.Page
+	p.WriteString(page)
+	p.Check(t, metricsReferencePage)
 }
 
 // metricFamily matches the beginning of a metric in a scrape, and metricLabel the name of a label.

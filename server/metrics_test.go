@@ -21,6 +21,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
@@ -51,33 +53,33 @@ const (
 func (s scraper) traffic() {
 	b := openBroker(s, testConfig(s))
 	was := s.rose(nil, series{`build_info{goversion="` + runtime.Version() + `",version="test"}`: 1, "cluster_controller": 1}, b)
-	w := dial(s, b.KafkaAddr())
-	defer w.close()
+	w := apitest.Dial(s, b.KafkaAddr())
+	defer w.Close()
 	s.create(b, "t", []int32{1}, []int32{1})
 	s.rose(was, series{"cluster_topics": 1, "cluster_partitions": 2, "partition_leaders": 2,
 		"raft_leadership_changes_total": 2, `kafka_connections{listener="plaintext"}`: 1}, b)
 	was = s.scrape(b) // the sources of one scrape are not of one moment
 
 	batch := segment.Build(make([]segment.Record, 7), segment.BuildOptions{Codec: segment.CodecGzip, Producer: &segment.Producer{ID: 5}})
-	produce, size := produceRequest("t", 0, batch), float64(len(batch))
-	w.send(s, produce)
-	_, answer := w.receive(s)
+	produce, size := apitest.ProduceRequest("t", 0, batch), float64(len(batch))
+	w.Send(s, produce)
+	_, answer := w.Receive(s)
 	was = s.rose(was, series{
 		`topic_records_produced_total{topic="t"}`: 7, `topic_produced_bytes_total{topic="t"}`: size, `topic_size_bytes{topic="t"}`: size,
 		`kafka_requests_total{api="Produce",error="NONE"}`: 1, `kafka_request_duration_seconds_count{api="Produce"}`: 1,
 		"raft_commit_duration_seconds_count": 1, "storage_append_duration_seconds_count": 1, "storage_fsync_duration_seconds_count": 1,
-		`kafka_received_bytes_total{listener="plaintext"}`: float64(len(frame(0, produce))),
+		`kafka_received_bytes_total{listener="plaintext"}`: float64(len(apitest.Frame(0, produce))),
 		`kafka_sent_bytes_total{listener="plaintext"}`:     float64(8 + len(answer)),
 	}, b)
 
-	w.request(s, produce) // a duplicate
-	w.request(s, produceRequest("absent", 0, batch))
-	w.request(s, createRequest("t", 1, 1))
-	w.request(s, fetchRequest(12, fetchTopicOf("t", segment.TopicID{}, 9)))
-	fetched := w.request(s, fetchRequest(12, fetchTopicOf("t", segment.TopicID{}, 0))).(*kmsg.FetchResponse)
-	unanswered := produceRequest("t", 1, batchOf(0))
+	w.Request(s, produce) // a duplicate
+	w.Request(s, apitest.ProduceRequest("absent", 0, batch))
+	w.Request(s, apitest.CreateRequest("t", 1, 1))
+	w.Request(s, apitest.FetchRequest(12, apitest.FetchTopic("t", segment.TopicID{}, 9)))
+	fetched := w.Request(s, apitest.FetchRequest(12, apitest.FetchTopic("t", segment.TopicID{}, 0))).(*kmsg.FetchResponse)
+	unanswered := apitest.ProduceRequest("t", 1, apitest.Batch(0))
 	unanswered.Acks = 0
-	w.send(s, unanswered)
+	w.Send(s, unanswered)
 	was = s.rose(was, series{
 		`topic_records_produced_total{topic="t"}`:                                1,
 		`topic_fetched_bytes_total{topic="t"}`:                                   float64(len(fetched.Topics[0].Partitions[0].RecordBatches)),
@@ -98,11 +100,11 @@ func (s scraper) limits() {
 	config := s.config()
 	config.Settings["max.connections.per.ip"] = "1"
 	b := openBroker(s, config)
-	w, request := dial(s, b.KafkaAddr()), frame(1, produceRequest("t", 0, make([]byte, 100_000)))
-	defer w.close()
-	w.write(s, request[:50_000])
+	w, request := apitest.Dial(s, b.KafkaAddr()), apitest.Frame(1, apitest.ProduceRequest("t", 0, make([]byte, 100_000)))
+	defer w.Close()
+	w.MustWrite(s, request[:50_000])
 	s.rose(nil, series{"kafka_request_memory_bytes": float64(len(request) - 4 + admission.Allowance)}, b)
-	defer dial(s, b.KafkaAddr()).close()
+	defer apitest.Dial(s, b.KafkaAddr()).Close()
 	s.rose(nil, series{`kafka_connections_refused_total{listener="plaintext"}`: 1}, b)
 }
 
@@ -150,7 +152,7 @@ func (s scraper) cluster() {
 	s.rose(was, series{`cluster_brokers{state="up"}`: -2, `cluster_brokers{state="down"}`: 2, "cluster_offline_partitions": 2,
 		"under_replicated_partitions": 18, "under_min_isr_partitions": 1}, coordinator, third)
 	s.lacks(s.reach(series{"metrics_dropped_series": 2}, coordinator, third), lagRecords, lagSeconds)
-	wide, _ := coordinator.node.cluster.View().TopicNamed("wide")
+	wide, _ := coordinator.host.Meta().View().TopicNamed("wide")
 	leader, _ := coordinator.host.Leader(wide.ID, 0)
 	s.write(all[leader.Node-1], "wide", 0, hourly(begin, 42))
 	s.rose(was, series{"replication_max_lag_records": 42}, all[leader.Node-1])
@@ -232,7 +234,7 @@ func (s scraper) damage() {
 		return ""
 	}, b)
 	s.alter(config, "*.log", flipIn(batch))
-	s.ask(b, fetchRequest(12, fetchTopicOf("t", segment.TopicID{}, 0)))
+	s.ask(b, apitest.FetchRequest(12, apitest.FetchTopic("t", segment.TopicID{}, 0)))
 	s.rose(nil, series{"storage_corruptions_total": 1, "storage_unhealed_ranges": 1, "storage_damaged_bytes_total": float64(len(batch))}, b)
 }
 
@@ -241,12 +243,12 @@ func (s scraper) healing() {
 	configs, all, _ := openThree(s.T)
 	batch := hourly(time.Now().Add(-100*time.Hour), 10)
 	s.create(all[0], "t", []int32{1, 2, 3})
-	topic, _ := all[0].node.cluster.View().TopicNamed("t")
+	topic, _ := all[0].host.Meta().View().TopicNamed("t")
 	leader, _ := all[0].host.Leader(topic.ID, 0)
 	s.write(all[leader.Node-1], "t", 0, batch)
 	b, config := all[leader.Node%3], configs[leader.Node%3]
 	var p *replication.Partition
-	eventually(s, "a follower has the batch", func() bool {
+	apitest.Eventually(s, "a follower has the batch", func() bool {
 		p, _ = b.host.Partition(topic.ID, 0)
 		return p != nil && p.Log().HighWatermark() == 10
 	})
@@ -272,23 +274,23 @@ func (s scraper) config() Config {
 }
 
 func (s scraper) admin(b *Broker) *kadm.Client {
-	return kadm.NewClient(newClient(s, []string{b.KafkaAddr()}))
+	return kadm.NewClient(apitest.NewClient(s, []string{b.KafkaAddr()}))
 }
 
 // ask returns the first error code of the answer.
 func (s scraper) ask(b *Broker, request kmsg.Request) int16 {
-	w := dial(s, b.KafkaAddr())
-	defer w.close()
-	return firstCode(w.request(s, request))
+	w := apitest.Dial(s, b.KafkaAddr())
+	defer w.Close()
+	return apierror.FirstCode(w.Request(s, request))
 }
 
 // create makes a topic with these replicas for each partition, and waits for its leaders. One
 // that is called strict wants three in sync.
 func (s scraper) create(b *Broker, name string, replicas ...[]int32) {
 	s.Helper()
-	request := createRequest(name, -1, -1)
+	request := apitest.CreateRequest(name, -1, -1)
 	if name == "strict" {
-		request = createRequest(name, -1, -1, "min.insync.replicas", "3")
+		request = apitest.CreateRequest(name, -1, -1, "min.insync.replicas", "3")
 	}
 	for i, nodes := range replicas {
 		t := &request.Topics[0]
@@ -302,7 +304,7 @@ func (s scraper) create(b *Broker, name string, replicas ...[]int32) {
 
 func (s scraper) write(b *Broker, topic string, partition int32, batch []byte) {
 	s.Helper()
-	request := produceRequest(topic, partition, batch)
+	request := apitest.ProduceRequest(topic, partition, batch)
 	if code := s.ask(b, request); code != 0 {
 		s.Fatalf("produce to %s: code %d", topic, code)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
 // TestFilesAreGoneWhenTheCallSaysSo: there is no polling behind DeleteRecords and DeleteTopics.
@@ -16,7 +17,7 @@ import (
 func TestFilesAreGoneWhenTheCallSaysSo(t *testing.T) {
 	config := testConfig(t)
 	b := openBroker(t, config)
-	client := newClient(t, []string{b.KafkaAddr()})
+	client := apitest.NewClient(t, []string{b.KafkaAddr()})
 	admin := kadm.NewClient(client)
 	createTopic1(t, client, "events", 1, 1)
 	segments := func() []string {
@@ -27,11 +28,11 @@ func TestFilesAreGoneWhenTheCallSaysSo(t *testing.T) {
 	if _, _, err := b.host.Meta().Change(t.Context(), &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"segment.ms": "1"}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "ten segments", func() bool {
+	apitest.Eventually(t, "ten segments", func() bool {
 		return client.ProduceSync(t.Context(), &kgo.Record{Topic: "events"}).FirstErr() == nil && len(segments()) >= 10
 	})
 	var all kadm.Offsets
-	all.AddOffset("events", 0, highWatermarkOffset, -1)
+	all.AddOffset("events", 0, -1, -1) // the high watermark
 	trimmed, err := admin.DeleteRecords(t.Context(), all)
 	if left := segments(); errors.Join(err, trimmed.Error()) != nil || len(left) != 1 {
 		t.Errorf("DeleteRecords answered %v, %v; these are left: %v", err, trimmed.Error(), left)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
 // gaugedFS is a volume of a gigabyte, of which a test says what is free.
@@ -30,7 +31,7 @@ func TestSpaceIsTold(t *testing.T) {
 	config.FS = disk
 	disk.free.Store(4e7)
 	b := openBroker(t, config)
-	client := newClient(t, []string{b.KafkaAddr()})
+	client := apitest.NewClient(t, []string{b.KafkaAddr()})
 	says := func(h http.HandlerFunc, text string) bool {
 		recorder := httptest.NewRecorder()
 		h(recorder, httptest.NewRequest("GET", "/", nil))
@@ -63,7 +64,7 @@ func TestLogDirIsAbsolute(t *testing.T) {
 	config := testConfig(t)
 	t.Chdir(t.TempDir())
 	config.DataDir = "data"
-	client := newClient(t, []string{openBroker(t, config).KafkaAddr()})
+	client := apitest.NewClient(t, []string{openBroker(t, config).KafkaAddr()})
 	answer, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(t.Context(), client.Broker(1))
 	if err != nil {
 		t.Fatal(err)

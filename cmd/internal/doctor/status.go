@@ -1,6 +1,6 @@
 package doctor
 
-// What a broker sends in tagged fields of DescribeCluster (server/status.go), as far as the doctor
+// What a broker sends in tagged fields of DescribeCluster (server/internal/api/status.go), as far as the doctor
 // reads it. TestBrokerSendsEveryFieldThatIsRead holds the two sides together.
 
 const (

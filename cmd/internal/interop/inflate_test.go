@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/localcluster"
 )
 
-// inflates holds the list in server/inflate.go against the real client: what it calls
+// inflates holds the list in server/internal/api/fetch/inflate.go against the real client: what it calls
 // itself, in which form it is sent a topic with all codecs, and what it can decode.
 func inflates(t *testing.T, shared *stage, c client) string {
 	s, wire := tapped(t, localcluster.Config{Binary: shared.binary})

@@ -1,0 +1,199 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+// metadataHandlers serves the APIs with which clients find topics, leaders and coordinators.
+type metadataHandlers struct {
+	meta    *metadataClient
+	router  *routing.Router
+	configs *configs.Live
+	creator *topicCreator
+	logger  *slog.Logger
+}
+
+// metadata handles Metadata (key 3). Version 1 adds racks, the controller and "no topics" (before,
+// an empty list meant all), 2 the cluster id, 4 the choice of automatic creation, 5 offline
+// replicas, 7 leader epochs, 8 authorized operations, 9 flexible encoding, 10 topic ids, 12
+// requests by topic id alone, 13 a top-level error code.
+//
+// Any broker responds from its own copy of the metadata, and from the leaderships that the brokers
+// gossip. As in Kafka, fenced brokers (see routing.Router.Fenced) are not listed: clients ask every
+// listed broker for its groups, and would wait for the dead ones. Their replicas are listed as
+// offline.
+func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Response, error) {
+	body := r.Body.(*kmsg.MetadataRequest)
+	resp := kmsg.NewPtrMetadataResponse()
+	if body.Version < 12 && slices.ContainsFunc(body.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil || t.TopicID != [16]byte{} }) {
+		return rejectTopicIDs(body), nil
+	}
+	h.meta.awaitBrokers(ctx)
+	id := h.meta.ClusterID()
+	resp.ClusterID = &id
+	resp.ControllerID = h.router.ControllerID()
+	resp.AuthorizedOperations = math.MinInt32
+	if body.IncludeClusterAuthorizedOperations {
+		resp.AuthorizedOperations = clusterOperations
+	}
+	var topics []kmsg.MetadataResponseTopic
+	if body.Topics == nil || body.Version == 0 && len(body.Topics) == 0 {
+		for t := range h.meta.View().Topics() {
+			topics = append(topics, h.describeTopic(t, body.IncludeTopicAuthorizedOperations))
+		}
+	}
+	mayCreate := h.configs.Static().AutoCreate && (body.Version < 4 || body.AllowAutoTopicCreation)
+	// Describe each topic once, as Kafka does, or a request of a megabyte could get a response of
+	// gigabytes.
+	seen := map[routing.TopicRef]bool{}
+	for _, want := range body.Topics {
+		ref := routing.TopicRef{ID: want.TopicID}
+		if want.Topic != nil && ref.ID.IsZero() { // the Java client sends an empty name with an id
+			ref = routing.TopicRef{Name: *want.Topic}
+		}
+		if !seen[ref] {
+			seen[ref] = true
+			topics = append(topics, h.requestedTopic(ctx, body, ref, mayCreate))
+		}
+	}
+	if h.router.AwaitLeaders(ctx, h.leaderless(topics), routing.LeaderWait, r.client.Backlogged) {
+		for i := range topics {
+			if t, ok := h.meta.View().Topic(topics[i].TopicID); ok && topics[i].ErrorCode == 0 {
+				topics[i] = h.describeTopic(t, body.IncludeTopicAuthorizedOperations)
+			}
+		}
+	}
+	resp.Topics = topics
+	view := h.meta.View()
+	fenced := h.router.Fenced(view)
+	for _, a := range h.router.Addresses(view, r.client.Session) {
+		if fenced[a.Node] {
+			continue
+		}
+		b := kmsg.NewMetadataResponseBroker()
+		b.NodeID, b.Host, b.Port, b.Rack = int32(a.Node), a.Host, a.Port, a.Rack
+		resp.Brokers = append(resp.Brokers, b)
+	}
+	return resp, nil
+}
+
+// rejectTopicIDs responds as Kafka does to versions 10 and 11, whose requests have a field for a
+// topic id, but whose responses cannot leave out the name of an unknown topic.
+func rejectTopicIDs(body *kmsg.MetadataRequest) *kmsg.MetadataResponse {
+	resp := kmsg.NewPtrMetadataResponse()
+	for _, want := range body.Topics {
+		t := kmsg.NewMetadataResponseTopic()
+		t.Topic, t.TopicID, t.ErrorCode = cmp.Or(want.Topic, new("")), want.TopicID, kerr.InvalidRequest.Code
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+// leaderless returns the partitions of a response that have no leader, or one that may be dead.
+func (h *metadataHandlers) leaderless(topics []kmsg.MetadataResponseTopic) map[routing.PartitionID]segment.Term {
+	partitions := map[routing.PartitionID]segment.Term{}
+	for i := range topics {
+		for j := range topics[i].Partitions {
+			if p := &topics[i].Partitions[j]; p.Leader < 0 || !h.router.Serving(metadata.NodeID(p.Leader)) {
+				partitions[routing.PartitionID{Topic: topics[i].TopicID, Partition: p.Partition}] = 0
+			}
+		}
+	}
+	return partitions
+}
+
+// requestedTopic describes a topic that the request names, after creating it if that is allowed.
+func (h *metadataHandlers) requestedTopic(ctx context.Context, body *kmsg.MetadataRequest, ref routing.TopicRef, mayCreate bool) kmsg.MetadataResponseTopic {
+	t, failure := routing.FindTopic(h.meta.View(), ref)
+	if failure != nil && ref.ID.IsZero() {
+		if err := metadata.CheckTopicName(ref.Name); err != nil {
+			failure = apierror.New(kerr.InvalidTopicException, "")
+		} else if mayCreate {
+			t, failure = h.creator.automatic(ctx, ref.Name)
+		}
+	}
+	if failure == nil {
+		return h.describeTopic(t, body.IncludeTopicAuthorizedOperations)
+	}
+	entry := kmsg.NewMetadataResponseTopic()
+	entry.ErrorCode, entry.TopicID = failure.Code, ref.ID
+	entry.AuthorizedOperations = math.MinInt32
+	if body.IncludeTopicAuthorizedOperations && ref.ID.IsZero() {
+		entry.AuthorizedOperations = topicOperations
+	}
+	if ref.ID.IsZero() {
+		entry.Topic = &ref.Name
+	}
+	return entry
+}
+
+// describeTopic returns a topic's entry.
+func (h *metadataHandlers) describeTopic(t *metadata.Topic, operations bool) kmsg.MetadataResponseTopic {
+	entry := kmsg.NewMetadataResponseTopic()
+	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, internalTopic(t.Name)
+	entry.AuthorizedOperations = math.MinInt32
+	if operations {
+		entry.AuthorizedOperations = topicOperations
+	}
+	entry.Partitions = make([]kmsg.MetadataResponseTopicPartition, t.Announced())
+	for i := range entry.Partitions {
+		entry.Partitions[i] = h.describePartition(t, int32(i))
+	}
+	return entry
+}
+
+// holders returns the brokers that have or are getting a replica of a partition, the preferred
+// leader first. As in Kafka (KIP-455), the replicas being removed come last until they are gone:
+// one of them may be the only one left, and lead.
+func holders(p *metadata.Partition) []int32 {
+	all := make([]int32, 0, len(p.Replicas)+len(p.Leaving))
+	for _, r := range p.Replicas {
+		all = append(all, int32(r.Node))
+	}
+	for _, r := range p.Leaving { // includes a lost replica whose replacement is on the same broker
+		if !slices.Contains(all, int32(r.Node)) {
+			all = append(all, int32(r.Node))
+		}
+	}
+	return all
+}
+
+// describePartition returns a partition's entry. Without a known leader it has
+// LEADER_NOT_AVAILABLE, after which clients retry.
+func (h *metadataHandlers) describePartition(t *metadata.Topic, number int32) kmsg.MetadataResponseTopicPartition {
+	sp := kmsg.NewMetadataResponseTopicPartition()
+	sp.Partition, sp.Leader, sp.LeaderEpoch = number, -1, -1
+	sp.Replicas, sp.ISR, sp.OfflineReplicas = holders(&t.Partitions[number]), []int32{}, []int32{}
+	for _, id := range sp.Replicas {
+		if !h.router.Alive(metadata.NodeID(id)) {
+			sp.OfflineReplicas = append(sp.OfflineReplicas, id)
+		}
+	}
+	l, ok := h.router.Leader(t.ID, number)
+	for _, node := range l.InSync {
+		// The leader's last report may be older or newer than this broker's metadata.
+		if slices.Contains(sp.Replicas, int32(node)) {
+			sp.ISR = append(sp.ISR, int32(node))
+		}
+	}
+	if !ok || l.Node == replication.NoLeader {
+		sp.ErrorCode = kerr.LeaderNotAvailable.Code
+		return sp
+	}
+	sp.Leader, sp.LeaderEpoch = int32(l.Node), int32(l.Term)
+	return sp
+}

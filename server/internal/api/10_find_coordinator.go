@@ -1,0 +1,86 @@
+package api
+
+import (
+	"context"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
+)
+
+// FindCoordinator (key 10). Version 1 adds the coordinator type, 4 several keys in one request.
+//
+// A group's coordinator is the leader of its partition of __consumer_offsets. The first request
+// creates that topic.
+
+const (
+	// The coordinator types.
+	groupCoordinator       = 0
+	transactionCoordinator = 1
+	// maxCoordinatorKey bounds the name of a group, as its records do.
+	maxCoordinatorKey = math.MaxInt16
+)
+
+func (h *metadataHandlers) findCoordinator(ctx context.Context, r *request) (kmsg.Response, error) {
+	body := r.Body.(*kmsg.FindCoordinatorRequest)
+	resp := kmsg.NewPtrFindCoordinatorResponse()
+	if body.Version >= 4 {
+		for _, key := range body.CoordinatorKeys {
+			resp.Coordinators = append(resp.Coordinators, h.coordinatorEntry(ctx, r, body.CoordinatorType, key))
+		}
+		return resp, nil
+	}
+	c := h.coordinatorEntry(ctx, r, body.CoordinatorType, body.CoordinatorKey)
+	resp.ErrorCode, resp.ErrorMessage = c.ErrorCode, c.ErrorMessage
+	resp.NodeID, resp.Host, resp.Port = c.NodeID, c.Host, c.Port
+	return resp, nil
+}
+
+// coordinatorEntry returns the response for one key.
+func (h *metadataHandlers) coordinatorEntry(ctx context.Context, r *request, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
+	c := kmsg.NewFindCoordinatorResponseCoordinator()
+	c.Key, c.NodeID, c.Port = key, -1, -1
+	a, failure := h.coordinatorOf(ctx, r.client, kind, key)
+	if failure != nil {
+		c.ErrorCode, c.ErrorMessage = failure.Code, failure.Text()
+		return c
+	}
+	c.NodeID, c.Host, c.Port = int32(a.Node), a.Host, a.Port
+	return c
+}
+
+func (h *metadataHandlers) coordinatorOf(ctx context.Context, c *client, kind int8, key string) (routing.Address, *apierror.Error) {
+	switch {
+	case kind == transactionCoordinator:
+		h.logger.Info("refused a transactional producer: "+apierror.NoTransactions, "transactional_id", key, "client", c.RemoteAddr)
+		return routing.Address{}, apierror.New(kerr.TransactionalIDAuthorizationFailed, apierror.NoTransactions)
+	case kind != groupCoordinator:
+		return routing.Address{}, apierror.New(kerr.InvalidRequest, "this version coordinates consumer groups only: share groups are not available")
+	case len(key) > maxCoordinatorKey:
+		return routing.Address{}, apierror.New(kerr.InvalidGroupID, "the group id is too long")
+	}
+	topic, failure := h.creator.offsets(ctx)
+	if failure != nil {
+		if ctx.Err() == nil { // otherwise the client has disconnected or the broker is stopping
+			h.creator.warnOffsets(failure)
+		}
+		return routing.Address{}, apierror.New(kerr.CoordinatorNotAvailable, failure.Message)
+	}
+	number := groups.PartitionFor(key, int32(len(topic.Partitions)))
+	h.router.AwaitLeaders(ctx, map[routing.PartitionID]segment.Term{{Topic: topic.ID, Partition: number}: 0}, routing.LeaderWait, c.Backlogged)
+	l, ok := h.router.Leader(topic.ID, number)
+	if !ok || l.Node == replication.NoLeader {
+		return routing.Address{}, apierror.New(kerr.CoordinatorNotAvailable, "")
+	}
+	b, ok := h.meta.View().Broker(l.Node)
+	if !ok {
+		return routing.Address{}, apierror.New(kerr.CoordinatorNotAvailable, "")
+	}
+	return h.router.Address(b, c.Session), nil
+}

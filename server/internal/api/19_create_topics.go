@@ -1,0 +1,141 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/wire"
+)
+
+// CreateTopics (key 19). Version 4 lets -1 stand for the broker's defaults, 5 adds the topic's
+// configs to the response (KIP-525), 7 its id.
+//
+// Any broker accepts the request and forwards the change to the metadata leader. It responds when
+// the topic has leaders or the timeout expires; the topic exists either way.
+
+// errDuplicateTopic rejects a topic that one request names more than once.
+var errDuplicateTopic = apierror.New(kerr.InvalidRequest, "Duplicate topic name: the request names the topic more than once")
+
+// topicHandlers serves the APIs that create and delete topics and partitions.
+type topicHandlers struct {
+	meta    *metadataClient
+	router  *routing.Router
+	configs *configs.Live
+	creator *topicCreator
+}
+
+func (h *topicHandlers) createTopics(ctx context.Context, r *request) (kmsg.Response, error) {
+	body := r.Body.(*kmsg.CreateTopicsRequest)
+	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
+	defer cancel()
+	early := h.meta.awaitBootstrap(ctx)
+	resp := kmsg.NewPtrCreateTopicsResponse()
+	for want, repeated := range wire.Distinct(body.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
+		entry := kmsg.NewCreateTopicsResponseTopic()
+		entry.Topic, entry.Configs = want.Topic, []kmsg.CreateTopicsResponseTopicConfig{}
+		failure := early
+		if repeated {
+			failure = errDuplicateTopic
+		}
+		if failure == nil {
+			failure = h.createTopic(ctx, want, body.ValidateOnly, &entry)
+		}
+		if failure != nil {
+			entry.ErrorCode, entry.ErrorMessage = failure.Code, failure.Text()
+		}
+		resp.Topics = append(resp.Topics, entry)
+	}
+	waiting, cancelWait := context.WithTimeout(ctx, leadersWait)
+	defer cancelWait()
+	for i := range resp.Topics {
+		if t, ok := h.meta.View().Topic(resp.Topics[i].TopicID); ok {
+			h.creator.awaitLeaders(waiting, t)
+		}
+	}
+	return resp, nil
+}
+
+// createTopic creates or only validates one topic of the request, and describes it in entry.
+func (h *topicHandlers) createTopic(ctx context.Context, want *kmsg.CreateTopicsRequestTopic, validate bool, entry *kmsg.CreateTopicsResponseTopic) *apierror.Error {
+	view := h.meta.View()
+	spec, failure := h.specOf(view, want)
+	if failure != nil {
+		return failure
+	}
+	var t *metadata.Topic
+	if validate {
+		t, failure = h.creator.validate(view, spec)
+	} else {
+		t, failure = h.creator.create(ctx, spec)
+	}
+	if failure != nil {
+		return failure
+	}
+	entry.TopicID, entry.NumPartitions, entry.ReplicationFactor = t.ID, int32(len(t.Partitions)), int16(replicasOf(t.Partitions))
+	entry.Configs = h.configs.Broker().DescribeNewTopic(t.Configs, internalTopic(want.Topic))
+	return nil
+}
+
+// replicasOf returns a topic's replication factor.
+func replicasOf(partitions []metadata.Partition) int {
+	if len(partitions) == 0 {
+		return 0
+	}
+	return len(partitions[0].Replicas)
+}
+
+// specOf parses a topic of the request. Of several errors it returns the one that Kafka does. In
+// particular, an existing topic is reported as such whatever else is wrong.
+func (h *topicHandlers) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) (*topicSpec, *apierror.Error) {
+	if f := cmp.Or(checkNewName(view, want.Topic), checkReserved(want.Topic)); f != nil {
+		return nil, f
+	}
+	spec := &topicSpec{name: want.Topic, partitions: want.NumPartitions, factor: want.ReplicationFactor, configs: map[string]string{}}
+	for _, c := range want.Configs {
+		if c.Value == nil {
+			return nil, apierror.New(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)
+		}
+		spec.configs[c.Name] = configs.StoredTopicValue(c.Name, *c.Value) // of two the last one counts, as in Kafka
+	}
+	if len(want.ReplicaAssignment) == 0 {
+		return spec, nil
+	}
+	if f := h.creator.checkNewConfigs(view, spec.configs); f != nil {
+		return nil, f
+	}
+	if want.NumPartitions != -1 || want.ReplicationFactor != -1 {
+		return nil, apierror.New(kerr.InvalidRequest, "with an assignment, partitions and replication factor must be -1")
+	}
+	var failure *apierror.Error
+	spec.assignment, failure = assignmentOf(want.ReplicaAssignment)
+	return spec, failure
+}
+
+// assignmentOf parses a manual assignment. It must list each partition from 0 on exactly once, all
+// with the same number of replicas.
+func assignmentOf(want []kmsg.CreateTopicsRequestTopicReplicaAssignment) ([][]metadata.NodeID, *apierror.Error) {
+	if len(want) > maxPartitions {
+		return nil, apierror.New(kerr.InvalidPartitions, fmt.Sprintf("%d partitions; at most %d are possible", len(want), maxPartitions))
+	}
+	assignment := make([][]metadata.NodeID, len(want))
+	for _, a := range want {
+		switch {
+		case a.Partition < 0 || int(a.Partition) >= len(want) || assignment[a.Partition] != nil:
+			return nil, apierror.New(kerr.InvalidReplicaAssignment, "an assignment names every partition from 0 on once")
+		case len(a.Replicas) == 0 || len(a.Replicas) != len(want[0].Replicas):
+			return nil, apierror.New(kerr.InvalidReplicaAssignment, "all partitions need the same number of replicas, at least one")
+		}
+		for _, id := range a.Replicas {
+			assignment[a.Partition] = append(assignment[a.Partition], metadata.NodeID(id))
+		}
+	}
+	return assignment, nil
+}

@@ -1,0 +1,123 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/wire"
+)
+
+// deleteTopics handles DeleteTopics (key 20). Version 5 adds error messages, 6 deletion by topic
+// id.
+//
+// It responds when the deletion is committed and the live brokers have removed their files. A
+// broker that is down removes them when it returns. One that takes longer than removalWait is not
+// waited for; the topic is deleted regardless.
+func (h *topicHandlers) deleteTopics(ctx context.Context, r *request) (kmsg.Response, error) {
+	body := r.Body.(*kmsg.DeleteTopicsRequest)
+	ctx, cancel := changeContext(ctx, body.TimeoutMillis)
+	defer cancel()
+	resp := kmsg.NewPtrDeleteTopicsResponse()
+	var wanted []kmsg.DeleteTopicsRequestTopic
+	for i := range body.TopicNames {
+		wanted = append(wanted, kmsg.DeleteTopicsRequestTopic{Topic: &body.TopicNames[i]})
+	}
+	for _, t := range body.Topics {
+		if ref := topicToDelete(&t); ref.Name != "" && !ref.ID.IsZero() || t.Topic == nil && ref.ID.IsZero() {
+			resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID,
+				ErrorCode: kerr.InvalidRequest.Code, ErrorMessage: new("name a topic either by its name or by its id")})
+		} else {
+			wanted = append(wanted, t)
+		}
+	}
+	view := h.meta.recentView(ctx) // the topic may have been created through another broker just now
+	for want, repeated := range wire.Distinct(wanted, topicToDelete) {
+		entry := kmsg.NewDeleteTopicsResponseTopic()
+		entry.Topic, entry.TopicID = want.Topic, want.TopicID
+		failure := errDuplicateTopic
+		if !repeated {
+			failure = h.deleteTopic(ctx, view, body.Version, &entry)
+		}
+		if failure != nil {
+			entry.ErrorCode, entry.ErrorMessage = failure.Code, failure.Text()
+		}
+		resp.Topics = append(resp.Topics, entry)
+	}
+	h.awaitRemoval(ctx, resp.Topics)
+	return resp, nil
+}
+
+// removalWait bounds the wait for the files of deleted topics to be removed.
+const removalWait = 5 * time.Second
+
+// awaitRemoval waits until no live broker has files of the deleted topics.
+func (h *topicHandlers) awaitRemoval(ctx context.Context, topics []kmsg.DeleteTopicsResponseTopic) {
+	ctx, cancel := context.WithTimeout(ctx, removalWait)
+	defer cancel()
+	changed := make(chan struct{}, 1)
+	defer h.meta.WatchMetadata(changed)()
+	for len(topics) > 0 {
+		record, open := h.meta.View().Deletion(topics[0].TopicID)
+		if !open || !slices.ContainsFunc(record.Waiting, h.router.Serving) {
+			topics = topics[1:]
+			continue
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		case <-h.meta.stopping.Done():
+			return
+		}
+	}
+}
+
+// topicToDelete returns the topic that an entry of the request names.
+func topicToDelete(t *kmsg.DeleteTopicsRequestTopic) routing.TopicRef {
+	if t.Topic == nil {
+		return routing.TopicRef{ID: t.TopicID}
+	}
+	return routing.TopicRef{Name: *t.Topic, ID: t.TopicID}
+}
+
+// deleteTopic deletes the topic whose name or id is in entry, and fills in the other.
+func (h *topicHandlers) deleteTopic(ctx context.Context, view *metadata.View, version int16, entry *kmsg.DeleteTopicsResponseTopic) *apierror.Error {
+	ref := topicToDelete(&kmsg.DeleteTopicsRequestTopic{Topic: entry.Topic, TopicID: entry.TopicID})
+	t, failure := routing.FindTopic(view, ref)
+	if failure != nil {
+		return apierror.New(kerr.TypedErrorForCode(failure.Code), unknownTopicText)
+	}
+	entry.Topic, entry.TopicID = &t.Name, t.ID
+	const disabled = "Topic deletion is disabled: delete.topic.enable is false on this broker"
+	switch {
+	case !h.configs.Static().DeleteTopics && version < 3: // its clients do not know the other code
+		return apierror.New(kerr.InvalidRequest, disabled)
+	case !h.configs.Static().DeleteTopics:
+		return apierror.New(kerr.TopicDeletionDisabled, disabled)
+	case internalTopic(t.Name):
+		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))
+	}
+	if _, err := h.meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: h.lastTerm(t)}); err != nil {
+		return apierror.FromChange(err)
+	}
+	return nil
+}
+
+// lastTerm returns the highest known leader epoch of a topic, so that a later topic of the same
+// name starts above it.
+func (h *topicHandlers) lastTerm(t *metadata.Topic) uint64 {
+	var last uint64
+	for i := range t.Partitions {
+		l, _ := h.router.Leader(t.ID, int32(i))
+		last = max(last, uint64(l.Term))
+	}
+	return last
+}

@@ -1,0 +1,126 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+// Storage is what DescribeLogDirs needs to know about the data directory.
+type Storage interface {
+	// DiskSpace measures the volume.
+	DiskSpace() replication.DiskSpace
+	// Unhealed returns the replicas whose corruption is not repaired yet.
+	Unhealed() []replication.Unhealed
+}
+
+// logDirHandler serves DescribeLogDirs.
+type logDirHandler struct {
+	router   *routing.Router
+	storage  Storage
+	dataDir  string
+	sampling sync.Mutex // held by addUsage
+}
+
+// describeLogDirs handles DescribeLogDirs (key 35). Version 2 adds flexible encoding, 3 a top-level
+// error code, 4 the size of the volume, 5 whether the directory is cordoned, as that of a drained
+// broker is. A broker has one data directory and describes its own replicas. A replica's size
+// includes a snapshot that it is receiving.
+func (h *logDirHandler) describeLogDirs(ctx context.Context, r *request) (kmsg.Response, error) {
+	body := r.Body.(*kmsg.DescribeLogDirsRequest)
+	view := h.router.View()
+	dir := kmsg.NewDescribeLogDirsResponseDir()
+	dir.Dir, dir.IsCordoned = h.dataDir, view.Drained(h.router.Node())
+	space := h.storage.DiskSpace()
+	dir.TotalBytes, dir.UsableBytes = space.Total, space.Free
+	if space.Low {
+		dir.UnknownTags.Set(tags.LowSpace, []byte(space.String()))
+	}
+	if unhealed := h.storage.Unhealed(); len(unhealed) > 0 {
+		list, _ := json.Marshal(unhealed) // strings and numbers cannot fail
+		dir.UnknownTags.Set(tags.Unhealed, list)
+	}
+	if body.Topics == nil {
+		for t := range view.Topics() {
+			dir.Topics = h.appendLogs(dir.Topics, t, nil)
+		}
+	}
+	wanted := map[string][]int32{} // a request may repeat topics and partitions
+	for _, t := range body.Topics {
+		wanted[t.Topic] = append(wanted[t.Topic], t.Partitions...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		if t, ok := view.TopicNamed(name); ok && len(wanted[name]) > 0 {
+			slices.Sort(wanted[name])
+			dir.Topics = h.appendLogs(dir.Topics, t, slices.Compact(wanted[name]))
+		}
+	}
+	body.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == tags.Usage {
+			h.addUsage(ctx, view, dir.Topics)
+		}
+	})
+	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	resp.Dirs = append(resp.Dirs, dir)
+	return resp, nil
+}
+
+// appendLogs appends a topic's replicas on this broker. A nil numbers means all partitions.
+func (h *logDirHandler) appendLogs(all []kmsg.DescribeLogDirsResponseDirTopic, t *metadata.Topic, numbers []int32) []kmsg.DescribeLogDirsResponseDirTopic {
+	if numbers == nil {
+		for i := range t.Partitions {
+			numbers = append(numbers, int32(i))
+		}
+	}
+	entry := kmsg.NewDescribeLogDirsResponseDirTopic()
+	entry.Topic = t.Name
+	for _, number := range numbers {
+		p, ok := h.router.Replica(t.ID, number)
+		if !ok {
+			continue
+		}
+		sp := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
+		sp.Partition, sp.Size = number, p.Log().Size()+p.Copied()
+		entry.Partitions = append(entry.Partitions, sp)
+	}
+	if len(entry.Partitions) == 0 {
+		return all
+	}
+	return append(all, entry)
+}
+
+// Limits on the cost of one request: the samples for a topic (but at least one for each partition),
+// the samples for a partition, and the time.
+const (
+	topicSamples     = 256
+	partitionSamples = 32
+	samplingTime     = 2 * time.Second
+)
+
+// addUsage fills in tags.Usage. One request samples at a time, which bounds the memory.
+func (h *logDirHandler) addUsage(ctx context.Context, view *metadata.View, topics []kmsg.DescribeLogDirsResponseDirTopic) {
+	ctx, cancel := context.WithTimeout(ctx, samplingTime)
+	defer cancel()
+	h.sampling.Lock()
+	defer h.sampling.Unlock()
+	for _, entry := range topics {
+		t, _ := view.TopicNamed(entry.Topic) // topics was built from this view
+		places := min(1+topicSamples/len(entry.Partitions), partitionSamples)
+		for i := range entry.Partitions {
+			if p, ok := h.router.Replica(t.ID, entry.Partitions[i].Partition); ok {
+				usage, _ := json.Marshal(p.Log().Usage(ctx, places)) // numbers cannot fail
+				entry.Partitions[i].UnknownTags.Set(tags.Usage, usage)
+			}
+		}
+	}
+}

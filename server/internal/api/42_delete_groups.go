@@ -1,0 +1,13 @@
+package api
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// deleteGroups handles DeleteGroups (key 42), which deletes groups without members. The logic and
+// the version notes are in server/groups/42_delete_groups.go.
+func (h *groupHandlers) deleteGroups(ctx context.Context, r *request) (kmsg.Response, error) {
+	return h.forward(ctx, r)
+}

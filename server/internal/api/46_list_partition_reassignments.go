@@ -1,0 +1,58 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// listPartitionReassignments handles ListPartitionReassignments (key 46, KIP-455). It lists those
+// of the requested partitions that are being reassigned; a null list means all. Any broker responds
+// from its own copy of the metadata, where a partition stays listed until its leader reports that
+// the Raft group has reached the target. Rebuilding a lost replica on the same broker is not a
+// reassignment.
+func (h *partitionHandlers) listPartitionReassignments(_ context.Context, r *request) (kmsg.Response, error) {
+	body := r.Body.(*kmsg.ListPartitionReassignmentsRequest)
+	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
+	view := h.meta.View()
+	if body.Topics == nil {
+		for t := range view.Topics() {
+			listMoves(resp, t, nil)
+		}
+		return resp, nil
+	}
+	for i := range body.Topics {
+		if t, ok := view.TopicNamed(body.Topics[i].Topic); ok {
+			listMoves(resp, t, body.Topics[i].Partitions)
+		}
+	}
+	return resp, nil
+}
+
+// listMoves appends a topic's reassignments. If only is not empty, it restricts the partitions.
+func listMoves(resp *kmsg.ListPartitionReassignmentsResponse, t *metadata.Topic, only []int32) {
+	entry := kmsg.NewListPartitionReassignmentsResponseTopic()
+	entry.Topic = t.Name
+	for i := range t.Partitions {
+		adding, removing := t.Partitions[i].Moves()
+		if len(adding)+len(removing) == 0 || len(only) > 0 && !slices.Contains(only, int32(i)) {
+			continue
+		}
+		p := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
+		p.Partition = int32(i)
+		p.Replicas, p.AddingReplicas, p.RemovingReplicas = holders(&t.Partitions[i]), []int32{}, []int32{}
+		for _, node := range adding {
+			p.AddingReplicas = append(p.AddingReplicas, int32(node))
+		}
+		for _, node := range removing {
+			p.RemovingReplicas = append(p.RemovingReplicas, int32(node))
+		}
+		entry.Partitions = append(entry.Partitions, p)
+	}
+	if len(entry.Partitions) > 0 {
+		resp.Topics = append(resp.Topics, entry)
+	}
+}

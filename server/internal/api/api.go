@@ -1,0 +1,149 @@
+package api
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/fetch"
+	"github.com/millrace/millrace/server/internal/api/produce"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// Cluster is the replication layer. Each group of handlers gets only its own part of it.
+type Cluster interface {
+	routing.Cluster
+	Metadata
+	Leadership
+	Storage
+	// Quorum returns the state of the metadata group, as its leader reports it.
+	Quorum(ctx context.Context) (replication.Quorum, error)
+}
+
+// Meter counts requests and records.
+type Meter interface {
+	produce.Meter
+	fetch.Meter
+	// Responded counts a request with the first error code of its response, or as having closed its
+	// connection.
+	Responded(key, code int16, took time.Duration, closed bool)
+	// Prune drops the counters of topics that are not in the latest view.
+	Prune(latest func() *metadata.View)
+}
+
+// Deps is what a Dispatcher needs. All fields are required.
+type Deps struct {
+	Cluster Cluster
+	Router  *routing.Router
+	Configs *configs.Live
+	Memory  *admission.Memory
+	Meter   Meter
+	Logger  *slog.Logger
+	// Startup is what DescribeConfigs and DescribeLogDirs report. DataDir must be absolute.
+	Startup configs.Startup
+	// Process returns the broker's part of its status. It must not touch the disk.
+	Process func() Process
+	// Stopping is done once the broker begins to stop. It ends the waits that would delay that, such
+	// as that of a member for a rebalance.
+	Stopping context.Context
+	// Draining is done once the broker has transferred its leaderships, and only finishes the
+	// requests in flight. It ends long polls.
+	Draining context.Context
+}
+
+// Dispatcher passes each request through the chain to the handler of its API.
+type Dispatcher struct {
+	table     table
+	chain     chain
+	accepted  atomic.Uint64 // client connections so far
+	groups    *groupHandlers
+	deletions *deletionWatcher
+}
+
+// New returns a Dispatcher, whose group coordinator leads nothing until Run.
+func New(deps Deps) *Dispatcher {
+	d, _ := newDispatcher(deps)
+	return d
+}
+
+// handlers holds the groups of handlers while the table is built.
+type handlers struct {
+	produce     produceHandler
+	fetch       fetchHandler
+	logs        *logHandlers
+	metadata    *metadataHandlers
+	groups      *groupHandlers
+	topics      *topicHandlers
+	partitions  *partitionHandlers
+	configs     *configHandlers
+	cluster     *clusterHandlers
+	logDirs     *logDirHandler
+	producerIDs *producerIDs
+	versions    *versionsHandler
+}
+
+func newDispatcher(deps Deps) (*Dispatcher, handlers) {
+	d := &Dispatcher{chain: newChain(deps.Meter)}
+	router, live, logger := deps.Router, deps.Configs, deps.Logger
+	meta := &metadataClient{Metadata: deps.Cluster, stopping: deps.Stopping}
+	creator := newTopicCreator(meta, router, live, logger)
+	d.groups = newGroupHandlers(deps, meta, func() uint64 { return d.accepted.Load() + 1 })
+	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
+	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, process: deps.Process}
+	h := handlers{
+		produce: produceHandler{produce.New(produce.Deps{
+			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
+		fetch: fetchHandler{fetch.New(fetch.Deps{
+			Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
+		logs:        &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},
+		metadata:    &metadataHandlers{meta: meta, router: router, configs: live, creator: creator, logger: logger},
+		groups:      d.groups,
+		topics:      &topicHandlers{meta: meta, router: router, configs: live, creator: creator},
+		partitions:  &partitionHandlers{meta: meta, router: router, leadership: deps.Cluster},
+		configs:     &configHandlers{meta: meta, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger)},
+		cluster:     &clusterHandlers{meta: meta, router: router, quorum: deps.Cluster.Quorum, status: status},
+		logDirs:     &logDirHandler{router: router, storage: deps.Cluster, dataDir: deps.Startup.DataDir},
+		producerIDs: newProducerIDs(meta, logger),
+		versions:    &versionsHandler{meta: meta},
+	}
+	d.table = newTable(h)
+	h.versions.table = d.table
+	return d, h
+}
+
+// ListenerConfig returns the configuration of a client listener whose requests go to handler.
+func ListenerConfig(handler network.Handler, deps Deps) network.Config {
+	live, static := deps.Configs, deps.Configs.Static()
+	return network.Config{
+		Name: "PLAINTEXT", Handler: handler, Memory: deps.Memory, Logger: deps.Logger,
+		MaxRequestBytes: static.RequestMaxBytes, MaxInFlight: static.InFlight, IdleTimeout: static.Idle,
+		ConnectionLimit: func(host string, total, fromHost int) (string, int) {
+			return live.Broker().ConnectionLimit(host, total, fromHost)
+		},
+		CreationRate: func() int { return live.Broker().CreationRate },
+		FileLimit:    network.FileLimit,
+	}
+}
+
+// Run keeps the group coordinator and the per-topic state in step with the cluster until ctx ends.
+func (d *Dispatcher) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { d.deletions.run(ctx) })
+	d.groups.run(ctx)
+}
+
+// Groups returns the group coordinator, for metrics.
+func (d *Dispatcher) Groups() *groups.Coordinator { return d.groups.coordinator }
+
+// Close stops the group coordinator. The caller must have closed all connections.
+func (d *Dispatcher) Close() error { return d.groups.coordinator.Close() }

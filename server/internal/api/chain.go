@@ -1,0 +1,89 @@
+package api
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// link is one step of the chain that wraps every handler.
+type link interface {
+	// admit decides about a request before its handler starts. It runs on the connection's reader, so
+	// it sees the requests in order, and a rejected Produce writes nothing. A response rejects the
+	// request with that response, an error closes the connection, and two nils let the request pass.
+	admit(*request) (rejection kmsg.Response, err error)
+	// done sees the outcome of a request before the response is written, even if a link has rejected
+	// it. It runs on the connection's writer. The response is nil after an error, and for acks=0.
+	done(*request, *network.Response, error)
+}
+
+// chain is the links in the order in which they see a request.
+type chain []link
+
+// newChain returns the broker's chain. Produce and Fetch pass through it, so a link must not
+// allocate or lock for a request that it admits.
+func newChain(m Meter) chain { return chain{authenticate{}, authorize{}, throttle{}, meter{m}} }
+
+// admit returns the first rejection. The links after the one that rejects are not asked.
+func (c chain) admit(r *request) (kmsg.Response, error) {
+	for _, l := range c {
+		if rejection, err := l.admit(r); rejection != nil || err != nil {
+			return rejection, err
+		}
+	}
+	return nil, nil
+}
+
+func (c chain) done(r *request, response *network.Response, err error) {
+	for _, l := range c {
+		l.done(r, response, err)
+	}
+}
+
+// authenticate allows only the preAuth APIs on a connection without a principal. Every listener
+// gives its connections the principal network.Anonymous, so all requests pass.
+type authenticate struct{}
+
+func (authenticate) admit(r *request) (kmsg.Response, error) {
+	if r.client.Principal == "" && !r.row.preAuth {
+		return nil, fmt.Errorf("the client sent %s before it authenticated", r.row.name)
+	}
+	return nil, nil
+}
+
+func (authenticate) done(*request, *network.Response, error) {}
+
+// authorize applies a row's acl. There are no ACLs, so every principal has every permission, and
+// only a row that declares no acl is denied.
+type authorize struct{}
+
+func (authorize) admit(r *request) (kmsg.Response, error) {
+	if len(r.row.acl) == 0 {
+		return nil, fmt.Errorf("%s is denied: its row in the API table declares no acl", r.row.name)
+	}
+	return nil, nil
+}
+
+func (authorize) done(*request, *network.Response, error) {}
+
+// throttle is the place of client quotas. There are none, so all requests pass.
+type throttle struct{}
+
+func (throttle) admit(*request) (kmsg.Response, error)   { return nil, nil }
+func (throttle) done(*request, *network.Response, error) {}
+
+// meter counts every request by its first error code, and measures its duration.
+type meter struct{ Meter }
+
+func (meter) admit(*request) (kmsg.Response, error) { return nil, nil }
+
+func (m meter) done(r *request, response *network.Response, err error) {
+	var code int16 // also for acks=0, which has no response
+	if response != nil {
+		code = response.ErrorCode
+	}
+	m.Responded(r.Key, code, time.Since(r.Received), err != nil)
+}

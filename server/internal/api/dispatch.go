@@ -1,0 +1,81 @@
+package api
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/api/produce"
+	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/wire"
+)
+
+// Route implements network.Handler.
+func (d *Dispatcher) Route(key int16) network.Route {
+	row := d.table.lookup(key)
+	if row == nil {
+		return network.Route{}
+	}
+	return network.Route{
+		API:  wire.API{Name: row.name, MinVersion: max(row.min, row.served), MaxVersion: row.max},
+		Mode: row.mode, Large: row.large, Idempotent: row.idempotent,
+	}
+}
+
+// Connect implements network.Handler.
+func (d *Dispatcher) Connect(s *network.Session) network.SessionHandler {
+	return &client{Session: s, dispatcher: d, number: d.accepted.Add(1)}
+}
+
+// client is the handlers' state of one connection.
+type client struct {
+	*network.Session
+	dispatcher *Dispatcher
+	// number counts the broker's connections in the order in which they were accepted, from 1.
+	number uint64
+	// software is the name that the client gave in ApiVersions. Only the connection's writer uses it.
+	software string
+	pipeline produce.Pipeline
+}
+
+// request is a request that has begun.
+type request struct {
+	*network.Request
+	row     *row
+	client  *client
+	produce *produce.Request // set by the begin of Produce
+
+	// rejection or err is set if the chain has rejected the request.
+	rejection kmsg.Response
+	err       error
+}
+
+// Begin implements network.SessionHandler.
+func (c *client) Begin(ctx context.Context, in *network.Request) network.Pending {
+	r := &request{Request: in, row: c.dispatcher.table.lookup(in.Key), client: c}
+	r.rejection, r.err = c.dispatcher.chain.admit(r)
+	if r.row.begin != nil && !r.rejected() {
+		r.row.begin(ctx, r)
+		return r
+	}
+	c.pipeline.Flush()
+	return r
+}
+
+func (r *request) rejected() bool { return r.rejection != nil || r.err != nil }
+
+// Respond implements network.Pending.
+func (r *request) Respond(ctx context.Context) (*network.Response, error) {
+	switch {
+	case r.err != nil:
+		return nil, r.err
+	case r.rejection != nil:
+		return encode(r, r.rejection), nil
+	}
+	return r.row.handle(ctx, r)
+}
+
+// Done implements network.Pending.
+func (r *request) Done(response *network.Response, err error) {
+	r.client.dispatcher.chain.done(r, response, err)
+}

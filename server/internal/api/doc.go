@@ -1,0 +1,26 @@
+// Package api serves the Kafka APIs. Its [Dispatcher] is the [network.Handler] of a broker's client
+// listener.
+//
+//	dispatcher := api.New(deps)
+//	go dispatcher.Run(ctx)
+//	listener := network.NewListener(socket, api.ListenerConfig(dispatcher, deps))
+//
+// The caller must also run deps.Router, and calls [Dispatcher.Close] after the listener has closed
+// its connections.
+//
+// # The table and the chain
+//
+// One table has a row for each API, with its versions, its policy and its handler. Every request
+// passes one chain before its handler, and again before its response is written:
+//
+//	authenticate ─► authorize ─► throttle ─► meter ─► handler
+//
+// A handler is a method of a small struct that holds only what its group of APIs needs. Produce and
+// Fetch have packages of their own.
+//
+// # Adding an API
+//
+// Add a row to the table, a file named after the key with the handler, the request's schema to
+// package wire, and a script to testdata/apis. The tests play each script in every version, and
+// fail unless it shows what each field does or says why the field does nothing.
+package api

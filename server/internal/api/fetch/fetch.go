@@ -1,0 +1,322 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+const (
+	// maxFetchWait caps how long a fetch waits for records.
+	maxFetchWait = 60 * time.Second
+	// transferWait bounds how long a fetch on a stopping broker waits for its other partitions to
+	// move (see routing/shutdown.go). If leadership cannot move, records must not be delayed for long.
+	transferWait = 200 * time.Millisecond
+	transferPoll = 10 * time.Millisecond
+)
+
+// request is a fetch in flight.
+type request struct {
+	handler  *Handler
+	body     *kmsg.FetchRequest
+	client   *network.Session
+	software string // the client's name from ApiVersions
+	view     *metadata.View
+	wanted   []*fetchPartition
+	results  []fetchResult
+	bytes    int64 // record bytes in results
+	// claimed is how much of the byte limits the results use. As in Kafka, which fills a limit with
+	// a partial batch, a partition claims its whole limit if an inflated batch did not fit.
+	claimed int64
+	failed  bool                    // a result has an error
+	memory  admission.ResponseClaim // of results
+}
+
+// fetchPartition is a partition that a client wants, as named by a request or
+// kept in a session.
+type fetchPartition struct {
+	ref      routing.TopicRef
+	number   int32
+	epoch    int32
+	offset   segment.Offset
+	maxBytes int32
+	// sent holds the offsets of the last response, so that a session can omit unchanged partitions.
+	sent struct {
+		watermark, start segment.Offset
+		known            bool
+	}
+}
+
+// fetchResult is one partition's part of the response.
+type fetchResult struct {
+	want      *fetchPartition
+	topic     *metadata.Topic // set if the log was read
+	code      int16
+	watermark segment.Offset
+	start     segment.Offset
+	hint      routing.Hint
+	slice     log.Slice
+	bytes     []byte // instead of slice: inflated
+	size      int64
+	claimed   int64 // see request.claimed
+}
+
+// gather polls, and waits for memory if there is none for the first batch. It holds neither memory
+// nor files while it waits, since thousands of fetches may be waiting.
+func (f *request) gather(ctx context.Context) error {
+	err := f.poll(ctx)
+	for err == nil && f.memory.Needed() > 0 && f.bytes == 0 && !f.failed {
+		need := f.memory.Needed()
+		f.release()
+		if err = f.memory.ReservePaced(ctx, need); err == nil {
+			f.collect(ctx)
+		}
+	}
+	return err
+}
+
+// leaderless returns the partitions whose new leader the response should wait for.
+func (f *request) leaderless() map[routing.PartitionID]segment.Term {
+	partitions := map[routing.PartitionID]segment.Term{}
+	for i := range f.results {
+		if result := &f.results[i]; routing.NeedsHint(result.code) {
+			if topic, failure := routing.FindTopic(f.view, result.want.ref); failure == nil {
+				partitions[routing.PartitionID{Topic: topic.ID, Partition: result.want.number}] = 0
+			}
+		}
+	}
+	return partitions
+}
+
+// poll collects until the response is worth sending.
+func (f *request) poll(ctx context.Context) error {
+	wait := min(time.Duration(max(f.body.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)
+	if f.collect(ctx); f.enough() || wait == 0 {
+		return nil
+	}
+	changed := make(chan struct{}, 1)
+	defer f.handler.router.Watch(changed)()
+	for _, p := range f.logs() {
+		defer p.Subscribe(changed)()
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	var check <-chan time.Time
+	if wait > admission.StallCheck {
+		check = time.Tick(admission.StallCheck)
+	}
+	for {
+		// Collect again after subscribing, since records may have arrived in between.
+		f.release()
+		if f.collect(ctx); f.enough() {
+			return nil
+		}
+		dropped := f.memory.Held() > 0
+		if dropped { // less than min_bytes, but too much memory to hold during a long poll
+			f.release()
+		}
+		select {
+		case <-changed:
+			continue
+		case <-check:
+			// Later requests of the connection hold their memory until this one completes.
+			if !f.client.Backlogged() || !f.handler.memory.ShouldEvict(&f.client.Account) {
+				continue
+			}
+		case <-timer.C:
+		case <-f.handler.draining.Done():
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if dropped {
+			f.collect(ctx)
+		}
+		return nil
+	}
+}
+
+// enough reports whether to respond now. As in Kafka, a fetch with min_bytes 0 does not wait. Nor
+// does one that has run out of memory.
+func (f *request) enough() bool {
+	return f.failed || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
+}
+
+// logs returns the logs whose high watermarks the fetch waits for.
+func (f *request) logs() []routing.Log {
+	var logs []routing.Log
+	for _, want := range f.wanted {
+		topic, failure := routing.FindTopic(f.view, want.ref)
+		if failure != nil {
+			continue
+		}
+		if p, _, failure := f.handler.router.Leading(topic, want.number, want.epoch); failure == nil {
+			logs = append(logs, p.Log())
+		}
+	}
+	return logs
+}
+
+// collect reads the available records of every requested partition, within the limits.
+func (f *request) collect(ctx context.Context) {
+	f.view = f.handler.router.View()
+	f.results, f.bytes, f.claimed, f.failed = f.results[:0], 0, 0, false
+	left := f.handler.configs.Static().FetchMaxBytes
+	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
+		left = int64(max(f.body.MaxBytes, 0))
+	}
+	for _, want := range f.wanted {
+		result := fetchResult{want: want, watermark: -1, start: -1, hint: routing.Hint{Node: -1, Epoch: -1}}
+		if failure := f.read(ctx, &result, left); failure != nil {
+			result.code, result.watermark, result.start = failure.Code, -1, -1
+			f.failed = true
+		}
+		result.claimed = max(result.claimed, result.size)
+		left -= result.claimed
+		f.claimed += result.claimed
+		f.bytes += result.size
+		f.results = append(f.results, result)
+	}
+	f.memory.Trim()
+}
+
+// read reads one partition.
+func (f *request) read(ctx context.Context, result *fetchResult, left int64) *apierror.Error {
+	want := result.want
+	topic, failure := routing.FindTopic(f.view, want.ref)
+	if failure != nil {
+		return failure
+	}
+	p, leadership, failure := f.handler.router.Leading(topic, want.number, want.epoch)
+	if failure == nil && !leadership.Ready {
+		failure = apierror.New(kerr.NotLeaderForPartition, "")
+	}
+	if failure != nil {
+		if routing.NeedsHint(failure.Code) {
+			result.hint = f.handler.router.Hint(topic.ID, want.number)
+		}
+		return failure
+	}
+	records := p.Log()
+	result.start, result.watermark = records.StartOffset(), records.HighWatermark() // in this order, start is never above
+	if want.offset < result.start || want.offset > records.NextOffset() {
+		// A wrong OFFSET_OUT_OF_RANGE makes a consumer skip records or read everything again. A
+		// deposed leader would return it for offsets that its successor has acknowledged.
+		if failure := routing.Confirm(ctx, p, leadership.Term); failure != nil {
+			result.hint = f.handler.router.Hint(topic.ID, want.number)
+			return failure
+		}
+		return apierror.New(kerr.OffsetOutOfRange, "")
+	}
+	limit := min(int64(max(want.maxBytes, 0)), left)
+	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 || f.memory.Needed() > 0 {
+		return nil
+	}
+	portion := min(limit, f.handler.configs.Broker().PartitionBytes+int64(max(f.body.MinBytes, 0)))
+	slice, err := records.Read(want.offset, result.watermark, portion, f.bytes == 0)
+	if err == nil && portion < limit && slice.Next < result.watermark && sliceSize(&slice) < int64(max(f.body.MinBytes, 1)) {
+		// The next batch may be large. It must not starve behind other partitions, and the fetch
+		// must not wait for min_bytes while it is available.
+		slice.Release()
+		slice, err = records.Read(want.offset, result.watermark, limit, f.bytes == 0)
+	}
+	if errors.Is(err, log.ErrOffsetOutOfRange) { // the log start has moved meanwhile
+		return apierror.FromRead(err)
+	}
+	if err != nil {
+		f.handler.logger.Error("read records for a consumer", "topic", topic.Name, "partition", want.number, "offset", int64(want.offset), "err", err)
+		return apierror.FromRead(err)
+	}
+	result.topic, result.slice = topic, slice
+	result.size = sliceSize(&slice)
+	if failure := f.inflate(result, f.handler.configs.Topic(topic), limit); failure != nil {
+		result.size = 0
+		result.dropSlice()
+		return failure
+	}
+	f.keep(result)
+	return nil
+}
+
+// keep charges memory for a slice that is sent as stored, or leaves the slice for the next fetch if
+// there is none.
+func (f *request) keep(result *fetchResult) {
+	cost := result.size
+	if result.slice.File != nil {
+		cost = f.handler.memory.FileRangeCost()
+	}
+	if result.size == 0 || result.bytes != nil || !f.memory.TryAdd(cost) {
+		result.size = int64(len(result.bytes))
+		result.dropSlice()
+	}
+}
+
+// dropSlice releases the stored records.
+func (r *fetchResult) dropSlice() {
+	r.slice.Release()
+	r.slice = log.Slice{}
+}
+
+// sliceSize returns the length of a slice in bytes.
+func sliceSize(s *log.Slice) int64 {
+	if s.File != nil {
+		return s.Length
+	}
+	return int64(len(s.Bytes))
+}
+
+// release returns the files and the memory that the results hold.
+func (f *request) release() {
+	for i := range f.results {
+		f.results[i].slice.Release()
+	}
+	clear(f.results)
+	f.results = f.results[:0]
+	f.memory.Release()
+}
+
+// response groups the results by topic, in the order of the request.
+func (f *request) response(session fetchSession) *fetchResponse {
+	resp := &fetchResponse{session: session.id, release: func() { f.release(); session.done() }}
+	hints := map[int32]struct{}{}
+	for i := range f.results {
+		result := &f.results[i]
+		if session.skips(result) {
+			continue
+		}
+		if result.hint.Node >= 0 {
+			hints[result.hint.Node] = struct{}{}
+		}
+		resp.add(result)
+		f.handler.meter.Fetched(result.topic, result.size)
+	}
+	if f.body.Version >= 16 && len(hints) > 0 {
+		resp.brokers = f.handler.router.Endpoints(f.view, f.client, hints)
+	}
+	session.sent(f.results)
+	return resp
+}
+
+// awaitTransfer waits until this broker leads none of the fetch's partitions, and collects again.
+func (f *request) awaitTransfer(ctx context.Context, atMost time.Duration) {
+	waiting, cancel := context.WithTimeout(ctx, min(atMost, transferWait))
+	defer cancel()
+	f.release()
+	for waiting.Err() == nil && len(f.logs()) > 0 {
+		select {
+		case <-time.After(transferPoll):
+		case <-waiting.Done():
+		}
+	}
+	f.collect(ctx)
+}

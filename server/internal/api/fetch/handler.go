@@ -1,0 +1,93 @@
+// Package fetch serves Fetch requests. Its [Handler] owns the fetch sessions, waits for records,
+// and encodes responses whose record sets stay in their segment files.
+//
+//	handler := fetch.New(deps)
+//	response, err := handler.Handle(ctx, request, session, "kgo")
+//
+// A fetch waits until min_bytes are available, a partition has an error, or its time is up. Records
+// are served only by a ready leader, and never from above the high watermark. The first partition
+// with records gets at least one batch, however small the limits (KIP-74). Apart from that batch,
+// the limits apply to the bytes that are sent, even if batches are inflated. There are no
+// transactions, so the last stable offset is the high watermark.
+//
+// The handler claims the memory for its responses itself, so its route must be [network.LongPoll].
+package fetch
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// Meter counts what consumers read.
+type Meter interface {
+	// Fetched counts the record bytes of a response. The topic is nil only if bytes is 0.
+	Fetched(t *metadata.Topic, bytes int64)
+}
+
+// Deps is what a Handler needs.
+type Deps struct {
+	Router  *routing.Router
+	Configs *configs.Live
+	Memory  *admission.Memory
+	Meter   Meter
+	Logger  *slog.Logger
+	// Draining is done once the broker has transferred its leaderships. It ends long polls; a client
+	// whose poll ended earlier would only send it again.
+	Draining context.Context
+}
+
+// Handler serves the Fetch requests of all connections of a broker.
+type Handler struct {
+	router   *routing.Router
+	configs  *configs.Live
+	memory   *admission.Memory
+	meter    Meter
+	logger   *slog.Logger
+	draining context.Context
+	sessions *sessionCache
+}
+
+// New returns a Handler.
+func New(d Deps) *Handler {
+	return &Handler{
+		router: d.Router, configs: d.Configs, memory: d.Memory, meter: d.Meter, logger: d.Logger, draining: d.Draining,
+		sessions: newSessionCache(d.Configs.Static().SessionSlots),
+	}
+}
+
+// Handle serves a request. software is the client's name from ApiVersions, or "". An error closes the
+// connection. The caller must release the response, which holds memory and open files.
+func (h *Handler) Handle(ctx context.Context, r *network.Request, client *network.Session, software string) (*network.Response, error) {
+	body := r.Body.(*kmsg.FetchRequest)
+	session, code := h.sessions.open(body, time.Now())
+	if code != 0 {
+		return encodeFetch(r.Header, &fetchResponse{code: code}), nil
+	}
+	f := &request{handler: h, body: body, client: client, software: software, wanted: session.wanted}
+	f.memory = h.memory.NewResponseClaim(&client.Account)
+	if err := f.gather(ctx); err != nil {
+		f.release()
+		session.done()
+		return nil, err
+	}
+	left := func() time.Duration {
+		return time.Duration(body.MaxWaitMillis)*time.Millisecond - time.Since(r.Received)
+	}
+	if f.failed && h.router.Stopping() && len(f.leaderless()) > 0 {
+		f.awaitTransfer(ctx, left())
+	}
+	if f.failed && (f.bytes == 0 || h.router.Stopping()) && h.router.AwaitLeaders(ctx, f.leaderless(), left(), nil) { // records are not delayed, except at shutdown
+		f.release()
+		f.collect(ctx)
+	}
+	return encodeFetch(r.Header, f.response(session)), nil
+}

@@ -1,0 +1,293 @@
+package fetch
+
+import (
+	"container/list"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/wire"
+)
+
+const (
+	// sessionIdle is how long a session must be unused before it can be evicted.
+	sessionIdle = 2 * time.Minute
+	// maxSessionPartitions bounds the partitions of all sessions of a broker.
+	maxSessionPartitions = 500_000
+	// fetchInitial and fetchFinal are the session epochs that open and close a session.
+	fetchInitial, fetchFinal = 0, -1
+)
+
+// sessionCache holds incremental fetch sessions (KIP-227): a consumer lists its partitions once and
+// then only the changes, and responses omit unchanged partitions. The cache is a bounded LRU; if it
+// is full, a client is served without a session.
+type sessionCache struct {
+	slots int
+
+	mu         sync.Mutex
+	byID       map[int32]*list.Element // of *storedSession
+	byUse      *list.List              // least recently used first
+	partitions int
+	// lent counts the partitions of the incremental fetches in flight. No budget covers them, since
+	// their requests are tiny, and any number of connections may fetch one session and never read.
+	lent int
+}
+
+// storedSession is a session between requests; guarded by the cache.
+type storedSession struct {
+	id    int32
+	epoch int32 // of the next request
+	byIDs bool  // names topics by id
+	used  time.Time
+	order *list.List // of *fetchPartition, in the order in which they are served
+	keys  map[sessionKey]*list.Element
+	gone  int // deletions from keys since the map was allocated
+}
+
+type sessionKey struct {
+	ref    routing.TopicRef
+	number int32
+}
+
+// fetchSession is what one request sees of its session.
+type fetchSession struct {
+	id          int32 // 0 without a session
+	wanted      []*fetchPartition
+	incremental bool
+	cache       *sessionCache
+}
+
+func newSessionCache(slots int) *sessionCache {
+	return &sessionCache{slots: slots, byID: map[int32]*list.Element{}, byUse: list.New()}
+}
+
+// open finds or creates the session of a request, and applies the request's partitions to it. A
+// nonzero code is the error for the whole request.
+func (c *sessionCache) open(body *kmsg.FetchRequest, now time.Time) (fetchSession, int16) {
+	if body.Version < 7 || body.SessionEpoch == fetchFinal || body.SessionEpoch == fetchInitial {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if body.Version >= 7 && body.SessionID != 0 {
+			c.removeLocked(body.SessionID)
+		}
+		s := fetchSession{wanted: requested(body)}
+		if body.Version >= 7 && body.SessionEpoch == fetchInitial {
+			s.id = c.storeLocked(body, s.wanted, now)
+			s.cache = c
+			if s.id != 0 { // the session keeps its own copy
+				s.wanted = c.snapshotLocked(s.id)
+			}
+		}
+		return s, 0
+	}
+	return c.resume(body, now)
+}
+
+// resume continues a session.
+func (c *sessionCache) resume(body *kmsg.FetchRequest, now time.Time) (fetchSession, int16) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	place, ok := c.byID[body.SessionID]
+	if !ok {
+		return fetchSession{}, kerr.FetchSessionIDNotFound.Code
+	}
+	s := place.Value.(*storedSession)
+	if s.epoch != body.SessionEpoch {
+		return fetchSession{}, kerr.InvalidFetchSessionEpoch.Code
+	}
+	if s.byIDs != (body.Version >= 13) {
+		return fetchSession{}, kerr.FetchSessionTopicIDError.Code
+	}
+	if s.epoch++; s.epoch < 0 || s.epoch == math.MaxInt32 {
+		s.epoch = 1
+	}
+	s.used = now
+	c.byUse.MoveToBack(place)
+	for _, p := range requested(body) {
+		if !c.putLocked(s, p, now) {
+			// The client would wait for that partition forever. This makes it open a new session.
+			c.removeLocked(s.id)
+			return fetchSession{}, kerr.FetchSessionIDNotFound.Code
+		}
+	}
+	for i := range body.ForgottenTopics {
+		t := &body.ForgottenTopics[i]
+		for _, number := range t.Partitions {
+			c.forgetLocked(s, sessionKey{routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number})
+		}
+	}
+	if len(s.keys) == 0 { // session id 0 tells the client that it has ended
+		c.removeLocked(s.id)
+		return fetchSession{}, 0
+	}
+	if s.gone > len(s.keys) { // a map keeps the memory of deleted entries, which no budget covers
+		s.keys, s.gone = maps.Collect(maps.All(s.keys)), 0
+	}
+	if c.lent+len(s.keys) > maxSessionPartitions {
+		c.removeLocked(s.id)
+		return fetchSession{}, kerr.FetchSessionIDNotFound.Code
+	}
+	c.lent += len(s.keys)
+	return fetchSession{id: s.id, incremental: true, cache: c, wanted: c.snapshotLocked(s.id)}, 0
+}
+
+// done must be called once, when the response was written or abandoned.
+func (s *fetchSession) done() {
+	if s.incremental {
+		s.cache.mu.Lock()
+		defer s.cache.mu.Unlock()
+		s.cache.lent -= len(s.wanted)
+	}
+}
+
+// requested lists the partitions a request names, each once.
+func requested(body *kmsg.FetchRequest) []*fetchPartition {
+	var all []*fetchPartition
+	for i := range body.Topics {
+		t := &body.Topics[i]
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			want := &fetchPartition{ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: p.Partition, epoch: -1,
+				offset: segment.Offset(p.FetchOffset), maxBytes: p.PartitionMaxBytes}
+			if body.Version >= 9 {
+				want.epoch = max(p.CurrentLeaderEpoch, -1)
+			}
+			all = append(all, want)
+		}
+	}
+	if len(all) < 2 {
+		return all
+	}
+	var once []*fetchPartition
+	for p := range wire.Distinct(all, func(p **fetchPartition) sessionKey { return sessionKey{(*p).ref, (*p).number} }) {
+		once = append(once, *p)
+	}
+	return once
+}
+
+// storeLocked creates a session and returns its id, or 0 if the cache is full.
+func (c *sessionCache) storeLocked(body *kmsg.FetchRequest, wanted []*fetchPartition, now time.Time) int32 {
+	for c.byUse.Len() >= c.slots || c.partitions+len(wanted) > maxSessionPartitions {
+		if !c.evictLocked(now) {
+			return 0
+		}
+	}
+	id := rand.Int32N(math.MaxInt32-1) + 1
+	for c.byID[id] != nil {
+		id = rand.Int32N(math.MaxInt32-1) + 1
+	}
+	s := &storedSession{id: id, epoch: 1, byIDs: body.Version >= 13, used: now, order: list.New(), keys: map[sessionKey]*list.Element{}}
+	c.byID[id] = c.byUse.PushBack(s)
+	for _, p := range wanted {
+		if !c.putLocked(s, p, now) {
+			c.removeLocked(id)
+			return 0
+		}
+	}
+	return id
+}
+
+// evictLocked removes the least recently used session if it has been idle for sessionIdle.
+func (c *sessionCache) evictLocked(now time.Time) bool {
+	oldest := c.byUse.Front()
+	if oldest == nil || now.Sub(oldest.Value.(*storedSession).used) < sessionIdle {
+		return false
+	}
+	c.removeLocked(oldest.Value.(*storedSession).id)
+	return true
+}
+
+// putLocked adds or updates a partition of a session. It returns false if the cache is full, or if
+// the topic's name is longer than any valid one.
+func (c *sessionCache) putLocked(s *storedSession, p *fetchPartition, now time.Time) bool {
+	key := sessionKey{p.ref, p.number}
+	if place, ok := s.keys[key]; ok {
+		kept := place.Value.(*fetchPartition)
+		kept.offset, kept.maxBytes, kept.epoch = p.offset, p.maxBytes, p.epoch
+		return true
+	}
+	for c.partitions >= maxSessionPartitions {
+		if !c.evictLocked(now) {
+			return false
+		}
+	}
+	if len(p.ref.Name) > metadata.MaxTopicName {
+		return false
+	}
+	kept := *p
+	s.keys[key] = s.order.PushBack(&kept)
+	c.partitions++
+	return true
+}
+
+func (c *sessionCache) forgetLocked(s *storedSession, key sessionKey) {
+	if place, ok := s.keys[key]; ok {
+		s.order.Remove(place)
+		delete(s.keys, key)
+		s.gone++
+		c.partitions--
+	}
+}
+
+func (c *sessionCache) removeLocked(id int32) {
+	place, ok := c.byID[id]
+	if !ok {
+		return
+	}
+	c.partitions -= len(place.Value.(*storedSession).keys)
+	c.byUse.Remove(place)
+	delete(c.byID, id)
+}
+
+// snapshotLocked copies a session's partitions, so that the request can use them without the lock.
+func (c *sessionCache) snapshotLocked(id int32) []*fetchPartition {
+	s := c.byID[id].Value.(*storedSession)
+	all := make([]*fetchPartition, 0, s.order.Len())
+	for e := s.order.Front(); e != nil; e = e.Next() {
+		p := *e.Value.(*fetchPartition)
+		all = append(all, &p)
+	}
+	return all
+}
+
+// skips reports whether an incremental response omits the result.
+func (s *fetchSession) skips(r *fetchResult) bool {
+	sent := &r.want.sent
+	return s.incremental && r.code == 0 && r.size == 0 && sent.known &&
+		sent.watermark == r.watermark && sent.start == r.start
+}
+
+// sent records the offsets in the response, and moves partitions that had records to the end, so
+// that a busy partition does not starve the others.
+func (s *fetchSession) sent(results []fetchResult) {
+	if s.cache == nil || s.id == 0 {
+		return
+	}
+	s.cache.mu.Lock()
+	defer s.cache.mu.Unlock()
+	place, ok := s.cache.byID[s.id]
+	if !ok {
+		return
+	}
+	stored := place.Value.(*storedSession)
+	for i := range results {
+		r := &results[i]
+		kept, ok := stored.keys[sessionKey{r.want.ref, r.want.number}]
+		if !ok {
+			continue
+		}
+		p := kept.Value.(*fetchPartition)
+		p.sent.watermark, p.sent.start, p.sent.known = r.watermark, r.start, r.code == 0
+		if r.size > 0 {
+			stored.order.MoveToBack(kept)
+		}
+	}
+}

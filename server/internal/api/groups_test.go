@@ -1,0 +1,190 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+)
+
+// TestLoadFollowsTheEnd: compaction may remove a position, before a coordinator has come to it,
+// for one that was committed since the load began.
+func TestLoadFollowsTheEnd(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.Topic(t, offsetsTopic, 1, nil)
+	p := n.Cluster.Replica(offsetsTopic, 0)
+	term, seen := p.Leadership().Term, 0
+	commit := func() {
+		p.Records.Append(segment.Build([]segment.Record{{Key: []byte("k")}}, segment.BuildOptions{}), term)
+	}
+	commit()
+	apitest.Must(t, offsetsStore(n.Cluster).Load(t.Context(), 0, term, func(segment.Record) error {
+		if seen++; seen == 1 {
+			commit()
+		}
+		return nil
+	}))
+	if seen != 2 {
+		t.Errorf("%d records were loaded", seen)
+	}
+}
+
+func TestGroupSettingsReachTheCoordinator(t *testing.T) {
+	n := newTestNode(t, 1, map[string]string{
+		"millrace.max.groups": "2", "millrace.max.committed.offsets": "1", "millrace.group.state.max.bytes": "2000",
+		"offset.metadata.max.bytes": "0", "group.initial.rebalance.delay.ms": "0",
+	})
+	n.Topic(t, offsetsTopic, 1, nil)
+	n.Topic(t, "t", 2, nil)
+	if err := apitest.JoinWireGroup(t, n.Addr, 2, make([]byte, 1000)).Assign(t, nil); err != kerr.UnknownServerError {
+		t.Errorf("a state over the limit: %v", err)
+	}
+	for _, tt := range []struct {
+		partition int32
+		metadata  string
+		want      error
+	}{
+		{0, "", nil},
+		{0, "x", kerr.OffsetMetadataTooLarge},
+		{1, "", kerr.PolicyViolation},
+	} {
+		commit := &kmsg.OffsetCommitRequest{Version: 8, Group: "g", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{
+			Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: tt.partition, Metadata: &tt.metadata}},
+		}}}
+		code := n.Call(t, commit).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+		if err := kerr.ErrorForCode(code); err != tt.want {
+			t.Errorf("commit %+v: %v", tt, err)
+		}
+	}
+	third := n.Call(t, &kmsg.JoinGroupRequest{Group: "third", SessionTimeoutMillis: 10_000}).(*kmsg.JoinGroupResponse)
+	if third.ErrorCode != kerr.PolicyViolation.Code {
+		t.Errorf("a third group: %v", kerr.ErrorForCode(third.ErrorCode))
+	}
+}
+
+// The members' requests together need several times the request memory, and the leader's SyncGroup
+// is longer than maxOrdinaryFrame.
+func TestGroupLargerThanTheRequestMemory(t *testing.T) {
+	n := newTestNode(t, 1, map[string]string{"millrace.request.memory.bytes": "1048576", "group.initial.rebalance.delay.ms": "0"})
+	n.Topic(t, offsetsTopic, 1, nil)
+	const members = 20
+	g := apitest.JoinWireGroup(t, n.Addr, members, make([]byte, 30_000))
+	apitest.Must(t, g.Assign(t, make([]byte, apitest.MaxOrdinaryFrame/members+1)))
+}
+
+// A JoinGroup request that has returned its memory keeps nothing whose size the client chose.
+func TestWaitingJoinKeepsNothingLarge(t *testing.T) {
+	join := &kmsg.JoinGroupRequest{Reason: new("why"), Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}
+	join.UnknownTags.Set(9, []byte("tag"))
+	newRequest(join).free()
+	if join.Reason != nil || join.Protocols != nil || join.UnknownTags.Len() > 0 {
+		t.Errorf("the request still has %+v", join)
+	}
+}
+
+// commitRaw commits a position of a consumer outside of any group on a connection.
+func commitRaw(t *testing.T, w *apitest.Client, offset int64) int16 {
+	t.Helper()
+	req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
+	req.SetVersion(8)
+	req.Group, req.Generation, topic.Topic = "g", -1, "t"
+	p := kmsg.NewOffsetCommitRequestTopicPartition()
+	p.Offset = offset
+	topic.Partitions = append(topic.Partitions, p)
+	req.Topics = append(req.Topics, topic)
+	return w.Request(t, req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+}
+
+// committed is the group's position, asked for until its coordinator can tell.
+func (n *testNode) committed(t *testing.T) (offset int64) {
+	t.Helper()
+	fetch := kmsg.NewPtrOffsetFetchRequest()
+	fetch.Version, fetch.Group = 7, "g"
+	apitest.Eventually(t, "the coordinator has loaded", func() bool {
+		resp := n.Call(t, fetch).(*kmsg.OffsetFetchResponse)
+		if resp.ErrorCode != 0 || len(resp.Topics) != 1 {
+			return resp.ErrorCode == 0
+		}
+		offset = resp.Topics[0].Partitions[0].Offset
+		return true
+	})
+	return offset
+}
+
+// leadAgain makes this broker lead a partition in a later term, after another did.
+func (n *testNode) leadAgain(p *apitest.Partition, term segment.Term) {
+	for _, l := range []replication.Leadership{{Term: term - 1}, {Leader: true, Ready: true, Term: term}} {
+		p.Role.Store(&l)
+		n.Cluster.MustChange(&metadata.RegisterBroker{Node: 1, Incarnation: 1, Session: uint64(l.Term), Start: uint64(l.Term),
+			RPCAddress: "host1:33145", KafkaAddress: "host1:9092"}) // wakes who watches
+	}
+}
+
+// TestLateCommit: a commit that was under way while its client went elsewhere takes no
+// position back, neither in the term in which it was sent nor when this broker coordinates
+// the group again; its connection ends, and the client can say on a new one that it means
+// it. What goes forward is taken from any connection.
+func TestLateCommit(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.Topic(t, offsetsTopic, 1, nil)
+	n.Topic(t, "t", 1, nil)
+	connect := func() *apitest.Client {
+		c := apitest.Dial(t, n.Addr)
+		t.Cleanup(func() { c.Close() })
+		c.Request(t, kmsg.NewPtrApiVersionsRequest()) // it is accepted, and numbered
+		return c
+	}
+	must := func(what string, c *apitest.Client, offset int64, code int16, want int64) {
+		t.Helper()
+		if got := commitRaw(t, c, offset); got != code {
+			t.Fatalf("%s: %v", what, kerr.ErrorForCode(got))
+		}
+		if got := n.committed(t); got != want {
+			t.Fatalf("%s: the position is %d, want %d", what, got, want)
+		}
+	}
+	n.committed(t)
+	oldest, old, second := connect(), connect(), connect()
+	must("the first", old, 100, 0, 100)
+	must("on the next connection", second, 200, 0, 200)
+	must("back on the same", second, 190, 0, 190)
+	must("late", old, 150, kerr.NotCoordinator.Code, 190)
+	old.ExpectClosed(t)
+	must("sent again", connect(), 150, 0, 150)
+
+	n.leadAgain(n.Cluster.Replica(offsetsTopic, 0), 7)
+	if got := n.committed(t); got != 150 { // nobody else than the shard of the new term is confirmed
+		t.Fatalf("after the change the position is %d", got)
+	}
+	must("forward on an old connection", oldest, 160, 0, 160)
+	must("late by a change of coordinator", second, 140, kerr.NotCoordinator.Code, 160)
+	second.ExpectClosed(t)
+	must("sent again after the change", connect(), 140, 0, 140)
+}
+
+// TestClientMayGoBack: a client that has been connected for long takes its position back
+// behind a change of coordinator, and notices nothing of the rule against late commits.
+func TestClientMayGoBack(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.Topic(t, offsetsTopic, 1, nil)
+	n.Topic(t, "t", 1, nil)
+	client := apitest.NewClient(t, []string{n.Addr})
+	for i, offset := range []int64{100, 90, 40} {
+		positions := kadm.Offsets{}
+		positions.AddOffset("t", 0, offset, -1)
+		if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "g", positions); err != nil {
+			t.Fatalf("commit %d: %v", offset, err)
+		}
+		if got := n.committed(t); got != offset {
+			t.Fatalf("the position is %d, want %d", got, offset)
+		}
+		n.leadAgain(n.Cluster.Replica(offsetsTopic, 0), segment.Term(7+2*i))
+		n.committed(t)
+	}
+}

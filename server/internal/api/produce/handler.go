@@ -1,0 +1,71 @@
+// Package produce serves Produce requests: its [Handler] validates and compresses record batches,
+// proposes them to their partitions, and builds the responses.
+//
+//	var pipeline produce.Pipeline // one for each connection
+//
+//	// On the connection's reader:
+//	request := handler.Begin(ctx, &pipeline, in)
+//
+//	// On its writer, in the same order:
+//	response, err := request.Finish(ctx, session)
+//
+// A connection's batches enter each partition's queue in the order in which they were sent, while
+// those of later requests are already being checked and compressed. For that, each group of
+// requests has a goroutine that prepares its batches and then waits until the previous group has
+// queued its own. acks=1 is treated as acks=all.
+//
+// The caller must call [Request.Finish] for every request, and [Pipeline.Flush] whenever the
+// connection reads a request of another API.
+package produce
+
+import (
+	"context"
+	"log/slog"
+	"runtime"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+// Meter counts what producers write.
+type Meter interface {
+	// Produced counts a batch by the header with which it arrived.
+	Produced(*metadata.Topic, *segment.Header)
+}
+
+// Deps is what a Handler needs.
+type Deps struct {
+	Router  *routing.Router
+	Configs *configs.Live
+	// Recompression is the budget for batches that grow when their codec is changed.
+	Recompression *admission.RecompressionBudget
+	Meter         Meter
+	Logger        *slog.Logger
+	// Draining is done once the broker only finishes the requests in flight.
+	Draining context.Context
+}
+
+// Handler serves the Produce requests of all connections of a broker.
+type Handler struct {
+	router        *routing.Router
+	configs       *configs.Live
+	recompression *admission.RecompressionBudget
+	meter         Meter
+	logger        *slog.Logger
+	draining      context.Context
+
+	processors chan struct{} // semaphore for checking and compressing batches
+	rejections *rejections
+}
+
+// New returns a Handler.
+func New(d Deps) *Handler {
+	return &Handler{
+		router: d.Router, configs: d.Configs, recompression: d.Recompression, meter: d.Meter, logger: d.Logger, draining: d.Draining,
+		processors: make(chan struct{}, runtime.GOMAXPROCS(0)), rejections: newRejections(time.Now),
+	}
+}

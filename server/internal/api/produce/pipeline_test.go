@@ -1,0 +1,132 @@
+package produce
+
+import (
+	"bytes"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+)
+
+func TestWhoLingers(t *testing.T) {
+	const ms = time.Millisecond
+	for _, row := range []struct {
+		name              string
+		limit             string
+		requests, size    int
+		gap, held, paused time.Duration
+		rounds            int
+	}{
+		{"a trickle", "100", 5, 100, ms, 4 * ms, 26 * ms, 1},
+		{"a slow trickle", "100", 5, 100, 9 * ms / 4, 9 * ms, 61 * ms, 1},
+		{"a trickle, with a limit", "20", 5, 100, ms, 4 * ms, 6 * ms, 1},
+		{"switched off", "0", 5, 100, ms, 0, 0, 5},
+		{"a backlog", "30", 5, 100, 0, 0, 0, 1},
+		{"one at a time", "30", 1, 100, ms, 0, 0, 1},
+		{"two at a time", "30", 2, 100, ms, 0, 0, 2},
+		{"full batches", "30", 5, 16 << 10, ms, 0, 0, 5},
+		{"very many", "30", flushRequests, 100, ms / 10, 3 * ms, 0, 1},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := apitest.NewPipeliner(t, newPipedNode(t, 1024, map[string]string{"millrace.produce.linger.max.ms": row.limit}).Node, 10*ms)
+				for range 50 {
+					p.Burst(t, row.requests, row.size, row.gap)
+				}
+				if held, rounds := p.Burst(t, row.requests, row.size, row.gap); held != row.held || rounds != row.rounds || p.Paused != row.paused {
+					t.Errorf("held for %v, in %d rounds, paused for %v", held, rounds, p.Paused)
+				}
+			})
+		})
+	}
+}
+
+// Company that does not come is waited for as long as two rounds take, and once.
+func TestLingerFollowsTheRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, nil).Node, time.Millisecond)
+		for range 40 {
+			p.Burst(t, 5, 100, 0)
+		}
+		for _, want := range []time.Duration{2 * time.Millisecond, 0} {
+			if held, _ := p.Burst(t, 1, 100, 0); held != want {
+				t.Errorf("held for %v, want %v", held, want)
+			}
+		}
+	})
+}
+
+// A producer that goes on sending during a pause must not make the next one longer.
+func TestPauseIsNoRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const round = time.Millisecond
+		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, nil).Node, round)
+		request, sent := apitest.ProduceRequest("t", 0, apitest.ZeroBatch(10)), make(chan time.Time, 1000)
+		go func() {
+			defer close(sent)
+			for i := range cap(sent) {
+				sent <- time.Now()
+				p.Write(apitest.Frame(1, request))
+				<-time.After(round * time.Duration(1+i*i%13) / 10)
+			}
+		}()
+		var longest time.Duration
+		for at := range sent {
+			p.Receive(t)
+			longest = max(longest, time.Since(at))
+		}
+		if longest > pauseRounds*round {
+			t.Errorf("an answer took %v", longest)
+		}
+	})
+}
+
+func TestProducerThatLingersItselfIsNotPaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, map[string]string{"millrace.produce.linger.max.ms": "100"}).Node, 20*time.Millisecond)
+		for range 30 {
+			p.Burst(t, 5, 100, 6*time.Millisecond)
+		}
+		if p.Paused != 0 {
+			t.Errorf("paused for %v", p.Paused)
+		}
+	})
+}
+
+func TestAcksZeroMayHangUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newPipedNode(t, 1024, nil)
+		n.Topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
+		for range cap(n.handler.processors) {
+			n.handler.processors <- struct{}{}
+		}
+		request, w := apitest.ProduceRequest("t", 0, apitest.Batch(1)), n.Dial()
+		request.Acks = 0
+		w.Send(t, request)
+		w.Close()
+		synctest.Wait()
+		<-n.handler.processors
+		synctest.Wait()
+		if stored := n.Cluster.Replica("t", 0).Records.Stored(); len(stored) != 1 {
+			t.Errorf("%d batches were stored", len(stored))
+		}
+	})
+}
+
+// The log keeps the batches that it is given, while their frames are used again.
+func TestBatchOutlivesItsFrame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, nil).Node, 0)
+		value := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 2*apitest.MinPooledFrame) }
+		for i := range 20 {
+			p.Request(t, apitest.ProduceRequest("t", 0, segment.Build([]segment.Record{{Value: value(i)}}, segment.BuildOptions{})))
+		}
+		for i := range 20 {
+			if !bytes.Contains(p.Partition.Frames[i], value(i)) {
+				t.Errorf("batch %d was overwritten", i)
+			}
+		}
+	})
+}

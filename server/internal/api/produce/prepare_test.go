@@ -1,0 +1,152 @@
+package produce
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+// Kafka accepts these batches. One of the bits marks the log's own entries, and must not get there.
+func TestIgnoredHeaderFieldsAreCleared(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	n.Topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
+	plain := apitest.Batch(1)
+	odd := bytes.Clone(plain)
+	binary.BigEndian.PutUint16(odd[batchAttributesAt:], 0x8108)
+	odd[batchProducerAt+7] = 0xf0 // id -16
+	if got := n.ProduceOne(t, apitest.ProduceRequest("t", 0, odd)); got.ErrorCode != kerr.CorruptMessage.Code {
+		t.Errorf("with a wrong CRC: code %d", got.ErrorCode)
+	}
+	binary.BigEndian.PutUint32(odd[batchCRCAt:], crc32.Checksum(odd[batchAttributesAt:], crc32.MakeTable(crc32.Castagnoli)))
+	if got := n.ProduceOne(t, apitest.ProduceRequest("t", 0, odd)); got.ErrorCode != 0 {
+		t.Fatalf("code %d: %s", got.ErrorCode, apitest.Text(got.ErrorMessage))
+	}
+	if stored := n.Cluster.Replica("t", 0).Records.Stored()[0]; !bytes.Equal(stored[batchCRCAt:], plain[batchCRCAt:]) {
+		t.Errorf("stored %x, want %x", stored, plain)
+	}
+}
+
+func TestCompressionLevels(t *testing.T) {
+	broker, err := configs.NewBroker(nil)
+	apitest.Must(t, err)
+	for codec, levels := range map[string][]string{"gzip": {"1", "-1", "9"}, "lz4": {"9", "17"}, "zstd": {"-131072", "22"}} {
+		stored := func(sent []byte, level string) int {
+			values := map[string]string{"compression.type": codec, "compression." + codec + ".level": level}
+			got, failure := prepareBatch(bytes.Clone(sent), broker.Topic(values, false), time.Now())
+			if failure != nil {
+				t.Fatal(failure)
+			}
+			h, err := segment.Check(got.frame, segment.Limits{})
+			apitest.Must(t, err)
+			if plain, _ := segment.Inflate(got.frame, 1<<20); h.Attributes.Codec().String() != codec || !bytes.Equal(plain, sent) {
+				t.Errorf("%s at %s: stored as %v, or with other records", codec, level, h.Attributes.Codec())
+			}
+			return len(got.frame)
+		}
+		stored(apitest.Batch(1), levels[0]) // also what becomes larger
+		before := len(apitest.ProseBatch())
+		for _, level := range levels {
+			size := stored(apitest.ProseBatch(), level)
+			if size >= before {
+				t.Errorf("%s at %s: %d bytes, %d with less effort", codec, level, size, before)
+			}
+			before = size
+		}
+	}
+}
+
+// How a batch is stored, by topic configuration and codec of the producer.
+func TestStoredCodec(t *testing.T) {
+	for _, row := range []struct {
+		name    string
+		configs map[string]string
+		sent    segment.Codec
+		want    segment.Codec
+	}{
+		{"plain is compressed at rest", nil, segment.CodecNone, segment.CodecZstd},
+		{"the producer's codec is kept", nil, segment.CodecLZ4, segment.CodecLZ4},
+		{"at rest with gzip", map[string]string{"millrace.compression": "gzip"}, segment.CodecNone, segment.CodecGzip},
+		{"not at rest", map[string]string{"millrace.compression": "none"}, segment.CodecNone, segment.CodecNone},
+		{"compression.type changes the codec", map[string]string{"compression.type": "snappy"}, segment.CodecGzip, segment.CodecSnappy},
+		{"compression.type applies to plain", map[string]string{"compression.type": "lz4"}, segment.CodecNone, segment.CodecLZ4},
+		{"compression.type uncompressed", map[string]string{"compression.type": "uncompressed"}, segment.CodecZstd, segment.CodecNone},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			broker, err := configs.NewBroker(nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			sent := apitest.BigBatch()
+			if row.sent != segment.CodecNone {
+				sent, _, err = segment.Compress(sent, row.sent)
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			got, failure := prepareBatch(sent, broker.Topic(row.configs, false), time.Now())
+			if failure != nil {
+				t.Fatal(failure)
+			}
+			h, err := segment.DecodeHeader(got.frame)
+			if err != nil || h.Attributes.Codec() != row.want || !segment.ChecksumOK(got.frame) {
+				t.Fatalf("stored as %v (%v)", h.Attributes.Codec(), err)
+			}
+			records, err := segment.Records(got.frame, 1<<20)
+			if err != nil || len(records) != 1 || len(records[0].Value) != 3000 {
+				t.Fatalf("records: %v", err)
+			}
+		})
+	}
+}
+
+// With LogAppendTime the leader's clock counts, and what the producer says is
+// not judged.
+func TestLogAppendTime(t *testing.T) {
+	broker, err := configs.NewBroker(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := broker.Topic(map[string]string{"message.timestamp.type": "LogAppendTime"}, false)
+	future := segment.Build([]segment.Record{{Timestamp: time.Now().Add(1000 * time.Hour).UnixMilli(), Value: bytes.Repeat([]byte("x"), 500)}}, segment.BuildOptions{})
+	now := time.UnixMilli(1_700_000_000_000)
+	got, failure := prepareBatch(future, settings, now)
+	if failure != nil {
+		t.Fatal(failure)
+	}
+	h, err := segment.DecodeHeader(got.frame)
+	if err != nil || !h.Attributes.LogAppendTime() || h.MaxTimestamp != now.UnixMilli() || got.appended != now.UnixMilli() || !segment.ChecksumOK(got.frame) {
+		t.Fatalf("%+v, %v, %v", h, got.appended, err)
+	}
+}
+
+// TestSmallBatchLetsGoOfItsRequest (docs/internals/raft.md#adapters): the log keeps recent batches
+// in memory, and counts their own bytes. One that is a small part of its request must not keep all
+// of it.
+func TestSmallBatchLetsGoOfItsRequest(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	topic := n.Topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
+	for name, row := range map[string]struct {
+		others int // bytes of the request beside the batch
+		copied bool
+	}{"small part": {10_000, true}, "most of it": {10, false}} {
+		batch := apitest.Batch(1)
+		request := append(batch[:len(batch):len(batch)], make([]byte, row.others)...)
+		item := &produceItem{topic: topic, frame: request[:len(batch)]}
+		p := &Request{handler: n.handler, size: len(request)}
+		if p.prepareItem(t.Context(), item); item.failure != nil {
+			t.Fatal(item.failure)
+		}
+		request[0] ^= 1
+		if copied := item.frame[0] != request[0]; copied != row.copied {
+			t.Errorf("%s: copied: %t", name, copied)
+		}
+	}
+}

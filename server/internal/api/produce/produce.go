@@ -1,0 +1,249 @@
+package produce
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+const (
+	// maxProduceWait caps the timeout of a request.
+	maxProduceWait = 2 * time.Minute
+	// parallelBytes is the request size from which its batches are prepared in parallel.
+	parallelBytes = 64 << 10
+)
+
+// errAcksZero closes the connection of a producer whose batch with acks=0 cannot be written. As in
+// Kafka, that is the only way to tell it.
+var errAcksZero = errors.New("a batch sent with acks=0 was refused")
+
+// Request is a Produce request in flight.
+type Request struct {
+	handler  *Handler
+	pipeline *Pipeline
+	body     *kmsg.ProduceRequest
+	view     *metadata.View
+	at       time.Time
+	size     int // of the request
+	items    []*produceItem
+	grown    atomic.Int64 // the bytes that it holds of the recompression budget
+
+	pooled *network.PooledFrame // the request's buffer if it is pooled, else nil
+	batch  *produceBatch
+	first  bool     // it is the first request of batch
+	next   *Request // the next request of batch, or nil
+}
+
+// produceItem is the record batch for one partition of a request.
+type produceItem struct {
+	of       *Request
+	ref      routing.TopicRef
+	topic    *metadata.Topic
+	number   int32
+	frame    []byte
+	header   segment.Header
+	appended int64 // LogAppendTime in milliseconds, -1 without
+	start    segment.Offset
+	// postponed is how many bytes recompression adds, if there was no memory for them; else 0.
+	postponed int64
+
+	partition routing.Partition
+	term      segment.Term // the term in which this broker leads the partition
+	lost      segment.Term // that term once the leadership is lost, else 0
+	proposal  routing.Proposal
+	result    replication.Result
+	failure   *apierror.Error
+	record    int // the index of the invalid record, or -1
+}
+
+// Begin starts a request on its connection's reader. The Pipeline is that connection's.
+func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Request) *Request {
+	body := in.Body.(*kmsg.ProduceRequest)
+	p := &Request{handler: h, pipeline: pipeline, body: body, view: h.router.View(), at: in.Received, size: in.Size, pooled: in.Pooled}
+	for i := range body.Topics {
+		t := &body.Topics[i]
+		for j := range t.Partitions {
+			p.items = append(p.items, &produceItem{of: p, ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: t.Partitions[j].Partition,
+				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1})
+		}
+	}
+	pipeline.send(ctx, p, h.configs.Broker().Linger)
+	return p
+}
+
+// prepare resolves the partitions of the batches, then checks and compresses the batches.
+func (p *Request) prepare(ctx context.Context) {
+	named := map[routing.PartitionID]bool{}
+	for _, item := range p.items {
+		p.find(item, named)
+	}
+	if p.body.Acks == 0 {
+		ctx = context.WithoutCancel(ctx) // a producer that expects no response may disconnect at once
+	}
+	p.prepareItems(ctx)
+}
+
+// propose queues a batch that was prepared. It is the last use of its bytes in the request's frame.
+func (p *Request) propose(ctx context.Context, item *produceItem) {
+	if p.body.Acks == 0 {
+		ctx = p.handler.draining // wait for a full queue even if the client has disconnected
+	}
+	if item.postponed > 0 {
+		p.proposeGrown(ctx, item)
+		return
+	}
+	p.enqueue(ctx, item)
+}
+
+// enqueue proposes a batch to its partition, unless it was rejected.
+func (p *Request) enqueue(ctx context.Context, item *produceItem) {
+	if item.failure != nil {
+		// Record the rejection now: the next request is queued before this one's response is built.
+		p.remember(item)
+		return
+	}
+	rejected := p.handler.rejections.before(p.key(item), item.header)
+	item.proposal = item.partition.Propose(ctx, item.frame, replication.Guard{Refused: rejected})
+}
+
+// find resolves the partition of an item, and adds it to named.
+func (p *Request) find(item *produceItem, named map[routing.PartitionID]bool) {
+	if item.topic, item.failure = routing.FindTopic(p.view, item.ref); item.failure != nil {
+		return
+	}
+	if known := item.number >= 0 && int(item.number) < len(item.topic.Partitions); known && (p.body.Acks < -1 || p.body.Acks > 1) {
+		item.failure = apierror.New(kerr.InvalidRequiredAcks, "")
+		return
+	}
+	if item.topic.Internal {
+		// Its records are the coordinators' state: a client that wrote one could change the
+		// committed offsets of any group.
+		item.failure = apierror.New(kerr.InvalidTopicException, "clients may not write to an internal topic")
+		return
+	}
+	var l replication.Leadership
+	if item.partition, l, item.failure = p.handler.router.Leading(item.topic, item.number, -1); item.failure != nil {
+		return
+	}
+	item.term = l.Term
+	id := routing.PartitionID{Topic: item.topic.ID, Partition: item.number}
+	if named[id] {
+		item.failure = apierror.New(kerr.InvalidRecord, "a request can hold one batch for a partition")
+		return
+	}
+	named[id] = true
+	settings := p.handler.configs.Topic(item.topic)
+	assigned := &item.topic.Partitions[item.number]
+	replicas := len(assigned.Replicas)
+	if p.body.Acks != -1 || settings.MinInSync <= replicas/2+1 || !l.Ready {
+		return // Raft itself requires a majority
+	}
+	if need := configs.EffectiveMinInSync(settings.MinInSync, assigned.Needed()); need > replicas/2+1 && item.partition.InSync() < need {
+		item.failure = apierror.New(kerr.NotEnoughReplicas, fmt.Sprintf("min.insync.replicas is %d; the partition has %d replicas, %d in sync",
+			need, replicas, item.partition.InSync()))
+	}
+}
+
+// prepareItems checks and compresses the batches, in parallel if the request is large.
+func (p *Request) prepareItems(ctx context.Context) {
+	if len(p.items) < 2 || p.size < parallelBytes {
+		for _, item := range p.items {
+			if item.failure == nil {
+				p.prepareItem(ctx, item)
+			}
+		}
+		return
+	}
+	var wg sync.WaitGroup
+	work := make(chan *produceItem)
+	for range min(len(p.items), cap(p.handler.processors)) {
+		wg.Go(func() {
+			defer func() {
+				if r := recover(); r != nil {
+					p.handler.logger.Error("preparing a batch panicked", "panic", r)
+					for item := range work { // this may be the last worker
+						item.failure = apierror.New(kerr.UnknownServerError, "")
+					}
+				}
+			}()
+			for item := range work {
+				item.failure = apierror.New(kerr.UnknownServerError, "") // if it panics
+				p.prepareItem(ctx, item)
+			}
+		})
+	}
+	for _, item := range p.items {
+		if item.failure == nil {
+			work <- item
+		}
+	}
+	close(work)
+	wg.Wait()
+}
+
+// prepareItem checks and compresses one batch while it holds a processor slot.
+func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
+	select {
+	case p.handler.processors <- struct{}{}:
+	case <-ctx.Done():
+		item.failure = apierror.New(kerr.NotLeaderForPartition, "")
+		return
+	}
+	defer func() { <-p.handler.processors }()
+	batch, f := prepareBatch(item.frame, p.handler.configs.Topic(item.topic), time.Now())
+	item.header, item.record = batch.header, batch.record
+	if item.failure = f; f != nil || !item.reserveGrowth(int64(len(batch.frame)-len(item.frame))) {
+		return
+	}
+	item.frame, item.appended = batch.frame, batch.appended
+	if !batch.fresh && (p.pooled != nil || 2*len(item.frame) < p.size) {
+		// The log keeps recent batches in memory: the next request must not overwrite
+		// one, and a small one must not keep the whole request alive.
+		item.frame = bytes.Clone(item.frame)
+	}
+}
+
+func (p *Request) key(item *produceItem) rejectionKey {
+	return rejectionKey{item.ref, item.number, item.header.ProducerID}
+}
+
+// remember records that a batch of an idempotent producer was rejected.
+func (p *Request) remember(item *produceItem) {
+	if len(item.ref.Name) > metadata.MaxTopicName {
+		return // no topic has such a name, and it is too long to keep
+	}
+	h := item.header
+	if h.NumRecords == 0 { // rejected before it was checked
+		var err error
+		if h, err = segment.DecodeHeader(item.frame); err != nil {
+			return
+		}
+		item.header = h
+	}
+	if h.ProducerID < 0 || item.failure.Code == kerr.OutOfOrderSequenceNumber.Code {
+		return
+	}
+	// After a non-retriable error the client drops the batch and continues with the next one, which
+	// may then begin the sequence.
+	rejection, ok := replication.RefusalOf(h)
+	if !ok || !kerr.IsRetriable(kerr.ErrorForCode(item.failure.Code)) {
+		p.handler.rejections.note(p.key(item), nil)
+		return
+	}
+	p.handler.rejections.note(p.key(item), &rejection)
+}

@@ -1,0 +1,108 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/referencetest"
+)
+
+// apiPurposes says what each API of the table is used for.
+var apiPurposes = map[string]string{
+	"Produce":                     "Write record batches, also idempotently.",
+	"Fetch":                       "Read record batches, with incremental fetch sessions.",
+	"ListOffsets":                 "Find the first or last offset of a partition, or the one for a timestamp, with its leader epoch.",
+	"Metadata":                    "List brokers, topics and leaders; create a topic on first use.",
+	"OffsetCommit":                "Store a group's committed offsets, by topic name or id.",
+	"OffsetFetch":                 "Read a group's committed offsets, by topic name or id.",
+	"FindCoordinator":             "Find the broker that coordinates a group.",
+	"JoinGroup":                   "Join a group of the classic protocol, also as a static member.",
+	"Heartbeat":                   "Stay in a group, and learn of a rebalance.",
+	"LeaveGroup":                  "Leave a group, or remove members from it.",
+	"SyncGroup":                   "Distribute a group's assignment.",
+	"DescribeGroups":              "Show the state, members, assignment and authorized operations of groups.",
+	"ListGroups":                  "List the groups that a broker coordinates.",
+	"ApiVersions":                 "List the versions in this table.",
+	"CreateTopics":                "Create topics.",
+	"DeleteTopics":                "Delete topics.",
+	"DeleteRecords":               "Delete the records of a partition below an offset, also with an empty `cleanup.policy`.",
+	"InitProducerId":              "Get an id for an idempotent producer. Transactional ids are rejected.",
+	"OffsetForLeaderEpoch":        "Find where a leader epoch ended.",
+	"DescribeConfigs":             "Read the [configuration](configuration.md) of topics, brokers and loggers.",
+	"AlterConfigs":                "Replace the configuration of a topic or broker.",
+	"DescribeLogDirs":             "Show the sizes of replicas and of the volume. A drained broker's folder is cordoned.",
+	"CreatePartitions":            "Add partitions to topics.",
+	"DeleteGroups":                "Delete groups that have no members.",
+	"ElectLeaders":                "Move leadership to preferred replicas. There are no unclean elections.",
+	"IncrementalAlterConfigs":     "Alter single keys of a topic or broker, or the level of a logger.",
+	"AlterPartitionReassignments": "Move replicas to other brokers, or cancel a move.",
+	"ListPartitionReassignments":  "List the moves in progress.",
+	"OffsetDelete":                "Delete some committed offsets of a group.",
+	"DescribeQuorum":              "Show the Raft state of the cluster's metadata.",
+	"DescribeCluster":             "Show the cluster's id, controller and brokers.",
+	"UnregisterBroker":            "Remove a broker that is down and holds no replica.",
+	"ListConfigResources":         "List the topics, brokers and loggers that have a configuration.",
+	"DescribeTopicPartitions":     "List topics and partitions, page by page.",
+}
+
+// missingAPIs are the APIs that Kafka offers to clients and Millrace does not, by feature.
+var missingAPIs = []struct {
+	feature string
+	keys    []int16
+}{
+	{"Transactions", []int16{24, 25, 26, 27, 28, 65, 66}},
+	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
+	{"Authorization", []int16{29, 30, 31}},
+	{"Client quotas", []int16{48, 49}},
+	{"Consumer groups of KIP-848", []int16{68, 69}},
+	{"Share groups", []int16{76, 77, 78, 79, 90, 91, 92}},
+	{"Streams groups", []int16{88, 89}},
+	{"Client metrics", []int16{71, 72}},
+	{"Several data folders", []int16{34}},
+	{"Feature versions", []int16{57}},
+	{"Inspecting producers", []int16{61}},
+	{"Choosing the voters of the metadata quorum", []int16{80, 81}},
+}
+
+func TestReferenceKafkaAPIs(t *testing.T) {
+	p := referencetest.NewPage("Kafka APIs")
+	p.Line(`
+A broker serves the APIs and versions below, and any broker accepts the administrative ones.
+[Coming from Kafka](../coming-from-kafka.md) lists where a response differs from Kafka's.
+
+## Served`)
+	p.Table("Key", "API", "Versions", "Used to")
+	for _, a := range apis {
+		versions, purpose := fmt.Sprintf("%d to %d", max(a.min, a.served), a.max), apiPurposes[a.name]
+		if a.min == a.max {
+			versions = fmt.Sprint(a.max)
+		}
+		if purpose == "" {
+			t.Errorf("apiPurposes has nothing for %s", a.name)
+		}
+		if a.served > a.min {
+			purpose += fmt.Sprintf(" As in Kafka, versions from %d are advertised, and those below %d close the connection.", a.min, a.served)
+		}
+		p.Row(fmt.Sprint(a.key), a.name, versions, purpose)
+	}
+	p.Line(`
+## Not served
+
+ApiVersions does not list these, so clients report them as unsupported. A request with such a key, or
+with a version that is not served, closes the connection. The APIs that only Kafka's brokers and
+controllers send to each other are not served either.`)
+	p.Table("Feature", "APIs")
+	for _, missing := range missingAPIs {
+		var names []string
+		for _, key := range missing.keys {
+			if names = append(names, kmsg.NameForKey(key)); apis.lookup(key) != nil {
+				t.Errorf("%s is served: take it out of missingAPIs", kmsg.NameForKey(key))
+			}
+		}
+		p.Row(missing.feature, strings.Join(names, ", "))
+	}
+	p.Check(t, "../../../docs/reference/kafka-apis.md")
+}

@@ -1,0 +1,79 @@
+package routing
+
+import (
+	"context"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+)
+
+// Cluster is what a Router needs of the replication layer.
+type Cluster interface {
+	// Node returns this broker's id.
+	Node() metadata.NodeID
+	// View returns this broker's copy of the metadata.
+	View() *metadata.View
+	// Controller returns the leader of the metadata group, if one is known.
+	Controller() (metadata.NodeID, bool)
+	// Leader returns the last ready leader of a partition that this broker has heard of.
+	Leader(topic segment.TopicID, partition int32) (replication.LeaderInfo, bool)
+	// Alive reports whether a broker is reachable. One that was not dialed yet counts as alive.
+	Alive(node metadata.NodeID) bool
+	// Missed reports whether a broker has exited or fallen silent, so that its partitions are about
+	// to fail over. It turns true before Alive turns false.
+	Missed(node metadata.NodeID) bool
+	// Partition returns this broker's replica of a partition.
+	Partition(topic segment.TopicID, partition int32) (Partition, bool)
+	// ReplicaFailed returns why this broker's replica has left its Raft group, or nil.
+	ReplicaFailed(topic segment.TopicID, partition int32) error
+	// WatchLeaders sends to ch, without blocking, whenever the result of Leader or of a replica's
+	// Leadership may have changed.
+	WatchLeaders(ch chan<- struct{}) (cancel func())
+}
+
+// Partition is a replica on this broker.
+type Partition interface {
+	// Leadership reports whether the replica leads and is ready to serve.
+	Leadership() replication.Leadership
+	// Confirm returns nil if a majority confirms that the replica still leads in term, so that a
+	// value read from it before the call may be sent. It waits for the followers until ctx ends.
+	Confirm(ctx context.Context, term segment.Term) error
+	// Propose queues a batch for the log, in the order of calls, and waits for room until ctx ends.
+	// The partition takes ownership of the frame.
+	Propose(ctx context.Context, frame []byte, guard replication.Guard) Proposal
+	// Trim moves the log start to an offset that is not above the high watermark, and returns the log
+	// start once that is committed. Its errors are those of a proposal.
+	Trim(ctx context.Context, start segment.Offset) (segment.Offset, error)
+	// InSync returns how many replicas hold every acknowledged record, as far as this leader knows.
+	InSync() int
+	// Log returns the log that consumers read.
+	Log() Log
+	// Copied returns how many bytes have arrived of a snapshot that will replace the log.
+	Copied() int64
+}
+
+// Proposal is a batch that is being replicated.
+type Proposal interface {
+	// Done is closed when the result is known.
+	Done() <-chan struct{}
+	// Result returns the result, once Done is closed.
+	Result() (replication.Result, error)
+}
+
+// Log is the read side of a log.Log.
+type Log interface {
+	Read(from, limit segment.Offset, maxBytes int64, minOne bool) (log.Slice, error)
+	HighWatermark() segment.Offset
+	StartOffset() segment.Offset
+	NextOffset() segment.Offset
+	Subscribe(ch chan<- struct{}) (cancel func())
+	OffsetForTime(timestamp int64, limit segment.Offset) (segment.Offset, int64, bool, error)
+	MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error)
+	OffsetForTerm(term segment.Term) (segment.Term, segment.Offset, bool)
+	TermAt(offset segment.Offset) (segment.Term, bool)
+	Size() int64
+	Usage(ctx context.Context, places int) log.Usage
+	Dir() string
+}

@@ -1,0 +1,173 @@
+package api
+
+import (
+	"encoding/json"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// "millrace doctor" gets what the Kafka protocol has no fields for from tagged fields of
+// DescribeCluster. The response has such a field only if the request has one with the same tag.
+// Brokers and CLIs of different versions meet, so neither the tags nor the JSON names may change.
+const (
+	// statusTag asks for a brokerStatus, as JSON.
+	statusTag uint32 = 10_000
+	// clockTag asks for the wall clock, as RFC 3339 text. It has a tag of its own so that the time
+	// to gather a status does not count as round trip.
+	clockTag uint32 = 10_001
+)
+
+// brokerStatus is one broker's view of itself and of its cluster.
+type brokerStatus struct {
+	Node     int32     `json:"node"`
+	Version  string    `json:"version"`
+	Go       string    `json:"go"`
+	Platform string    `json:"platform"`
+	CPUs     int       `json:"cpus"`
+	Started  time.Time `json:"started"`
+
+	HTTP string `json:"http"` // the address to listen on; empty for none
+	// Local and Remote are the ends of the asking connection as the broker sees them. They tell
+	// the client whether addresses are translated on the way.
+	Local  string `json:"local"`
+	Remote string `json:"remote"`
+
+	FileLimit    int64         `json:"file_limit"`
+	OpenSegments int           `json:"open_segments"`
+	Replicas     int           `json:"replicas"`
+	Limits       []statusLimit `json:"limits"`
+	HungDisks    []string      `json:"hung_disks"`
+	Brokers      []statusPeer  `json:"brokers"` // all registered ones, this one included
+}
+
+// statusLimit is a count and the config that bounds it.
+type statusLimit struct {
+	Key     string `json:"key"`
+	Of      string `json:"of"` // what is counted, in the plural
+	Used    int64  `json:"used"`
+	Max     int64  `json:"max"`
+	Partial bool   `json:"partial"` // the broker stopped counting; only older brokers do
+}
+
+// fileLimitKey is the Key of the connections that the limit of open files allows.
+const fileLimitKey = "ulimit -n"
+
+// statusPeer is a registered broker.
+type statusPeer struct {
+	Node    int32  `json:"node"`
+	Version string `json:"version"` // with which it last registered
+	RPC     string `json:"rpc"`
+	Reached bool   `json:"reached"` // by the broker that was asked
+}
+
+// Process is what a status reports about the broker beyond the handlers' own state.
+type Process struct {
+	Version     string
+	Started     time.Time
+	HTTP        string   // the HTTP listener's address, or ""
+	Connections int      // open client connections
+	HungDisks   []string // the directories whose disks hang
+}
+
+// statusReporter builds the brokerStatus.
+type statusReporter struct {
+	router  *routing.Router
+	configs *configs.Live
+	groups  *groups.Coordinator
+	process func() Process
+	counted sharedCounts
+}
+
+// addTags sets the fields statusTag and clockTag in the response if the request has them.
+func (r *statusReporter) addTags(asked, response *kmsg.Tags, c *client) {
+	asked.Each(func(tag uint32, _ []byte) {
+		switch {
+		case tag == clockTag:
+			response.Set(tag, time.Now().UTC().AppendFormat(nil, time.RFC3339Nano))
+		case tag == statusTag:
+			text, _ := json.Marshal(r.status(c)) // strings and numbers cannot fail
+			response.Set(tag, text)
+		}
+	})
+}
+
+// status reads only memory, so that a broker whose disk hangs can still report that.
+func (r *statusReporter) status(c *client) brokerStatus {
+	process, files := r.process(), network.FileLimit()
+	view, own := r.router.View(), r.router.Node()
+	s := brokerStatus{
+		Node: int32(own), Version: process.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
+		CPUs: runtime.GOMAXPROCS(0), Started: process.Started.UTC(), HTTP: process.HTTP, Local: c.LocalAddr, Remote: c.RemoteAddr,
+		FileLimit: files, OpenSegments: network.MaxOpenSegments(files), HungDisks: append([]string{}, process.HungDisks...),
+	}
+	for other := range view.Brokers() {
+		s.Brokers = append(s.Brokers, statusPeer{
+			Node: int32(other.Node), Version: other.Version, RPC: other.RPCAddress, Reached: r.router.Alive(other.Node)})
+	}
+	counts := r.counted.get(r.count)
+	s.Replicas = counts.replicas
+	settings := r.configs.Broker()
+	limit := func(key, of string, used int) statusLimit {
+		return statusLimit{Key: key, Of: of, Used: int64(used), Max: settings.Number(key)}
+	}
+	connections := limit("max.connections", "connections", process.Connections)
+	if own := limit(configs.OwnListener+"max.connections", "connections", int(connections.Used)); own.Max < connections.Max {
+		connections = own
+	}
+	if byFiles := int64(network.MaxConnections(files)); byFiles < connections.Max {
+		connections.Key, connections.Max = fileLimitKey, byFiles
+	}
+	groups, offsets := r.groups.Counts()
+	s.Limits = []statusLimit{
+		limit("millrace.max.topics", "topics", view.TopicCount()), limit("millrace.max.partitions", "partitions", counts.partitions),
+		limit("millrace.max.groups", "groups", groups),
+		limit("millrace.max.committed.offsets", "committed offsets", offsets), connections,
+	}
+	return s
+}
+
+// countReuse is how long a count is reused, as a multiple of the time that it took.
+const countReuse = 10
+
+// statusCounts is the part of a status whose cost grows with what the cluster holds.
+type statusCounts struct {
+	partitions, replicas int
+}
+
+func (r *statusReporter) count() (c statusCounts) {
+	for t := range r.router.View().Topics() {
+		c.partitions += len(t.Partitions)
+		for i := range t.Partitions {
+			if _, here := r.router.Replica(t.ID, int32(i)); here {
+				c.replicas++
+			}
+		}
+	}
+	return c
+}
+
+// sharedCounts lets one request count at a time, and gives its result to those that follow soon.
+// However many clients ask, a broker then spends less than a tenth of its time on counting.
+type sharedCounts struct {
+	mu    sync.Mutex
+	last  statusCounts
+	until time.Time
+}
+
+func (s *sharedCounts) get(count func() statusCounts) statusCounts {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if begin := time.Now(); !begin.Before(s.until) {
+		s.last = count()
+		s.until = time.Now().Add(countReuse * time.Since(begin))
+	}
+	return s.last
+}

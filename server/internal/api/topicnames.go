@@ -1,0 +1,62 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+)
+
+// offsetsTopic holds the state of the groups.
+const offsetsTopic = "__consumer_offsets"
+
+// reservedNames are Kafka's internal topics. A client may not create one: the broker decides how
+// such a topic is partitioned, and all but the first are kept free for features to come.
+var reservedNames = []string{offsetsTopic, "__transaction_state", "__share_group_state", metadataTopic}
+
+// internalTopic reports whether the broker keeps its own state in the topic of that name. A
+// __transaction_state that a client created under version 0.1.0 is empty, and is not meant.
+func internalTopic(name string) bool { return name == offsetsTopic }
+
+// checkReserved rejects a reserved name, and one that would collide with it.
+func checkReserved(name string) *apierror.Error {
+	for _, reserved := range reservedNames {
+		switch {
+		case name == offsetsTopic:
+			return apierror.New(kerr.InvalidRequest, "Creation of internal topic "+name+" is prohibited: the broker creates it for the first "+
+				"consumer group, with offsets.topic.num.partitions and offsets.topic.replication.factor")
+		case name == reserved:
+			return apierror.New(kerr.InvalidRequest, "Creation of internal topic "+name+" is prohibited: choose another name")
+		case strings.ReplaceAll(name, ".", "_") == reserved:
+			return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("Topic '%s' collides with the internal topic %s: choose another name", name, reserved))
+		}
+	}
+	return nil
+}
+
+// checkNewName rejects a name that is invalid or taken.
+func checkNewName(view *metadata.View, name string) *apierror.Error {
+	if err := metadata.CheckTopicName(name); err != nil {
+		return apierror.New(kerr.InvalidTopicException, "Topic name is invalid: "+err.Error())
+	}
+	if _, ok := view.TopicNamed(name); ok {
+		return topicExists(name)
+	}
+	// The state machine knows which names collide. It checks the name before the partitions.
+	probe := &metadata.CreateTopic{Name: name, ID: [16]byte{15: 1}}
+	if f := apierror.FromChange(view.Try(probe)); f.Code == kerr.InvalidTopicException.Code {
+		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("Topic '%s' collides with existing topic: %s", name, f.Message))
+	}
+	return nil
+}
+
+// topicExists returns the error with Kafka's text, which scripts look for.
+func topicExists(name string) *apierror.Error {
+	return apierror.New(kerr.TopicAlreadyExists, fmt.Sprintf("Topic '%s' already exists.", name))
+}
+
+// unknownTopicText has both phrases by which scripts recognize a missing topic in Kafka's tools.
+const unknownTopicText = "This server does not host this topic: it does not exist"

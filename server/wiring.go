@@ -1,0 +1,97 @@
+package server
+
+import (
+	"path/filepath"
+
+	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// hostConfig is the configuration of the layer below.
+func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Config {
+	c := &b.config
+	rpc, kafka := b.advertiser.defaults()
+	live := configs.NewDynamic(metadata.NodeID(c.NodeID), settings)
+	config := replication.Config{
+		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
+		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
+		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
+		OpenFiles: network.MaxOpenSegments(network.FileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
+		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return live.At(v).Policy(t) },
+		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.At(v).Cleaner() },
+		RetentionInterval: settings.RetentionCheck, RetentionWait: settings.RetentionWait,
+		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.CopyRates(metadata.NodeID(c.NodeID), v) },
+		DiskReserve: settings.Number("millrace.disk.reserve"),
+		Observer:    b.meters,
+		Fatal: func(err error) {
+			select {
+			case b.fatal <- err:
+			default:
+			}
+		},
+	}
+	if b.advertiser.hasChoice() {
+		config.Advertise, config.Dial = b.advertiser.choose, b.advertiser.dial
+	}
+	return config
+}
+
+// assemble builds the handlers and listeners on top of the host, and starts the broker's goroutines.
+func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
+	cluster, logger := hostCluster{b.host}, b.config.Logger
+	settings.LogIneffective(logger)
+	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka.Addr().String(), RPC: s.rpc.Addr().String()}
+	startup := b.config.startup()
+	startup.KafkaAddr, startup.Advertise = b.info.Kafka, b.advertiser.named
+	if absolute, err := filepath.Abs(startup.DataDir); err == nil { // clients do not know the working directory
+		startup.DataDir = absolute
+	}
+	b.router = routing.New(b.stopping, cluster, b.advertiser.named, logger)
+	deps := api.Deps{
+		Cluster: cluster, Router: b.router, Configs: configs.NewLive(cluster.Node(), settings, cluster.View),
+		Memory: admission.New(settings.RequestMemory, network.MaxOpenSegments(network.FileLimit())),
+		Meter:  b.meters, Logger: logger, Startup: startup, Process: b.process, Stopping: b.stopping, Draining: b.draining,
+	}
+	b.api = api.New(deps)
+	b.listener = network.NewListener(s.kafka, api.ListenerConfig(b.api, deps))
+	if s.http != nil {
+		b.info.HTTP = s.http.Addr().String()
+		b.http = httpapi.New(b.context, b.httpConfig(deps.Configs, deps.Memory))
+		b.workers.Go(func() { b.http.Serve(s.http) })
+	}
+	b.workers.Go(func() { b.router.Run(b.context) })
+	b.workers.Go(func() { b.api.Run(b.context) })
+	b.workers.Go(b.begin)
+	go b.watchFatal()
+}
+
+// process returns the broker's part of the status for "millrace doctor".
+func (b *Broker) process() api.Process {
+	p := api.Process{Version: b.config.Version, Started: b.opened, HTTP: b.info.HTTP, Connections: b.listener.Connections()}
+	for _, hung := range b.host.HungDisks() {
+		p.HungDisks = append(p.HungDisks, hung.Folder)
+	}
+	return p
+}
+
+// httpConfig connects the HTTP server with the parts of the broker that it reports on.
+func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpapi.Config {
+	return httpapi.Config{
+		Version: b.config.Version, Logger: b.config.Logger,
+		MaxConnections: network.MaxHTTPConnections(network.FileLimit()),
+		MaxNames:       int(live.Static().Number(httpapi.MaxNamesKey)),
+		Ready:          b.ready, Stopping: b.stopping.Done(),
+		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Meters: b.meters,
+		Listeners:     map[string]httpapi.Listener{"plaintext": b.listener},
+		RequestMemory: memory.InUse,
+		MinInSync: func(t *metadata.Topic, needed int) int {
+			return configs.EffectiveMinInSync(live.Topic(t).MinInSync, needed)
+		},
+	}
+}
