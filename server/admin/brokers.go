@@ -20,7 +20,8 @@ type Broker struct {
 	Address string
 	// Rack is its failure domain, or empty.
 	Rack string
-	// Up is true if the cluster has not fenced it and it responds within two seconds.
+	// Up is true if the cluster has not fenced it and it responds to a probe, which waits two
+	// seconds at most.
 	Up bool
 	// Drained is true from [Service.Drain] until [Service.Undrain].
 	Drained bool
@@ -57,10 +58,17 @@ func (s *Service) brokers(ctx context.Context) (brokerList, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.markDrained(ctx, brokers); err != nil {
+	// A broker that fails the probe is not asked, so that it cannot use up the time. If all fail it,
+	// they may only be slow.
+	unfenced := slices.Clone(brokers)
+	s.probe(ctx, brokers)
+	asked := brokers
+	if !slices.ContainsFunc(brokers, func(b Broker) bool { return b.Up }) {
+		asked = unfenced
+	}
+	if err := s.markDrained(ctx, brokers, s.toAnyOf(asked)); err != nil {
 		return nil, err
 	}
-	s.probe(ctx, brokers)
 	return brokers, nil
 }
 
@@ -122,8 +130,8 @@ func describeConfigRequest(key string, brokers ...Broker) *kmsg.DescribeConfigsR
 }
 
 // markDrained sets Drained. A cluster that does not know the key has no drained broker.
-func (s *Service) markDrained(ctx context.Context, brokers brokerList) error {
-	response, err := describeConfigRequest(drainedKey, brokers...).RequestWith(ctx, s.toAnyOf(brokers))
+func (s *Service) markDrained(ctx context.Context, brokers brokerList, send sendFunc) error {
+	response, err := describeConfigRequest(drainedKey, brokers...).RequestWith(ctx, send)
 	if err != nil {
 		return failed("describe brokers", err)
 	}

@@ -74,7 +74,7 @@ func (s *Service) Undrain(ctx context.Context, broker int32, options DrainOption
 	if err != nil {
 		return false, err
 	}
-	if err := s.markDrained(ctx, brokers); err != nil {
+	if err := s.markDrained(ctx, brokers, s.toAnyOf(brokers)); err != nil {
 		return false, err
 	}
 	return brokers.drained(broker), s.setDrained(ctx, broker, false, options.DryRun)

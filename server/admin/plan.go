@@ -57,7 +57,7 @@ func (s *Service) CheckMoves(ctx context.Context, moves []Move) error {
 	if err != nil {
 		return err
 	}
-	if err := s.markDrained(ctx, brokers); err != nil {
+	if err := s.markDrained(ctx, brokers, s.toAnyOf(brokers)); err != nil {
 		return err
 	}
 	running, err := listMoves(ctx, s.routed())

@@ -29,7 +29,8 @@ type Transport interface {
 }
 
 // KgoTransport returns a Transport that uses a franz-go client, such as the one that the Kgo method
-// of a Millrace client returns. The caller closes the client.
+// of a Millrace client returns. That one passes over a frozen broker after a second, where a plain
+// franz-go client waits for ten. The caller closes the client.
 func KgoTransport(client *kgo.Client) Transport { return kgoTransport{client} }
 
 type kgoTransport struct{ client *kgo.Client }

@@ -1,0 +1,21 @@
+package admin
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+func TestElectPreferred(t *testing.T) {
+	withCluster(t, [][]int32{{1, 2}, {1, 2}, {1, 2}}, func(t *testing.T, c *cluster, s *Service) {
+		c.partitions[1].Leader = 2
+		c.partitions[2].Leader, c.partitions[2].ISR = 2, []int32{2}
+		partitions, err := s.Partitions(t.Context())
+		check(t, err)
+		e, err := s.ElectPreferred(t.Context(), partitions)
+		if err != nil || !e[0].Elected || !e[1].Elected || e[2].Elected || !errors.Is(e[2].Err, kerr.PreferredLeaderNotAvailable) {
+			t.Errorf("%+v, %v", e, err)
+		}
+	})
+}
