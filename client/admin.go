@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Admin manages topics and consumer groups, tells their lag, and configures brokers. It uses
@@ -85,7 +87,8 @@ type Difference struct {
 func (a *Admin) Kadm() *kadm.Client { return a.kadm }
 
 // Create makes a topic. One that exists already is an error that matches
-// [ErrTopicExists].
+// [ErrTopicExists]. If a response was lost, so that this call may have made the
+// topic, the error matches [ErrOutcomeUnknown] instead.
 func (a *Admin) Create(ctx context.Context, spec TopicSpec) error {
 	if a.client.isClosed() {
 		return fmt.Errorf("create topic: %w", ErrClosed)
@@ -103,6 +106,7 @@ func (a *Admin) Create(ctx context.Context, spec TopicSpec) error {
 	for key, value := range spec.Configs {
 		configs[key] = &value
 	}
+	guard := a.guardRepeat(kmsg.CreateTopics, kerr.TopicAlreadyExists)
 	answer, err := a.kadm.CreateTopics(ctx, partitions, replicas, configs, spec.Name)
 	if err != nil {
 		return fmt.Errorf("create topic: %w", convert(err, spec.Name, -1))
@@ -112,7 +116,7 @@ func (a *Admin) Create(ctx context.Context, spec TopicSpec) error {
 		return fmt.Errorf("create topic %q: the broker's answer does not name it", spec.Name)
 	}
 	if created.Err != nil {
-		return fmt.Errorf("create topic: %w", withMessage(created.Err, created.ErrMessage, spec.Name))
+		return fmt.Errorf("create topic: %w", guard(withMessage(created.Err, created.ErrMessage, spec.Name)))
 	}
 	return nil
 }
@@ -125,7 +129,7 @@ func (a *Admin) Ensure(ctx context.Context, spec TopicSpec) (created bool, diffe
 	if err == nil {
 		return true, nil, nil
 	}
-	if !errors.Is(err, ErrTopicExists) {
+	if !errors.Is(err, ErrTopicExists) && !errors.As(err, new(*repeatError)) {
 		return false, nil, err
 	}
 	topic, err := a.Describe(ctx, spec.Name)
@@ -271,6 +275,7 @@ func (a *Admin) Delete(ctx context.Context, names ...string) error {
 	if a.client.isClosed() {
 		return fmt.Errorf("delete topic: %w", ErrClosed)
 	}
+	guard := a.guardRepeat(kmsg.DeleteTopics, kerr.UnknownTopicOrPartition)
 	answer, err := a.kadm.DeleteTopics(ctx, names...)
 	if err != nil {
 		return fmt.Errorf("delete topic: %w", convert(err, "", -1))
@@ -278,7 +283,7 @@ func (a *Admin) Delete(ctx context.Context, names ...string) error {
 	var faults []error
 	for _, deleted := range answer.Sorted() {
 		if deleted.Err != nil {
-			faults = append(faults, fmt.Errorf("delete topic: %w", withMessage(deleted.Err, deleted.ErrMessage, deleted.Topic)))
+			faults = append(faults, fmt.Errorf("delete topic: %w", guard(withMessage(deleted.Err, deleted.ErrMessage, deleted.Topic))))
 		} else {
 			a.client.sender.forget(deleted.Topic)
 		}

@@ -35,6 +35,7 @@ const (
 type Client struct {
 	kgo      *kgo.Client
 	config   config
+	dialer   *dialer
 	refusals *refusals // of the producer
 	sender   *sender
 	warner   *warner
@@ -90,6 +91,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 		closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{},
 	}
 	c.config.connections = &connections{warner: c.warner, hook: cfg.hooks.Connection, brokers: map[string]brokerState{}}
+	c.dialer = newDialer(cfg.addresses, cfg.tls)
 	cfg.warn(c.warner)
 	if err := c.openProducer(); err != nil {
 		return nil, fmt.Errorf("client options: %w", err)
@@ -97,6 +99,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 	if err := c.Ping(ctx); err != nil {
 		c.kgo.Close() // ends a ping that still waits
 		c.pings.Wait()
+		c.dialer.monitor.Close()
 		return nil, err
 	}
 	c.config.connections.opened.Store(true)
@@ -108,7 +111,7 @@ func (c *Client) openProducer() (err error) {
 	// This is franz-go's default, passed to see afterwards whether the program replaced it.
 	partitioner := kgo.UniformBytesPartitioner(64<<10, true, true, nil)
 	own := append(c.sender.options(), kgo.WithLogger(c.refusals), kgo.RecordPartitioner(partitioner))
-	if c.kgo, err = kgo.NewClient(append(own, c.config.producerOptions()...)...); err != nil {
+	if c.kgo, err = c.dialer.newClient(append(own, c.config.producerOptions()...)...); err != nil {
 		return err
 	}
 	c.linger = c.kgo.OptValue(kgo.ProducerLinger).(time.Duration)
@@ -120,7 +123,7 @@ func (c *Client) openProducer() (err error) {
 	c.sender.lookup, c.sender.watchFull = c.maxMessageBytes, c.watchFullBuffer
 	c.sender.openLarge = func() (*kgo.Client, error) {
 		requestBytes := c.kgo.OptValue(kgo.BrokerMaxWriteBytes).(int32)
-		return kgo.NewClient(append([]kgo.Opt{kgo.WithLogger(c.refusals)}, c.config.largeRecordOptions(requestBytes)...)...)
+		return c.dialer.newClient(append([]kgo.Opt{kgo.WithLogger(c.refusals)}, c.config.largeRecordOptions(requestBytes)...)...)
 	}
 	c.sender.start(c.kgo)
 	return nil
@@ -211,6 +214,7 @@ func (c *Client) Close() error {
 	defer stop()
 	c.flush(told) // the callbacks of what was left; the error above has reported those records
 	c.pings.Wait()
+	c.dialer.monitor.Close()
 	c.closeErr = errors.Join(errs...)
 	return c.closeErr
 }

@@ -242,6 +242,7 @@ func (a *Admin) grow(ctx context.Context, topic string, partitions int, validate
 	if validate {
 		ask = a.kadm.ValidateUpdatePartitions
 	}
+	guard := a.guardRepeat(kmsg.CreatePartitions, kerr.InvalidPartitions)
 	answers, err := ask(ctx, min(max(partitions, 0), math.MaxInt32), topic)
 	switch answer, named := answers[topic]; {
 	case err != nil:
@@ -249,7 +250,7 @@ func (a *Admin) grow(ctx context.Context, topic string, partitions int, validate
 	case !named:
 		return fmt.Errorf("add partitions to %q: the broker's answer does not name it", topic)
 	case answer.Err != nil:
-		return fmt.Errorf("add partitions: %w", withMessage(answer.Err, answer.ErrMessage, topic))
+		return fmt.Errorf("add partitions: %w", guard(withMessage(answer.Err, answer.ErrMessage, topic)))
 	}
 	if !validate {
 		a.client.kgo.ForceMetadataRefresh() // so that this client produces to the new partitions

@@ -25,6 +25,7 @@ type connections struct {
 	warner *warner
 	hook   func(ConnectionEvent)
 	opened atomic.Bool // Open has succeeded; a failure before that is its error
+	lost   lostResponses
 
 	mu      sync.Mutex
 	brokers map[string]brokerState // by address
@@ -69,7 +70,8 @@ func (c *connections) OnBrokerDisconnect(broker kgo.BrokerMetadata, _ net.Conn) 
 
 // OnBrokerE2E implements kgo.HookBrokerE2E. Only a request can tell a connection that broke from
 // one that the client closed.
-func (c *connections) OnBrokerE2E(broker kgo.BrokerMetadata, _ int16, request kgo.BrokerE2E) {
+func (c *connections) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, request kgo.BrokerE2E) {
+	c.lost.note(key, request)
 	err := request.Err()
 	if err == nil || errors.Is(err, net.ErrClosed) || !c.opened.Load() {
 		return

@@ -46,7 +46,8 @@ var (
 	// another member now.
 	ErrLostPartitions = errors.New("partitions belong to another member")
 	// ErrOutcomeUnknown: the record was sent, or was about to be, and no answer
-	// came: it may have been written.
+	// came: it may have been written. From [Admin]: a response was lost, and the
+	// change may have been made by this call or before it.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 	// ErrFenced: another producer or member has taken this one's name.
 	ErrFenced = errors.New("fenced by a newer instance")
@@ -187,6 +188,9 @@ func Hint(err error) string {
 	}
 	if errors.As(err, new(bufferError)) {
 		return "send smaller records"
+	}
+	if errors.As(err, new(*repeatError)) {
+		return "the first attempt has probably succeeded; see: millrace topic list, or millrace group list"
 	}
 	var answered *KafkaError
 	if errors.As(err, &answered) {

@@ -69,7 +69,9 @@ func (a *Admin) Groups(ctx context.Context, names ...string) ([]GroupInfo, error
 	if len(names) > 0 {
 		return a.namedGroups(ctx, slices.Compact(slices.Sorted(slices.Values(names))))
 	}
-	listed, err := a.listGroups(ctx)
+	listing, cancel := patient(ctx, brokerPatience)
+	defer cancel()
+	listed, err := pastFrozen(listing, a, func() (map[string]GroupInfo, error) { return a.listGroups(ctx) })
 	if len(listed) == 0 {
 		return nil, err
 	}
@@ -158,7 +160,9 @@ func (a *Admin) groupsOf(ctx context.Context, node int32) (groups []kmsg.ListGro
 
 // describeGroups gives one entry for each name, in their order.
 func (a *Admin) describeGroups(ctx context.Context, names []string) []GroupInfo {
-	described, err := abandoning(ctx, func() (kadm.DescribedGroups, error) { return a.kadm.DescribeGroups(ctx, names...) })
+	described, err := pastFrozen(ctx, a, func() (kadm.DescribedGroups, error) {
+		return abandoning(ctx, func() (kadm.DescribedGroups, error) { return a.kadm.DescribeGroups(ctx, names...) })
+	})
 	groups := make([]GroupInfo, len(names))
 	var notFound []string
 	for i, name := range names {
@@ -230,6 +234,7 @@ func (a *Admin) DeleteGroups(ctx context.Context, names ...string) error {
 		return fmt.Errorf("delete group: %w", ErrClosed)
 	}
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	guard := a.guardRepeat(kmsg.DeleteGroups, kerr.GroupIDNotFound)
 	answers, err := a.kadm.DeleteGroups(ctx, names...)
 	var faults []error
 	for _, name := range names {
@@ -238,7 +243,7 @@ func (a *Admin) DeleteGroups(ctx context.Context, names ...string) error {
 			answer.Err = cmp.Or(err, errLeftOut)
 		}
 		if answer.Err != nil {
-			faults = append(faults, fmt.Errorf("delete group %q: %w", name, Typed(answer.Err)))
+			faults = append(faults, fmt.Errorf("delete group %q: %w", name, guard(Typed(answer.Err))))
 		}
 	}
 	return errors.Join(faults...)

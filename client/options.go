@@ -100,7 +100,8 @@ func WithLogger(l *slog.Logger) Option { return optionFunc(func(c *config) { c.l
 // WithKgo passes options to franz-go, after and so over those of this package.
 // It is the way to everything that has no option here; mind that it can also
 // take the safe defaults away. With kgo.ProducerBatchMaxBytes or a transactional id
-// the client does not follow the max.message.bytes of topics.
+// the client does not follow the max.message.bytes of topics. With kgo.Dialer or
+// kgo.DialTLSConfig it does not detect frozen brokers.
 func WithKgo(options ...kgo.Opt) Option {
 	return optionFunc(func(c *config) { c.extra = append(c.extra, options...) })
 }
@@ -172,7 +173,7 @@ func (c *config) base() []kgo.Opt {
 		kgo.WithHooks(c.connections),
 	}
 	if c.tls != nil {
-		opts = append(opts, kgo.DialTLSConfig(c.tls))
+		opts = append(opts, tlsOption{kgo.DialTLSConfig(c.tls)})
 	}
 	return opts
 }

@@ -3,9 +3,13 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client/internal/liveness"
 )
 
 // A question about many groups or partitions goes to many brokers in several steps. One broker that
@@ -17,6 +21,8 @@ const (
 	// abandonAfter is how long franz-go gets, once its context has ended, to hand over what the
 	// brokers that did answer have said.
 	abandonAfter = 100 * time.Millisecond
+	// frozenPause is the pause before a read that met a frozen broker is repeated.
+	frozenPause = 200 * time.Millisecond
 )
 
 // errLeftOut is the error of a group or a partition that was asked for and is not in the answer.
@@ -53,6 +59,33 @@ func abandoning[T any](ctx context.Context, ask func() (T, error)) (T, error) {
 		}
 	}
 	return r.answer, r.err
+}
+
+// pastFrozen repeats a read that needs one particular broker for as long as that is frozen, or until
+// ctx ends. Within seconds the cluster gives the groups of a frozen broker to others.
+func pastFrozen[T any](ctx context.Context, a *Admin, read func() (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, retryLimit)
+	defer cancel()
+	for {
+		result, err := read()
+		if !frozen(err) {
+			return result, err
+		}
+		select {
+		case <-ctx.Done():
+			return result, err
+		case <-time.After(frozenPause):
+			a.metadata(ctx, nil) // franz-go forgets a coordinator only when it is no longer listed
+		}
+	}
+}
+
+// frozen reports whether a request, or a part of it, failed because of a frozen broker.
+func frozen(err error) bool {
+	if parts, ok := errors.AsType[*kadm.ShardErrors](err); ok {
+		return slices.ContainsFunc(parts.Errs, func(part kadm.ShardError) bool { return frozen(part.Err) })
+	}
+	return errors.Is(err, liveness.ErrFrozen)
 }
 
 // askBroker sends a request to one broker. It tries a second time, at once, since the first may

@@ -64,7 +64,7 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 			opts = sooner
 		}
 	}
-	if s.kgo, err = kgo.NewClient(opts...); err != nil {
+	if s.kgo, err = c.dialer.newClient(opts...); err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
 	close(s.opened)

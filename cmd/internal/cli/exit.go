@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -193,7 +194,7 @@ func (a *app) hintFor(err error) string {
 	}
 	hint := client.Hint(err)
 	switch {
-	case errors.Is(err, client.ErrOutcomeUnknown):
+	case errors.Is(err, client.ErrOutcomeUnknown) && !changesMetadata(a.command):
 		return strings.TrimPrefix(hint+"; ", "; ") + "the records may have been written, producing them again may write them twice"
 	case hint != "":
 		return hint
@@ -205,6 +206,12 @@ func (a *app) hintFor(err error) string {
 		return "see whether the cluster is well: millrace cluster health"
 	}
 	return "see the log of the broker for the reason"
+}
+
+// changesMetadata reports whether a command's unknown outcome is about a topic or a group, and not
+// about records.
+func changesMetadata(command string) bool {
+	return slices.Contains([]string{"topic create", "topic delete", "topic alter", "group delete"}, strings.TrimPrefix(command, "millrace "))
 }
 
 func (a *app) printError(code, message, hint string) {

@@ -1,0 +1,81 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client/internal/liveness"
+)
+
+// dialer connects all franz-go clients of one Client, so that they pass over a frozen broker.
+type dialer struct {
+	monitor *liveness.Monitor
+	seeds   []string
+	first   atomic.Pointer[kgo.Client] // the Client's own, which knows the cluster's brokers
+}
+
+func newDialer(seeds []string, secure *tls.Config) *dialer {
+	d, dial := &dialer{seeds: seeds}, new(net.Dialer).DialContext
+	if secure != nil {
+		dial = (&tls.Dialer{Config: secure}).DialContext
+	}
+	d.monitor = liveness.NewMonitor(dial, d.addresses)
+	return d
+}
+
+// tlsOption marks the option that WithTLS causes. franz-go rejects it beside a dial function.
+type tlsOption struct{ kgo.Opt }
+
+// newClient is kgo.NewClient with watched connections. A program that passes franz-go a dial
+// function or a TLS configuration of its own gets what it asked for instead.
+func (d *dialer) newClient(options ...kgo.Opt) (*kgo.Client, error) {
+	var timeout atomic.Int64 // a consumer may dial before NewClient returns
+	timeout.Store(int64(openTimeout))
+	watched := []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		if limit := time.Duration(timeout.Load()); limit != 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, limit)
+			defer cancel()
+		}
+		return d.monitor.Dial(ctx, network, address)
+	})}
+	for _, o := range options {
+		if _, own := o.(tlsOption); !own {
+			watched = append(watched, o)
+		}
+	}
+	// The first check keeps WithTLS beside the program's dial function an error, and not plain text.
+	if kgo.ValidateOpts(options...) == nil && kgo.ValidateOpts(watched...) == nil {
+		options = watched
+	}
+	client, err := kgo.NewClient(options...)
+	if err != nil {
+		return nil, err
+	}
+	timeout.Store(int64(client.OptValue(kgo.DialTimeout).(time.Duration)))
+	d.first.CompareAndSwap(nil, client)
+	return client, nil
+}
+
+// addresses returns the seeds and the brokers that the cluster has named. It sends no request.
+func (d *dialer) addresses() []string {
+	addresses := slices.Clone(d.seeds)
+	client := d.first.Load()
+	if client == nil || len(client.DiscoveredBrokers()) == 0 {
+		return addresses
+	}
+	noTopics := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	if cached, err := client.RequestCachedMetadata(client.Context(), noTopics, 0); err == nil {
+		for _, b := range cached.Brokers {
+			addresses = append(addresses, addressOf(kgo.BrokerMetadata{Host: b.Host, Port: b.Port}))
+		}
+	}
+	return addresses
+}
