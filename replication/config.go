@@ -1,9 +1,12 @@
 package replication
 
 import (
+	"github.com/millrace/millrace/replication/internal/balancer"
+	"github.com/millrace/millrace/replication/internal/cleanup"
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/internal/replica"
 )
 
@@ -17,16 +20,16 @@ type Timings = raftutil.Timings
 type Policy = replica.Policy
 
 // Cleaner configures compaction.
-type Cleaner = host.Cleaner
+type Cleaner = cleanup.CleanerSettings
 
 // Scrub says how often all replicas are read and verified.
-type Scrub = host.Scrub
+type Scrub = repair.Scrub
 
 // Balance says when leadership returns to preferred replicas.
-type Balance = host.Balance
+type Balance = balancer.Balance
 
 // Rebalance says which replicas move without an operator's command.
-type Rebalance = host.Rebalance
+type Rebalance = balancer.Rebalance
 
 // Observer is told what the partitions do, for metrics.
 type Observer = replica.Observer

@@ -1,9 +1,11 @@
 package replication
 
 import (
+	"github.com/millrace/millrace/replication/internal/balancer"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/offline"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 )
@@ -17,11 +19,11 @@ var (
 
 // Errors of a leadership transfer.
 var (
-	ErrNoLeader    = host.ErrNoLeader       // no ready leader is known
-	ErrNotInSync   = replica.ErrNotInSync   // the target is down or lags
-	ErrNoSuccessor = replica.ErrNoSuccessor // no follower holds the last entry
-	ErrOtherLeader = host.ErrOtherLeader    // another replica than the target won
-	ErrStopping    = replica.ErrStopping    // the target is shutting down
+	ErrNoLeader    = balancer.ErrNoLeader    // no ready leader is known
+	ErrNotInSync   = replica.ErrNotInSync    // the target is down or lags
+	ErrNoSuccessor = replica.ErrNoSuccessor  // no follower holds the last entry
+	ErrOtherLeader = balancer.ErrOtherLeader // another replica than the target won
+	ErrStopping    = replica.ErrStopping     // the target is shutting down
 )
 
 // Errors of the metadata group.
@@ -61,6 +63,6 @@ var (
 var (
 	ErrHasQuorum = metagroup.ErrHasQuorum // the remaining brokers are a majority
 	ErrNoMember  = metagroup.ErrNoMember  // the directory holds no usable metadata
-	ErrNotHere   = host.ErrNotHere        // the directory has no such replica
-	ErrWhichNode = host.ErrWhichNode      // the directory's node id is unknown
+	ErrNotHere   = offline.ErrNotHere     // the directory has no such replica
+	ErrWhichNode = offline.ErrWhichNode   // the directory's node id is unknown
 )

@@ -3,8 +3,8 @@ package replication
 import (
 	"context"
 
-	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/offline"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
@@ -12,18 +12,18 @@ import (
 
 // AuditFolder verifies every file of a data directory, and changes nothing.
 func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(left int)) (segment.Audit, error) {
-	return host.AuditFolder(ctx, fsys, dir, progress)
+	return offline.AuditFolder(ctx, fsys, dir, progress)
 }
 
 // PlanFolderRepair locks the data directory of a stopped broker and plans its repair.
 func PlanFolderRepair(ctx context.Context, fsys vfs.FS, dir string, hopeless []string, progress func(left int)) (*FolderRepair, error) {
-	return host.PlanFolderRepair(ctx, fsys, dir, hopeless, progress)
+	return offline.PlanFolderRepair(ctx, fsys, dir, hopeless, progress)
 }
 
 // PlanNodeReset locks the data directory of a stopped broker and plans to make it a new
 // incarnation.
 func PlanNodeReset(fsys vfs.FS, dir string, node metadata.NodeID) (*NodeReset, error) {
-	return host.PlanNodeReset(fsys, dir, node)
+	return offline.PlanNodeReset(fsys, dir, node)
 }
 
 // OpenMetadataSurvivor locks the data directory of a stopped broker and reads its metadata, for a
@@ -33,16 +33,16 @@ func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores StoreFactory) (*Metada
 }
 
 // FolderRepair is a plan to repair a data directory. Close it.
-type FolderRepair = host.FolderRepair
+type FolderRepair = offline.FolderRepair
 
 // RepairStep is one step of a FolderRepair.
-type RepairStep = host.RepairStep
+type RepairStep = offline.RepairStep
 
 // Unrepaired is corruption that a FolderRepair leaves.
-type Unrepaired = host.Unrepaired
+type Unrepaired = offline.Unrepaired
 
 // NodeReset is a plan to make a data directory a new incarnation. Close it.
-type NodeReset = host.NodeReset
+type NodeReset = offline.NodeReset
 
 // MetadataSurvivor is the metadata in the directory of a stopped broker. Close it.
 type MetadataSurvivor = metagroup.MetadataSurvivor

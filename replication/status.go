@@ -1,10 +1,12 @@
 package replication
 
 import (
+	"github.com/millrace/millrace/replication/internal/backlog"
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -15,10 +17,10 @@ const NoLeader = raftutil.NoLeader
 type LeaderInfo = leaders.Info
 
 // Position is an offset in a partition.
-type Position = host.Position
+type Position = backlog.Position
 
 // Backlog is what follows a Position.
-type Backlog = host.Backlog
+type Backlog = backlog.Backlog
 
 // DiskSpace describes the volume of a node's partitions.
 type DiskSpace = diskspace.Usage
@@ -30,10 +32,10 @@ type HungDisk = raftutil.HungDisk
 type Holdings = host.Holdings
 
 // Healing counts repairs from other replicas.
-type Healing = host.Healing
+type Healing = repair.Stats
 
 // Unhealed is a corrupt range for which no replica has an intact copy.
-type Unhealed = host.Unhealed
+type Unhealed = repair.Unrepaired
 
 // Survivors are the candidates for a forced recovery of a partition.
 type Survivors = host.Survivors

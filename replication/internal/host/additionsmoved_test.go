@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/balancer"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -82,7 +83,7 @@ func TestAddedPartitionsAreRebalanced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		c.nodes[0].stop()
-		c.rebalance = Rebalance{Fill: true, Quiet: 200 * time.Millisecond, Bytes: 1}
+		c.rebalance = balancer.Rebalance{Fill: true, Quiet: 200 * time.Millisecond, Bytes: 1}
 		c.nodes[0].start()
 		c.ready()
 		topic := c.createOn("orders", 1)

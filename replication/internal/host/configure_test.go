@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/cleanup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
@@ -21,7 +22,9 @@ func removing(t *testing.T, policy replica.Policy, keep func(*metadata.View) boo
 	start = func() {
 		testutil.Must(t, c.nodes[2].tryStart(func(config *Config) {
 			config.RetentionInterval = time.Second
-			config.Cleaner = func(*metadata.View) Cleaner { return Cleaner{Interval: time.Second, Horizons: time.Second} }
+			config.Cleaner = func(*metadata.View) cleanup.CleanerSettings {
+				return cleanup.CleanerSettings{Interval: time.Second, Horizons: time.Second}
+			}
 			config.Policy = func(view *metadata.View, _ *metadata.Topic) replica.Policy {
 				if keep(view) {
 					return replica.Policy{}

@@ -15,6 +15,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/backlog"
+	"github.com/millrace/millrace/replication/internal/balancer"
+	"github.com/millrace/millrace/replication/internal/cleanup"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/diskspace"
@@ -22,6 +25,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -74,7 +78,7 @@ type Config struct {
 	// then it is seeded when it is back. An hour without.
 	RetentionWait time.Duration
 	// Cleaner says how logs are compacted. It is asked often, and must not wait; may be nil.
-	Cleaner func(*metadata.View) Cleaner
+	Cleaner func(*metadata.View) cleanup.CleanerSettings
 	// CopyRates bounds, in bytes a second, what this node gives to replicas that are new
 	// or far behind, and what it takes in as files for its own. It is asked again whenever
 	// the metadata changes, and must not wait; 64 MiB each without.
@@ -91,11 +95,11 @@ type Config struct {
 	// running replica; 5 seconds without.
 	LookInterval time.Duration
 	// Scrub says how often all replicas are read; never without.
-	Scrub Scrub
+	Scrub repair.Scrub
 	// Balance says when leadership goes back to preferred replicas; never without.
-	Balance Balance
+	Balance balancer.Balance
 	// Rebalance says which replicas move by themselves; none without.
-	Rebalance Rebalance
+	Rebalance balancer.Rebalance
 	// Observer hears what the partitions do; may be nil.
 	Observer replica.Observer
 	// Logger is needed.
@@ -129,17 +133,22 @@ type Host struct {
 	cache      *log.TailCache
 	files      *log.FileCache
 
-	detector *failover.Detector
-	healer   *healer
-	voucher  *voucher
-	ends     []notedEnd   // as the process before has left them
-	torn     atomic.Int64 // see TornTails
+	detector     *failover.Detector
+	repair       *repair.Service
+	mover        *balancer.Mover
+	preferred    *balancer.PreferredLeaders
+	drainer      *balancer.Drainer
+	rebalancer   *balancer.Rebalancer
+	retention    *cleanup.Retention
+	cleaner      *cleanup.Cleaner
+	spaceMonitor *cleanup.SpaceMonitor
+	backlogs     *backlog.Service
+	torn         atomic.Int64 // see TornTails
 
-	leaders  *leaders.Tracker
-	retainer *retainer
-	space    *diskspace.Tracker
-	copying  *replica.Throttle
-	flusher  *log.Flusher
+	leaders *leaders.Tracker
+	space   *diskspace.Tracker
+	copying *replica.Throttle
+	flusher *log.Flusher
 
 	checkpointer *log.Checkpointer
 
@@ -159,19 +168,14 @@ type Host struct {
 	stoppedFor map[transport.GroupID]uint64
 	heirless   atomic.Bool // the reconciler waits for a leader, see recover.go
 	caughtUp   atomic.Bool
-	unsure     atomic.Bool   // confirmPolicies has failed last
 	settled    chan struct{} // closed when unknown folders were set aside once
 	poke       chan struct{} // asks the reconciler to look again
 	look       chan struct{} // asks lostLoop for a look at all folders
 	lost       chan struct{} // tells lostLoop that a replica is out of its group
-	vacate     chan struct{} // tells drainLoop that the volume is low
-	moving     chan struct{} // capacity 1: a leadership is on its way to another node
-	dating     chan struct{} // capacity 1: records are read for their timestamps
 	context    context.Context
 	cancel     context.CancelFunc
 	stop       chan struct{}
 	workers    sync.WaitGroup
-	leaving    atomic.Bool // HandOverAll was called
 	unsound    atomic.Bool // fatal was called
 	fatalOnce  sync.Once
 	closeOnce  sync.Once
@@ -195,48 +199,31 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		poke:       make(chan struct{}, 1),
 		look:       make(chan struct{}, 1),
 		lost:       make(chan struct{}, 1),
-		vacate:     make(chan struct{}, 1),
 		space:      diskspace.NewTracker(config.FS, config.DataDir, config.Node, config.DiskReserve),
-		moving:     make(chan struct{}, 1),
-		dating:     make(chan struct{}, 1),
 		stop:       make(chan struct{}),
 	}
-	h.retainer = newRetainer(h)
-	h.healer, h.voucher = newHealer(h), newVoucher(h)
 	h.context, h.cancel = context.WithCancel(context.Background())
 	if err := h.openParts(ctx); err != nil {
 		h.cancel()
 		return nil, errors.Join(h.explainFull(err), h.closeParts(), h.closeNode())
 	}
-	h.retainer.clock = newClockWatch(machineClock(), h.node.Clock())
-	h.workers.Go(newCleaner(h).run)
-	h.ends, _ = loadState(h, endsName, decodeEnds)
-	h.workers.Go(func() { h.detector.Run(h.context) })
+	h.start(h.detector.Run)
 	h.workers.Go(func() { h.leaders.Run(h.context, h.meta) })
 	if config.CopyRates != nil {
 		h.workers.Go(h.followCopyRates)
 	}
-	h.workers.Add(3)
-	go h.retainer.run()
+	h.workers.Add(2)
 	go h.reconcileLoop()
 	go h.settle()
 	h.workers.Go(func() { h.flusher.Run(h.stop, h.flushFailed) })
 	h.workers.Go(func() { h.checkpointer.Run(h.stop, h.flushFailed) })
-	h.workers.Go(h.balanceLoop)
-	h.workers.Go(h.rebalanceLoop)
-	h.workers.Go(h.drainLoop)
+	h.start(h.repair.Run, h.preferred.Run, h.drainer.Run, h.rebalancer.Run, h.retention.Run, h.cleaner.Run)
 	if config.DiskReserve != 0 {
-		h.workers.Go(h.spaceLoop)
-		h.workers.Go(h.shedLoop)
+		h.start(h.spaceMonitor.Run)
 	}
 	h.workers.Go(h.membershipLoop)
 	h.workers.Go(h.lostLoop)
 	h.workers.Go(h.announceLoop)
-	h.workers.Go(h.healer.run)
-	h.workers.Go(h.healer.relieve)
-	h.workers.Go(h.voucher.run)
-	h.workers.Go(h.scrubLoop)
-	h.workers.Go(h.endsLoop)
 	h.workers.Go(h.restFiles)
 	return h, nil
 }
@@ -253,7 +240,7 @@ func (h *Host) restFiles() {
 		case <-h.stop:
 			return
 		case <-tick.C:
-			h.files.Rest()
+			h.files.CloseIdle()
 		}
 	}
 }
@@ -293,12 +280,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	h.heartbeats = transport.NewHeartbeats(h.mux, timings.Heartbeat, timings.Beat)
 	h.detector = failover.New(failover.Config{Peers: h.mux, Candidates: h.candidates, VoteLatency: h.votes.Pace, Logger: h.logger})
 	h.leaders = h.newLeaders()
-	h.mux.Handle(transport.MethodMoveLeader, h.handleMoveLeader)
-	h.mux.Handle(transport.MethodLogSize, h.handleLogSize)
 	h.mux.Handle(transport.MethodSpaceLevel, h.space.HandleLevel)
-	h.mux.Handle(transport.MethodLogStart, h.handleLogStart)
-	h.mux.Handle(transport.MethodBacklogs, h.handleBacklogs)
-	h.mux.Handle(transport.MethodReclaimed, h.handleReclaimed)
 	h.copying = replica.NewThrottle(defaultCopyRate)
 	replica.ServeSnapshots(h.mux.Handle, h.copying.Out, func(group transport.GroupID) *replica.Replica {
 		p, _ := h.Partition(group.Topic, group.Partition)
@@ -312,8 +294,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	})
 	if err == nil {
 		h.mux.Handle(transport.MethodReplicaState, h.handleReplicaState)
-		h.mux.Handle(transport.MethodFrames, h.handleFrames)
-		h.mux.Handle(transport.MethodVouch, h.voucher.handle)
+		h.newControllers()
 	}
 	return err
 }
@@ -492,7 +473,7 @@ func (h *Host) close(clean bool) (err error) {
 		partitions := h.All()
 		errs := syncutil.Parallel(partitions, func(p *replica.Replica) error { return p.Close() })
 		if clean && len(partitions) > 0 {
-			h.saveState(endsName, h.endsNow(true))
+			h.repair.SaveEnds()
 		}
 		err = errors.Join(errors.Join(errs...), h.closeParts())
 		// The last durable thing: what was written behind the mark, or failed there,

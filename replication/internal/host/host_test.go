@@ -13,8 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/balancer"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -37,10 +39,10 @@ type hosts struct {
 	retentionInterval time.Duration
 	retentionWait     time.Duration
 	lookInterval      time.Duration
-	balance           Balance
+	balance           balancer.Balance
 	reserve           int64
-	scrub             Scrub
-	rebalance         Rebalance
+	scrub             repair.Scrub
+	rebalance         balancer.Rebalance
 }
 
 // hostNode is a disk, and the host that runs on it, if any.
@@ -57,16 +59,16 @@ func hostAddress(id metadata.NodeID) string { return fmt.Sprintf("broker%d:1", i
 
 func newHosts(t *testing.T, count int) *hosts {
 	t.Helper()
-	return newHostsOf(t, count, testutil.QuickTimings, Balance{})
+	return newHostsOf(t, count, testutil.QuickTimings, balancer.Balance{})
 }
 
 // newHostsWith is newHosts with other clocks of raft.
 func newHostsWith(t *testing.T, count int, timings raftutil.Timings) *hosts {
 	t.Helper()
-	return newHostsOf(t, count, timings, Balance{})
+	return newHostsOf(t, count, timings, balancer.Balance{})
 }
 
-func newHostsOf(t *testing.T, count int, timings raftutil.Timings, balance Balance) *hosts {
+func newHostsOf(t *testing.T, count int, timings raftutil.Timings, balance balancer.Balance) *hosts {
 	t.Helper()
 	c := &hosts{T: t, network: transporttest.New(), timings: timings, balance: balance}
 	for id := metadata.NodeID(1); id <= metadata.NodeID(count); id++ {

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -235,8 +236,8 @@ func (h *Host) replaceLost() (waiting bool) {
 	var lost []metadata.LostReplica
 	for i, err := range syncutil.ParallelUpTo(askedTogether, candidates, func(l metadata.LostReplica) error {
 		group := transport.GroupID{Topic: l.Topic, Partition: l.Partition}
-		if !h.dispensable(asking, group) {
-			return errNotVouched
+		if !h.repair.MayQuarantine(asking, group) {
+			return errors.New("the replica cannot vouch for that now")
 		}
 		_, err := h.askLeader(asking, group)
 		return err
@@ -277,7 +278,7 @@ func (h *Host) askLeader(ctx context.Context, group transport.GroupID) (said Rep
 
 // askPeer is the state of a connected broker's replica.
 func (h *Host) askPeer(ctx context.Context, node metadata.NodeID, group transport.GroupID) (said ReplicaState, err error) {
-	reply, err := h.mux.Call(ctx, node, transport.Control, transport.MethodReplicaState, encodeMove(group, node))
+	reply, err := h.mux.Call(ctx, node, transport.Control, transport.MethodReplicaState, raftutil.EncodeGroupAndNode(group, node))
 	if err == nil {
 		err = json.Unmarshal(reply, &said)
 	}

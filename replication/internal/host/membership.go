@@ -45,6 +45,8 @@ const (
 	memberInterval = 100 * time.Millisecond
 	// memberReport bounds how long the metadata group may take to hear of a change.
 	memberReport = 2 * time.Second
+	// handOverTimeout bounds the transfer of a leadership whose replica is to leave.
+	handOverTimeout = 5 * time.Second
 	// strayInterval is how often a leader looks at the groups of which nothing is changed.
 	strayInterval = 10 * time.Second
 )
@@ -194,7 +196,7 @@ func (h *Host) takeStep(a datadir.Assignment, p *replica.Replica, members replic
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(h.context, moveTimeout)
+		ctx, cancel := context.WithTimeout(h.context, handOverTimeout)
 		defer cancel()
 		err = h.MoveLeader(ctx, p.ID().Topic, p.ID().Partition, node)
 		if err == nil || ctx.Err() != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/offline"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -142,7 +143,7 @@ func filesIn(t *testing.T, fsys vfs.FS, dir string) map[string]string {
 }
 
 func resetNode(fsys vfs.FS, dir string, node metadata.NodeID) error {
-	r, err := PlanNodeReset(fsys, dir, node)
+	r, err := offline.PlanNodeReset(fsys, dir, node)
 	if err != nil {
 		return err
 	}
@@ -205,7 +206,7 @@ func (c realHosts) refusedUntilReset(name string) {
 	if !errors.Is(err, datadir.ErrOwnFile) || !strings.Contains(err.Error(), "reset-node "+dir) {
 		c.Fatalf("no way out: %v", err)
 	}
-	if found, err := AuditFolder(c.Context(), vfs.OS(), dir, func(int) {}); !strings.Contains(fmt.Sprint(found), name) {
+	if found, err := offline.AuditFolder(c.Context(), vfs.OS(), dir, func(int) {}); !strings.Contains(fmt.Sprint(found), name) {
 		c.Errorf("an audit finds %v, %v", found, err)
 	}
 	testutil.Must(c, resetNode(vfs.OS(), dir, 2))
@@ -357,7 +358,7 @@ func TestRepairWithoutAGoodCopy(t *testing.T) {
 			data[bytes.Index(data, record)] ^= 1
 			testutil.Must(t, os.WriteFile(path, data, 0o644))
 			for _, hopeless := range [][]string{nil, {"orders/0"}} {
-				r, err := PlanFolderRepair(t.Context(), vfs.OS(), c.dir(n), hopeless, func(int) {})
+				r, err := offline.PlanFolderRepair(t.Context(), vfs.OS(), c.dir(n), hopeless, func(int) {})
 				testutil.Must(t, err)
 				if len(r.Steps) != len(hopeless) || len(r.Steps)+len(r.Left) != 1 {
 					t.Fatalf("with %v: %+v, and left %+v", hopeless, r.Steps, r.Left)

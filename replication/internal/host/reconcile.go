@@ -211,7 +211,7 @@ func (h *Host) logOptions(a datadir.Assignment) log.Options {
 		SameBoot:     h.node.SameBoot(),
 		CleanStop:    h.node.CleanStop(),
 		Cache:        h.cache,
-		Damaged:      h.healer.admit,
+		Damaged:      h.repair.Report,
 		Files:        h.files,
 		Logger:       h.logger,
 	}
@@ -288,7 +288,7 @@ func (h *Host) openReplica(a datadir.Assignment) (*replica.Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := h.judgeEnd(a, l); err != nil {
+	if err := h.repair.CheckEnd(a, l); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	if l.Recovery().CutBytes > 0 {

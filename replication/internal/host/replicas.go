@@ -31,7 +31,7 @@ func (h *Host) setFailed(group transport.GroupID, incarnation uint64, err error)
 	h.failed[group] = failure{incarnation, err}
 	syncutil.Signal(h.lost) // it may have to be replaced
 	if diskerr.Corruption(err) != nil {
-		h.healer.admit(log.Identity{TopicID: group.Topic, Partition: group.Partition})
+		h.repair.Report(log.Identity{TopicID: group.Topic, Partition: group.Partition})
 	}
 }
 
@@ -50,9 +50,9 @@ func (h *Host) setPartition(p *replica.Replica) {
 	h.mu.Lock()
 	h.partitions[p.ID()] = p
 	h.mu.Unlock()
-	h.retainer.tidy(p)                      // a crash may have left something to free
+	h.retention.Reclaim(p)                  // a crash may have left something to free
 	if l := p.Log(); l.Health().Files > 0 { // the healer did not find it while it was being opened
-		h.healer.admit(l.Identity())
+		h.repair.Report(l.Identity())
 	}
 	h.leaders.TellPeers(p)
 }
@@ -153,7 +153,17 @@ func (h *Host) partitionConfig(a datadir.Assignment, l *log.Log) replica.Config 
 		Register:   h.router.Register,
 		Up:         h.mux.Up,
 		Restarted:  h.leaders.TellPeers,
-		Tidy:       h.retainer.tidy,
+		Tidy:       h.retention.Reclaim,
 		SaidLost:   h.saidLost,
 	}
+}
+
+// assignmentOf is the replica that the metadata gives this node now.
+func (h *Host) assignmentOf(group transport.GroupID) (datadir.Assignment, bool) {
+	topic, ok := h.meta.View().Topic(group.Topic)
+	if !ok || group.Partition < 0 || int(group.Partition) >= len(topic.Partitions) {
+		return datadir.Assignment{}, false
+	}
+	replica, ok := topic.Partitions[group.Partition].On(h.node.ID())
+	return datadir.Assignment{Topic: topic, Partition: group.Partition, Replica: replica}, ok
 }

@@ -186,7 +186,7 @@ func (h *Host) askBroker(ctx context.Context, broker *metadata.Broker, group tra
 	defer cancel()
 	// On a new connection: the one that is kept may not be there yet when the broker has
 	// just started, and then its operator would be asked to call it gone.
-	peer, reply, err := h.mux.CallAddress(ctx, h.meta.AddressOf(broker), transport.MethodReplicaState, encodeMove(group, broker.Node))
+	peer, reply, err := h.mux.CallAddress(ctx, h.meta.AddressOf(broker), transport.MethodReplicaState, raftutil.EncodeGroupAndNode(group, broker.Node))
 	var said ReplicaState
 	switch {
 	case err != nil || peer.Node != broker.Node || peer.Incarnation != broker.Incarnation:
@@ -229,7 +229,7 @@ func (h *Host) replicaState(group transport.GroupID) ReplicaState {
 
 // handleReplicaState answers a peer's askReplica.
 func (h *Host) handleReplicaState(r *transport.Request) {
-	group, _, err := decodeMove(r.Body)
+	group, _, err := raftutil.DecodeGroupAndNode(r.Body)
 	if err != nil {
 		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
 		return

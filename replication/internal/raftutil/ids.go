@@ -92,3 +92,25 @@ var ErrClosed = errors.New("the partition is closed")
 // TransferPoll is how often a leader checks raft's state while it waits for a leadership transfer
 // or a configuration change, neither of which raft reports.
 const TransferPoll = 2 * time.Millisecond
+
+// A request that names a group and a node is, big-endian:
+//
+//	0   16  topic id
+//	16   4  partition
+//	20   4  node
+const groupAndNodeSize = 24
+
+func EncodeGroupAndNode(group transport.GroupID, to metadata.NodeID) []byte {
+	b := append(make([]byte, 0, groupAndNodeSize), group.Topic[:]...)
+	b = binary.BigEndian.AppendUint32(b, uint32(group.Partition))
+	return binary.BigEndian.AppendUint32(b, uint32(to))
+}
+
+func DecodeGroupAndNode(b []byte) (group transport.GroupID, to metadata.NodeID, err error) {
+	if len(b) != groupAndNodeSize {
+		return group, 0, fmt.Errorf("a request to hand over of %d bytes, not %d", len(b), groupAndNodeSize)
+	}
+	copy(group.Topic[:], b)
+	group.Partition = int32(binary.BigEndian.Uint32(b[16:]))
+	return group, metadata.NodeID(int32(binary.BigEndian.Uint32(b[20:]))), nil
+}

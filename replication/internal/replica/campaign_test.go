@@ -50,7 +50,7 @@ func TestStuckGroupHoldsUpNoOther(t *testing.T) {
 		testutil.Eventually(t, "a campaign", func() bool {
 			stacks := make([]byte, 1<<20)
 			stacks = stacks[:runtime.Stack(stacks, true)]
-			running = bytes.Count(stacks, []byte(".(*Partition).campaign("))
+			running = bytes.Count(stacks, []byte(".(*Replica).campaign("))
 			return running > 0
 		})
 		if running != 1 {

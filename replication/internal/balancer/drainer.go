@@ -1,0 +1,123 @@
+package balancer
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// drainInterval is how often a drained broker looks for leaderships to transfer: those that it has
+// won since, and those for which a follower has caught up.
+const drainInterval = 500 * time.Millisecond
+
+// Drainer moves leaderships off this broker while it is drained (metadata.DrainBroker), so that it
+// can stop or fail without clients noticing. The broker keeps its replicas and its votes: it still
+// wins an election where it has the longest log, and transfers that leadership as soon as another
+// replica is in sync. So a drain never leaves a partition without a leader.
+//
+// A broker that is low on space does the same, toward brokers that are not.
+type Drainer struct {
+	config Config
+	mover  *Mover
+	wake   chan struct{}
+}
+
+// NewDrainer returns the loop.
+func NewDrainer(config Config, mover *Mover) *Drainer {
+	return &Drainer{config: config, mover: mover, wake: make(chan struct{}, 1)}
+}
+
+// Wake tells the loop that this broker has become low on space. It does not block.
+func (d *Drainer) Wake() { syncutil.Signal(d.wake) }
+
+// Run works until ctx ends.
+func (d *Drainer) Run(ctx context.Context) {
+	c := &d.config
+	changed := make(chan struct{}, 1)
+	defer c.Metadata.Watch(changed)()
+	for {
+		// While it drains, the loop follows its interval and not every change of the metadata,
+		// because each attempt may hold a partition's writes for a moment.
+		watch, again := changed, (<-chan time.Time)(nil)
+		if view := c.Metadata.View(); view.Drained(c.Node) || c.Low(c.Node) {
+			d.round(ctx, view)
+			watch, again = nil, time.After(drainInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-watch:
+		case <-d.wake:
+		case <-again:
+		}
+	}
+}
+
+// round transfers what it can. A broker that fails to take one leadership is offered no other in
+// the round.
+func (d *Drainer) round(ctx context.Context, view *metadata.View) {
+	unfit := map[metadata.NodeID]bool{}
+	leads := d.leaderCounts(view)
+	for topic := range view.Topics() {
+		for i, p := range topic.Partitions {
+			group := transport.GroupID{Topic: topic.ID, Partition: int32(i)}
+			to, ok := d.successor(view, group, p.Replicas, leads, unfit)
+			if !ok {
+				continue
+			}
+			moving, cancel := context.WithTimeout(ctx, moveTimeout)
+			err := d.mover.Move(moving, group, to)
+			cancel()
+			if ctx.Err() != nil {
+				return
+			}
+			if err != nil {
+				unfit[to] = blamesTarget(err)
+				d.config.Logger.Debug("a drained broker still leads", "topic", topic.Name, "partition", i, "err", err)
+				continue
+			}
+			leads[to]++
+		}
+	}
+}
+
+// successor chooses the next leader of a partition that this broker leads: the eligible broker with
+// the fewest leaderships, and among equals the more preferred.
+func (d *Drainer) successor(view *metadata.View, group transport.GroupID, replicas []metadata.Replica, leads map[metadata.NodeID]int, unfit map[metadata.NodeID]bool) (metadata.NodeID, bool) {
+	c := &d.config
+	info, known := c.Leaders.Leader(group.Topic, group.Partition)
+	if !known || info.Node != c.Node {
+		return 0, false
+	}
+	var fit []metadata.NodeID
+	for _, r := range replicas {
+		if r.Node != c.Node && c.Leaders.Up(r.Node) && !view.Drained(r.Node) && !unfit[r.Node] && slices.Contains(info.InSync, r.Node) {
+			fit = append(fit, r.Node)
+		}
+	}
+	if roomy := slices.DeleteFunc(slices.Clone(fit), c.Low); len(roomy) > 0 || !view.Drained(c.Node) {
+		fit = roomy
+	}
+	if len(fit) == 0 {
+		return 0, false
+	}
+	return slices.MinFunc(fit, func(a, b metadata.NodeID) int { return cmp.Compare(leads[a], leads[b]) }), true
+}
+
+// leaderCounts returns how many partitions each broker is known to lead.
+func (d *Drainer) leaderCounts(view *metadata.View) map[metadata.NodeID]int {
+	counts := map[metadata.NodeID]int{}
+	for topic := range view.Topics() {
+		for i := range topic.Partitions {
+			if info, known := d.config.Leaders.Leader(topic.ID, int32(i)); known {
+				counts[info.Node]++
+			}
+		}
+	}
+	return counts
+}

@@ -1,0 +1,245 @@
+package cleanup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/time/rate"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// Each replica compacts its own log, at its own time, so replicas differ in bytes and in which old
+// records they still have. Yet none of them ever serves a key that its log says is deleted:
+//
+//   - A log drops a tombstone only after it has durably dropped all earlier records of the key.
+//   - A leader sends entries as they were appended or not at all, and a compacted segment has none
+//     to send. So a follower gets every tombstone, from whichever leader.
+//   - A follower that needs a compacted entry receives a snapshot. That replaces its whole log by
+//     the segments of one replica at one moment; it keeps what an earlier transfer has left only
+//     where the bytes are the same.
+//
+// None of that depends on a clock, or on the clean horizon. The horizon only spares live members a
+// snapshot: the leader moves it to what every member holds, and leaves out only members that have
+// been silent for longer than delete.retention.ms.
+
+// CleanerSettings say how a node compacts; zero values stand for the defaults.
+type CleanerSettings struct {
+	// Interval is the pause between two passes over all compacted partitions; 15 seconds.
+	Interval time.Duration
+	// Horizons is the least time between two clean horizons that a replica proposes; a minute.
+	Horizons time.Duration
+	// Rate bounds what is read and written together, in bytes a second; 128 MiB.
+	Rate int64
+	// MapBytes bounds the memory for keys, see log.Cleaning; 128 MiB.
+	MapBytes int64
+}
+
+const (
+	defaultCleanerInterval = 15 * time.Second
+	defaultCleanerRate     = 128 << 20
+	defaultCleanerMap      = 128 << 20
+	defaultHorizons        = time.Minute
+	// failureBackoff is for how many intervals the cleaner skips a log that it failed to compact.
+	failureBackoff = 20
+)
+
+var (
+	// errServesSnapshot ends the compaction of a log that another replica is copying.
+	errServesSnapshot = errors.New("another replica is seeded from this log")
+	// errPolicyChanged ends a compaction whose policy has changed, or may have; see Policies.
+	errPolicyChanged = errors.New("the topic's configuration is not known to be the same")
+)
+
+// CleanerConfig is what Cleaner needs of its node.
+type CleanerConfig struct {
+	Replicas Replicas
+	Policies *Policies
+	// Node has the last accepted wall-clock time.
+	Node *datadir.Node
+	// Settings returns the settings in force, and must not block. Nil stands for the defaults.
+	Settings func(*metadata.View) CleanerSettings
+	Logger   *slog.Logger
+	// Fatal is called when the disk can no longer be trusted.
+	Fatal func(error)
+}
+
+// Cleaner compacts the logs of a node, one after the other. Only Run's goroutine uses its fields.
+type Cleaner struct {
+	config    CleanerConfig
+	clock     clockWatch
+	throttle  *rate.Limiter
+	schedules map[*replica.Replica]*schedule
+}
+
+// schedule has the times, by the monotonic clock, before which the cleaner proposes no horizon for
+// a replica and does not compact it.
+type schedule struct{ propose, compact time.Duration }
+
+// NewCleaner returns a node's cleaner.
+func NewCleaner(config CleanerConfig) *Cleaner {
+	return &Cleaner{
+		config: config, clock: newClockWatch(machineClock(), config.Node.Clock()),
+		throttle: rate.NewLimiter(defaultCleanerRate, segment.ChunkFar), schedules: map[*replica.Replica]*schedule{},
+	}
+}
+
+// settings returns the settings in force, with the defaults filled in.
+func (c *Cleaner) settings() CleanerSettings {
+	var s CleanerSettings
+	if c.config.Settings != nil {
+		s = c.config.Settings(c.config.Policies.meta.View())
+	}
+	return CleanerSettings{
+		Interval: cmp.Or(s.Interval, defaultCleanerInterval), Horizons: cmp.Or(s.Horizons, defaultHorizons),
+		Rate: cmp.Or(s.Rate, defaultCleanerRate), MapBytes: cmp.Or(s.MapBytes, defaultCleanerMap),
+	}
+}
+
+// Run works until ctx ends.
+func (c *Cleaner) Run(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	defer c.config.Policies.meta.Watch(changed)()
+	for last := time.Now(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed: // the interval may have changed
+		case <-time.After(c.settings().Interval - time.Since(last)):
+			c.forgetClosed()
+			c.each(ctx, c.proposeHorizon) // for all replicas first, since other nodes wait for it
+			c.each(ctx, c.compact)
+			last = time.Now()
+		}
+	}
+}
+
+// each calls do for the local replicas of compacted topics. After a jump of the wall clock it
+// pauses as retention does, because consumers are promised time to read tombstones.
+func (c *Cleaner) each(ctx context.Context, do func(context.Context, *replica.Replica, log.Compaction, time.Time)) {
+	view := c.config.Policies.meta.View()
+	for topic := range view.Topics() {
+		policy := c.config.Policies.of(view, topic).Compaction
+		for i := 0; policy != nil && i < len(topic.Partitions); i++ {
+			now, steady := c.clock.read()
+			if !steady || ctx.Err() != nil {
+				return
+			}
+			p, runs := c.config.Replicas.Get(transport.GroupID{Topic: topic.ID, Partition: int32(i)})
+			if runs && p.Failed() == nil && !c.servesSnapshot(p.Log()) {
+				do(ctx, p, *policy, now)
+			}
+		}
+	}
+}
+
+// servesSnapshot reports whether another replica has lately copied from a log. The cleaner then
+// leaves the log and its horizon alone; otherwise a transfer that takes longer than the time
+// between two compactions would never end.
+func (c *Cleaner) servesSnapshot(l *log.Log) bool {
+	return time.Since(l.LastSeedRead()) < c.settings().Horizons/2
+}
+
+// proposeHorizon advances the clean horizon if this node leads and compaction would gain by it. It
+// does not wait for the outcome: a later pass proposes again.
+func (c *Cleaner) proposeHorizon(_ context.Context, p *replica.Replica, policy log.Compaction, now time.Time) {
+	role, l := p.Leadership(), p.Log()
+	if !role.Ready || c.clock.elapsed() < c.scheduleOf(p).propose {
+		return
+	}
+	// However soon tombstones expire, a member is not skipped between two heartbeats.
+	patience := max(policy.DeleteRetention, transport.InSyncLag)
+	through, _ := p.HeldByAll(role.Term, func(_ raft.ServerID, silent time.Duration) bool { return silent > patience })
+	horizon, due := l.NextHorizon(policy, now, through)
+	if !due || vfs.Room(p.Options().FS, p.Options().Dir, segment.ChunkFar) != nil {
+		return
+	}
+	c.scheduleOf(p).propose = c.clock.elapsed() + c.settings().Horizons
+	p.ProposeHorizon(role.Term, horizon)
+}
+
+// compact does what is due in one log. The log itself reports any corruption that it finds.
+func (c *Cleaner) compact(ctx context.Context, p *replica.Replica, policy log.Compaction, now time.Time) {
+	l, start := p.Log(), c.clock.elapsed()
+	if start < c.scheduleOf(p).compact {
+		return
+	}
+	worked, confirmed := 0, false
+	err := l.Compact(policy, log.Cleaning{Now: now, MapBytes: c.settings().MapBytes,
+		Pace: func(bytes int) error {
+			worked += bytes
+			if err := c.pace(ctx, l, bytes); err != nil {
+				return err
+			}
+			// The policy is confirmed only here, once it is known that there is work, and up to
+			// which horizon.
+			if confirmed = confirmed || c.config.Policies.confirm(ctx); !confirmed || !c.inForce(p, policy) {
+				return errPolicyChanged
+			}
+			return nil
+		}})
+	switch {
+	case errors.As(err, new(*log.FatalError)):
+		c.config.Fatal(err)
+	case errors.Is(err, log.ErrClosed), errors.Is(err, errServesSnapshot), errors.Is(err, errPolicyChanged), ctx.Err() != nil:
+	case err != nil:
+		backoff := failureBackoff * c.settings().Interval
+		c.scheduleOf(p).compact = c.clock.elapsed() + backoff
+		c.config.Logger.Warn("could not compact a log", "topic", p.Topic(), "partition", p.ID().Partition, "again_in", backoff, "err", err)
+	case worked > 0:
+		c.config.Logger.Debug("compacted a log", "topic", p.Topic(), "partition", p.ID().Partition, "bytes", l.Size(),
+			"read_and_written", worked, "took", c.clock.elapsed()-start)
+	}
+}
+
+// inForce reports whether the current view still gives the partition this policy.
+func (c *Cleaner) inForce(p *replica.Replica, policy log.Compaction) bool {
+	view := c.config.Policies.meta.View()
+	topic, ok := view.Topic(p.ID().Topic)
+	if !ok {
+		return false
+	}
+	current := c.config.Policies.of(view, topic).Compaction
+	return current != nil && *current == policy
+}
+
+// pace waits until the throttle allows so many bytes. An error ends the compaction.
+func (c *Cleaner) pace(ctx context.Context, l *log.Log, bytes int) error {
+	c.throttle.SetLimit(rate.Limit(c.settings().Rate))
+	for ; bytes > 0; bytes -= c.throttle.Burst() {
+		if err := c.throttle.WaitN(ctx, min(bytes, c.throttle.Burst())); err != nil {
+			return err
+		}
+	}
+	if c.servesSnapshot(l) {
+		return errServesSnapshot
+	}
+	return nil
+}
+
+// scheduleOf returns the schedule of a replica, a new one at the first call.
+func (c *Cleaner) scheduleOf(p *replica.Replica) *schedule {
+	if c.schedules[p] == nil {
+		c.schedules[p] = &schedule{}
+	}
+	return c.schedules[p]
+}
+
+// forgetClosed drops the schedules of replicas that no longer run.
+func (c *Cleaner) forgetClosed() {
+	maps.DeleteFunc(c.schedules, func(p *replica.Replica, _ *schedule) bool {
+		running, _ := c.config.Replicas.Get(p.ID())
+		return running != p
+	})
+}

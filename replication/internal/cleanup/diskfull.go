@@ -1,0 +1,182 @@
+package cleanup
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// What groups do about members that are short of space; package diskspace defines the levels.
+//
+// A trim follows records in the log, so a majority must be able to store every record that a leader
+// has accepted. Therefore nodes tell each other when they are low, a leader rejects records unless
+// a majority has room, and followers use their reserve for the records in flight. A node that is
+// low alone delays no other: at half of its reserve it stops storing records and keeps its vote.
+// None of this affects safety, because a leader rejects a batch before raft has seen it.
+//
+// A follower that stores no records never reaches the trims that follow them. So it asks its
+// leaders where their logs start, which only committed trims have moved, and deletes what it has
+// applied below that. It cannot be elected before it holds those trims.
+//
+// That leaves its active segment. Once the leader's log starts after the end of the follower's, the
+// follower receives a snapshot. If the snapshot does not fit beside the old log, the follower first
+// installs the empty snapshot at the leader's base, which replaces the old log like any other.
+
+// SpaceConfig is what SpaceMonitor needs of its node.
+type SpaceConfig struct {
+	Replicas  Replicas
+	Space     *diskspace.Tracker
+	Retention *Retention
+	// DataDir is named in log lines.
+	DataDir string
+	// Leader returns a partition's leader, if one is known and connected.
+	Leader func(transport.GroupID) (metadata.NodeID, bool)
+	// Announce tells a replica's peers that it is up, which makes its leader resend entries.
+	Announce func(*replica.Replica)
+	// SendLevel tells all peers this node's level. It must not block.
+	SendLevel func()
+	// OnLow and OnRoom are called when the volume reaches its reserve, and when it has room again.
+	// They must not block.
+	OnLow, OnRoom func()
+	Logger        *slog.Logger
+}
+
+// SpaceMonitor measures the volume, publishes its level, and frees space while it is full.
+type SpaceMonitor struct{ config SpaceConfig }
+
+// NewSpaceMonitor returns a node's monitor.
+func NewSpaceMonitor(config SpaceConfig) *SpaceMonitor { return &SpaceMonitor{config} }
+
+// Run works until ctx ends. A node without a reserve does not call it.
+func (m *SpaceMonitor) Run(ctx context.Context) {
+	var freeing sync.WaitGroup
+	defer freeing.Wait()
+	freeing.Go(func() { m.free(ctx) }) // it waits for disks and peers, which measure must not
+	m.measure(ctx)
+}
+
+// measure checks the volume at an interval, and tells the log and the peers its level.
+func (m *SpaceMonitor) measure(ctx context.Context) {
+	c := &m.config
+	tick := time.NewTicker(diskspace.Interval)
+	defer tick.Stop()
+	for wasLow := false; ; {
+		usage := c.Space.Refresh()
+		switch {
+		case usage.Low && !wasLow:
+			c.Logger.Warn("the data volume is down to its reserve, and records are refused: "+diskspace.Advice, "dir", c.DataDir, "free", usage.Free, "reserve", usage.Reserve)
+			c.OnLow()
+		case !usage.Low && wasLow:
+			c.Logger.Info("the data volume has room again, and records are taken", "dir", c.DataDir, "free", usage.Free, "reserve", usage.Reserve)
+			c.OnRoom()
+		}
+		if usage.Low || wasLow {
+			c.SendLevel()
+		}
+		wasLow = usage.Low
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-c.Space.Changed():
+			for _, p := range c.Replicas.All() {
+				m.resume(p)
+			}
+		}
+	}
+}
+
+// resume has the leader of a replica that has rejected entries send them again.
+func (m *SpaceMonitor) resume(p *replica.Replica) {
+	if p.ClearStarved() {
+		m.config.Announce(p)
+	}
+}
+
+// free maintains the spare file, and truncates the prefixes of logs while the volume is full.
+func (m *SpaceMonitor) free(ctx context.Context) {
+	c := &m.config
+	tick := time.NewTicker(diskspace.Interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		c.Space.KeepSpare(len(c.Replicas.All()))
+		syncutil.Signal(c.Retention.wake) // it retries the deletions that had no space
+		if c.Space.Level() == diskspace.Full {
+			m.followLeaders(ctx)
+		}
+	}
+}
+
+// followLeaders deletes from the starved replicas what their leaders have deleted.
+func (m *SpaceMonitor) followLeaders(ctx context.Context) {
+	byLeader := map[metadata.NodeID][]*replica.Replica{}
+	for _, p := range m.config.Replicas.All() {
+		if leader, known := m.config.Leader(p.ID()); known && p.Starved() {
+			byLeader[leader] = append(byLeader[leader], p)
+		}
+	}
+	for leader, all := range byLeader {
+		for some := range slices.Chunk(all, replica.StartsTogether) {
+			for _, start := range replica.AskStarts(ctx, leader, some...) {
+				m.truncatePrefix(start)
+			}
+		}
+	}
+}
+
+// truncatePrefix deletes what a replica has applied below its leader's log start.
+func (m *SpaceMonitor) truncatePrefix(s replica.LogStart) {
+	p, ok := m.config.Replicas.Get(s.Group)
+	if !ok || p.Options().Identity.Incarnation != s.Replica {
+		return
+	}
+	m.config.Space.MakeRoom(0)
+	if err := p.Log().TrimAhead(segment.Trim{Start: s.Start, Through: s.Base}); diskerr.Fatal(err) {
+		p.Fatal(err)
+		return
+	}
+	m.config.Retention.Reclaim(p)
+	if s.Base > p.Log().LastIndex() {
+		m.resume(p) // the leader then finds that it has to send a snapshot
+	}
+}
+
+// HandleLogStart serves transport.MethodLogStart: it tells a follower where the logs start that
+// this node leads.
+func (m *SpaceMonitor) HandleLogStart(r *transport.Request) {
+	asked, err := replica.DecodeStarts(r.Body)
+	if err != nil {
+		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
+		return
+	}
+	var known []replica.LogStart
+	for _, s := range asked {
+		p, ok := m.config.Replicas.Get(s.Group)
+		if !ok || !p.Leadership().Ready || !slices.Contains(raftutil.ServerIDs(p.Assignment()), transport.ServerID(r.Peer.Node, s.Replica)) {
+			continue
+		}
+		l := p.Log()
+		s.Base, s.Start = l.FirstIndex()-1, l.StartOffset()
+		if info, err := l.Info(s.Base); err == nil && s.Base > 0 {
+			s.BaseTerm = info.Term
+			known = append(known, s)
+		}
+	}
+	r.Reply(replica.EncodeStarts(known))
+}

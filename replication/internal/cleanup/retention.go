@@ -1,0 +1,175 @@
+package cleanup
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+const (
+	defaultRetentionInterval = 5 * time.Minute
+	// waitReportInterval is how often the log names the members that retention waits for.
+	waitReportInterval = time.Hour
+)
+
+// RetentionConfig is what Retention needs of its node.
+type RetentionConfig struct {
+	Replicas Replicas
+	Policies *Policies
+	// Node stores the last accepted wall-clock time.
+	Node  *datadir.Node
+	Space *diskspace.Tracker
+	// Interval is the time between two checks for expired records; 5 minutes if 0.
+	Interval time.Duration
+	Logger   *slog.Logger
+	// Fatal is called when the disk can no longer be trusted.
+	Fatal func(error)
+}
+
+// Retention removes expired records. An idle partition costs it one look at memory per interval.
+//
+// Where this node leads, it proposes a trim for what has expired. Where a trim was applied, on a
+// leader or a follower, it deletes the segments. A trim removes nothing that some member of the
+// group has not acknowledged, so a member that is down holds its groups' files on every replica,
+// until the leader stops waiting for it.
+type Retention struct {
+	config RetentionConfig
+	wake   chan struct{}
+
+	mu      sync.Mutex
+	pending map[*replica.Replica]struct{} // may have files to delete; guarded by mu
+
+	// Only Run's goroutine uses these.
+	clock    clockWatch
+	reported time.Duration // when it last logged that it waits for a member, by the monotonic clock
+}
+
+// NewRetention returns a node's retention. It accepts calls of Reclaim before Run has started.
+func NewRetention(config RetentionConfig) *Retention {
+	return &Retention{
+		config: config, wake: make(chan struct{}, 1), pending: map[*replica.Replica]struct{}{},
+		clock: newClockWatch(machineClock(), config.Node.Clock()), reported: -waitReportInterval,
+	}
+}
+
+// Reclaim queues a replica that may have files to delete. It does not block.
+func (r *Retention) Reclaim(p *replica.Replica) {
+	r.queue(p)
+	syncutil.Signal(r.wake)
+}
+
+func (r *Retention) queue(p *replica.Replica) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pending[p] = struct{}{}
+}
+
+// Run works until ctx ends.
+func (r *Retention) Run(ctx context.Context) {
+	tick := time.NewTicker(cmp.Or(r.config.Interval, defaultRetentionInterval))
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wake:
+		case <-tick.C:
+			r.check(ctx)
+		}
+		r.deleteTrimmed()
+	}
+}
+
+// deleteTrimmed deletes the trimmed segments of the queued replicas. A replica that has no space
+// for its new manifest stays queued until the next check, or until SpaceMonitor wakes Run.
+func (r *Retention) deleteTrimmed() {
+	r.mu.Lock()
+	pending := r.pending
+	r.pending = map[*replica.Replica]struct{}{}
+	r.mu.Unlock()
+	for p := range pending {
+		p.RemoveStaging()
+		r.config.Space.MakeRoom(0)
+		switch err := p.Log().Reclaim(); {
+		case err == nil || errors.Is(err, log.ErrClosed):
+		case errors.As(err, new(*log.FatalError)):
+			r.config.Fatal(err)
+		default:
+			r.config.Logger.Debug("could not free trimmed segments", "topic", p.Topic(), "partition", p.ID().Partition, "err", err)
+			r.queue(p)
+		}
+	}
+}
+
+// check proposes trims for what has expired in the partitions that this node leads.
+func (r *Retention) check(ctx context.Context) {
+	c := &r.config
+	now, steady := r.clock.read()
+	if !steady {
+		c.Logger.Warn("the wall clock has jumped, or this broker was away for hours: nothing expires for an hour", "now", now.Format(time.RFC3339))
+		return
+	}
+	if now.Sub(c.Node.Clock()).Abs() > clockTolerance {
+		if err := c.Node.RecordClock(now); err != nil && !diskerr.Transient(err) {
+			c.Fatal(err)
+			return
+		}
+	}
+	confirmed := c.Policies.confirm(ctx) // after the clock was read, see Policies
+	waitsFor := map[raft.ServerID]int{}  // how many partitions wait for each member
+	var example *replica.Replica
+	for _, p := range c.Replicas.All() {
+		view := c.Policies.meta.View()
+		topic, ok := view.Topic(p.ID().Topic)
+		if !ok || topic.Internal {
+			continue
+		}
+		policy := c.Policies.of(view, topic)
+		policy.Delete = policy.Delete && confirmed // what earlier trims left is freed in any case
+		if member, waiting := p.ApplyRetention(policy, now); waiting {
+			waitsFor[member]++
+			example = p
+		}
+	}
+	if elapsed := r.clock.elapsed(); example != nil && elapsed-r.reported >= waitReportInterval {
+		r.reported = elapsed
+		for member, count := range waitsFor {
+			c.Logger.Warn("retention waits for a replica that has not acknowledged what would be removed",
+				"replica", member, "partitions", count, "topic", example.Topic(), "partition", example.ID().Partition)
+		}
+	}
+}
+
+// HandleReclaimed serves transport.MethodReclaimed: it tells a leader whether the local replica has
+// applied a trim and deleted its files.
+func (r *Retention) HandleReclaimed(request *transport.Request) {
+	const size = raftutil.GroupSize + 8
+	if len(request.Body) != size {
+		request.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: fmt.Sprintf("a question about a trim of %d bytes, not %d", len(request.Body), size)})
+		return
+	}
+	group, _ := raftutil.DecodeGroup(request.Body[:raftutil.GroupSize]) // it checks only the length
+	start := segment.Offset(binary.BigEndian.Uint64(request.Body[raftutil.GroupSize:]))
+	if p, ok := r.config.Replicas.Get(group); ok && (p.Log().StartOffset() < start || !p.Log().Reclaimed()) {
+		request.Reply([]byte{0})
+		return
+	}
+	request.Reply([]byte{1})
+}

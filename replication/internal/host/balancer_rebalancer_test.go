@@ -1,0 +1,100 @@
+package host
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/balancer"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// join adds a node with an empty disk to the cluster.
+func (c *hosts) join() *hostNode {
+	c.Helper()
+	id := metadata.NodeID(len(c.nodes) + 1)
+	n := &hostNode{cluster: c, id: id, fs: crashfs.New(int64(id)), logs: &testutil.LogBuffer{}}
+	c.nodes = append(c.nodes, n)
+	n.start()
+	c.ready()
+	return n
+}
+
+// TestGrowFromOne: a cluster of one broker becomes one of four while it is written to. Its
+// internal topic gets three replicas and each new broker its share, by themselves;
+// everything acknowledged stays, also when the leader dies.
+func TestGrowFromOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 1)
+		c.nodes[0].stop()
+		c.rebalance = balancer.Rebalance{Fill: true, InternalFactor: 3, Quiet: 200 * time.Millisecond, Bytes: 1}
+		c.nodes[0].start()
+		c.ready()
+		internal := c.createOn("__internal", 1)
+		var topics []*metadata.Topic
+		for i := range 8 {
+			topics = append(topics, c.createOn(fmt.Sprint("t", i), 1))
+			c.produce(topics[i], 0, 0)
+		}
+		count := uint64(0)
+		produce := func() { c.produce(internal, 0, count); count++ }
+		for range 3 {
+			produce()
+			c.join()
+		}
+		testutil.Eventually(t, "the internal topic to have three replicas, and all brokers their share", func() bool {
+			produce()
+			view := c.nodes[0].host.Meta().View()
+			now, _ := view.Topic(internal.ID)
+			filled := !slices.ContainsFunc(slices.Collect(view.Brokers()), func(b *metadata.Broker) bool { return !b.Filled })
+			return len(now.Partitions[0].Replicas) == 3 && now.Partitions[0].IsSettled() && filled
+		})
+		view := c.nodes[0].host.Meta().View()
+		for node, count := range view.ReplicaCounts() {
+			if count < 2 || count > 4 { // 11 replicas
+				t.Errorf("broker %d has %d replicas", node, count)
+			}
+		}
+		for _, topic := range topics {
+			if p := c.leader(topic, 0); p.Log().HighWatermark() != 1 {
+				t.Errorf("%s ends at %d", topic.Name, p.Log().HighWatermark())
+			}
+		}
+		now, _ := view.Topic(internal.ID)
+		c.nodes[now.Partitions[0].Replicas[0].Node-1].stop()
+		produce()
+		there := slices.Sorted(maps.Values(testutil.Values(t, c.leader(internal, 0).Log())))
+		if there = slices.Compact(there); uint64(len(there)) != count {
+			t.Errorf("%d values were acknowledged, %d are there", count, len(there))
+		}
+	})
+}
+
+// TestSizeOfALog: any node learns it, and what it does not learn counts as was said.
+func TestSizeOfALog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 2)
+		topic := c.createOn("t", 2)
+		c.produce(topic, 0, 1)
+		want := c.leader(topic, 0).Log().Size()
+		for _, n := range c.nodes {
+			testutil.Eventually(t, "the size", func() bool {
+				return n.host.rebalancer.LogSize(t.Context(), transport.GroupID{Topic: topic.ID}, 77) == want
+			})
+		}
+		if got := c.nodes[0].host.rebalancer.LogSize(t.Context(), transport.GroupID{Topic: segment.NewTopicID()}, 77); got != 77 {
+			t.Errorf("the log of a topic that is not there has %d bytes", got)
+		}
+		if _, err := raftutil.DecodeGroup(make([]byte, raftutil.GroupSize-1)); err == nil {
+			t.Error("a short request was read")
+		}
+	})
+}

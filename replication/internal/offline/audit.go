@@ -1,0 +1,157 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/metadb"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// AuditFolder reads every byte of a data folder's node.json, votes, metadata and replicas, or of the
+// folder of one replica, wherever that lies. It changes nothing and takes no lock: a broker may run
+// (see segment.Confirm). What lies in quarantine is not read. progress is told how many replicas
+// are left.
+//
+// What is wrong is among the findings. The error says that the folder cannot be listed, is neither
+// of the two, or of another version (ErrFormat); or it is that of the context.
+func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(left int)) (segment.Audit, error) {
+	names, err := fsys.List(dir)
+	if err != nil {
+		return segment.Audit{}, err
+	}
+	segments := slices.ContainsFunc(names, func(name string) bool { _, ok := segment.ParseName(name); return ok })
+	if segments && !slices.Contains(names, "topics") {
+		return auditReplica(ctx, fsys, dir)
+	}
+	format, err := datadir.CheckFormat(fsys, dir)
+	if err == nil && format == 0 && !slices.Contains(names, "node.json") {
+		err = fmt.Errorf("%s is neither the data folder of a broker nor the folder of a replica", dir)
+	}
+	if err != nil {
+		return segment.Audit{}, err
+	}
+	found := segment.Confirm(func() segment.Audit { return AuditNodeAndMetadata(fsys, dir) })
+	replicas := datadir.ReplicaDirs(fsys, dir, &found)
+	node, err := datadir.ReadNodeFile(fsys, dir)
+	reset := err == nil && !node.Member // and not started since
+	if len(replicas) > 0 && !reset || slices.Contains(names, datadir.VotesName) {
+		found.Add(segment.Confirm(func() segment.Audit { return auditVotes(fsys, dir) }))
+	}
+	all, err := auditReplicas(ctx, datadir.LastStop(fsys, dir), dir, replicas, progress)
+	found.Add(all)
+	return found, err
+}
+
+// AuditNodeAndMetadata reads node.json and the metadata.
+func AuditNodeAndMetadata(fsys vfs.FS, dir string) segment.Audit {
+	found := segment.Audit{Files: 1}
+	node, err := datadir.ReadNodeFile(fsys, dir)
+	db, stored := metadb.Audit(fsys, filepath.Join(dir, datadir.MetadataName))
+	if err != nil || node.Member { // else it is yet to be made
+		found.Add(stored)
+	}
+	if err == nil && db != nil {
+		err = node.CheckOwns(db)
+	}
+	if err != nil {
+		found.Failed(filepath.Join(dir, datadir.NodeFileName), err)
+	}
+	return found
+}
+
+// auditVotes reads votes.log, and looks for the folder of each replica that it and the metadata know.
+func auditVotes(fsys vfs.FS, dir string) segment.Audit {
+	found, registered := votes.Audit(fsys, filepath.Join(dir, datadir.VotesName))
+	store, view, _ := metagroup.StoredMetadata(fsys, dir) // AuditNodeAndMetadata tells what is wrong with it
+	for _, a := range datadir.ReplicasOf(view, metadata.NodeID(store.Node)) {
+		if _, err := fsys.Stat(a.Dir(dir)); errors.Is(err, fs.ErrNotExist) && registered[a.Group()] == a.Replica.Incarnation {
+			found.Note(a.Dir(dir), -1, segment.FindingMissing, "the whole folder is gone, or has another name; votes.log says that the replica was made")
+		}
+	}
+	return found
+}
+
+// auditReplica reads one replica, with what its data folder says if it is still in one.
+func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, error) {
+	data := filepath.Join(dir, "..", "..", "..")
+	if _, err := datadir.CheckFormat(fsys, data); errors.Is(err, datadir.ErrFormat) {
+		return segment.Audit{}, err
+	}
+	return auditReplicas(ctx, datadir.LastStop(fsys, data), data, []string{dir}, func(int) {})
+}
+
+// auditReplicas reads folders of replicas, and judges them by the votes of their data folder: a
+// replica gets its record there after it was made, and loses it before its first file is removed.
+func auditReplicas(ctx context.Context, o log.Options, data string, dirs []string, progress func(left int)) (found segment.Audit, err error) {
+	path := filepath.Join(data, "votes.log")
+	_, before := votes.Audit(o.FS, path)
+	var audits []replicaAudit
+	for n, dir := range dirs {
+		progress(len(dirs) - n)
+		o.Dir = dir
+		one, gone := log.Audit(ctx, o)
+		if ctx.Err() != nil {
+			return segment.Audit{}, ctx.Err()
+		}
+		if gone == nil {
+			identity, unnamed := log.ReadIdentity(o.FS, dir)
+			audits = append(audits, replicaAudit{Audit: one, dir: dir, identity: identity, unnamed: unnamed})
+		}
+	}
+	_, after := votes.Audit(o.FS, path)
+	last := datadir.LastStop(o.FS, data) // a broker may have started meanwhile
+	for _, r := range audits {
+		if partition, id, ok := datadir.ParseReplicaDir(filepath.Base(r.dir)); ok && after != nil {
+			group := transport.GroupID{Topic: id, Partition: partition}
+			r.judge(group, before[group], after[group], o.CleanStop && last.CleanStop)
+		}
+		found.Add(r.Audit)
+	}
+	return found, nil
+}
+
+// replicaAudit is what was found in the folder of a replica.
+type replicaAudit struct {
+	segment.Audit
+	dir      string
+	identity log.Identity
+	unnamed  error // why there is no identity
+}
+
+// judge corrects the findings by the incarnations that the votes had for the group before and after
+// the folder was read, 0 for none. stopped says that no broker was at work, or was killed at it.
+func (r *replicaAudit) judge(group transport.GroupID, before, after uint64, stopped bool) {
+	lacks := func(f segment.Finding) bool {
+		return f.Kind == segment.FindingMissing || f.Kind == segment.FindingIndex
+	}
+	switch incomplete := slices.ContainsFunc(r.Findings, lacks); {
+	case incomplete && !stopped && (after == 0 || before != 0 && before != after):
+		r.Findings = slices.DeleteFunc(r.Findings, lacks)
+		r.Note(r.dir, -1, segment.FindingUnfinished, "a replica that is being removed: votes.log has no record of it, and files are gone")
+	case before != after: // it came or went meanwhile
+	case errors.Is(r.unnamed, fs.ErrNotExist) && after != 0 && !incomplete:
+		r.Findings = nil // it looked half made
+		r.Note(r.dir, -1, segment.FindingMissing, "it has no manifest and no records, but votes.log says that the replica was made")
+	case r.unnamed != nil:
+	case r.identity.TopicID != group.Topic || r.identity.Partition != group.Partition:
+		r.Note(r.dir, -1, segment.FindingCorrupt,
+			fmt.Sprintf("its files are of %s/%d-%s", r.identity.Topic, r.identity.Partition, r.identity.TopicID))
+	case r.identity.Incarnation == after:
+	case stopped && r.Frames > 1:
+		r.Note(r.dir, -1, segment.FindingCorrupt, "votes.log has no record of this replica: a broker does not run it")
+	default:
+		r.Note(r.dir, -1, segment.FindingUnfinished, "votes.log has no record of this replica: it is being made or removed, or else it is lost")
+	}
+}

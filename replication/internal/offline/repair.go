@@ -1,0 +1,272 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// What an operator can have done to the folder of a broker that does not run. Each step copies
+// what it replaces into the quarantine first, and takes effect by one rename: after a crash a new
+// plan has the steps that are left.
+//
+//   - A replica's small files and indexes are derived from its others (log.Repair).
+//   - Its frames are given up only where no other replica could give them back: there is none, or
+//     the operator says so. In that case its votes are forgotten before, so that it is lost to its
+//     group (lost.go), and its log goes on only if a recovery puts it in the place of all others.
+//   - A node that is the only broker has promised nothing to any other. Its node.json is derived
+//     from the metadata, and its votes.log from the logs.
+
+// ErrNotHere is a partition of which a data folder is not known to have a replica.
+var ErrNotHere = errors.New("the metadata in this folder gives it no replica of the partition")
+
+// RepairStep replaces some files of one folder.
+type RepairStep struct {
+	// Dir is the folder, and Files the names in it.
+	Dir   string
+	Files []string
+	// Partition is TOPIC/PARTITION, empty for the node's own files.
+	Partition string
+	// Lost is what is given up.
+	Lost []log.Loss
+	// Leaves: the replica is out of its group afterwards.
+	Leaves bool
+
+	do func(keep func(name string) error) error
+}
+
+// Unrepaired is damage that stays.
+type Unrepaired struct {
+	// Path is a file or a folder.
+	Path string `json:"path"`
+	// Why is what is wrong, and what else can be done.
+	Why string `json:"why"`
+}
+
+// FolderRepair is what repairing a data folder will do. Its methods must not be called concurrently.
+type FolderRepair struct {
+	stoppedDir
+	// Steps are to be done in their order; any may be left out.
+	Steps []RepairStep
+	// Left is what none of them repairs.
+	Left []Unrepaired
+	// Quarantine is the folder for the originals.
+	Quarantine string
+
+	mine []datadir.Assignment
+	stop log.Options // how the logs were left
+}
+
+// PlanFolderRepair locks a data folder, which is ErrInUse if its broker runs, reads all of it
+// and changes nothing. hopeless are partitions, as TOPIC/PARTITION, whose other replicas have no
+// good copy either; progress is that of AuditFolder. Close it.
+func PlanFolderRepair(ctx context.Context, fsys vfs.FS, dir string, hopeless []string, progress func(left int)) (*FolderRepair, error) {
+	folder, err := openStoppedDir(fsys, filepath.Clean(dir))
+	if err != nil {
+		return nil, err
+	}
+	r := &FolderRepair{stoppedDir: folder, Quarantine: folder.unusedQuarantine("repair"), stop: datadir.LastStop(fsys, dir)}
+	r.mine = datadir.ReplicasOf(r.view, metadata.NodeID(r.store.Node))
+	if err := r.plan(ctx, hopeless, progress); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+func (r *FolderRepair) plan(ctx context.Context, hopeless []string, progress func(left int)) error {
+	for _, name := range hopeless {
+		if !slices.ContainsFunc(r.mine, func(a datadir.Assignment) bool { return a.Name() == name }) {
+			return fmt.Errorf("%w %s", ErrNotHere, name)
+		}
+	}
+	found, err := AuditFolder(ctx, r.own.FS(), r.own.Dir(), progress)
+	if err != nil {
+		return err
+	}
+	problems := slices.DeleteFunc(found.Findings, func(f segment.Finding) bool { return f.Kind == segment.FindingUnfinished })
+	if at := slices.IndexFunc(problems, func(f segment.Finding) bool { return f.Kind == segment.FindingNewer }); at >= 0 {
+		return fmt.Errorf("%s: %w", problems[at].File, segment.ErrNewerFormat)
+	}
+	covered := map[string]bool{} // the files and folders that a step or a reason is about
+	for _, a := range r.mine {
+		dir := a.Dir(r.own.Dir())
+		if slices.ContainsFunc(problems, func(f segment.Finding) bool { return f.File == dir || filepath.Dir(f.File) == dir }) {
+			covered[dir] = r.planReplica(ctx, a, slices.Contains(hopeless, a.Name()))
+		}
+	}
+	if r.alone() {
+		r.planNodeFile(covered)
+		r.planVotes(covered)
+	}
+	for _, f := range problems {
+		if !covered[f.File] && !covered[filepath.Dir(f.File)] {
+			r.Left = append(r.Left, Unrepaired{f.File, f.Detail + r.advice(f)})
+		}
+	}
+	return ctx.Err()
+}
+
+// advice is what else can be done about a finding.
+func (r *FolderRepair) advice(f segment.Finding) string {
+	switch {
+	case f.Kind == segment.FindingUncertain:
+		return "; the next start cuts it, and keeps a copy"
+	case strings.HasPrefix(f.File, r.own.Path("topics")), r.view != nil && strings.HasPrefix(f.File, r.own.Path(datadir.MetadataName)):
+		return ""
+	}
+	return "; nothing here can give it back: see millrace debug reset-node --help"
+}
+
+func (r *FolderRepair) logOptions(a datadir.Assignment) log.Options {
+	o := r.stop
+	o.Dir = a.Dir(r.own.Dir())
+	o.Identity = log.Identity{Cluster: r.store.Cluster, Topic: a.Topic.Name, TopicID: a.Topic.ID, Partition: a.Partition, Incarnation: a.Replica.Incarnation}
+	return o
+}
+
+// planReplica adds a step or a reason; false if its files need neither.
+func (r *FolderRepair) planReplica(ctx context.Context, a datadir.Assignment, hopeless bool) bool {
+	o := r.logOptions(a)
+	var alone []byte
+	if id := transport.ServerID(a.Replica.Node, a.Replica.Incarnation); a.IsOnlyReplica() || hopeless {
+		alone = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}})
+	}
+	repair, err := log.PlanRepair(ctx, o, alone)
+	if err == nil && len(repair.Lost) > 0 && !a.IsOnlyReplica() && !hopeless {
+		err = errors.New("frames are damaged")
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err == nil && len(repair.Files) == 0:
+		return false
+	case err != nil && !a.IsOnlyReplica() && !hopeless:
+		err = fmt.Errorf("%w; start the broker, and it heals from the other replicas; if they are damaged too: --no-good-copy %s", err, a.Name())
+		fallthrough
+	case err != nil:
+		r.Left = append(r.Left, Unrepaired{o.Dir, err.Error()})
+		return true
+	}
+	step := RepairStep{Dir: o.Dir, Files: repair.Files, Partition: a.Name(), Lost: repair.Lost, Leaves: hopeless && !a.IsOnlyReplica()}
+	step.do = func(keep func(string) error) error {
+		if step.Leaves {
+			if err := r.forgetVotes(a); err != nil {
+				return err
+			}
+		}
+		return repair.Do(keep)
+	}
+	r.Steps = append(r.Steps, step)
+	return true
+}
+
+func (r *FolderRepair) forgetVotes(a datadir.Assignment) error {
+	file, err := votes.Open(r.own.FS(), r.own.Path(datadir.VotesName))
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Forget(a.Group()), file.Close())
+}
+
+// alone reports whether the metadata is this folder's, and knows no other broker.
+func (r *FolderRepair) alone() bool {
+	if r.view == nil || len(slices.Collect(r.view.Brokers())) != 1 || slices.ContainsFunc(r.mine, func(a datadir.Assignment) bool { return !a.IsOnlyReplica() }) {
+		return false
+	}
+	for _, dir := range datadir.ReplicaDirs(r.own.FS(), r.own.Dir(), new(segment.Audit)) {
+		if of, err := log.ReadIdentity(r.own.FS(), dir); err == nil && of.Cluster != r.store.Cluster {
+			return false
+		}
+	}
+	return r.own.ClusterID() != r.store.Cluster || len(r.own.KnownPeers()) == 0
+}
+
+// planNodeFile derives a node.json that is lost, another's or old.
+func (r *FolderRepair) planNodeFile(covered map[string]bool) {
+	broker, registered := r.view.BrokerOf(metadata.Incarnation(r.store.Incarnation))
+	next := r.own.State()
+	if next.CountStart(); !registered || next.Member && next.Incarnation == broker.Incarnation && next.Starts > broker.Start {
+		return
+	}
+	covered[r.own.Path(datadir.NodeFileName)] = true
+	next = datadir.NodeFile{Node: broker.Node, Incarnation: broker.Incarnation, Cluster: r.store.Cluster, Member: true, Starts: broker.Start}
+	for _, a := range r.mine { // none may be made anew, empty
+		next.MetadataIndex = max(next.MetadataIndex, a.Since())
+	}
+	r.replaceOwn(datadir.NodeFileName, func() error { return r.own.Update(func(f *datadir.NodeFile) { *f = next }) })
+}
+
+// planVotes derives a votes.log that is lost, or lacks a replica that was made.
+func (r *FolderRepair) planVotes(covered map[string]bool) {
+	_, registered := votes.Audit(r.own.FS(), r.own.Path(datadir.VotesName))
+	lacks := registered == nil
+	for _, a := range r.mine {
+		if of, _ := log.ReadIdentity(r.own.FS(), a.Dir(r.own.Dir())); of.Incarnation == a.Replica.Incarnation &&
+			registered[a.Group()] != of.Incarnation && !r.own.MayMake(a.Since()) {
+			lacks, covered[a.Dir(r.own.Dir())] = true, true
+		}
+	}
+	if lacks {
+		covered[r.own.Path(datadir.VotesName)] = true
+		r.replaceOwn(datadir.VotesName, r.rebuildVotes)
+	}
+}
+
+// rebuildVotes gives each log a term above any that clients have heard of. One that cannot be opened
+// is left out, until it was repaired.
+func (r *FolderRepair) rebuildVotes() error {
+	voters := map[transport.GroupID]votes.Voter{}
+	for _, a := range r.mine {
+		l, err := log.Open(r.logOptions(a))
+		if errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*log.CorruptionError)) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		voters[a.Group()] = votes.Voter{Incarnation: a.Replica.Incarnation, Term: max(uint64(l.LastTerm()), a.FirstTerm()) + metagroup.RecoveryTerms}
+		if err := l.Close(); err != nil {
+			return err
+		}
+	}
+	return votes.Rebuild(r.own.FS(), r.own.Path(datadir.VotesName), voters)
+}
+
+func (r *FolderRepair) replaceOwn(name string, write func() error) {
+	r.Steps = append(r.Steps, RepairStep{Dir: r.own.Dir(), Files: []string{name}, do: func(keep func(string) error) error {
+		if err := keep(name); err != nil {
+			return err
+		}
+		return write()
+	}})
+}
+
+// Do takes a step, durably. After an error the repair can only be closed.
+func (r *FolderRepair) Do(step RepairStep) error {
+	within, err := filepath.Rel(r.own.Dir(), step.Dir)
+	if err == nil {
+		err = r.own.RaiseFormat()
+	}
+	if err == nil {
+		err = step.do(func(name string) error {
+			return keepCopy(r.own.FS(), filepath.Join(step.Dir, name), filepath.Join(r.Quarantine, within, filepath.Dir(name)))
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("repair %s: %w", step.Dir, err)
+	}
+	return nil
+}
