@@ -9,16 +9,15 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Adopt makes the log in a folder that of another replica: it belongs to o.Identity, and
-// from then on to the same with another incarnation. What it holds stays as it is. The
-// replica's Log must be closed, without an error.
+// Adopt transfers the log in a directory to another replica. The log belongs to o.Identity before
+// the call, and afterward to the same identity with the given incarnation. Its content does not
+// change. The replica's Log must have been closed without an error.
 //
-// Manifest and checkpoint both name the replica, and one rename must change both. So it
-// is done as a switch to a seed that has no segments of its own, see Staging.Switch: a
-// crash leaves a log of the old name, or one that Open, called for the new name,
-// finishes. After ErrNoSpace it is one of these too, and Adopt may be called again,
-// unless ReadIdentity says that it is done; after any other error the process must end
-// where it is a *FatalError.
+// Both the manifest and the checkpoint name the replica, and one rename must change both. So Adopt
+// runs as a switch to a seed without segments of its own (see Staging.Switch): a crash leaves
+// either a log with the old identity, or one that Open finishes when it is called with the new
+// identity. ErrNoSpace also leaves one of these two states, and Adopt may be called again unless
+// ReadIdentity shows that it is done. After a *FatalError the process must exit.
 func Adopt(o Options, incarnation uint64) error {
 	m, err := readManifest(o.FS, o.Dir)
 	if err != nil {
@@ -45,10 +44,10 @@ func Adopt(o Options, incarnation uint64) error {
 	return &FatalError{Dir: o.Dir, Op: "adopt log", Err: hideNoSpace(err)}
 }
 
-// stageCheckpoint makes a staging folder that holds a checkpoint alone, durably.
+// stageCheckpoint durably creates a staging directory that holds only a checkpoint.
 func stageCheckpoint(o Options, c *checkpoint) error {
 	folder := filepath.Join(o.Dir, stagingName)
-	if err := o.FS.RemoveAll(folder); err != nil { // of a seed that is not needed any more
+	if err := o.FS.RemoveAll(folder); err != nil { // left by a seed that is no longer needed
 		return err
 	}
 	if err := o.FS.MkdirAll(folder); err != nil {

@@ -7,23 +7,23 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Append is one change of the end of the log: entries that become durable and
-// visible together, or not at all. It is used by one goroutine, and ends with
-// Commit or Abort.
+// Append is one change to the end of the log: its entries become durable and visible together, or
+// not at all. One goroutine uses it and ends it with Commit or Abort.
 type Append struct {
 	log   *Log
 	begun segment.Index
 	next  logPosition
 	appendBuffers
-	// configurations are those among the entries.
+	// configurations holds the raft configurations among the staged entries.
 	configurations []configuration
 	idempotent     bool // producer state was changed
-	mustSync       bool // there is one among them that must be synced now
-	unsynced       bool // some were written that are to be synced later
+	mustSync       bool // an entry must be synced before Commit returns
+	unsynced       bool // frames were written that the Flusher will sync
 	done           bool
 }
 
-// Begin opens one StoreLogs. Only one append may be open at a time.
+// Begin starts an append, which corresponds to one StoreLogs call of raft. Only one append may be
+// open at a time.
 func (l *Log) Begin() *Append {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -32,18 +32,18 @@ func (l *Log) Begin() *Append {
 	return a
 }
 
-// appendBuffers are what an append collects, an element an entry. Their memory goes from
-// one append to the next.
+// appendBuffers holds what an append collects, one element per entry. The next append reuses the
+// memory.
 type appendBuffers struct {
 	entries []entry
 	frames  [][]byte
 	backing []int
 }
 
-// maxSpare keeps one large append from holding memory for ever.
+// maxSpare bounds the buffers that are reused, so that one large append does not pin memory.
 const maxSpare = 1024
 
-// end marks the append as ended and keeps the memory of its lists.
+// end marks the append as ended and saves its buffers for reuse.
 func (a *Append) end() {
 	a.done = true
 	s := a.appendBuffers
@@ -58,15 +58,14 @@ func (a *Append) end() {
 	a.log.mu.Unlock()
 }
 
-// NextIndex is the Raft index of the next entry.
+// NextIndex returns the Raft index of the next entry.
 func (a *Append) NextIndex() segment.Index { return a.next.index }
 
-// NextOffset is the base offset of the next entry.
+// NextOffset returns the base offset of the next entry.
 func (a *Append) NextOffset() segment.Offset { return a.next.offset }
 
-// CheckSequence compares a batch's producer id, epoch and sequence numbers with the state
-// at the end of the log, the entries staged so far included. A batch without a
-// producer id is Accepted.
+// CheckSequence checks a batch's producer ID, epoch and sequence numbers against the state at the
+// end of the log, including the entries staged so far. A batch without a producer ID is Accepted.
 func (a *Append) CheckSequence(h segment.Header) Verdict {
 	b := batchOf(h)
 	if b.id < 0 {
@@ -77,16 +76,16 @@ func (a *Append) CheckSequence(h segment.Header) Verdict {
 	return a.log.producers.checkSequence(b)
 }
 
-// Knows reports whether there is state of a producer at the end of the log, the
-// entries staged so far included. Without it Judge accepts any first sequence.
+// Knows reports whether the log has state for a producer, including the entries staged so far.
+// Without state, CheckSequence accepts any first sequence number.
 func (a *Append) Knows(producer int64) bool {
 	a.log.mu.RLock()
 	defer a.log.mu.RUnlock()
 	return a.log.producers.knows(producer)
 }
 
-// Stage adds an entry. What does not fit the end of the log is ErrMismatch, and
-// the append can only be aborted then.
+// Stage adds an entry. It returns ErrMismatch if the entry does not fit the end of the log; the
+// append can then only be aborted.
 func (a *Append) Stage(e Entry) error {
 	h, content, err := a.check(e)
 	if err != nil {
@@ -148,7 +147,7 @@ func (a *Append) check(e Entry) (segment.Header, []byte, error) {
 	return h, content, nil
 }
 
-// Abort drops what was staged. After Commit it does nothing.
+// Abort drops the staged entries. After Commit it does nothing.
 func (a *Append) Abort() {
 	if a.done {
 		return
@@ -162,11 +161,12 @@ func (a *Append) Abort() {
 	a.end()
 }
 
-// Commit writes the entries and syncs them; a noted cut is made first. On nil they
-// are durable and visible. (With Options.FlushInterval, most are visible, and are synced
-// later.) On ErrNoSpace none of them is, what was written was cut
-// back (or is by the next Commit, if not even that was possible), and the log can
-// be used on. On a *FatalError nothing is known, and the log takes nothing more.
+// Commit applies any pending truncation, then writes and syncs the entries.
+//
+// If it returns nil, the entries are durable and visible. (With Options.FlushInterval, most kinds
+// are visible at once and synced later.) After ErrNoSpace none of them is stored and the log stays
+// usable: what was written has been truncated or, if even that failed, will be by the next Commit.
+// After a *FatalError the state on disk is unknown and the log accepts nothing more.
 func (a *Append) Commit() error {
 	l := a.log
 	l.append.Lock()
@@ -177,8 +177,8 @@ func (a *Append) Commit() error {
 	}
 	a.publish()
 	a.end()
-	// Only now, when they prove what was synced; lost, they cost the next start some
-	// reading.
+	// Index entries prove that frames were synced, so they are written only now. Losing them only
+	// makes the next start read more.
 	if err := l.tail.writer.FlushIndex(); err != nil {
 		if err = l.fail("write index", err); !errors.Is(err, ErrNoSpace) {
 			return err
@@ -187,7 +187,7 @@ func (a *Append) Commit() error {
 	return nil
 }
 
-// write brings the frames onto the disk.
+// write writes the frames to disk.
 func (a *Append) write() error {
 	l := a.log
 	if err := l.usable(); err != nil {
@@ -209,12 +209,12 @@ func (a *Append) write() error {
 		from = to
 	}
 	if err := l.fatal.Load(); err != nil && a.unsynced {
-		return err // a flush has failed meanwhile: nothing is acknowledged after that
+		return err // a flush failed meanwhile: nothing may be acknowledged after that
 	}
 	return nil
 }
 
-// undo cuts back what a failed commit wrote, also of rounds that were synced.
+// undo truncates what a failed commit wrote, including rounds that were already synced.
 func (a *Append) undo(cause error) error {
 	l := a.log
 	l.tail.truncatePending = true
@@ -227,9 +227,9 @@ func (a *Append) undo(cause error) error {
 	return cause
 }
 
-// round writes and syncs entries from one on, as many as fit into a round and into
-// the segment, and returns the first that is left. It begins a new segment where
-// the first does not fit.
+// round writes and syncs as many entries, starting at from, as fit into one round and into the
+// segment. It returns the first entry that is left. It rolls a new segment if the first entry does
+// not fit.
 func (a *Append) round(from int) (to int, err error) {
 	l := a.log
 	now := l.options.Clock()
@@ -266,15 +266,15 @@ func (a *Append) round(from int) (to int, err error) {
 	return to, nil
 }
 
-// roomFor reports whether a frame belongs into the segment being written: one
-// without a record takes every frame, since it cannot be closed.
+// roomFor reports whether a frame fits into the active segment. A segment without records takes any
+// frame, because it cannot be sealed.
 func (l *Log) roomFor(size int) bool {
 	w := l.tail.writer
 	end := w.End()
 	return end.Position+int64(size) <= l.rolling.Load().Bytes || end.Offset == w.Header().BaseOffset
 }
 
-// publish makes what was written part of the log.
+// publish makes the written entries visible to readers.
 func (a *Append) publish() {
 	l := a.log
 	if len(a.entries) == 0 {
@@ -301,6 +301,6 @@ func (a *Append) publish() {
 		l.options.Cache.put(key, frame, a.backing[i])
 	}
 	if a.unsynced {
-		l.noteUnsynced() // only now: a flush before this did not see a segment that was begun
+		l.noteUnsynced() // only now: an earlier flush would miss a new segment
 	}
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// entryCost is what an entry counts besides its bytes toward the next checkpoint:
-// many tiny ones cost a start more than their bytes.
+// entryCost is added to an entry's size when counting toward the next checkpoint, because many tiny
+// entries slow a restart more than their bytes suggest.
 const entryCost = 200
 
-// Apply marks everything up to an entry as applied: committed, readable, its
-// producers' state in force. An entry that was applied already changes nothing. It
-// returns the entry. ErrUnknownKind stops before the entry it is about. Written
-// checkpoints are part of it; that one fails for lack of space is only logged.
+// Apply marks all entries up to i as applied: they are committed and readable, and their producer
+// state takes effect. It returns entry i. Applying an entry twice changes nothing. It stops with
+// ErrUnknownKind before an entry of an unknown kind. Apply also writes checkpoints when they are
+// due; one that fails for lack of space is only logged.
 func (l *Log) Apply(i segment.Index) (EntryInfo, error) {
 	if err := l.usable(); err != nil {
 		return EntryInfo{}, err
@@ -72,7 +72,7 @@ func (l *Log) applyLocked(i segment.Index) error {
 	return nil
 }
 
-// checkpointIfPossible writes a checkpoint and waits for space with the next one.
+// checkpointIfPossible writes a checkpoint. On a full disk it only logs, and a later one retries.
 func (l *Log) checkpointIfPossible() error {
 	err := l.WriteCheckpoint()
 	if errors.Is(err, ErrNoSpace) {
@@ -82,26 +82,26 @@ func (l *Log) checkpointIfPossible() error {
 	return err
 }
 
-// Applied is the last entry that was applied.
+// Applied returns the index of the last applied entry.
 func (l *Log) Applied() segment.Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.applied
 }
 
-// HighWatermark is the offset after the last record that was applied. After Open
-// it is the checkpoint's, until a leader's first commit.
+// HighWatermark returns the offset after the last applied record. After Open it is the checkpoint's
+// value, until a leader's first commit.
 func (l *Log) HighWatermark() segment.Offset {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.highWatermark
 }
 
-// subscription is a channel that wants to know.
+// subscription is one channel passed to Subscribe.
 type subscription struct{ ch chan<- struct{} }
 
-// Subscribe sends to ch, without waiting, whenever the high watermark moves, and
-// on Close. A channel with room for one misses nothing: it says "look again".
+// Subscribe sends on ch, without blocking, whenever the high watermark moves and on Close. A signal
+// only means "check again", so a channel with capacity 1 misses nothing.
 func (l *Log) Subscribe(ch chan<- struct{}) (cancel func()) {
 	s := &subscription{ch: ch}
 	l.mu.Lock()
@@ -114,7 +114,7 @@ func (l *Log) Subscribe(ch chan<- struct{}) (cancel func()) {
 	}
 }
 
-// notify tells the subscribers.
+// notify signals the subscribers.
 func (l *Log) notify() {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

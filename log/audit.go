@@ -9,11 +9,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Audit reads every byte of a replica's folder and judges it as Open would, with FS, Dir, SameBoot
-// and CleanStop of the options; but it checks all CRCs, goes on behind damage, and changes
-// nothing. The error is that of the context, or fs.ErrNotExist where there is no such folder.
+// Audit reads every byte of a replica's directory and checks it as Open would, using FS, Dir,
+// SameBoot and CleanStop from the options. Unlike Open it verifies all CRCs, continues after
+// corruption, and changes nothing. The error is the context's, or fs.ErrNotExist if the directory
+// is missing.
 //
-// It takes no lock, and a broker may use the folder meanwhile, see segment.Confirm.
+// Audit takes no lock, and a broker may use the directory meanwhile; see segment.Confirm.
 func Audit(ctx context.Context, o Options) (segment.Audit, error) {
 	a := auditor{options: o, verified: map[sealKey]segment.Audit{}}
 	found := segment.Confirm(func() segment.Audit { return a.auditOnce(ctx) })
@@ -23,20 +24,20 @@ func Audit(ctx context.Context, o Options) (segment.Audit, error) {
 	return found, nil
 }
 
-// auditor looks at one folder.
+// auditor audits one directory.
 type auditor struct {
 	options  Options
-	verified map[sealKey]segment.Audit // sealed segments without a finding are read once
-	found    segment.Audit             // in this look
+	verified map[sealKey]segment.Audit // clean sealed segments, which are read only once
+	found    segment.Audit             // findings of the current pass
 }
 
-// sealKey names the frames of a sealed segment.
+// sealKey identifies the content of a sealed segment.
 type sealKey struct {
 	base  segment.Offset
 	chain uint32
 }
 
-// auditOnce reads the folder once.
+// auditOnce makes one pass over the directory.
 func (a *auditor) auditOnce(ctx context.Context) segment.Audit {
 	a.found = segment.Audit{Files: 1}
 	m, err := readManifest(a.options.FS, a.options.Dir)
@@ -57,7 +58,7 @@ func (a *auditor) auditOnce(ctx context.Context) segment.Audit {
 	return a.found
 }
 
-// halfMade is HalfMade, as far as that can be told.
+// halfMade calls HalfMade and treats an error as false.
 func (a *auditor) halfMade() bool {
 	half, _ := HalfMade(a.options.FS, a.options.Dir)
 	return half
@@ -65,7 +66,7 @@ func (a *auditor) halfMade() bool {
 
 const onProbation = ": where there are other replicas, this one does not vote until it has caught up"
 
-// listed reads what a manifest names.
+// listed audits the files that a manifest lists.
 func (a *auditor) listed(ctx context.Context, m *manifest) {
 	l := newLog(a.options, m)
 	a.found.Files++
@@ -82,7 +83,7 @@ func (a *auditor) listed(ctx context.Context, m *manifest) {
 	if l.recovery.Lost {
 		a.found.Note(filepath.Join(a.options.Dir, lostName), -1, segment.FindingUnfinished, "the end of the log may be missing"+onProbation)
 	}
-	// All headers first: frames take long to read, and the manifest would be old by then.
+	// Read all headers first: frames take long to read, and the manifest would be stale by then.
 	whole := a.headers(l, m)
 	var checkpoint replayStart
 	if c != nil {
@@ -101,7 +102,7 @@ func (a *auditor) listed(ctx context.Context, m *manifest) {
 	}
 }
 
-// headers gives a log the segments whose headers can be read, and reports whether that is all.
+// headers adds to l the segments whose headers are readable, and reports whether all are.
 func (a *auditor) headers(l *Log, m *manifest) (whole bool) {
 	var before *logSegment
 	for n, s := range m.segments {
@@ -120,7 +121,7 @@ func (a *auditor) headers(l *Log, m *manifest) (whole bool) {
 	return len(l.segments) == len(m.segments)
 }
 
-// frames reads a segment, unless it is known to be sound.
+// frames audits a segment, unless an earlier pass found it clean.
 func (a *auditor) frames(h *segment.FileHeader, o segment.RecoverOptions) {
 	if h.Seal == nil {
 		a.found.Add(segment.AuditSegment(a.options.FS, a.options.Dir, h, o))
@@ -137,8 +138,8 @@ func (a *auditor) frames(h *segment.FileHeader, o segment.RecoverOptions) {
 	a.found.Add(found)
 }
 
-// failed notes why a file of the folder is of no use. To Open, one that is missing or cannot be
-// opened is as corrupt as any; people want to know which it is.
+// failed records why a file is unusable. Open treats a missing or unreadable file like a corrupt
+// one, but operators want to know which it is.
 func (a *auditor) failed(name string, err error) {
 	path := filepath.Join(a.options.Dir, name)
 	file, unopened := a.options.FS.OpenReadOnly(path)

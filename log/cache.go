@@ -7,11 +7,10 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TailCache keeps the frames that a node's logs appended last, for the followers
-// and consumers that are close behind. It is bounded by the memory that its
-// frames keep alive, not by their length, and drops the oldest first. A log adds
-// frames after their sync and takes them out before TruncateSuffix returns. All methods
-// may be called concurrently; a nil cache holds nothing.
+// TailCache holds the frames that a node's logs appended most recently, for followers and consumers
+// near the end of a log. It is bounded by the memory that its frames keep alive, not by their
+// length, and evicts the oldest first. A log adds frames after syncing them and removes them before
+// TruncateSuffix returns. It is safe for concurrent use; a nil cache holds nothing.
 type TailCache struct {
 	capacity int64
 
@@ -22,15 +21,15 @@ type TailCache struct {
 	used  int64               // bytes kept alive
 }
 
-// cacheKey names a frame. The term is part of it: an index that was cut and
-// written again holds another entry.
+// cacheKey identifies a frame. It includes the term because an index that was truncated and written
+// again holds a different entry.
 type cacheKey struct {
 	log   *Log
 	index segment.Index
 	term  segment.Term
 }
 
-// cacheSlot is one frame; frame is nil after it was taken out.
+// cacheSlot holds one frame, or nil once that was removed.
 type cacheSlot struct {
 	key   cacheKey
 	frame []byte
@@ -38,20 +37,19 @@ type cacheSlot struct {
 }
 
 const (
-	// slotCost is what an entry costs besides its frame.
+	// slotCost is the overhead of a slot, in bytes.
 	slotCost = 128
-	// maxShare keeps one frame from emptying the cache.
+	// maxShare limits one frame to a quarter of the cache, so that it cannot evict all others.
 	maxShare = 4
 )
 
-// NewTailCache makes a cache of at most capacity bytes; 0 holds nothing.
+// NewTailCache returns a cache of at most capacity bytes. With 0 it holds nothing.
 func NewTailCache(capacity int64) *TailCache {
 	return &TailCache{capacity: capacity, slots: map[cacheKey]uint64{}}
 }
 
-// put adds a frame that keeps backing bytes alive. A frame that is smaller than
-// half of them is copied, so that a small batch does not pin the large request it
-// came in.
+// put adds a frame that keeps backing bytes alive. A frame of less than half that size is copied,
+// so that a small batch does not pin the large request it came in.
 func (c *TailCache) put(key cacheKey, frame []byte, backing int) {
 	if c == nil {
 		return
@@ -77,7 +75,7 @@ func (c *TailCache) put(key cacheKey, frame []byte, backing int) {
 	for drop < len(c.ring) && c.ring[drop].frame == nil {
 		drop++
 	}
-	c.ring = c.ring[drop:] // append copies the rest to a new array in time
+	c.ring = c.ring[drop:] // append eventually reallocates and frees the front
 	c.first += uint64(drop)
 }
 
@@ -92,7 +90,7 @@ func (c *TailCache) clearLocked(i int) {
 	*slot = cacheSlot{}
 }
 
-// get returns a frame, not to be changed, or nil.
+// get returns a frame, which the caller must not modify, or nil.
 func (c *TailCache) get(key cacheKey) []byte {
 	if c == nil {
 		return nil
@@ -106,7 +104,7 @@ func (c *TailCache) get(key cacheKey) []byte {
 	return c.ring[number-c.first].frame
 }
 
-// remove takes entries of a log out.
+// remove evicts the given entries.
 func (c *TailCache) remove(keys []cacheKey) {
 	if c == nil {
 		return
@@ -120,7 +118,7 @@ func (c *TailCache) remove(keys []cacheKey) {
 	}
 }
 
-// forget takes everything of a log out: the cache outlives it.
+// forget evicts all entries of a log, because the cache outlives it.
 func (c *TailCache) forget(l *Log) {
 	if c == nil {
 		return

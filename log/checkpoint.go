@@ -9,26 +9,26 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Checkpoint is the part of a checkpoint that raft needs: with it, it starts at
-// Index instead of at the log's first entry.
+// Checkpoint is the part of a checkpoint that raft needs in order to start at Index instead of at
+// the log's first entry.
 type Checkpoint struct {
 	// Index is the last entry that was applied.
 	Index segment.Index
 	// Term is the term of that entry.
 	Term segment.Term
-	// Configuration is raft's configuration as of Index, in raft's encoding; empty
-	// before there was one.
+	// Configuration is raft's configuration as of Index, in raft's encoding; empty if there is none
+	// yet.
 	Configuration []byte
-	// ConfigurationIndex is the index of the entry that made it.
+	// ConfigurationIndex is the index of the entry that holds that configuration.
 	ConfigurationIndex segment.Index
 	// HighWatermark is the offset after the last record up to Index.
 	HighWatermark segment.Offset
 }
 
-// checkpoint is the applied state on disk. It is replaced as a whole, by rename,
-// after everything it names was synced. Body of format segment.FormatCheckpoint1:
+// checkpoint is the applied state on disk. It is replaced as a whole, by rename, after everything
+// it names was synced. Body of format segment.FormatCheckpoint1:
 //
-//	incarnation     8      the replica's; another replica's checkpoint is refused
+//	incarnation     8      the replica's; another replica's checkpoint is rejected
 //	index           8      last applied entry
 //	term            8      its term
 //	high watermark  8
@@ -71,7 +71,7 @@ func (c *checkpoint) encode() []byte {
 	return segment.Wrap(segment.FormatCheckpoint1, e.Body())
 }
 
-// decodeCheckpoint reads what encode wrote. The error is segment.ErrFormat.
+// decodeCheckpoint returns the inverse of encode. Errors wrap segment.ErrFormat.
 func decodeCheckpoint(data []byte) (*checkpoint, error) {
 	body, err := segment.Unwrap(segment.FormatCheckpoint1, data)
 	withHorizon := err != nil
@@ -102,11 +102,12 @@ func decodeCheckpoint(data []byte) (*checkpoint, error) {
 	return c, nil
 }
 
-// readCheckpoint reads a folder's checkpoint. Create wrote the first one, so a
-// missing one is damage as well.
+// readCheckpoint reads a directory's checkpoint. Create writes the first one, so a missing
+// checkpoint is corruption too.
 func readCheckpoint(fsys vfs.FS, dir string, incarnation uint64) (*checkpoint, error) {
 	data, err := vfs.ReadFile(fsys, filepath.Join(dir, checkpointName), segment.MaxMetadataSize)
-	if err != nil && !segment.Unreadable(err) && !errors.Is(err, vfs.ErrTooLarge) { // for lack of descriptors, say
+	if err != nil && !segment.Unreadable(err) && !errors.Is(err, vfs.ErrTooLarge) {
+		// For example, out of descriptors.
 		return nil, fmt.Errorf("read checkpoint: %w", err)
 	}
 	var c *checkpoint
@@ -125,39 +126,38 @@ func readCheckpoint(fsys vfs.FS, dir string, incarnation uint64) (*checkpoint, e
 	return c, nil
 }
 
-// Checkpoint is the durable one.
+// Checkpoint returns the last durable checkpoint.
 func (l *Log) Checkpoint() Checkpoint {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.durable
 }
 
-// AppliedState is what a checkpoint of this moment would say. A raft that starts on it,
-// in the process that applied it, needs no entry from the disk: what is not applied
-// is in memory.
+// AppliedState returns what a checkpoint taken now would hold. A raft instance that starts from it,
+// in the process that applied it, reads no entry from disk: all unapplied entries are in memory.
 func (l *Log) AppliedState() Checkpoint {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.appliedCheckpointLocked()
 }
 
-// WriteCheckpoint makes the applied state durable, so that the next start begins
-// there. Apply calls it by itself after a roll and each CheckpointBytes. For lack
-// of space it fails with ErrNoSpace, and the old checkpoint counts.
+// WriteCheckpoint makes the applied state durable, so that the next start begins there. Apply calls
+// it after a roll and after every CheckpointBytes. After ErrNoSpace the old checkpoint stays valid.
 func (l *Log) WriteCheckpoint() (err error) {
 	if err := l.usable(); err != nil {
 		return err
 	}
 	s := l.takeSnapshot()
 	defer func() {
-		if err != nil { // the Checkpointer tries again, also if nothing more is applied
+		if err != nil { // make the Checkpointer retry, even if nothing more is applied
 			l.mu.Lock()
 			l.addUncheckpointedLocked(0, true)
 			l.mu.Unlock()
 		}
 	}()
 	l.markEnd()
-	// What it names must be on the disk. That may take long, so nobody waits for it.
+	// The frames that the checkpoint covers must be durable first. That may be slow, so no lock is
+	// held.
 	if err := l.syncSegment(s.at, (*segment.Reader).SyncFrames); err != nil {
 		return err
 	}
@@ -169,10 +169,10 @@ func (l *Log) WriteCheckpoint() (err error) {
 	return l.writeCheckpoint(s)
 }
 
-// snapshot is the applied state on its way to the disk.
+// snapshot is the applied state that is about to be written as a checkpoint.
 type snapshot struct {
 	*checkpoint
-	at      *logSegment // that holds its last entry
+	at      *logSegment // holds the last applied entry
 	start   segment.Offset
 	through segment.Index
 }
@@ -184,17 +184,17 @@ func (l *Log) takeSnapshot() snapshot {
 	return snapshot{checkpoint: l.appliedStateLocked(), at: l.appliedAt.seg, start: l.start, through: l.through}
 }
 
-// writeCheckpoint makes a snapshot durable whose frames are, under l.checkpointing.
+// writeCheckpoint makes a snapshot durable. Its frames must be durable already, and the caller
+// holds l.checkpointing.
 func (l *Log) writeCheckpoint(s snapshot) error {
 	if at := l.Checkpoint().Index; s.Index < at || s.Index == at && !l.checkpointDamaged {
-		return nil // nothing was applied since, or another one was faster
+		return nil // nothing new was applied, or a concurrent checkpoint was faster
 	}
-	// A start from this checkpoint does not see the trims before it again.
+	// A start from this checkpoint does not replay earlier trims, so the manifest must have them.
 	if err := l.persistTrim(s.start, s.through); err != nil {
 		return err
 	}
-	// The index entries of its frames may not be synced. Those of sealed segments were,
-	// with the seal.
+	// The active segment's index may be unsynced. Sealing synced the indexes of all others.
 	if err := l.syncSegment(s.at, (*segment.Reader).Sync); err != nil {
 		return err
 	}
@@ -217,7 +217,7 @@ func (l *Log) appliedCheckpointLocked() Checkpoint {
 	return c
 }
 
-// appliedStateLocked is what a checkpoint of this moment holds.
+// appliedStateLocked returns what a checkpoint taken now would hold.
 func (l *Log) appliedStateLocked() *checkpoint {
 	at := l.appliedAt
 	c := &checkpoint{Checkpoint: l.appliedCheckpointLocked(), incarnation: l.identity.Incarnation, base: at.seg.base, position: at.position}

@@ -10,39 +10,40 @@ import (
 )
 
 const (
-	// checkpointAge is how long after a record was applied a checkpoint is begun that covers it.
-	// It leaves five of the thirty seconds that are promised for writing it.
+	// checkpointAge is how long after a record is applied a checkpoint that covers it is started.
+	// It leaves five of the promised thirty seconds for the write.
 	checkpointAge = 25 * time.Second
-	// checkpointerBytes bounds what all logs of a node have applied behind their checkpoints.
+	// checkpointerBytes bounds the bytes that all logs of a node have applied since their
+	// checkpoints.
 	checkpointerBytes = 1 << 30
-	// checkpointWriters is how many checkpoints are written side by side: half of the syncs that
-	// package vfs lets run at once, so that appends have the others.
+	// checkpointWriters is the number of concurrent checkpoints: half of the syncs that package vfs
+	// runs at once, which leaves the other half to appends.
 	checkpointWriters = 8
 )
 
-// Checkpointer bounds what a node has to follow after a crash, however many logs it has and
-// however large they are: the records of the last 30 seconds, and 1 GiB. Options.CheckpointBytes
-// bounds one log only, and a thousand may each be just below that, for ever.
+// Checkpointer bounds what a node must replay after a crash, whatever the number and size of its
+// logs: the records of the last 30 seconds, and 1 GiB. Options.CheckpointBytes bounds only one log,
+// and a thousand logs may each stay just below it forever.
 //
-// From half of the bytes on it writes the checkpoints of the logs that have most. If the disk
-// is too slow for that, Apply writes them itself at the limit, which holds producers back.
-// A log that gets no records costs it nothing. All methods may be called concurrently.
+// At half of the byte limit it checkpoints the logs that have the most. If the disk is too slow for
+// that, Apply writes checkpoints itself at the limit, which puts backpressure on producers. An idle
+// log costs nothing. It is safe for concurrent use.
 type Checkpointer struct {
 	limit  int64
 	bytes  atomic.Int64 // the sum of Log.sinceCheckpoint
 	wakeup chan struct{}
 
-	mu  sync.Mutex         // a leaf: Log.mu is held around it
-	due map[*Log]time.Time // the logs that have applied records since their checkpoints
+	mu  sync.Mutex         // leaf lock, taken under Log.mu
+	due map[*Log]time.Time // deadlines of the logs with records since their checkpoints
 }
 
-// NewCheckpointer makes one, which writes nothing before Run.
+// NewCheckpointer returns a Checkpointer. It writes nothing until Run is called.
 func NewCheckpointer() *Checkpointer {
 	return &Checkpointer{limit: checkpointerBytes, wakeup: make(chan struct{}, 1), due: map[*Log]time.Time{}}
 }
 
-// Run writes checkpoints until stop is closed. failed is told of a *FatalError, from any
-// goroutine; after other errors the checkpoint is tried again later.
+// Run writes checkpoints until stop is closed. It calls failed, from any goroutine, with a
+// *FatalError. After other errors it retries the checkpoint later.
 func (c *Checkpointer) Run(stop <-chan struct{}, failed func(error)) {
 	var again <-chan time.Time
 	for {
@@ -54,7 +55,7 @@ func (c *Checkpointer) Run(stop <-chan struct{}, failed func(error)) {
 		}
 		writeCheckpoints(c.choose(), stop, failed)
 		c.mu.Lock()
-		if again = nil; len(c.due) > 0 { // else the next log wakes it
+		if again = nil; len(c.due) > 0 { // otherwise the next log wakes it
 			again = time.After(time.Second)
 		}
 		c.mu.Unlock()
@@ -93,7 +94,8 @@ func (c *Checkpointer) choose() (logs []*Log) {
 	return logs
 }
 
-// writeCheckpoints returns when all are written, or stop is closed and those under way are.
+// writeCheckpoints returns when all checkpoints are written, or when stop is closed and those in
+// flight have finished.
 func writeCheckpoints(logs []*Log, stop <-chan struct{}, failed func(error)) {
 	var writers sync.WaitGroup
 	defer writers.Wait()
@@ -108,7 +110,7 @@ func writeCheckpoints(logs []*Log, stop <-chan struct{}, failed func(error)) {
 			defer func() { <-slots }()
 			if err := l.WriteCheckpoint(); errors.As(err, new(*FatalError)) {
 				l.mu.Lock()
-				l.resetUncheckpointedLocked() // it never will be, and is not to be tried again
+				l.resetUncheckpointedLocked() // a failed log is never retried
 				l.mu.Unlock()
 				failed(err)
 			}
@@ -123,8 +125,8 @@ func (c *Checkpointer) wake() {
 	}
 }
 
-// addUncheckpointedLocked counts bytes that were applied behind the checkpoint. Only records make one
-// due by age: an election adds a few bytes to every log of a node, which no start would notice.
+// addUncheckpointedLocked counts bytes applied since the checkpoint. Only records start the age
+// timer: an election adds a few bytes to every log of a node, which do not slow a restart.
 func (l *Log) addUncheckpointedLocked(bytes int64, records bool) {
 	if l.closed {
 		return
@@ -147,7 +149,7 @@ func (l *Log) addUncheckpointedLocked(bytes int64, records bool) {
 	}
 }
 
-// resetUncheckpointedLocked notes that a checkpoint of everything applied is on its way.
+// resetUncheckpointedLocked records that a checkpoint of everything applied has been started.
 func (l *Log) resetUncheckpointedLocked() {
 	if c := l.options.Checkpointer; c != nil {
 		c.bytes.Add(-l.sinceCheckpoint)

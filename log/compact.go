@@ -11,41 +11,41 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Cleaning is what one call of Compact may use.
+// Cleaning holds the resources for one call of Compact.
 type Cleaning struct {
-	// Now is the wall clock by which ages are judged.
+	// Now is the wall-clock time against which ages are measured.
 	Now time.Time
-	// MapBytes bounds the memory for keys: 34,952 of them a MiB. More keys than that among the
-	// records that were never compacted take more passes over the log.
+	// MapBytes bounds the memory for keys, at 34,952 keys per MiB. If the uncompacted records have
+	// more keys, compaction makes several passes over the log.
 	MapBytes int64
-	// Pace is told how many bytes were read or written since it was called last: before each
-	// pass, before each swap, and every 256 KiB. It may wait, and no lock of the log is held
-	// meanwhile; an error of it ends the work. May be nil.
+	// Pace is called with the bytes read or written since its last call: before each pass, before
+	// each swap, and every 256 KiB. It may block, and no lock of the log is held meanwhile. An
+	// error ends the compaction. May be nil.
 	Pace func(bytes int) error
 }
 
-// Compact removes the records below the clean horizon that a later one of their key has
-// replaced, those without a key, and tombstones that have stayed long enough; and it merges
-// small segments. Where none of that is due it does not touch the disk.
+// Compact removes, below the clean horizon, records that a later record of the same key has
+// replaced, records without a key, and expired tombstones. It also merges small segments. If none
+// of that is due, it does not touch the disk.
 //
-// The last record of the log always stays, as it does in Kafka's segment being written:
-// it is how consumers see that they have come to the end.
+// The last record of the log always stays, as it does in Kafka's active segment: it is how
+// consumers see that they have reached the end.
 //
-// It belongs to one goroutine at a time; everything else goes on meanwhile, and Close ends it
-// with ErrClosed. After any error but a *FatalError the log is whole, compacted as far as it
-// came, and the space of the unfinished segment is free. Damage is a *CorruptionError, and
-// nothing was removed on the word of a damaged segment.
+// Only one goroutine at a time may call Compact. All other operations continue meanwhile, and Close
+// ends it with ErrClosed. After any error but a *FatalError the log is intact and partly compacted,
+// and the space of the unfinished segment is freed. Corruption is reported as a *CorruptionError,
+// and no record is removed on the evidence of a corrupt segment.
 func (l *Log) Compact(c Compaction, with Cleaning) error {
 	l.reclaiming.Lock()
 	defer l.reclaiming.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
-	if err := l.endSwap(); err != nil { // of a call that had no space for it
+	if err := l.endSwap(); err != nil { // left by a call that ran out of space
 		return err
 	}
 	l.mu.RLock()
-	horizon := l.horizon // not a later one: a log that is written fast must not keep the caller
+	horizon := l.horizon // fixed now, so that the call ends even under fast writes
 	l.mu.RUnlock()
 	for goal := segment.Offset(0); ; {
 		p := l.plan(c, with, horizon, goal)
@@ -61,22 +61,22 @@ func (l *Log) Compact(c Compaction, with Cleaning) error {
 	}
 }
 
-// cleanerPass is one walk over the front of the log, with one map of keys.
+// cleanerPass is one pass over the front of the log, with one key map.
 type cleanerPass struct {
 	Compaction
 	Cleaning
 	log *Log
-	// The keys are those from clean to end, which comes closer if they are too many.
+	// The map holds the keys of offsets [clean, end). If it fills up, end is lowered.
 	clean, end segment.Offset
 	keys       *keyMap
 	groups     [][]*logSegment         // each becomes one segment
 	last       segment.Offset          // the last record of the log
-	newest     map[segment.Offset]bool // the last batch of each producer that is remembered
-	unpaced    int                     // bytes
+	newest     map[segment.Offset]bool // the last batch of each known producer
+	unpaced    int                     // bytes not yet reported to Pace
 }
 
-// plan is the next pass; it has no groups if nothing is due. What is below goal is due because
-// an earlier pass had set out for it.
+// plan returns the next pass, which has no groups if nothing is due. Offsets below goal are due
+// because an earlier pass set out to clean them.
 func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segment.Offset) *cleanerPass {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -98,13 +98,13 @@ func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segm
 	return p
 }
 
-// mergeable is how many of the first segments become one, at least one.
+// mergeable returns how many of the leading segments are merged into one; at least one.
 func (c Compaction) mergeable(segments []*logSegment) int {
 	size, oldest, newest := int64(0), int64(math.MaxInt64), int64(math.MinInt64)
 	for n, p := range segments {
 		seal := p.header.Seal
 		size += seal.Length
-		// A clock may have gone back, so the later segment need not have the later time.
+		// The clock may have gone back, so a later segment need not have a later time.
 		oldest, newest = min(oldest, seal.FirstAppend, seal.LastAppend), max(newest, seal.LastAppend)
 		apart := c.MergeSpan > 0 && newest-oldest > c.MergeSpan.Milliseconds()
 		if n > 0 && (size > min(c.MergeBytes, maxSegmentBytes) || apart) {
@@ -114,14 +114,14 @@ func (c Compaction) mergeable(segments []*logSegment) int {
 	return len(segments)
 }
 
-// pastRetention is by how many milliseconds tombstones are older than they have to become.
+// pastRetention returns by how many milliseconds a run of tombstones has outlived DeleteRetention.
 func (p *cleanerPass) pastRetention(run segment.TombstoneRun) int64 {
 	return p.Now.UnixMilli() - run.Since - p.DeleteRetention.Milliseconds()
 }
 
-// purgeDue reports whether a compacted segment is written again for its tombstones alone:
-// when all of them may go, or some have stayed twice their time. Not for each run that
-// expires, which may be once a minute.
+// purgeDue reports whether a compacted segment should be rewritten only to drop tombstones: when
+// all of them have expired, or some have stayed twice their retention. A rewrite for every run that
+// expires could happen once a minute.
 func (p *cleanerPass) purgeDue(s *logSegment) bool {
 	some, all := false, true
 	for _, run := range s.header.Compacted.Tombstones {
@@ -137,14 +137,14 @@ func (p *cleanerPass) purgeDue(s *logSegment) bool {
 	return some && all
 }
 
-// run makes the pass. It goes from the front to the back, and each swap is durable before the
-// next begins: so wherever it ends, what a segment says of the log before it is true.
+// run executes the pass from front to back. Each swap is durable before the next begins, so
+// wherever the pass stops, what a segment's header says about the log before it is true.
 func (p *cleanerPass) run() error {
 	l, segments := p.log, slices.Concat(p.groups...)
 	if err := p.pause(); err != nil {
 		return err
 	}
-	// The next start, and raft, must not look for entries in a compacted segment.
+	// Neither the next start nor raft may look for entries in a compacted segment.
 	if l.Checkpoint().Index <= l.sealOf(segments[len(segments)-1]).LastIndex {
 		if err := l.WriteCheckpoint(); err != nil {
 			return err
@@ -171,14 +171,14 @@ func (p *cleanerPass) run() error {
 	return nil
 }
 
-// sealOf is the seal of a segment that no cut can reach.
+// sealOf returns the seal of a segment that no truncation can reach.
 func (l *Log) sealOf(p *logSegment) *segment.Seal {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return p.header.Seal
 }
 
-// newestBatches are the base offsets of the producers' last batches.
+// newestBatches returns the base offset of each producer's last batch.
 func (l *Log) newestBatches() map[segment.Offset]bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -191,13 +191,14 @@ func (l *Log) newestBatches() map[segment.Offset]bool {
 	return newest
 }
 
-// noteKeys puts the keys of a batch into the map. When that is full the segment is read to its
-// end all the same: only there its offsets are proven.
+// noteKeys adds a batch's keys to the map. The segment is read to its end even when the map is
+// full, because only the chained checksum at the end proves its offsets.
 func (p *cleanerPass) noteKeys(h segment.Header, frame []byte) error {
 	if h.NextOffset() <= p.clean || h.BaseOffset >= p.end {
 		return nil
 	}
-	if h.Attributes.Transactional() || h.Attributes.Control() { // an aborted record replaces nothing
+	if h.Attributes.Transactional() || h.Attributes.Control() {
+		// An aborted record replaces nothing.
 		return errors.New("it belongs to a transaction, which this version does not compact")
 	}
 	_, _, err := segment.Filter(frame, func(r segment.Record) bool {
@@ -209,7 +210,7 @@ func (p *cleanerPass) noteKeys(h segment.Header, frame []byte) error {
 	return err
 }
 
-// read goes through the batches of a segment at the caller's pace, see segment.Reader.EachBatch.
+// read visits the batches of a segment, throttled by Pace; see segment.Reader.EachBatch.
 func (p *cleanerPass) read(s *logSegment, visit func(segment.Header, []byte) error) error {
 	l := p.log
 	open, err := l.files.acquire(l, s)
@@ -228,11 +229,12 @@ func (p *cleanerPass) read(s *logSegment, visit func(segment.Header, []byte) err
 	})
 }
 
-// stepRoom is how many bytes must be free to go on. Room for a whole segment is not asked for:
-// little may be left of it, and a disk that is nearly full needs that most.
+// stepRoom is the free space, in bytes, needed to continue. Compaction does not ask for room for a
+// whole segment: little of it may remain, and a nearly full disk needs compaction most.
 const stepRoom = 2 << 20
 
-// pause lets Reclaim and Close in. After ErrClosed the folder may be somebody else's.
+// pause calls Pace and lets Reclaim and Close run. After ErrClosed the directory may have a new
+// owner.
 func (p *cleanerPass) pause() (err error) {
 	p.log.reclaiming.Unlock()
 	if p.Pace != nil {

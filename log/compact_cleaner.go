@@ -8,23 +8,23 @@ import (
 )
 
 const (
-	// maxRuns bounds the runs of tombstones in a header; later ones join the last.
+	// maxRuns bounds the runs of tombstones in a header. Later runs are merged into the last.
 	maxRuns = 256
-	// justNow stands for the time of the swap until that has come.
+	// justNow is a placeholder for the time of the swap.
 	justNow = math.MaxInt64
 )
 
-// segmentCleaner copies what stays of some segments into one.
+// segmentCleaner copies the surviving records of a group of segments into one new segment.
 type segmentCleaner struct {
 	*cleanerPass
 	out     *segment.Builder
-	seal    segment.Seal       // of all of them
-	from    *segment.Compacted // of the one being read, nil if it never was
+	seal    segment.Seal       // of the whole group
+	from    *segment.Compacted // of the segment being read; nil if never compacted
 	runs    []segment.TombstoneRun
-	removed bool // anything at all
+	removed bool // whether anything was removed
 }
 
-// rewrite replaces a group of segments by one, unless that would be the same.
+// rewrite replaces a group of segments by one, unless nothing would change.
 func (p *cleanerPass) rewrite(group []*logSegment) (err error) {
 	l, s := p.log, &segmentCleaner{cleanerPass: p}
 	if err := s.begin(group); err != nil {
@@ -32,8 +32,8 @@ func (p *cleanerPass) rewrite(group []*logSegment) (err error) {
 	}
 	swapped := false
 	defer func() {
-		_ = s.out.Close() // of a file that counts for nothing
-		// After a fatal error the manifest may name the files. The next Open sees to them.
+		_ = s.out.Close() // an unfinished file does not matter
+		// After a fatal error the manifest may list the files, so they are left to the next Open.
 		if !swapped && l.usable() == nil {
 			if left := segment.RemoveBuilt(l.options.FS, l.options.Dir, group[0].base); left != nil {
 				err = errors.Join(err, l.fail("remove unfinished compacted segment", left))
@@ -63,13 +63,14 @@ func (p *cleanerPass) rewrite(group []*logSegment) (err error) {
 	return l.endSwap()
 }
 
-// begin makes the builder, with the header of the first segment and the end of the last.
+// begin creates the builder, with the header of the first segment and the end of the last.
 func (s *segmentCleaner) begin(group []*logSegment) error {
 	l, first := s.log, group[0]
 	if !l.has(first) {
 		return errTrimmed
 	}
-	whole, err := l.loadSegment(segmentRef{base: first.base, index: first.index}, true) // with what slim leaves out
+	// With the state that withoutState drops.
+	whole, err := l.loadSegment(segmentRef{base: first.base, index: first.index}, true)
 	if err != nil {
 		return err
 	}
@@ -81,7 +82,8 @@ func (s *segmentCleaner) begin(group []*logSegment) error {
 	generation := uint32(0)
 	for _, old := range group {
 		s.seal.Aborted = append(s.seal.Aborted, old.header.Seal.Aborted...)
-		if at := old.header.Seal.LastAppend; at <= s.Now.UnixMilli() { // the clock may have fallen back since
+		if at := old.header.Seal.LastAppend; at <= s.Now.UnixMilli() {
+			// The clock may have gone back since.
 			s.seal.LastAppend = max(s.seal.LastAppend, at)
 		}
 		if old.compacted {
@@ -95,8 +97,8 @@ func (s *segmentCleaner) begin(group []*logSegment) error {
 	return nil
 }
 
-// copyBatch writes what stays of a batch. An empty one stays where it ends the segment, or
-// has the last sequence number of its producer.
+// copyBatch writes what survives of a batch. An emptied batch is kept if it ends the segment or has
+// its producer's last sequence number.
 func (s *segmentCleaner) copyBatch(h segment.Header, frame []byte) error {
 	frame, kept, err := segment.Filter(frame, s.keeps)
 	if err != nil {
@@ -114,8 +116,8 @@ func (s *segmentCleaner) copyBatch(h segment.Header, frame []byte) error {
 	return err
 }
 
-// keeps decides about a record. A tombstone never goes in the pass that removes what it
-// deletes: it needs a run for that, which it gets here.
+// keeps reports whether a record survives. A tombstone is never removed in the same pass as the
+// records that it deletes: it must first be in a run, which it joins here.
 func (s *segmentCleaner) keeps(r segment.Record) bool {
 	switch {
 	case r.Offset >= s.end:
@@ -141,8 +143,8 @@ func (s *segmentCleaner) keeps(r segment.Record) bool {
 	return true
 }
 
-// finish completes the files. The time of new tombstones begins now, however long the pass has
-// taken, and never before their append: a clock that is behind must not shorten it.
+// finish completes the files. The retention of new tombstones starts now, however long the pass
+// took, and never before their append, so that a slow clock cannot shorten it.
 func (s *segmentCleaner) finish() (*segment.FileHeader, error) {
 	now := max(s.log.options.Clock(), s.Now.UnixMilli(), s.seal.LastAppend)
 	for n := range s.runs {

@@ -7,39 +7,41 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Compaction says when a log is compacted, and what stays.
+// Compaction says when a log is compacted, and what is kept.
 type Compaction struct {
-	// DirtyRatio is the share of bytes that were never compacted, among those that may be, at
-	// which it is done; min.cleanable.dirty.ratio.
+	// DirtyRatio is the share of uncompacted bytes among the cleanable ones at which compaction
+	// starts (min.cleanable.dirty.ratio).
 	DirtyRatio float64
-	// MinLag is how old a segment must be, by the rule of Expired; min.compaction.lag.ms.
+	// MinLag is the minimum age of a cleanable segment, measured as in Expired
+	// (min.compaction.lag.ms).
 	MinLag time.Duration
-	// MaxLag is how long after its append a record makes compaction due whatever the ratio,
-	// and has its segment closed for it; max.compaction.lag.ms. 0: never.
+	// MaxLag is the age at which a record makes compaction due whatever the ratio, and gets its
+	// segment rolled (max.compaction.lag.ms). 0 means never.
 	MaxLag time.Duration
-	// DeleteRetention is how long a tombstone stays once what it deletes is removed;
-	// delete.retention.ms.
+	// DeleteRetention is how long a tombstone stays after the records that it deletes are removed
+	// (delete.retention.ms).
 	DeleteRetention time.Duration
-	// RollBytes has the segment being written closed once it has so many bytes, and more than
-	// all others together: the size of the log then follows the number of its keys. 0: never.
+	// RollBytes rolls the active segment once it has this many bytes and more than all other
+	// segments together, so that the log's size follows its number of keys. 0 means never.
 	RollBytes int64
-	// MergeBytes is the size in bytes up to which neighbouring segments become one.
+	// MergeBytes is the size in bytes up to which neighboring segments are merged.
 	MergeBytes int64
-	// MergeSpan bounds the time between the first and the last append of segments that become
-	// one, for retention, which goes by the last. 0: no bound.
+	// MergeSpan bounds the time between the first and the last append of merged segments, because
+	// retention goes by the last. 0 means no bound.
 	MergeSpan time.Duration
 }
 
-// cleanableRange is what may be compacted: segments at the front of the log.
+// cleanableRange is the segments at the front of the log that may be compacted.
 type cleanableRange struct {
 	segments []*logSegment
-	// clean is the offset below which each key has one record, end is behind the parts.
+	// clean is the offset below which each key has one record. end is the offset after the
+	// segments.
 	clean, end segment.Offset
-	// due says that what lies between the two is worth the work.
+	// due is set if compacting [clean, end) is worth the work.
 	due bool
 }
 
-// cleanTo is the offset up to which a segment is clean, see segment.Compacted.
+// cleanTo returns the offset up to which a segment is clean; see segment.Compacted.
 func (p *logSegment) cleanTo() segment.Offset {
 	if p.compacted {
 		return p.header.Compacted.Clean
@@ -47,9 +49,9 @@ func (p *logSegment) cleanTo() segment.Offset {
 	return p.base
 }
 
-// cleanableLocked is what may be compacted under a horizon. The entry applied last lies in a
-// later segment, so no cut opens one of these again. (Once there are transactions, it ends
-// at the last stable offset too.)
+// cleanableLocked returns what may be compacted below a horizon. The last applied entry is in a
+// later segment, so no truncation reopens any of these. (With transactions, the range must also end
+// at the last stable offset.)
 func (l *Log) cleanableLocked(c Compaction, now time.Time, horizon segment.Index) cleanableRange {
 	b := cleanableRange{clean: l.segments[0].base, end: l.segments[0].base}
 	var total, dirty int64
@@ -77,15 +79,15 @@ func (l *Log) cleanableLocked(c Compaction, now time.Time, horizon segment.Index
 	return b
 }
 
-// overdue reports whether a segment's first record has waited for MaxLag, or nobody can tell
-// because the clock of its append was ahead.
+// overdue reports whether a segment's first record has waited for MaxLag, or its age is unknown
+// because the clock was ahead at its append.
 func (c Compaction) overdue(t times, now time.Time) bool {
 	age := now.UnixMilli() - t.first
 	return c.MaxLag > 0 && (age >= c.MaxLag.Milliseconds() || age < -clockSlack)
 }
 
-// NextHorizon is the horizon for a leader to propose whose group holds the log up to an entry;
-// false if it would achieve nothing. Nothing is read from the disk.
+// NextHorizon returns the horizon that a leader should propose if all members of its group hold the
+// log up to entry through, or false if that would achieve nothing. It does not read the disk.
 func (l *Log) NextHorizon(c Compaction, now time.Time, through segment.Index) (segment.Horizon, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -95,15 +97,15 @@ func (l *Log) NextHorizon(c Compaction, now time.Time, through segment.Index) (s
 	}
 	blank := l.end.offset == last.base
 	large := c.RollBytes > 0 && l.end.position >= max(c.RollBytes, sealed)
-	// While a member lacks what was closed before, closing more only makes more files.
+	// While a member still lacks earlier sealed segments, another roll only makes more files.
 	roll := !blank && through+1 >= last.index && (large || c.overdue(l.written, now))
 	b := l.cleanableLocked(c, now, through)
 	frees := b.due && b.segments[len(b.segments)-1].header.Seal.LastIndex > l.horizon
-	// Where this replica has just begun a segment, by its own clock, the others may not have.
+	// If this replica has just rolled by its own clock, the others may not have.
 	return segment.Horizon{Through: through, Roll: roll || blank}, roll || frees
 }
 
-// compactedPrefix is how many segments there are up to the last compacted one.
+// compactedPrefix returns the number of segments up to and including the last compacted one.
 func compactedPrefix(segments []*logSegment) int {
 	n := len(segments)
 	for n > 0 && !segments[n-1].compacted {
@@ -112,16 +114,15 @@ func compactedPrefix(segments []*logSegment) int {
 	return n
 }
 
-// ReplayBase is the last entry that was trimmed or compacted: all behind it can be read as
-// entries. A replica that lacks it has to be seeded.
+// ReplayBase returns the last entry that was trimmed or compacted. All later entries can be read as
+// entries. A replica that lacks this one must be seeded.
 func (l *Log) ReplayBase() segment.Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return max(l.segments[0].index-1, l.compacted)
 }
 
-// TermOf is the term of an entry, also of one that was trimmed or compacted; false if that is
-// not known.
+// TermOf returns the term of an entry, even a trimmed or compacted one, or false if it is unknown.
 func (l *Log) TermOf(i segment.Index) (segment.Term, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -132,8 +133,8 @@ func (l *Log) TermOf(i segment.Index) (segment.Term, bool) {
 	return l.terms[n-1].Term, true
 }
 
-// findCompacted is find in a compacted segment. Its last entry answers as the base of a log
-// does, for raft, which asks for the entry before those that it sends.
+// findCompacted is find for a compacted segment. Only its last entry is found, and is described
+// like the base of a log, because raft asks for the entry before those that it sends.
 func findCompacted(p *logSegment, i segment.Index) (EntryInfo, location, error) {
 	seal := p.header.Seal
 	if i != seal.LastIndex {

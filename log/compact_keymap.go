@@ -8,21 +8,21 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// keyMap is the last offset of each key, in memory that is fixed when it is made: 24 bytes a
-// slot, four of five slots used, so 34,952 keys a MiB however long they are.
+// keyMap maps each key to its last offset, in a fixed amount of memory. A slot takes 24 bytes and
+// the load factor is 4/5, so a MiB holds 34,952 keys of any length.
 //
-// A key is known by 128 bits of a SHA-256, and two with the same bits would cost a record. The
-// hash is salted anew for each map, so that nobody can make such a pair; by chance, a billion
-// keys have one in less than one of 10^20 maps.
+// A key is identified by 128 bits of its SHA-256, and a collision would lose a record. Each map
+// salts the hash anew, so an attacker cannot construct a collision. By chance, a billion keys
+// collide in fewer than one of 10^20 maps.
 type keyMap struct {
-	slots  []keySlot // open addressing; never all used
-	room   int       // for so many more keys
-	salted []byte    // the salt, and behind it the key that was hashed last
+	slots  []keySlot // open addressing; never full
+	room   int       // how many more keys fit
+	salted []byte    // the salt, followed by the last hashed key
 }
 
 type keySlot struct {
 	hash [16]byte
-	next segment.Offset // behind the key's last record; 0 in a free slot
+	next segment.Offset // offset after the key's last record; 0 in a free slot
 }
 
 const (
@@ -30,7 +30,8 @@ const (
 	saltSize    = 16
 )
 
-// newKeyMap makes a map for so many keys, or as many as fit into bytes, at least one.
+// newKeyMap returns a map for the given number of keys, or for as many as fit into bytes; at least
+// one.
 func newKeyMap(keys, bytes int64) *keyMap {
 	slots := max(2, min(bytes/keySlotSize, keys+keys/4+2))
 	m := &keyMap{slots: make([]keySlot, slots), room: int(slots * 4 / 5), salted: make([]byte, saltSize)}
@@ -38,7 +39,7 @@ func newKeyMap(keys, bytes int64) *keyMap {
 	return m
 }
 
-// find is the slot of a key, or the free one that it would take.
+// find returns the slot of a key, or the free slot that it would take.
 func (m *keyMap) find(key []byte) (*keySlot, [16]byte) {
 	m.salted = append(m.salted[:saltSize], key...)
 	sum := sha256.Sum256(m.salted)
@@ -50,7 +51,8 @@ func (m *keyMap) find(key []byte) (*keySlot, [16]byte) {
 	}
 }
 
-// put notes a record behind all that were noted; false if its key is one too many.
+// put records a key's offset, which must exceed all earlier ones. It reports false if the key is
+// new and the map is full.
 func (m *keyMap) put(key []byte, offset segment.Offset) bool {
 	s, hash := m.find(key)
 	if s.next == 0 {

@@ -11,22 +11,22 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// swap puts a segment that was built in the place of those that it was made of, under
-// Log.reclaiming. The package comment has the order and what a crash leaves. After an error
-// that is not fatal nothing was changed.
+// swap replaces a group of segments by the one built from them. The package comment gives the order
+// and what a crash leaves. After a non-fatal error nothing has changed. The caller holds
+// Log.reclaiming.
 func (l *Log) swap(group []*logSegment, header *segment.FileHeader) error {
 	fsys, dir, first := l.options.FS, l.options.Dir, group[0]
 	if err := fsys.SyncDir(dir); err != nil {
 		return l.fail("swap compacted segment", hideNoSpace(err))
 	}
-	// Freeing a large file takes long. While it is open, that is not done by the rename,
-	// under the locks.
+	// Freeing a large file is slow. Holding it open keeps the rename, which runs under the locks,
+	// from doing that.
 	open, err := l.files.acquire(l, first)
 	if err != nil {
 		return err
 	}
 	defer l.files.release(open)
-	first.opening.Lock() // who looks for it waits here, and then finds the new one
+	first.opening.Lock() // readers wait here, and then find the new segment
 	defer first.opening.Unlock()
 	l.manifestLock.Lock()
 	defer l.manifestLock.Unlock()
@@ -46,8 +46,10 @@ func (l *Log) swap(group []*logSegment, header *segment.FileHeader) error {
 		return err
 	}
 	l.files.retire(first)
-	if err := moveBuilt(fsys, dir, p.base); err != nil { // over names that exist, which takes no space
-		return l.fail("swap compacted segment", errors.New(err.Error())) // whatever it is, only Open can go on
+	if err := moveBuilt(fsys, dir, p.base); err != nil {
+		// Replaces existing names, so it needs no space.
+		// Always fatal: only Open can finish it.
+		return l.fail("swap compacted segment", errors.New(err.Error()))
 	}
 	l.manifest.swapping, l.swapMarked = nil, true
 	l.mu.Lock()
@@ -63,9 +65,9 @@ func (l *Log) swap(group []*logSegment, header *segment.FileHeader) error {
 	return nil
 }
 
-// endSwap has the manifest forget a swap, durably, and removes the segments that were merged
-// into another. Nothing is built before that: Open would take half of it for the segment that
-// the mark means.
+// endSwap durably removes the swap mark from the manifest, and deletes the segments that were
+// merged away. No new segment may be built before that: Open would mistake its unfinished files for
+// the marked segment.
 func (l *Log) endSwap() (err error) {
 	if l.swapMarked {
 		l.manifestLock.Lock()
@@ -79,8 +81,8 @@ func (l *Log) endSwap() (err error) {
 	return errors.Join(err, l.removeTrimmed())
 }
 
-// moveBuilt gives the files of a compacted segment their names, durably, also those that have
-// them already (see finishSwitch). One that is nowhere is for its reader to report.
+// moveBuilt durably renames the files of a compacted segment into place, including those that are
+// there already (see finishSwitch). A missing file is left for its reader to report.
 func moveBuilt(fsys vfs.FS, dir string, base segment.Offset) error {
 	for _, name := range segment.FileNames(base) {
 		name = filepath.Join(dir, name)
@@ -91,8 +93,8 @@ func moveBuilt(fsys vfs.FS, dir string, base segment.Offset) error {
 	return hideNoSpace(fsys.SyncDir(dir))
 }
 
-// finishSwap carries out the swap that a manifest has decided, if any. That is written once more
-// first, since its rename may be in memory alone.
+// finishSwap completes the swap that a manifest has committed, if any. It rewrites the manifest
+// first, because its rename may exist only in memory.
 func (l *Log) finishSwap(m *manifest) error {
 	base := m.swapping
 	if base == nil {
@@ -105,8 +107,8 @@ func (l *Log) finishSwap(m *manifest) error {
 	return moveBuilt(l.options.FS, l.options.Dir, *base)
 }
 
-// current is the appender's chain of segments with its front as it is in known: trims and
-// swaps do not wait for the appender, and do not tell it.
+// current returns the appender's chain of segments with its front updated from known. Trims and
+// swaps neither wait for the appender nor notify it.
 func current(chain, known []*logSegment) []*logSegment {
 	n := compactedPrefix(known)
 	for len(chain) > 0 && chain[0].index < known[n].index {
@@ -115,7 +117,8 @@ func current(chain, known []*logSegment) []*logSegment {
 	return slices.Concat(known[:n], chain)
 }
 
-// wrapSwap is the file of a manifest that decides a swap. Body of format segment.FormatSwap1:
+// wrapSwap encodes a manifest, with its swap mark if it has one. Body of format
+// segment.FormatSwap1:
 //
 //	segment    8     base offset of the one whose files may still have segment.SwapSuffix
 //	manifest   4+n   the new one, whole
@@ -129,7 +132,7 @@ func wrapSwap(m *manifest) []byte {
 	return segment.Wrap(segment.FormatSwap1, e.Body())
 }
 
-// unwrapSwap reads what wrapSwap wrote. The error is segment.ErrFormat.
+// unwrapSwap returns the inverse of wrapSwap. Errors wrap segment.ErrFormat.
 func unwrapSwap(data []byte) (*manifest, error) {
 	body, err := segment.Unwrap(segment.FormatSwap1, data)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Create makes the folder of a new replica, durably, and returns its empty log. It fails with
-// fs.ErrExist if there is a replica in it. What a crash left of an earlier Create,
-// a folder without a manifest, is made anew, unless there are frames in it.
+// Create durably creates the directory of a new replica and returns its empty log. It fails with
+// fs.ErrExist if the directory holds a replica. A directory without a manifest, as a crash in an
+// earlier Create leaves it, is reused unless it contains frames.
 func Create(o Options) (*Log, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -31,9 +31,8 @@ func Create(o Options) (*Log, error) {
 	return l, nil
 }
 
-// makeReplicaDir makes a folder and its parents and the names of those it made
-// durable. The two next parents (topic and topics) are synced in any case: an
-// earlier Create may have been killed before it did so.
+// makeReplicaDir durably creates a directory and its parents. It always syncs the two nearest
+// parents (the topic's and "topics"), because an earlier Create may have been killed before it did.
 func makeReplicaDir(fsys vfs.FS, dir string) error {
 	if there, err := exists(fsys, filepath.Join(dir, manifestName)); err != nil || there {
 		return errors.Join(err, existsError(there, dir))
@@ -41,7 +40,7 @@ func makeReplicaDir(fsys vfs.FS, dir string) error {
 	return makeDirs(fsys, dir)
 }
 
-// makeDirs is makeReplicaDir of one that may hold a replica.
+// makeDirs is makeReplicaDir for a directory that may already hold a replica.
 func makeDirs(fsys vfs.FS, dir string) error {
 	var parents []string
 	for child := filepath.Clean(dir); filepath.Dir(child) != child; child = filepath.Dir(child) {
@@ -72,7 +71,7 @@ func existsError(there bool, dir string) error {
 	return fmt.Errorf("%s holds a replica: %w", dir, fs.ErrExist)
 }
 
-// clearDir removes what an earlier Create may have made before it crashed.
+// clearDir removes what a crashed Create may have left.
 func clearDir(fsys vfs.FS, dir string, base segment.Offset) error {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -144,9 +143,9 @@ func initDir(o Options) (*Log, error) {
 	return l, nil
 }
 
-// HalfMade reports whether a folder holds no more than a crash leaves of a replica that is being
-// made: at most the first entry of a group, and so no record. It needs none of the small files, and
-// the folder may be missing. With an error it is false.
+// HalfMade reports whether a directory holds no more than a crash during a replica's creation
+// leaves: at most the group's first entry, and thus no record. It needs no metadata file, and the
+// directory may be missing. On an error it reports false.
 func HalfMade(fsys vfs.FS, dir string) (bool, error) {
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

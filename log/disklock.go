@@ -2,19 +2,18 @@ package log
 
 import "sync"
 
-// diskLock is a mutex that is held while the disk is waited for. Those who wait get it in the
-// order in which they came. The zero value is unlocked.
+// diskLock is a FIFO mutex that is held during disk I/O. The zero value is unlocked.
 //
-// It is no sync.Mutex, because testing/synctest takes a goroutine that waits for one of those as
-// running: virtual time would stand still, and a simulated slow sync under the lock never end.
+// It is not a sync.Mutex because testing/synctest treats a goroutine blocked on one as running:
+// virtual time would stand still, and a simulated slow sync under the lock would never end.
 type diskLock struct {
 	mu      sync.Mutex
-	passed  sync.Cond // on mu; serving has moved
-	next    uint32    // the ticket of who comes next
-	serving uint32    // the ticket of the holder; next if there is none
+	passed  sync.Cond // uses mu; signals that serving has advanced
+	next    uint32    // the next ticket to hand out
+	serving uint32    // the holder's ticket; equals next if unlocked
 }
 
-// Lock waits until all who came earlier have had the lock.
+// Lock blocks until all earlier callers have had the lock.
 func (l *diskLock) Lock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -28,7 +27,7 @@ func (l *diskLock) Lock() {
 	}
 }
 
-// TryLock takes the lock if nobody holds it, and reports whether it has.
+// TryLock takes the lock if it is free, and reports whether it did.
 func (l *diskLock) TryLock() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -39,7 +38,7 @@ func (l *diskLock) TryLock() bool {
 	return true
 }
 
-// Unlock passes the lock on. It panics if nobody holds it.
+// Unlock passes the lock to the next waiter. It panics if the lock is not held.
 func (l *diskLock) Unlock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

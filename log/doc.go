@@ -1,226 +1,213 @@
-// Package log is one replica's log of one partition: segments in order, and what
-// must be known about them in memory. The log of records that Kafka clients read
-// and the log of entries that raft replicates are the same files.
+// Package log stores one replica of one partition. Its main type is [Log]: the ordered segments on
+// disk, and the state about them in memory. The records that Kafka clients read and the entries
+// that raft replicates are the same bytes in the same files.
 //
-// # The folder
+// The package is kept compatible, but it is a building block of the broker. Programs should use
+// packages client, millracetest and server instead.
 //
-//	manifest                    the replica's identity, its segments, log start
+// # Usage
+//
+// Error handling is left out:
+//
+//	l, err := log.Create(log.Options{FS: vfs.OS(), Dir: dir, Identity: id}) // later, log.Open
+//	defer l.Close()
+//
+//	a := l.Begin()
+//	index := a.NextIndex()
+//	segment.Stamp(frame, a.NextOffset(), term)
+//	err = a.Stage(log.Entry{Index: index, Term: term, Kind: segment.KindRecords, Frame: frame})
+//	err = a.Commit() // the entry is durable
+//
+//	_, err = l.Apply(index) // once raft has committed it; consumers can now read it
+//	slice, err := l.Read(0, l.HighWatermark(), 1<<20, true)
+//	defer slice.Release()
+//
+// The caller must:
+//
+//   - Change the end of the log (Begin through Commit or Abort, and TruncateSuffix) from one
+//     goroutine at a time. In the broker that is raft's main goroutine, in StoreLogs and
+//     DeleteRange.
+//   - Call Apply from one goroutine at a time too: raft's state machine. All other methods may be
+//     called from any goroutine at any time, unless their comments say otherwise.
+//   - Run the background work, because a Log has no goroutines of its own. Call Reclaim after a
+//     trim is applied, and Heal when Options.Damaged is called. Run one [Flusher] and one
+//     [Checkpointer] for all logs of a node.
+//   - Close the Log before [Staging.Switch]. Until then a Staging works alongside the open Log.
+//   - Exit the process after a [FatalError].
+//
+// # The directory
+//
+//	manifest                    the replica's identity, its segments, the log start offset
 //	00000000000000000000.log    frames (package segment)
 //	00000000000000000000.idx    sparse index
-//	00000000000000000000.hdr    segment header; sealed when the segment is closed
-//	checkpoint                  the applied state: where the next start begins
-//	*.torn                      what an uncertain recovery cut
-//	end.lost                    the machine went down with appends that were not synced, or
-//	                            their sync failed
-//	*.swap                      a compacted segment that has not taken its place yet
+//	00000000000000000000.hdr    segment header; gets a seal when the segment is closed
+//	checkpoint                  the applied state, from which the next start replays
+//	*.torn                      bytes that an uncertain recovery truncated
+//	end.lost                    the machine went down with unsynced appends, or their sync
+//	                            failed
+//	*.swap                      a compacted segment that is not yet in place
 //	*.tmp                       left by a crash, removed at the next start
-//	seed/                       a copy of another replica's segments on its way in
+//	seed/                       segments that are being copied from another replica
 //
-// # The parts
+// # Lock order
 //
-//	options.go     Options, Identity, Base
-//	create.go      Create
-//	open.go        Open: the order of a start; recovery.go rebuilds the state,
-//	               claim.go makes the folder durable as it was read
-//	audit.go       Audit: what Open would find, and all CRCs, without a change
-//	repair.go      Repair: a closed log mended from itself; repairplan.go decides how, derive.go
-//	               has the state between segments, arriving.go a folder in mid-switch
-//	usage.go       Usage: segments, and a sample of the compression
-//	backlog.go     how far a follower or a consumer is behind
-//	newer.go       CheckFormats: whether a later version wrote the folder
-//	log.go         Log, its locks, Close
-//	append.go      Begin, Stage, Commit: the end of the log
-//	flush.go       Flusher: appends that are synced later
-//	roll.go        closing a segment and beginning the next; rolling.go says when
-//	truncate.go    TruncateSuffix, and the cut on the disk
-//	trim.go        the log start moves: trims applied, and their space freed; trimahead.go
-//	retention.go   what has expired; when segments were appended to
-//	horizon.go     Compaction: what may be compacted, and when it is due
-//	compact.go     Compact and its passes; keymap.go has the last offset of each key,
-//	               sieve.go decides what stays, swap.go makes that part of the log
-//	entries.go     Entry, EntryInfo, the list of entries in memory
-//	lookup.go      Info and Payload, ReadEntries for replication; located.go remembers
-//	               where large entries were found
-//	apply.go       Apply, the high watermark, Subscribe
-//	producers.go   idempotent producers: judging and remembering
-//	read.go        Read for consumers; offsets.go finds offsets by time and term
-//	checkpoint.go  the applied state on disk; manifest.go the list of segments
-//	checkpointer.go  Checkpointer: what bounds the start of a node
-//	cache.go       TailCache; files.go FileCache and the open segments, resting.go
-//	               those that are written, whose files are closed while they are idle
-//	damage.go      which files are suspected, and reads around damage; scrub.go looks for it
-//	heal.go        Heal: segments; healsmall.go the other files, unopened.go a log that
-//	               Open refuses; quarantine.go keeps what was damaged
-//	seed.go        Seed: sealed segments as files; seedsource.go reads them where
-//	               they are given, staging.go collects them where they are taken,
-//	               switch.go makes them the log; adopt.go gives a log to another replica
-//
-// # Who calls what
-//
-// The end of the log (Begin to Commit or Abort, TruncateSuffix) belongs to one goroutine
-// at a time: raft's main goroutine, in StoreLogs and DeleteRange. Apply belongs to
-// one goroutine at a time as well: raft's state machine. Everything else may be
-// called from anywhere at any time. There are no goroutines of its own: whoever hears
-// that a trim was applied calls Reclaim, and a node runs one Flusher and one Checkpointer for
-// all its logs. A Staging is beside the Log, which must be closed for Switch only.
-//
-// Locks, in the order in which they nest: Log.reclaiming, Log.append (the end of the
-// files), Log.checkpointing, part.opening, Log.listing (the manifest), Log.mu (what
-// readers see; no I/O under it), and the locks of FileCache, TailCache and
-// segment.IndexFile inside.
+// Outermost first: Log.reclaiming, Log.append (the end of the files), Log.checkpointing,
+// logSegment.opening, Log.manifestLock, Log.mu (what readers see; never held during I/O), and then
+// the locks of FileCache, TailCache and segment.IndexFile.
 //
 // # Crash safety, operation by operation
 //
-// Append. Frames go behind the end in rounds of at most Options.RoundBytes or one
-// larger frame, after the header file's round limit was raised durably where a round
-// is larger, and each round is synced before the next begins. Nothing is visible or
-// acknowledged before the last sync. A crash leaves a prefix of the frames; of the
-// last round, any sectors. Recovery cuts an incomplete end (package segment, Recover).
+// Append. Frames are written after the end of the log in rounds. A round is at most
+// Options.RoundBytes, or one larger frame. If it exceeds the round limit in the header file, that
+// limit is first raised durably. Each round is synced before the next begins, and nothing is
+// visible or acknowledged before the last sync. A crash leaves a prefix of the frames, and any
+// subset of the sectors of the last round. Recovery truncates an incomplete end (see
+// segment.Recover).
 //
-// Append that is synced later (Options.FlushInterval). The header of the segment says so,
-// durably, before the first: it has no round limit any more. A crash of the machine then
-// leaves any sectors of what follows the last sync; recovery cuts at the first bad frame
-// behind what is proven synced, and keeps what it cut. Before it changes anything it makes
-// the file end.lost, which stays until SettleEnd, since nobody could see later that
-// something is missing. A killed process loses nothing: the page cache has it, and Open
-// writes it again and syncs it as it does for a last round. Three things keep it that no
-// name is durable before what it names: configurations, trims and horizons are synced
-// before Commit returns, with everything before them; a checkpoint syncs the frames first;
-// and a roll seals, which syncs. Once everything is synced and appends are to be synced
-// again, and after each Open, the header gets a round limit again, durably.
+// Append with a later sync (Options.FlushInterval). Before the first such append, the segment's
+// header durably records that it has no round limit. A machine crash then leaves any subset of the
+// sectors written since the last sync. Recovery truncates at the first bad frame after what is
+// proven synced, and keeps a copy of what it truncated. Before it changes anything it creates the
+// file end.lost, which stays until SettleEnd, because a later start could not tell that something
+// is missing. A killed process loses nothing: the page cache has the data, and Open rewrites and
+// syncs it as it does for a last round. Three rules ensure that no reference is durable before the
+// data it refers to: configurations, trims and horizons are synced, with everything before them,
+// before Commit returns; a checkpoint syncs the frames first; and a roll seals the segment, which
+// syncs it. Once everything is synced and appends are synchronous again, and after each Open, the
+// header durably gets a round limit again.
 //
-// Rest. A file that is written is closed while nobody uses it (FileCache.CloseIdle), and
-// opened again by whoever does. Linux reports a write-back that failed to the
-// descriptors that are open then, and may forget it when the file is in memory no more:
-// who closes a file before its sync may never hear of it. So frames rest only when
-// nothing was written since the last sync that succeeded, and never after one that
-// failed. The index may: what is missing in it is made anew, and no entry comes back
-// that was cut, since cuts of it are synced when they are made.
+// Closing idle files. A file of the active segment is closed while it is unused
+// (FileCache.CloseIdle), and reopened by its next user. Linux reports a failed write-back to the
+// descriptors that are open at the time, and may forget the error once the file has left memory: a
+// process that closes a file before syncing it may never see the error. So the file of frames is
+// closed only if nothing was written since the last successful sync, and never after a failed one.
+// The index may always be closed: missing entries are rebuilt, and no truncated entry can come
+// back, because index truncations are synced when they are made.
 //
-// Roll. Between two frames, and only if the segment holds a record:
-//  1. the index and the length of the old segment are made durable, then its
-//     header is replaced by one with the seal;
-//  2. the files of the new one are created, its header file made durable, then
-//     their names, and that of the sealed header;
-//  3. the manifest that lists it replaces the old one;
-//  4. frames are written to it.
+// Roll. It happens between two frames, and only if the segment holds a record:
+//  1. The old segment's index and length are made durable. Then its header is replaced by one with
+//     the seal.
+//  2. The new segment's files are created. Its header file is made durable, and then the names of
+//     the new files and of the sealed header.
+//  3. A manifest that lists the new segment replaces the old manifest.
+//  4. Frames are written to the new segment.
 //
-// After a crash in 1 or 2 the last listed segment may be sealed, and is opened for
-// writing again; the files of the new one are not listed and hold nothing, and are
-// removed. An unlisted segment that holds data cannot come from a crash: that is
-// corruption, and nothing is removed.
+// After a crash in step 1 or 2 the last listed segment may be sealed, and is reopened for writing.
+// The new segment's files are unlisted and empty, and are removed. An unlisted segment that holds
+// data cannot result from a crash: that is corruption, and nothing is removed.
 //
-// Cut. TruncateSuffix only notes it: readers do not see the suffix any more, and the disk
-// still has it. The next Commit makes it before it writes: if the cut reaches into
-// an earlier segment, first the manifest that ends with that one and names the
-// others as dropped, then that segment's header without the seal; then the index
-// is cut and synced, then the file. So a crash leaves the old suffix, or a prefix
-// of it, or none of it, and then the new suffix or a part of it: never new frames
-// behind old ones. A cut suffix was never committed, so no consumer was sent it.
+// Truncation. TruncateSuffix only records it: readers no longer see the suffix, but the disk still
+// has it. The next Commit truncates the files before it writes. If the truncation reaches into an
+// earlier segment, Commit first writes a manifest that ends with that segment and lists the later
+// ones as dropped, and then that segment's header without the seal. Then it truncates and syncs the
+// index, and then the file of frames. So a crash leaves the old suffix, a prefix of it, or none of
+// it, and only in the last case all or part of the new suffix: never new frames after old ones. A
+// truncated suffix was never committed, so no consumer has received it.
 //
-// Trim. Applying one moves the log start in memory, wherever in a segment that is, and
-// no checkpoint behind it is written before a manifest says so. What goes from the
-// disk is whole segments at the front, with all their records below the log start, all
-// their entries at or below the trim's Through, and the entry of the durable checkpoint
-// in a later one, so that the next start, and raft, read nothing that is gone. Reclaim
-// does it:
-//  1. a checkpoint, if the last one is too far back;
-//  2. the manifest without the segments, which names them as dropped. Only now reads
-//     stop finding them; a reader that has their files open keeps them;
-//  3. their files are unlinked, and that is made durable;
-//  4. the manifest that forgets their names.
+// Trim. Applying a trim moves the log start in memory, to any point within a segment. No later
+// checkpoint is written until a manifest records the new start. Only whole segments at the front
+// are deleted, and only if all their records are below the log start, all their entries are at or
+// below the trim's Through, and the durable checkpoint's entry is in a later segment. So neither
+// the next start nor raft reads anything that is gone. Reclaim does the work:
+//  1. It writes a checkpoint, if the last one is too far back.
+//  2. It writes a manifest without the segments, which lists them as dropped. Only now do reads
+//     stop finding them; a reader that has their files open keeps them.
+//  3. It unlinks their files, and makes that durable.
+//  4. It writes a manifest that no longer mentions them.
 //
-// After a crash before 2 the segments are all there, and a later Reclaim finds them,
-// because the manifest keeps Through; after one behind it Open removes what is left.
-// The next segment's header has what was known before it: previous index and term, the
-// configuration, the terms and the producers. A trim of all records begins a new
-// segment, on every replica, since the one being written cannot be removed.
+// After a crash before step 2 the segments are all there, and a later Reclaim finds them because
+// the manifest keeps Through. After a crash past step 2, Open removes what is left. The next
+// segment's header has the state that preceded it: the previous index and term, the configuration,
+// the terms and the producers. A trim of all records rolls a new segment on every replica, because
+// the active segment cannot be deleted.
 //
-// Compaction. It takes sealed segments at the front, up to the clean horizon, which an entry
-// moves and the checkpoint keeps. The durable checkpoint lies in a later segment. Neighbours
-// become one segment, with the name of the first:
-//  1. its three files are written as *.swap and synced, and then their names;
-//  2. the manifest that is marked with this swap, and names the other segments as dropped;
-//  3. the files are renamed over those of the first, durably. Only now reads find the new
-//     segment; a reader that has the old files open keeps them;
-//  4. the manifest loses its mark, and the others are unlinked as after a trim.
+// A replica that has no space for the entries before a trim applies the trim ahead of them
+// (TrimAhead), up to its durable checkpoint. On disk that is a checkpoint followed by a trim.
 //
-// 2 decides. Before it Open removes *.swap; behind it Open does 2 and 3 again, as for a switch.
-// A crash between two swaps leaves a log that is compacted in front and not behind, which says
-// the same of every key: a record goes only for a later one that is committed, and a tombstone
-// only in a later pass than the one that has durably removed all before it.
+// Compaction. It works on sealed segments at the front, up to the clean horizon, which a log entry
+// moves and the checkpoint stores. The durable checkpoint lies in a later segment. Neighboring
+// segments are merged into one, which takes the name of the first:
+//  1. Its three files are written as *.swap and synced, and then their names are synced.
+//  2. A manifest is written that is marked with this swap and lists the other segments as dropped.
+//  3. The files are durably renamed over those of the first segment. Only now do reads find the new
+//     segment; a reader that has the old files open keeps them.
+//  4. The manifest loses its mark, and the other segments are unlinked as after a trim.
 //
-// A replica without space for the entries before a trim applies it ahead of them
-// (TrimAhead), up to its durable checkpoint. On the disk that is a checkpoint and a trim.
+// Step 2 is the commit point. Before it, Open removes *.swap; after it, Open repeats steps 2 and 3,
+// as for a switch. A crash between two swaps leaves a log whose front is compacted and whose rest
+// is not, which gives every key the same value: a record is removed only for a later committed one,
+// and a tombstone only in a pass after the one that durably removed all earlier records of its key.
 //
-// Topic delete. The folder goes as a whole, in any order; see package replication for why
-// what a crash leaves of it is never a replica again.
+// Topic deletion. The whole directory is removed, in any order. Package replication explains why
+// what a crash leaves of it never becomes a replica again.
 //
-// Checkpoint. It names only what is applied, and that is synced before it: frames first,
+// Checkpoint. It covers only applied entries, and those are synced before it: first the frames,
 // then the index, then the checkpoint, by rename.
 //
-// Create. All files first, the manifest last, then the names of the folders. A
-// folder without a manifest is not a replica.
+// Create. All other files are written first, then the manifest, then the names of the directories.
+// A directory without a manifest is not a replica.
 //
-// Open. First everything is read and judged, and nothing is changed where that finds
-// damage. Then, before anything counts:
-//  1. the manifest and the checkpoint are replaced by themselves;
-//  2. what a crash left over is removed;
-//  3. the last segment's header is replaced, its index synced as it is, since it may
-//     have been cut, and its frames that are not proven synced are written again in
-//     place, with the same bytes;
-//  4. what is to be cut is cut, and the frames are synced;
-//  5. the index entries that are missing are added.
+// Open. It first reads and checks everything, and changes nothing if it finds corruption. Then,
+// before the log is used:
+//  1. The manifest and the checkpoint are rewritten unchanged.
+//  2. Leftovers of a crash are removed.
+//  3. The last segment's header is rewritten. Its index is synced as it is, because it may have
+//     been truncated. Its frames that are not proven synced are rewritten in place, with the same
+//     bytes.
+//  4. A bad end is truncated, and the frames are synced.
+//  5. Missing index entries are added.
 //
-// Only 2, 4 and 5 happen after a clean stop. Why 1 and 3: a process ends at once
-// after a sync that failed, and its successor, in the same boot, finds in the page
-// cache what the kernel gave up writing and holds for clean. It reads well, and a sync
-// of it writes nothing and succeeds. What is written anew is dirty again. The rest
-// follows from the order of things: what a manifest, a checkpoint, a seal or an index
-// entry names was synced, with success, before it was written, by a process that
-// would have ended otherwise; so only what they do not name is in doubt, and their
-// own names, which a rename set. A crash in 3 leaves the same bytes, or what was in
-// doubt before. Assumption: a change of a length, and the name of a folder, are the
-// file system's journal's, and after a sync of those that failed it either goes on
-// trying or ends.
+// After a clean stop only steps 2, 4 and 5 happen. Steps 1 and 3 are needed because a process exits
+// at once after a failed sync, and its successor in the same boot finds pages in the page cache
+// that the kernel gave up writing and considers clean. They read back correctly, and syncing them
+// writes nothing and succeeds. Rewriting them makes them dirty again. The rest follows from the
+// order of writes: whatever a manifest, a checkpoint, a seal or an index entry refers to was synced
+// successfully before the reference was written, or the process would have exited. So the only
+// things in doubt are the data that they do not refer to, and their own names, which a rename set.
+// A crash in step 3 leaves the same bytes, or what was in doubt before. One assumption: file
+// lengths and the names of directories are in the file system's journal, and after a failed sync of
+// those the file system either keeps retrying or shuts down.
 //
-// Seed. Everything happens in the folder seed, which Open does not look at. Frames
-// are written, read again and checked from the first to the last, and synced; then the
-// index is made from them, durably, with the names of both; then the header, by
-// rename, which so proves its segment. A crash leaves whole segments and the beginning
-// of one; that is checked and written anew before it is gone on with, since a sync of
-// it may have failed.
+// Seeding (snapshot transfer). Everything happens in the directory seed, which Open ignores. A
+// segment's frames are written, read back and verified from first to last, and synced. Then its
+// index is built from them and made durable, with the names of both files. Then the header is put
+// in place by rename, so a header proves that its segment is complete. A crash leaves whole
+// segments and the beginning of one more. That beginning is verified and rewritten before the copy
+// resumes, because a sync of it may have failed.
 //
-// Switch. When all is there:
-//  1. the segment behind the seed and the checkpoint are made, in the folder seed;
-//  2. the new manifest replaces the old one, marked as a switch; it names the old
-//     segments as dropped;
-//  3. segments and checkpoint are moved to their places, over old ones of their names;
-//  4. the manifest without the mark replaces it, and the folder seed is removed.
+// Switch to a seed. When all files have arrived:
+//  1. The segment after the seed, and the checkpoint, are created in the directory seed.
+//  2. The new manifest, marked as a switch, replaces the old one. It lists the old segments as
+//     dropped.
+//  3. The segments and the checkpoint are moved into place, over old files of the same names.
+//  4. A manifest without the mark replaces it, and the directory seed is removed.
 //
-// 2 decides: before it the old log is whole, and behind it, Open goes on with 3 before
-// it looks at anything else. It begins with 2 once more, and renames once more what is
-// at its place: a rename whose sync failed is lost in a power cut.
+// Step 2 is the commit point: before it the old log is intact, and after it Open continues with
+// step 3 before it looks at anything else. Open first repeats step 2, and renames again the files
+// that are already in place, because a rename whose sync failed is lost in a power cut.
 //
-// Heal. A damaged segment gets new files in which every frame is where it was, so that nothing
+// Heal. A corrupt segment gets new files in which every frame keeps its position, so that nothing
 // else changes:
-//  1. the damaged ranges are fetched into a temporary file, the rest is copied, and it is synced;
-//  2. the damaged files are copied into the quarantine, durably;
-//  3. while appends wait, what they have added meanwhile is copied and synced, and so is an index;
-//  4. the frames get their name, durably, and then the index.
+//  1. The corrupt ranges are fetched into a temporary file, the rest is copied, and the file is
+//     synced.
+//  2. The corrupt files are durably copied into the quarantine.
+//  3. With appends blocked, what they added meanwhile is copied and synced, and so is a new index.
+//  4. The new file of frames is durably renamed into place, and then the index.
 //
-// A crash before 4 leaves the damage, which is found again, and temporary files. Behind it the old
-// index is as true of the new frames as of the old. The sync of their name may have failed: Open
-// sees that by the index that still waits, and replaces the frames by a copy before any are added.
-// Where the damage reaches the last index entry of a log that could not be opened, end.lost is made
-// before 4, which takes the evidence away. A manifest, a checkpoint or a header is kept as in 2,
-// and replaced as it always is.
+// A crash before step 4 leaves the corruption, which is found again, and temporary files. Once the
+// frames are renamed, the old index is as valid for the new file as for the old. The sync of that
+// rename may have failed: Open detects this by the new index that is still waiting, and replaces
+// the file of frames by a copy before any frames are added. If the corruption reaches the last
+// index entry of a log that could not be opened, end.lost is created before step 4, which destroys
+// the evidence. A corrupt manifest, checkpoint or header is quarantined as in step 2, and replaced
+// in the usual way.
 //
-// Repair. The files that will be replaced are copied away, and end.lost is made where nobody can
-// vouch for the end. Then the new files are made in the folder seed, durably, and it is a switch: a
-// crash leaves the log as it was, or one that Open makes the repaired one.
+// Offline repair. The files that will be replaced are copied away, and end.lost is created if
+// nothing proves where the log ended. Then the new files are made durable in the directory seed,
+// and a switch follows: a crash leaves the log as it was, or one that Open turns into the repaired
+// log.
 //
-// No space is met without damage: space is reserved before a round is written, and
-// what was written of a failed commit is cut back and synced. Any other write
-// error and every sync error is a FatalError, for ever.
+// Errors. A full disk causes no corruption: space is reserved before a round is written, and
+// whatever a failed commit wrote is truncated and synced. Any other write error, and every sync
+// error, is a permanent FatalError.
 package log

@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Entry is what Stage takes.
+// Entry is the argument of Stage.
 type Entry struct {
 	// Index must be the append's NextIndex.
 	Index segment.Index
@@ -15,8 +15,8 @@ type Entry struct {
 	Term segment.Term
 	// Kind is what Frame holds.
 	Kind segment.Kind
-	// Frame is a whole frame, stamped with Term and the append's NextOffset, its
-	// checksum right. The log keeps it; nobody changes it any more.
+	// Frame is a whole frame with a valid checksum, stamped with Term and the append's NextOffset.
+	// The log keeps it, so the caller must not modify it afterward.
 	Frame []byte
 	// Backing is the size in bytes of the buffer that Frame keeps alive; 0 means
 	// its capacity. The tail cache copies a frame out of a much larger buffer.
@@ -31,18 +31,17 @@ type EntryInfo struct {
 	Term segment.Term
 	// Kind is what the entry holds.
 	Kind segment.Kind
-	// Base is the offset of its first record; of an internal frame, that of the
-	// record after it.
+	// Base is the offset of its first record. For an internal frame it is that of the next record.
 	Base segment.Offset
 	// Next is the offset after its last record.
 	Next segment.Offset
 	// Size is the frame's size in bytes; 0 for the base of the log.
 	Size int
-	// Void is the content of a void, nil for all other kinds. Not to be changed.
+	// Void says why a batch was rejected, and is nil for all other kinds. It must not be modified.
 	Void *segment.Void
 }
 
-// entry is an entry in memory: all that are not applied, and some that are.
+// entry describes a log entry in memory. All unapplied entries have one, and the latest applied.
 type entry struct {
 	term     segment.Term
 	base     segment.Offset
@@ -54,22 +53,20 @@ type entry struct {
 	horizon  *segment.Horizon
 	batch    batch
 	size     int32
-	chain    uint32 // of its segment before it
+	chain    uint32 // the segment's chained checksum before this entry
 	kind     segment.Kind
 	spread   uint16 // see spreadOf
 }
 
-// recentEntries is how many applied entries stay in memory, for followers that are
-// close behind.
+// recentEntries is how many applied entries stay in memory, for followers that lag only a little.
 const recentEntries = 512
 
-// info is the description of an entry of this index.
+// info describes the entry, given its index.
 func (e *entry) info(index segment.Index) EntryInfo {
 	return EntryInfo{Index: index, Term: e.term, Kind: e.kind, Base: e.base, Next: e.next, Size: int(e.size), Void: e.void}
 }
 
-// newEntry describes a frame of which the header and, for an internal frame, kind
-// and content are known.
+// newEntry describes a frame, given its header and, for an internal frame, its kind and content.
 func newEntry(h segment.Header, kind segment.Kind, content []byte) (entry, error) {
 	e := entry{
 		term: h.Term(), base: h.BaseOffset, next: h.NextOffset(), size: int32(h.FrameSize()),
@@ -104,7 +101,7 @@ type configuration struct {
 	content []byte
 }
 
-// entryLocked is the entry of an index, nil if it is not in memory.
+// entryLocked returns the entry at an index, or nil if it is not in memory.
 func (l *Log) entryLocked(i segment.Index) *entry {
 	if i < l.firstEntry || i >= l.end.index {
 		return nil
@@ -112,12 +109,12 @@ func (l *Log) entryLocked(i segment.Index) *entry {
 	return &l.entries[i-l.firstEntry]
 }
 
-// unappliedLocked are the entries that are not applied.
+// unappliedLocked returns the entries that are not applied yet.
 func (l *Log) unappliedLocked() []entry {
 	return l.entries[l.applied+1-l.firstEntry:]
 }
 
-// configurationAtLocked is the configuration as of an index that is not below the
+// configurationAtLocked returns the configuration as of an index, which must not be below the
 // durable checkpoint's.
 func (l *Log) configurationAtLocked(i segment.Index) (configuration, bool) {
 	for n := len(l.configurations) - 1; n >= 0; n-- {
@@ -128,8 +125,8 @@ func (l *Log) configurationAtLocked(i segment.Index) (configuration, bool) {
 	return configuration{}, false
 }
 
-// ConfigurationIndex is the entry of the latest raft configuration in the log, committed
-// or not; 0 before there was one.
+// ConfigurationIndex returns the index of the latest raft configuration in the log, committed or
+// not, or 0 if there is none.
 func (l *Log) ConfigurationIndex() segment.Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -139,15 +136,15 @@ func (l *Log) ConfigurationIndex() segment.Index {
 	return 0
 }
 
-// forgetConfigurationsLocked drops those that no cut and no checkpoint can need.
+// forgetConfigurationsLocked drops the configurations that no truncation or checkpoint can need.
 func (l *Log) forgetConfigurationsLocked() {
 	for len(l.configurations) > 1 && l.configurations[1].index <= l.durable.Index {
 		l.configurations = l.configurations[1:]
 	}
 }
 
-// forgetEntriesLocked drops applied entries from the front of the list, many at a
-// time, so that it costs little an entry.
+// forgetEntriesLocked drops applied entries from the front of the list, in bulk to amortize the
+// copy.
 func (l *Log) forgetEntriesLocked() {
 	spare := int(l.applied+1-l.firstEntry) - recentEntries
 	if spare < max(recentEntries, len(l.entries)/2) {
@@ -156,7 +153,7 @@ func (l *Log) forgetEntriesLocked() {
 	n := copy(l.entries, l.entries[spare:])
 	clear(l.entries[n:])
 	l.entries = l.entries[:n]
-	if cap(l.entries) > 16*n { // a start after a crash had all entries behind the checkpoint in it
+	if cap(l.entries) > 16*n { // a recovery had loaded all entries after the checkpoint
 		l.entries = slices.Clone(l.entries)
 	}
 	l.firstEntry += segment.Index(spare)
@@ -170,7 +167,7 @@ func startTerm(terms []segment.TermStart, e *entry, index segment.Index) []segme
 	return append(terms, segment.TermStart{Term: e.term, Index: index, Offset: e.base})
 }
 
-// mismatch is an entry that does not fit.
+// mismatch returns an ErrMismatch with details.
 func mismatch(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMismatch, fmt.Sprintf(format, args...))
 }

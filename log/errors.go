@@ -10,61 +10,58 @@ import (
 
 // Errors of a log. Test with errors.Is.
 var (
-	// ErrNotFound is an entry below the base or above the end. It is returned
-	// bare.
+	// ErrNotFound means that an entry is below the base or past the end. It is returned unwrapped.
 	ErrNotFound = errors.New("log: no such entry")
-	// ErrCommitted is a cut at or below an entry that is known to be committed.
+	// ErrCommitted rejects a truncation that would remove an entry known to be committed.
 	ErrCommitted = errors.New("log: refused to cut a committed entry")
-	// ErrUnknownKind is an entry that this version does not know how to apply:
-	// the replica stops.
+	// ErrUnknownKind means that this version cannot apply an entry. The replica stops.
 	ErrUnknownKind = errors.New("log: entry of a kind that this version does not apply")
-	// ErrOffsetOutOfRange is a read below the log's start or above its end.
+	// ErrOffsetOutOfRange means that a read is below the log's start or past its end.
 	ErrOffsetOutOfRange = errors.New("log: offset out of range")
-	// ErrChanged is a read of entries that were cut while they were read; the
-	// caller asks again.
+	// ErrChanged means that entries were truncated while they were read. The caller retries.
 	ErrChanged = errors.New("log: entries were cut during the read")
-	// ErrMismatch is an entry that does not fit the end of the log: another
-	// history, or a bug. Nothing was stored.
+	// ErrMismatch means that an entry does not fit the end of the log: a divergent history, or a
+	// bug. Nothing was stored.
 	ErrMismatch = errors.New("log: entry does not fit the end of the log")
-	// ErrClosed is a log after Close.
+	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("log: closed")
-	// ErrNoSpace is vfs.ErrNoSpace: a commit that did not happen for lack of
-	// space. The log can be used on.
+	// ErrNoSpace is vfs.ErrNoSpace: a commit did not happen because the disk is full. The log stays
+	// usable.
 	ErrNoSpace = vfs.ErrNoSpace
 )
 
-// FatalError is a failed sync, or a write that failed for another reason than a
-// lack of space. What is on the disk is unknown from then on, and asking again
-// would prove nothing (the kernel may have dropped the pages and forgotten the
-// error), so the log takes nothing more and the process has to end.
+// FatalError reports a failed sync, or a write that failed for a reason other than a full disk. The
+// state on disk is unknown from then on, and a retry would prove nothing, because the kernel may
+// have dropped the pages and forgotten the error. The log accepts nothing more, and the process
+// must exit.
 type FatalError struct {
-	// Dir is the replica's folder.
+	// Dir is the replica's directory.
 	Dir string
-	// Op is what was being done.
+	// Op is the operation that failed.
 	Op string
 	// Err is the cause.
 	Err error
 }
 
-// Error names folder, operation and cause.
+// Error names directory, operation and cause.
 func (e *FatalError) Error() string { return fmt.Sprintf("log %s: %s: %v", e.Dir, e.Op, e.Err) }
 
-// Unwrap is the cause.
+// Unwrap returns the cause.
 func (e *FatalError) Unwrap() error { return e.Err }
 
-// CorruptionError is data that contradicts itself and is not the torn end of a
-// last write. Nothing was cut or removed for it.
+// CorruptionError reports inconsistent data that is not the torn end of the last write. Nothing was
+// truncated or removed because of it.
 type CorruptionError struct {
-	// Dir is the replica's folder.
+	// Dir is the replica's directory.
 	Dir string
 	// File is the name of the file in it.
 	File string
-	// Position is where in the file, in bytes; -1 for the file as a whole.
+	// Position is the byte position in the file, or -1 for the file as a whole.
 	Position int64
-	// Class is that of docs/internals/crash-safety.md#recovery: ClassCorrupt, since torn ends are
-	// cut.
+	// Class is always ClassCorrupt, because torn ends are truncated; see
+	// docs/internals/crash-safety.md#recovery.
 	Class segment.Class
-	// Detail is what is wrong, for people.
+	// Detail is a human-readable description.
 	Detail string
 }
 

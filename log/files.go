@@ -16,76 +16,72 @@ import (
 // defaultFiles is how many segments a log without a FileCache keeps open.
 const defaultFiles = 16
 
-// FileCache bounds how many segments the logs of a node keep open: so many that are
-// sealed, and as many that are written. Those in use are never closed, so that there
-// may be more for a while; of the others the one that was not used for longest is
-// closed first, and all that are not used when Rest is called. All methods may be
-// called concurrently.
+// FileCache bounds how many segments the logs of a node keep open. The limit applies separately to
+// sealed and to active segments. Segments in use are never closed, so it may be exceeded for a
+// while. The others are closed in LRU order, and by CloseIdle. It is safe for concurrent use.
 type FileCache struct {
-	// Synced is told how long each sync of appended frames took, and must not wait. It may
-	// be set before the first use.
+	// Synced is called with the duration of each sync of appended frames, and must not block. It
+	// may be set before the first use.
 	Synced func(took time.Duration)
 
 	limit   int
 	located locatedCache
 
 	mu        sync.Mutex
-	open      int        // handles that count: not those being written
-	idle      *list.List // of *handle without users; the back was used last
+	open      int        // handles that count toward limit: all but active segments
+	idle      *list.List // of *handle without users, most recently used at the back
 	openFiles *list.List // of *lazyFile that are open and belong to a handle
 }
 
-// NewFileCache makes a cache of at most limit open segments of each kind (two
-// descriptors each).
+// NewFileCache returns a cache of at most limit sealed and limit active segments. Each open segment
+// takes two descriptors.
 func NewFileCache(limit int) *FileCache {
 	return &FileCache{limit: limit, idle: list.New(), openFiles: list.New()}
 }
 
-// logSegment is one segment of a log, as long as the log has it.
+// logSegment is one segment of a log, for as long as the log contains it.
 type logSegment struct {
 	base   segment.Offset
 	index  segment.Index // of its first entry
 	header *segment.FileHeader
 	checks segment.Checks
-	// sealed is set once the segment is closed, and unset if a cut opens it again.
+	// sealed is set when the segment is sealed, and cleared if a truncation reopens it.
 	sealed atomic.Bool
-	// compacted says that header.Compacted is set. It does not change.
+	// compacted caches whether header.Compacted is set. It never changes.
 	compacted bool
 
-	// newestBefore is at least the largest timestamp of all segments before. Unlike theirs it
-	// never falls from one to the next, so it can be searched by halving. It does not change.
+	// newestBefore is at least the largest timestamp of all earlier segments. It never decreases
+	// from one segment to the next, which allows a binary search. It never changes.
 	newestBefore int64
-	// modified is when the file of frames was changed last as Open found it, in
-	// milliseconds since 1970.
+	// modified is the modification time of the .log file as Open found it, in Unix milliseconds.
 	modified int64
-	// appended is one more than Options.Elapsed at the last append of a record; 0 if there was
-	// none since the log was opened.
+	// appended is Options.Elapsed plus one at the last append of a record, or 0 if there was none
+	// since Open.
 	appended atomic.Int64
 
-	// opening keeps two readers from opening the same files, and one from opening
-	// them while they are removed.
+	// opening keeps two readers from opening the files at once, and a reader from opening them
+	// while they are removed.
 	opening diskLock
-	// handle is the open segment, gone says that it was trimmed; both are guarded by
-	// FileCache.mu.
+	// handle is the open segment, and gone is set once it was trimmed. FileCache.mu guards both.
 	handle *handle
 	gone   bool
 }
 
-// handle is an open segment with users. Its fields are guarded by FileCache.mu
-// but for reader and written, which do not change.
+// handle is a reference-counted open segment. FileCache.mu guards all fields except reader and
+// written, which never change.
 type handle struct {
 	reader  *segment.Reader
-	written bool        // opened by the writer, so that its index may need a sync
-	files   []*lazyFile // of a segment that is, or was, written
+	written bool        // opened by the writer, so its index may need a sync
+	files   []*lazyFile // set if the segment is, or was, active
 	writing bool        // one of the users is the writer
 	users   int
-	recent  bool // used since FileCache.CloseIdle looked
-	dropped bool // closed when the last user is gone
-	counted bool // part of FileCache.open
+	recent  bool // used since the last FileCache.CloseIdle
+	dropped bool // close it when the last user is gone
+	counted bool // included in FileCache.open
 	elem    *list.Element
 }
 
-// acquire opens a segment, or finds it open, and keeps it open until release.
+// acquire returns the handle of a segment, opening it if needed, and keeps it open until release.
 func (c *FileCache) acquire(l *Log, p *logSegment) (*handle, error) {
 	if h, err := c.use(p); h != nil || err != nil {
 		return h, err
@@ -99,13 +95,14 @@ func (c *FileCache) acquire(l *Log, p *logSegment) (*handle, error) {
 	header, closed := p.header, l.closed
 	l.mu.RUnlock()
 	if c.isGone(p) {
-		if err := l.fatal.Load(); err != nil { // a swap may have ended half way: nothing takes its place
+		if err := l.fatal.Load(); err != nil {
+			// A swap may have stopped halfway: no segment replaces this one.
 			return nil, err
 		}
 		return nil, errTrimmed
 	}
 	if closed || header.Seal == nil {
-		return nil, ErrClosed // a segment being written has a handle until it is closed or cut
+		return nil, ErrClosed // an active segment has a handle until it is closed or truncated
 	}
 	reader, err := segment.OpenReader(l.options.FS, l.options.Dir, header)
 	if refused, ok := errors.AsType[*fs.PathError](err); ok && segment.Unreadable(err) && filepath.Base(refused.Path) == segment.LogName(p.base) {
@@ -115,7 +112,7 @@ func (c *FileCache) acquire(l *Log, p *logSegment) (*handle, error) {
 		return nil, l.corruption(fmt.Errorf("open segment %d: %w", p.base, err))
 	}
 	c.mu.Lock()
-	if p.gone { // meanwhile: nobody would close it
+	if p.gone { // removed meanwhile: nothing would close the reader
 		c.mu.Unlock()
 		return nil, errors.Join(errTrimmed, reader.Close())
 	}
@@ -128,7 +125,8 @@ func (c *FileCache) acquire(l *Log, p *logSegment) (*handle, error) {
 	return h, nil
 }
 
-// use adds a user to an open handle, and opens its files if they rest; nil without one.
+// use adds a user to a segment's handle and reopens its idle files. It returns nil if there is no
+// handle.
 func (c *FileCache) use(p *logSegment) (*handle, error) {
 	for {
 		h := c.retain(p)
@@ -143,7 +141,7 @@ func (c *FileCache) use(p *logSegment) (*handle, error) {
 	}
 }
 
-// retain adds a user to a handle.
+// retain adds a user to a segment's handle, and returns nil if there is none.
 func (c *FileCache) retain(p *logSegment) *handle {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -160,12 +158,12 @@ func (c *FileCache) retain(p *logSegment) *handle {
 	return h
 }
 
-// reopen opens the files of a handle that the caller has entered, so that none of them
-// rests before it is released. If the handle cannot be used it is released.
+// reopen opens the files of a handle that the caller has retained; they then stay open until the
+// release. If the handle is unusable, reopen releases it.
 //
-// Names are given up, and used anew, only after the segment was dropped. So if it is not
-// yet, what was opened is this segment's. If it is, whatever was found says nothing, and the
-// caller looks again, as if it had come later.
+// File names are removed or reused only after their segment was dropped. So if the handle is not
+// dropped yet, the opened files are this segment's. If it is, the result is meaningless, and the
+// caller repeats its lookup as if it had come later.
 func (c *FileCache) reopen(h *handle) (usable bool, err error) {
 	for _, f := range h.files {
 		if err = f.reopen(); err != nil {
@@ -186,7 +184,7 @@ func (c *FileCache) reopen(h *handle) (usable bool, err error) {
 	return true, nil
 }
 
-// release is the end of one use.
+// release removes a user from a handle.
 func (c *FileCache) release(h *handle) {
 	c.mu.Lock()
 	h.users--
@@ -234,9 +232,9 @@ func (c *FileCache) releaseWriter(h *handle) {
 	c.release(h)
 }
 
-// CloseIdle closes the files that were not used since it was called before, of sealed
-// segments and of those that are written, so that an idle partition has none open. Its
-// cost is that of the open ones. Whoever owns the cache calls it every few seconds.
+// CloseIdle closes the files of sealed and active segments that were not used since its previous
+// call, so that an idle partition holds no descriptors. Its cost is proportional to the open files.
+// The cache's owner calls it every few seconds.
 func (c *FileCache) CloseIdle() {
 	c.mu.Lock()
 	var stale []*handle
@@ -262,15 +260,15 @@ func (c *FileCache) CloseIdle() {
 	}
 }
 
-// trackLocked notes that a file is open, if it may rest one day.
+// trackLocked adds an open file to the list of those that may be closed when idle.
 func (c *FileCache) trackLocked(f *lazyFile) {
 	if f.elem == nil && f.handle != nil {
 		f.elem = c.openFiles.PushBack(f)
 	}
 }
 
-// mayClose takes a file from the list of those that are open, unless a reader uses it.
-// Its lock is held, so that nobody begins to before it is closed.
+// mayClose reports whether no reader uses a file, and if so removes it from the list of open files.
+// The caller holds the file's lock, so no reader can start before it is closed.
 func (c *FileCache) mayClose(f *lazyFile) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -281,7 +279,7 @@ func (c *FileCache) mayClose(f *lazyFile) bool {
 	return true
 }
 
-// forget takes a file that is closed from the list.
+// forget removes a closed file from the list.
 func (c *FileCache) forget(f *lazyFile) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -295,14 +293,13 @@ func (c *FileCache) forgetLocked(f *lazyFile) {
 	}
 }
 
-// drop forgets a segment's handle: its files are closed when nobody uses them any
-// more.
+// drop forgets a segment's handle. Its files are closed when the last user is gone.
 func (c *FileCache) drop(p *logSegment) {
 	c.mu.Lock()
 	h := p.handle
 	p.handle = nil
 	var stale []*handle
-	if h != nil && !h.dropped { // else evictLocked was first
+	if h != nil && !h.dropped { // otherwise evictLocked was first
 		h.dropped = true
 		if h.counted {
 			c.open--
@@ -317,8 +314,7 @@ func (c *FileCache) drop(p *logSegment) {
 	closeAll(stale)
 }
 
-// retire forgets a segment that was trimmed: who uses its files goes on, and nobody
-// opens them again.
+// retire forgets a trimmed segment: current users of its files continue, but it is never reopened.
 func (c *FileCache) retire(p *logSegment) {
 	c.mu.Lock()
 	p.gone = true
@@ -332,7 +328,7 @@ func (c *FileCache) isGone(p *logSegment) bool {
 	return p.gone
 }
 
-// evictLocked takes out handles that are one too many; the caller closes them.
+// evictLocked removes the handles that exceed the limit. The caller closes them.
 func (c *FileCache) evictLocked() []*handle {
 	var stale []*handle
 	for c.open > c.limit && c.idle.Len() > 0 {
@@ -341,16 +337,16 @@ func (c *FileCache) evictLocked() []*handle {
 	return stale
 }
 
-// evictOneLocked takes out a handle without users; the caller closes it.
+// evictOneLocked removes a handle without users. The caller closes it.
 func (c *FileCache) evictOneLocked(h *handle) *handle {
 	c.idle.Remove(h.elem)
-	h.elem, h.dropped = nil, true // its part opens the files again
+	h.elem, h.dropped = nil, true // the next acquire reopens the files
 	c.open--
 	return h
 }
 
-// closeAll closes handles without users. Nothing was written through them that
-// was not synced, so an error of close says nothing.
+// closeAll closes handles without users. Everything written through them was synced, so close
+// errors carry no information.
 func closeAll(handles []*handle) {
 	for _, h := range handles {
 		_ = h.reader.Close()

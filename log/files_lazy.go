@@ -14,20 +14,19 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A segment that is written keeps its writer for as long as it is the last one, which
-// may be for ever, and most partitions are idle most of the time. So the writer's files
-// are open only while they are used, and for a moment after that.
+// The active segment keeps its writer for as long as it is the last one, which may be forever, and
+// most partitions are idle most of the time. So the writer's files are open only while they are
+// used, and briefly afterward.
 //
-// Closing a file and opening it again can hide that what was written to it never
-// reached the disk: the kernel tells of that once, to those who have the file open, and
-// forgets it with the file's last page. So frames are only let go when everything that
-// was written was synced since, with success; there is nothing left then that could
-// fail. After a sync that failed they stay open, and the log takes nothing more. The
-// index may be let go at any time. No entry is believed for having been written: each
-// has a checksum, what is missing at the next start is made anew, and its cuts, which
-// must not come back, are synced when they are made.
+// Closing and reopening a file can hide a failed write-back: the kernel reports it once, to the
+// open descriptors, and forgets it when the file's last page is evicted. So the file of frames is
+// closed only if everything written to it has been synced successfully; nothing is left then that
+// could fail. After a failed sync it stays open, and the log accepts nothing more. The index may be
+// closed at any time. No index entry is trusted just because it was written: each has a checksum,
+// the next start rebuilds missing ones, and truncations, which must not be undone, are synced when
+// they are made.
 
-// lazyFS opens files that rest; those that are only read do not.
+// lazyFS opens writable files as lazyFiles. Read-only files are not wrapped.
 type lazyFS struct {
 	vfs.FS
 	cache *FileCache
@@ -47,31 +46,31 @@ func (r lazyFS) wrap(name string, open func(string) (vfs.File, error)) (vfs.File
 	return &lazyFile{cache: r.cache, fsys: r.FS, name: name, file: file, isIndex: filepath.Ext(name) == filepath.Ext(segment.IndexName(0))}, nil
 }
 
-// lazyFile is one file of a segment that is written. It is opened again by whatever
-// is done with it. It rests only where it belongs to a handle that no reader uses:
-// readers may go on with a segment whose name is gone, or has become another's.
+// lazyFile is a file of an active segment that is closed when idle and reopened by any operation.
+// It is closed only if it belongs to a handle without readers, because readers may keep using a
+// segment whose name was removed or reused.
 type lazyFile struct {
 	cache   *FileCache
 	fsys    vfs.FS
 	name    string
 	isIndex bool
 
-	// mu is held for reading while file is used, and to open and close it.
+	// mu is read-locked while file is used, and write-locked to open or close it.
 	mu     sync.RWMutex
-	file   vfs.File // nil while it rests
+	file   vfs.File // nil while closed for idleness
 	closed bool
 
-	// changes counts the begin and the end of each change; synced is how many there were
-	// when the last sync that succeeded began. A change beside a sync may not be in it.
+	// changes counts the start and the end of each modification. synced is its value when the last
+	// successful sync began; a modification that overlaps a sync may not be covered by it.
 	changes, synced atomic.Uint64
-	used            atomic.Bool // since FileCache.CloseIdle looked
+	used            atomic.Bool // since the last FileCache.CloseIdle
 
 	// Guarded by FileCache.mu.
 	handle *handle
-	elem   *list.Element // in FileCache.awake
+	elem   *list.Element // in FileCache.openFiles
 }
 
-// use opens the file if it rests, and keeps it open until done, which is mu.RUnlock.
+// use reopens the file if needed, and keeps it open until the caller calls done.
 func (f *lazyFile) use() (file vfs.File, done func(), err error) {
 	if !f.used.Load() {
 		f.used.Store(true)
@@ -88,7 +87,7 @@ func (f *lazyFile) use() (file vfs.File, done func(), err error) {
 	}
 }
 
-// reopen opens the file if it rests. It waits for nothing else that is done with it.
+// reopen opens the file if it was closed for idleness. It does not wait for other operations on it.
 func (f *lazyFile) reopen() error {
 	f.mu.RLock()
 	open := f.file != nil
@@ -117,9 +116,9 @@ func (f *lazyFile) reopen() error {
 	return nil
 }
 
-// asNoSpace makes a lack of descriptors one of space: nothing was changed, and it passes. So
-// does a file that somebody removed: its replica takes nothing, and the broker goes on.
-// It is replaced if its manifest is gone too.
+// asNoSpace reports running out of descriptors as ErrNoSpace: nothing was changed, and the
+// condition is temporary. It does the same for a removed file, so that its replica accepts nothing
+// while the broker keeps running. The replica is replaced if its manifest is gone too.
 func asNoSpace(err error) error {
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(ErrNoSpace, err)
@@ -127,7 +126,7 @@ func asNoSpace(err error) error {
 	return err
 }
 
-// closeIfIdle closes the descriptor unless that could lose something, or somebody uses it.
+// closeIfIdle closes the descriptor, unless it is in use or closing could hide a write error.
 func (f *lazyFile) closeIfIdle() {
 	if !f.mu.TryLock() {
 		return
@@ -136,11 +135,11 @@ func (f *lazyFile) closeIfIdle() {
 	if f.file == nil || f.synced.Load() != f.changes.Load() && !f.isIndex || !f.cache.mayClose(f) {
 		return
 	}
-	_ = f.file.Close() // there is nothing that it could tell
+	_ = f.file.Close() // it has no error to report
 	f.file = nil
 }
 
-// change makes a change, after which the file is unsynced, whatever came of it.
+// change runs a modification. The file counts as unsynced afterward, whatever the outcome.
 func (f *lazyFile) change(do func(vfs.File) error) error {
 	file, done, err := f.use()
 	if err != nil {
@@ -226,7 +225,7 @@ func (f *lazyFile) Close() error {
 	return file.Close()
 }
 
-// underlying is the file below one that rests, for a reader that has its segment acquired.
+// underlying unwraps a lazyFile for a reader that has acquired its segment.
 func underlying(file vfs.File) vfs.File {
 	if f, rests := file.(*lazyFile); rests {
 		f.mu.RLock()
@@ -236,17 +235,17 @@ func underlying(file vfs.File) vfs.File {
 	return file
 }
 
-// writing is the file system with which a segment is opened for writing.
+// writing returns the file system with which to open a segment for writing.
 func (c *FileCache) writing(fsys vfs.FS) vfs.FS { return lazyFS{fsys, c} }
 
-// noteOpened lists a file that was opened, and lets others rest if there are too many.
+// noteOpened tracks a file that was opened, and closes idle ones if too many are open.
 func (c *FileCache) noteOpened(f *lazyFile) {
 	c.mu.Lock()
 	c.trackLocked(f)
 	var others []*lazyFile
 	for n := c.openFiles.Len() - 2*c.limit; n > 0 && len(others) < maxClosedPerOpen; n-- {
 		first := c.openFiles.Front()
-		c.openFiles.MoveToBack(first) // it may not rest now; then it is not asked next
+		c.openFiles.MoveToBack(first) // if it cannot be closed now, try others first
 		others = append(others, first.Value.(*lazyFile))
 	}
 	c.mu.Unlock()
@@ -257,5 +256,5 @@ func (c *FileCache) noteOpened(f *lazyFile) {
 	}
 }
 
-// maxClosedPerOpen bounds how many files one that is opened sends to rest.
+// maxClosedPerOpen bounds how many files one open may close.
 const maxClosedPerOpen = 16

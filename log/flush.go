@@ -12,27 +12,27 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Flusher syncs the logs of a node that do not sync each append, see
-// Options.FlushInterval: each log once an interval, and only while it is written to. Run
-// is its one goroutine. All methods may be called concurrently.
+// Flusher syncs the logs of a node that do not sync every append (see Options.FlushInterval): each
+// log once per interval, and only while it is written to. Run is its only goroutine. It is safe for
+// concurrent use.
 type Flusher struct {
 	mu    sync.Mutex
-	due   []flush // the next one first
+	due   []flush // sorted by time
 	added chan struct{}
 }
 
-// flush is a log to be synced at a time.
+// flush is a scheduled sync of a log.
 type flush struct {
 	at  time.Time
 	log *Log
 }
 
-// NewFlusher makes a flusher, which does nothing before Run.
+// NewFlusher returns a Flusher. It does nothing until Run is called.
 func NewFlusher() *Flusher { return &Flusher{added: make(chan struct{}, 1)} }
 
-// Run syncs logs until stop is closed. failed is told of a *FatalError, after which the
-// process must not go on. One log after the other: they share a disk, which has no more
-// syncs a second for many callers than this one can ask for.
+// Run syncs logs until stop is closed. It calls failed with a *FatalError, after which the process
+// must exit. It syncs one log at a time: the logs share a disk, which does no more syncs per second
+// for many callers than for one.
 func (f *Flusher) Run(stop <-chan struct{}, failed func(error)) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -56,7 +56,7 @@ func (f *Flusher) Run(stop <-chan struct{}, failed func(error)) {
 	}
 }
 
-// next takes out a log whose time has come; without one it sets the timer.
+// next removes and returns a log that is due. If none is, it sets the timer and returns nil.
 func (f *Flusher) next(timer *time.Timer) *Log {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,11 +72,11 @@ func (f *Flusher) next(timer *time.Timer) *Log {
 	return first.log
 }
 
-// add has a log synced at a time.
+// add schedules a sync of a log.
 func (f *Flusher) add(l *Log, at time.Time) {
 	f.mu.Lock()
 	place := len(f.due)
-	for place > 0 && f.due[place-1].at.After(at) { // most have the same interval
+	for place > 0 && f.due[place-1].at.After(at) { // most logs have the same interval
 		place--
 	}
 	f.due = slices.Insert(f.due, place, flush{at: at, log: l})
@@ -89,53 +89,54 @@ func (f *Flusher) add(l *Log, at time.Time) {
 	}
 }
 
-// asyncFlush is how a log does without a sync for each append.
+// asyncFlush is the state of a log that does not sync every append.
 type asyncFlush struct {
-	interval atomic.Int64 // time.Duration; 0: it syncs each append
-	// due is when the flusher was to sync what was not synced first; nil without. It keeps the
-	// monotonic clock: a disk that hangs must be noticed also where the other one was set back.
+	interval atomic.Int64 // a time.Duration; 0 means sync every append
+	// due is when the Flusher should sync the oldest unsynced append, or nil if there is none. It
+	// keeps the monotonic reading, so that a hung disk is noticed even if the wall clock is set
+	// back.
 	due atomic.Pointer[time.Time]
-	// appends counts those that were not synced.
+	// appends counts the appends that did not sync.
 	appends atomic.Uint64
 }
 
-// maxFlushDelay is how long a flush may be late before appends wait for the disk once more. Else a
-// disk that hangs, or is too slow, would have ever more to lose, and nobody would notice: it is the
-// wait of an append that makes a leader give up (docs/internals/failover.md#hung-disks).
+// maxFlushDelay is how late a flush may be before appends wait for the disk again. Otherwise a hung
+// or slow disk would put ever more data at risk unnoticed: it is a blocked append that makes a
+// leader resign (docs/internals/failover.md#hung-disks).
 const maxFlushDelay = time.Second
 
-// SetFlushInterval changes Options.FlushInterval of a log that is used. It returns at
-// once. A Commit that begins afterwards goes by it: if that syncs again, it syncs
-// everything before as well, before it returns.
+// SetFlushInterval changes Options.FlushInterval of an open log, and returns at once. It applies to
+// every Commit that starts afterward. A Commit that syncs again also syncs all earlier appends
+// before it returns.
 func (l *Log) SetFlushInterval(d time.Duration) {
 	if before := l.async.interval.Swap(int64(d)); before != int64(d) && l.options.Flusher != nil {
-		l.options.Flusher.add(l, time.Now()) // also where nothing more is appended
+		l.options.Flusher.add(l, time.Now()) // even if nothing more is appended
 	}
 }
 
-// syncsAsync reports whether appends are synced later, by the flusher.
+// syncsAsync reports whether appends are synced later, by the Flusher.
 func (l *Log) syncsAsync() bool { return l.options.Flusher != nil && l.async.interval.Load() > 0 }
 
-// flushOverdue reports whether the flusher should have synced the log long ago.
+// flushOverdue reports whether the Flusher is more than maxFlushDelay late.
 func (l *Log) flushOverdue() bool {
 	due := l.async.due.Load()
 	return due != nil && time.Since(*due) > maxFlushDelay
 }
 
-// noteUnsynced notes an append that was not synced.
+// noteUnsynced records an append that was not synced.
 func (l *Log) noteUnsynced() {
 	l.async.appends.Add(1)
 	l.flushIn(time.Duration(l.async.interval.Load()))
 }
 
-// flushIn has the log synced after a while, unless it is going to be already.
+// flushIn schedules a sync after a delay, unless one is scheduled already.
 func (l *Log) flushIn(after time.Duration) {
 	if at := time.Now().Add(after); l.async.due.CompareAndSwap(nil, &at) {
 		l.options.Flusher.add(l, at)
 	}
 }
 
-// flush makes durable what was committed before the call. Appends go on meanwhile.
+// flush makes everything durable that was committed before the call. Appends continue meanwhile.
 func (l *Log) flush() error {
 	appends := l.async.appends.Load()
 	err := l.usable()
@@ -150,15 +151,15 @@ func (l *Log) flush() error {
 		err = l.endAsyncFlush()
 	}
 	if err != nil {
-		// The segment was cut in this moment, say. Another flush must come, or appends would
-		// take this one for late, and sync themselves, for ever; until it has succeeded
-		// they are right to.
+		// For example, the segment was just truncated. Another flush must follow, or appends would
+		// see this one as overdue and sync by themselves forever. Until one succeeds, they are
+		// right to.
 		if l.usable() == nil {
 			l.options.Flusher.add(l, time.Now().Add(maxFlushDelay))
 		}
 		return err
 	}
-	// In this order: an append that found a flush under way is seen here.
+	// The order matters: an append that found this flush in flight is seen below.
 	l.async.due.Store(nil)
 	if l.async.appends.Load() != appends {
 		l.flushIn(time.Duration(l.async.interval.Load()))
@@ -166,13 +167,13 @@ func (l *Log) flush() error {
 	return nil
 }
 
-// syncSegment syncs the segment being written; one that was sealed has been synced.
+// syncSegment syncs the active segment. A sealed segment is synced already.
 func (l *Log) syncSegment(p *logSegment, sync func(*segment.Reader) error) error {
 	if p.sealed.Load() {
 		return nil
 	}
 	h, err := l.files.acquire(l, p)
-	if errors.Is(err, errTrimmed) { // it was sealed since we looked, and then removed
+	if errors.Is(err, errTrimmed) { // sealed and removed since the check above
 		return nil
 	}
 	if err != nil {
@@ -186,21 +187,23 @@ func (l *Log) syncSegment(p *logSegment, sync func(*segment.Reader) error) error
 	return nil
 }
 
-// endAsyncFlush has the next start expect everything on the disk.
+// endAsyncFlush returns the log to syncing every append, so that the next start expects all data on
+// disk.
 func (l *Log) endAsyncFlush() error {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
-	if l.syncsAsync() || l.tail.writer == nil { // another change, or a cut, which syncs
+	if l.syncsAsync() || l.tail.writer == nil { // changed again, or a truncation will sync
 		return nil
 	}
 	return l.expectSynced()
 }
 
-// expectSynced syncs the segment being written and has the next start expect all of it on
-// the disk, under l.append. Without space for a header it expects less, as before.
+// expectSynced syncs the active segment and records in its header that all of it must be on disk.
+// If there is no space for the header, the next start expects less, as before. The caller holds
+// l.append.
 func (l *Log) expectSynced() error {
 	err := l.tail.writer.SyncRounds()
 	if err == nil {
@@ -212,9 +215,10 @@ func (l *Log) expectSynced() error {
 	return err
 }
 
-// suspectEnd has the next start of this boot take the end for lost. After a failed sync
-// the kernel may drop frames that were acknowledged, and a log that just ends earlier looks
-// whole. That a crash of the machine loses the file does not matter: the header speaks then.
+// suspectEnd makes the next start in this boot treat the end of the log as lost. After a failed
+// sync the kernel may drop acknowledged frames, and a log that just ends earlier looks intact. A
+// machine crash may lose the marker file, which is harmless: the header then gives the same
+// warning.
 func (l *Log) suspectEnd() {
 	if l.async.appends.Load() == 0 {
 		return
@@ -223,14 +227,15 @@ func (l *Log) suspectEnd() {
 	if err == nil {
 		err = file.Close()
 	}
-	if err != nil && !errors.Is(err, fs.ErrExist) && !errors.Is(err, fs.ErrNotExist) { // there is no folder any more
+	if err != nil && !errors.Is(err, fs.ErrExist) && !errors.Is(err, fs.ErrNotExist) {
+		// The directory is gone.
 		l.options.Logger.Error("could not note that the end of a log may be lost", "dir", l.options.Dir, "err", err)
 	}
 }
 
-// mustSync reports whether an entry is synced before it is answered in every log. They
-// say who votes, and what may be removed: a manifest, a checkpoint and a vote rest on
-// them.
+// mustSync reports whether entries of a kind are synced before they are acknowledged, whatever the
+// flush interval. They decide who votes and what may be deleted, so manifests, checkpoints and
+// votes depend on them.
 func mustSync(kind segment.Kind) bool {
 	switch kind {
 	case segment.KindRecords, segment.KindNoop, segment.KindBarrier, segment.KindVoid:

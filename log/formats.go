@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// CheckFormats is segment.ErrNewerFormat if a later version wrote a file in a replica's folder,
-// and else nil: what is damaged or cannot be read is left to Open.
+// CheckFormats returns segment.ErrNewerFormat if a later version wrote a file in a replica's
+// directory, and otherwise nil. Corrupt and unreadable files are left to Open.
 func CheckFormats(fsys vfs.FS, dir string) error {
 	names, _ := fsys.List(dir)
 	for _, name := range names {

@@ -7,12 +7,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// RecordsBehind is how many offsets are behind an entry. Of an entry that is not in memory
-// it is an estimate, as if all around it had as many records: the disk is not asked.
+// RecordsBehind returns the number of offsets after entry i. It never reads the disk: for an entry
+// that is not in memory it estimates, assuming entries with equal record counts.
 func (l *Log) RecordsBehind(i segment.Index) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	i++ // the first that counts
+	i++ // the first entry that counts
 	if i >= l.end.index {
 		return 0
 	}
@@ -34,9 +34,10 @@ func (l *Log) RecordsBehind(i segment.Index) int64 {
 	return int64(l.end.offset-after.offset) + int64(between)
 }
 
-// TimestampAt is the timestamp, in milliseconds, of the first record that a consumer at an offset
-// would get; -1 if there is none, or it has none. In a recent batch that spans less than a second,
-// the first record stands for all and no file is opened. Else it reads as Read does, with the same errors.
+// TimestampAt returns the timestamp, in milliseconds, of the first record that a consumer at offset
+// from would get, or -1 if there is no such record or it has no timestamp. For a recent batch that
+// spans less than a second it uses the batch's first timestamp and opens no file. Otherwise it
+// reads like Read, with the same errors.
 func (l *Log) TimestampAt(from segment.Offset) (int64, error) {
 	if timestamp, known := l.recentTimestamp(from); known {
 		return timestamp, nil
@@ -51,16 +52,16 @@ func (l *Log) TimestampAt(from segment.Offset) (int64, error) {
 		if found || err != nil || slice.Next <= from {
 			return timestamp, err
 		}
-		from = slice.Next // compaction has taken the rest of that batch
+		from = slice.Next // compaction removed the rest of that batch
 	}
 	return -1, nil
 }
 
-// wideSpread is the spread from which a batch is looked into.
+// wideSpread is the timestamp spread, in milliseconds, from which a batch's records are decoded.
 const wideSpread = 1000
 
-// spreadOf is how many milliseconds the first timestamp of a batch is below its largest, wideSpread
-// at most: so it fits into the padding of an entry.
+// spreadOf returns a batch's largest timestamp minus its first, capped at wideSpread so that it
+// fits into the padding of an entry.
 func spreadOf(h segment.Header) uint16 {
 	if h.Attributes.LogAppendTime() {
 		return 0
@@ -68,7 +69,7 @@ func spreadOf(h segment.Header) uint16 {
 	return uint16(min(uint64(h.MaxTimestamp-h.BaseTimestamp), wideSpread))
 }
 
-// recentTimestamp answers from the entries in memory.
+// recentTimestamp looks the timestamp up in the entries in memory.
 func (l *Log) recentTimestamp(from segment.Offset) (timestamp int64, known bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -80,7 +81,7 @@ func (l *Log) recentTimestamp(from segment.Offset) (timestamp int64, known bool)
 	return e.batch.timestamp - int64(e.spread), e.kind == segment.KindRecords && e.base <= from && e.spread < wideSpread
 }
 
-// timestampAt is that of the slice's first record at or behind an offset.
+// timestampAt returns the timestamp of the slice's first record at or after an offset.
 func (s *Slice) timestampAt(from segment.Offset) (timestamp int64, found bool, err error) {
 	frames := s.Bytes
 	if s.File != nil {
@@ -103,7 +104,8 @@ func (s *Slice) timestampAt(from segment.Offset) (timestamp int64, found bool, e
 	return -1, false, nil
 }
 
-// timestampIn is timestampAt for one batch. Where that cannot be looked into, its largest stands for all.
+// timestampIn is timestampAt for one batch. If the records cannot be decoded, it returns the
+// batch's largest timestamp.
 func timestampIn(frame []byte, h segment.Header, from segment.Offset) (timestamp int64, found bool) {
 	timestamp = -1
 	err := segment.Times(frame, func(offset segment.Offset, at int64) bool {

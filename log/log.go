@@ -101,45 +101,46 @@ type Log struct {
 	rolled            bool  // a segment was sealed since
 }
 
-// manifestState is what the manifest on the disk says.
+// manifestState mirrors the manifest on disk.
 type manifestState struct {
 	start    segment.Offset
 	through  segment.Index
 	segments []*logSegment
-	// truncated are the segments that a cut dropped, trimmed those that a trim did, whose
-	// files may still be there.
+	// truncated and trimmed are the segments dropped by a truncation and by a trim. Their files may
+	// still exist.
 	truncated []segment.Offset
 	trimmed   []*logSegment
 	// swapping is the compacted segment whose files are being moved in.
 	swapping *segment.Offset
 }
 
-// logPosition is between two entries.
+// logPosition is a point between two entries.
 type logPosition struct {
-	seg      *logSegment // the segment of the entry before, or the first segment
-	position int64       // in it, in bytes
+	seg      *logSegment // holds the previous entry, or is the first segment
+	position int64       // in bytes within seg
 	index    segment.Index
 	offset   segment.Offset
-	term     segment.Term // of the entry before
-	chain    uint32       // of its segment up to here; known of Log.end only
+	term     segment.Term // of the previous entry
+	chain    uint32       // seg's chained checksum up to here; set only in Log.end
 }
 
-// tail is the end of the files. It is guarded by Log.append.
+// tail is the end of the files on disk. Log.append guards it.
 type tail struct {
-	// chain are the segments on the disk, as the manifest lists them.
+	// chain holds the segments on disk, as the manifest lists them.
 	chain []*logSegment
-	// dropped are segments that a cut took out of the manifest and whose files may
-	// still be there.
+	// dropped holds the segments that a truncation removed from the manifest, and whose files may
+	// still exist.
 	dropped []segment.Offset
-	// writer writes to the last of the chain. It is nil only while cut is set.
+	// writer appends to the last segment of chain. It is nil only while truncatePending is set.
 	writer *segment.Writer
-	// handle is the writer's use of its open files.
+	// handle is the writer's reference to its open files.
 	handle *handle
-	// truncatePending says that the files hold more than the log: the next Commit cuts first.
+	// truncatePending is set while the files hold more than the log. The next Commit truncates them
+	// first.
 	truncatePending bool
 }
 
-// withDefaults checks options and fills in what was left out.
+// withDefaults validates the options and fills in defaults.
 func (o Options) withDefaults() (Options, error) {
 	if o.FS == nil || o.Dir == "" {
 		return o, errors.New("log: a file system and a folder are needed")
@@ -182,12 +183,12 @@ func orDefault[T int | int64](v, otherwise T) T {
 	return v
 }
 
-// Steps counts what Commit has done on the disk: one for each round that was written
-// and synced, and for each part of beginning a segment. Whoever waits for a Commit
-// that takes long can tell by it a slow disk from one that hangs. It takes no lock.
+// Steps counts Commit's progress on disk: one step for each round that was written and synced, and
+// for each stage of a roll. A caller that watches a long Commit can use it to tell a slow disk from
+// a hung one. It takes no lock.
 func (l *Log) Steps() uint64 { return l.steps.Load() }
 
-// usable says why the log takes nothing more, nil if it does.
+// usable returns why the log accepts nothing more, or nil.
 func (l *Log) usable() error {
 	if err := l.fatal.Load(); err != nil {
 		return err
@@ -200,8 +201,8 @@ func (l *Log) usable() error {
 	return nil
 }
 
-// fail turns an error of a change into what the caller gets: one for lack of space
-// stays, and a folder that somebody removed counts as that (see lack); any other poisons the log.
+// fail classifies the error of a write. A full disk is returned as it is, and a removed directory
+// counts as one (see asNoSpace). Any other error becomes the log's permanent FatalError.
 func (l *Log) fail(op string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		l.suspectFor(err)
@@ -212,7 +213,7 @@ func (l *Log) fail(op string, err error) error {
 	if errors.Is(err, ErrNoSpace) && !errors.Is(err, segment.ErrSync) {
 		return err
 	}
-	if errors.Is(err, ErrNoSpace) { // of a sync: nobody may take it for harmless
+	if errors.Is(err, ErrNoSpace) { // from a sync: callers must not treat it as harmless
 		err = errors.New(err.Error())
 	}
 	if l.fatal.CompareAndSwap(nil, &FatalError{Dir: l.options.Dir, Op: op, Err: err}) {
@@ -221,7 +222,7 @@ func (l *Log) fail(op string, err error) error {
 	return l.fatal.Load()
 }
 
-// corruption turns damage to a segment into the error of this package, and leaves it to Heal.
+// corruption converts a segment.DamageError to a CorruptionError, and marks the file for Heal.
 func (l *Log) corruption(err error) error {
 	if err == nil {
 		return nil
@@ -240,10 +241,9 @@ func corruptionIn(dir string, err error) error {
 	}
 }
 
-// Close writes a checkpoint, gives preallocated space back and closes the files;
-// those that a Slice holds are closed by its Release. It waits for a Commit under
-// way. A second call does nothing. After a FatalError nothing is written, and that
-// error is returned.
+// Close writes a checkpoint, frees preallocated space and closes the files; those that a Slice
+// holds are closed by its Release. It waits for a Commit in flight. A second call does nothing.
+// After a FatalError it writes nothing and returns that error.
 func (l *Log) Close() error {
 	l.stopping.Store(true)
 	l.reclaiming.Lock()
@@ -275,7 +275,7 @@ func (l *Log) Close() error {
 	return err
 }
 
-// syncForClose makes everything durable that a next start would have to find out.
+// syncForClose makes everything durable that the next start would otherwise have to recover.
 func (l *Log) syncForClose() error {
 	if err := l.fatal.Load(); err != nil {
 		return err
@@ -287,7 +287,7 @@ func (l *Log) syncForClose() error {
 		if err := l.tail.writer.Settle(); err != nil {
 			return l.fail("close segment", err)
 		}
-		// Whatever becomes of the node's clean-stop mark, nothing is missing here.
+		// Record that nothing is missing here, whatever happens to the node's clean-stop marker.
 		if err := l.expectSynced(); err != nil {
 			return err
 		}
@@ -298,67 +298,68 @@ func (l *Log) syncForClose() error {
 	return l.dropTrimmed() // the next start removes the files
 }
 
-// Recovery is what Open had to do to the end of the log.
+// Recovery reports what Open had to do to the end of the log.
 type Recovery struct {
-	// Torn says that an incomplete last write was cut, which was never acknowledged.
+	// Torn is set if an incomplete last write, which was never acknowledged, was truncated.
 	Torn bool
-	// Uncertain says that the end was cut, now or at an earlier Open, where torn and
-	// rotten cannot be told apart: what was acknowledged may be missing. What was cut
-	// is kept in a .torn file, which makes this last until SettleEnd.
+	// Uncertain is set if this or an earlier Open truncated an end that could have been either torn
+	// or corrupt, so acknowledged entries may be missing. The truncated bytes are kept in a .torn
+	// file, which keeps the flag set until SettleEnd.
 	Uncertain bool
-	// Lost says that the machine went down, now or before an earlier Open, while appends
-	// were not synced (Options.FlushInterval): the last ones are surely missing, as far
-	// as the disk had not taken them by itself. This lasts until SettleEnd, too.
+	// Lost is set if the machine went down with unsynced appends (Options.FlushInterval), before
+	// this or an earlier Open. The last appends are missing, unless the kernel had already written
+	// them back. It also stays set until SettleEnd.
 	Lost bool
-	// CutBytes is how many bytes this Open cut.
+	// CutBytes is how many bytes this Open truncated.
 	CutBytes int64
 }
 
-// Recovery is what Open had to do.
+// Recovery returns what Open had to do.
 func (l *Log) Recovery() Recovery { return l.recovery }
 
-// Identity is the replica's, from the manifest.
+// Identity returns the replica's identity from the manifest.
 func (l *Log) Identity() Identity { return l.identity }
 
-// Dir is the replica's folder.
+// Dir returns the replica's directory.
 func (l *Log) Dir() string { return l.options.Dir }
 
-// FirstIndex is the index of the first entry, the base + 1, also of an empty log.
+// FirstIndex returns the index of the first entry, which is the base plus one, even in an empty
+// log.
 func (l *Log) FirstIndex() segment.Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.segments[0].index
 }
 
-// LastIndex is the index of the last entry; the base where there is none.
+// LastIndex returns the index of the last entry, or the base if the log is empty.
 func (l *Log) LastIndex() segment.Index {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.end.index - 1
 }
 
-// LastTerm is the term of the last entry, or of the base.
+// LastTerm returns the term of the last entry, or of the base.
 func (l *Log) LastTerm() segment.Term {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.end.term
 }
 
-// NextOffset is the log end offset: that of the next record.
+// NextOffset returns the log end offset, which the next record will get.
 func (l *Log) NextOffset() segment.Offset {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.end.offset
 }
 
-// StartOffset is the first offset that consumers see.
+// StartOffset returns the log start offset, the first that consumers see.
 func (l *Log) StartOffset() segment.Offset {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.start
 }
 
-// Size is the size of all frames in bytes.
+// Size returns the size of all frames in bytes.
 func (l *Log) Size() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -369,7 +370,7 @@ func (l *Log) Size() int64 {
 	return size
 }
 
-// lengthLocked is how much of a segment is part of the log, in bytes.
+// lengthLocked returns how many bytes of a segment belong to the log.
 func (l *Log) lengthLocked(p *logSegment) int64 {
 	if p == l.segments[len(l.segments)-1] {
 		return l.end.position
@@ -377,9 +378,9 @@ func (l *Log) lengthLocked(p *logSegment) int64 {
 	return p.header.Seal.Length
 }
 
-// appliedLocked is how much of a segment is applied, in bytes. Behind that, a cut may
-// be followed by other frames at any time, so that whoever reads the files without the
-// lock must stop there: what it finds may be half of the old ones.
+// appliedLocked returns how many bytes of a segment are applied. What follows may be truncated and
+// overwritten at any time, so a reader without the lock must stop there: it could see a mix of old
+// and new frames.
 func (l *Log) appliedLocked(p *logSegment) int64 {
 	switch at := &l.appliedAt; {
 	case p == at.seg:

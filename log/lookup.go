@@ -12,17 +12,17 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Info describes an entry. Entries that are not applied, and the last of those
-// that are, are answered from memory; older ones from the index and the frame's
-// header. The base of the log answers too, as a no-op of its term: raft asks for
-// the entry before the first. ErrNotFound, bare, is below the base or behind the
-// end, or in a compacted segment, of which only the last entry answers, as the base does.
+// Info describes an entry. Unapplied and recently applied entries come from memory, older ones from
+// the index and the frame's header. The base of the log is described as a no-op of its term,
+// because raft asks for the entry before the first; so is the last entry of a compacted segment.
+// Info returns ErrNotFound, unwrapped, below the base, past the end, and for all other compacted
+// entries.
 func (l *Log) Info(i segment.Index) (EntryInfo, error) {
 	info, _, err := l.find(i)
 	return info, err
 }
 
-// Payload is the content of an internal frame, for raft's configurations.
+// Payload returns the content of an internal frame. Raft needs it for configurations.
 func (l *Log) Payload(i segment.Index) ([]byte, error) {
 	l.mu.RLock()
 	for _, c := range l.configurations {
@@ -52,8 +52,8 @@ func (l *Log) Payload(i segment.Index) ([]byte, error) {
 	return slices.Clone(content), err
 }
 
-// Behind is how many bytes of frames are behind an entry. Of an entry that is not in memory
-// it is an estimate, as if all of a segment had one size: the disk is not asked.
+// Behind returns how many bytes of frames follow entry i. It never reads the disk: for an entry
+// that is not in memory it estimates, assuming that a segment's entries are equally large.
 func (l *Log) Behind(i segment.Index) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -81,10 +81,10 @@ func (l *Log) Behind(i segment.Index) int64 {
 type location struct {
 	seg      *logSegment
 	position int64
-	end      int64 // how much of the segment counts
+	end      int64 // length of the segment that belongs to the log
 }
 
-// find is the description of an entry, and where it is.
+// find returns an entry's description and location.
 func (l *Log) find(i segment.Index) (EntryInfo, location, error) {
 	l.mu.RLock()
 	if l.closed {
@@ -118,15 +118,15 @@ func (l *Log) find(i segment.Index) (EntryInfo, location, error) {
 	return l.findOnDisk(i, at)
 }
 
-// nearby is how far a walk goes on from where the last one ended, instead of
-// asking the index: raft reads entries in order at its start.
+// nearby is the distance in entries up to which a lookup continues from the last one instead of
+// searching the index. Raft reads entries in order at its start.
 const nearby = 64
 
-// findOnDisk looks an entry up that is applied and no longer in memory, so that it
-// cannot be cut meanwhile.
+// findOnDisk looks up an entry that is no longer in memory. It is applied, so it cannot be
+// truncated meanwhile.
 func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, error) {
 	h, err := l.files.acquire(l, at.seg)
-	if errors.Is(err, errTrimmed) { // it may be the last of what is gone, which still answers
+	if errors.Is(err, errTrimmed) { // it may now be the base, which is still found
 		return l.find(i)
 	}
 	if err != nil {
@@ -148,7 +148,8 @@ func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, err
 	if errors.Is(err, io.EOF) {
 		err = &segment.DamageError{File: segment.LogName(at.seg.base), Position: c.Position, Detail: fmt.Sprintf("it ends before entry %d", i)}
 	}
-	if term, known := l.TermOf(i); err == nil && known && header.Term() != term { // raft would take it for another history
+	if term, known := l.TermOf(i); err == nil && known && header.Term() != term {
+		// Raft would take it for a divergent history.
 		err = &segment.DamageError{File: segment.LogName(at.seg.base), Position: c.Position, Detail: fmt.Sprintf("entry %d is not of term %d", i, term)}
 	}
 	if err != nil {
@@ -166,7 +167,7 @@ func (l *Log) findOnDisk(i segment.Index, at location) (EntryInfo, location, err
 	return info, at, nil
 }
 
-// describe is the description of a frame on the disk.
+// describe returns the description of a frame on disk.
 func describe(r *segment.Reader, c segment.Cursor, header segment.Header, end int64) (EntryInfo, error) {
 	var kind segment.Kind
 	var content []byte
@@ -186,11 +187,10 @@ func describe(r *segment.Reader, c segment.Cursor, header segment.Header, end in
 	return e.info(c.Index), nil
 }
 
-// ReadEntries reads whole frames, back to back, for replication: at most count and
-// maxBytes, but the first in any case, and none of another segment than the
-// first. After the read it is checked that they are still what the log holds: if
-// entries were cut meanwhile, it fails with ErrChanged. Frames that are not sound are a
-// *CorruptionError. The bytes are not to be changed.
+// ReadEntries reads whole frames, back to back, for replication. It returns at most count frames
+// and maxBytes, all from one segment, but always the first frame. It fails with ErrChanged if
+// entries were truncated during the read, and with a *CorruptionError if the frames are corrupt.
+// The caller must not modify the bytes.
 func (l *Log) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []EntryInfo, error) {
 	l.mu.RLock()
 	cuts := l.truncations
@@ -218,7 +218,7 @@ func (l *Log) ReadEntries(first segment.Index, count, maxBytes int) ([]byte, []E
 	return frames, infos, nil
 }
 
-// recentLocked are entries in memory, all of one segment.
+// recentLocked returns a run of in-memory entries, all of one segment.
 func (l *Log) recentLocked(first segment.Index, count, maxBytes int) ([]EntryInfo, location) {
 	e := l.entryLocked(first)
 	if e == nil || l.closed {
@@ -238,8 +238,8 @@ func (l *Log) recentLocked(first segment.Index, count, maxBytes int) ([]EntryInf
 	return infos, at
 }
 
-// readKnown reads entries whose description is known: from the tail cache, or with
-// one read, after which they are compared with it.
+// readKnown reads entries whose descriptions are known: from the tail cache, or with one disk read
+// that is then checked against them.
 func (l *Log) readKnown(infos []EntryInfo, at location) ([]byte, error) {
 	size := 0
 	for _, info := range infos {
@@ -258,8 +258,8 @@ func (l *Log) readKnown(infos []EntryInfo, at location) ([]byte, error) {
 	return frames, l.check(frames, at, infos)
 }
 
-// check is an error unless the frames of these entries are sound. The receiver would find a wrong
-// CRC, but not heal it here; and it would make a misplaced frame part of its own chain.
+// check verifies the frames of these entries. The receiver would detect a wrong CRC, but that would
+// not repair it here; and it would add a misplaced frame to its own chained checksum.
 func (l *Log) check(frames []byte, at location, infos []EntryInfo) error {
 	l.mu.RLock()
 	end := l.anchorLocked(at.seg, max(infos[len(infos)-1].Index+1, l.firstEntry))
@@ -274,7 +274,7 @@ func (l *Log) check(frames []byte, at location, infos []EntryInfo) error {
 	return l.corruption(err)
 }
 
-// expect checks that bytes which were read from a place begin with the frames of these entries.
+// expect checks that the bytes read from a location begin with the frames of these entries.
 func (l *Log) expect(frames []byte, at location, infos ...EntryInfo) error {
 	rest, position := frames, at.position
 	for _, info := range infos {
@@ -289,8 +289,8 @@ func (l *Log) expect(frames []byte, at location, infos ...EntryInfo) error {
 	return nil
 }
 
-// readStored reads entries that are no longer in memory: it finds the first, reads
-// on from there once, and takes the frames that came whole.
+// readStored reads entries that are no longer in memory. It finds the first, reads once from there,
+// and returns the frames that are complete.
 func (l *Log) readStored(first segment.Index, count, maxBytes int) ([]byte, []EntryInfo, error) {
 	info, at, err := l.find(first)
 	if err != nil {
@@ -304,7 +304,7 @@ func (l *Log) readStored(first segment.Index, count, maxBytes int) ([]byte, []En
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := l.expect(frames, at, info); err != nil { // it may have been looked up long ago
+	if err := l.expect(frames, at, info); err != nil { // the cached position may be old
 		return nil, nil, err
 	}
 	infos, used := []EntryInfo{info}, info.Size
@@ -323,8 +323,8 @@ func (l *Log) readStored(first segment.Index, count, maxBytes int) ([]byte, []En
 	return frames[:used:used], infos, l.check(frames[:used], at, infos)
 }
 
-// entryAt describes the frame at the start of b, and is its size; 0 if it is not
-// whole.
+// entryAt returns the description and size of the frame at the start of b. The size is 0 if the
+// frame is incomplete.
 func entryAt(b []byte) (entry, int, error) {
 	if len(b) < segment.HeaderSize {
 		return entry{}, 0, nil
@@ -344,7 +344,7 @@ func entryAt(b []byte) (entry, int, error) {
 	return e, h.FrameSize(), err
 }
 
-// cached is a run of entries from the tail cache, nil unless all are there.
+// cached returns a run of entries from the tail cache, or nil unless all are there.
 func (l *Log) cached(infos []EntryInfo) []byte {
 	if l.options.Cache == nil {
 		return nil
@@ -363,7 +363,7 @@ func (l *Log) cached(infos []EntryInfo) []byte {
 	return bytes.Join(parts, nil)
 }
 
-// readRange reads a range of one segment, with ReadAt or one like it.
+// readRange reads a range of one segment with the given read function.
 func (l *Log) readRange(at location, size int, read func(vfs.File, []byte, int64) (int, error)) ([]byte, error) {
 	h, err := l.files.acquire(l, at.seg)
 	if err != nil {

@@ -7,29 +7,30 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// For each request to a follower raft looks up hundreds of entries, of which as many are sent
-// as fit into a mebibyte. Where entries are large that is one or two, and the next request asks
-// for all the others again. So large entries that were looked up on the disk are remembered.
-// They are applied and never change, and a segment that replaces theirs is another part: nothing
-// has to be taken back, but for what was read from a damaged file.
+// For each request to a follower, raft looks up hundreds of entries, of which only as many are sent
+// as fit into a MiB. With large entries that is one or two, and the next request looks up all the
+// others again. So the positions of large entries that were found on disk are cached. These entries
+// are applied and never change, and a replacement segment is a different logSegment. Thus nothing
+// needs invalidation, except what was read from a corrupt file.
 
 const (
-	// locatedSlots is how many entries a node remembers, in less than a megabyte: enough for a
-	// dozen followers that are far behind. With more of them the disk is asked more often.
+	// locatedSlots is how many entries a node caches, in less than a megabyte: enough for a dozen
+	// followers that lag far behind. More followers cause more disk reads.
 	locatedSlots = 4096
-	// largeEntry is the size in bytes from which not all entries that raft asks for are sent.
+	// largeEntry is the size in bytes from which a request cannot carry all entries that raft looks
+	// up.
 	largeEntry = 4 << 10
 )
 
-// located is an entry, and where it is.
+// located is an entry with its position.
 type located struct {
 	info     EntryInfo
 	seg      *logSegment
 	position int64
 }
 
-// locatedCache is direct-mapped: the entries of a log take slots in a row, from a place that
-// its random incarnation decides. The zero value is empty; it is safe for concurrent use.
+// locatedCache is direct-mapped: a log's entries take consecutive slots, starting at one that its
+// random incarnation determines. The zero value is empty. It is safe for concurrent use.
 type locatedCache struct {
 	mu    sync.Mutex
 	slots map[uint64]located
@@ -39,7 +40,7 @@ func locatedSlot(l *Log, i segment.Index) uint64 {
 	return (l.identity.Incarnation + uint64(i)) % locatedSlots
 }
 
-// get is an entry of a segment, if it is remembered.
+// get returns an entry of a segment, if it is cached.
 func (c *locatedCache) get(l *Log, p *logSegment, i segment.Index) (located, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +48,7 @@ func (c *locatedCache) get(l *Log, p *logSegment, i segment.Index) (located, boo
 	return e, e.seg == p && e.info.Index == i
 }
 
-// put remembers an applied entry, if it is large.
+// put caches an applied entry, if it is large.
 func (c *locatedCache) put(l *Log, e located) {
 	if e.info.Size < largeEntry {
 		return
@@ -67,8 +68,8 @@ func (c *locatedCache) forget(p *logSegment) {
 	maps.DeleteFunc(c.slots, func(_ uint64, e located) bool { return e.seg == p })
 }
 
-// wholeFrames is how many bytes to read for the entries from first on: limit, less the begin of
-// a frame that is known to end beyond it.
+// wholeFrames returns how many bytes to read for the entries from first on: limit, minus the start
+// of a frame that is known to end beyond it.
 func (c *locatedCache) wholeFrames(l *Log, p *logSegment, first EntryInfo, limit int) int {
 	for i, size := first.Index+1, first.Size; ; i++ {
 		e, ok := c.get(l, p, i)

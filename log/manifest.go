@@ -10,20 +10,20 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// The manifest says which replica a folder is and which segments make its log. It
-// is replaced as a whole, by rename. Body of format segment.FormatManifest1, or
-// FormatManifest2 once a trim has allowed to remove segments:
+// The manifest says which replica a directory is and which segments make its log. It is replaced as
+// a whole, by rename. Body of format segment.FormatManifest1, or FormatManifest2 once a trim has
+// allowed to remove segments:
 //
 //	incarnation   8
 //	cluster       4+n        text
 //	topic         4+n        text
-//	topic id      16
+//	topic ID      16
 //	partition     4
 //	log start     8          first offset that consumers see
 //	through       8          FormatManifest2 only, not 0: the last entry that a trim
 //	                         may remove, see segment.Trim
 //	segments      4+n x 16   base offset, base index; in order
-//	dropped       4+n x 8    base offsets of segments that a cut or a trim removed,
+//	dropped       4+n x 8    base offsets of segments that a truncation or a trim removed,
 //	                         whose files may still be there
 type manifest struct {
 	identity Identity
@@ -32,10 +32,10 @@ type manifest struct {
 	segments []segmentRef
 	dropped  []segment.Offset
 
-	// switching: segments and checkpoint are on their way from the staging folder, see
-	// finishSwitch.
+	// switching is set while segments and checkpoint are being moved in from the staging directory;
+	// see finishSwitch.
 	switching bool
-	// swapping is the compacted segment whose files are on their way, see finishSwap.
+	// swapping is the compacted segment whose files are being moved in; see finishSwap.
 	swapping *segment.Offset
 }
 
@@ -76,7 +76,7 @@ func (m *manifest) encode() []byte {
 	return segment.Wrap(format, e.Body())
 }
 
-// decodeManifest reads what encode wrote. The error is segment.ErrFormat.
+// decodeManifest returns the inverse of encode. Errors wrap segment.ErrFormat.
 func decodeManifest(data []byte) (*manifest, error) {
 	format := segment.FormatManifest1
 	body, err := segment.Unwrap(format, data)
@@ -120,7 +120,7 @@ func decodeManifest(data []byte) (*manifest, error) {
 	return m, nil
 }
 
-// readManifest reads a folder's manifest. A damaged one is a CorruptionError.
+// readManifest reads a directory's manifest. It returns a CorruptionError if that is corrupt.
 func readManifest(fsys vfs.FS, dir string) (*manifest, error) {
 	data, err := vfs.ReadFile(fsys, filepath.Join(dir, manifestName), segment.MaxMetadataSize)
 	if err != nil {
@@ -136,8 +136,8 @@ func readManifest(fsys vfs.FS, dir string) (*manifest, error) {
 	return m, nil
 }
 
-// ReadIdentity is the identity of the replica in a folder: fs.ErrNotExist where
-// there is none, a *CorruptionError where it cannot be read.
+// ReadIdentity returns the identity of the replica in a directory. It fails with fs.ErrNotExist if
+// there is none, and with a *CorruptionError if the manifest cannot be decoded.
 func ReadIdentity(fsys vfs.FS, dir string) (Identity, error) {
 	m, err := readManifest(fsys, dir)
 	if err != nil {
@@ -146,7 +146,7 @@ func ReadIdentity(fsys vfs.FS, dir string) (Identity, error) {
 	return m.identity, nil
 }
 
-// HasManifest reports whether a folder has a manifest, without reading it.
+// HasManifest reports whether a directory has a manifest, without reading it.
 func HasManifest(fsys vfs.FS, dir string) (bool, error) {
 	return exists(fsys, filepath.Join(dir, manifestName))
 }
@@ -159,7 +159,7 @@ func writeManifest(fsys vfs.FS, dir string, m *manifest) error {
 	return nil
 }
 
-// placeManifest replaces the manifest; the caller syncs the folder.
+// placeManifest replaces the manifest; the caller syncs the directory.
 func placeManifest(fsys vfs.FS, dir string, m *manifest) error {
 	if err := vfs.PlaceFile(fsys, filepath.Join(dir, manifestName), wrapSwitch(m)); err != nil {
 		return fmt.Errorf("write manifest: %w", err)

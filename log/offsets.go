@@ -19,8 +19,8 @@ type segmentView struct {
 	start  segment.Offset // the log start; the segment may begin before it
 }
 
-// views are the segments with records between the log start and an offset that may hold a
-// timestamp of ts or later. No lock is held while one is looked into.
+// views yields the segments with records between the log start and limit that may hold a timestamp
+// of ts or later. No lock is held during a yield.
 func (l *Log) views(ts int64, limit segment.Offset) iter.Seq[segmentView] {
 	return func(yield func(segmentView) bool) {
 		for v, ok := l.viewAfter(-1, ts, limit); ok && yield(v); {
@@ -29,7 +29,7 @@ func (l *Log) views(ts int64, limit segment.Offset) iter.Seq[segmentView] {
 	}
 }
 
-// viewAfter is the first of views whose base offset is above base.
+// viewAfter returns the first segment of views whose base offset is above base.
 func (l *Log) viewAfter(base segment.Offset, ts int64, limit segment.Offset) (segmentView, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -55,12 +55,12 @@ func (l *Log) viewAfter(base segment.Offset, ts int64, limit segment.Offset) (se
 	return segmentView{}, false
 }
 
-// newestThrough is newestBefore of the segment that follows a sealed one.
+// newestThrough returns the newestBefore value for the segment after this sealed one.
 func (p *logSegment) newestThrough() int64 { return max(p.newestBefore, p.header.Seal.MaxTimestamp) }
 
-// OffsetForTime is the first record below limit whose timestamp (milliseconds) is
-// not before ts: its offset and timestamp, and whether there is one. limit is the
-// high watermark, or the last stable offset.
+// OffsetForTime returns the offset and timestamp of the first record below limit whose timestamp,
+// in milliseconds, is at least ts, and whether there is one. limit is the high watermark or the
+// last stable offset.
 func (l *Log) OffsetForTime(ts int64, limit segment.Offset) (segment.Offset, int64, bool, error) {
 	for {
 		swaps := l.swaps.Load()
@@ -68,7 +68,7 @@ func (l *Log) OffsetForTime(ts int64, limit segment.Offset) (segment.Offset, int
 		if !errors.Is(err, errTrimmed) && l.swaps.Load() == swaps {
 			return offset, timestamp, found, err
 		}
-		// A segment went while it was looked into, or became part of one that was passed.
+		// A segment was removed during the search, or merged into one that was already passed.
 	}
 }
 
@@ -95,7 +95,8 @@ func (l *Log) searchTime(v segmentView, ts int64, limit segment.Offset) (segment
 		func(c segment.Cursor, header segment.Header) bool {
 			return c.Offset >= limit || candidate(header, ts, v.start)
 		})
-	if err == nil || errors.Is(err, io.EOF) { // a batch whose timestamp has rotted was passed
+	if err == nil || errors.Is(err, io.EOF) {
+		// A batch with a corrupt timestamp may have been skipped.
 		if err := h.reader.Vouch(at, l.appliedAnchor(v.seg)); err != nil {
 			return 0, 0, false, err
 		}
@@ -121,20 +122,19 @@ func (l *Log) searchTime(v segmentView, ts int64, limit segment.Offset) (segment
 	}
 }
 
-// candidate reports a batch that may hold a record of that time or later, at or
-// behind the log start.
+// candidate reports whether a batch may hold a record at or after both ts and the log start.
 func candidate(header segment.Header, ts int64, start segment.Offset) bool {
 	return header.Kind() == segment.KindRecords && header.MaxTimestamp >= ts && header.NextOffset() > start
 }
 
-// recordAt is the first such record of a candidate. There may be none where the log
-// starts inside of the batch.
+// recordAt returns the first such record of a candidate. There may be none if the log starts inside
+// the batch.
 func recordAt(frame []byte, header segment.Header, ts int64, start segment.Offset) (offset segment.Offset, timestamp int64, found bool) {
 	err := segment.Times(frame, func(o segment.Offset, t int64) bool {
 		offset, timestamp, found = o, t, t >= ts && o >= start
 		return !found
 	})
-	if err != nil { // it cannot be looked into: the batch as a whole
+	if err != nil { // undecodable: use the batch as a whole
 		return max(header.BaseOffset, start), header.MaxTimestamp, true
 	}
 	if found {
@@ -146,9 +146,8 @@ func recordAt(frame []byte, header segment.Header, ts int64, start segment.Offse
 	return header.LastOffset(), header.MaxTimestamp, true
 }
 
-// MaxTimestamp is the record below limit with the largest timestamp, the first of
-// them if there are several (KIP-734): its offset and timestamp in milliseconds,
-// and whether there is one.
+// MaxTimestamp returns the offset and timestamp, in milliseconds, of the record below limit with
+// the largest timestamp, and whether there is one. Of several, it returns the first (KIP-734).
 func (l *Log) MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error) {
 	for {
 		swaps := l.swaps.Load()
@@ -180,8 +179,8 @@ func (l *Log) maxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, e
 	return l.offsetForTime(newest, limit)
 }
 
-// newest is the largest timestamp below limit in a segment that goes on behind it:
-// the index has it up to its last entry below, the headers from there on.
+// newest returns the largest timestamp below limit in a segment that extends past limit. The index
+// has it up to its last entry below limit, and frame headers give the rest.
 func (l *Log) newest(v segmentView, limit segment.Offset) (timestamp int64, found bool, err error) {
 	h, err := l.files.acquire(l, v.seg)
 	if err != nil {
@@ -200,9 +199,9 @@ func (l *Log) newest(v segmentView, limit segment.Offset) (timestamp int64, foun
 	return at.MaxTimestamp, at.MaxTimestamp >= 0, err
 }
 
-// newestAfterStart is newest in a segment in which the log starts: the index counts what
-// is before that too, so it goes through the headers behind it, and into the batch in
-// which the log starts.
+// newestAfterStart is newest for the segment that contains the log start. The index also covers the
+// records before the start, so it walks the headers instead, and decodes the batch that straddles
+// the start.
 func newestAfterStart(r *segment.Reader, v segmentView, limit segment.Offset) (timestamp int64, found bool, err error) {
 	timestamp = -1
 	var straddles segment.Cursor
@@ -228,7 +227,8 @@ func newestAfterStart(r *segment.Reader, v segmentView, limit segment.Offset) (t
 		if err != nil {
 			return 0, false, err
 		}
-		_ = segment.Times(frame, func(o segment.Offset, t int64) bool { // what cannot be looked into has no say
+		_ = segment.Times(frame, func(o segment.Offset, t int64) bool {
+			// An undecodable batch is ignored.
 			if o >= v.start {
 				timestamp = max(timestamp, t)
 			}
@@ -238,9 +238,8 @@ func newestAfterStart(r *segment.Reader, v segmentView, limit segment.Offset) (t
 	return timestamp, timestamp >= 0, nil
 }
 
-// OffsetForTerm is the last term not above t, and where it ended: the first offset
-// of the term after it, or the high watermark, whichever is lower. ok is false
-// where the log knows no such term.
+// OffsetForTerm returns the last term not above t, and its end offset: the first offset of the next
+// term or the high watermark, whichever is lower. ok is false if the log knows no such term.
 func (l *Log) OffsetForTerm(t segment.Term) (last segment.Term, end segment.Offset, ok bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -254,8 +253,8 @@ func (l *Log) OffsetForTerm(t segment.Term) (last segment.Term, end segment.Offs
 	return 0, 0, false
 }
 
-// TermAt is the term in which the record at an offset was written; behind the last record, the
-// last term. ok is false where the log knows no such term.
+// TermAt returns the term in which the record at an offset was written, or the last term for an
+// offset past the last record. ok is false if the log knows no such term.
 func (l *Log) TermAt(offset segment.Offset) (term segment.Term, ok bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -10,18 +10,17 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Open opens a replica's log after any crash, and is idempotent: a crash during it
-// changes nothing about what the next one finds. An incomplete last write is cut;
-// Recovery says so. A *CorruptionError is damage to what was synced: nothing was
-// changed for it. fs.ErrNotExist means that there is no replica.
+// Open opens a replica's log after any crash. It is idempotent: a crash during Open does not change
+// what the next one finds. It truncates an incomplete last write, which Recovery reports. A
+// *CorruptionError means that synced data is corrupt, and that nothing was changed. fs.ErrNotExist
+// means that there is no replica.
 //
-// A switch to a seed that was committed is finished first, see Staging.Switch.
+// It first finishes a committed switch to a seed; see Staging.Switch.
 //
-// It reads the manifest, the checkpoint and the headers of all segments, follows
-// the frames from the checkpoint on, and checks the CRCs of those that are not
-// proven synced. What it read, it makes durable, since raft counts all of it as
-// stored: after a stop that was not clean by writing it again, as the package
-// comment says, since a sync alone may do nothing.
+// It reads the manifest, the checkpoint and all segment headers, replays the frames from the
+// checkpoint on, and checks the CRCs of those that are not proven synced. It makes everything that
+// it read durable, because raft counts all of it as stored. After an unclean stop it does so by
+// rewriting, since a sync alone may do nothing; see the package comment.
 func Open(o Options) (*Log, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -66,7 +65,7 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// newLog is the log that a manifest names, without its segments.
+// newLog returns the log that a manifest describes, without its segments.
 func newLog(o Options, m *manifest) *Log {
 	l := &Log{options: o, identity: m.identity, files: o.Files, start: m.start, through: m.through, subscribers: map[*subscription]struct{}{}}
 	l.SetRolling(Rolling{Bytes: o.SegmentBytes, Age: o.SegmentAge})
@@ -74,7 +73,7 @@ func newLog(o Options, m *manifest) *Log {
 	return l
 }
 
-// matches compares what the caller expects, as far as it does, with the manifest.
+// matches compares the identity that the caller expects, if any, with the manifest's.
 func matches(want, got Identity) error {
 	if want == (Identity{}) {
 		return nil
@@ -86,8 +85,8 @@ func matches(want, got Identity) error {
 	return nil
 }
 
-// recover opens the segments and rebuilds the state from the checkpoint on. It
-// calls claim when nothing more can be found wrong, before it changes anything.
+// recover opens the segments and rebuilds the state from the checkpoint on. It calls claim after
+// all checks have passed and before it changes anything.
 func (l *Log) recover(m *manifest, c *checkpoint, claim func() error) error {
 	for i, s := range m.segments {
 		p, err := l.openSegment(s, i == len(m.segments)-1)
@@ -111,8 +110,8 @@ func (l *Log) recover(m *manifest, c *checkpoint, claim func() error) error {
 	return l.recoverLast(at, claim)
 }
 
-// openSegment reads a segment's header. A file of frames that is missing, or not as long as the seal
-// says, is left to Heal, unless it is the last.
+// openSegment reads a segment's header. If the .log file is missing or its length differs from the
+// seal, that is left to Heal, except in the last segment.
 func (l *Log) openSegment(s segmentRef, last bool) (*logSegment, error) {
 	p, err := l.loadSegment(s, last)
 	if err != nil {
@@ -136,7 +135,7 @@ func (l *Log) openSegment(s segmentRef, last bool) (*logSegment, error) {
 	return p, nil
 }
 
-// loadSegment is a segment as its header file says. All but the last must be sealed.
+// loadSegment builds a segment from its header file. All segments but the last must be sealed.
 func (l *Log) loadSegment(s segmentRef, last bool) (*logSegment, error) {
 	name := segment.HeaderName(s.base)
 	h, err := segment.ReadHeader(l.options.FS, l.options.Dir, s.base)
@@ -160,20 +159,20 @@ func (l *Log) loadSegment(s segmentRef, last bool) (*logSegment, error) {
 	return p, nil
 }
 
-// corruptFileError is damage to a file as a whole.
+// corruptFileError reports corruption of a file as a whole.
 func corruptFileError(name, detail string) error {
 	return &segment.DamageError{File: name, Position: -1, Detail: detail}
 }
 
-// withoutState is a header without what only the segment's own end needs: sealed segments
-// must not cost memory for each producer.
+// withoutState returns a header without the configuration, terms and producers, so that sealed
+// segments cost no memory per producer.
 func withoutState(h *segment.FileHeader) *segment.FileHeader {
 	s := *h
 	s.Configuration, s.Terms, s.Producers = nil, nil, nil
 	return &s
 }
 
-// addSegment adds a segment that must go on where the one before ends.
+// addSegment adds a segment, which must start where the previous one ends.
 func (l *Log) addSegment(p *logSegment) error {
 	if n := len(l.segments); n > 0 {
 		if err := p.follows(l.segments[n-1]); err != nil {
@@ -188,7 +187,7 @@ func (l *Log) addSegment(p *logSegment) error {
 	return nil
 }
 
-// follows is an error unless a segment begins where a sealed one ends.
+// follows returns an error unless a segment starts where a sealed one ends.
 func (p *logSegment) follows(before *logSegment) error {
 	seal := before.header.Seal
 	if p.base == seal.NextOffset && p.index == seal.LastIndex+1 && p.header.PrevTerm == seal.LastTerm {

@@ -11,14 +11,14 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// leftovers are what a crash left in a folder.
+// leftovers lists what a crash left in a directory.
 type leftovers struct {
-	temporary []string         // names of files
-	segments  []segment.Offset // that the manifest does not list
-	dropped   []segment.Offset // of these, or gone already: by a cut
+	temporary []string         // file names
+	segments  []segment.Offset // segments that the manifest does not list
+	dropped   []segment.Offset // segments dropped by a truncation; they may be gone already
 }
 
-// findLeftovers looks through the folder, and changes nothing.
+// findLeftovers scans the directory. It changes nothing.
 func (l *Log) findLeftovers(m *manifest) (leftovers, error) {
 	listed, dropped := map[segment.Offset]bool{}, map[segment.Offset]bool{}
 	for _, s := range m.segments {
@@ -54,9 +54,8 @@ func (l *Log) findLeftovers(m *manifest) (leftovers, error) {
 	return left, nil
 }
 
-// mayRemove refuses a segment that the manifest does not list, unless a cut dropped
-// it, or a roll made it before a crash kept it from listing it. Others cannot come
-// from a crash.
+// mayRemove returns an error for an unlisted segment, unless a truncation dropped it or a roll
+// created it and crashed before listing it. No crash leaves any other unlisted segment.
 func (l *Log) mayRemove(base segment.Offset, dropped bool) error {
 	if dropped {
 		return nil
@@ -68,18 +67,20 @@ func (l *Log) mayRemove(base segment.Offset, dropped bool) error {
 	return err
 }
 
-// claim makes the folder this process's own: the first changes of an Open. After a
-// stop that was not clean the manifest and the checkpoint are replaced by
-// themselves, so that they are on the disk as they were read. The rename that put
-// them there may not be: the process before may have ended before its sync, or
-// because that failed, and then a later sync of the folder would do nothing for it.
-// Leftovers go after that, and only then: a manifest that comes back after a crash
-// must not list segments that are gone. What a cut dropped goes once more, also
-// where it is gone already: a removal can be lost like a rename.
+// claim takes the directory over for this process, and makes the first changes of an Open.
+//
+// After an unclean stop it rewrites the manifest and the checkpoint unchanged, so that they are
+// durable as they were read. The rename that put them there may not be durable: the previous
+// process may have exited before its sync, or because that sync failed, and then a later directory
+// sync would do nothing for it.
+//
+// Leftovers are removed only after that, because a manifest that reappears after a crash must not
+// list segments that are gone. Segments that a truncation dropped are removed again even if they
+// are already gone: a removal can be lost like a rename.
 func (l *Log) claim(m *manifest, c *checkpoint, left leftovers) error {
 	fsys, dir := l.options.FS, l.options.Dir
 	if !l.options.CleanStop {
-		// One sync of the folder is for both: what either needs of the other was durable
+		// One directory sync covers both files: whatever either needs from the other was durable
 		// before it was first written.
 		if err := placeManifest(fsys, dir, m); err != nil {
 			return err
@@ -113,8 +114,7 @@ func (l *Log) claim(m *manifest, c *checkpoint, left leftovers) error {
 	return nil
 }
 
-// placeholders makes empty files where a segment has none, so that there is
-// something to remove.
+// placeholders creates a segment's missing files, empty, so that they can be removed again.
 func placeholders(fsys vfs.FS, dir string, base segment.Offset) error {
 	for _, name := range []string{segment.HeaderName(base), segment.IndexName(base), segment.LogName(base)} {
 		file, err := fsys.Create(filepath.Join(dir, name))

@@ -11,14 +11,14 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// replayStart is the segment where following the frames begins, and the place of
-// the checkpoint in it; no place means its first frame.
+// replayStart is the segment at which the replay begins, and the checkpoint's position in it. A nil
+// place means the first frame.
 type replayStart struct {
 	n     int
 	place *segment.Place
 }
 
-// options are those to follow the segment with.
+// options returns the options for replaying the segment.
 func (s replayStart) options(l *Log, visit func(*logSegment, segment.Visited) error) segment.RecoverOptions {
 	p := l.segments[s.n]
 	from := segment.Place{Index: p.index, Offset: p.base, Term: p.header.PrevTerm}
@@ -31,7 +31,7 @@ func (s replayStart) options(l *Log, visit func(*logSegment, segment.Visited) er
 	}
 }
 
-// startState makes the checkpoint the state, and finds its place.
+// startState loads the state from the checkpoint and locates it in the segments.
 func (l *Log) startState(c *checkpoint) (replayStart, error) {
 	l.durable = c.Checkpoint
 	l.applied, l.committed, l.highWatermark = c.Index, c.Index, c.HighWatermark
@@ -48,7 +48,7 @@ func (l *Log) startState(c *checkpoint) (replayStart, error) {
 	return at, err
 }
 
-// locateCheckpoint finds the place of a checkpoint among the segments.
+// locateCheckpoint finds a checkpoint's position among the segments.
 func (l *Log) locateCheckpoint(c *checkpoint) (replayStart, error) {
 	for n, p := range l.segments {
 		seal := p.header.Seal
@@ -66,7 +66,7 @@ func positionAt(p *logSegment, at segment.Place) logPosition {
 	return logPosition{seg: p, position: at.Position, index: at.Index, offset: at.Offset, term: at.Term}
 }
 
-// follow goes through a sealed segment that is not wholly behind the checkpoint.
+// follow replays a sealed segment that the checkpoint does not wholly cover.
 func (l *Log) follow(at replayStart) error {
 	p := l.segments[at.n]
 	h, err := l.files.acquire(l, p)
@@ -108,10 +108,10 @@ func (l *Log) recoverLast(at replayStart, claim func() error) error {
 	return l.writeTo(p, w)
 }
 
-// writeTo has the log go on at the end of its last segment.
+// writeTo makes w the log's writer, at the end of its last segment.
 func (l *Log) writeTo(p *logSegment, w *segment.Writer) error {
 	l.tail = tail{chain: append([]*logSegment(nil), l.segments...), writer: w, handle: l.files.adopt(p, w.Reader())}
-	if err := l.expectSynced(); err != nil { // until an append defers it again
+	if err := l.expectSynced(); err != nil { // until the next unsynced append
 		l.files.release(l.tail.handle)
 		return err
 	}
@@ -123,14 +123,14 @@ func (l *Log) writeTo(p *logSegment, w *segment.Writer) error {
 	return l.recoverTimes()
 }
 
-// lostName is an empty file that says that the end of the log is lost, until SettleEnd.
+// lostName is an empty marker file: the end of the log is lost. SettleEnd removes it.
 const lostName = "end.lost"
 
-// markLost notes that appends are missing which were not synced when the
-// machine went down; before anything is changed, since a later Open does not see it any
-// more. A sealed segment was synced, and nothing was written behind it. What an earlier
-// process has noted is noted again: it may not be on the disk. The name becomes durable before
-// header or frames change: with claim, or after a clean stop with the copy of what is cut.
+// markLost records that appends are missing because they were unsynced when the machine went down.
+// It runs before anything is changed, since a later Open could no longer tell. A sealed segment was
+// synced, and nothing was written after it. A marker from an earlier process is created again,
+// because it may not be on disk. The marker's name becomes durable before the header or the frames
+// change: in claim, or after a clean stop together with the copy of the truncated bytes.
 func (l *Log) markLost(p *logSegment, r segment.Report) error {
 	down := p.header.Unsynced() && p.header.Seal == nil && !l.options.SameBoot && !l.options.CleanStop
 	if !down && r.Class != segment.ClassLost && !l.recovery.Lost {
@@ -143,7 +143,7 @@ func (l *Log) markLost(p *logSegment, r segment.Report) error {
 	return nil
 }
 
-// placeEmpty gives a name, anew if it is there, to an empty file, which has nothing to sync.
+// placeEmpty creates an empty file by rename, even if the name exists. There is no content to sync.
 func placeEmpty(fsys vfs.FS, name string) error {
 	file, err := fsys.Create(name + vfs.TempSuffix)
 	if err == nil {
@@ -155,7 +155,7 @@ func placeEmpty(fsys vfs.FS, name string) error {
 	return fsys.Rename(name+vfs.TempSuffix, name)
 }
 
-// visit adds a frame behind the checkpoint to the state.
+// visit adds a frame after the checkpoint to the state.
 func (l *Log) visit(p *logSegment, v segment.Visited) error {
 	e, err := newEntry(v.Header, v.Kind, v.Content)
 	if err != nil {
@@ -170,13 +170,13 @@ func (l *Log) visit(p *logSegment, v segment.Visited) error {
 	return nil
 }
 
-// keptSuffix is added to the names of .torn files when the doubt is over.
+// keptSuffix is appended to the names of .torn files by SettleEnd.
 const keptSuffix = ".kept"
 
-// SettleEnd says that nothing is missing at the end of the log any more, or that
-// nothing can be done about it: later starts find no doubt. What was cut stays, under
-// the name NAME.torn.kept. After an error the doubt may or may not be over on the
-// disk; the caller tries again, unless the error is a *FatalError.
+// SettleEnd records that nothing is missing at the end of the log any more, or that nothing can be
+// done about it, so that later starts report neither Uncertain nor Lost. Truncated bytes are kept
+// as NAME.torn.kept. After an error the change may or may not be durable; the caller retries,
+// unless the error is a *FatalError.
 func (l *Log) SettleEnd() error {
 	fsys, dir := l.options.FS, l.options.Dir
 	names, err := fsys.List(dir)
@@ -196,8 +196,8 @@ func (l *Log) SettleEnd() error {
 			return fmt.Errorf("keep what was cut: %w", err)
 		}
 	}
-	// Also when nothing was renamed now: by an earlier try, whose sync failed in
-	// another way than for good.
+	// Sync even if nothing was renamed now: an earlier call may have renamed, and then failed to
+	// sync with an error that was not fatal.
 	if err := fsys.SyncDir(dir); err != nil {
 		return l.fail("keep what was cut", err)
 	}

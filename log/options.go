@@ -8,26 +8,26 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Identity says which replica a folder belongs to. It is written in the manifest
-// and never changes.
+// Identity says which replica a directory belongs to. It is written in the manifest and never
+// changes.
 type Identity struct {
-	// Cluster is the cluster id, empty before there is one.
+	// Cluster is the cluster ID, or empty if there is none yet.
 	Cluster string
 	// Topic is the topic's name.
 	Topic string
-	// TopicID is the topic's identity; names are used again, ids are not.
+	// TopicID identifies the topic. Names are reused, IDs are not.
 	TopicID segment.TopicID
 	// Partition is the partition's number in its topic.
 	Partition int32
-	// Incarnation is the replica's own identity, 64 random bits: a replica that
-	// lost its disk comes back under another one.
+	// Incarnation identifies the replica with 64 random bits. A replica that lost its disk returns
+	// with a new one.
 	Incarnation uint64
 }
 
-// Base is where the log of a replica begins that was not made with its topic.
-// The zero value is the start of a new topic.
+// Base is where the log begins for a replica that was added after its topic was created. The zero
+// value is the start of a new topic.
 type Base struct {
-	// Index is that of the entry before the first.
+	// Index is the index of the entry before the first.
 	Index segment.Index
 	// Term is the term of that entry.
 	Term segment.Term
@@ -35,72 +35,66 @@ type Base struct {
 	Offset segment.Offset
 	// Configuration is raft's configuration as of Index, in raft's encoding.
 	Configuration []byte
-	// ConfigurationIndex is the index of the entry that made it.
+	// ConfigurationIndex is the index of the entry that holds that configuration.
 	ConfigurationIndex segment.Index
 }
 
-// Options say where a log is and how it works. They are copied; zero values
-// stand for the defaults named here.
+// Options configure a log. They are copied, and zero values select the defaults.
 type Options struct {
-	// FS is the file system, needed.
+	// FS is the file system. Required.
 	FS vfs.FS
-	// Dir is the replica's folder, needed.
+	// Dir is the replica's directory. Required.
 	Dir string
-	// Identity is what Create writes. Open takes the one in the manifest and
-	// refuses another topic id, partition or incarnation if these are given.
+	// Identity is what Create writes. Open uses the manifest's, and rejects a different topic ID,
+	// partition or incarnation if Identity is set.
 	Identity Identity
 	// Base is where Create begins the log.
 	Base Base
-	// SegmentBytes is the size at which a segment is closed and another begun;
-	// 1 GiB.
+	// SegmentBytes is the size at which a segment is rolled. Default 1 GiB.
 	SegmentBytes int64
-	// SegmentAge is the age, from its first append, at which a segment is closed
-	// before the next append; 0: at no age.
+	// SegmentAge is the age, from its first append, at which a segment is rolled before the next
+	// append. 0 means never.
 	SegmentAge time.Duration
-	// CheckpointBytes is how much is applied before a checkpoint is written;
-	// 64 MiB. It bounds what is read at start.
+	// CheckpointBytes is how much is applied between checkpoints, which bounds what a start
+	// replays. Default 64 MiB.
 	CheckpointBytes int64
-	// Checkpointer is shared by the node's logs, and bounds that for all together; may be nil.
+	// Checkpointer is shared by the node's logs, and bounds their combined replay. May be nil.
 	Checkpointer *Checkpointer
-	// RoundBytes is the most that is written before a sync, except a single
-	// larger frame; 8 MiB.
+	// RoundBytes is the most that is written before a sync, except for a single larger frame.
+	// Default 8 MiB.
 	RoundBytes int64
-	// MaxFrame is the size in bytes of the largest frame that Stage takes;
-	// segment.MaxFrameSize, which it cannot exceed.
+	// MaxFrame is the size in bytes of the largest frame that Stage accepts. The default and the
+	// maximum are segment.MaxFrameSize.
 	MaxFrame int
-	// MaxProducers is how many idempotent producers are remembered, those that
-	// wrote last; 5,000.
+	// MaxProducers is how many idempotent producers are remembered, in LRU order. Default 5,000.
 	MaxProducers int
-	// SameBoot says that the machine has not booted, and the volume was not mounted anew,
-	// since an Open of this folder returned without an error: what the kernel was given is
-	// still there, and only the last write of a process that was killed can be incomplete.
-	// It must not be said of a folder whose first Open after a boot was itself interrupted.
+	// SameBoot asserts that the machine has not rebooted, and the volume was not remounted, since
+	// an Open of this directory succeeded. Everything handed to the kernel is then still there, and
+	// only the last write of a killed process can be incomplete. It must not be set if the first
+	// Open after a boot was itself interrupted.
 	SameBoot bool
-	// CleanStop says that the log was closed with Close, without an error: nothing is
-	// incomplete, and nothing that can be read is missing on the disk.
+	// CleanStop asserts that Close succeeded: nothing is incomplete, and everything readable is on
+	// disk.
 	CleanStop bool
-	// Cache is the tail cache that the node's logs share; without one, frames
-	// are read from the files.
+	// Cache is the tail cache that the node's logs share. If nil, frames are read from the files.
 	Cache *TailCache
-	// Files bounds the open sealed segments of the node; without one, the log
-	// has its own of 16.
+	// Files bounds the node's open segments. If nil, the log uses its own cache of 16.
 	Files *FileCache
-	// FlushInterval is how long after an append the Flusher syncs it, at the latest: what
-	// a crash of the machine can take meanwhile, Open reports as Recovery.Lost. 0: Commit
-	// syncs each append before it returns. Some entries are synced so in any case: those
-	// on which more rests than records.
+	// FlushInterval is the longest time after an append until the Flusher syncs it. Open reports
+	// what a machine crash may have lost meanwhile as Recovery.Lost. With 0, Commit syncs every
+	// append before it returns. Configurations, trims and horizons are always synced that way.
 	FlushInterval time.Duration
-	// Flusher is shared by the node's logs; without one FlushInterval is 0.
+	// Flusher is shared by the node's logs. If nil, FlushInterval is treated as 0.
 	Flusher *Flusher
-	// Damaged is told when a file may be damaged: Heal is to be called then. It is called from
-	// anywhere, under any lock, and must not wait. May be nil.
+	// Damaged is called when a file may be corrupt; the owner should then call Heal. It may be
+	// called from any goroutine and under any lock, and must not block. May be nil.
 	Damaged func(Identity)
-	// Logger is told what recovery did and what went wrong; discards without.
+	// Logger receives recovery actions and errors. If nil, they are discarded.
 	Logger *slog.Logger
-	// Clock is the time in milliseconds since 1970, for append times and for
-	// SegmentAge; the machine's clock without. It decides nothing else.
+	// Clock returns Unix milliseconds. It is used only for append times and SegmentAge. The default
+	// is the system clock.
 	Clock func() int64
-	// Elapsed is a clock in milliseconds that nobody sets, since any moment that has passed: the
-	// machine's monotonic one without, or Clock where that is given.
+	// Elapsed returns milliseconds on a monotonic clock, since any moment in the past. The default
+	// is Clock if that is set, and otherwise the system's monotonic clock.
 	Elapsed func() int64
 }

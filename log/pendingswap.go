@@ -8,14 +8,14 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// pendingSwapFS shows a replica's folder, to who only reads, as it will be when the switch or the swap
-// that its manifest has decided is carried out.
+// pendingSwapFS is a read-only view of a replica's directory as it will be once the switch or swap
+// that its manifest has committed is complete.
 type pendingSwapFS struct {
 	vfs.FS
 	manifest *manifest
 }
 
-// source is where a file of the folder is now, as moveStaged finds it.
+// source returns where a file of the directory is now, searching as moveStaged does.
 func (a pendingSwapFS) source(path string) string {
 	dir, name := filepath.Split(path)
 	from := filepath.Join(dir, stagingName, name)

@@ -9,26 +9,27 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Outcome is what a batch of an idempotent producer is at the end of the log.
+// Outcome classifies an idempotent producer's batch against the end of the log.
 type Outcome uint8
 
 const (
-	// Accepted: its sequence numbers come next.
+	// Accepted means that the batch has the next sequence numbers.
 	Accepted Outcome = iota
-	// Duplicate: it is in the log already, at Verdict.Offset.
+	// Duplicate means that the batch is already in the log, at Verdict.Offset.
 	Duplicate
-	// OutOfOrder: sequence numbers are missing before it.
+	// OutOfOrder means that sequence numbers are missing before the batch.
 	OutOfOrder
-	// Fenced: a newer epoch of its producer is known.
+	// Fenced means that a newer epoch of the producer is known.
 	Fenced
-	// DuplicateTooOld: it is in the log already, and where is not remembered.
+	// DuplicateTooOld means that the batch is already in the log, at an offset that is no longer
+	// remembered.
 	DuplicateTooOld
 )
 
 // outcomeNames are the texts of Outcome.
 var outcomeNames = [...]string{"accepted", "duplicate", "out of order", "fenced", "duplicate, too old"}
 
-// String is the outcome in words.
+// String returns the outcome in words.
 func (o Outcome) String() string {
 	if int(o) < len(outcomeNames) {
 		return outcomeNames[o]
@@ -36,7 +37,7 @@ func (o Outcome) String() string {
 	return "unknown outcome"
 }
 
-// Verdict is the judgement about a batch.
+// Verdict is the result of Append.CheckSequence.
 type Verdict struct {
 	// Outcome says what to do with the batch.
 	Outcome Outcome
@@ -46,7 +47,7 @@ type Verdict struct {
 
 // ProducerInfo describes an idempotent producer as applied.
 type ProducerInfo struct {
-	// ID is the producer id.
+	// ID is the producer ID.
 	ID int64
 	// Epoch is its newest epoch.
 	Epoch int16
@@ -60,7 +61,7 @@ type ProducerInfo struct {
 type batch struct {
 	id        int64
 	epoch     int16
-	first     int32 // sequence of the first record, -1 without
+	first     int32 // sequence of the first record, or -1
 	records   int32
 	timestamp int64
 	base      segment.Offset
@@ -79,8 +80,8 @@ func batchOf(h segment.Header) batch {
 // sequenceMask wraps sequence numbers: after math.MaxInt32 comes 0 (KIP-98).
 const sequenceMask = math.MaxInt32
 
-// applyBatch makes a batch that is in the log part of its producer's state. Whether it
-// should be there was judged before it got there.
+// applyBatch updates a producer's state with a batch from the log. The sequence check happened
+// before the batch was appended.
 func applyBatch(s *segment.ProducerState, b batch) {
 	if b.epoch < s.Epoch {
 		return // accepted by a leader that had forgotten the newer epoch
@@ -93,7 +94,7 @@ func applyBatch(s *segment.ProducerState, b batch) {
 		return
 	}
 	if s.Count > 0 && b.first != nextSequence(s) {
-		s.Count, s.Accepted = 0, 0 // likewise forgotten: what is before it is not known
+		s.Count, s.Accepted = 0, 0 // also forgotten by the leader: earlier batches are unknown
 	}
 	if s.Count == segment.RememberedBatches {
 		copy(s.Batches[:], s.Batches[1:])
@@ -104,22 +105,21 @@ func applyBatch(s *segment.ProducerState, b batch) {
 	s.Accepted += int64(b.records)
 }
 
-// nextSequence is the one after the last record of a state with batches.
+// nextSequence returns the sequence number after the last record. The state must have batches.
 func nextSequence(s *segment.ProducerState) int32 {
 	last := s.Batches[s.Count-1]
 	return int32((int64(last.First) + int64(last.Records)) & sequenceMask)
 }
 
-// checkSequence compares a batch with its producer's state, nil where there is none. The
-// rules are Kafka's (ProducerAppendInfo and ProducerStateEntry), with two
-// differences: a duplicate whose place is forgotten is told from a gap, and it is
-// so only where its records are known to have been accepted, since clients take
-// that answer for success.
+// checkSequence checks a batch against its producer's state, which may be nil. The rules are
+// Kafka's (ProducerAppendInfo and ProducerStateEntry), with two differences. A duplicate whose
+// offset is forgotten is distinguished from a gap. And it is reported as a duplicate only if its
+// records are known to have been accepted, because clients treat that response as success.
 func checkSequence(s *segment.ProducerState, b batch) Verdict {
 	no := segment.Offset(-1)
 	switch {
 	case s == nil:
-		return Verdict{Accepted, no} // also after its state was forgotten
+		return Verdict{Accepted, no} // also if its state was evicted
 	case b.epoch < s.Epoch:
 		return Verdict{Fenced, no}
 	case b.first < 0:
@@ -150,17 +150,17 @@ func checkSequence(s *segment.ProducerState, b batch) Verdict {
 	return Verdict{OutOfOrder, no}
 }
 
-// producerTable is what a log knows of its producers: the state as applied, which
-// checkpoints hold, and over it the state at the end of the log for producers
-// with entries that are not applied. It is guarded by Log.mu.
+// producerTable holds a log's producer state in two layers: the applied state, which checkpoints
+// store, and on top of it the state at the end of the log for producers with unapplied entries.
+// Log.mu guards it.
 type producerTable struct {
 	limit   int
 	applied map[int64]*list.Element // of *segment.ProducerState
-	recent  *list.List              // the one that wrote last is at the back
+	recent  *list.List              // LRU order, most recent writer at the back
 	tail    map[int64]*tailState
 }
 
-// tailState is a producer at the end of the log.
+// tailState is a producer's state at the end of the log.
 type tailState struct {
 	segment.ProducerState
 	unapplied int // entries, staged ones included
@@ -199,7 +199,7 @@ func (t *producerTable) knows(id int64) bool {
 	return tail || applied
 }
 
-// add makes a batch part of the end of the log.
+// add applies a batch to the state at the end of the log.
 func (t *producerTable) add(b batch) {
 	if b.id < 0 {
 		return
@@ -216,7 +216,7 @@ func (t *producerTable) add(b batch) {
 	s.unapplied++
 }
 
-// apply makes the oldest batch that was added part of the applied state.
+// apply moves the oldest added batch into the applied state.
 func (t *producerTable) apply(b batch) {
 	if b.id < 0 {
 		return
@@ -237,7 +237,7 @@ func (t *producerTable) apply(b batch) {
 	applyBatch(at.Value.(*segment.ProducerState), b)
 }
 
-// reset makes the end of the log the applied state and these entries after it.
+// reset rebuilds the state at the end of the log from the applied state and these entries.
 func (t *producerTable) reset(entries []entry) {
 	clear(t.tail)
 	for i := range entries {
@@ -245,7 +245,7 @@ func (t *producerTable) reset(entries []entry) {
 	}
 }
 
-// snapshot is the applied state, the producer that wrote last at the end.
+// snapshot returns the applied state, with the most recent writer last.
 func (t *producerTable) snapshot() []segment.ProducerState {
 	states := make([]segment.ProducerState, 0, t.recent.Len())
 	for at := t.recent.Front(); at != nil; at = at.Next() {
@@ -254,7 +254,7 @@ func (t *producerTable) snapshot() []segment.ProducerState {
 	return states
 }
 
-// after is the applied state with entries folded into it, which are not applied.
+// after returns the applied state as it will be after these unapplied entries.
 func (t *producerTable) after(entries ...[]entry) []segment.ProducerState {
 	later := newProducerTable(t.limit, t.snapshot())
 	for _, list := range entries {

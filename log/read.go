@@ -11,23 +11,21 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Slice is a run of whole batches of records for a consumer, without an internal
-// frame in it: either Bytes, or a range of File. The file stays open until
-// Release.
+// Slice is a run of whole record batches for a consumer, with no internal frame among them. It is
+// either Bytes or a range of File. The file stays open until Release.
 type Slice struct {
-	// File is the segment's file, nil where Bytes are given. Its range never
-	// changes.
+	// File is the segment's file, or nil if Bytes is set. The range's content never changes.
 	File vfs.File
 	// Position is where the range begins in File, in bytes.
 	Position int64
 	// Length is the size of the range, or of Bytes.
 	Length int64
-	// Bytes are the batches, not to be changed; nil where File is given.
+	// Bytes holds the batches, or is nil if File is set. It must not be modified.
 	Bytes []byte
-	// First is the base offset of the first batch, which may be below what was
-	// asked for, or above it in a compacted log; what was asked for in an empty slice.
+	// First is the base offset of the first batch. It may be below the requested offset, or above
+	// it in a compacted log. In an empty slice it is the requested offset.
 	First segment.Offset
-	// Next is the offset to go on with.
+	// Next is the offset at which to continue reading.
 	Next segment.Offset
 
 	release func()
@@ -41,7 +39,8 @@ func (s *Slice) Release() {
 	}
 }
 
-// onlyPlaceholders reports batches without any record, as a repair leaves them.
+// onlyPlaceholders reports whether the slice has only batches without records, as an offline repair
+// leaves them.
 func (s *Slice) onlyPlaceholders() bool {
 	for rest := s.Bytes; len(rest) > 0; rest = rest[segment.HeaderSize:] {
 		if h, err := segment.DecodeHeader(rest); err != nil || h.FrameSize() != segment.HeaderSize {
@@ -51,39 +50,42 @@ func (s *Slice) onlyPlaceholders() bool {
 	return len(s.Bytes) > 0
 }
 
-// smallRead is the size below which bytes are copied: sending a file range has a
-// price of its own.
+// smallRead is the size below which bytes are copied, because sending a file range has a fixed
+// cost.
 const smallRead = 32 << 10
 
 // extent is a range of one segment that begins with a batch of records.
 type extent struct {
 	seg      *logSegment
-	length   int64 // how much of the segment counts
+	length   int64 // length of the segment that belongs to the log
 	position int64
 	size     int64
 	first    segment.Offset
 	next     segment.Offset
-	// skip is where to look instead, in an empty one.
+	// skip is the offset to read instead, if the extent is empty.
 	skip segment.Offset
-	// inMemory are the entries of the range where the list in memory has them.
+	// inMemory describes the range's entries, if they are in memory.
 	inMemory []EntryInfo
 }
 
-// Read finds batches for a consumer, beginning with the one that holds from, below
-// limit (the high watermark, which limit is cut to, or the last stable offset),
-// of at most maxBytes; with minOne the first may be larger. The range ends before
-// an internal frame and at the end of a segment, so that short answers do not mean
-// the end. At or above limit the slice is empty; below the log's start or above
-// its end is ErrOffsetOutOfRange. What is returned was found sound, by CRCs and chain, now or
-// in the last two seconds. It ends before damage; at damage the error is a *CorruptionError.
+// Read returns batches for a consumer, starting with the one that holds offset from. It reads below
+// limit, which is the high watermark or the last stable offset, and is capped at the high
+// watermark. It returns at most maxBytes, except that with minOne the first batch may be larger.
+// The range stops before an internal frame and at the end of a segment, so a short result does not
+// mean the end of the log.
 //
-// Where from was compacted away or given up it begins with the next batch that has records, if there is
-// one: some clients take an answer without any for a batch that is too large.
+// At or above limit the slice is empty. Below the log's start or past its end, Read returns
+// ErrOffsetOutOfRange. The returned batches passed their CRCs and the chained checksum within the
+// last two seconds. The slice stops before corruption, and a read at the corruption returns a
+// *CorruptionError.
+//
+// If from was compacted away or lost in a repair, the slice starts at the next batch with records,
+// if there is one: some clients take a response without records for a batch that is too large.
 func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (Slice, error) {
 	for {
 		s, err := l.readSegment(from, limit, maxBytes, minOne)
 		switch {
-		case errors.Is(err, errTrimmed): // either the start has moved, or a swap has put another there
+		case errors.Is(err, errTrimmed): // the log start moved, or a swap replaced the segment
 		case err == nil && s.Length == 0 && s.Next > from:
 			from = s.Next
 		case err == nil && s.onlyPlaceholders() && s.Next < min(limit, l.HighWatermark()):
@@ -94,8 +96,8 @@ func (l *Log) Read(from, limit segment.Offset, maxBytes int64, minOne bool) (Sli
 	}
 }
 
-// readSegment is Read within the segment that holds from. If that has no records from there
-// on, the slice is empty and names the next.
+// readSegment is Read within the segment that holds from. If that has no more records, the slice is
+// empty and Next points past it.
 func (l *Log) readSegment(from, limit segment.Offset, maxBytes int64, minOne bool) (Slice, error) {
 	l.mu.RLock()
 	limit = min(limit, l.highWatermark)
@@ -126,8 +128,8 @@ func (l *Log) readSegment(from, limit segment.Offset, maxBytes int64, minOne boo
 	return s, nil
 }
 
-// recentExtent answers from the entries in memory; false if they do not reach back
-// to from.
+// recentExtent finds the range among the entries in memory. It reports false if they do not reach
+// back to from.
 func (l *Log) recentExtent(from, limit segment.Offset, maxBytes int64, minOne bool) (extent, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -149,8 +151,8 @@ func (l *Log) recentExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	return x, true
 }
 
-// storedExtent answers from the index and the headers of frames. Internal frames
-// may still be in the range.
+// storedExtent finds the range from the index and the frame headers. It may still contain internal
+// frames.
 func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bool) (extent, error) {
 	l.mu.RLock()
 	n := sort.Search(len(l.segments), func(n int) bool { return l.segments[n].base > from }) - 1
@@ -186,7 +188,7 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	}
 	x.position, x.first, x.next = at.Position, header.BaseOffset, header.BaseOffset
 	size := int64(header.FrameSize())
-	if header.NextOffset() > limit { // if that is damage, a consumer would wait for ever
+	if header.NextOffset() > limit { // if that is corruption, a consumer would wait forever
 		_, _, err := h.reader.ReadFrame(at.Position, x.length)
 		return x, err
 	}
@@ -206,7 +208,7 @@ func (l *Log) storedExtent(from, limit segment.Offset, maxBytes int64, minOne bo
 	return x, nil
 }
 
-// slice makes a checked slice of a range.
+// slice verifies a range and returns it as a Slice.
 func (l *Log) slice(x extent) (Slice, error) {
 	small := x.size <= smallRead
 	if small && x.inMemory != nil {
@@ -225,7 +227,7 @@ func (l *Log) slice(x extent) (Slice, error) {
 		return copySlice(h.reader, x, l.appliedAnchor(x.seg))
 	}
 	internal, found, err := h.reader.Verify(&x.seg.checks, x.position, x.position+x.size, l.appliedAnchor(x.seg), time.Now())
-	if l.heals.Load() != heals { // this may be the old file, and the checks those of the new one
+	if l.heals.Load() != heals { // the file may be the old one, and the checks the new one's
 		l.files.release(h)
 		return l.slice(x)
 	}
@@ -258,7 +260,7 @@ func copySlice(r *segment.Reader, x extent, end segment.IndexEntry) (Slice, erro
 	return Slice{Bytes: frames, Length: int64(len(frames)), First: x.first, Next: x.next}, nil
 }
 
-// readError is the error of a read of frames that a segment must have.
+// readError wraps the error of reading frames that a segment must have.
 func readError(p *logSegment, position int64, err error) error {
 	if errors.Is(err, io.EOF) {
 		return &segment.DamageError{File: segment.LogName(p.base), Position: position, Detail: "the file ends too early"}

@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// stateWalk makes the state of a header into that of the next one, frame by frame.
+// stateWalk derives the next segment header's state from this one's, frame by frame.
 type stateWalk struct {
 	terms         []segment.TermStart
 	configuration configuration
@@ -29,13 +29,14 @@ func (w *stateWalk) visit(v segment.Visited) {
 	}
 }
 
-// fill gives a header the state behind the frames that were visited.
+// fill sets a header's state to that after the visited frames.
 func (w *stateWalk) fill(h *segment.FileHeader) {
 	h.Terms, h.Producers = w.terms, w.producers.snapshot()
 	h.Configuration, h.ConfigurationIndex = w.configuration.content, w.configuration.index
 }
 
-// checkpointBefore is the checkpoint of a replica that has applied all before a segment.
+// checkpointBefore returns the checkpoint of a replica that has applied everything before a
+// segment.
 func checkpointBefore(h *segment.FileHeader, incarnation uint64) *checkpoint {
 	return &checkpoint{
 		Checkpoint: Checkpoint{

@@ -13,38 +13,38 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Damage is what was found wrong with one file.
+// Damage describes the corruption found in one file.
 type Damage struct {
-	// File is its path.
+	// File is the file's path.
 	File string
-	// Offset is that of the first record that cannot be read, Next that behind the last; both
-	// are -1 where no record is affected.
+	// Offset and Next bound the unreadable records as [Offset, Next). Both are -1 if no record is
+	// affected.
 	Offset, Next segment.Offset
-	// Bytes is how much has to come from other replicas.
+	// Bytes is how much must be fetched from other replicas.
 	Bytes int64
-	// Detail is what is wrong, for people.
+	// Detail is a human-readable description.
 	Detail string
 }
 
-// Health is what is known of damage to a log.
+// Health summarizes the known corruption in a log.
 type Health struct {
-	// Files is how many files are damaged, or wait for Heal to find out.
+	// Files is the number of files that are corrupt, or suspect until Heal has checked them.
 	Files int
-	// Ranges is how many runs of frames are damaged.
+	// Ranges is the number of runs of corrupt frames.
 	Ranges int
-	// Last is the last entry in any of them.
+	// Last is the last entry in any of those runs.
 	Last segment.Index
 }
 
-// corruptSet are the files that are not known to be sound, by name; that of the frames stands for
-// the index too. A sound log has no map. The lock is a leaf.
+// corruptSet holds the suspect files by name; a segment's .log entry covers its index too. The map
+// is nil in a healthy log. The mutex is a leaf lock.
 type corruptSet struct {
 	sync.Mutex
 	files map[string]*corruptFile
 }
 
-// suspect notes that a file may be damaged. It may be called under any lock, and by readers
-// that only met a cut: Heal looks for itself.
+// suspect records that a file may be corrupt. It may be called under any lock, and by readers that
+// merely raced with a truncation: Heal verifies the file itself.
 func (l *Log) suspect(name string) {
 	base, ours := segment.ParseName(name)
 	switch {
@@ -69,7 +69,7 @@ func (l *Log) suspect(name string) {
 	}
 }
 
-// suspectFor notes the file that an error blames, if it does.
+// suspectFor calls suspect for the file that an error blames, if any.
 func (l *Log) suspectFor(err error) {
 	if damage, ok := errors.AsType[*segment.DamageError](err); ok {
 		l.suspect(damage.File)
@@ -78,14 +78,14 @@ func (l *Log) suspectFor(err error) {
 	}
 }
 
-// suspectIndex notes an index in which a reader has met a bad entry, and done without.
+// suspectIndex calls suspect for an index in which a reader had to skip a bad entry.
 func (l *Log) suspectIndex(p *logSegment, h *handle) {
 	if h.reader.MetBadIndex() {
 		l.suspect(segment.IndexName(p.base))
 	}
 }
 
-// corruptFiles are the files that Heal has to look at, in the order of their names.
+// corruptFiles returns the files that Heal must check, sorted by name.
 func (l *Log) corruptFiles() (all []*corruptFile) {
 	l.corrupt.Lock()
 	defer l.corrupt.Unlock()
@@ -95,7 +95,7 @@ func (l *Log) corruptFiles() (all []*corruptFile) {
 	return all
 }
 
-// Health answers from memory. It is the zero value for a log in which nothing was found.
+// Health returns the known corruption, without disk access. It is zero if none was found.
 func (l *Log) Health() (h Health) {
 	l.corrupt.Lock()
 	defer l.corrupt.Unlock()
@@ -107,35 +107,35 @@ func (l *Log) Health() (h Health) {
 	return h
 }
 
-// anchorLocked is the place in a segment before an entry that is in memory, with the chain
-// there, or the segment's end if that comes first.
+// anchorLocked returns the position and chained checksum in a segment before an in-memory entry, or
+// at the segment's end if that comes first.
 func (l *Log) anchorLocked(p *logSegment, before segment.Index) segment.IndexEntry {
 	if e := l.entryLocked(before); e != nil && e.seg == p {
 		return segment.IndexEntry{Index: before, Offset: e.base, Position: e.position, Chain: e.chain}
 	}
-	if p == l.end.seg || p.header.Seal == nil { // the second was cut away: nothing fits it
+	if p == l.end.seg || p.header.Seal == nil { // no seal: truncated away, so nothing will match
 		return segment.IndexEntry{Index: l.end.index, Offset: l.end.offset, Position: l.end.position, Chain: l.end.chain}
 	}
 	return p.header.SealedEnd()
 }
 
-// appliedAnchor is the end of what is applied of a segment that holds applied entries.
+// appliedAnchor returns the end of the applied part of a segment that holds applied entries.
 func (l *Log) appliedAnchor(p *logSegment) segment.IndexEntry {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.anchorLocked(p, l.applied+1)
 }
 
-// ReadForRepair is a segment.Source for other replicas: sound frames of one segment, or nothing. They
-// need not be committed, since the taker accepts only what it had itself; and where a majority
-// is damaged, nobody may be able to say what is.
+// ReadForRepair returns checksum-verified frames of one segment for a peer's repair, or nil. It is
+// a segment.Source. The frames need not be committed: the peer accepts only frames that it once had
+// itself, and if a majority is corrupt, no replica may be able to tell what is committed.
 func (l *Log) ReadForRepair(w segment.Want) []byte {
 	frames, err := l.salvage(w, false)
 	l.suspectFor(err)
 	return frames
 }
 
-// salvage is segment.Reader.Salvage in the segment that holds what is wanted.
+// salvage calls segment.Reader.Salvage on the segment that holds the wanted frames.
 func (l *Log) salvage(w segment.Want, applied bool) ([]byte, error) {
 	l.mu.RLock()
 	before := l.end.index
@@ -158,19 +158,19 @@ func (l *Log) salvage(w segment.Want, applied bool) ([]byte, error) {
 	return h.reader.Salvage(w, end)
 }
 
-// startsAfter reports whether what is wanted begins in an earlier segment.
+// startsAfter reports whether the segment starts after the first wanted frame.
 func startsAfter(h *segment.FileHeader, w segment.Want) bool {
 	return h.BaseOffset > w.Offset || w.Index > 0 && h.BaseIndex > w.Index
 }
 
-// isLocalCorruption reports an error of a read that says nothing of the rest of the file: wrong bytes,
-// or a bad sector.
+// isLocalCorruption reports whether a read error says nothing about the rest of the file: wrong
+// bytes, or a bad sector.
 func isLocalCorruption(err error) bool {
 	return errors.As(err, new(*CorruptionError)) || errors.Is(err, syscall.EIO)
 }
 
-// readAround is a Read that has failed. Much is checked at a time, and damage anywhere in that
-// must not keep consumers from the batches before and behind it.
+// readAround serves a Read that has failed. Reads verify large ranges at once, and corruption
+// anywhere in a range must not keep consumers from the batches before and after it.
 func (l *Log) readAround(cause error, from, limit segment.Offset, maxBytes int64, minOne bool) (Slice, error) {
 	if cause = l.corruption(cause); !isLocalCorruption(cause) {
 		return Slice{}, cause
@@ -197,8 +197,8 @@ func (l *Log) readAround(cause error, from, limit segment.Offset, maxBytes int64
 	return s, nil
 }
 
-// markEnd gives the end of the log an index entry, unless it is being appended to: then one is
-// due soon.
+// markEnd adds an index entry for the end of the log. It skips that during an append, since an
+// entry is then due soon anyway.
 func (l *Log) markEnd() {
 	if l.append.TryLock() {
 		defer l.append.Unlock()

@@ -14,52 +14,54 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// ErrNoCopy is damage for which nothing was found to put in its place. It stays as it is.
+// ErrNoCopy means that no intact copy of corrupt data was found. The data stays as it is.
 var ErrNoCopy = errors.New("log: no sound copy was found")
 
-// HealOptions is what Heal needs. All of it is called from Heal's goroutine, under no lock.
+// HealOptions holds what Heal needs. Heal calls the functions from its own goroutine, with no lock
+// held.
 type HealOptions struct {
 	// Sources are the other replicas.
 	Sources []segment.Source
-	// Quarantine is the folder in which damaged files are kept; it is made if absent.
+	// Quarantine is the directory in which corrupt files are kept. It is created if needed.
 	Quarantine string
-	// Found is told of each damage once.
+	// Found is called once for each corruption.
 	Found func(Damage)
 }
 
 const (
-	// verifyBackoff is how many times as long as an exam took the next one of the same segment
-	// waits: consumers that ask again and again for what is lost must not keep the disk busy.
+	// verifyBackoff is the wait before a segment is verified again, as a multiple of how long the
+	// last verification took. Consumers that keep asking for lost data must not keep the disk busy.
 	verifyBackoff = 100
-	// lockedCopy is about how many bytes of the segment being written are copied while appends
-	// wait, and catchUps how often it is tried to get that near.
+	// lockedCopy is roughly how many bytes of the active segment are copied while appends are
+	// blocked. catchUps bounds the attempts to get that close to the end.
 	lockedCopy = 4 << 20
 	catchUps   = 8
 )
 
-// corruptFile is a file that is not known to be sound.
+// corruptFile tracks a file that is corrupt or suspect.
 type corruptFile struct {
 	name string
 
-	// Guarded by Log.damages.
-	suspected bool // since it was looked at
+	// Guarded by Log.corrupt.
+	suspected bool // since it was last verified
 	runs      int
 	last      segment.Index
 
-	// Heal's alone.
+	// Used only by Heal.
 	view        verifyView
 	found       segment.Diagnosis
 	nextVerify  time.Time
-	reported    bool // of a small file
-	quarantined bool // the quarantine has the frames with all the damage that is known
+	reported    bool // Found was called for this metadata file
+	quarantined bool // the quarantine has the frames with all known corruption
 }
 
-// Heal looks at the files that were suspected, and replaces those that are damaged, as far as it
-// can; the package comment has the steps. The log is used meanwhile. While Health is not zero it
-// is to be called again, by one goroutine at a time. The error is a *FatalError, or says why
-// something is left: ErrNoCopy, ErrNoSpace, ErrChanged.
+// Heal verifies the suspect files and replaces the corrupt ones, as far as it can. The package
+// comment lists the steps. The log stays in use meanwhile. The caller repeats Heal, from one
+// goroutine at a time, until Health is zero. The error is a *FatalError, or says why corruption
+// remains: ErrNoCopy, ErrNoSpace or ErrChanged.
 func (l *Log) Heal(ctx context.Context, opts HealOptions) (failed error) {
-	if there, err := HasManifest(l.options.FS, l.options.Dir); !there { // somebody is removing the replica
+	if there, err := HasManifest(l.options.FS, l.options.Dir); !there {
+		// The replica is being removed.
 		return cmp.Or(err, ErrClosed)
 	}
 	for _, a := range l.corruptFiles() {
@@ -92,7 +94,7 @@ func (l *Log) takeSuspicion(a *corruptFile) (suspected bool) {
 	return suspected
 }
 
-// healSegment heals frames and index of one segment.
+// healSegment heals the frames and the index of one segment.
 func (l *Log) healSegment(ctx context.Context, a *corruptFile, base segment.Offset, opts HealOptions) error {
 	if l.outdated(&a.view) || !time.Now().Before(a.nextVerify) && l.takeSuspicion(a) {
 		if err := l.verify(ctx, a, base, opts); err != nil {
@@ -104,12 +106,13 @@ func (l *Log) healSegment(ctx context.Context, a *corruptFile, base segment.Offs
 		v.seg = nil
 		return nil
 	}
-	if err := vfs.Room(v.FS, v.Dir, 2*v.End.Position); err != nil { // the new file, and the copy of the old
+	if err := vfs.Room(v.FS, v.Dir, 2*v.End.Position); err != nil {
+		// The new file, and the copy of the old.
 		return err
 	}
 	m := segment.NewPeerRepair(&v.Verifier, d)
 	defer m.Close()
-	own := func(w segment.Want) []byte { // a file that has lost its name may still be open
+	own := func(w segment.Want) []byte { // an unlinked file may still be open
 		frames, _ := l.salvage(w, false)
 		return frames
 	}
@@ -118,17 +121,17 @@ func (l *Log) healSegment(ctx context.Context, a *corruptFile, base segment.Offs
 		return l.failHealing(err)
 	}
 	written := v.Header.Seal == nil
-	// Without its files the segment being written takes no append, so they are made in any case.
+	// The active segment cannot take appends without its files, so they are always recreated.
 	frames := len(left) < len(d.Ranges) || len(left) == 0 && d.File != nil ||
 		written && (errors.Is(d.File, fs.ErrNotExist) || d.File == nil && d.Index != nil)
 	if frames || !written && d.Index != nil {
 		if err := l.replace(ctx, a, m, frames, opts); err != nil {
 			if errors.Is(err, segment.ErrUnread) {
-				v.seg = nil // it is examined again
+				v.seg = nil // verify it again
 			}
 			return err
 		}
-		l.takeSuspicion(a) // of the old files
+		l.takeSuspicion(a) // it concerned the old files
 		if v.seg, d.Index = nil, nil; frames {
 			d.File = nil
 		}
@@ -141,7 +144,7 @@ func (l *Log) verify(ctx context.Context, a *corruptFile, base segment.Offset, o
 	l.takeSuspicion(a)
 	a.view.seg = nil
 	v, begun := l.viewAt(base), time.Now()
-	if v.seg.base != base { // trimmed, cut or compacted away
+	if v.seg.base != base { // trimmed, truncated or compacted away
 		a.found = segment.Diagnosis{}
 		return nil
 	}
@@ -155,7 +158,7 @@ func (l *Log) verify(ctx context.Context, a *corruptFile, base segment.Offset, o
 		l.reopenFiles(v.seg)
 		return nil
 	}
-	l.append.Lock() // a cut that is being made changes the files before it says so
+	l.append.Lock() // a truncation in progress changes the files before it records that
 	outdated := l.outdated(&v) || d.Index != nil && l.viewAt(base).Indexed < v.Indexed
 	l.append.Unlock()
 	if outdated {
@@ -169,7 +172,7 @@ func (l *Log) verify(ctx context.Context, a *corruptFile, base segment.Offset, o
 	return nil
 }
 
-// recordDiagnosis takes what an exam found, and tells what is new of it.
+// recordDiagnosis stores the result of a verification and reports new corruption to opts.Found.
 func (l *Log) recordDiagnosis(a *corruptFile, d segment.Diagnosis, opts HealOptions) {
 	known := map[int64]segment.Range{}
 	for _, r := range a.found.Ranges {
@@ -200,21 +203,22 @@ func (l *Log) recordDiagnosis(a *corruptFile, d segment.Diagnosis, opts HealOpti
 		opts.Found(l.damageTo(segment.IndexName(a.view.Header.BaseOffset), d.Index.Error()))
 	}
 	a.found = d
-	_ = l.recordUnrepaired(a, d.Ranges) // nobody was asked yet
+	_ = l.recordUnrepaired(a, d.Ranges) // no source was asked yet
 }
 
-// damageTo is damage that affects no record.
+// damageTo describes corruption that affects no record.
 func (l *Log) damageTo(name, detail string) Damage {
 	return Damage{File: filepath.Join(l.options.Dir, name), Offset: -1, Next: -1, Detail: detail}
 }
 
-// recordUnrepaired notes which ranges are still damaged; ErrNoCopy if any are.
+// recordUnrepaired stores the ranges that are still corrupt, and returns ErrNoCopy if there are
+// any.
 func (l *Log) recordUnrepaired(a *corruptFile, left []segment.Range) error {
 	a.found.Ranges = left
 	l.corrupt.Lock()
 	defer l.corrupt.Unlock()
 	a.runs, a.last = 0, 0
-	var next segment.Offset // behind the first run
+	var next segment.Offset // end of the first run
 	for i, r := range left {
 		if i == 0 || left[i-1].To.Position != r.From.Position {
 			a.runs++
@@ -230,8 +234,8 @@ func (l *Log) recordUnrepaired(a *corruptFile, left []segment.Range) error {
 	return nil
 }
 
-// failHealing is fail for what is written beside the log. Only a disk that fails ends the
-// process: a quarantine that belongs to another user does not.
+// failHealing is fail for writes outside the log. Only a failing disk is fatal; a quarantine
+// directory that belongs to another user is not.
 func (l *Log) failHealing(err error) error {
 	if errors.Is(err, segment.ErrUnread) {
 		return fmt.Errorf("%w: %w", ErrChanged, err)
@@ -242,8 +246,8 @@ func (l *Log) failHealing(err error) error {
 	return l.fail("heal", asNoSpace(err))
 }
 
-// prepare fills the new file of frames up to a position, unless that is negative, and keeps the
-// files that are damaged.
+// prepare fills the new file of frames up to a position, unless that is negative, and quarantines
+// the corrupt files.
 func (l *Log) prepare(ctx context.Context, a *corruptFile, m *segment.PeerRepair, to int64, opts HealOptions) error {
 	if a.found.Index != nil {
 		if err := l.quarantine(ctx, segment.IndexName(a.view.Header.BaseOffset), opts.Quarantine); err != nil {
@@ -266,7 +270,7 @@ func (l *Log) prepare(ctx context.Context, a *corruptFile, m *segment.PeerRepair
 	return err
 }
 
-// replace completes the files of a mend, and puts them in the place of the segment's.
+// replace completes the files of a repair and puts them in place of the segment's.
 func (l *Log) replace(ctx context.Context, a *corruptFile, m *segment.PeerRepair, frames bool, opts HealOptions) error {
 	l.reclaiming.Lock()
 	defer l.reclaiming.Unlock()
@@ -286,7 +290,7 @@ func (l *Log) replace(ctx context.Context, a *corruptFile, m *segment.PeerRepair
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	// A writer of a later segment says that a commit has failed, and its cut is still to be made.
+	// A writer on a later segment means that a commit failed and its truncation is still pending.
 	w := l.tail.writer
 	if err := l.usable(); err != nil || l.outdated(v) || v.Header.Seal == nil && (w == nil || w.Header().BaseOffset != v.seg.base) {
 		return cmp.Or(err, ErrChanged)
@@ -303,7 +307,7 @@ func (l *Log) replace(ctx context.Context, a *corruptFile, m *segment.PeerRepair
 	return l.installRepaired(v, m, frames)
 }
 
-// catchUp copies most of what was appended since a view, while appends go on.
+// catchUp copies most of what was appended since the verification, without blocking appends.
 func (l *Log) catchUp(ctx context.Context, a *corruptFile, m *segment.PeerRepair) error {
 	v := &a.view
 	h := l.files.retain(v.seg)
@@ -325,8 +329,8 @@ func (l *Log) catchUp(ctx context.Context, a *corruptFile, m *segment.PeerRepair
 	return nil
 }
 
-// installRepaired renames the new files, under Log.append, and has everybody go on with them. Who
-// has the old ones open keeps them.
+// installRepaired renames the new files into place and switches the writer and new readers to them.
+// Readers that have the old files open keep them. The caller holds Log.append.
 func (l *Log) installRepaired(v *verifyView, m *segment.PeerRepair, frames bool) (err error) {
 	l.checkpointing.Lock()
 	defer l.checkpointing.Unlock()
@@ -338,7 +342,7 @@ func (l *Log) installRepaired(v *verifyView, m *segment.PeerRepair, frames bool)
 	} else {
 		err = m.Place(frames)
 	}
-	if err != nil { // whatever it is: an append might go to a file without a name
+	if err != nil { // always fatal: an append might go to an unlinked file
 		return l.fail("place healed segment", errors.New(err.Error()))
 	}
 	l.forgetFiles(v.seg)
@@ -349,17 +353,18 @@ func (l *Log) installRepaired(v *verifyView, m *segment.PeerRepair, frames bool)
 	return nil
 }
 
-// reopenFiles is for a segment that was suspected and is sound. Somebody may have put its file back
-// from a backup, while consumers that try again and again keep the damaged one open.
+// reopenFiles drops the open files of a suspect segment that turned out intact. An operator may
+// have restored the file from a backup, while retrying consumers keep the corrupt one open.
 func (l *Log) reopenFiles(p *logSegment) {
-	p.opening.Lock() // no cut makes it the one being written
+	p.opening.Lock() // keeps a truncation from making it the active segment
 	defer p.opening.Unlock()
 	if p.sealed.Load() {
 		l.forgetFiles(p)
 	}
 }
 
-// forgetFiles drops the open files of a segment and what was read from them, under part.opening.
+// forgetFiles drops a segment's open files and what was cached from them. The caller holds
+// logSegment.opening.
 func (l *Log) forgetFiles(p *logSegment) {
 	l.files.drop(p)
 	l.heals.Add(1)
@@ -369,10 +374,10 @@ func (l *Log) forgetFiles(p *logSegment) {
 	l.lastLookup.Unlock()
 }
 
-// errCanceled is a copy that was given up.
+// errCanceled ends a copy early.
 var errCanceled = fmt.Errorf("%w, or its node stops", ErrClosed)
 
-// cancelableReader keeps the copy of a large file from holding up a stop.
+// cancelableReader keeps the copy of a large file from delaying a shutdown.
 type cancelableReader struct {
 	ctx  context.Context
 	log  *Log

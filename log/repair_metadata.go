@@ -13,14 +13,14 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// The manifest, the checkpoint and the header files are read at the start and hardly ever
-// again. An open log knows what they must say, so it also tells one that is valid, and older or
-// another's.
+// The metadata files (manifest, checkpoint and segment headers) are read at the start and hardly
+// ever again. An open log knows what they must contain, so it also detects a file that is valid but
+// stale, or from another log.
 
-// checkMetadataFile says what is wrong with one of them; empty if nothing is.
+// checkMetadataFile returns what is wrong with a metadata file, or "" if nothing is.
 func (l *Log) checkMetadataFile(name string) (wrong string, err error) {
 	says := l.headerMatches
-	switch name { // under the lock of whoever writes it
+	switch name { // take the lock of the file's writer
 	case manifestName:
 		l.manifestLock.Lock()
 		defer l.manifestLock.Unlock()
@@ -72,8 +72,9 @@ func (l *Log) headerMatches(name string, data []byte) (bool, error) {
 	return err == nil && bytes.Equal(withoutState(h).Encode(), withoutState(want).Encode()), err
 }
 
-// headerOf is what is in memory of a header file, under Log.append: whole, or slim. It is nil
-// where the segment is gone, or a cut that has failed may have taken its seal off.
+// headerOf returns the in-memory copy of a header file, and whether it is whole or lacks what
+// withoutState drops. It returns nil if the segment is gone, or if a failed truncation may have
+// removed its seal. The caller holds Log.append.
 func (l *Log) headerOf(name string) (h *segment.FileHeader, whole bool) {
 	base, _ := segment.ParseName(name)
 	if w := l.tail.writer; w != nil && w.Header().BaseOffset == base {
@@ -86,7 +87,7 @@ func (l *Log) headerOf(name string) (h *segment.FileHeader, whole bool) {
 	return v.Header, false
 }
 
-// healMetadataFile writes one of them anew, if it is damaged.
+// healMetadataFile rewrites a metadata file if it is corrupt.
 func (l *Log) healMetadataFile(ctx context.Context, a *corruptFile, opts HealOptions) error {
 	l.takeSuspicion(a)
 	wrong, err := l.checkMetadataFile(a.name)
@@ -119,7 +120,7 @@ func (l *Log) healMetadataFile(ctx context.Context, a *corruptFile, opts HealOpt
 	return l.WriteCheckpoint()
 }
 
-// rewriteHeader writes a header file from memory, and from the segment before it.
+// rewriteHeader rebuilds a header file from memory and from the previous segment.
 func (l *Log) rewriteHeader(ctx context.Context, name string, opts HealOptions) error {
 	base, _ := segment.ParseName(name)
 	v := l.viewAt(base)
@@ -130,7 +131,8 @@ func (l *Log) rewriteHeader(ctx context.Context, name string, opts HealOptions) 
 			return err
 		}
 	}
-	// Only now that there is another: one that cannot be opened is moved.
+	// Quarantine it only now that a replacement exists, because an unreadable file is moved, not
+	// copied.
 	if err := l.quarantine(ctx, name, opts.Quarantine); err != nil {
 		return l.failHealing(err)
 	}
@@ -149,8 +151,8 @@ func (l *Log) rewriteHeader(ctx context.Context, name string, opts HealOptions) 
 	return nil
 }
 
-// deriveHeader gives a slim header back the state as of its start: that of the segment before
-// it, and what the entries there made of that.
+// deriveHeader restores what withoutState dropped from a header, by replaying the previous
+// segment's entries on that segment's state.
 func (l *Log) deriveHeader(h segment.FileHeader) (*segment.FileHeader, error) {
 	if h.BaseIndex == 1 {
 		return &h, nil

@@ -11,17 +11,18 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Repair is what can be done for a damaged replica without its peers, while nobody has it open.
-// Its files say much twice, so any one of manifest, checkpoint, headers and indexes can be derived
-// from the others (repairplan.go). Frames cannot: they can only be given up (segment.LossyRepair).
+// Repair is a plan to repair a corrupt replica offline, without its peers and while no process has
+// it open. A log's files are redundant, so any one of the manifest, the checkpoint, the headers and
+// the indexes can be derived from the others. Frames cannot be derived, only given up (see
+// segment.LossyRepair).
 type Repair struct {
-	// Files are the names of those that are written anew, ascending; none if nothing is wrong.
+	// Files names the files to be rewritten, sorted. It is empty if nothing is wrong.
 	Files []string
-	// Lost are the frames that are given up, ascending. It is no longer a copy of any other
-	// replica's log then, and must never speak to one.
+	// Lost lists the frames to be given up, in order. The log then differs from every other
+	// replica's, and must never replicate with one.
 	Lost []Loss
-	// Unsure says that the end or the start of the log was taken from the files that happen to be
-	// there: the manifest is new, or the last header.
+	// Unsure is set if the log's start or end was inferred from the files that happen to exist,
+	// because the manifest or the last header is rebuilt.
 	Unsure bool
 
 	options    Options
@@ -32,12 +33,12 @@ type Repair struct {
 
 // Loss is a run of frames that is given up.
 type Loss struct {
-	// First is the offset of its first record, and Next that behind its last: First if it had none,
-	// -1 if it is the end of the log, and nobody knows.
+	// First and Next bound the lost records as [First, Next). They are equal if the frames had no
+	// records. Next is -1 if the loss is at the end of the log and its extent is unknown.
 	First, Next segment.Offset
 }
 
-// repairedSegment is a segment as it will be.
+// repairedSegment is a segment as it will be after the repair.
 type repairedSegment struct {
 	segmentRef
 	header  *segment.FileHeader  // nil until it is derived
@@ -47,11 +48,12 @@ type repairedSegment struct {
 
 func (r *Repair) renews(name string) bool { return slices.Contains(r.Files, name) }
 
-// Do repairs the folder, durably; the package comment has the order. keep must make a durable copy
-// of a file, named from the folder, if it is there. After an error a new plan goes on.
+// Do durably repairs the directory, in the order that the package comment gives. keep must make a
+// durable copy of a file, if it exists; the name is relative to the directory. After an error, make
+// a new plan to continue.
 func (r *Repair) Do(keep func(name string) error) error {
 	o, kept := r.options, slices.Clone(r.Files)
-	if r.renews(manifestName) { // it may have been that of a switch
+	if r.renews(manifestName) { // the lost manifest may have marked a switch
 		staged, _ := o.FS.List(filepath.Join(o.Dir, stagingName))
 		for _, name := range staged {
 			kept = append(kept, filepath.Join(stagingName, name))
@@ -79,7 +81,7 @@ func (r *Repair) Do(keep func(name string) error) error {
 	return finishSwitch(o.FS, o.Dir, r.manifest)
 }
 
-// stage writes the new files of a segment into the staging folder.
+// stage writes the new files of a segment into the staging directory.
 func (r *Repair) stage(s *repairedSegment) error {
 	write := func(frames io.Reader, index []byte) error {
 		contents := []io.Reader{frames, bytes.NewReader(index), bytes.NewReader(s.header.Encode())}
@@ -93,7 +95,7 @@ func (r *Repair) stage(s *repairedSegment) error {
 		}
 		return nil
 	}
-	if s.lossy == nil { // the next start makes an empty index anew
+	if s.lossy == nil { // the next start rebuilds an empty index
 		return write(nil, nil)
 	}
 	return s.lossy.Frames(func(frames io.Reader) error { return write(frames, s.lossy.Index()) })

@@ -13,13 +13,13 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// planner goes through a damaged replica from its first frame to its last.
+// planner walks a corrupt replica from its first frame to its last.
 type planner struct {
 	*Repair
 	sole       bool
 	soleConfig []byte              // see PlanRepair
-	terms      []segment.TermStart // the longest table that any file has
-	prevState  *segment.FileHeader // the state behind the segment before; nil if that is not known
+	terms      []segment.TermStart // the longest table of terms in any file
+	prevState  *segment.FileHeader // the state after the previous segment; nil if unknown
 	trims      []trimAt
 }
 
@@ -29,9 +29,10 @@ type trimAt struct {
 	index segment.Index
 }
 
-// PlanRepair reads a replica's folder, which must be that of o.Identity, and changes nothing. alone
-// is nil unless no other log counts, so that all its entries will be committed: then it is the
-// configuration of a group of this replica alone. The error says why there is no repair.
+// PlanRepair reads a replica's directory, which must belong to o.Identity, and changes nothing.
+// alone is nil unless this is the only log that counts, so that all its entries will be committed;
+// it is then the configuration of a group with only this replica. An error says why no repair is
+// possible.
 func PlanRepair(ctx context.Context, o Options, alone []byte) (*Repair, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -49,7 +50,7 @@ func PlanRepair(ctx context.Context, o Options, alone []byte) (*Repair, error) {
 	if err := p.planCheckpoint(); err != nil {
 		return nil, err
 	}
-	// A power cut may take the last index. That is no damage, but a switch needs every file.
+	// A power cut may lose the last index. That is not corruption, but a switch needs every file.
 	index := segment.IndexName(p.segments[len(p.segments)-1].base)
 	if _, err := o.FS.Stat(filepath.Join(o.Dir, index)); errors.Is(err, fs.ErrNotExist) && len(p.Files) > 0 {
 		p.Files = append(p.Files, index)
@@ -58,7 +59,7 @@ func PlanRepair(ctx context.Context, o Options, alone []byte) (*Repair, error) {
 	for _, s := range p.segments {
 		p.manifest.segments = append(p.manifest.segments, s.segmentRef)
 	}
-	for _, t := range p.trims { // a start does not see those below the checkpoint again
+	for _, t := range p.trims { // a start does not replay trims below the checkpoint
 		if t.index <= p.checkpoint.Index {
 			p.manifest.start, p.manifest.through = max(p.manifest.start, t.Start), max(p.manifest.through, t.Through)
 		}
@@ -68,14 +69,14 @@ func PlanRepair(ctx context.Context, o Options, alone []byte) (*Repair, error) {
 	return p.Repair, nil
 }
 
-// readMetadataFiles reads what is left of manifest, checkpoint and headers.
+// readMetadataFiles reads what is left of the manifest, the checkpoint and the headers.
 func (p *planner) readMetadataFiles() error {
 	o := p.options
 	names, err := o.FS.List(o.Dir)
 	if err != nil {
 		return err
 	}
-	for _, name := range names { // what the user may not read is not lost
+	for _, name := range names { // a file without read permission is not lost
 		if _, err := vfs.ReadFile(o.FS, filepath.Join(o.Dir, name), 0); errors.Is(err, fs.ErrPermission) {
 			return err
 		}
@@ -99,7 +100,8 @@ func (p *planner) readMetadataFiles() error {
 	return nil
 }
 
-// planManifest takes the manifest if it names what is there, and else the segments that are.
+// planManifest keeps the manifest if it matches the files, and otherwise lists the segments that
+// exist.
 func (p *planner) planManifest(names []string) error {
 	o := p.options
 	m, err := readManifest(o.FS, o.Dir)
@@ -130,7 +132,7 @@ func (p *planner) planManifest(names []string) error {
 	return nil
 }
 
-// planSegment decides on the three files of a segment.
+// planSegment decides what happens to the three files of a segment.
 func (p *planner) planSegment(n int) error {
 	o, s, least := p.options, p.segments[n], p.leastEnd(n)
 	if err := p.planHeader(n, least); err != nil {
@@ -141,7 +143,7 @@ func (p *planner) planSegment(n int) error {
 		return err
 	}
 	frames, index := p.checkFiles(s, least, lossy)
-	if !frames && len(lossy.Lost) > 0 { // in a last write that the next start cuts
+	if !frames && len(lossy.Lost) > 0 { // in a last write, which the next start truncates
 		return nil
 	}
 	end, err := p.follow(s, lossy)
@@ -178,7 +180,7 @@ func (p *planner) lose(first, next segment.Offset) {
 	p.Lost = append(p.Lost, Loss{First: first, Next: next})
 }
 
-// leastEnd is how far other files say that a segment goes.
+// leastEnd returns how far a segment must reach according to other files.
 func (p *planner) leastEnd(n int) segment.Place {
 	if n+1 < len(p.segments) {
 		return segment.Place{Index: p.segments[n+1].index, Offset: p.segments[n+1].base}
@@ -189,8 +191,8 @@ func (p *planner) leastEnd(n int) segment.Place {
 	return segment.Place{}
 }
 
-// checkFiles says whether a segment's frames, and whether its index, are damaged. What a crash may
-// have done to the last one is left to the next start.
+// checkFiles reports whether a segment's frames and its index are corrupt. What a crash may have
+// done to the last segment is left to the next start.
 func (p *planner) checkFiles(s *repairedSegment, least segment.Place, lossy *segment.LossyRepair) (frames, index bool) {
 	o := p.options
 	how := segment.RecoverOptions{SameBoot: o.SameBoot, CleanStop: o.CleanStop, From: least}
@@ -211,7 +213,8 @@ func (p *planner) checkFiles(s *repairedSegment, least segment.Place, lossy *seg
 	return frames, index
 }
 
-// planHeader derives a header that is lost, or has lost its seal; the frames complete the seal.
+// planHeader derives a header that is lost or has lost its seal. The seal is completed from the
+// frames later.
 func (p *planner) planHeader(n int, next segment.Place) error {
 	s, last := p.segments[n], n == len(p.segments)-1
 	name, derived := segment.HeaderName(s.base), s.header == nil
@@ -237,8 +240,8 @@ func (p *planner) planHeader(n int, next segment.Place) error {
 	return (&logSegment{base: s.base, index: s.index, header: h}).follows(&logSegment{header: p.segments[n-1].header})
 }
 
-// startOf is a header without a seal. It is partial where the entries before it are gone: it
-// knows no producer then, and perhaps no configuration, which a start takes from the checkpoint.
+// startOf derives a header without a seal. It is partial if the earlier entries are gone: it then
+// has no producers and perhaps no configuration, which a start takes from the checkpoint.
 func (p *planner) startOf(s *repairedSegment) (h *segment.FileHeader, partial bool) {
 	if h = p.prevState; h == nil {
 		h, partial = &segment.FileHeader{BaseIndex: s.index, PrevTerm: p.termBefore(s.index)}, s.index != 1
@@ -252,7 +255,7 @@ func (p *planner) startOf(s *repairedSegment) (h *segment.FileHeader, partial bo
 	return h, partial
 }
 
-// termBefore is the term of the entry before an index.
+// termBefore returns the term of the entry before an index.
 func (p *planner) termBefore(index segment.Index) (term segment.Term) {
 	for _, t := range p.terms {
 		if t.Index < index {
@@ -262,14 +265,14 @@ func (p *planner) termBefore(index segment.Index) (term segment.Term) {
 	return term
 }
 
-// follow goes through a segment as it will be, for the state behind it, its trims, and the new
-// place of the checkpoint.
+// follow walks a segment as it will be after the repair, to find the state after it, its trims, and
+// the checkpoint's new position.
 func (p *planner) follow(s *repairedSegment, lossy *segment.LossyRepair) (segment.Cursor, error) {
 	state := newStateWalk(s.header, p.options.MaxProducers)
 	end, err := lossy.Walk(func(v segment.Visited, behind segment.Cursor) {
 		state.visit(v)
 		if v.Kind == segment.KindTrim {
-			trim, _ := segment.DecodeTrim(v.Content) // or it trims nothing
+			trim, _ := segment.DecodeTrim(v.Content) // a malformed trim trims nothing
 			trim.Start, trim.Through = min(trim.Start, behind.Offset), min(trim.Through, v.Index)
 			p.trims = append(p.trims, trimAt{trim, v.Index})
 		}
@@ -284,9 +287,9 @@ func (p *planner) follow(s *repairedSegment, lossy *segment.LossyRepair) (segmen
 	return end, err
 }
 
-// planCheckpoint replaces one that is lost, or names a segment that is gone, by a header's state.
-// It must name what is committed. Of a replica among others that is only known of what was trimmed
-// or compacted, and the next start follows all the rest.
+// planCheckpoint derives a checkpoint from a header if it is lost or names a missing segment. A
+// checkpoint may cover only committed entries. For a replica with peers, only trimmed or compacted
+// entries are known to be committed, and the next start replays all the rest.
 func (p *planner) planCheckpoint() error {
 	plain := slices.DeleteFunc(slices.Clone(p.segments), func(s *repairedSegment) bool { return s.header.Compacted != nil })
 	if c := p.checkpoint; c != nil && slices.ContainsFunc(plain, func(s *repairedSegment) bool { return s.base == c.base }) {

@@ -13,9 +13,10 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// quarantine puts a damaged file into the quarantine, durably, as TOPIC-FOLDER-CHECKSUM-NAME: an
-// attempt that is repeated leaves one. It is copied, not moved: after a crash between two renames
-// the replica would lack its sound frames too. Only one that cannot be opened is moved.
+// quarantine durably copies a corrupt file into the quarantine directory. It names the copy
+// TOPIC-DIRECTORY-CHECKSUM-NAME, so that a retry leaves only one. It does not move the file,
+// because a crash between two renames would cost the replica its intact frames too. Only a file
+// that cannot be opened is moved.
 func (l *Log) quarantine(ctx context.Context, name, quarantine string) error {
 	fsys, path := l.options.FS, filepath.Join(l.options.Dir, name)
 	old, err := segment.OpenRemains(fsys, path)
@@ -28,7 +29,7 @@ func (l *Log) quarantine(ctx context.Context, name, quarantine string) error {
 	if _, err := io.Copy(sum, content()); err != nil {
 		return err
 	}
-	if old.Lost != nil { // nothing else tells two of them apart
+	if old.Lost != nil { // nothing else distinguishes two unreadable files
 		fmt.Fprint(sum, l.options.Clock())
 	}
 	kept := filepath.Join(quarantine, fmt.Sprintf("%.128s-%s-%08x-%s", l.identity.Topic, filepath.Base(l.options.Dir), sum.Sum32(), name))
@@ -45,7 +46,8 @@ func (l *Log) quarantine(ctx context.Context, name, quarantine string) error {
 		return hideNoSpace(fsys.SyncDir(quarantine))
 	}
 	if err := vfs.CopyFile(fsys, kept, content()); err != nil {
-		return errors.Join(err, removeIfThere(fsys, kept+vfs.TempSuffix)) // no start tidies up there
+		// No start cleans up there.
+		return errors.Join(err, removeIfThere(fsys, kept+vfs.TempSuffix))
 	}
 	return nil
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// metadataFileCost is what a small file counts for Scrub's pace, in bytes.
+// metadataFileCost is how many bytes a metadata file counts for in Scrub's pacing.
 const metadataFileCost = 4 << 10
 
-// Scrub reads all files of the log, the segments from an offset on, and leaves what it finds to
-// Heal (Options.Damaged, Health). pace is told of what was read, with the offset from which a
-// later call would go on; it may wait, with no lock held, and its error ends the call. Frames and
-// indexes do not stay in the page cache, see vfs.ReadOnce.
+// Scrub reads the log's metadata files and its segments from an offset on, and leaves any
+// corruption to Heal (see Options.Damaged and Health). It calls pace with the bytes read and the
+// offset at which a later call would resume. pace may block, with no lock held, and its error ends
+// the scrub. Frames and indexes do not stay in the page cache; see vfs.ReadOnce.
 func (l *Log) Scrub(from segment.Offset, pace func(at segment.Offset, bytes int64) error) error {
 	paced := func(at segment.Offset, bytes int64) error {
 		if l.stopping.Load() {
@@ -63,7 +63,7 @@ type verifyView struct {
 	truncations uint64
 }
 
-// viewAt is the segment that holds an offset, or the first.
+// viewAt returns a view of the segment that holds an offset, or of the first segment.
 func (l *Log) viewAt(offset segment.Offset) verifyView {
 	l.mu.RLock()
 	p := l.segments[max(0, sort.Search(len(l.segments), func(n int) bool { return l.segments[n].base > offset })-1)]
@@ -79,7 +79,7 @@ func (l *Log) viewAt(offset segment.Offset) verifyView {
 	return v
 }
 
-// outdated reports whether more has happened to a segment since a view than appends.
+// outdated reports whether anything but appends has changed a segment since the view was taken.
 func (l *Log) outdated(v *verifyView) bool {
 	if v.seg == nil || l.files.isGone(v.seg) || !l.has(v.seg) {
 		return true
@@ -89,9 +89,9 @@ func (l *Log) outdated(v *verifyView) bool {
 	return v.seg.header.Seal != v.Header.Seal || v.Header.Seal == nil && l.truncations != v.truncations
 }
 
-// Glance looks whether the last entry is in the file that has the segment's name. If somebody
-// has removed or replaced that, appends and reads go on with the one that is open, and nothing
-// else would tell before the next start. It costs one small read.
+// Glance checks that the last entry is in the file that now has the segment's name. If that file
+// was removed or replaced, appends and reads continue on the open one, and nothing else would
+// notice before the next start. It costs one small read.
 func (l *Log) Glance() {
 	l.mu.RLock()
 	last := l.entryLocked(l.end.index - 1)

@@ -12,9 +12,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Unopened is a log that Open has refused as corrupt. Open needs the header of every frame behind
-// the checkpoint; where the index still says what those were, they can be fetched like any
-// others. That matters most when no replica can be opened, each for other frames.
+// Unopened is a log that Open rejected as corrupt. Open needs the header of every frame after the
+// checkpoint. If the index still identifies those frames, they can be fetched from peers like any
+// others. That matters most when no replica can be opened, each because of different frames.
 type Unopened struct {
 	log    *Log // without segments
 	cause  *CorruptionError
@@ -22,14 +22,14 @@ type Unopened struct {
 	ownEnd bool // see checkEnd
 }
 
-// NewUnopened takes the options and the error of the Open.
+// NewUnopened returns an Unopened for the options and the error of a failed Open.
 func NewUnopened(o Options, cause *CorruptionError) (*Unopened, error) {
 	o, err := o.withDefaults()
 	return &Unopened{log: &Log{options: o, identity: o.Identity}, cause: cause, file: corruptFile{name: cause.File}}, err
 }
 
-// Heal is Log.Heal for the segment that Open has named. Nil says that something was healed, and
-// Open is to be tried again; after an error Heal may be.
+// Heal is Log.Heal for the segment that Open blamed. If it returns nil, something was repaired and
+// the caller should retry Open. After an error the caller may retry Heal.
 func (u *Unopened) Heal(ctx context.Context, opts HealOptions) error {
 	l, a := u.log, &u.file
 	if !a.reported {
@@ -59,12 +59,12 @@ func (u *Unopened) Heal(ctx context.Context, opts HealOptions) error {
 	if len(left) == len(a.found.Ranges) {
 		return l.recordUnrepaired(a, left)
 	}
-	// The new file is in the folder by now. If that is set aside later, the rename fails.
+	// The new file is in the directory by now. If that is quarantined later, the rename fails.
 	if now, err := ReadIdentity(a.view.FS, a.view.Dir); err != nil || matches(l.identity, now) != nil {
 		return errors.Join(ErrChanged, err)
 	}
 	err = l.prepare(ctx, a, m, length, opts)
-	a.reported = !errors.Is(err, segment.ErrUnread) // else it is examined again
+	a.reported = !errors.Is(err, segment.ErrUnread) // otherwise it is verified again
 	if err == nil && endLost {
 		err = l.LoseEnd()
 	}
@@ -80,7 +80,7 @@ func (u *Unopened) Heal(ctx context.Context, opts HealOptions) error {
 	return nil
 }
 
-// verify finds the damaged ranges, if it is a file of frames that has a header.
+// verify finds the corrupt ranges, if the file is a .log file with a readable header.
 func (u *Unopened) verify(ctx context.Context, opts HealOptions) error {
 	o, a := &u.log.options, &u.file
 	base, ours := segment.ParseName(a.name)
@@ -105,10 +105,11 @@ func (u *Unopened) verify(ctx context.Context, opts HealOptions) error {
 	return err
 }
 
-// checkEnd says how long the new file is. Nothing proves what follows the last index entry of the
-// last segment, and damage that reaches up to that may go on behind it. If nothing is there,
-// acknowledged frames may have been; if something is, it may be another log's, and fit, unless
-// another replica goes on with the same frame.
+// checkEnd returns the length of the new file, and whether the log's end is lost. Nothing proves
+// what follows the last index entry of the last segment, and corruption that reaches that entry may
+// continue past it. If nothing follows, acknowledged frames may be missing. If something follows,
+// it may come from another log and fit by chance, unless another replica continues with the same
+// frame.
 func (u *Unopened) checkEnd(sources []segment.Source) (length int64, lost bool, err error) {
 	v := &u.file.view
 	if v.Header.Seal != nil {
@@ -136,8 +137,8 @@ func (u *Unopened) checkEnd(sources []segment.Source) (length int64, lost bool, 
 	return file.Size, false, nil
 }
 
-// LoseEnd notes, durably, that entries which were acknowledged may be missing at the end of the
-// log, see Recovery.Lost. It is for whoever has opened the log, before anybody else uses it.
+// LoseEnd durably records that acknowledged entries may be missing at the end of the log; see
+// Recovery.Lost. Only the caller of Open may call it, before the log is shared.
 func (l *Log) LoseEnd() error {
 	l.recovery.Lost = true
 	name := filepath.Join(l.options.Dir, lostName)
@@ -145,7 +146,8 @@ func (l *Log) LoseEnd() error {
 	if err == nil {
 		err = file.Close()
 	}
-	if err == nil || errors.Is(err, fs.ErrExist) { // by rename: a name that is there already may not be durable
+	if err == nil || errors.Is(err, fs.ErrExist) {
+		// By rename, because an existing name may not be durable.
 		err = l.options.FS.Rename(name+vfs.TempSuffix, name)
 	}
 	if err == nil {
@@ -157,9 +159,10 @@ func (l *Log) LoseEnd() error {
 	return nil
 }
 
-// ReadUnopenedForRepair is Log.Give from a folder whose log is not open, and needs no manifest.
+// ReadUnopenedForRepair is Log.ReadForRepair for a directory whose log is not open. It needs no
+// manifest.
 func ReadUnopenedForRepair(fsys vfs.FS, dir string, w segment.Want) []byte {
-	names, _ := fsys.List(dir) // whatever fails, there is nothing to give
+	names, _ := fsys.List(dir) // on any failure there is nothing to return
 	for _, name := range slices.Backward(names) {
 		base, ours := segment.ParseName(name)
 		if !ours || name != segment.LogName(base) || base > w.Offset {

@@ -8,11 +8,10 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// times are what is known of the times in the segment being written, in milliseconds
-// since 1970.
+// times holds what is known about a segment's times, in Unix milliseconds.
 type times struct {
 	max         int64 // largest record timestamp, -1 without records
-	first, last int64 // wall clock at the first and last append of a record; 0: none yet
+	first, last int64 // wall clock at the first and last append of a record, or 0
 }
 
 func timesOf(w *segment.Writer) times {
@@ -20,11 +19,11 @@ func timesOf(w *segment.Writer) times {
 	return times{max: w.End().MaxTimestamp, first: first, last: last}
 }
 
-// recoverTimes finds out when records were appended to the segment being written, which
-// only a seal says: last is when its file was changed, or now, never too early, though
-// maybe too late: a no-op changed it too. A clock that is behind when a machine boots
-// must not make it old. first is the time of its first record, but neither before the
-// segment before it ended nor after last.
+// recoverTimes estimates the append times of the active segment, since only a seal stores them. The
+// last append is the file's modification time, or now. That is never too early, though it may be
+// too late, because a no-op also modifies the file. A clock that is behind at boot must not make
+// the segment look old. The first append is the first record's timestamp, clamped between the
+// previous segment's last append and this one's.
 func (l *Log) recoverTimes() error {
 	w := l.tail.writer
 	if first, _ := w.Appended(); first == 0 && w.End().Offset > w.Header().BaseOffset {
@@ -33,7 +32,7 @@ func (l *Log) recoverTimes() error {
 			last = l.options.Clock()
 		}
 		record, err := firstTimestamp(w)
-		if isLocalCorruption(l.corruption(err)) { // no reason not to start
+		if isLocalCorruption(l.corruption(err)) { // no reason to fail the start
 			record = -1
 		} else if err != nil {
 			return err
@@ -50,8 +49,7 @@ func (l *Log) recoverTimes() error {
 	return nil
 }
 
-// firstTimestamp is the largest timestamp in a segment's first batch of records, -1
-// without one.
+// firstTimestamp returns the largest timestamp in a segment's first record batch, or -1.
 func firstTimestamp(w *segment.Writer) (int64, error) {
 	if w.End().Offset == w.Header().BaseOffset {
 		return -1, nil
@@ -66,29 +64,28 @@ func firstTimestamp(w *segment.Writer) (int64, error) {
 
 // Retention says which records a log keeps.
 type Retention struct {
-	// Age is how old a segment becomes; negative: for ever.
+	// Age is the age at which a segment expires. Negative means never.
 	Age time.Duration
-	// Bytes is how large the log stays, in bytes of frames; negative: no limit.
+	// Bytes is the size, in bytes of frames, down to which the log is trimmed. Negative means no
+	// limit.
 	Bytes int64
 }
 
-// Expired is the log start that a retention asks for: the offset behind the last of
-// the segments at the front that have expired, the current start where none has. A
-// segment has expired
-//   - by age, when its largest record timestamp and its last append of a record are
-//     both older than that. A timestamp that is in the future counts as the append:
-//     clients may send any time, 1970 and 2100 included, and one record must neither
-//     remove its segment at once nor keep it for ever. The clock of an append may have
-//     been wrong too, see lastAppendLocked;
-//   - by size, when the log without it still has that many bytes.
+// Expired returns the log start that a retention policy calls for: the offset after the last
+// expired segment at the front, or the current start if none has expired. A segment expires
+//   - by age, when its largest record timestamp and its last append of a record are both older than
+//     r.Age. A timestamp in the future counts as the append time: clients may send any time,
+//     including 1970 and 2100, and one record must neither delete its segment at once nor keep it
+//     forever. The clock may have been wrong at an append too; see lastAppendLocked.
+//   - by size, when the log still has r.Bytes without it.
 //
-// Segments with entries above through, which not every member of the group has
-// acknowledged, stay; held says that this kept one. Nothing is read from the disk.
+// Segments with entries above through, which not every member of the group has acknowledged, are
+// kept; held reports whether that kept one. Expired does not read the disk.
 func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start segment.Offset, held bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	start = l.start
-	spare := -r.Bytes // what is there beyond what is to be kept
+	spare := -r.Bytes // bytes in excess of the limit
 	for _, p := range l.segments {
 		if l.boundsLocked(p).next > start {
 			spare += l.lengthLocked(p)
@@ -115,20 +112,20 @@ func (l *Log) Expired(r Retention, now time.Time, through segment.Index) (start 
 	return start, false
 }
 
-// clockSlack is how far a clock may step back, in milliseconds, and still be believed.
+// clockSlack is how far, in milliseconds, the clock may step back and still be trusted.
 const clockSlack = int64(time.Hour / time.Millisecond)
 
-// clockUnset is 2020, in milliseconds: a clock that says less was never set. Its appends cannot
-// be told by the segments before them alone, since those expire.
+// clockUnset is the year 2020 in Unix milliseconds. An earlier time comes from a clock that was
+// never set. Comparing with earlier segments is not enough to detect that, because those expire.
 const clockUnset = 1_577_836_800_000
 
-// appendTimes is what a pass over the segments, from the first on, knows of their append times.
+// appendTimes is the state of a front-to-back pass over the segments' append times.
 type appendTimes struct {
 	now     int64
 	apart   int64 // Options.Clock minus Options.Elapsed
-	earlier int64 // the last append before
-	// doubted: no segment before this one has a first append that is of use any more. Without
-	// it thousands of wrong times would each look at all others, while appends wait.
+	earlier int64 // the latest append time of the earlier segments
+	// doubted is the first segment whose first append time may still be usable. Without it, each of
+	// thousands of wrong times would scan all other segments while appends wait.
 	doubted int
 }
 
@@ -136,10 +133,10 @@ func (l *Log) appendTimes(now time.Time) appendTimes {
 	return appendTimes{now: now.UnixMilli(), apart: l.options.Clock() - l.options.Elapsed()}
 }
 
-// lastAppendLocked is when a segment was appended to last, at the latest. A time in the
-// future, before that of an earlier segment, or from before the clock was set, is wrong; then
-// it is the first append to a later segment that can be believed, or now. Of an append since the
-// log was opened the monotonic clock tells, if the wall clock has leapt forward since.
+// lastAppendLocked returns an upper bound on the time of a segment's last append. A recorded time
+// is wrong if it is in the future, before an earlier segment's, or from an unset clock; the bound
+// is then the first plausible append to a later segment, or now. For an append since Open, the
+// monotonic clock corrects a wall clock that has jumped forward.
 func (l *Log) lastAppendLocked(n int, t *appendTimes) int64 {
 	believed := func(at int64) bool {
 		return at >= t.earlier-clockSlack && at <= t.now && (at >= clockUnset || t.now < clockUnset)
@@ -159,14 +156,14 @@ func (l *Log) lastAppendLocked(n int, t *appendTimes) int64 {
 	return t.now
 }
 
-// bounds are the end of a segment, and its times.
+// bounds holds the end of a segment and its times.
 type bounds struct {
 	next  segment.Offset
 	last  segment.Index
 	times times
 }
 
-// boundsLocked are those of a segment, from memory.
+// boundsLocked returns a segment's bounds from memory.
 func (l *Log) boundsLocked(p *logSegment) bounds {
 	if seal := p.header.Seal; seal != nil && p != l.segments[len(l.segments)-1] {
 		return bounds{seal.NextOffset, seal.LastIndex, times{max: seal.MaxTimestamp, first: seal.FirstAppend, last: seal.LastAppend}}
@@ -174,7 +171,7 @@ func (l *Log) boundsLocked(p *logSegment) bounds {
 	return bounds{l.end.offset, l.end.index - 1, l.written}
 }
 
-// expired is the rule of age.
+// expired reports whether a segment with these times has expired by age.
 func (t times) expired(age time.Duration, now time.Time) bool {
 	if age < 0 {
 		return false
@@ -186,8 +183,8 @@ func (t times) expired(age time.Duration, now time.Time) bool {
 	return now.UnixMilli()-newest > age.Milliseconds()
 }
 
-// Trimmable reports whether a trim through an entry would free the space of segments
-// that are wholly below the log start, which earlier trims had to leave.
+// Trimmable reports whether a trim through an entry would delete segments that are wholly below the
+// log start but that earlier trims had to keep.
 func (l *Log) Trimmable(through segment.Index) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

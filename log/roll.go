@@ -6,9 +6,9 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// roll closes the segment being written and begins the next with entry n of an
-// append. The package comment has the order and what a crash leaves. After an
-// error the last segment may be closed and no other begun; truncateFiles opens it again.
+// roll seals the active segment and starts the next with entry n of an append. The package comment
+// gives the order and what a crash leaves. After an error the last segment may be sealed with no
+// successor; truncateFiles reopens it.
 func (l *Log) roll(a *Append, n int) error {
 	header := l.nextHeader(a, n)
 	w := l.tail.writer
@@ -21,10 +21,10 @@ func (l *Log) roll(a *Append, n int) error {
 	old.header = withoutState(w.Header())
 	l.mu.Unlock()
 	old.sealed.Store(true)
-	l.files.releaseWriter(l.tail.handle) // from now on it is closed when others are needed more
+	l.files.releaseWriter(l.tail.handle) // the cache may now evict it
 	l.tail.writer, l.tail.handle = nil, nil
 
-	// A roll that failed before may have left files of this name; they are not listed.
+	// A failed roll may have left unlisted files of this name.
 	if err := segment.Remove(l.options.FS, l.options.Dir, header.BaseOffset); err != nil {
 		return l.fail("begin segment", err)
 	}
@@ -43,8 +43,9 @@ func (l *Log) roll(a *Append, n int) error {
 	return nil
 }
 
-// abortRoll removes the empty files of a roll that lacked space, since the next one may be at another
-// offset, and returns its error. After a FatalError they stay: the manifest may list them.
+// abortRoll removes the empty files of a roll that ran out of space, because the next roll may be
+// at another offset, and returns cause. After a FatalError the files stay, since the manifest may
+// list them.
 func (l *Log) abortRoll(base segment.Offset, cause error) error {
 	if l.fatal.Load() != nil {
 		return cause
@@ -55,8 +56,8 @@ func (l *Log) abortRoll(base segment.Offset, cause error) error {
 	return cause
 }
 
-// writeSegmentList writes the manifest for a chain of segments, of which those that were
-// trimmed meanwhile are left out.
+// writeSegmentList writes the manifest for a chain of segments, leaving out those that were trimmed
+// meanwhile.
 func (l *Log) writeSegmentList(chain []*logSegment, cut []segment.Offset) error {
 	l.manifestLock.Lock()
 	defer l.manifestLock.Unlock()
@@ -65,8 +66,8 @@ func (l *Log) writeSegmentList(chain []*logSegment, cut []segment.Offset) error 
 	return l.writeManifestLocked(next)
 }
 
-// writeManifestLocked replaces the manifest, under Log.listing. What trims that are applied
-// say goes with it.
+// writeManifestLocked replaces the manifest, including the effect of all applied trims. The caller
+// holds Log.manifestLock.
 func (l *Log) writeManifestLocked(next manifestState) error {
 	l.mu.RLock()
 	next.start, next.through = l.start, l.through
@@ -87,15 +88,15 @@ func (l *Log) writeManifestLocked(next manifestState) error {
 	return nil
 }
 
-// liveSegments is a chain without the segments that were trimmed or swapped.
+// liveSegments returns a chain without the segments that were trimmed or swapped.
 func (l *Log) liveSegments(chain []*logSegment) []*logSegment {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return current(chain, l.segments)
 }
 
-// nextHeader is the header of a segment that begins with entry n of an append: the
-// state as of the entry before, applied or not.
+// nextHeader returns the header of a segment that starts with entry n of an append. It holds the
+// state as of the previous entry, applied or not.
 func (l *Log) nextHeader(a *Append, n int) *segment.FileHeader {
 	end := l.tail.writer.End()
 	l.mu.RLock()
@@ -107,7 +108,7 @@ func (l *Log) nextHeader(a *Append, n int) *segment.FileHeader {
 		Terms:      append([]segment.TermStart(nil), l.terms...),
 		Producers:  l.producers.after(l.unappliedLocked(), a.entries[:n]),
 	}
-	if l.syncsAsync() { // else the first append would have to say so, in a header of its own
+	if l.syncsAsync() { // saves the first append a header rewrite
 		h.RoundLimit = segment.NoRoundLimit
 	}
 	for i := range a.entries[:n] {

@@ -6,26 +6,27 @@ import (
 	"time"
 )
 
-// Rolling says when the segment being written is closed and another begun.
+// Rolling says when the active segment is sealed and a new one started.
 type Rolling struct {
-	// Bytes is its largest size; 1 GiB without, 2 GiB at most.
+	// Bytes is the maximum segment size. Default 1 GiB, at most 2 GiB.
 	Bytes int64
-	// Age is how long after its first record it is closed, before the next append; 0: at no age.
+	// Age is the time after its first record at which a segment is rolled, before the next append.
+	// 0 means never.
 	Age time.Duration
-	// Jitter is the most that is taken off Age, at random for each segment, so that the partitions
-	// of a topic do not all roll, and later expire, in the same moment; Kafka's segment.jitter.ms.
+	// Jitter is the most that is subtracted from Age, at random for each segment, so that a topic's
+	// partitions do not all roll and expire at once (segment.jitter.ms).
 	Jitter time.Duration
 }
 
-// SetRolling replaces Options.SegmentBytes and SegmentAge of a log that is used, from its next
-// append on. It returns at once.
+// SetRolling replaces Options.SegmentBytes and SegmentAge of an open log, from its next append on.
+// It returns at once.
 func (l *Log) SetRolling(r Rolling) {
 	r.Bytes = min(orDefault(max(r.Bytes, 0), defaultSegmentBytes), maxSegmentBytes)
 	l.rolling.Store(&r)
 }
 
-// aged reports whether the segment being written has reached its age. One without a record
-// cannot be closed.
+// aged reports whether the active segment is old enough to roll. A segment without records cannot
+// be sealed.
 func (l *Log) aged(now int64) bool {
 	r, w := l.rolling.Load(), l.tail.writer
 	first, _ := w.Appended()
@@ -34,7 +35,8 @@ func (l *Log) aged(now int64) bool {
 	}
 	age := r.Age
 	if jitter := min(r.Jitter, r.Age); jitter > 0 {
-		// Drawn from what names the segment, it is the same after a restart without being stored.
+		// The jitter is seeded by the segment's identity, so it survives a restart without being
+		// stored.
 		partition := binary.BigEndian.Uint64(l.identity.TopicID[:]) + uint64(l.identity.Partition)
 		age -= time.Duration(rand.NewPCG(partition, uint64(w.Header().BaseOffset)).Uint64() % uint64(jitter))
 	}

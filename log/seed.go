@@ -7,16 +7,17 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// ErrSeedChanged is a seed that its source does not have any more as it was
-// described: the segment at its end was opened again by a cut, or is gone. What was
-// copied stays good; the source is asked for a new description.
+// ErrSeedChanged means that the source no longer has a seed as it was described: a truncation
+// reopened its last segment, or a segment is gone. What was copied stays valid, and the receiver
+// asks for a new description.
 var ErrSeedChanged = errors.New("log: the seed has changed at its source")
 
-// SeedKind is what a file of a seed is. It travels between brokers: never change.
+// SeedKind is the type of a file in a seed. The values are sent between brokers and must never
+// change.
 type SeedKind uint8
 
 const (
-	// SeedHeader is a segment's header file (.hdr), sealed but for the last one.
+	// SeedHeader is a segment's header file (.hdr). All but the last are sealed.
 	SeedHeader SeedKind = 1
 	// SeedFrames is a segment's file of frames (.log).
 	SeedFrames SeedKind = 2
@@ -30,19 +31,19 @@ type SeedFile struct {
 	Kind SeedKind
 	// Size is its length in bytes.
 	Size int64
-	// Sum is the CRC32C of a header file, and the chained checksum of frames (see
-	// segment.Cursor), which the header's seal has as well.
+	// Sum is the CRC32C of a header file. For frames it is their chained checksum (see
+	// segment.Cursor), which the header's seal also has.
 	Sum uint32
 }
 
-// Seed describes the committed beginning of a partition's log as files: all sealed
-// segments up to a checkpoint S, the end of one of them. A replica that has them,
-// and the header of the segment after S, has everything up to S: that header holds
-// raft's configuration, the terms and the producers as of S. Indexes are not among
-// the files; they are made from the frames, as the first time.
+// Seed describes a Raft snapshot of a partition, in the form of files: all sealed segments up to a
+// committed entry S, which is the end of one of them. A replica that has those segments, and the
+// header of the segment after S, has everything up to S, because that header holds raft's
+// configuration, the terms and the producers as of S. Indexes are not copied; the receiver builds
+// them from the frames.
 //
-// Where a trim has removed every sealed segment, S is the base of the log and the
-// header is all there is: the replica begins where its source does.
+// If a trim has removed every sealed segment, S is the base of the log and the header is the only
+// file: the replica starts where its source does.
 type Seed struct {
 	// TopicID is the topic's identity.
 	TopicID segment.TopicID
@@ -54,16 +55,16 @@ type Seed struct {
 	Index segment.Index
 	// Term is the term of entry S.
 	Term segment.Term
-	// Files are, in the order in which they are to be copied: header and frames of
-	// each segment, then the header of the segment after S.
+	// Files lists, in copy order, the header and the frames of each segment, and then the header of
+	// the segment after S.
 	Files []SeedFile
 }
 
-// MaxSeedFiles bounds the files of one seed: more segments than a terabyte in the
-// smallest segments that Kafka allows to be configured sensibly, 16 MiB.
+// MaxSeedFiles bounds the files of one seed. It allows a terabyte in segments of 16 MiB, the
+// smallest sensible size.
 const MaxSeedFiles = 1<<17 + 1
 
-// Bytes is the size of all files, in bytes.
+// Bytes returns the total size of the files.
 func (s *Seed) Bytes() int64 {
 	total := int64(0)
 	for _, f := range s.Files {
@@ -72,8 +73,8 @@ func (s *Seed) Bytes() int64 {
 	return total
 }
 
-// Check says why this cannot be a seed, nil if it can. Only then its sizes and their
-// sum may be relied upon.
+// Check validates the description. Its sizes and their sum can be trusted only if Check returns
+// nil.
 func (s *Seed) Check() error {
 	n := len(s.Files)
 	if n%2 == 0 || n > MaxSeedFiles {
@@ -101,6 +102,6 @@ func (s *Seed) Check() error {
 	return nil
 }
 
-// maxSeedFrames is the most bytes a segment can have: what an index entry's position
-// can hold (a segment without a record takes every frame).
+// maxSeedFrames is the largest possible segment: the range of an index entry's position. (A segment
+// without records accepts any frame, whatever its configured size.)
 const maxSeedFrames = 1<<32 - 1

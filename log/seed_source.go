@@ -14,9 +14,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// SeedSource reads the files of a seed at the replica that gives it. All methods may
-// be called concurrently, also while the log is used; after the log's Close reads
-// fail.
+// SeedSource reads the files of a seed on the sending replica. It is safe for concurrent use, also
+// while the log is in use. Reads fail after the log's Close.
 type SeedSource struct {
 	log      *Log
 	seed     Seed
@@ -26,11 +25,10 @@ type SeedSource struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// OpenSeed describes the log up to the end of a sealed segment as a seed, and opens
-// it for reading: at is the last index of that segment, or 0 for the last sealed
-// segment that is applied, or the base where trims have left none. ErrNotFound says
-// that no applied segment ends there (also when nothing is sealed yet and nothing was
-// trimmed: such a log is short, and raft sends all of it).
+// OpenSeed describes the log up to the end of a sealed segment as a seed, and opens it for reading.
+// at is that segment's last index. With 0 it selects the last applied sealed segment, or the base
+// if trims have left none. ErrNotFound means that no applied segment ends there. That includes a
+// log that was never rolled or trimmed: it is short, and raft sends all of it as entries.
 func (l *Log) OpenSeed(at segment.Index) (*SeedSource, error) {
 	if err := l.usable(); err != nil {
 		return nil, err
@@ -44,7 +42,7 @@ func (l *Log) OpenSeed(at segment.Index) (*SeedSource, error) {
 	}
 	s := &SeedSource{log: l, segments: segments, seed: Seed{
 		TopicID: l.identity.TopicID, Partition: l.identity.Partition, Index: next.index - 1,
-		Start: min(start, next.base), // it may have moved on behind the seed's end
+		Start: min(start, next.base), // the start may have moved past the seed's end
 	}}
 	if err := s.describe(next); err != nil {
 		return nil, err
@@ -52,10 +50,10 @@ func (l *Log) OpenSeed(at segment.Index) (*SeedSource, error) {
 	return s, nil
 }
 
-// seedEndLocked is how many segments a seed that ends at an index has. The segment
-// after it must be there: its header holds the state as of the seed's end. What is
-// applied is committed, and is never cut; a base is applied, since a trim removes
-// nothing else.
+// seedEndLocked returns the number of segments in a seed that ends at an index. The following
+// segment must exist, because its header holds the state as of the seed's end. Applied entries are
+// committed and never truncated. The base is applied too, since a trim removes only applied
+// entries.
 func (l *Log) seedEndLocked(at segment.Index) (n int, found bool) {
 	for n := len(l.segments) - 1; n >= 0; n-- {
 		end := l.segments[n].index - 1
@@ -66,8 +64,8 @@ func (l *Log) seedEndLocked(at segment.Index) (n int, found bool) {
 	return 0, false
 }
 
-// SeedEnd is the newest S at which OpenSeed opens a seed, and the term of that entry;
-// false where there is none.
+// SeedEnd returns the latest S at which OpenSeed can open a seed, and that entry's term, or false
+// if there is none.
 func (l *Log) SeedEnd() (index segment.Index, term segment.Term, found bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -79,7 +77,7 @@ func (l *Log) SeedEnd() (index segment.Index, term segment.Term, found bool) {
 	return h.PrevIndex(), h.PrevTerm, true
 }
 
-// describe reads the headers.
+// describe fills in the seed's description from the header files.
 func (s *SeedSource) describe(next *logSegment) error {
 	for _, p := range s.segments {
 		data, h, err := s.readHeader(p)
@@ -118,12 +116,13 @@ func (l *Log) has(p *logSegment) bool {
 	return slices.Contains(l.segments, p)
 }
 
-// readHeader reads a header file, which is replaced as a whole.
+// readHeader reads a header file. Headers are replaced atomically.
 func (s *SeedSource) readHeader(p *logSegment) ([]byte, *segment.FileHeader, error) {
 	o := s.log.options
 	data, err := vfs.ReadFile(o.FS, filepath.Join(o.Dir, segment.HeaderName(p.base)), segment.MaxMetadataSize)
 	s.log.suspectFor(err)
-	if errors.Is(err, fs.ErrNotExist) || s.log.files.isGone(p) { // after a swap the name is another's
+	if errors.Is(err, fs.ErrNotExist) || s.log.files.isGone(p) {
+		// After a swap, another segment has the name.
 		return nil, nil, fmt.Errorf("%w: segment %d is gone", ErrSeedChanged, p.base)
 	}
 	if err != nil {
@@ -136,8 +135,8 @@ func (s *SeedSource) readHeader(p *logSegment) ([]byte, *segment.FileHeader, err
 	return data, h, nil
 }
 
-// LastSeedRead is when a file of a seed was last read from this log, zero if never. Compact
-// would make its taker begin again.
+// LastSeedRead returns when a file of a seed was last read from this log, or zero if never. A
+// Compact during a transfer would make the receiver start over.
 func (l *Log) LastSeedRead() time.Time {
 	if at := l.lastSeedRead.Load(); at != nil {
 		return *at
@@ -145,13 +144,12 @@ func (l *Log) LastSeedRead() time.Time {
 	return time.Time{}
 }
 
-// Seed is the description.
+// Seed returns the description.
 func (s *SeedSource) Seed() *Seed { return &s.seed }
 
-// ReadAt reads from a file of the seed, by its number in Seed.Files. It reads len(p)
-// bytes, or fewer with io.EOF at the end of the file. ErrSeedChanged says that the
-// file is not what was described. The bytes are as the disk gave them: whoever
-// copies them checks them.
+// ReadAt reads from a file of the seed, given by its position in Seed.Files. It reads len(p) bytes,
+// or fewer with io.EOF at the end of the file. ErrSeedChanged means that the file no longer matches
+// the description. The bytes are not verified; the receiver does that.
 func (s *SeedSource) ReadAt(file int, p []byte, at int64) (int, error) {
 	if err := s.log.usable(); err != nil {
 		return 0, err
@@ -198,7 +196,7 @@ func (s *SeedSource) read(file int, p []byte, at int64) (int, error) {
 		return 0, err
 	}
 	defer s.log.files.release(h)
-	// If a cut has opened the segment again, it goes on behind the seed's end.
+	// If a truncation has reopened the segment, it continues past the seed's end.
 	n, err := vfs.ReadOnce(h.reader.File(), p, at)
 	if n == len(p) {
 		return n, nil

@@ -12,53 +12,52 @@ import (
 )
 
 const (
-	// stagingName is the folder within a replica's own in which a seed is collected.
+	// stagingName is the subdirectory of a replica in which a seed is received.
 	stagingName = "seed"
-	// stagingSync is how many bytes of frames are written between two syncs, so that
-	// one at the end does not hold up the disk for the others.
+	// stagingSync is how many bytes of frames are written between two syncs, so that one large
+	// final sync does not stall other users of the disk.
 	stagingSync = 4 << 20
 )
 
-// Staging is a seed on its way in: the folder "seed" in the replica's own, beside the
-// files of the log that is there, if any, and never part of it. Files are written in
-// the order of Seed.Files; a segment counts once all its frames were read again and
-// found good, and they, its index and its header, in this order, are durable. What a
-// crash leaves is gone on with by the next OpenStaging, also with another seed of the
-// same partition: committed entries do not change, and a segment that was compacted since, or
-// otherwise, has another chain and is copied again, with all behind it.
+// Staging receives a seed into the subdirectory "seed" of a replica. It exists alongside the
+// replica's current log, if any, and is never part of it. Files are written in the order of
+// Seed.Files. A segment is complete once all its frames were read back and verified, and the
+// frames, the index and the header are durable, in this order.
 //
-// Switch makes the collected segments the replica's log. A Staging belongs to one
-// goroutine at a time. An error that is neither ErrNoSpace nor ErrSeedDamaged, nor
-// about the caller's arguments, is a *FatalError: the process has to end.
+// The next OpenStaging resumes from what a crash left, even with another seed of the same
+// partition. Committed entries do not change, and a segment that was compacted since, or
+// differently, has another chained checksum and is copied again, with all later ones.
+//
+// Switch makes the received segments the replica's log. Only one goroutine at a time may use a
+// Staging. Any error other than ErrNoSpace, ErrSeedDamaged or an invalid argument is a *FatalError,
+// after which the process must exit.
 type Staging struct {
 	fsys       vfs.FS
-	dir        string // the replica's
+	dir        string // the replica's directory
 	stagingDir string
 	identity   Identity
 	seed       Seed
 
-	file    int                 // the next one to be written
-	at      int64               // and where
-	header  []byte              // of file, if that is a header, so far
-	current *segment.FileHeader // of the frames under way
-	frames  vfs.File            // open while file is one of frames
-	synced  int64               // of them
+	file    int                 // the next file to write
+	at      int64               // the position in it
+	header  []byte              // bytes received so far, if the file is a header
+	current *segment.FileHeader // header of the frames being received
+	frames  vfs.File            // open while frames are being received
+	synced  int64               // synced bytes of frames
 	end     *segment.Seal       // of the last complete segment
 	refs    []segmentRef        // the complete segments
 	tail    *segment.FileHeader // of the segment after the seed
-	kept    int64               // bytes that were there already
+	kept    int64               // bytes kept from an earlier attempt
 	fatal   *FatalError
 }
 
-// ErrSeedDamaged is a seed whose files are not what they must be: damaged at the
-// source, or on the way, or of another partition. The file that was found bad is
-// forgotten, and asked for again.
+// ErrSeedDamaged means that a seed's files are invalid: corrupted at the source or in transit, or
+// from another partition. The bad file is discarded and requested again.
 var ErrSeedDamaged = errors.New("log: the seed is damaged")
 
-// OpenStaging begins to collect a seed for the replica that o.Identity names in full,
-// or goes on with it. o.Dir need not exist; if it has a manifest, that must be of the
-// same replica. Of o only FS, Dir and Identity are used. The seed was checked with
-// Seed.Check.
+// OpenStaging starts or resumes receiving a seed for the replica that o.Identity fully names. o.Dir
+// need not exist; if it has a manifest, that must be the same replica's. Only FS, Dir and Identity
+// of o are used. The seed must pass Seed.Check.
 func OpenStaging(o Options, seed Seed) (*Staging, error) {
 	s := &Staging{fsys: o.FS, dir: o.Dir, stagingDir: filepath.Join(o.Dir, stagingName), identity: o.Identity, seed: seed}
 	if err := seed.Check(); err != nil {
@@ -86,10 +85,10 @@ func OpenStaging(o Options, seed Seed) (*Staging, error) {
 	return s, nil
 }
 
-// errSwitching is a replica between the commit of a switch and its end: Open ends it.
+// errSwitching means that a switch is committed but not finished. Open finishes it.
 var errSwitching = errors.New("a switch to a seed was not finished")
 
-// RemoveStaging throws away what was collected for a replica; nothing is no error.
+// RemoveStaging discards what was received for a replica, if anything.
 func RemoveStaging(fsys vfs.FS, dir string) error {
 	m, err := readManifest(fsys, dir)
 	if err == nil && m.switching {
@@ -101,7 +100,7 @@ func RemoveStaging(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// makeDir makes the staging folder, and the names on the way to it durable.
+// makeDir durably creates the staging directory and its parents.
 func (s *Staging) makeDir() error {
 	if err := makeDirs(s.fsys, s.dir); err != nil {
 		return err
@@ -112,9 +111,8 @@ func (s *Staging) makeDir() error {
 	return hideNoSpace(s.fsys.SyncDir(s.dir))
 }
 
-// keep finds out which segments of the seed are there already, from its first on, and
-// removes all others. The frames of the first that is not complete are kept too, to
-// be gone on with.
+// keep finds the leading segments of the seed that are already there, and removes all others. It
+// also keeps the frames of the first incomplete segment, to resume from.
 func (s *Staging) keep() error {
 	for s.file+1 < len(s.seed.Files) {
 		there, err := s.keepSegment()
@@ -145,8 +143,8 @@ func (s *Staging) keep() error {
 	return nil
 }
 
-// keepSegment takes the next segment of the seed as copied if its header is there and
-// is the one of these frames. The header proves the rest, see segment.Received.
+// keepSegment counts the seed's next segment as copied if its header exists and matches the seed's
+// frames. The header proves the rest; see segment.Received.
 func (s *Staging) keepSegment() (bool, error) {
 	frames := s.seed.Files[s.file+1]
 	h, err := segment.ReadHeader(s.fsys, s.stagingDir, frames.Base)
@@ -179,8 +177,7 @@ func (s *Staging) count(h *segment.FileHeader) {
 	s.refs = append(s.refs, segmentRef{base: h.BaseOffset, index: h.BaseIndex})
 }
 
-// fits says why a header is not that of these frames behind the last segment, nil if
-// it is.
+// fits returns an error unless a header matches these frames and follows the last segment.
 func (s *Staging) fits(h *segment.FileHeader, frames SeedFile) error {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("%w: header of segment %d: %s", ErrSeedDamaged, frames.Base, fmt.Sprintf(format, args...))
@@ -198,7 +195,7 @@ func (s *Staging) fits(h *segment.FileHeader, frames SeedFile) error {
 	return nil
 }
 
-// follows says why a header is not that of the segment behind the last one.
+// follows returns an error unless a header follows the last complete segment.
 func (s *Staging) follows(h *segment.FileHeader, base segment.Offset) error {
 	if h.TopicID != s.identity.TopicID || h.Partition != s.identity.Partition || h.BaseOffset != base {
 		return fmt.Errorf("it is of topic %s, partition %d, base offset %d", h.TopicID, h.Partition, h.BaseOffset)
@@ -216,8 +213,8 @@ func (s *Staging) follows(h *segment.FileHeader, base segment.Offset) error {
 	return nil
 }
 
-// Next is the place that is to be written next: a file's number in Seed.Files, a
-// position in it, and how many bytes it lacks; false when all is there.
+// Next returns what to write next: a file's position in Seed.Files, the byte position in it, and
+// how many bytes it still lacks. more is false when the seed is complete.
 func (s *Staging) Next() (file int, at, lacks int64, more bool) {
 	if s.file == len(s.seed.Files) {
 		return 0, 0, 0, false
@@ -225,11 +222,11 @@ func (s *Staging) Next() (file int, at, lacks int64, more bool) {
 	return s.file, s.at, s.seed.Files[s.file].Size - s.at, true
 }
 
-// Kept is how many bytes were there already at OpenStaging, and are not copied again.
+// Kept returns how many bytes were kept from an earlier attempt and are not copied again.
 func (s *Staging) Kept() int64 { return s.kept }
 
-// Write adds bytes at the place that Next says, at most what the file lacks. After
-// ErrNoSpace or ErrSeedDamaged Next says where to go on, which may be further back.
+// Write adds bytes at the position that Next returns, at most as many as the file lacks. After
+// ErrNoSpace or ErrSeedDamaged, Next says where to continue, which may be further back.
 func (s *Staging) Write(data []byte) error {
 	if s.fatal != nil {
 		return s.fatal
@@ -243,7 +240,7 @@ func (s *Staging) Write(data []byte) error {
 	return s.writeFrames(data)
 }
 
-// writeHeader collects a header file, which is put on the disk with its frames' end.
+// writeHeader buffers a header file. It is written to disk when its frames are complete.
 func (s *Staging) writeHeader(data []byte) error {
 	f := s.seed.Files[s.file]
 	s.header = append(s.header, data...)
@@ -284,10 +281,9 @@ func (s *Staging) takeTail(h *segment.FileHeader) error {
 	return nil
 }
 
-// openFrames goes on to the frames of a header. What an earlier process has written
-// of them is kept as far as it is good, and written once more, under a name that was
-// set once more: a sync of it may have failed, and then another would do nothing
-// (fsyncgate).
+// openFrames starts on the frames that belong to a header. It keeps the valid prefix that an
+// earlier process wrote, but rewrites it and renames the file again: a sync may have failed, and
+// then another sync would do nothing (fsyncgate).
 func (s *Staging) openFrames(h *segment.FileHeader) error {
 	name := filepath.Join(s.stagingDir, segment.LogName(h.BaseOffset))
 	file, err := s.fsys.Create(name)
@@ -302,7 +298,7 @@ func (s *Staging) openFrames(h *segment.FileHeader) error {
 	}
 	size, err := file.Size()
 	var got segment.Received
-	// Where offsets have gaps, the frames of another compaction would pass for the beginning.
+	// With gaps in the offsets, frames from a different compaction could pass for a valid prefix.
 	if err == nil && size > 0 && h.Compacted == nil {
 		got, err = segment.CheckReceived(file, min(size, h.Seal.Length), h)
 	}
@@ -337,8 +333,7 @@ func (s *Staging) writeFrames(data []byte) error {
 	return s.fail("sync staged segment", hideNoSpace(s.frames.Sync()))
 }
 
-// complete checks the frames of a segment from the first to the last, and makes it
-// count.
+// complete verifies all frames of a segment and makes the segment durable.
 func (s *Staging) complete() error {
 	h := s.current
 	got, err := segment.CheckReceived(s.frames, h.Seal.Length, h)
@@ -352,7 +347,7 @@ func (s *Staging) complete() error {
 		return s.fail("sync staged segment", hideNoSpace(err))
 	}
 	if err := got.Install(s.fsys, s.stagingDir, h); err != nil {
-		s.at-- // so that the last byte is written again, and this done again
+		s.at-- // so that the last byte is written again, which retries this
 		return s.fail("stage segment", err)
 	}
 	err = s.frames.Close()
@@ -362,7 +357,7 @@ func (s *Staging) complete() error {
 	return s.fail("stage segment", err)
 }
 
-// startAgain forgets the segment under way, whose bytes are bad, whoever made them so.
+// startAgain discards the current segment, whose bytes are corrupt.
 func (s *Staging) startAgain() error {
 	err := errors.Join(s.frames.Truncate(0), s.frames.Close())
 	s.frames, s.current = nil, nil
@@ -370,7 +365,8 @@ func (s *Staging) startAgain() error {
 	return s.fail("throw a bad segment away", err)
 }
 
-// hideNoSpace hides a lack of space in the error of a sync: that is no harmless one.
+// hideNoSpace removes ErrNoSpace from the chain of a sync error, because a failed sync is never
+// harmless.
 func hideNoSpace(err error) error {
 	if err != nil && errors.Is(err, ErrNoSpace) {
 		return errors.New(err.Error())
@@ -378,7 +374,7 @@ func hideNoSpace(err error) error {
 	return err
 }
 
-// fail turns an error of a change into what the caller gets, nil into nil.
+// fail returns nil and a harmless ErrNoSpace unchanged, and makes any other error fatal.
 func (s *Staging) fail(op string, err error) error {
 	if err == nil || errors.Is(err, ErrNoSpace) && !errors.Is(err, segment.ErrSync) {
 		return err
@@ -389,7 +385,7 @@ func (s *Staging) fail(op string, err error) error {
 	return s.fatal
 }
 
-// Close ends the use of the folder, which stays as it is.
+// Close releases the staging directory and leaves its content.
 func (s *Staging) Close() error {
 	if s.frames == nil {
 		return nil

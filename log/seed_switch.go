@@ -12,15 +12,14 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Switch makes the collected seed the replica's log, in place of all segments that it
-// has of its own, and with the checkpoint S. The replica's Log must be closed; Open
-// opens the new one. The staging is used up, whatever Switch
-// returns; after ErrNoSpace the log is the old one, or Open makes it the new one.
+// Switch makes the received seed the replica's log, with its checkpoint at S, in place of all its
+// own segments. The replica's Log must be closed; Open opens the new one. The Staging cannot be
+// used afterward, whatever the result. After ErrNoSpace the log is either the old one, or one that
+// Open turns into the new one.
 //
-// What decides is one rename, that of the manifest. It says which segments make the
-// log, and that they are still in the staging folder: Open, in whatever process, moves
-// them from there to their places before it does anything else. So a crash leaves the
-// old log, or the new one, and never files of both.
+// The commit point is one rename, that of the manifest. It lists the log's segments and says that
+// they are still in the staging directory. Open, in any process, moves them into place before it
+// does anything else. So a crash leaves the old log or the new one, never a mix.
 func (s *Staging) Switch() error {
 	if s.fatal != nil {
 		return s.fatal
@@ -45,8 +44,7 @@ func (s *Staging) Switch() error {
 	return s.fail("switch to seed", finishSwitch(s.fsys, s.dir, m))
 }
 
-// fillTail makes what the log has behind the seed: an empty segment, and the
-// checkpoint.
+// fillTail creates what follows the seed: an empty segment, and the checkpoint.
 func (s *Staging) fillTail() error {
 	t := s.tail
 	if err := segment.Remove(s.fsys, s.stagingDir, t.BaseOffset); err != nil {
@@ -63,7 +61,7 @@ func (s *Staging) fillTail() error {
 	return vfs.WriteFile(s.fsys, filepath.Join(s.stagingDir, checkpointName), c.encode())
 }
 
-// droppedBy are the segments of an old manifest that a new one does not list.
+// droppedBy returns the segments of an old manifest that a new one does not list.
 func droppedBy(old, m *manifest) []segment.Offset {
 	gone := slices.Clone(old.dropped)
 	for _, r := range old.segments {
@@ -74,15 +72,13 @@ func droppedBy(old, m *manifest) []segment.Offset {
 	})
 }
 
-// finishSwitch commits a switch, or finds it committed, and carries it out; m is the
-// normal manifest when it returns nil. The old segments are in m.dropped, Open removes
-// them.
+// finishSwitch commits a switch, or finds it committed, and completes it. On success m is an
+// ordinary manifest. The old segments are in m.dropped, and Open removes them.
 //
-// It writes the manifest also where that was read from the disk: the rename of an
-// earlier process may be in memory alone, and no file may be replaced before the
-// manifest that replaces the log is durable. For the same reason a file that is at
-// its place already gets its name once more: a SyncDir makes durable what was
-// renamed since, not what an earlier one failed to.
+// It writes the manifest even if that was just read from disk: an earlier process's rename may
+// exist only in memory, and no file may be replaced before the new manifest is durable. For the
+// same reason it renames files that are already in place again: a SyncDir covers the renames since
+// the last one, not those that an earlier SyncDir failed to make durable.
 func finishSwitch(fsys vfs.FS, dir string, m *manifest) error {
 	if err := writeManifest(fsys, dir, m); err != nil {
 		return err
@@ -102,7 +98,8 @@ func finishSwitch(fsys vfs.FS, dir string, m *manifest) error {
 	}
 	done := *m
 	done.switching = false
-	if err := placeManifest(fsys, dir, &done); err != nil { // until the sync below, Open does the switch again
+	if err := placeManifest(fsys, dir, &done); err != nil {
+		// Until the sync below, Open repeats the switch.
 		return err
 	}
 	*m = done
@@ -115,10 +112,10 @@ func finishSwitch(fsys vfs.FS, dir string, m *manifest) error {
 	return nil
 }
 
-// movingSuffix ends the name of a file of a seed between two renames.
+// movingSuffix marks a file between the two renames that renew its name.
 const movingSuffix = ".moving"
 
-// moveStaged moves a file to its place, where it may be already.
+// moveStaged moves a file into place. If it is there already, it is renamed away and back.
 func moveStaged(fsys vfs.FS, from, to string) error {
 	staged, err := exists(fsys, from)
 	if err != nil {
@@ -137,10 +134,10 @@ func moveStaged(fsys vfs.FS, from, to string) error {
 	return fsys.Rename(to+movingSuffix, to)
 }
 
-// A manifest between the commit of a switch and its end is the new manifest, whole, in
+// While a switch is committed but not finished, the manifest file holds the whole new manifest in
 // an envelope of format segment.FormatSwitch1.
 
-// wrapSwitch is the file of a manifest.
+// wrapSwitch returns the content of the manifest file.
 func wrapSwitch(m *manifest) []byte {
 	if !m.switching {
 		return wrapSwap(m)
@@ -148,7 +145,7 @@ func wrapSwitch(m *manifest) []byte {
 	return segment.Wrap(segment.FormatSwitch1, m.encode())
 }
 
-// unwrapSwitch reads what wrapSwitch wrote. The error is segment.ErrFormat.
+// unwrapSwitch returns the inverse of wrapSwitch. Errors wrap segment.ErrFormat.
 func unwrapSwitch(data []byte) (*manifest, error) {
 	inner, err := segment.Unwrap(segment.FormatSwitch1, data)
 	if err != nil {

@@ -6,22 +6,21 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// errTrimmed is a segment that a trim or a swap removed between the moment when it was
-// looked up and the moment when its files were to be opened.
+// errTrimmed means that a trim or a swap removed a segment between its lookup and the opening of
+// its files.
 var errTrimmed = fmt.Errorf("%w: trimmed meanwhile", ErrOffsetOutOfRange)
 
-// trimLocked applies a trim: the log start moves at once, to the end of what is
-// committed at most. Whole segments below it go with the next Reclaim. Nothing ever
-// moves back, so that applying it again after a restart changes nothing.
+// trimLocked applies a trim. The log start moves at once, at most to the high watermark, and the
+// next Reclaim deletes whole segments below it. Nothing ever moves back, so applying a trim again
+// after a restart changes nothing.
 func (l *Log) trimLocked(t segment.Trim) {
 	l.start = max(l.start, min(t.Start, l.highWatermark))
 	l.through = max(l.through, min(t.Through, l.applied))
 }
 
-// trimmableLocked is how many segments at the front the trims allow to remove, given
-// what a checkpoint names: all of a segment's records are below the log start, all
-// of its entries were acknowledged by every member of the group, and the next start
-// begins in a later segment.
+// trimmableLocked returns how many leading segments may be deleted, given a checkpoint's index. All
+// of such a segment's records are below the log start, every member of the group has acknowledged
+// all of its entries, and the next start begins in a later segment.
 func (l *Log) trimmableLocked(checkpoint segment.Index) int {
 	n := 0
 	for ; n < len(l.segments)-1; n++ {
@@ -34,7 +33,7 @@ func (l *Log) trimmableLocked(checkpoint segment.Index) int {
 	return n
 }
 
-// persistTrim makes the manifest say at least this start and this last entry.
+// persistTrim makes sure that the manifest records at least this start and this through.
 func (l *Log) persistTrim(start segment.Offset, through segment.Index) error {
 	l.manifestLock.Lock()
 	defer l.manifestLock.Unlock()
@@ -44,11 +43,10 @@ func (l *Log) persistTrim(start segment.Offset, through segment.Index) error {
 	return l.writeManifestLocked(l.manifest)
 }
 
-// Reclaim frees the space of what was trimmed: a checkpoint behind it where the last
-// one is not, then the manifest without the segments, then their files. Appends,
-// reads and Apply go on meanwhile; a reader that has a file open keeps it. It may
-// take as long as the disk does, and does nothing where there is nothing to free.
-// For lack of space it fails with ErrNoSpace, and can be called again; any other
+// Reclaim frees the space of trimmed segments. It writes a later checkpoint if needed, then a
+// manifest without the segments, and then deletes their files. Appends, reads and Apply continue
+// meanwhile, and a reader that has a file open keeps it. Reclaim may block on disk for long, and
+// does nothing if there is nothing to free. After ErrNoSpace it can be called again; any other
 // error is a *FatalError.
 func (l *Log) Reclaim() error {
 	l.reclaiming.Lock()
@@ -70,16 +68,16 @@ func (l *Log) Reclaim() error {
 	return l.removeTrimmed()
 }
 
-// Reclaimed reports whether the files of all segments are gone that the trims applied so far
-// allow to remove. It does not wait for the disk.
+// Reclaimed reports whether all segment files that the applied trims allow to be deleted are gone.
+// It does not wait for the disk.
 func (l *Log) Reclaimed() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return !l.unlinking && l.trimmableLocked(l.applied) == 0
 }
 
-// dropTrimmed takes the segments that may go out of the manifest, then out of the
-// log. Their files stay until removeTrimmed or the next start.
+// dropTrimmed removes the deletable segments from the manifest, then from the log. Their files stay
+// until removeTrimmed or the next start.
 func (l *Log) dropTrimmed() error {
 	l.manifestLock.Lock()
 	defer l.manifestLock.Unlock()
@@ -109,9 +107,9 @@ func (l *Log) dropTrimmed() error {
 	return nil
 }
 
-// removeTrimmed unlinks the files of dropped segments, one after the other and under
-// no lock that an append or a reader waits for: with thousands of them, and large
-// ones, it takes its time. When that is durable, the manifest forgets their names.
+// removeTrimmed unlinks the files of dropped segments one by one. That is slow with thousands of
+// large files, so it holds no lock that appends or readers need. Once the removal is durable, their
+// names are dropped from the manifest.
 func (l *Log) removeTrimmed() error {
 	l.manifestLock.Lock()
 	gone := l.manifest.trimmed
@@ -130,8 +128,8 @@ func (l *Log) removeTrimmed() error {
 			return l.fail("remove trimmed segments", err)
 		}
 	}
-	// Also where it ends early: after a clean stop, the next start takes an absent
-	// file for removed.
+	// Sync even after stopping early: a start after a clean stop takes a missing file as durably
+	// removed.
 	if err := l.options.FS.SyncDir(l.options.Dir); err != nil {
 		return l.fail("remove trimmed segments", err)
 	}
@@ -148,9 +146,9 @@ func (l *Log) removeTrimmed() error {
 	return l.writeManifestLocked(next)
 }
 
-// forcesRoll reports whether an entry begins a new segment: a trim of all the records
-// before it, so that their segment can be removed too, or a horizon that says so. Every
-// replica decides this from the entries alone.
+// forcesRoll reports whether an entry starts a new segment: a trim of all earlier records, so that
+// their segment can be deleted too, or a horizon with Roll set. Every replica decides this from the
+// entries alone.
 func (l *Log) forcesRoll(e *entry) bool {
 	asks := e.trim != nil && e.trim.Start >= e.base || e.horizon != nil && e.horizon.Roll
 	return asks && e.base > l.tail.writer.Header().BaseOffset

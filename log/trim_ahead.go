@@ -2,10 +2,10 @@ package log
 
 import "github.com/millrace/millrace/segment"
 
-// TrimAhead applies a trim that the group has committed and this log does not hold yet, as far
-// as records are applied here: for a replica that has no space for the entries before it.
-// Reclaim frees the segments. A checkpoint comes first, so that no manifest has a log start that
-// a crash could leave above the high watermark. The errors are those of WriteCheckpoint.
+// TrimAhead applies a trim that the group has committed but this log does not hold yet, limited to
+// the records applied here. It is for a replica that has no space for the entries before the trim.
+// Reclaim then frees the segments. TrimAhead writes a checkpoint first, so that no crash can leave
+// a manifest whose log start is above the high watermark. Its errors are those of WriteCheckpoint.
 func (l *Log) TrimAhead(t segment.Trim) error {
 	if l.Applied() > l.Checkpoint().Index {
 		if err := l.WriteCheckpoint(); err != nil {

@@ -7,11 +7,11 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TruncateSuffix takes the entries from an index on out of the log. Readers, Info,
-// ReadEntries and the tail cache see that at once; on the disk the next Commit
-// does it, in one step with what it appends. Until then, a crash brings the
-// entries back. An index that is applied, or known to be committed, is
-// ErrCommitted; one behind the end does nothing. Not while an append is open.
+// TruncateSuffix removes the entries from index first on. Readers, Info, ReadEntries and the tail
+// cache see that at once. The next Commit truncates the files, together with its append; until then
+// a crash brings the entries back. It returns ErrCommitted for an entry that is applied or known to
+// be committed, and does nothing for an index past the end. It must not be called while an append
+// is open.
 func (l *Log) TruncateSuffix(first segment.Index) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -36,15 +36,15 @@ func (l *Log) TruncateSuffix(first segment.Index) error {
 	return nil
 }
 
-// NoteCommitted tells the log that everything up to an entry is committed, which
-// it then refuses to cut. Apply says so as well.
+// NoteCommitted records that all entries up to i are committed, so that TruncateSuffix rejects
+// them. Apply implies it.
 func (l *Log) NoteCommitted(i segment.Index) {
 	l.mu.Lock()
 	l.committed = max(l.committed, min(i, l.end.index-1))
 	l.mu.Unlock()
 }
 
-// truncateLocked makes an unapplied entry the one behind the end.
+// truncateLocked removes the entries from first on, which must be unapplied, from memory.
 func (l *Log) truncateLocked(first segment.Index) {
 	l.truncations++
 	end := l.appliedAt
@@ -71,8 +71,8 @@ func (l *Log) truncateLocked(first segment.Index) {
 	l.producers.reset(l.unappliedLocked())
 }
 
-// truncateFiles brings the files in line with the log. The package comment has the order
-// and what a crash leaves. After ErrNoSpace it is still to be made.
+// truncateFiles truncates the files to the end of the log. The package comment gives the order and
+// what a crash leaves. After ErrNoSpace the truncation is still pending.
 func (l *Log) truncateFiles() error {
 	l.mu.RLock()
 	to := l.end
@@ -90,15 +90,15 @@ func (l *Log) truncateFiles() error {
 	} else if err := l.truncateActive(to); err != nil {
 		return err
 	}
-	if t.writer.End().Chain != to.chain { // later index entries would vouch for the damage
+	if t.writer.End().Chain != to.chain { // later index entries would certify the corruption
 		return l.corruption(corruptFileError(segment.LogName(to.seg.base), "the frames before a cut do not fit the chained checksum"))
 	}
 	t.truncatePending = false
 	return nil
 }
 
-// failTruncate is fail for a cut, which has to read what it keeps. Damage there is the end of this
-// replica, not of the process.
+// failTruncate is fail for a truncation, which has to read the frames that it keeps. Corruption
+// there stops this replica, not the process.
 func (l *Log) failTruncate(op string, err error) error {
 	if errors.As(err, new(*segment.DamageError)) {
 		return l.corruption(err)
@@ -106,7 +106,7 @@ func (l *Log) failTruncate(op string, err error) error {
 	return l.fail(op, err)
 }
 
-// truncateActive cuts within the segment being written.
+// truncateActive truncates within the active segment.
 func (l *Log) truncateActive(to logPosition) error {
 	w := l.tail.writer
 	cursor := w.End()
@@ -122,8 +122,7 @@ func (l *Log) truncateActive(to logPosition) error {
 	return nil
 }
 
-// dropSegments takes the segments behind one out of the manifest and removes their
-// files.
+// dropSegments removes the segments after last from the manifest, and deletes their files.
 func (l *Log) dropSegments(last *logSegment) error {
 	t := &l.tail
 	keep := len(t.chain)
@@ -149,13 +148,13 @@ func (l *Log) dropSegments(last *logSegment) error {
 			return l.fail("remove cut segments", err)
 		}
 	}
-	return nil // a removal that a crash undoes is made again by Open, the manifest says so
+	return nil // if a crash undoes a removal, Open repeats it from the manifest
 }
 
-// reopen makes a sealed segment the one being written again, cut at a place.
+// reopen makes a sealed segment the active one again, truncated at a position.
 func (l *Log) reopen(to logPosition) error {
-	// Nobody opens it meanwhile: an index that is shorter than the seal says would
-	// be made anew under the writer's feet.
+	// Keep readers from opening it meanwhile: they would find the index shorter than the seal says,
+	// and rebuild it under the writer.
 	to.seg.opening.Lock()
 	defer to.seg.opening.Unlock()
 	header, err := segment.ReadHeader(l.options.FS, l.options.Dir, to.seg.base)
@@ -165,7 +164,7 @@ func (l *Log) reopen(to logPosition) error {
 	if err != nil {
 		return l.failTruncate("open segment again", asNoSpace(err))
 	}
-	if header.Seal == nil { // taken off by a try that had no space or descriptor for the rest
+	if header.Seal == nil { // removed by an attempt that then ran out of space or descriptors
 		header.Seal = to.seg.header.Seal
 	}
 	w, err := segment.Reopen(l.files.writing(l.options.FS), l.options.Dir, header, to.position, to.term)
@@ -175,7 +174,7 @@ func (l *Log) reopen(to logPosition) error {
 	if l.tail.handle != nil {
 		l.files.releaseWriter(l.tail.handle)
 	}
-	l.files.drop(to.seg) // what readers of the sealed segment know of its end is void
+	l.files.drop(to.seg) // readers of the sealed segment have a stale end
 	l.tail.writer, l.tail.handle = w, l.files.adopt(to.seg, w.Reader())
 	l.mu.Lock()
 	to.seg.header = w.Header()

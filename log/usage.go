@@ -7,29 +7,29 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Usage is what a log takes on the disk. Its JSON is shown to operators: fields may be added, never
+// Usage describes a log's disk usage. Operators see its JSON, so fields may be added but never
 // renamed.
 type Usage struct {
-	// Segments is how many it has, and Compacted how many of them were compacted.
+	// Segments is the number of segments, of which Compacted were compacted.
 	Segments  int `json:"segments"`
 	Compacted int `json:"compacted_segments"`
-	// ActiveBytes is the size of the frames in the segment that is written.
+	// ActiveBytes is the size of the frames in the active segment.
 	ActiveBytes int64 `json:"active_bytes"`
-	// SampledBytes is the size of some batches, and SampledPlainBytes that of the same without
+	// SampledBytes is the size of some sampled batches, and SampledPlainBytes their size without
 	// compression.
 	SampledBytes      int64 `json:"sampled_bytes"`
 	SampledPlainBytes int64 `json:"sampled_plain_bytes"`
 }
 
 const (
-	// sampleBytes is how much is read at each place, or one larger batch.
+	// sampleBytes is how much is read per sample, unless one batch is larger.
 	sampleBytes = 16 << 10
-	// maxSampleInflated bounds the bytes of one batch; one that has more is left out.
+	// maxSampleInflated bounds a sampled batch's uncompressed size. Larger batches are skipped.
 	maxSampleInflated = 32 << 20
 )
 
-// Usage counts the segments, and reads as a consumer would at some places, evenly spread over the
-// offsets, until ctx ends. Nothing is counted for it when records are appended.
+// Usage counts the segments, and samples batches at the given number of evenly spread offsets until
+// ctx ends. Sampling keeps this accounting off the append path.
 func (l *Log) Usage(ctx context.Context, places int) Usage {
 	l.mu.RLock()
 	u := Usage{Segments: len(l.segments), Compacted: compactedPrefix(l.segments), ActiveBytes: l.end.position}
@@ -37,7 +37,7 @@ func (l *Log) Usage(ctx context.Context, places int) Usage {
 	l.mu.RUnlock()
 	for n, next := 0, start; n < places && next < end && ctx.Err() == nil; n++ {
 		slice, err := l.Read(max(next, start+(end-start)*segment.Offset(n)/segment.Offset(places)), end, sampleBytes, true)
-		if err != nil { // trimmed meanwhile, or damaged
+		if err != nil { // trimmed meanwhile, or corrupt
 			continue
 		}
 		u.sample(ctx, slice)

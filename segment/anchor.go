@@ -5,45 +5,47 @@ import (
 	"hash/crc32"
 )
 
-// A frame's own CRC covers neither its offset nor its term, and says nothing of whether it
-// belongs where it is. The chain does, and it is known at some places without a look at the
-// frames: at the start of a segment, at its index entries, at its seal, and where a log has
-// entries in memory. These are the anchors, written as IndexEntry. The frames between two
-// neighbours are a stretch.
+// A frame's own CRC covers neither its offset nor its term, and does not show whether the frame is
+// in the right place. The chained checksum does (see Cursor). Its value is known at some positions
+// without reading frames: at the start of a segment, at its index entries, at its seal, and where a
+// log has entries in memory. These positions are called anchors, and are represented as IndexEntry.
+// The frames between two neighboring anchors are called a stretch.
 //
-// A frame is sound if the headers of its stretch lead from the one anchor to the other, and its
-// CRC is right. So damage to records costs their frame, and damage to a header its stretch.
+// A frame is valid if the headers of its stretch chain from one anchor to the other, and its own
+// CRC matches. So corrupt records invalidate their frame, and a corrupt header invalidates its
+// stretch.
 
-// errChain is a stretch whose frames are not those that were written there.
+// errChain means that a stretch's frames are not those that were written there.
 var errChain = batchErrorf(Corrupt, "the frames do not fit the chained checksum")
 
-// Chained is the chain behind a frame, given that before it.
+// Chained extends the running CRC32C with the frame's header and returns it.
 func Chained(chain uint32, frame []byte) uint32 {
 	return crc32.Update(chain, castagnoli, frame[:HeaderSize])
 }
 
-// anchor is the cursor's place.
+// anchor returns the cursor's position as an anchor.
 func (c Cursor) anchor() IndexEntry { return c.entry() }
 
-// reached reports whether the cursor has come to an anchor, over the right frames.
+// reached reports whether the cursor is at an anchor, with the matching checksum.
 func (c *Cursor) reached(to IndexEntry) bool { return c.Position == to.Position && c.Chain == to.Chain }
 
-// SealedEnd is the anchor behind the last frame of a sealed segment.
+// SealedEnd returns the anchor after the last frame of a sealed segment.
 func (h *FileHeader) SealedEnd() IndexEntry {
 	s := h.Seal
 	return IndexEntry{Index: h.EndIndex(), Offset: s.NextOffset, Position: s.Length, MaxTimestamp: s.MaxTimestamp, Chain: s.Chain}
 }
 
-// headerWalk goes over the headers of frames.
+// headerWalk iterates over frame headers.
 type headerWalk struct {
 	scanner *Scanner
 	at      Cursor
 	due     []IndexEntry
-	// visit is called with the scanner before a frame and at behind it. May be nil.
+	// visit is called for each frame, with the scanner before the frame and at after it. May be
+	// nil.
 	visit func(before Cursor, h Header) error
 }
 
-// until goes on to a position. The error is for badFrame.
+// until advances to a position. Its error is meant for badFrame.
 func (p *headerWalk) until(position int64) error {
 	for p.at.Position < position {
 		before := p.at
@@ -67,7 +69,7 @@ func (p *headerWalk) until(position int64) error {
 	return nil
 }
 
-// reach goes on to an anchor, and compares.
+// reach advances to an anchor and compares the checksum.
 func (p *headerWalk) reach(to IndexEntry) error {
 	err := p.until(to.Position)
 	if err == nil && !p.at.reached(to) {
@@ -76,11 +78,11 @@ func (p *headerWalk) reach(to IndexEntry) error {
 	return err
 }
 
-// stretch is the last anchor below end for which before is true (see IndexFile.Find), and the
-// next. Where the index is bad they are further apart.
+// stretch returns the last anchor below end for which before is true (see IndexFile.Find), and the
+// next anchor. They are further apart where the index is corrupt.
 func (r *Reader) stretch(end IndexEntry, before func(IndexEntry) bool) (from Cursor, to IndexEntry, err error) {
 	from, to = r.header.Start(), end
-	_, err = r.index.Find(func(e IndexEntry) bool { // a search closes in from both sides
+	_, err = r.index.Find(func(e IndexEntry) bool { // the binary search closes in from both sides
 		switch {
 		case e.Position >= end.Position:
 		case before(e):
@@ -98,11 +100,11 @@ func (r *Reader) stretch(end IndexEntry, before func(IndexEntry) bool) (from Cur
 	return from, to, err
 }
 
-// MetBadIndex reports whether a check has met a bad index entry since the last call.
+// MetBadIndex reports whether a check has hit a corrupt index entry since the last call.
 func (r *Reader) MetBadIndex() bool { return r.badIndex.Load() && r.badIndex.Swap(false) }
 
-// Vouch proves the headers over which a cursor has come, by going on to the next anchor.
-// That is end at the latest. Wrong ones are a *DamageError.
+// Vouch verifies the headers that a cursor has passed, by continuing to the next anchor, which is
+// end at the latest. It returns a *DamageError if they are wrong.
 func (r *Reader) Vouch(c Cursor, end IndexEntry) (err error) {
 	to := end
 	if c.Position < end.Position {
@@ -117,9 +119,9 @@ func (r *Reader) Vouch(c Cursor, end IndexEntry) (err error) {
 	return nil
 }
 
-// Check is a *DamageError unless whole frames that were read from a position are sound. end is
-// an anchor at or behind their end, beyond which nothing is read. internal is the first internal
-// frame among them; its position is -1 without one.
+// Check verifies whole frames that were read from a position, and returns a *DamageError if they
+// are corrupt. end is an anchor at or after their end; nothing beyond it is read. internal is the
+// first internal frame among them, with position -1 if there is none.
 func (r *Reader) Check(position int64, frames []byte, end IndexEntry) (internal Internal, err error) {
 	internal.Position = -1
 	from, _, err := r.stretch(end, func(e IndexEntry) bool { return e.Position <= position })
@@ -144,8 +146,8 @@ func (r *Reader) Check(position int64, frames []byte, end IndexEntry) (internal 
 	return internal, r.Vouch(p.at, end)
 }
 
-// checkNext is the header of the first of some frames, if that is whole, may come next, and has the
-// right CRC.
+// checkNext returns the header of the first frame, and an error unless that frame is complete, has
+// a valid CRC, and may follow the cursor.
 func (c *Cursor) checkNext(frames []byte) (Header, error) {
 	h, err := DecodeHeader(frames)
 	if err != nil {
@@ -157,27 +159,30 @@ func (c *Cursor) checkNext(frames []byte) (Header, error) {
 	return h, c.Fits(h)
 }
 
-// Want names frames in a way that holds on every replica, wherever its segments end.
+// Want identifies a range of frames in a way that is valid on every replica, wherever its segments
+// end.
 type Want struct {
-	// Index is the Raft index of the first. With 0, and in a compacted segment, it is the first
-	// batch that ends behind Offset, and internal frames are left out.
+	// Index is the Raft index of the first frame. If it is 0, and in a compacted segment, the range
+	// starts with the first batch that ends after Offset, and omits internal frames.
 	Index Index
-	// Offset is the base offset of the first.
+	// Offset is the base offset of the first frame.
 	Offset Offset
-	// Bytes is how much is wanted; only a single frame may be more.
+	// Bytes is the size of the range. Only a single frame may exceed it.
 	Bytes int64
-	// Chain is the taker's before and behind the first frame, or zeros where it does not know both.
+	// Chain is the requester's chained checksum before and after the first frame, or zeros if it
+	// does not know both.
 	Chain [2]uint32
 }
 
-// Met reports whether frames may be those that are wanted. Others are not worth sending: a
-// replica may have compacted them, or have another entry at that index.
+// Met reports whether frames may be the wanted ones. Others are not worth sending: a replica may
+// have compacted the frames, or have another entry at that index.
 func (w Want) Met(frames []byte) bool {
 	return len(frames) >= HeaderSize && (w.Chain == [2]uint32{} || Chained(w.Chain[0], frames) == w.Chain[1])
 }
 
-// Salvage reads frames as far as they are sound, and not beyond an anchor. It is for a segment
-// that may be damaged: it may return frames together with the *DamageError that ended them.
+// Salvage reads the wanted frames as far as they are valid, and not beyond the anchor end. It is
+// for a segment that may be corrupt, and may return frames together with the *DamageError that
+// stopped it.
 func (r *Reader) Salvage(w Want, end IndexEntry) (frames []byte, err error) {
 	byIndex := w.Index > 0 && r.header.Compacted == nil
 	before := func(e IndexEntry) bool { return byIndex && e.Index <= w.Index || !byIndex && e.Offset <= w.Offset }
@@ -197,7 +202,7 @@ func (r *Reader) Salvage(w Want, end IndexEntry) (frames []byte, err error) {
 		}
 		if err != nil {
 			full, rotten = true, r.corruption(c.Position, err)
-			return nil // the headers behind it may still prove what is before it
+			return nil // later headers may still prove the earlier frames
 		}
 		frames = append(frames, frame...)
 		return nil
@@ -216,19 +221,20 @@ func (r *Reader) Salvage(w Want, end IndexEntry) (frames []byte, err error) {
 	return frames, err
 }
 
-// maxMarks is how many entries an index may have before Mark adds no more, see maxIndexSize.
+// maxMarks is the index size at which Mark stops adding entries; see maxIndexSize.
 const maxMarks = 1 << 19
 
-// Mark gives the end an index entry before one is due, which reaches the file like any other.
-// Without it a later process could not tell whether the last frames are those that were written.
+// Mark adds an index entry for the end of the segment before one is due. It is flushed like any
+// other. Without it, a later process could not tell whether the last frames are those that were
+// written.
 func (w *Writer) Mark() {
 	if w.end.Position > w.end.Indexed && w.index.Len() < maxMarks {
 		w.index.Add([]IndexEntry{w.end.entry()})
 	}
 }
 
-// Headers visits the frames from the first up to an anchor, and reads no records. What it has
-// said of them counts only if it returns nil.
+// Headers visits the frames from the first up to an anchor, without reading records. What it passed
+// to visit is valid only if it returns nil.
 func (r *Reader) Headers(end IndexEntry, visit func(Visited)) error {
 	p := headerWalk{scanner: NewScanner(r.file, 0, end.Position, ChunkFar), at: r.header.Start()}
 	p.visit = func(c Cursor, h Header) error {

@@ -9,45 +9,45 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// FindingKind says what an audit found. Scripts see the texts: never change one.
+// FindingKind classifies a finding of an audit. Scripts see the values, so they must never change.
 type FindingKind string
 
 const (
-	// FindingCorrupt is damage to what was synced.
+	// FindingCorrupt is corruption of synced data.
 	FindingCorrupt FindingKind = "corrupt"
-	// FindingMissing is a file that must be there.
+	// FindingMissing is a required file that does not exist.
 	FindingMissing FindingKind = "missing"
-	// FindingUnreadable is a file that the system refuses to read.
+	// FindingUnreadable is a file that the operating system fails to read.
 	FindingUnreadable FindingKind = "unreadable"
-	// FindingNewer is a file of a later version, which this one cannot judge.
+	// FindingNewer is a file from a later version, which this one cannot check.
 	FindingNewer FindingKind = "newer"
-	// FindingIndex is a bad index, which says nothing about the frames.
+	// FindingIndex is a corrupt index. The frames may be intact.
 	FindingIndex FindingKind = "index"
-	// FindingUncertain is a bad end of which nobody can tell whether it was acknowledged.
+	// FindingUncertain is a bad end of a log that may or may not have been acknowledged.
 	FindingUncertain FindingKind = "uncertain"
-	// FindingUnfinished is what any crash may leave, and the next start puts right.
+	// FindingUnfinished is something that any crash may leave, and that the next start fixes.
 	FindingUnfinished FindingKind = "unfinished"
 )
 
-// Finding is something that an audit found in a file.
+// Finding is a problem that an audit found in a file.
 type Finding struct {
 	// File is its path.
 	File string
-	// Position is where, in bytes; -1 for the file as a whole.
+	// Position is the byte position, or -1 for the file as a whole.
 	Position int64
-	// Kind is what it is.
+	// Kind classifies it.
 	Kind FindingKind
-	// Detail is what is wrong, for people.
+	// Detail is a human-readable description.
 	Detail string
 }
 
-// Audit is what was learned by reading every byte of some files.
+// Audit is the result of reading every byte of some files.
 type Audit struct {
-	// Files is how many files were looked at.
+	// Files is the number of files checked.
 	Files int
-	// Frames is how many frames had the right checksum.
+	// Frames is the number of frames with a valid checksum.
 	Frames int64
-	// Findings are in the order in which they were met.
+	// Findings are in the order of their discovery.
 	Findings []Finding
 }
 
@@ -63,8 +63,8 @@ func (a *Audit) Note(file string, position int64, kind FindingKind, detail strin
 	a.Findings = append(a.Findings, Finding{File: file, Position: position, Kind: kind, Detail: detail})
 }
 
-// Failed adds the error with which reading a file ended. A *DamageError names its own, in the
-// same folder.
+// Failed adds a finding for the error of reading a file. A *DamageError names its own file, in the
+// same directory.
 func (a *Audit) Failed(file string, err error) {
 	var damage *DamageError
 	var refused *fs.PathError
@@ -82,16 +82,16 @@ func (a *Audit) Failed(file string, err error) {
 	}
 }
 
-// AuditSegment reads the frames and the index of a segment, and changes nothing. It judges as
-// Recover does with the same From, SameBoot and CleanStop, but checks every CRC, and goes on behind
-// damage at the next index entry. Another process may append meanwhile.
+// AuditSegment reads the frames and the index of a segment, and changes nothing. It classifies
+// problems as Recover does with the same From, SameBoot and CleanStop, but checks every CRC, and
+// continues after corruption at the next index entry. Another process may append meanwhile.
 //
-// No checksum covers the term of a frame behind the last index entry of an unsealed segment:
-// there, only one that falls is found.
+// No checksum covers the term of a frame after the last index entry of an unsealed segment. There,
+// only a term that decreases is detected.
 func AuditSegment(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions) Audit {
 	a := Audit{Files: 2}
 	name, index := filepath.Join(dir, LogName(header.BaseOffset)), filepath.Join(dir, IndexName(header.BaseOffset))
-	// Before the frames: what an entry proves is in their file by then.
+	// Read the index before the frames, so that whatever an entry proves is already in the file.
 	entries, at, bad := a.readIndex(fsys, index, header)
 	file, err := fsys.OpenReadOnly(name)
 	if err != nil {
@@ -106,17 +106,18 @@ func AuditSegment(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions)
 		}
 	}
 	a.Add(frames)
-	if bad != "" && (header.Seal != nil || o.CleanStop) { // else it was never synced
+	if bad != "" && (header.Seal != nil || o.CleanStop) { // otherwise it was never synced
 		a.Note(index, at, FindingIndex, bad)
 	}
 	return a
 }
 
-// readIndex returns the entries up to the first that is not valid, and what is bad where.
+// readIndex returns the entries before the first invalid one, and the position and nature of the
+// problem.
 func (a *Audit) readIndex(fsys vfs.FS, name string, header *FileHeader) (entries []IndexEntry, at int64, bad string) {
 	data, err := vfs.ReadFile(fsys, name, maxIndexSize)
 	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrTooLarge) {
-		a.Failed(name, err) // it may be a good one, and no crash does this
+		a.Failed(name, err) // the index may be fine, and no crash causes this
 		return nil, -1, ""
 	}
 	if err != nil {
@@ -142,7 +143,7 @@ func (a *Audit) readIndex(fsys vfs.FS, name string, header *FileHeader) (entries
 	return entries, at, bad
 }
 
-// auditFrames runs a recovery that changes nothing, and starts it again behind each damage.
+// auditFrames runs a read-only recovery, and restarts it after each corruption.
 func auditFrames(file vfs.File, name string, header *FileHeader, entries []IndexEntry, o RecoverOptions) (a Audit) {
 	size, err := file.Size()
 	if err != nil {
@@ -187,17 +188,17 @@ func auditFrames(file vfs.File, name string, header *FileHeader, entries []Index
 	return a
 }
 
-// resume goes on at a place, before these index entries.
+// resume continues at a cursor, with these index entries still ahead.
 func (r *recovery) resume(at Cursor, entries []IndexEntry) {
 	r.cursor, r.entries, r.scanner.pos = at, entries, at.Position
 }
 
-// racedWithAppend reports whether a damage is only an append that came between two reads.
+// racedWithAppend reports whether apparent corruption is only an append between two reads.
 func (r *recovery) racedWithAppend(damage *DamageError) bool {
 	return r.bad != "" && damage.Position >= r.proven && r.cursor.Index >= r.o.From.Index && r.written()
 }
 
-// written reports whether there is a good frame now where the frames had ended.
+// written reports whether there is now a valid frame where the frames had ended.
 func (r *recovery) written() bool {
 	size, err := r.file.Size()
 	if err != nil || r.header.Seal != nil {
@@ -209,14 +210,14 @@ func (r *recovery) written() bool {
 	return bad == "" && err == nil
 }
 
-// suspectRange is the records between two places at which the chain is known, with damage among them.
+// suspectRange is the records between two anchors with corruption among them.
 type suspectRange struct {
 	position int64
 	why      string
-	from, to Offset // to is -1 where nothing says where the segment ends
+	from, to Offset // to is -1 if the segment's end is unknown
 }
 
-// suspectRangeOf bounds the damage at the cursor by the last index entry that was passed, and the next.
+// suspectRangeOf bounds the corruption at the cursor by the index entries before and after it.
 func (r *recovery) suspectRangeOf(damage *DamageError, passed []IndexEntry) suspectRange {
 	before := r.header.Start()
 	if len(passed) > 0 {
@@ -229,7 +230,7 @@ func (r *recovery) suspectRangeOf(damage *DamageError, passed []IndexEntry) susp
 		after = IndexEntry{Position: seal.Length, Offset: seal.NextOffset}
 	}
 	d := suspectRange{position: damage.Position, why: damage.Detail, from: before.Offset, to: after.Offset}
-	if damage.Position >= after.Position { // each frame is good by itself
+	if damage.Position >= after.Position { // each frame is valid by itself
 		d.position, d.why = before.Position, "the frames from here on do not fit the chained checksum"
 	} else if r.bad != "" {
 		d.why = r.bad
@@ -237,7 +238,7 @@ func (r *recovery) suspectRangeOf(damage *DamageError, passed []IndexEntry) susp
 	return d
 }
 
-// String says what is wrong, and with which records.
+// String says what is wrong, and which records are affected.
 func (d suspectRange) String() string {
 	switch {
 	case d.to < 0:

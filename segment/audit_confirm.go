@@ -4,12 +4,12 @@ import (
 	"slices"
 )
 
-// maxAuditPasses bounds how often files are read that keep changing.
+// maxAuditPasses bounds how often files that keep changing are read.
 const maxAuditPasses = 5
 
-// Confirm audits files that a broker may be changing. What is read before and after a change
-// contradicts itself, though all is well. Damage stays, so only what two looks in a row have found
-// is reported.
+// Confirm audits files that a broker may be changing. Reads from before and after a change can be
+// inconsistent even though nothing is wrong. Real corruption persists, so Confirm reports only what
+// two consecutive passes have found.
 func Confirm(look func() Audit) Audit {
 	var before []Finding
 	for looks := 1; ; looks++ {
@@ -22,11 +22,11 @@ func Confirm(look func() Audit) Audit {
 	}
 }
 
-// confirmed are the findings that were there before.
+// confirmed returns the findings that the previous pass also had.
 func confirmed(before, now []Finding) []Finding {
 	key := func(f Finding) Finding {
 		if f.Position >= 0 {
-			f.Detail = "" // how far it reaches depends on what was appended
+			f.Detail = "" // its extent depends on what was appended
 		}
 		return f
 	}

@@ -53,9 +53,9 @@ const (
 
 	magicV2 = 2
 
-	// MaxFrameSize is the longest frame in bytes that is ever stored or sent
-	// between brokers, whatever max.message.bytes says: with its envelope it
-	// fits into a message of 64 MiB. A longer length in a header is damage.
+	// MaxFrameSize is the size in bytes of the largest frame that is ever stored or replicated,
+	// whatever max.message.bytes says. With its envelope it fits into a message of 64 MiB. A larger
+	// length in a header is corruption.
 	MaxFrameSize = 64<<20 - 64<<10
 	// MaxTerm is the greatest Raft term that fits the leader epoch of a frame.
 	MaxTerm Term = math.MaxInt32
@@ -71,29 +71,29 @@ const (
 	attrControl       Attributes = 0x20
 	attrDeleteHorizon Attributes = 0x40
 	attrInternal      Attributes = -0x8000
-	// attrClient are the bits that a producer may set. Not among them: the
-	// delete horizon, which gives the base timestamp another meaning, what Kafka
-	// leaves unused, and bit 15, with which a client would forge internal frames.
+	// attrClient holds the bits that a producer may set. It excludes the delete horizon, which
+	// changes the meaning of the base timestamp; the bits that Kafka leaves unused; and bit 15,
+	// with which a client could forge internal frames.
 	attrClient = attrCodecMask | attrAppendTime | attrTransactional | attrControl
 )
 
-// Codec is the compression of the records; see Codec.Known.
+// Codec returns the compression of the records; see Codec.Known.
 func (a Attributes) Codec() Codec { return Codec(a & attrCodecMask) }
 
-// Control reports a transaction marker or another control batch.
+// Control reports whether the batch is a transaction marker or another control batch.
 func (a Attributes) Control() bool { return a&attrControl != 0 }
 
-// Transactional reports a batch that belongs to a transaction.
+// Transactional reports whether the batch belongs to a transaction.
 func (a Attributes) Transactional() bool { return a&attrTransactional != 0 }
 
-// LogAppendTime reports that all records have the batch's max timestamp.
+// LogAppendTime reports whether all records have the batch's max timestamp.
 func (a Attributes) LogAppendTime() bool { return a&attrAppendTime != 0 }
 
-// DeleteHorizon reports that the base timestamp is the time from which on
-// compaction may drop the batch's tombstones (KIP-534).
+// DeleteHorizon reports whether the base timestamp is the time after which compaction may drop the
+// batch's tombstones (KIP-534).
 func (a Attributes) DeleteHorizon() bool { return a&attrDeleteHorizon != 0 }
 
-// Internal reports a frame of Millrace itself, see Kind.
+// Internal reports whether the frame is one of Millrace's own; see Kind.
 func (a Attributes) Internal() bool { return a&attrInternal != 0 }
 
 // Header is a decoded batch header. Times are milliseconds since 1970.
@@ -128,11 +128,10 @@ type Header struct {
 	NumRecords int32
 }
 
-// DecodeHeader reads and checks the header at the start of b, which need not
-// hold more than that: magic 2, a length between an empty batch and
-// MaxFrameSize, counts that are not negative and fit the length, and in an
-// internal frame the counts of one. The checksum is not looked at. The error is
-// a *BatchError.
+// DecodeHeader decodes and validates the header at the start of b, which need not hold the whole
+// frame. It requires magic 2, a length between that of an empty batch and MaxFrameSize, and counts
+// that are not negative and fit the length, or the fixed counts of an internal frame. It does not
+// check the CRC. Errors are *BatchError.
 func DecodeHeader(b []byte) (Header, error) {
 	return decodeHeader(b, MaxFrameSize)
 }
@@ -164,7 +163,7 @@ func decodeHeader(b []byte, limit int) (Header, error) {
 	return h, h.validate(limit)
 }
 
-// validate checks what a header says against itself.
+// validate checks that a header is consistent.
 func (h Header) validate(limit int) error {
 	if h.Length < minLength {
 		return batchErrorf(Corrupt, "length %d, at least %d", h.Length, minLength)
@@ -193,21 +192,20 @@ func (h Header) validate(limit int) error {
 	return nil
 }
 
-// FrameSize is the size of the whole frame in bytes.
+// FrameSize returns the size of the whole frame in bytes.
 func (h Header) FrameSize() int { return lengthEnd + int(h.Length) }
 
-// Term is the Raft term in the leader epoch.
+// Term returns the Raft term in the leader epoch.
 func (h Header) Term() Term { return Term(uint32(h.LeaderEpoch)) }
 
-// LastOffset is the offset of the last record; BaseOffset-1 for internal frames.
+// LastOffset returns the offset of the last record; BaseOffset-1 for internal frames.
 func (h Header) LastOffset() Offset { return h.BaseOffset + Offset(h.LastOffsetDelta) }
 
-// NextOffset is the base offset of the frame after this one: internal frames
-// take no offset.
+// NextOffset returns the base offset of the frame after this one: internal frames take no offset.
 func (h Header) NextOffset() Offset { return h.LastOffset() + 1 }
 
-// Kind is KindRecords, for control batches too, unless the frame is internal;
-// then DecodeInternal knows more, and Kind is KindInternal.
+// Kind returns KindInternal for an internal frame, whose exact kind DecodeInternal returns. For all
+// others, including control batches, it returns KindRecords.
 func (h Header) Kind() Kind {
 	if h.Attributes.Internal() {
 		return KindInternal
@@ -215,12 +213,11 @@ func (h Header) Kind() Kind {
 	return KindRecords
 }
 
-// Idempotent reports that the batch has a producer id, so that its sequence
-// numbers count.
+// Idempotent reports whether the batch has a producer ID, so that its sequence numbers are checked.
 func (h Header) Idempotent() bool { return h.ProducerID >= 0 }
 
-// LastSequence is the sequence number of the last record. Numbers wrap from
-// math.MaxInt32 to 0 (KIP-98); -1 without a sequence.
+// LastSequence returns the sequence number of the last record. Numbers wrap from math.MaxInt32 to 0
+// (KIP-98); -1 without a sequence.
 func (h Header) LastSequence() int32 {
 	if h.BaseSequence < 0 {
 		return -1
@@ -228,9 +225,8 @@ func (h Header) LastSequence() int32 {
 	return int32((int64(h.BaseSequence) + int64(max(h.LastOffsetDelta, 0))) & math.MaxInt32)
 }
 
-// Stamp writes base offset and term into a frame of at least HeaderSize bytes,
-// in place. The checksum covers neither. A term above MaxTerm is the caller's
-// to refuse.
+// Stamp writes the base offset and the term into a frame of at least HeaderSize bytes, in place.
+// The CRC covers neither. The caller must reject a term above MaxTerm.
 func Stamp(frame []byte, base Offset, term Term) {
 	binary.BigEndian.PutUint64(frame, uint64(base))
 	binary.BigEndian.PutUint32(frame[atLeaderEpoch:], uint32(term))
@@ -239,11 +235,11 @@ func Stamp(frame []byte, base Offset, term Term) {
 // castagnoli is the polynomial of CRC32C, which Kafka uses and CPUs compute.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksum is the CRC32C of a frame of at least HeaderSize bytes.
+// checksum returns the CRC32C of a frame of at least HeaderSize bytes.
 func checksum(frame []byte) uint32 { return crc32.Checksum(frame[atAttributes:], castagnoli) }
 
-// ChecksumOK reports whether the CRC of a whole frame is right. Fewer bytes than
-// a header are not.
+// ChecksumOK reports whether a whole frame has a valid CRC. It is false for fewer bytes than a
+// header.
 func ChecksumOK(frame []byte) bool {
 	return len(frame) >= HeaderSize && binary.BigEndian.Uint32(frame[atCRC:]) == checksum(frame)
 }
@@ -257,15 +253,14 @@ func SetAppendTime(frame []byte, now int64) {
 	setMaxTimestamp(frame, now)
 }
 
-// setMaxTimestamp writes the max timestamp and computes the CRC anew.
+// setMaxTimestamp writes the max timestamp and recomputes the CRC.
 func setMaxTimestamp(frame []byte, max int64) {
 	binary.BigEndian.PutUint64(frame[atMaxTime:], uint64(max))
 	binary.BigEndian.PutUint32(frame[atCRC:], checksum(frame))
 }
 
-// put writes the header over the first HeaderSize bytes of a whole frame, with
-// the length that the frame has and its CRC. Length, Magic and CRC of h do not
-// count.
+// put writes the header over the first HeaderSize bytes of a whole frame. It computes the length
+// and the CRC from the frame, and ignores Length, Magic and CRC of h.
 func (h Header) put(frame []byte) {
 	binary.BigEndian.PutUint64(frame, uint64(h.BaseOffset))
 	binary.BigEndian.PutUint32(frame[atLength:], uint32(len(frame)-lengthEnd))
@@ -282,8 +277,7 @@ func (h Header) put(frame []byte) {
 	binary.BigEndian.PutUint32(frame[atCRC:], checksum(frame))
 }
 
-// Reason says in one word what is wrong with a batch, so that a caller can find
-// the Kafka error for it.
+// Reason classifies what is wrong with a batch, so that a caller can map it to a Kafka error.
 type Reason uint8
 
 const (
@@ -309,7 +303,7 @@ var reasonNames = [...]string{
 	UnsupportedCodec: "unsupported codec", InvalidRecord: "invalid record", UnsupportedMagic: "unsupported message format",
 }
 
-// String is the reason in words.
+// String returns the reason in words.
 func (r Reason) String() string {
 	if int(r) < len(reasonNames) && reasonNames[r] != "" {
 		return reasonNames[r]
@@ -317,18 +311,17 @@ func (r Reason) String() string {
 	return fmt.Sprintf("reason %d", uint8(r))
 }
 
-// BatchError is what is wrong with a frame.
+// BatchError describes an invalid frame.
 type BatchError struct {
 	// Reason is the class of the error.
 	Reason Reason
-	// Record is the position of the record in the batch, from 0; -1 where the
-	// batch as a whole is meant.
+	// Record is the position of the record in the batch, from 0, or -1 for the batch as a whole.
 	Record int
-	// Detail is the rest, for people.
+	// Detail is a human-readable description.
 	Detail string
 }
 
-// Error is the reason, the record where there is one, and the detail.
+// Error returns the reason, the record where there is one, and the detail.
 func (e *BatchError) Error() string {
 	if e.Record >= 0 {
 		return fmt.Sprintf("record batch: %s: record %d: %s", e.Reason, e.Record, e.Detail)
@@ -336,7 +329,7 @@ func (e *BatchError) Error() string {
 	return fmt.Sprintf("record batch: %s: %s", e.Reason, e.Detail)
 }
 
-// batchErrorf is an error about the whole batch.
+// batchErrorf returns an error about the whole batch.
 func batchErrorf(reason Reason, format string, args ...any) *BatchError {
 	return &BatchError{Reason: reason, Record: -1, Detail: fmt.Sprintf(format, args...)}
 }

@@ -8,17 +8,17 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// SwapSuffix ends the names of a compacted segment's files until they take the place of
-// those of which it was made.
+// SwapSuffix is appended to the names of a compacted segment's files until they replace the
+// original segments.
 const SwapSuffix = ".swap"
 
-// builderSync is how many bytes are written between two syncs, so that the last one does
-// not hold up the disk for those who append.
+// builderSync is how many bytes are written between two syncs, so that one large final sync does
+// not stall appends.
 const builderSync = 4 << 20
 
-// Builder writes a compacted segment, under the names of its files with SwapSuffix. It
-// belongs to one goroutine, and after an error it can only be closed. What it leaves counts
-// for nothing before Finish has returned nil and the folder was synced.
+// Builder writes a compacted segment, under file names with SwapSuffix. Only one goroutine may use
+// it, and after an error it can only be closed. Its files are valid only after Finish has succeeded
+// and the directory was synced.
 type Builder struct {
 	fsys    vfs.FS
 	dir     string
@@ -30,12 +30,12 @@ type Builder struct {
 	entries []IndexEntry
 }
 
-// FileNames are the names of a segment's three files.
+// FileNames returns the names of a segment's three files.
 func FileNames(base Offset) []string {
 	return []string{LogName(base), IndexName(base), HeaderName(base)}
 }
 
-// RemoveBuilt unlinks what a Builder has left; absent files are no error.
+// RemoveBuilt unlinks the files of a Builder. Missing files are not an error.
 func RemoveBuilt(fsys vfs.FS, dir string, base Offset) error {
 	for _, name := range FileNames(base) {
 		if err := removeIfThere(fsys, filepath.Join(dir, name+SwapSuffix)); err != nil {
@@ -45,9 +45,9 @@ func RemoveBuilt(fsys vfs.FS, dir string, base Offset) error {
 	return nil
 }
 
-// NewBuilder begins a segment that stands for what a sealed header names. What the seal says
-// of the frames (length, chain, index entries, timestamp) is replaced. See Compacted for the
-// generation.
+// NewBuilder starts a segment that covers the entries and offsets of a sealed header. It replaces
+// the seal's description of the frames: length, chained checksum, index entries and timestamp. See
+// Compacted for the generation.
 func NewBuilder(fsys vfs.FS, dir string, header *FileHeader, generation uint32) (*Builder, error) {
 	b, seal := &Builder{fsys: fsys, dir: dir, header: *header}, *header.Seal
 	b.header.Seal, b.header.Compacted = &seal, &Compacted{Generation: generation}
@@ -62,8 +62,8 @@ func NewBuilder(fsys vfs.FS, dir string, header *FileHeader, generation uint32) 
 	return b, nil
 }
 
-// Add appends a batch of records whose CRC is right; frame may change afterwards. One that
-// cannot come next is a *BatchError.
+// Add appends a record batch with a valid CRC. The caller may reuse frame afterward. Add returns a
+// *BatchError if the batch cannot come next.
 func (b *Builder) Add(frame []byte) error {
 	h, err := DecodeHeader(frame)
 	if err == nil {
@@ -92,8 +92,8 @@ func (b *Builder) syncFrames() error {
 	return b.file.Sync()
 }
 
-// Finish writes index and header, syncs the content of all three files, and returns the
-// header; see Compacted for the arguments. If the last offset has no batch it gets an empty one.
+// Finish writes the index and the header, syncs the content of all three files, and returns the
+// header. See Compacted for the arguments. If no batch holds the last offset, it adds an empty one.
 func (b *Builder) Finish(clean Offset, tombstones []TombstoneRun) (*FileHeader, error) {
 	h, seal := b.header, b.header.Seal
 	if b.end.Offset < seal.NextOffset {
@@ -117,7 +117,7 @@ func (b *Builder) Finish(clean Offset, tombstones []TombstoneRun) (*FileHeader, 
 	return &h, nil
 }
 
-// write makes one of the small files.
+// write creates and syncs the index or the header file.
 func (b *Builder) write(name string, data []byte) error {
 	file, err := b.fsys.Create(filepath.Join(b.dir, name+SwapSuffix))
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 
 // Limits are what a batch is checked against.
 type Limits struct {
-	// MaxBatchBytes bounds the frame as it came (max.message.bytes); 0 is
-	// MaxFrameSize, which is never exceeded.
+	// MaxBatchBytes bounds the frame as it was sent (max.message.bytes). 0 means MaxFrameSize,
+	// which is never exceeded.
 	MaxBatchBytes int
 	// MaxInflatedBytes bounds the records when inflated; 0 is DefaultMaxInflated.
 	MaxInflatedBytes int64
@@ -21,20 +21,19 @@ type Limits struct {
 	After time.Duration
 	// Now is the broker's time.
 	Now time.Time
-	// RequireKeys refuses records without a key (compacted topics).
+	// RequireKeys rejects records without a key (compacted topics).
 	RequireKeys bool
 	// AllowControl admits control batches: for markers, never for clients.
 	AllowControl bool
 }
 
-// Check checks a whole frame as a client sent it, and is the reason why nothing
-// behind it needs to: header, size, CRC, codec, what clients may not set, and
-// every record (lengths, dense offsets, timestamps, keys), inflated as a stream
-// of which nothing is kept. A batch with a right CRC and garbage inside would
-// stop every consumer for ever. The error is a *BatchError.
+// Check validates a whole frame as a client sent it, so that no later stage has to. It checks the
+// header, size, CRC and codec, the fields that clients may not set, and every record (lengths,
+// dense offsets, timestamps, keys). Records are decompressed as a stream and not kept. A batch with
+// a valid CRC and garbage inside would block every consumer forever. Errors are *BatchError.
 //
-// One thing is put right in place, with a new CRC, as Kafka does: a max
-// timestamp that is not the largest of the records. Retention goes by it.
+// Like Kafka, Check corrects one thing in place, with a new CRC: a max timestamp that is not the
+// largest of the records. Retention depends on it.
 func Check(frame []byte, limits Limits) (Header, error) {
 	if limits.MaxBatchBytes > 0 && len(frame) > limits.MaxBatchBytes {
 		return Header{}, batchErrorf(TooLarge, "%d bytes, at most %d", len(frame), limits.MaxBatchBytes)
@@ -60,7 +59,7 @@ func Check(frame []byte, limits Limits) (Header, error) {
 	return h, nil
 }
 
-// checkHeader checks what a client may say in a header.
+// checkHeader checks the header fields that a client controls.
 func checkHeader(h Header, size int, limits Limits) error {
 	switch {
 	case h.FrameSize() > size:
@@ -114,7 +113,7 @@ func checkRecords(frame []byte, h Header, limits Limits) (newest int64, err erro
 func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 	oldest, youngest := timestampRange(limits)
 	newest = -1
-	var raw rawRecord // not from next: to copy it costs as much as to read it
+	var raw rawRecord // not from next: copying it costs as much as parsing it
 	for i := range int(h.NumRecords) {
 		if err := w.record(&raw); err != nil {
 			return 0, w.wrap(i, err)
@@ -135,8 +134,7 @@ func walkRecords(w *walker, h Header, limits Limits) (newest int64, err error) {
 	return newest, w.end()
 }
 
-// timestampRange are the first and last timestamp in milliseconds that the
-// limits admit.
+// timestampRange returns the first and last timestamp in milliseconds that the limits admit.
 func timestampRange(limits Limits) (oldest, youngest int64) {
 	oldest, youngest = math.MinInt64, math.MaxInt64
 	now := limits.Now.UnixMilli()

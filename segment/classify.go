@@ -11,36 +11,35 @@ import (
 )
 
 const (
-	// sectorSize is what a disk writes at once at most; larger sectors are
-	// multiples of it.
+	// sectorSize is the unit that a disk writes atomically. Larger sectors are multiples of it.
 	sectorSize = 512
-	// minHole is how many bytes of a frame a sector must hold for its zeros to
-	// mean that it was not written: the first 8 bytes of a frame may be zeros.
+	// minHole is how many bytes of a frame a sector must hold before all zeros mean that it was not
+	// written. The first 8 bytes of a frame may legitimately be zero.
 	minHole = 12
 )
 
-// classify judges the bytes from at, where no good frame begins, to filled, behind which there are
-// only zeros (docs/internals/crash-safety.md#recovery). At is behind everything that is proven
-// synced.
+// classify decides what the bytes from at to filled are (docs/internals/crash-safety.md#recovery).
+// No valid frame begins at at, which is after everything that is proven synced, and only zeros
+// follow filled.
 //
-// Assumption: a disk does not turn synced sectors into zeros. It may write the
-// sectors of a round in any order, and so a round without some of its sectors, or
-// of its length, is what a power cut leaves. Such a hole in the first bad frame
-// means that the round was never synced and never acknowledged.
+// Assumption: a disk does not turn synced sectors into zeros. It may write the sectors of a round
+// in any order, so a power cut leaves a round that lacks some of its sectors, or part of its
+// length. Such a hole in the first bad frame means that the round was never synced and never
+// acknowledged.
 //
-// A frame may hold zeros of its own, though, and its length may be what has rotted:
-// of a synced frame that goes bad before its index entry is on the disk, this rule
-// can take such for a hole, and cut it with what follows. That is why the round limit
-// is kept near the rounds that were really written (FileHeader.RoundLimit): what can
-// be lost so is less than four of the largest, and only by a bad disk and a power cut
-// together, on one replica. It is not nothing. To know it all, every round would need
-// a second sync; a copy of what was cut, or a replica that does not vote after it,
-// would be the answer to every ordinary power cut as well, on all replicas at once.
+// However, a frame may contain zeros of its own, and its length field may be what is corrupt. If a
+// synced frame goes bad before its index entry reaches the disk, this rule can mistake such zeros
+// for a hole, and truncate the frame and all that follows. That is why the round limit is kept
+// close to the size of the rounds actually written (FileHeader.RoundLimit): the possible loss is
+// less than four of the largest rounds, on one replica, and takes a bad disk and a power cut
+// together. That risk is not zero. Ruling it out would take a second sync for every round. And
+// keeping a copy of the truncated bytes, or barring the replica from voting, would then be the
+// response to every ordinary power cut too, on all replicas at once.
 //
-// Where rounds were not synced one by one, there is nothing to tell apart: the disk may
-// have written any sectors of all that follows the last sync, and no frame there can be
-// called damage to what was synced. What follows a bad frame is acknowledged or not,
-// nobody knows; so it counts as lost, and the copy is for people.
+// If rounds were not synced one by one, there is nothing to distinguish: the disk may have written
+// any sectors after the last sync, and no frame there can be called corruption of synced data. It
+// is unknown whether what follows a bad frame was acknowledged, so it counts as lost, and a copy is
+// kept for the operator.
 func (r *recovery) classify(at, filled int64) (Class, error) {
 	if r.header.Unsynced() && !r.o.CleanStop && r.header.Seal == nil {
 		return r.classifyUnsynced(at, filled)
@@ -68,15 +67,14 @@ func (r *recovery) classify(at, filled int64) (Class, error) {
 	return ClassUncertain, nil
 }
 
-// classifyKilled judges after the crash of a process: the kernel kept what it was
-// given, so only the last write can be incomplete, and it is so at its end, behind
-// which there is nothing. Writes stop at the boundary of a page, which is one of a
-// sector; one that seems to stop elsewhere may be rotten as well, and so may a
-// complete frame, whose last bytes may be zeros of its own.
+// classifyKilled classifies a bad end after a process crash. The kernel kept all that it was given,
+// so only the last write can be incomplete, only at its end, and nothing follows it. Writes stop at
+// a page boundary, which is also a sector boundary. A write that seems to stop elsewhere may be
+// corrupt instead, and so may a complete frame, whose last bytes may be zeros of its own.
 func (r *recovery) classifyKilled(filled, end int64) Class {
 	boundary := (filled + sectorSize - 1) / sectorSize * sectorSize
 	switch {
-	case filled >= end: // something follows it: this was no unfinished write
+	case filled >= end: // something follows it, so this was not an unfinished write
 		return ClassCorrupt
 	case end > r.size, end-boundary >= minHole:
 		return ClassTorn
@@ -84,10 +82,9 @@ func (r *recovery) classifyKilled(filled, end int64) Class {
 	return ClassUncertain
 }
 
-// classifyUnsynced judges a bad frame behind the last sync. If only a process was killed
-// all that it wrote is there, but for the last write, which it did not live to
-// acknowledge. What follows a bad frame even so, the disk has failed to take, and the
-// kernel had dropped it before anybody was told.
+// classifyUnsynced classifies a bad frame after the last sync. If only the process was killed, all
+// its writes are there, except the last, which it never acknowledged. If data follows a bad frame
+// even so, the disk failed a write and the kernel dropped the page before the error was reported.
 func (r *recovery) classifyUnsynced(at, filled int64) (Class, error) {
 	if !r.o.SameBoot {
 		return ClassLost, nil
@@ -102,8 +99,8 @@ func (r *recovery) classifyUnsynced(at, filled int64) (Class, error) {
 	return ClassLost, nil
 }
 
-// frameExtent is how many bytes the frame at a position has by its length field;
-// HeaderSize if that cannot be one.
+// frameExtent returns the size of the frame at a position according to its length field, or
+// HeaderSize if that length is impossible.
 func (r *recovery) frameExtent(at int64) (int64, error) {
 	var b [lengthEnd]byte
 	n, err := r.file.ReadAt(b[:], at)
@@ -117,9 +114,9 @@ func (r *recovery) frameExtent(at int64) (int64, error) {
 	return lengthEnd + length, nil
 }
 
-// hasHole reports whether some sector's part of the frame [from, to) is all zeros
-// and cannot be meant to be: it has at least minHole bytes, or it is the frame's
-// beginning and lacks its base offset, which is known.
+// hasHole reports whether the part of the frame [from, to) in some sector is all zeros and cannot
+// legitimately be: it has at least minHole bytes, or it starts the frame and lacks the known base
+// offset.
 func (r *recovery) hasHole(from, to int64) (bool, error) {
 	buf := make([]byte, ChunkFar)
 	for at := from; at < to; {
@@ -140,19 +137,19 @@ func (r *recovery) hasHole(from, to int64) (bool, error) {
 	return false, nil
 }
 
-// offsetMissing reports whether the first n bytes of the frame at the cursor
-// cannot be zeros, since the base offset there is not.
+// offsetMissing reports whether the first n bytes of the frame at the cursor must be nonzero, given
+// its base offset.
 func (r *recovery) offsetMissing(n int64) bool {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], uint64(r.cursor.Offset))
 	return !allZero(b[:min(n, 8)])
 }
 
-// allZero is as fast as memory is: a start asks it of all preallocated space.
+// allZero runs at memory speed, because a start calls it on all preallocated space.
 func allZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
-// lastNonZero is the position behind the last byte of [from, size) that is not
-// zero; from without one.
+// lastNonZero returns the position after the last nonzero byte of [from, size), or from if there is
+// none.
 func lastNonZero(file vfs.File, from, size int64) (int64, error) {
 	buf := make([]byte, min(skipFrom, max(size-from, 0)))
 	for end := size; end > from; {

@@ -32,7 +32,7 @@ const (
 // codecNames are the texts of Codec, as in compression.type.
 var codecNames = [...]string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// String is the name as compression.type has it.
+// String returns the name as compression.type has it.
 func (c Codec) String() string {
 	if c.Known() {
 		return codecNames[c]
@@ -43,7 +43,7 @@ func (c Codec) String() string {
 // Known reports a codec that this package reads and writes.
 func (c Codec) Known() bool { return int(c) < len(codecNames) }
 
-// ParseCodec is the inverse of String ("none", "gzip", "snappy", "lz4", "zstd").
+// ParseCodec returns the inverse of String ("none", "gzip", "snappy", "lz4", "zstd").
 func ParseCodec(name string) (Codec, bool) {
 	for c, known := range codecNames {
 		if name == known {
@@ -58,7 +58,7 @@ func ParseCodec(name string) (Codec, bool) {
 // not on a ratio: real JSON reaches 125 to 1.
 const DefaultMaxInflated = 100 << 20
 
-// ErrInflatedTooLarge is a batch that has more bytes inflated than its limit.
+// ErrInflatedTooLarge means that a batch exceeds its limit when decompressed.
 var ErrInflatedTooLarge = errors.New("segment: batch too large when inflated")
 
 // Compress returns the frame with its records compressed by c, under a new CRC,
@@ -106,12 +106,12 @@ func Inflate(frame []byte, limit int64) ([]byte, error) {
 	return out, nil
 }
 
-// StatedPrefix is how many bytes of a frame StatedSize looks at.
+// StatedPrefix is how many bytes of a frame StatedSize reads.
 const StatedPrefix = HeaderSize + zstd.HeaderMaxSize + 1
 
-// StatedSize is how many bytes the records of a frame in that codec say they have when inflated,
-// 0 if they do not: only zstd does, unless it was written as a stream. It is a hint: more may
-// follow, and an unchecked frame may say anything. prefix has HeaderSize bytes at least.
+// StatedSize returns the uncompressed size that a frame's payload declares, or 0 if it declares
+// none. Only zstd does, unless it was written as a stream. The size is a hint: more data may
+// follow, and an unchecked frame may declare anything. prefix must have at least HeaderSize bytes.
 func StatedSize(prefix []byte, codec Codec) int64 {
 	var h zstd.Header
 	if codec != CodecZstd || h.Decode(prefix[HeaderSize:]) != nil {
@@ -120,11 +120,11 @@ func StatedSize(prefix []byte, codec Codec) int64 {
 	return int64(min(h.FrameContentSize, math.MaxInt32))
 }
 
-// eagerInflated is the most that is allocated for records before they have come.
+// eagerInflated is the most that is allocated for records before they are decompressed.
 const eagerInflated = 1 << 20
 
-// inflate returns the records of a frame uncompressed, behind HeaderSize bytes
-// of room. Beyond eagerInflated it allocates as the bytes come.
+// inflate returns the uncompressed records of a frame, after HeaderSize bytes of room. Beyond
+// eagerInflated it allocates only as bytes are produced.
 func inflate(frame []byte, codec Codec, limit int64) ([]byte, error) {
 	stream, err := openStream(codec, frame[HeaderSize:], limit)
 	if err != nil {
@@ -132,7 +132,8 @@ func inflate(frame []byte, codec Codec, limit int64) ([]byte, error) {
 	}
 	defer stream.close()
 	expected := cmp.Or(StatedSize(frame, codec), 4*int64(len(frame)))
-	out := make([]byte, HeaderSize, HeaderSize+min(expected, limit, eagerInflated)+1) // one to meet the end with
+	// One spare byte to read EOF with.
+	out := make([]byte, HeaderSize, HeaderSize+min(expected, limit, eagerInflated)+1)
 	for {
 		if len(out) == cap(out) {
 			out = append(out, 0)[:len(out)]
@@ -148,7 +149,7 @@ func inflate(frame []byte, codec Codec, limit int64) ([]byte, error) {
 	}
 }
 
-// wholeHeader decodes the header of a frame that must be there as a whole.
+// wholeHeader decodes the header of a frame that must be complete.
 func wholeHeader(frame []byte) (Header, error) {
 	h, err := decodeHeader(frame, maxInflatedFrame)
 	if err != nil {

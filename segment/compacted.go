@@ -6,11 +6,11 @@ import (
 	"sort"
 )
 
-// Compacted is what the header of a compacted segment says besides. Such a segment stands
-// for the entries and offsets that header and seal name, and holds what is left of their
-// records: offsets have gaps, there are no internal frames, and which entry a batch was is
-// not known any more. Its last batch ends at the seal's next offset, empty if need be, so
-// that every offset of the segment has a batch at or behind it.
+// Compacted holds the additional header fields of a compacted segment. Such a segment covers the
+// entries and offsets that its header and seal name, and holds their surviving records. Offsets
+// have gaps, there are no internal frames, and a batch's Raft index is no longer known. The last
+// batch, empty if necessary, ends at the seal's next offset, so that every offset of the segment
+// has a batch at or after it.
 //
 // Body of format FormatHeader2: that of FormatHeader1, sealed, and then
 //
@@ -19,30 +19,32 @@ import (
 //	clean        8
 //	tombstones   4+n x 16   first offset, time
 type Compacted struct {
-	// Generation is above that of all segments of which this one was made; a segment as it
-	// was appended has 0. It is part of the chain, so the index of an earlier one does not fit.
+	// Generation exceeds that of every segment from which this one was built; an uncompacted
+	// segment has 0. It is part of the chained checksum, so an earlier generation's index does not
+	// match.
 	Generation uint32
 	// Frames is how many batches are left.
 	Frames uint32
-	// Clean is the offset, within the segment or at its end, below which no record has an
-	// earlier one of its key in the log.
+	// Clean is the offset, within the segment or at its end, below which no record has an earlier
+	// record of the same key in the log.
 	Clean Offset
-	// Tombstones say since when that is true of the tombstones below Clean; ascending.
+	// Tombstones records since when that has been true of the tombstones below Clean, in offset
+	// order.
 	Tombstones []TombstoneRun
 }
 
-// TombstoneRun is the tombstones from one on, up to the next run.
+// TombstoneRun covers the tombstones from one offset up to the next run.
 type TombstoneRun struct {
-	// First is the offset of the first.
+	// First is the offset of the first tombstone.
 	First Offset
-	// Since is when what they delete was removed, in milliseconds since 1970.
+	// Since is when the records that they delete were removed, in Unix milliseconds.
 	Since int64
 }
 
 const tombstoneRunSize = 16
 
-// RunOf is the run of the tombstone at an offset; false if what it deletes may still be
-// there. c may be nil.
+// RunOf returns the run of the tombstone at an offset, or false if the records that it deletes may
+// still exist. c may be nil.
 func (c *Compacted) RunOf(offset Offset) (TombstoneRun, bool) {
 	if c == nil || offset >= c.Clean {
 		return TombstoneRun{}, false
@@ -65,7 +67,7 @@ func (c *Compacted) encode(e *Encoder) {
 	}
 }
 
-// decodeCompacted takes what follows the seal of h.
+// decodeCompacted decodes what follows the seal of h.
 func decodeCompacted(d *Decoder, h *FileHeader) *Compacted {
 	c := &Compacted{Generation: d.Uint32(), Frames: d.Uint32(), Clean: d.Offset()}
 	if h.Seal == nil || c.Frames == 0 || c.Clean < h.BaseOffset || c.Clean > h.Seal.NextOffset {
@@ -82,7 +84,7 @@ func decodeCompacted(d *Decoder, h *FileHeader) *Compacted {
 	return c
 }
 
-// EndIndex is Cursor.Index behind the last frame of a sealed segment.
+// EndIndex returns Cursor.Index after the last frame of a sealed segment.
 func (h *FileHeader) EndIndex() Index {
 	if h.Compacted != nil {
 		return h.BaseIndex + Index(h.Compacted.Frames)
@@ -90,15 +92,16 @@ func (h *FileHeader) EndIndex() Index {
 	return h.Seal.LastIndex + 1
 }
 
-// errNotChained is frames each of which may be good by itself.
+// errNotChained means that frames do not match the chained checksum, though each may be valid by
+// itself.
 var errNotChained = batchErrorf(Corrupt, "the frames from here on do not fit the chained checksum")
 
-// confirm follows the chain from a place in a compacted segment to where it is known next.
-// Where offsets have gaps nothing else tells a wrong base offset, and a search would pass
-// over the batch that it is after.
+// confirm verifies the chained checksum from a cursor in a compacted segment to the next anchor.
+// With gaps in the offsets nothing else detects a wrong base offset, and a search would skip the
+// batch that it wants.
 func (r *Reader) confirm(c Cursor) error {
 	goal := IndexEntry{Position: r.header.Seal.Length, Chain: r.header.Seal.Chain}
-	// A search looks at the entry behind the one that it finds. If it fails, a later place does.
+	// A search also visits the entry after its result. If it fails, a later anchor serves as well.
 	_, _ = r.index.Find(func(e IndexEntry) bool {
 		if e.Position > c.Position && e.Position < goal.Position {
 			goal = e
@@ -115,10 +118,10 @@ func (r *Reader) confirm(c Cursor) error {
 	return nil
 }
 
-// EachBatch calls visit for every batch of records of a sealed segment, with bytes that are
-// valid during the call; an error of it ends the walk. Each CRC is checked first, but offsets
-// and terms are proven by the chain, at the end: nothing may rest on them unless the result
-// is nil. What is wrong is a *DamageError.
+// EachBatch calls visit for every record batch of a sealed segment. The bytes are valid only during
+// the call, and an error from visit ends the walk. Each CRC is checked first, but offsets and terms
+// are proven only by the chained checksum at the end, so the caller may rely on them only if the
+// result is nil. Corruption is reported as a *DamageError.
 func (r *Reader) EachBatch(seal *Seal, visit func(h Header, frame []byte) error) error {
 	c := r.header.Start()
 	scanner := NewScanner(r.file, 0, seal.Length, ChunkFar)

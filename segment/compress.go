@@ -14,7 +14,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// errNotSmaller is a compressed frame above the size that was asked for.
+// errNotSmaller means that a compressed frame exceeds the requested size.
 var errNotSmaller = errors.New("segment: compressed batch is not smaller")
 
 // encoder compresses payloads, one at a time.
@@ -41,13 +41,13 @@ const zstdEncodeWindow = 1 << 20
 var scratchPools [len(codecNames)][maxEffort + 1]sync.Pool
 
 // compress makes a frame of at most limit bytes with header h (length, codec and
-// CRC are set anew) and the payload compressed by c, a codec that is known. Above
+// CRC are recomputed) and the payload compressed by c, a codec that is known. Above
 // the limit the error is errNotSmaller.
 func compress(h Header, payload []byte, c Codec, limit int) ([]byte, error) {
 	return compressAt(h, payload, c, 0, limit)
 }
 
-// compressAt is compress with an effort of effortOf.
+// compressAt is compress with an effort from effortOf.
 func compressAt(h Header, payload []byte, c Codec, effort, limit int) ([]byte, error) {
 	s, ok := scratchPools[c][effort].Get().(*scratch)
 	if !ok {
@@ -73,8 +73,8 @@ func compressAt(h Header, payload []byte, c Codec, effort, limit int) ([]byte, e
 	return frame, nil
 }
 
-// newEncoder makes an encoder for a codec that compresses. No package refuses an effort of
-// effortOf, and the other options are constants, so that no error is possible.
+// newEncoder returns an encoder for a codec other than CodecNone. It cannot fail: every library
+// accepts the efforts from effortOf, and the other options are constants.
 func newEncoder(c Codec, effort int) encoder {
 	switch c {
 	case CodecGzip:
@@ -93,7 +93,8 @@ func newEncoder(c Codec, effort int) encoder {
 		return &streamEncoder{writer: writer}
 	default:
 		level := cmp.Or(zstd.EncoderLevel(effort), zstd.SpeedFastest)
-		// The window before the level, which would halve the blocks: slower, and no smaller.
+		// Set the window before the level, which would otherwise halve the blocks: slower, and no
+		// smaller.
 		writer, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
 			zstd.WithWindowSize(zstdEncodeWindow), zstd.WithEncoderLevel(level), zstd.WithLowerEncoderMem(true))
 		return zstdEncoder{writer}

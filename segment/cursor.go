@@ -9,16 +9,14 @@ import (
 // a single frame is larger.
 const indexInterval = 4096
 
-// Cursor is a place between two frames of a segment, and what is known there. It
-// is moved frame by frame by everything that follows a segment (the writer,
-// recovery, the rebuilding of an index), so that all of them see the same
-// indexes, chain and index entries.
+// Cursor is a position between two frames of a segment, with the state there. The writer, recovery
+// and index rebuilds all advance it frame by frame, so they all compute the same Raft indexes,
+// chained checksum and index entries.
 //
-// The chain is a CRC32C over the segment's identity (topic id, partition, base
-// index, base offset, previous term) and then the 61 bytes of each frame's
-// header. A header holds the frame's own CRC, so the chain covers every byte: a
-// frame that is at the wrong place, of another age, or has a flipped bit in the
-// fields that Kafka's CRC leaves out does not fit it.
+// The chained checksum, or chain, is a CRC32C over the segment's identity (topic ID, partition,
+// base index, base offset, previous term) and then the 61 bytes of each frame's header. A header
+// contains the frame's own CRC, so the chain covers every byte. It detects a frame that is
+// misplaced, stale, or has a flipped bit in the fields that Kafka's CRC leaves out.
 type Cursor struct {
 	// Position is where the next frame begins, in bytes.
 	Position int64
@@ -34,12 +32,12 @@ type Cursor struct {
 	Chain uint32
 	// Indexed is the position of the last index entry, 0 without one.
 	Indexed int64
-	// Sparse says that the segment is compacted: the next frame may begin above Offset, and
-	// Index only counts frames.
+	// Sparse is set in a compacted segment: the next frame may begin above Offset, and Index only
+	// counts frames.
 	Sparse bool
 }
 
-// Start is the cursor before the segment's first frame.
+// Start returns the cursor before the segment's first frame.
 func (h *FileHeader) Start() Cursor {
 	var seed []byte
 	seed = append(seed, h.TopicID[:]...)
@@ -47,7 +45,7 @@ func (h *FileHeader) Start() Cursor {
 	seed = binary.BigEndian.AppendUint64(seed, uint64(h.BaseIndex))
 	seed = binary.BigEndian.AppendUint64(seed, uint64(h.BaseOffset))
 	seed = binary.BigEndian.AppendUint64(seed, uint64(h.PrevTerm))
-	if c := h.Compacted; c != nil { // the same batches may be left of different entries
+	if c := h.Compacted; c != nil { // different entries may leave the same batches
 		seed = binary.BigEndian.AppendUint64(seed, uint64(h.Seal.LastIndex))
 		seed = binary.BigEndian.AppendUint32(seed, c.Generation)
 	}
@@ -57,8 +55,8 @@ func (h *FileHeader) Start() Cursor {
 	}
 }
 
-// Fits says why a frame with this header cannot come next, nil if it can: base
-// offsets are dense, unless compacted, and terms never fall.
+// Fits returns an error unless a frame with this header can come next: base offsets are dense,
+// except in a compacted segment, and terms never decrease.
 func (c *Cursor) Fits(h Header) error {
 	if !c.leadsTo(h) {
 		return batchErrorf(Corrupt, "base offset %d, must be %d", h.BaseOffset, c.Offset)
@@ -95,15 +93,14 @@ func (c *Cursor) Step(raw []byte, h Header, entries []IndexEntry) []IndexEntry {
 	return entries
 }
 
-// entry is the index entry of this place.
+// entry returns the index entry for the cursor's position, and marks it as indexed.
 func (c *Cursor) entry() IndexEntry {
 	c.Indexed = c.Position
 	return IndexEntry{Index: c.Index, Offset: c.Offset, Position: c.Position, MaxTimestamp: c.MaxTimestamp, Chain: c.Chain}
 }
 
-// At is the cursor at the place of an index entry; the term before it, which an
-// entry does not hold, is taken to be the segment's previous one, which is never
-// above it.
+// At returns the cursor at an index entry. An entry does not store the term, so At uses the
+// segment's previous term as a lower bound.
 func (h *FileHeader) At(e IndexEntry) Cursor {
 	return Cursor{
 		Position: e.Position, Index: e.Index, Offset: e.Offset, Term: h.PrevTerm, MaxTimestamp: e.MaxTimestamp,

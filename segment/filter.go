@@ -2,15 +2,14 @@ package segment
 
 import "math"
 
-// Filter returns a batch with only the records for which keep is true, and how many these
-// are. keep sees each record once, in order, and must not hold on to its bytes. It sees no
-// headers: decoded, they may take twenty times their size. If it keeps all, the
-// result is frame itself, which is never changed.
+// Filter returns a batch with only the records for which keep is true, and their number. keep sees
+// each record once, in order, and must not retain its bytes. It sees no record headers, because
+// decoding them may take twenty times their size. If all records are kept, the result is frame
+// itself, which is never modified.
 //
-// Base and last offset, term, producer and codec stay, and so does every byte of a record.
-// A batch of which nothing is left is a header alone, without codec and timestamps. frame
-// must have passed Check once, which has bounded what it inflates to. The error is a
-// *BatchError.
+// The base and last offset, the term, the producer, the codec and every byte of a kept record are
+// preserved. An emptied batch is a bare header, without codec and timestamps. frame must once have
+// passed Check, which bounded its decompressed size. Errors are *BatchError.
 func Filter(frame []byte, keep func(Record) bool) (out []byte, kept int, err error) {
 	h, err := wholeHeader(frame)
 	if err != nil {
@@ -34,7 +33,7 @@ func Filter(frame []byte, keep func(Record) bool) (out []byte, kept int, err err
 			if out != nil {
 				out = append(out, plain[from:w.pos]...)
 			}
-		case out == nil: // the first to go
+		case out == nil: // the first record that is dropped
 			out = append(out, plain[:from]...)
 		}
 	}

@@ -2,56 +2,37 @@
 //
 // A segment is three files, named after the offset of its first record:
 //
-//	.log   frames, back to back; behind the last one there are only zeros
+//	.log   frames, back to back; only zeros follow the last one
 //	.idx   sparse index: offset, time, and a checksum chained over all frames
-//	.hdr   header: what must be known to begin here; its seal once it is closed
-//
-//	format.go         the list of formats, the envelope of small files, fields
-//	headerfile.go     FileHeader; producerstate.go its producers
-//	cursor.go         Cursor: what is known between two frames, the chain
-//	index.go          IndexFile; search.go finds its entries
-//	writer.go         Writer: rounds, preallocation, cuts, seals; syncs.go its syncs, pave.go cheaper ones
-//	recover.go        Recover: what a crash left; classify.go torn or corrupt;
-//	                  rewrite.go what a failed sync may have left in memory alone
-//	scanner.go        Scanner: frames of a file, one after the other
-//	reader.go         Reader: frames by index, offset and time
-//	verify.go         Checks: which pieces were checked lately
-//	anchor.go         what makes a frame sound; Check, and Salvage around damage
-//	examine.go        Verifier: which ranges are damaged; mend.go makes new files without them
-//	received.go       CheckReceived: a segment copied from another replica
-//	compacted.go      Compacted: a segment with gaps; builder.go writes one
-//	audit.go          AuditSegment: every byte read and judged, nothing changed
-//	refit.go          LossyRepair: a segment without the frames that nobody can give back
-//	confirm.go        Confirm: an audit of files that may be changing
-//	survey.go         Survey: the frames of a file for people, also behind damage
+//	.hdr   header: the state needed to start reading here; gets a seal when it is closed
 //
 // # Crash safety of the files
 //
-// Round. Frames are written behind the synced end, at most RoundLimit bytes, and
-// synced before the next round begins. A crash loses any sectors of that round and
-// nothing before it; a larger round is preceded by a header that says so. The limit
-// follows the rounds, since it bounds what recovery can mistake for unfinished.
+// Round. A round is one write of frames, at most RoundLimit bytes, after the synced end. It is
+// synced before the next round begins. A crash loses any sectors of that round, and nothing before
+// it. A larger round is preceded by a header with a higher limit. The limit tracks the actual
+// rounds, because it bounds what recovery can mistake for an unfinished write.
 //
-// Round that is not synced (WriteUnsynced). The header says before the first of them that
-// there is no round limit. A crash loses any sectors behind the last sync, recovery cuts
-// at the first bad frame there, and calls nothing behind that sync damaged.
+// Unsynced round (WriteUnsynced). Before the first one, the header records that there is no round
+// limit. A crash loses any sectors after the last sync. Recovery truncates at the first bad frame
+// there, and reports nothing after that sync as corrupt.
 //
-// Index entry. It is written after the sync of what is before its position, and is
-// not synced. So a valid one proves that what is before it is on the disk, and a
-// lost one costs the next start some reading.
+// Index entry. It is written after everything before its position is synced, and is not synced
+// itself. So a valid entry proves that the data before it is on disk, and a lost entry only makes
+// the next start read more.
 //
-// Cut. The index entries behind the cut go first, durably; then the file is
-// shortened, durably; only then anything is written there. In any other order, an
-// old entry would prove new frames that were torn.
+// Truncation. First the index entries after the new end are durably removed. Then the file is
+// durably shortened. Only then is anything written there. In any other order, an old index entry
+// could vouch for new frames that were torn.
 //
-// Seal. The index and the length are made durable, then the header with the seal, by
-// rename. Taking a seal off goes the other way: header first, then the cut.
+// Seal. The index and the length are made durable, and then the header with the seal, by rename.
+// Unsealing goes the other way: first the header, then the truncation.
 //
-// Recovery reads no further back than the last valid index entry or the checkpoint,
-// whichever is later, for CRCs, and than the checkpoint for headers. It tells a torn
-// last round, which was never acknowledged, from damage, which is never cut; see
-// classify for the rule and its assumption: a disk does not turn synced sectors into
-// zeros. It can be run any number of times, and after a crash in the middle of it.
+// Recovery. It checks CRCs only from the last valid index entry or the checkpoint, whichever is
+// later, and reads headers only from the checkpoint. It distinguishes a torn last round, which was
+// never acknowledged, from corruption, which is never truncated. See classify for the rule and its
+// assumption: a disk does not turn synced sectors into zeros. Recovery can run any number of times,
+// including after a crash in the middle of it.
 package segment
 
 import (
@@ -62,11 +43,10 @@ import (
 	"hash/crc32"
 )
 
-// Format numbers the formats on disk that are Millrace's own, in the order in
-// which they came to be. A number is never used again and never changes its
-// meaning; a new layout of a file is a new number at the end, and what an older
-// one wrote stays readable for as long as the list says so. Frames have no number
-// here: they are Kafka's record batches of magic 2.
+// Format numbers Millrace's own formats on disk, in the order of their introduction. A number is
+// never reused and never changes its meaning. A new file layout gets a new number at the end, and
+// older layouts stay readable for as long as the list says so. Frames have no number here: they are
+// Kafka's record batches of magic 2.
 type Format uint32
 
 // On disk: only ever append to this list.
@@ -85,13 +65,13 @@ const (
 	// package log.
 	FormatSwitch1 Format = 6
 
-	// The next five are older than their places in this list, and do not say these numbers.
+	// The next five predate this list, and their files do not contain these numbers.
 
 	// FormatVotes1 is a votes.log that says version 1, see package votes.
 	FormatVotes1 Format = 7
 	// FormatNode1 is a node.json that says no format, see package replication.
 	FormatNode1 Format = 8
-	// FormatMetadata1 is the folder metadata as raft-boltdb and raft write it by themselves.
+	// FormatMetadata1 is the directory metadata as raft-boltdb and raft write it by themselves.
 	FormatMetadata1 Format = 9
 	// FormatCommands1 are the commands 1 to 16, 20 and 21 of the metadata log, each of which says
 	// a version of its own, see package metadata.
@@ -105,7 +85,7 @@ const (
 	FormatWitness1 Format = 13
 	// FormatVotes2 is a votes.log that counts its writes for a witness.
 	FormatVotes2 Format = 14
-	// FormatMetadata2 is the folder metadata with checksums on all it holds, see package metadb.
+	// FormatMetadata2 is the directory metadata with checksums on all it holds, see package metadb.
 	FormatMetadata2 Format = 15
 	// FormatHeader2 is the header file of a compacted segment, see Compacted.
 	FormatHeader2 Format = 16
@@ -128,17 +108,17 @@ const (
 	// the metadata that holds the level.
 	FormatLevel2 Format = 24
 
-	// NewestFormat is the last of the list, and what this program writes into a data folder's
+	// NewestFormat is the last of the list, and what this program writes into a data directory's
 	// FORMAT. New ones go above it.
 	NewestFormat Format = iota
 )
 
-// ErrNewerFormat is a sound file that a later version of Millrace wrote. It is no damage: nothing
-// may be repaired, fetched again or set aside for it.
+// ErrNewerFormat means that a later version of Millrace wrote a valid file. That is not corruption:
+// nothing may be repaired, fetched again or quarantined because of it.
 var ErrNewerFormat = errors.New("written by a newer version of millrace")
 
-// Check is ErrNewerFormat for a number behind the end of the list. It is asked after the checksum
-// that covers the number, or a flipped bit would pass for a new version.
+// Check returns ErrNewerFormat for a number past the end of the list. Call it only after verifying
+// the checksum that covers the number, or a flipped bit would pass for a new version.
 func (f Format) Check() error {
 	if f > NewestFormat {
 		return fmt.Errorf("%w: format %d, and this one knows up to %d", ErrNewerFormat, f, NewestFormat)
@@ -146,8 +126,8 @@ func (f Format) Check() error {
 	return nil
 }
 
-// The envelope of the small files: header file, manifest, checkpoint. Big endian,
-// as all formats here.
+// The envelope of the metadata files: segment header, manifest and checkpoint. It is big-endian,
+// like all formats here.
 //
 //	 0        4        8        12          12+n    16+n
 //	+--------+--------+--------+-----------+--------+
@@ -155,8 +135,8 @@ func (f Format) Check() error {
 //	| (4)    | (4)    | n (4)  | (n)       | (4)    |
 //	+--------+--------+--------+-----------+--------+
 //
-// The checksum covers all bytes before it, and nothing follows it. Such a file is
-// replaced as a whole, by rename, so a bad one is damage and never half written.
+// The checksum covers all bytes before it, and nothing follows it. Such a file is replaced
+// atomically by rename, so a bad one is corrupt, never half written.
 const (
 	envelopeMagic  = "MLRC"
 	envelopeHeader = 12
@@ -167,7 +147,7 @@ const (
 // that is read or written.
 const MaxMetadataSize = 64 << 20
 
-// ErrFormat is a file of Millrace's own whose bytes are not what its format says.
+// ErrFormat means that one of Millrace's own files does not match its format.
 var ErrFormat = errors.New("segment: bad file format")
 
 // Wrap puts a body into its envelope.
@@ -205,7 +185,7 @@ func Unwrap(format Format, data []byte) ([]byte, error) {
 // Encoder appends fields to a body. The zero value is ready.
 type Encoder struct{ body []byte }
 
-// Body is what was written so far.
+// Body returns what was written so far.
 func (e *Encoder) Body() []byte { return e.body }
 
 // Uint8 appends one byte.
@@ -235,9 +215,9 @@ func (e *Encoder) String(v string) {
 	e.body = append(e.body, v...)
 }
 
-// Decoder takes fields from a body. After the first field that does not fit, it
-// returns zeros, and Finish the error: callers need not look in between, except
-// that a count bounds what they allocate.
+// Decoder reads fields from a body. After the first field that does not fit, it returns zeros, and
+// Finish returns the error. So callers need not check in between, but must use Count to bound what
+// they allocate.
 type Decoder struct {
 	rest []byte
 	err  error
@@ -253,29 +233,29 @@ func (d *Decoder) Fail(format string, args ...any) {
 	}
 }
 
-// take is the next n bytes, or zeros after an error.
+// take returns the next n bytes, or zeros after an error.
 func (d *Decoder) take(n int) []byte {
 	if d.err == nil && len(d.rest) < n {
 		d.Fail("%d bytes left, %d needed", len(d.rest), n)
 	}
 	if d.err != nil {
-		return make([]byte, min(n, 16)) // only the fixed-size callers look at it
+		return make([]byte, min(n, 16)) // only callers of a fixed size read it
 	}
 	v := d.rest[:n]
 	d.rest = d.rest[n:]
 	return v
 }
 
-// Uint8 takes one byte.
+// Uint8 reads one byte.
 func (d *Decoder) Uint8() uint8 { return d.take(1)[0] }
 
-// Uint16 takes two bytes.
+// Uint16 reads two bytes.
 func (d *Decoder) Uint16() uint16 { return binary.BigEndian.Uint16(d.take(2)) }
 
-// Uint32 takes four bytes.
+// Uint32 reads four bytes.
 func (d *Decoder) Uint32() uint32 { return binary.BigEndian.Uint32(d.take(4)) }
 
-// Uint64 takes eight bytes.
+// Uint64 reads eight bytes.
 func (d *Decoder) Uint64() uint64 { return binary.BigEndian.Uint64(d.take(8)) }
 
 // Raw fills v, whose length the format fixes.
@@ -288,7 +268,7 @@ func (d *Decoder) Raw(v []byte) {
 	}
 }
 
-// Bytes takes a length and that many bytes, copied; nil where the length is 0.
+// Bytes reads a length and returns a copy of that many bytes, or nil if the length is 0.
 func (d *Decoder) Bytes() []byte {
 	n := d.Count(1)
 	if n == 0 {
@@ -297,12 +277,11 @@ func (d *Decoder) Bytes() []byte {
 	return append([]byte(nil), d.take(n)...)
 }
 
-// String takes a length and the text.
+// String reads a length and the text.
 func (d *Decoder) String() string { return string(d.Bytes()) }
 
-// Count takes a number (4) of elements that need at least size bytes each; a
-// number that the bytes left cannot hold is an error and 0, so that nothing is
-// allocated for it.
+// Count reads a 4-byte number of elements that take at least size bytes each. If the remaining
+// bytes cannot hold that many, it fails and returns 0, so that nothing is allocated.
 func (d *Decoder) Count(size int) int {
 	n := d.Uint32()
 	if d.err == nil && int64(n)*int64(size) > int64(len(d.rest)) {
@@ -314,7 +293,7 @@ func (d *Decoder) Count(size int) int {
 	return int(n)
 }
 
-// Offset takes an offset, which is not negative.
+// Offset reads an offset, which must not be negative.
 func (d *Decoder) Offset() Offset {
 	v := Offset(d.Uint64())
 	if v < 0 {
@@ -323,7 +302,7 @@ func (d *Decoder) Offset() Offset {
 	return v
 }
 
-// Term takes a term, which is at most MaxTerm.
+// Term reads a term, which must not exceed MaxTerm.
 func (d *Decoder) Term() Term {
 	v := Term(d.Uint64())
 	if v > MaxTerm {
@@ -332,10 +311,10 @@ func (d *Decoder) Term() Term {
 	return v
 }
 
-// Err is the first error so far.
+// Err returns the first error so far.
 func (d *Decoder) Err() error { return d.err }
 
-// Finish returns the first error, or that bytes are left over.
+// Finish returns the first error, or an error if bytes are left over.
 func (d *Decoder) Finish() error {
 	if d.err == nil && len(d.rest) > 0 {
 		d.Fail("%d bytes after the last field", len(d.rest))

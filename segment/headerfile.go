@@ -2,15 +2,15 @@ package segment
 
 import "fmt"
 
-// FileHeader is a segment's header file (.hdr): all that is needed to begin
-// reading at this segment when everything before it is gone. It is written before
-// the segment's first frame, written again when the round limit rises, and written
-// a last time, with its seal, when the segment is closed.
+// FileHeader is a segment's header file (.hdr). It holds all that is needed to start reading at
+// this segment when the earlier ones are gone. It is written before the segment's first frame,
+// again whenever the round limit changes, and a last time, with its seal, when the segment is
+// closed.
 //
 // Body of format FormatHeader1:
 //
 //	cluster           4+n   text
-//	topic id          16
+//	topic ID          16
 //	partition         4
 //	base index        8     Raft index of the first frame
 //	base offset       8     offset of the first record
@@ -33,7 +33,7 @@ import "fmt"
 //	  chain           4     checksum chained over all frames, see Cursor
 //	  aborted         4+n x 24   aborted transactions that end in this segment
 type FileHeader struct {
-	// Cluster is the cluster id, empty in a log that began before there was one.
+	// Cluster is the cluster ID, empty in a log that began before there was one.
 	Cluster string
 	// TopicID is the topic's identity.
 	TopicID TopicID
@@ -45,43 +45,41 @@ type FileHeader struct {
 	BaseOffset Offset
 	// PrevTerm is the term of the entry before the first frame, 0 without one.
 	PrevTerm Term
-	// RoundLimit is the most bytes that are written between two syncs. It is
-	// raised, durably, before a larger round is written, to less than four times
-	// its size: recovery may take only the last that many bytes for unfinished, and
-	// the fewer these are, the fewer of them were synced. NoRoundLimit says that no
-	// sync follows a round, see Unsynced.
+	// RoundLimit is the most bytes that are written between two syncs. Before a larger round it is
+	// raised durably, to less than four times that round's size. Recovery may treat only the last
+	// RoundLimit bytes as unfinished, so a smaller limit puts fewer synced bytes at risk.
+	// NoRoundLimit means that rounds are not synced; see Unsynced.
 	RoundLimit int64
-	// Configuration is raft's configuration as of the segment's start, in raft's
-	// encoding; empty before there was one.
+	// Configuration is raft's configuration as of the segment's start, in raft's encoding; empty if
+	// there is none yet.
 	Configuration []byte
-	// ConfigurationIndex is the index of the entry that made it.
+	// ConfigurationIndex is the index of the entry that holds that configuration.
 	ConfigurationIndex Index
 	// Terms are the terms that began before this segment, ascending.
 	Terms []TermStart
-	// Producers are the idempotent producers as of the segment's start, the one
-	// that wrote last at the end.
+	// Producers are the idempotent producers as of the segment's start, with the most recent writer
+	// last.
 	Producers []ProducerState
 	// Seal is nil until the segment is closed.
 	Seal *Seal
-	// Compacted is nil in a segment that is as it was appended.
+	// Compacted is nil unless the segment was compacted.
 	Compacted *Compacted
 }
 
-// MinRoundLimit is the round limit, in bytes, of a log's first segment. Later ones
-// begin with half of what the one before them had, at least this.
+// MinRoundLimit is the round limit, in bytes, of a log's first segment. A later segment starts with
+// half of its predecessor's limit, but at least this.
 const MinRoundLimit = 4 << 10
 
 // NoRoundLimit is the round limit of a segment whose rounds are not synced one by one:
 // more than a segment can hold.
 const NoRoundLimit = 1 << 32
 
-// Unsynced reports whether the segment may hold frames that were acknowledged and not
-// synced. After a crash of the machine, everything behind what is proven synced can be
-// torn or missing.
+// Unsynced reports whether the segment may hold frames that were acknowledged and not synced. After
+// a crash of the machine, everything after what is proven synced can be torn or missing.
 func (h *FileHeader) Unsynced() bool { return h.RoundLimit >= NoRoundLimit }
 
-// NextRoundLimit is the round limit with which the segment after this one begins, if
-// its rounds are synced.
+// NextRoundLimit returns the round limit with which the segment after this one begins, if its
+// rounds are synced.
 func (h *FileHeader) NextRoundLimit() int64 {
 	if h.Unsynced() {
 		return MinRoundLimit
@@ -99,7 +97,7 @@ type TermStart struct {
 	Offset Offset
 }
 
-// Seal is what a header file says about a closed segment.
+// Seal is the part of a header file that describes a closed segment.
 type Seal struct {
 	// Length is the size of all frames, and of the file, in bytes.
 	Length int64
@@ -115,8 +113,8 @@ type Seal struct {
 	FirstAppend int64
 	// LastAppend is the wall clock at the last append of a record, in milliseconds.
 	LastAppend int64
-	// IndexEntries is how many entries the writer's .idx has. One that is made from the
-	// frames may have fewer: a cut leaves the entry that the first frame it drops made due.
+	// IndexEntries is the number of entries in the writer's .idx file. A rebuilt index may have
+	// fewer, because a truncation keeps the entry that the first dropped frame caused.
 	IndexEntries uint32
 	// Chain is the checksum over all frames, see Cursor.
 	Chain uint32
@@ -141,10 +139,10 @@ const (
 	abortedSize   = 24
 )
 
-// PrevIndex is the index of the entry before the first frame, 0 without one.
+// PrevIndex returns the index of the entry before the first frame, 0 without one.
 func (h *FileHeader) PrevIndex() Index { return h.BaseIndex - 1 }
 
-// Encode is the whole content of the header file.
+// Encode returns the whole content of the header file.
 func (h *FileHeader) Encode() []byte {
 	var e Encoder
 	e.String(h.Cluster)
@@ -171,7 +169,7 @@ func (h *FileHeader) Encode() []byte {
 	return Wrap(FormatHeader1, e.Body())
 }
 
-// DecodeFileHeader reads what Encode wrote. The error is ErrFormat.
+// DecodeFileHeader returns the inverse of Encode. Errors wrap ErrFormat.
 func DecodeFileHeader(data []byte) (*FileHeader, error) {
 	body, err := Unwrap(FormatHeader1, data)
 	compacted := err != nil
@@ -255,7 +253,7 @@ func EncodeTerms(e *Encoder, terms []TermStart) {
 	}
 }
 
-// DecodeTerms takes a table of terms, which must ascend.
+// DecodeTerms reads a table of terms, which must ascend.
 func DecodeTerms(d *Decoder) []TermStart {
 	n := d.Count(termStartSize)
 	if n == 0 {

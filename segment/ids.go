@@ -15,8 +15,8 @@ type Offset int64
 // Index is a Raft log index, counted from 1.
 type Index uint64
 
-// Term is a Raft term. It is stored in the 32 bits of a batch's
-// partitionLeaderEpoch, so a term above math.MaxInt32 is refused.
+// Term is a Raft term. It is stored in the 32 bits of a batch's partitionLeaderEpoch, so a term
+// above math.MaxInt32 is rejected.
 type Term uint64
 
 // TopicID is a topic's identity (a random UUID); a topic that is deleted and
@@ -40,10 +40,10 @@ func NewTopicID() TopicID {
 	}
 }
 
-// String is the id as 32 hexadecimal digits, as folder names hold it.
+// String returns the id as 32 hexadecimal digits, as directory names hold it.
 func (id TopicID) String() string { return hex.EncodeToString(id[:]) }
 
-// Kafka is the id as Kafka's tools print it: 22 characters of unpadded base64url.
+// Kafka returns the id as Kafka's tools print it: 22 characters of unpadded base64url.
 func (id TopicID) Kafka() string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 // IsZero reports whether the id names no topic.

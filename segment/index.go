@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A segment's index file (.idx) is a preamble and entries of 32 bytes. Lost or
-// damaged, it is made anew from the frames.
+// A segment's index file (.idx) is a preamble followed by entries of 32 bytes. If it is lost or
+// corrupt, it is rebuilt from the frames.
 //
 // Preamble, 32 bytes:
 //
@@ -33,24 +33,24 @@ import (
 //	| (4)    | (4)      | (8)        | so far (8)  |       |        |
 //	+--------+----------+------------+-------------+-------+--------+
 //
-// An entry describes a place between two frames. The raft index of the next frame
-// is the base index plus "frames before". The chain covers all frames before the
-// place, see Cursor. The CRC begins with the preamble's CRC, so that an entry of
-// another segment's index is not valid here. Frames, positions, offsets and
-// timestamps never fall from one entry to the next, and position rises.
+// An entry describes a position between two frames. The Raft index of the next frame is the base
+// index plus "frames before". The chain covers all frames before the position; see Cursor. The CRC
+// is seeded with the preamble's CRC, so that an entry of another segment's index is invalid here.
+// Frames, offsets and timestamps never decrease from one entry to the next, and the position
+// increases.
 //
-// There is an entry for every 4 KiB of frames, or for every frame that is larger.
-// It is written after the sync of everything before its position, and not synced
-// itself: a valid entry proves that its data is on the disk.
+// There is an entry for every 4 KiB of frames, or for every frame that is larger. It is written
+// after everything before its position is synced, and is not synced itself: a valid entry proves
+// that its data is on disk.
 //
-// On disk: never change; a new layout is a new Format.
+// This layout must never change; a new layout is a new Format.
 const (
 	indexPreamble  = 32
 	indexEntrySize = 32
 )
 
-// ErrBadIndex is an index file or entry that is not valid. It says nothing about
-// the frames; RebuildIndex makes the file anew.
+// ErrBadIndex means that an index file or entry is invalid. The frames may be intact, and the index
+// can be rebuilt from them.
 var ErrBadIndex = errors.New("segment: bad index")
 
 // IndexEntry is one entry of a segment's index.
@@ -67,17 +67,16 @@ type IndexEntry struct {
 	Chain uint32
 }
 
-// IndexFile is the index of one segment. Find may be called concurrently with
-// everything but Close; the other methods belong to one goroutine at a time,
-// except Sync and Flush, of which Flush never runs beside Truncate.
+// IndexFile is the index of one segment. Find may be called concurrently with everything but Close.
+// Sync and Flush may be called from other goroutines too, but Flush never concurrently with
+// Truncate. The other methods belong to one goroutine at a time.
 type IndexFile struct {
 	file  vfs.File
 	name  string
 	start Cursor
 	sum   uint32 // the preamble's CRC
 
-	// io orders writes to the file and its sync, which the vfs wants from one
-	// goroutine at a time. It is taken before mu.
+	// io serializes writes and syncs of the file, as package vfs requires. It is taken before mu.
 	io sync.Mutex
 	// mu guards what follows.
 	mu      sync.RWMutex
@@ -87,7 +86,7 @@ type IndexFile struct {
 	found atomic.Int64 // the entry at which the last search ended
 }
 
-// encodeIndexPreamble is the first 32 bytes of an index that begins at start.
+// encodeIndexPreamble returns the first 32 bytes of an index that begins at start.
 func encodeIndexPreamble(start Cursor) []byte {
 	b := make([]byte, 0, indexPreamble)
 	b = append(b, envelopeMagic...)
@@ -98,8 +97,8 @@ func encodeIndexPreamble(start Cursor) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// newerIndex is ErrNewerFormat for the beginning of an index that a later version wrote, else nil.
-// Every format keeps the places of the preamble's magic, format and CRC.
+// newerIndex returns ErrNewerFormat if data begins an index that a later version wrote, and
+// otherwise nil. Every format keeps the preamble's magic, format and CRC in the same positions.
 func newerIndex(name string, data []byte) error {
 	if len(data) < indexPreamble || string(data[:4]) != envelopeMagic || crc32.Checksum(data[:28], castagnoli) != binary.BigEndian.Uint32(data[28:]) {
 		return nil
@@ -110,8 +109,8 @@ func newerIndex(name string, data []byte) error {
 	return nil
 }
 
-// CheckIndexFormat is ErrNewerFormat if a later version wrote an index file, and else nil, also
-// for one that is damaged or cannot be read.
+// CheckIndexFormat returns ErrNewerFormat if a later version wrote an index file. Otherwise it
+// returns nil, even for a corrupt or unreadable file.
 func CheckIndexFormat(fsys vfs.FS, name string) error {
 	file, err := fsys.OpenReadOnly(name)
 	if err != nil {
@@ -175,8 +174,8 @@ func decodeIndexEntries(data []byte, start Cursor, sum uint32) []IndexEntry {
 	return entries
 }
 
-// CreateIndex makes an empty index for a segment that begins at start. Nothing is
-// synced: a crash can lose it, and then it is made anew.
+// CreateIndex creates an empty index for a segment that begins at start. It syncs nothing: if a
+// crash loses the index, it is rebuilt.
 func CreateIndex(fsys vfs.FS, name string, start Cursor) (*IndexFile, error) {
 	file, err := fsys.Create(name)
 	if err != nil {
@@ -195,7 +194,7 @@ func newIndexFile(file vfs.File, name string, start Cursor, written int) *IndexF
 	return &IndexFile{file: file, name: name, start: start, sum: sum, written: written}
 }
 
-// OpenIndex opens the index of a sealed segment. Entries are checked when they are looked at.
+// OpenIndex opens the index of a sealed segment. Entries are verified when they are read.
 func OpenIndex(fsys vfs.FS, name string, start Cursor) (*IndexFile, error) {
 	file, err := fsys.OpenReadOnly(name)
 	if err != nil {
@@ -220,10 +219,10 @@ func OpenIndex(fsys vfs.FS, name string, start Cursor) (*IndexFile, error) {
 // entries are at least one frame apart.
 const maxIndexSize = indexPreamble + indexEntrySize*(math.MaxUint32/indexInterval+1)*2
 
-// recoverIndex opens the index of a segment that was not sealed, for writing. It
-// returns the valid entries, at least from the last one at or before a position on, and cuts off
-// what follows them, durably: a stale entry behind them would prove data that is not there. A
-// missing or bad file is made anew, empty.
+// recoverIndex opens the index of an unsealed segment for writing. It returns the valid entries,
+// starting no later than the last one at or before position from. It durably truncates what follows
+// them, because a stale entry there would vouch for data that does not exist. A missing or corrupt
+// file is replaced by an empty index.
 func recoverIndex(fsys vfs.FS, name string, start Cursor, from int64) (*IndexFile, []IndexEntry, error) {
 	end, err := readIndexEnd(fsys, name, start, from)
 	if err != nil {
@@ -255,10 +254,10 @@ type indexEnd struct {
 	entries []IndexEntry // up to the first that is not valid
 }
 
-// readIndexEnd reads back from the end of an index until it meets a valid entry at or before a
-// position, that of a checkpoint. The entries before were synced for the checkpoint, and to read
-// them would make a start take as long as the segment is large; they are checked when they are
-// looked at, like those of a sealed segment.
+// readIndexEnd reads backward from the end of an index until it finds a valid entry at or before
+// from, the checkpoint's position. Earlier entries were synced for the checkpoint, and reading them
+// would make start-up time grow with the segment's size. They are verified when they are used, like
+// those of a sealed segment.
 func readIndexEnd(fsys vfs.FS, name string, start Cursor, from int64) (end indexEnd, err error) {
 	file, err := fsys.OpenReadOnly(name)
 	if err != nil {
@@ -312,9 +311,9 @@ func (x *IndexFile) Add(entries []IndexEntry) {
 	x.mu.Unlock()
 }
 
-// Flush writes the entries that are not in the file yet, of places up to synced, before
-// which everything must be on the disk. Without wait it does nothing while a Sync is
-// under way, so that an append never waits for it.
+// Flush writes the pending entries up to position synced, before which all frames must be on disk.
+// Unless wait is set, it does nothing while a Sync is in flight, so that an append never waits for
+// one.
 func (x *IndexFile) Flush(wait bool, synced int64) error {
 	if wait {
 		x.io.Lock()
@@ -354,8 +353,8 @@ func (x *IndexFile) Sync() error {
 	return nil
 }
 
-// Truncate drops, durably, every entry for a place after position. It must return
-// before anything is written behind position: an old entry would prove it.
+// Truncate durably drops every entry after position. It must return before any frame is written
+// after position, or an old entry would vouch for that frame.
 func (x *IndexFile) Truncate(position int64) error {
 	after, err := x.countUpTo(position)
 	if err != nil {
@@ -375,9 +374,9 @@ func (x *IndexFile) Truncate(position int64) error {
 	return x.shorten(after)
 }
 
-// shorten cuts the file to n entries and syncs it. Until that has succeeded, the
-// entries behind are still counted: who tries again must find that they are to be
-// cut. (They fit the frames in the file, which are cut after this.)
+// shorten truncates the file to n entries and syncs it. Until that succeeds the later entries are
+// still counted, so that a retry truncates them again. (They still match the frames in the file,
+// which are truncated afterward.)
 func (x *IndexFile) shorten(n int) error {
 	if err := x.file.Truncate(indexPreamble + int64(n)*indexEntrySize); err != nil {
 		return fmt.Errorf("cut index: %w", err)
@@ -391,7 +390,7 @@ func (x *IndexFile) shorten(n int) error {
 	return nil
 }
 
-// Len is the number of entries.
+// Len returns the number of entries.
 func (x *IndexFile) Len() int {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// windowSize is what a walker sees of a stream at a time: what it kept of the last piece,
-	// and a block of 64 KiB, which LZ4 and snappy then decode in place, without a copy.
+	// windowSize is how much of a stream a walker sees at a time: the rest of the previous read
+	// plus a block of 64 KiB, which LZ4 and snappy then decode in place, without a copy.
 	windowSize = 64<<10 + maxVarlong
 	// zstdWindow is the window up to which zstd decoders are pooled: what RFC
 	// 8878 wants every decoder to support, and all that levels up to 19 use.
@@ -25,9 +25,8 @@ const (
 	maxKeptBlock = 1 << 20
 )
 
-// decoder decompresses one payload, to io.EOF only if nothing lies behind its
-// end. What it holds of the payload it lets go of on reset(nil), so that pooled
-// ones pin no request buffers.
+// decoder decompresses one payload. It returns io.EOF only if no bytes trail the payload.
+// reset(nil) drops its references to the payload, so that pooled decoders pin no request buffers.
 type decoder interface {
 	io.Reader
 	// reset starts on a payload; limit is how many bytes the caller will read.
@@ -40,15 +39,15 @@ type stream struct {
 	codec   Codec
 	left    int64
 	window  []byte // of a walker
-	wide    bool   // holds a place in wideWindows
+	wide    bool   // holds a slot of wideWindows
 }
 
 // streamPools keep decoders by codec: a zstd decoder takes more than 100 KiB and
 // longer to make than to use.
 var streamPools [len(codecNames)]sync.Pool
 
-// wideWindows admits two at a time of the zstd payloads with windows above
-// zstdWindow: each may pin 128 MiB, from a payload of a few bytes.
+// wideWindows is a semaphore that admits two zstd payloads with windows above zstdWindow at a time.
+// Each may pin 128 MiB, from a payload of a few bytes.
 var wideWindows = make(chan struct{}, 2)
 
 // openStream starts to decompress a payload, of which limit bytes may come out
@@ -95,7 +94,7 @@ func newStream(codec Codec, window uint64) *stream {
 	return s
 }
 
-// close gives the decoder back.
+// close returns the decoder to its pool.
 func (s *stream) close() {
 	err := s.decoder.reset(nil, 0)
 	if s.wide {
@@ -121,7 +120,7 @@ func (s *stream) Read(p []byte) (int, error) {
 	return n, decodeError(s.codec, err)
 }
 
-// decodeError makes what a codec's package says a *BatchError.
+// decodeError converts a codec library's error to a *BatchError.
 func decodeError(codec Codec, err error) error {
 	if errors.Is(err, ErrInflatedTooLarge) {
 		return err

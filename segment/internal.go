@@ -32,13 +32,13 @@ const (
 	horizonSize     = 9
 )
 
-// Kind says what a frame is. On disk: never change.
+// Kind says what a frame is. Stored on disk: never change.
 type Kind uint8
 
 const (
 	// KindRecords is a batch of a client, control batches included.
 	KindRecords Kind = 0
-	// KindNoop is raft's entry at the begin of a term.
+	// KindNoop is raft's entry at the start of a term.
 	KindNoop Kind = 1
 	// KindConfiguration is a raft configuration.
 	KindConfiguration Kind = 2
@@ -48,7 +48,7 @@ const (
 	KindTrim Kind = 4
 	// KindHorizon moves the clean horizon, below which compaction may work.
 	KindHorizon Kind = 5
-	// KindVoid stands for a batch that was refused at append, see Void.
+	// KindVoid replaces a batch that was rejected at append; see Void.
 	KindVoid Kind = 6
 
 	// KindInternal is an internal frame of which only the header is known. It is
@@ -59,7 +59,7 @@ const (
 // kindNames are the texts of Kind.
 var kindNames = [...]string{"records", "no-op", "configuration", "barrier", "trim", "horizon", "void"}
 
-// String is the kind in a word.
+// String returns the kind in a word.
 func (k Kind) String() string {
 	if int(k) < len(kindNames) {
 		return kindNames[k]
@@ -86,10 +86,9 @@ func EncodeInternal(kind Kind, next Offset, payload []byte) []byte {
 	return frame
 }
 
-// DecodeInternal returns kind and content of a whole internal frame; the content
-// is a part of frame. It checks the header, not the CRC. A kind it does not know
-// is returned with its content and no error: what to do then is the caller's
-// business (a replica stops). The error is a *BatchError.
+// DecodeInternal returns the kind and the content of a whole internal frame. The content aliases
+// frame. It checks the header but not the CRC. An unknown kind is returned without an error, for
+// the caller to handle (a replica stops). Errors are *BatchError.
 func DecodeInternal(frame []byte) (Kind, []byte, error) {
 	h, err := DecodeHeader(frame)
 	if err != nil {
@@ -114,29 +113,31 @@ func DecodeInternal(frame []byte) (Kind, []byte, error) {
 	return kind, frame[HeaderSize+internalPrefix:], nil
 }
 
-// VoidCode says why a batch was refused at append. On disk: never change.
+// VoidCode says why a batch was rejected at append. The values are stored on disk and must never
+// change.
 type VoidCode uint8
 
 const (
-	// VoidDuplicate: the batch is in the log already, at Void.Offset.
+	// VoidDuplicate means that the batch is already in the log, at Void.Offset.
 	VoidDuplicate VoidCode = 1
-	// VoidOutOfOrderSequence: sequence numbers are missing before it.
+	// VoidOutOfOrderSequence means that sequence numbers are missing before the batch.
 	VoidOutOfOrderSequence VoidCode = 2
-	// VoidNotLeader: sequence numbers are missing because this broker refused
-	// what came before; the client tries again.
+	// VoidNotLeader means that sequence numbers are missing because this broker rejected the
+	// earlier batches. The client retries.
 	VoidNotLeader VoidCode = 3
-	// VoidFencedEpoch: a newer epoch of its producer is known.
+	// VoidFencedEpoch means that a newer epoch of the producer is known.
 	VoidFencedEpoch VoidCode = 4
-	// VoidStaleTerm: it was checked in an earlier term than it got.
+	// VoidStaleTerm means that the batch was checked in an earlier term than the one it was
+	// appended in.
 	VoidStaleTerm VoidCode = 5
-	// VoidDuplicateTooOld: a duplicate whose first copy is not remembered.
+	// VoidDuplicateTooOld is a duplicate whose first copy is no longer remembered.
 	VoidDuplicateTooOld VoidCode = 6
 )
 
 // voidNames are the texts of VoidCode.
 var voidNames = [...]string{"", "duplicate", "out of order sequence", "not leader", "fenced epoch", "stale term", "duplicate, too old"}
 
-// String is the code in words.
+// String returns the code in words.
 func (c VoidCode) String() string {
 	if c > 0 && int(c) < len(voidNames) {
 		return voidNames[c]
@@ -144,9 +145,10 @@ func (c VoidCode) String() string {
 	return fmt.Sprintf("void code %d", uint8(c))
 }
 
-// Void is the content of a frame that stands for a refused batch.
+// Void is the content of the frame that takes the place of a rejected batch. Raft has already given
+// the batch an index, so the log must store some entry there.
 type Void struct {
-	// Code is why it was refused.
+	// Code is why it was rejected.
 	Code VoidCode
 	// Offset is the base offset of the first copy of a duplicate, else -1.
 	Offset Offset
@@ -160,8 +162,8 @@ func EncodeVoid(next Offset, v Void) []byte {
 	return EncodeInternal(KindVoid, next, payload[:])
 }
 
-// DecodeVoid reads the content of a void frame. An unknown code is an error: the
-// client would get no answer that is true. The error is a *BatchError.
+// DecodeVoid decodes the content of a void frame. An unknown code is an error, because no truthful
+// response to the client would exist. Errors are *BatchError.
 func DecodeVoid(payload []byte) (Void, error) {
 	if len(payload) != voidSize {
 		return Void{}, batchErrorf(Corrupt, "void of %d bytes, must be %d", len(payload), voidSize)
@@ -177,10 +179,9 @@ func DecodeVoid(payload []byte) (Void, error) {
 type Trim struct {
 	// Start is the new log start: the offset of the first record that is left.
 	Start Offset
-	// Through is the last entry whose bytes may go, with the whole segment that
-	// holds it: every member of the group has acknowledged the entries up to there,
-	// so that nobody will ask for them. Entries above it stay, also where their
-	// records are below Start.
+	// Through is the last entry that may be deleted, together with its whole segment. Every member
+	// of the group has acknowledged the entries up to it, so none will ask for them. Later entries
+	// stay, even if their records are below Start.
 	Through Index
 }
 
@@ -209,7 +210,7 @@ type Horizon struct {
 	// Through is the last entry that may be compacted, with the whole segment that holds it:
 	// every member of the group has acknowledged the entries up to there, or is to be seeded.
 	Through Index
-	// Roll has every replica begin a new segment with this frame.
+	// Roll makes every replica start a new segment with this frame.
 	Roll bool
 }
 

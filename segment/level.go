@@ -28,14 +28,15 @@ func Recode(frame []byte, c Codec, level int, limit int64) ([]byte, error) {
 }
 
 const (
-	// maxEffort is the last step of the encoders that have the most.
+	// maxEffort is the highest effort of any encoder.
 	maxEffort = 9
-	// lz4FastLevel is Kafka's default, at which it takes the fast compressor; at every other
-	// level, also a lower one, it takes the one that searches.
+	// lz4FastLevel is Kafka's default level, at which it uses the fast compressor. At every other
+	// level, even a lower one, it uses the high-compression one.
 	lz4FastLevel = 9
 )
 
-// effortOf is the step of our encoder that is nearest to a level of Kafka's; 0 is our own choice.
+// effortOf returns the effort of our encoder that is closest to a Kafka compression level. 0 is our
+// default.
 func effortOf(c Codec, level int) int {
 	switch {
 	case c == CodecGzip:

@@ -8,14 +8,14 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// lz4Decoder reads CodecLZ4: exactly what Java's reader accepts, so that no
-// batch is stored that stops a Java consumer. The frame (all little endian):
+// lz4Decoder reads CodecLZ4: exactly what Java's reader accepts, so that no batch is stored that
+// stops a Java consumer. The frame (all little endian):
 //
 //	magic 0x184D2204 (4) | flags, block size (2) | content size (8, if flagged) |
 //	header checksum (1) | blocks: size (4), bytes, checksum (4, if flagged) |
 //	end mark 0 (4) | content checksum (4, if flagged)
 //
-// One frame, version 1, blocks independent, no dictionary, nothing behind it.
+// One frame, version 1, blocks independent, no dictionary, nothing after it.
 type lz4Decoder struct {
 	source bytes.Reader
 	reader *lz4.Reader

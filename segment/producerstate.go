@@ -1,12 +1,12 @@
 package segment
 
-// RememberedBatches is how many batches of an idempotent producer are remembered
-// to recognise duplicates: Kafka's producers keep at most five in flight.
+// RememberedBatches is how many batches of an idempotent producer are remembered to recognize
+// duplicates: Kafka's producers keep at most five in flight.
 const RememberedBatches = 5
 
 // ProducerState is what a log remembers of an idempotent producer (KIP-98).
 //
-//	producer id     8
+//	producer ID     8
 //	epoch           2
 //	last timestamp  8   milliseconds
 //	accepted        8   records accepted in this epoch
@@ -15,7 +15,7 @@ const RememberedBatches = 5
 //	  count           4
 //	  base offset     8
 type ProducerState struct {
-	// ID is the producer id, not negative.
+	// ID is the producer ID, not negative.
 	ID int64
 	// Epoch is the newest epoch seen.
 	Epoch int16
@@ -63,7 +63,7 @@ func EncodeProducers(e *Encoder, producers []ProducerState) {
 	}
 }
 
-// DecodeProducers takes a list of producers.
+// DecodeProducers reads a list of producers.
 func DecodeProducers(d *Decoder) []ProducerState {
 	n := d.Count(producerMinSize)
 	if n == 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Reader finds frames in one segment. All methods but Close may be called
-// concurrently, also while a Writer appends: each call says how far it may look.
+// Reader finds frames in one segment. All methods but Close may be called concurrently, even while
+// a Writer appends: each call says how far it may read.
 type Reader struct {
 	file   vfs.File
 	index  *IndexFile
@@ -21,14 +21,14 @@ type Reader struct {
 	badIndex atomic.Bool // see MetBadIndex
 }
 
-// Reader is a reader of the segment being written. It shares the writer's files;
-// one of the two closes them.
+// Reader returns a reader of the active segment. It shares the writer's files, so only one of the
+// two is closed.
 func (w *Writer) Reader() *Reader {
 	return &Reader{file: w.file, index: w.index, header: w.header, syncer: w.syncer}
 }
 
-// OpenReader opens a sealed segment. A missing or bad index is made anew, which
-// reads the headers of all frames.
+// OpenReader opens a sealed segment. It rebuilds a missing or corrupt index, which reads the
+// headers of all frames.
 func OpenReader(fsys vfs.FS, dir string, header *FileHeader) (*Reader, error) {
 	file, err := fsys.OpenReadOnly(filepath.Join(dir, LogName(header.BaseOffset)))
 	if err != nil {
@@ -51,7 +51,7 @@ func OpenReader(fsys vfs.FS, dir string, header *FileHeader) (*Reader, error) {
 	return r, nil
 }
 
-// openIndex opens the index of a sealed segment; ErrBadIndex if it is not whole.
+// openIndex opens the index of a sealed segment. It returns ErrBadIndex if that is incomplete.
 func (r *Reader) openIndex(fsys vfs.FS, name string) (err error) {
 	if r.index, err = OpenIndex(fsys, name, r.header.Start()); err != nil {
 		return err
@@ -65,8 +65,8 @@ func (r *Reader) openIndex(fsys vfs.FS, name string) (err error) {
 	return nil
 }
 
-// indexReachesSeal judges an index that is not the writer's (see Seal.IndexEntries): its last
-// entry must be near the end, and the chain must lead from there to that of the seal.
+// indexReachesSeal validates a rebuilt index (see Seal.IndexEntries). Its last entry must be near
+// the end, and the frames from there must chain to the seal.
 func (r *Reader) indexReachesSeal() error {
 	seal := r.header.Seal
 	last, err := r.index.Find(func(IndexEntry) bool { return true })
@@ -82,8 +82,8 @@ func (r *Reader) indexReachesSeal() error {
 	return fmt.Errorf("%w: its last entry, at byte %d, does not lead to the seal", ErrBadIndex, last.Position)
 }
 
-// rebuildIndex makes the index of a sealed segment anew from its frames. Their
-// chain must be that of the seal.
+// rebuildIndex rebuilds the index of a sealed segment from its frames, which must match the seal's
+// chained checksum.
 func rebuildIndex(fsys vfs.FS, name string, file vfs.File, header *FileHeader) error {
 	start := header.Start()
 	r := newRecovery(file, header, header.Seal.Length, nil, RecoverOptions{
@@ -103,12 +103,12 @@ func rebuildIndex(fsys vfs.FS, name string, file vfs.File, header *FileHeader) e
 	return nil
 }
 
-// File is the file of frames.
+// File returns the file of frames.
 func (r *Reader) File() vfs.File { return r.file }
 
-// SyncFrames makes everything durable that the writer had written before the call, and
-// then writes the index entries that this proves. It may be called concurrently with
-// the writer, and does nothing where all is synced.
+// SyncFrames makes everything durable that the writer wrote before the call, and then writes the
+// index entries for it. It may be called concurrently with the writer, and does nothing if all is
+// synced.
 func (r *Reader) SyncFrames() error {
 	if r.syncer == nil {
 		return nil
@@ -116,7 +116,7 @@ func (r *Reader) SyncFrames() error {
 	return r.syncer.syncPending(false)
 }
 
-// Files are the files of frames and of the index.
+// Files returns the files of frames and of the index.
 func (r *Reader) Files() []vfs.File { return []vfs.File{r.file, r.index.file} }
 
 // Sync makes the index durable.
@@ -125,10 +125,9 @@ func (r *Reader) Sync() error { return r.index.Sync() }
 // Close closes the files.
 func (r *Reader) Close() error { return errors.Join(r.file.Close(), r.index.Close()) }
 
-// Locate follows the frames, from the last index entry for which before is true
-// (see IndexFile.Find), to the first one for which stop is true. It looks at
-// frames that begin before end only; io.EOF if none of them will do. The term of
-// the cursor is not known.
+// Locate starts at the last index entry for which before is true (see IndexFile.Find), and returns
+// the first frame from there for which stop is true. It considers only frames that begin before
+// end, and returns io.EOF if none matches. The cursor's term is not reliable.
 func (r *Reader) Locate(end int64, before func(IndexEntry) bool, stop func(Cursor, Header) bool) (Cursor, Header, error) {
 	entry, err := r.index.Find(func(e IndexEntry) bool { return e.Position <= end && before(e) })
 	if err != nil && !errors.Is(err, ErrBadIndex) {
@@ -147,7 +146,7 @@ func (r *Reader) Locate(end int64, before func(IndexEntry) bool, stop func(Curso
 	return c, h, err
 }
 
-// LocateFrom is Locate from a known place.
+// LocateFrom is Locate from a known cursor.
 func (r *Reader) LocateFrom(c Cursor, end int64, stop func(Cursor, Header) bool) (Cursor, Header, error) {
 	scanner := NewScanner(r.file, c.Position, end, ChunkNear)
 	for {
@@ -169,7 +168,7 @@ func (r *Reader) LocateFrom(c Cursor, end int64, stop func(Cursor, Header) bool)
 	}
 }
 
-// corruption makes what is wrong with the bytes a DamageError; a read error stays.
+// corruption converts an error about the bytes to a DamageError. It only wraps a read error.
 func (r *Reader) corruption(position int64, err error) error {
 	bad, other := badFrame(err)
 	if other != nil {
@@ -195,5 +194,5 @@ func (r *Reader) ReadFrame(position, end int64) ([]byte, Header, error) {
 	return frame, h, nil
 }
 
-// errChecksum is a frame whose CRC is wrong.
+// errChecksum means that a frame's CRC is wrong.
 var errChecksum = batchErrorf(Corrupt, "checksum is wrong")

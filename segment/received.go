@@ -8,21 +8,20 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Received is how far the frames of a sealed segment have come that is copied from another replica
-// (docs/internals/raft.md#snapshot-transfer): the frames before End were read, and are good.
+// Received is the verified prefix of a sealed segment that is being copied from another replica
+// (docs/internals/raft.md#snapshot-transfer). The frames before End were read and are valid.
 type Received struct {
-	// End is the place behind the last good frame.
+	// End is the position after the last valid frame.
 	End Cursor
-	// Bad says why no good frame follows; "end of file" where nothing follows.
+	// Bad says why no valid frame follows. It is "end of file" if nothing follows.
 	Bad string
 
 	entries []IndexEntry
 }
 
-// CheckReceived reads the first size bytes of a file that is to become the frames of
-// the sealed segment with this header. Unlike recovery it takes nothing for proven:
-// every frame must fit the one before, and its checksum must be right. An error is
-// one of the disk.
+// CheckReceived verifies the first size bytes of a file that is to become the frames of the sealed
+// segment with this header. Unlike recovery it takes nothing as proven: every frame must follow the
+// previous one and have a valid CRC. Errors are I/O errors.
 func CheckReceived(file io.ReaderAt, size int64, header *FileHeader) (Received, error) {
 	got := Received{End: header.Start()}
 	scanner := NewScanner(file, 0, size, ChunkFar)
@@ -68,19 +67,18 @@ func (g *Received) Complete(header *FileHeader) error {
 		Detail: fmt.Sprintf("%s; good frames end at %+v, the seal is %+v", g.Bad, g.End, *s)}
 }
 
-// Install makes the index and the header of a segment whose frames are complete and
-// synced, durably, the header last. Before the header is there, the names of the
-// other two are durable: a header that can be read proves its segment, also to a
-// process that comes after one that ended in the middle of this.
+// Install durably writes the index and then the header of a segment whose frames are complete and
+// synced. The names of the other two files are durable before the header exists. So a readable
+// header proves its segment, even to the successor of a process that died during Install.
 func (g *Received) Install(fsys vfs.FS, dir string, header *FileHeader) error {
 	data := wholeIndex(header.Start(), g.entries)
 	if err := vfs.WriteFile(fsys, filepath.Join(dir, IndexName(header.BaseOffset)), data); err != nil {
 		return fmt.Errorf("write index: %w", err)
 	}
-	return writeHeader(fsys, dir, header) // its first step is behind the SyncDir of the index's
+	return writeHeader(fsys, dir, header) // starts after the index's SyncDir
 }
 
-// wholeIndex is the content of an index file.
+// wholeIndex returns the content of an index file.
 func wholeIndex(start Cursor, entries []IndexEntry) []byte {
 	data := encodeIndexPreamble(start)
 	sum := newIndexFile(nil, "", start, 0).sum
@@ -90,8 +88,8 @@ func wholeIndex(start Cursor, entries []IndexEntry) []byte {
 	return data
 }
 
-// ReinstallHeader replaces the header file of a segment that an earlier process
-// installed, by itself: the rename that put it there may be in memory alone.
+// ReinstallHeader rewrites, unchanged, a header file that an earlier process installed, because
+// that rename may exist only in memory.
 func ReinstallHeader(fsys vfs.FS, dir string, header *FileHeader) error {
 	return writeHeader(fsys, dir, header)
 }

@@ -30,7 +30,7 @@ const (
 type Record struct {
 	// Offset is the record's offset in its partition.
 	Offset Offset
-	// Timestamp is in milliseconds since 1970, -1 for none.
+	// Timestamp is in Unix milliseconds, -1 for none.
 	Timestamp int64
 	// Key may be nil.
 	Key []byte
@@ -48,10 +48,9 @@ type RecordHeader struct {
 	Value []byte
 }
 
-// Records decodes all records of a whole frame, none of an internal one. Keys
-// and values are parts of frame, or of a buffer of their own where the batch is
-// compressed. The CRC is not looked at; the offsets are as they are stored, with
-// gaps where compaction left some. Errors are *BatchError or ErrInflatedTooLarge.
+// Records decodes all records of a whole frame; an internal frame has none. Keys and values alias
+// frame, or a new buffer if the batch is compressed. It does not check the CRC. Offsets are as
+// stored, with any gaps from compaction. Errors are *BatchError or ErrInflatedTooLarge.
 func Records(frame []byte, inflatedLimit int64) ([]Record, error) {
 	h, err := wholeHeader(frame)
 	if err != nil {
@@ -102,9 +101,9 @@ func (w *walker) nextOf(h Header, i int) (Record, error) {
 	return r, nil
 }
 
-// Producer are the fields of an idempotent or transactional producer.
+// Producer holds the fields of an idempotent or transactional producer.
 type Producer struct {
-	// ID is the producer id.
+	// ID is the producer ID.
 	ID int64
 	// Epoch is the producer epoch.
 	Epoch int16
@@ -129,9 +128,9 @@ type BuildOptions struct {
 	BaseOffset Offset
 }
 
-// Build makes a batch of records with dense offsets; their Offset does not count.
-// It is for internal topics and tests: clients' batches are kept as they came. A
-// frame above MaxFrameSize is refused wherever it is checked next.
+// Build returns a batch of records with dense offsets, ignoring their Offset fields. It is for
+// internal topics and tests; batches from clients are stored as they arrive. Build does not enforce
+// MaxFrameSize; the next check of the frame does.
 func Build(records []Record, o BuildOptions) []byte {
 	h := Header{
 		BaseOffset: o.BaseOffset, LeaderEpoch: int32(o.Term), LastOffsetDelta: int32(max(len(records)-1, 0)),
@@ -168,7 +167,7 @@ func Build(records []Record, o BuildOptions) []byte {
 	return frame
 }
 
-// recordSize is the encoded size of a record without its length field.
+// recordSize returns the encoded size of a record without its length field.
 func recordSize(r *Record, timestampDelta int64, offsetDelta int) int {
 	n := 1 + varintSize(timestampDelta) + varintSize(int64(offsetDelta)) + bytesSize(r.Key) + bytesSize(r.Value) +
 		varintSize(int64(len(r.Headers)))
@@ -203,7 +202,7 @@ func appendBytes(b, value []byte) []byte {
 	return append(binary.AppendVarint(b, int64(len(value))), value...)
 }
 
-// bytesSize is the size of what appendBytes appends.
+// bytesSize returns the size of what appendBytes appends.
 func bytesSize(value []byte) int {
 	if value == nil {
 		return 1
@@ -211,7 +210,7 @@ func bytesSize(value []byte) int {
 	return varintSize(int64(len(value))) + len(value)
 }
 
-// varintSize is the size of a zigzag varint.
+// varintSize returns the size of a zigzag varint.
 func varintSize(v int64) int {
 	n := 1
 	for u := uint64(v)<<1 ^ uint64(v>>63); u >= 0x80; u >>= 7 {

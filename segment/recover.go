@@ -14,25 +14,25 @@ import (
 type Class uint8
 
 const (
-	// ClassClean: no bad frame; after the last frame there are only zeros.
+	// ClassClean means that there is no bad frame: only zeros follow the last one.
 	ClassClean Class = iota
-	// ClassTorn: the unfinished last write round; it is cut.
+	// ClassTorn is an unfinished last round. It is truncated.
 	ClassTorn
-	// ClassUncertain: in the last write round, but not visibly unfinished: torn
-	// and rotten cannot be told apart. It is cut, and what was cut is kept.
+	// ClassUncertain is a bad frame in the last round that is not visibly unfinished, so it may be
+	// torn or corrupt. It is truncated, and a copy is kept.
 	ClassUncertain
-	// ClassCorrupt: damage to what was synced. Never cut.
+	// ClassCorrupt is corruption of synced data. It is never truncated.
 	ClassCorrupt
-	// ClassLost: in a segment whose rounds were not synced (FileHeader.Unsynced),
-	// behind all that was: frames that may have been acknowledged are missing. What is
-	// left is cut and kept.
+	// ClassLost is a bad frame after the last sync of a segment whose rounds were not synced
+	// (FileHeader.Unsynced). Acknowledged frames may be missing. The rest is truncated, and a copy
+	// is kept.
 	ClassLost
 )
 
 // classNames are the texts of Class.
 var classNames = [...]string{"clean", "torn", "uncertain", "corrupt", "lost"}
 
-// String is the class in a word.
+// String returns the class in a word.
 func (c Class) String() string {
 	if int(c) < len(classNames) {
 		return classNames[c]
@@ -40,14 +40,14 @@ func (c Class) String() string {
 	return fmt.Sprintf("class %d", uint8(c))
 }
 
-// DamageError is a file that contradicts itself, and is not the torn end of a
-// last write. Nothing was changed for it.
+// DamageError reports a corrupt file: one that is inconsistent, other than by the torn end of the
+// last write. Nothing was changed because of it.
 type DamageError struct {
-	// File is the name of the file in its folder.
+	// File is the name of the file in its directory.
 	File string
-	// Position is where, in bytes; -1 for the file as a whole.
+	// Position is the byte position, or -1 for the file as a whole.
 	Position int64
-	// Detail is what is wrong, for people.
+	// Detail is a human-readable description.
 	Detail string
 }
 
@@ -56,7 +56,7 @@ func (e *DamageError) Error() string {
 	return fmt.Sprintf("segment: %s is damaged at byte %d: %s", e.File, e.Position, e.Detail)
 }
 
-// Place is an entry that is known to be on the disk, and where it ends.
+// Place is the position after an entry that is known to be on disk.
 type Place struct {
 	// Index is the Raft index of the frame after it.
 	Index Index
@@ -68,21 +68,20 @@ type Place struct {
 	Term Term
 }
 
-// RecoverOptions say what is known about the folder.
+// RecoverOptions say what is known about the directory.
 type RecoverOptions struct {
-	// From is the checkpoint's place if that is in this segment, else the
-	// segment's first frame. Everything before it was synced; Visit begins there.
+	// From is the checkpoint's position if that is in this segment, and otherwise the segment's
+	// first frame. Everything before it was synced. Visit starts there.
 	From Place
-	// SameBoot: the page cache has survived since the segment was written.
+	// SameBoot asserts that the page cache has survived since the segment was written.
 	SameBoot bool
-	// CleanStop: the segment was released; nothing is incomplete, and nothing has to
-	// be written again.
+	// CleanStop asserts that the segment was closed cleanly: nothing is incomplete, and nothing
+	// needs to be rewritten.
 	CleanStop bool
-	// Before is called when all was read and can be recovered, before the first
-	// change of the frames or the header, with what is going to be done. An error ends
-	// the recovery. May be nil.
+	// Before is called with the planned action once everything has been read and found recoverable,
+	// before the frames or the header change. An error ends the recovery. May be nil.
 	Before func(Report) error
-	// Visit gets every frame from From on, in order. An error ends the recovery.
+	// Visit is called for every frame from From on, in order. An error ends the recovery.
 	Visit func(Visited) error
 }
 
@@ -98,7 +97,7 @@ type Visited struct {
 	Position int64
 	// Chain is the chained checksum before it.
 	Chain uint32
-	// Content is that of an internal frame, valid during the call.
+	// Content is the content of an internal frame. It is valid only during the call.
 	Content []byte
 }
 
@@ -106,39 +105,37 @@ type Visited struct {
 type Report struct {
 	// Class is what was at the end of the segment.
 	Class Class
-	// Cut is how many bytes were dropped.
+	// Cut is how many bytes were truncated.
 	Cut int64
 	// Position is where they began.
 	Position int64
-	// Detail says why, for people; empty if nothing was cut.
+	// Detail is a human-readable reason. It is empty if nothing was truncated.
 	Detail string
 }
 
 // Recover opens the last segment of a log for writing, after any crash.
 //
-// What is before From and before the last valid index entry is proven synced:
-// there, headers are followed and compared with the index's chain, and anything
-// wrong is damage (DamageError, nothing is changed). Behind it, CRCs are checked
-// too, and the first bad frame is judged by classify. When it returns, everything
-// that was kept is durable, also what an earlier process had not synced, or not
-// with success: raft will count it as stored.
+// Everything before From or before the last valid index entry is proven synced. There, Recover
+// walks the headers and compares them with the index's chained checksum, and any mismatch is
+// corruption: it returns a DamageError and changes nothing. After that point it also checks CRCs,
+// and classify decides what the first bad frame is. When Recover returns, everything that it kept
+// is durable, including what an earlier process did not sync or failed to sync, because raft will
+// count it as stored.
 //
-// For that, a sync is not enough. After one that failed, the kernel takes the pages
-// for clean: a process that starts later in the same boot reads frames from them
-// that are not on the disk, with right checksums, and its own sync writes nothing
-// and succeeds (fsyncgate). So all frames that are not proven synced are written
-// again, in place, and then synced; and so is the header, as a new file, since a
-// rename whose sync failed can be seen and be lost as well. Only then are index
-// entries added for them. (An entry that is found in the page cache is true even
-// so: it was written after a sync that succeeded.)
+// A sync is not enough for that. After a failed sync the kernel marks the pages clean. A process
+// that starts later in the same boot reads frames from them, with valid checksums, that are not on
+// disk, and its own sync writes nothing and succeeds (fsyncgate). So all frames that are not proven
+// synced are rewritten in place and then synced. The header is rewritten too, as a new file,
+// because a rename whose sync failed can likewise be visible and still be lost. Only then are index
+// entries added for those frames. (An index entry that is found in the page cache is still true: it
+// was written after a successful sync.)
 //
-// Files are never written in place where a byte may have been sent. Here the bytes
-// are those that are there already: whoever still sends them sends the same, and a
-// crash in the middle leaves them, or what was not proven before either.
+// As a rule, bytes that may have been sent are never overwritten in place. Here the new bytes equal
+// the old ones: a send in flight still sends the same data, and a crash in the middle leaves those
+// bytes, or what was unproven before too.
 //
-// A crash at any point of it leaves something that it can be run on again, with
-// the same result: what it cuts, it cuts last, after a copy was made durable
-// where one is kept.
+// After a crash at any point, Recover can run again with the same result. It truncates last, and
+// only after making the copy durable, if one is kept.
 func Recover(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions) (*Writer, Report, error) {
 	w, entries, err := openWriter(fsys, dir, header, o.From.Position)
 	if err != nil {
@@ -159,8 +156,7 @@ func Recover(fsys vfs.FS, dir string, header *FileHeader, o RecoverOptions) (*Wr
 	return w, report, nil
 }
 
-// Follow goes through the frames of a sealed segment from From on, as Recover
-// does, and changes nothing.
+// Follow walks the frames of a sealed segment from From on, as Recover does, and changes nothing.
 func (r *Reader) Follow(o RecoverOptions) error {
 	near, err := r.index.Find(func(e IndexEntry) bool { return e.Index <= o.From.Index && e.Position <= o.From.Position })
 	var entries []IndexEntry
@@ -174,7 +170,7 @@ func (r *Reader) Follow(o RecoverOptions) error {
 	return err
 }
 
-// adopt brings the files of the segment in line with what a recovery found.
+// adopt makes the segment's files match what a recovery found.
 func (w *Writer) adopt(r *recovery, report Report) error {
 	if err := w.adoptHeader(r.o.CleanStop); err != nil {
 		return err
@@ -185,8 +181,8 @@ func (w *Writer) adopt(r *recovery, report Report) error {
 		}
 	}
 	if !r.o.CleanStop {
-		// An index that was cut, and whose sync did not come to pass, would get its
-		// old entries back after the frames were cut as well.
+		// If the index was truncated but not synced, its old entries could come back after the
+		// frames were truncated too.
 		if err := w.index.Sync(); err != nil {
 			return err
 		}
@@ -199,15 +195,15 @@ func (w *Writer) adopt(r *recovery, report Report) error {
 		return w.finish(r, w.Cut(r.cursor))
 	}
 	w.syncer.written.Store(w.end.Position)
-	if r.o.CleanStop && len(r.due) == 0 { // all of it was synced, and nothing is to be said of it
+	if r.o.CleanStop && len(r.due) == 0 { // everything was synced, and no index entry is missing
 		w.syncer.synced.Store(w.end.Position)
 		return nil
 	}
 	return w.finish(r, w.syncer.syncNow())
 }
 
-// adoptHeader takes off the seal that a crash during a roll or a cut left on the
-// last segment. After a stop that was not clean it replaces the header in any case.
+// adoptHeader removes the seal that a crash during a roll or a truncation left on the last segment.
+// After an unclean stop it always rewrites the header.
 func (w *Writer) adoptHeader(cleanStop bool) error {
 	open := *w.header
 	if seal := open.Seal; seal != nil {
@@ -232,7 +228,7 @@ func (w *Writer) finish(r *recovery, err error) error {
 	return w.index.Flush(true, w.end.Position)
 }
 
-// keepTorn copies what is about to be cut into a file of its own.
+// keepTorn copies the bytes that are about to be truncated into a separate file.
 func (w *Writer) keepTorn(report Report) error {
 	name := filepath.Join(w.dir, tornName(w.header.BaseOffset, report.Position))
 	if err := vfs.CopyFile(w.fsys, name, io.NewSectionReader(w.file, report.Position, report.Cut)); err != nil {
@@ -250,10 +246,10 @@ type recovery struct {
 	size      int64
 	zeros     int64        // from here on nothing was ever written
 	proven    int64        // everything before it was synced
-	entries   []IndexEntry // still to be met
+	entries   []IndexEntry // index entries still ahead of the cursor
 	last      int64        // position of the last entry of the index
 	cursor    Cursor
-	provenEnd Cursor // the end of what is proven, once it was passed
+	provenEnd Cursor // the end of the proven part, once the cursor has passed it
 	scanner   *Scanner
 	due       []IndexEntry // entries that the index lacks
 
@@ -275,8 +271,8 @@ func newRecovery(file vfs.File, header *FileHeader, size int64, entries []IndexE
 	if header.Seal != nil {
 		r.proven = header.Seal.Length
 	}
-	// What follows the last entry, frames or none, is believed only of a file that fits that
-	// entry: not of an older copy, or another log's.
+	// What follows the last index entry, frames or nothing, is trusted only if the file matches
+	// that entry, and so is not an older copy or another log's file.
 	meet := 1
 	if header.Seal != nil || o.CleanStop && size <= r.last {
 		meet = 0
@@ -290,8 +286,8 @@ func newRecovery(file vfs.File, header *FileHeader, size int64, entries []IndexE
 	return r
 }
 
-// skipUnwritten keeps the recovery from reading preallocated space: a thousand logs may have
-// gigabytes of it. It is an economy, and done without where the file cannot be opened once more.
+// skipUnwritten keeps the recovery from reading preallocated space, of which a thousand logs may
+// have gigabytes. It is only an optimization, and is skipped if the file cannot be opened again.
 func (r *recovery) skipUnwritten(fsys vfs.FS, dir string) {
 	if r.size-r.proven < skipFrom {
 		return
@@ -302,11 +298,12 @@ func (r *recovery) skipUnwritten(fsys vfs.FS, dir string) {
 	}
 }
 
-// skipFrom is from how many bytes on one more system call costs less than to read them.
+// skipFrom is the number of bytes from which an extra system call is cheaper than reading them.
 const skipFrom = 16 << 10
 
-// readAhead is how much to read at once behind a frame: of large ones whose CRCs are not needed,
-// the header alone. Else it doubles with each frame, so that a short way costs little memory.
+// readAhead returns how much to read at once after a frame. After a large frame it is only a
+// header, unless all CRCs are checked. Otherwise it doubles with each frame, so that a short scan
+// needs little memory.
 func (r *recovery) readAhead(passed Header) int {
 	if passed.FrameSize() >= skipFrom && !r.thorough {
 		return HeaderSize
@@ -318,7 +315,7 @@ func (r *recovery) corruption(format string, args ...any) error {
 	return &DamageError{File: r.name, Position: r.cursor.Position, Detail: fmt.Sprintf(format, args...)}
 }
 
-// run passes all good frames and judges what follows them.
+// run passes all valid frames and classifies what follows them.
 func (r *recovery) run() (Report, error) {
 	r.bad = ""
 	if err := r.meetPlaces(); err != nil {
@@ -335,7 +332,7 @@ func (r *recovery) run() (Report, error) {
 	}
 }
 
-// step passes one frame. bad says why there is no good one.
+// step passes one frame. If there is no valid one, bad says why.
 func (r *recovery) step() (bad string, err error) {
 	if r.cursor.Position <= r.proven {
 		r.provenEnd = r.cursor
@@ -372,7 +369,7 @@ func (r *recovery) step() (bad string, err error) {
 	return "", r.meetPlaces()
 }
 
-// badFrame tells what is wrong with the bytes from what is wrong with the disk.
+// badFrame separates a problem with the bytes, returned as bad, from an I/O error.
 func badFrame(err error) (bad string, other error) {
 	var batch *BatchError
 	switch {
@@ -386,8 +383,7 @@ func badFrame(err error) (bad string, other error) {
 	return "", err
 }
 
-// meetPlaces compares the cursor with the index entries and the checkpoint that
-// name this place.
+// meetPlaces compares the cursor with any index entry or checkpoint at this position.
 func (r *recovery) meetPlaces() error {
 	for len(r.entries) > 0 && r.entries[0].Position <= r.cursor.Position {
 		e := r.entries[0]
@@ -407,7 +403,7 @@ func (r *recovery) meetPlaces() error {
 	return nil
 }
 
-// conclude judges the first bad frame, which may be the zeros behind the last.
+// conclude classifies the first bad frame, which may just be the zeros after the last.
 func (r *recovery) conclude(bad string) (Report, error) {
 	at := r.cursor.Position
 	if r.cursor.Index < r.o.From.Index || at < r.proven {
@@ -447,11 +443,11 @@ func Empty(fsys vfs.FS, dir string, base Offset) (bool, error) {
 	return endsBy(fsys, dir, base, func(vfs.File) int64 { return 0 })
 }
 
-// AtMostOneFrame is Empty but for the first frame. It needs none of the segment's other files.
+// AtMostOneFrame is like Empty, but allows one frame. It needs none of the segment's other files.
 func AtMostOneFrame(fsys vfs.FS, dir string, base Offset) (bool, error) {
 	return endsBy(fsys, dir, base, func(file vfs.File) int64 {
 		raw := make([]byte, HeaderSize)
-		n, _ := file.ReadAt(raw, 0) // too little is no header
+		n, _ := file.ReadAt(raw, 0) // a short read fails to decode
 		first, err := DecodeHeader(raw[:n])
 		if err != nil {
 			return 0

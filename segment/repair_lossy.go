@@ -12,15 +12,15 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// LossyRepair is a damaged segment as it will be without the frames that nobody can give back. Each of
-// those gets a stand-in, so that all others keep their offsets and indexes: a batch without
-// records for the offsets of a range, as compaction leaves them, and no-ops for its other entries.
-// It changes nothing, and holds no file open.
+// LossyRepair describes a corrupt segment as it will be without the frames that no replica can
+// supply. Each lost frame gets a placeholder, so that all others keep their offsets and indexes: an
+// empty batch for the offsets of a range, as compaction leaves them, and no-ops for its other
+// entries. A LossyRepair changes nothing and holds no file open.
 type LossyRepair struct {
-	// Lost are the frames that get stand-ins, ascending.
+	// Lost lists the frames that get placeholders, in order.
 	Lost []Range
-	// Cut says that bytes of which nothing is known follow the last frame of a segment without a
-	// seal. They are left out.
+	// Cut is set if unidentifiable bytes follow the last frame of an unsealed segment. They are
+	// dropped.
 	Cut bool
 
 	verifier Verifier
@@ -29,9 +29,10 @@ type LossyRepair struct {
 	entries  []IndexEntry
 }
 
-// NewLossyRepair examines a segment. A seal without a length is one that was lost. Without a seal the
-// segment is known to reach least; terms are those of the log, as far as they are known. first, unless
-// nil, is the configuration that stands in for entry 1: a log without any never gets a leader.
+// NewLossyRepair verifies a segment and plans its repair. A seal without a length stands for a lost
+// seal. An unsealed segment is known to reach at least least. terms are the log's known terms.
+// first, unless nil, is the configuration that replaces a lost entry 1, because a log without any
+// never gets a leader.
 func NewLossyRepair(fsys vfs.FS, dir string, header *FileHeader, least Place, terms []TermStart, first []byte) (*LossyRepair, error) {
 	if first != nil && header.BaseIndex == 1 {
 		least.Index = max(least.Index, 2)
@@ -53,8 +54,8 @@ func NewLossyRepair(fsys vfs.FS, dir string, header *FileHeader, least Place, te
 	return r, r.findTerms()
 }
 
-// findTerms looks for terms that began among lost frames, and that no table has. A term does not
-// begin with records, and a start takes a log in which it seems to for damaged.
+// findTerms finds terms that began among lost frames and are in no table. A term never begins with
+// records, and a start would treat a log in which one seems to as corrupt.
 func (r *LossyRepair) findTerms() error {
 	file, err := r.open()
 	if err != nil {
@@ -66,7 +67,8 @@ func (r *LossyRepair) findTerms() error {
 		if r.verifier.Header.Compacted != nil || n+1 < len(r.Lost) && r.Lost[n+1].From.Position == next.Position {
 			continue
 		}
-		h, _, err := NewScanner(file, next.Position, r.verifier.End.Position, HeaderSize).Header() // Walk tells its error
+		// Walk reports the error.
+		h, _, err := NewScanner(file, next.Position, r.verifier.End.Position, HeaderSize).Header()
 		if err == nil && h.Kind() == KindRecords && h.Term() > r.termAt(next.Index, next.Offset) {
 			r.terms = append(slices.Clip(r.terms), TermStart{Term: h.Term(), Index: next.Index - 1, Offset: next.Offset})
 		}
@@ -78,7 +80,7 @@ func (r *LossyRepair) open() (Remains, error) {
 	return OpenRemains(r.verifier.FS, filepath.Join(r.verifier.Dir, LogName(r.verifier.Header.BaseOffset)))
 }
 
-// findEnd goes from the last index entry to the last good frame that the headers lead to.
+// findEnd walks from the last index entry to the last valid frame that the headers lead to.
 func (r *LossyRepair) findEnd() error {
 	x := &r.verifier
 	entries, _, err := anchorsOf(x.FS, x.Dir, x.Header)
@@ -109,7 +111,7 @@ func (r *LossyRepair) findEnd() error {
 	return err
 }
 
-// placeholders are the frames in the place of a range.
+// placeholders returns the frames that replace a range.
 func (r *LossyRepair) placeholders(lost Range) (frames []byte) {
 	at, last := lost.From.Offset, lost.To.Index-1
 	if r.verifier.Header.Compacted != nil { // where entries are not counted
@@ -130,7 +132,7 @@ func (r *LossyRepair) placeholders(lost Range) (frames []byte) {
 	return frames
 }
 
-// termAt is the term of a frame, or of the last one before it whose term is known.
+// termAt returns the term of a frame, or of the last earlier frame whose term is known.
 func (r *LossyRepair) termAt(index Index, offset Offset) Term {
 	term, compacted := max(1, r.verifier.Header.PrevTerm), r.verifier.Header.Compacted != nil
 	for _, t := range r.terms {
@@ -141,7 +143,7 @@ func (r *LossyRepair) termAt(index Index, offset Offset) Term {
 	return term
 }
 
-// pieces yields the new file, in turn what is kept of the old one and stand-ins.
+// pieces yields the new file as alternating kept parts of the old file and placeholders.
 func (r *LossyRepair) pieces(old Remains) iter.Seq[*io.SectionReader] {
 	return func(yield func(*io.SectionReader) bool) {
 		at := int64(0)
@@ -158,8 +160,8 @@ func (r *LossyRepair) pieces(old Remains) iter.Seq[*io.SectionReader] {
 	}
 }
 
-// Walk visits the frames of the new file, each with the place behind it, and returns the last
-// place. It is called once, before Index and Frames.
+// Walk visits the frames of the new file, each with the cursor after it, and returns the last
+// cursor. Call it once, before Index and Frames.
 func (r *LossyRepair) Walk(visit func(v Visited, behind Cursor)) (Cursor, error) {
 	c := r.verifier.Header.Start()
 	old, err := r.open()
@@ -173,7 +175,7 @@ func (r *LossyRepair) Walk(visit func(v Visited, behind Cursor)) (Cursor, error)
 			if err != nil {
 				return c, fmt.Errorf("%s, at offset %d: %w", LogName(r.verifier.Header.BaseOffset), c.Offset, err)
 			}
-			if term := v.Header.Term(); term > c.Term && !c.Sparse { // for the stand-ins behind it
+			if term := v.Header.Term(); term > c.Term && !c.Sparse { // for later placeholders
 				r.terms = append(slices.Clip(r.terms), TermStart{Term: term, Index: c.Index, Offset: c.Offset})
 			}
 			r.entries = c.Step(frame, v.Header, r.entries)
@@ -199,7 +201,7 @@ func nextFrame(s *Scanner, c Cursor) (v Visited, frame []byte, err error) {
 	return v, frame, err
 }
 
-// Seal makes a header's seal that of the new file, which ends where Walk has.
+// Seal updates a header's seal to describe the new file. end is the result of Walk.
 func (r *LossyRepair) Seal(h *FileHeader, end Cursor) {
 	seal := *h.Seal
 	seal.Length, seal.Chain, seal.MaxTimestamp, seal.IndexEntries = end.Position, end.Chain, end.MaxTimestamp, uint32(len(r.entries))
@@ -211,7 +213,7 @@ func (r *LossyRepair) Seal(h *FileHeader, end Cursor) {
 	h.Seal = &seal
 }
 
-// Index is the content of the new index file.
+// Index returns the content of the new index file.
 func (r *LossyRepair) Index() []byte { return wholeIndex(r.verifier.Header.Start(), r.entries) }
 
 // Frames calls use with the content of the new file of frames.
@@ -231,9 +233,9 @@ func (r *LossyRepair) Frames(use func(io.Reader) error) error {
 // maxGeneration bounds the search of Identify.
 const maxGeneration = 1 << 20
 
-// Identify holds a header that was derived against the segment's index, whose preamble has a
-// checksum of where the segment begins and of how often it was compacted, and sets Compacted by it.
-// False: the index is of no use, or of another segment.
+// Identify checks a derived header against the segment's index, and sets Compacted accordingly. The
+// index's preamble has a checksum of the segment's start and its compaction generation. Identify
+// reports false if the index is unusable or belongs to another segment.
 func (h *FileHeader) Identify(fsys vfs.FS, dir string) bool {
 	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, IndexName(h.BaseOffset)), maxIndexSize)
 	for generation := uint32(1); len(data) >= indexPreamble && generation < maxGeneration; generation++ {

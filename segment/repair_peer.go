@@ -11,26 +11,27 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Source is another replica. It answers with whole frames from the first that is wanted on, or
-// with nothing. It is not believed.
+// Source fetches frames from another replica. It returns whole frames, starting with the first
+// wanted one, or nothing. Its result is not trusted.
 type Source func(Want) []byte
 
 const (
 	// MaxWant is the most bytes that a Source is asked for at a time.
 	MaxWant = 1 << 20
-	// maxMisses is after how many ranges that nobody has a Fetch gives up: a segment that is
-	// gone everywhere has hundreds of thousands.
+	// maxMisses is the number of unavailable ranges after which Fetch gives up. A segment that is
+	// lost on all replicas has hundreds of thousands.
 	maxMisses = 1024
-	// repairSuffix ends the names of the files of a PeerRepair before they take their places.
+	// repairSuffix is appended to the names of a PeerRepair's files until they are in place.
 	repairSuffix = ".mend" + vfs.TempSuffix
 )
 
-// ErrUnread is a read that fails where the exam has found nothing wrong. It takes another exam.
+// ErrUnread means that a read failed where the Verifier found nothing wrong. The segment must be
+// verified again.
 var ErrUnread = errors.New("segment: frames that were sound cannot be read")
 
-// PeerRepair makes new files for a damaged segment: Fetch, Copy, Index, Place, and Close in any case.
-// Every frame keeps its position, so that the header, a checkpoint and whatever is known in
-// memory stay true. It belongs to one goroutine.
+// PeerRepair builds new files for a corrupt segment from the copies on other replicas. Call Fetch,
+// Copy, Index and Place in this order, and always Close. Every frame keeps its position, so the
+// header, a checkpoint and all in-memory state stay valid. Only one goroutine may use it.
 type PeerRepair struct {
 	fsys    vfs.FS
 	dir     string
@@ -40,14 +41,14 @@ type PeerRepair struct {
 	frames  vfs.File // nil until begin
 	fetched []Range
 	copied  int64
-	indexed bool // there may be a new index
+	indexed bool // a new index file may exist
 	placing bool
 
-	ahead   []byte // frames that came with those asked for last
+	ahead   []byte // frames that arrived with the last requested ones
 	aheadAt int64
 }
 
-// NewPeerRepair begins with what an exam of the whole segment has found.
+// NewPeerRepair starts a repair from the diagnosis of a whole segment.
 func NewPeerRepair(x *Verifier, d *Diagnosis) *PeerRepair {
 	return &PeerRepair{fsys: x.FS, dir: x.Dir, header: x.Header, entries: slices.Clone(d.entries)}
 }
@@ -64,7 +65,7 @@ func (m *PeerRepair) create(name func(Offset) string) (vfs.File, error) {
 	return m.fsys.Create(m.path(name) + repairSuffix)
 }
 
-// begin makes the new file of frames, unless it is there.
+// begin creates the new file of frames, unless it exists.
 func (m *PeerRepair) begin() error {
 	if m.frames != nil {
 		return nil
@@ -76,16 +77,16 @@ func (m *PeerRepair) begin() error {
 	return err
 }
 
-// Fetch asks for damaged ranges and for nothing else, and returns those that are left, the ones
-// that it has not tried first. A range counts only if each frame has the right CRC and all lead
-// from its one anchor to the other: then they are what this replica had, whoever gave them and
-// whatever has been cut or compacted there.
+// Fetch requests the corrupt ranges, and nothing else. It returns the ranges that remain, with the
+// untried ones first. It accepts a range only if every frame has a valid CRC and the frames chain
+// from one anchor to the other. They are then exactly what this replica had, whichever source sent
+// them and whatever was truncated or compacted there.
 func (m *PeerRepair) Fetch(ranges []Range, sources []Source) (left []Range, err error) {
 	if err := m.begin(); err != nil {
 		return nil, err
 	}
 	run := 0                // the last range that follows this one without a gap
-	reach := int64(MaxWant) // how many bytes of those may come with it
+	reach := int64(MaxWant) // how many bytes of those ranges may be prefetched
 	for i, r := range ranges {
 		if len(left) == maxMisses {
 			return slices.Concat(ranges[i:], left), nil
@@ -100,16 +101,16 @@ func (m *PeerRepair) Fetch(ranges []Range, sources []Source) (left []Range, err 
 		if got {
 			m.fetched, reach = append(m.fetched, r), reach+r.Bytes()
 		} else {
-			left, reach = append(left, r), 0 // what follows is most likely of no use either
+			left, reach = append(left, r), 0 // what follows is probably unavailable too
 		}
 	}
 	return left, nil
 }
 
-// fetchRange writes one range, of which different sources may have different parts. Where the
-// frames turn out to be others, it tries again without the source that gave the last.
+// fetchRange writes one range, whose parts may come from different sources. If the frames turn out
+// to be wrong, it retries without the source that sent the last ones.
 func (m *PeerRepair) fetchRange(r *Range, runEnd int64, sources []Source) (bool, error) {
-	// What is before a frame that is still not to be had need not come again and again.
+	// Do not keep refetching the frames before one that is still unavailable.
 	if r.missingAt.Position > r.From.Position && m.request(r.missingAt, r.To, r.missingAt.Position, sources) < 0 {
 		return false, nil
 	}
@@ -140,7 +141,8 @@ func (m *PeerRepair) fetchRange(r *Range, runEnd int64, sources []Source) (bool,
 	return true, nil
 }
 
-// request gets the frames at a cursor from the first source that has any; -1 without one.
+// request fetches the frames at a cursor from the first source that has any, and returns that
+// source's position, or -1.
 func (m *PeerRepair) request(c Cursor, next IndexEntry, runEnd int64, sources []Source) int {
 	want := Want{Index: c.Index, Offset: c.Offset, Bytes: min(runEnd-c.Position, MaxWant)}
 	if next.Index == c.Index+1 {
@@ -155,8 +157,8 @@ func (m *PeerRepair) request(c Cursor, next IndexEntry, runEnd int64, sources []
 	})
 }
 
-// Strict has the old file fail with ErrUnread, for PeerRepair.Copy. An error may pass, and zeros in the
-// new file would not.
+// Strict makes reads of the old file fail with ErrUnread outside the known corruption, for
+// PeerRepair.Copy. A read error may be transient, but zeros in the new file would be permanent.
 func (d *Diagnosis) Strict(old Remains) Remains {
 	old.mayZeroFill = func(block int64) bool {
 		return d.unread[block] || slices.ContainsFunc(d.Ranges, func(r Range) bool {
@@ -166,8 +168,8 @@ func (d *Diagnosis) Strict(old Remains) Remains {
 	return old
 }
 
-// Copy takes from the old file what was not fetched, damaged or not, from where the last call
-// ended up to a position, and makes the new file durable.
+// Copy copies everything that was not fetched from the old file, corrupt or not, from the end of
+// the previous call up to position to. It then makes the new file durable.
 func (m *PeerRepair) Copy(old io.ReaderAt, to int64) error {
 	if err := m.begin(); err != nil {
 		return err
@@ -198,11 +200,11 @@ func (m *PeerRepair) Copy(old io.ReaderAt, to int64) error {
 	return nil
 }
 
-// Remains reads the file that the reader has open, which may have lost its name. It is not to
-// be closed.
+// Remains reads the reader's open file, which may have been unlinked. The caller must not close the
+// result.
 func (r *Reader) Remains() Remains { return Remains{file: r.file} }
 
-// Follow takes the index entries that a writer has made from a position on.
+// Follow adds the index entries that a writer has made from a position on.
 func (m *PeerRepair) Follow(w *Writer, from int64) error {
 	x := w.index
 	x.mu.RLock()
@@ -217,7 +219,7 @@ func (m *PeerRepair) Follow(w *Writer, from int64) error {
 	return err
 }
 
-// Index makes the new index, durably.
+// Index writes and syncs the new index.
 func (m *PeerRepair) Index() error {
 	slices.SortStableFunc(m.entries, func(a, b IndexEntry) int { return cmp.Compare(a.Position, b.Position) })
 	m.entries = slices.CompactFunc(m.entries, func(a, b IndexEntry) bool { return a.Position == b.Position })
@@ -234,8 +236,8 @@ func (m *PeerRepair) Index() error {
 	return errors.Join(err, file.Close())
 }
 
-// Place gives the new files their names, durably: the frames, if frames says so, before the
-// index, which may prove some that the old file never had on the disk. After an error either
+// Place durably renames the new files into place. If frames is set, the frames go first, because
+// the new index may vouch for frames that the old file never had on disk. After an error either
 // file may have the name, and nothing more may be written to the segment.
 func (m *PeerRepair) Place(frames bool) error {
 	m.placing = true
@@ -257,10 +259,10 @@ func (m *PeerRepair) place(name func(Offset) string) error {
 	return nil
 }
 
-// Succeed is Place for the segment being written, all of which was copied. It returns the writer
-// that goes on; the files of the old one are for its readers to close.
+// Succeed is Place for the active segment, all of which must have been copied. It returns the new
+// writer. The old writer's files are left for its readers to close.
 func (m *PeerRepair) Succeed(old *Writer) (*Writer, error) {
-	// A flush that is under way must not open the new index by its name, and add to it.
+	// A flush in flight must not reopen the index by name and append to the new file.
 	old.index.io.Lock()
 	old.index.mu.Lock()
 	old.index.pending = nil
@@ -282,21 +284,21 @@ func (m *PeerRepair) Succeed(old *Writer) (*Writer, error) {
 	return w, nil
 }
 
-// Close removes what was not placed. Where that fails, the next start does it.
+// Close removes the files that were not placed. If that fails, the next start removes them.
 func (m *PeerRepair) Close() {
 	if m.frames != nil {
 		_ = m.frames.Close()
 		_ = removeIfThere(m.fsys, m.path(LogName)+repairSuffix)
 	}
-	if m.indexed && !m.placing { // else it is for FinishPeerRepair to see
+	if m.indexed && !m.placing { // otherwise FinishPeerRepair must find it
 		_ = removeIfThere(m.fsys, m.path(IndexName)+repairSuffix)
 	}
 }
 
-// FinishPeerRepair is called with each temporary file that a start finds, before any is removed. The
-// new index of a PeerRepair says that the process may have ended because the name of the new frames
-// could not be synced. A power cut would bring the old file back, without what is appended from
-// now on; so the file is replaced once more, by a copy of itself.
+// FinishPeerRepair must be called with each temporary file that a start finds, before any is
+// removed. A leftover new index of a PeerRepair means that the process may have exited because the
+// rename of the new frames could not be synced. A power cut would then bring the old file back,
+// without anything appended from now on. So the file is replaced once more, by a copy of itself.
 func FinishPeerRepair(fsys vfs.FS, dir, temporary string) error {
 	base, ok := ParseName(temporary[:max(0, len(temporary)-len(repairSuffix))])
 	if !ok || temporary != IndexName(base)+repairSuffix {

@@ -5,12 +5,12 @@ import (
 	"io"
 )
 
-// rewrite writes the frames between two cursors of a recovery to their places once
-// more, as they are; the sync is the caller's. Recover says why.
+// rewrite writes the frames between two cursors of a recovery back in place, unchanged. The caller
+// syncs. Recover explains why.
 //
-// What it writes it has checked in memory: a page that the kernel took for clean
-// may have been dropped since the recovery read it, and the disk may hold something
-// older. Then this fails, and has put nothing into the file that was not there.
+// It verifies in memory what it writes: a page that the kernel considered clean may have been
+// evicted since the recovery read it, and the disk may hold something older. In that case rewrite
+// fails, and has written nothing that was not in the file already.
 func (w *Writer) rewrite(from, to Cursor) error {
 	out := frameBuffer{file: w.file, at: from.Position}
 	scanner := NewScanner(w.file, from.Position, to.Position, ChunkFar)
@@ -40,14 +40,14 @@ func (w *Writer) rewrite(from, to Cursor) error {
 	}
 }
 
-// frameBuffer writes frames that follow each other, many small ones at a time.
+// frameBuffer writes consecutive frames, coalescing small ones.
 type frameBuffer struct {
 	file io.WriterAt
 	at   int64
 	buf  []byte
 }
 
-// add takes a frame, which may change afterwards.
+// add writes or buffers a frame. The caller may reuse it afterward.
 func (p *frameBuffer) add(frame []byte) error {
 	if len(p.buf)+len(frame) > ChunkFar {
 		if err := p.flush(); err != nil {
@@ -61,7 +61,7 @@ func (p *frameBuffer) add(frame []byte) error {
 	return nil
 }
 
-// flush writes what waits.
+// flush writes the buffered frames.
 func (p *frameBuffer) flush() error {
 	err := p.write(p.buf)
 	p.buf = p.buf[:0]

@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// Scanner goes through the frames of a file, reading ahead in chunks. It trusts
-// nothing that it reads.
+// Scanner iterates over the frames of a file, reading ahead in chunks. It trusts nothing that it
+// reads.
 type Scanner struct {
 	file  io.ReaderAt
 	pos   int64 // where the next frame begins
@@ -25,18 +25,18 @@ const (
 	ChunkFar = 256 << 10
 )
 
-// NewScanner begins at pos, where a frame must begin, and takes end for the end
-// of the file. It reads chunk bytes at a time, more for a larger frame.
+// NewScanner returns a scanner at pos, where a frame must begin, that treats end as the end of the
+// file. It reads chunk bytes at a time, or more for a larger frame.
 func NewScanner(file io.ReaderAt, pos, end int64, chunk int) *Scanner {
 	return &Scanner{file: file, pos: pos, end: end, chunk: chunk}
 }
 
-// Position is where the next frame begins.
+// Position returns where the next frame begins.
 func (s *Scanner) Position() int64 { return s.pos }
 
-// Header reads the next frame's header without passing it. raw are its bytes,
-// valid until the next call. io.EOF is the end; io.ErrUnexpectedEOF a frame that
-// reaches beyond it; a *BatchError a header that is none.
+// Header reads the next frame's header without advancing. raw holds its bytes until the next call.
+// It returns io.EOF at the end, io.ErrUnexpectedEOF for a frame that extends past the end, and a
+// *BatchError for an invalid header.
 func (s *Scanner) Header() (h Header, raw []byte, err error) {
 	if s.pos >= s.end {
 		return Header{}, nil, io.EOF
@@ -53,14 +53,14 @@ func (s *Scanner) Header() (h Header, raw []byte, err error) {
 	return h, raw, nil
 }
 
-// Frame reads the whole frame whose header h is, without passing it. It is valid
-// until the next call.
+// Frame reads the whole frame with header h, without advancing. The result is valid until the next
+// call.
 func (s *Scanner) Frame(h Header) ([]byte, error) { return s.peek(h.FrameSize()) }
 
-// Pass goes on to the frame after the one whose header h is.
+// Pass advances past the frame with header h.
 func (s *Scanner) Pass(h Header) { s.pos += int64(h.FrameSize()) }
 
-// peek is the next n bytes, which the caller has bounded by MaxFrameSize.
+// peek returns the next n bytes, which the caller has bounded by MaxFrameSize.
 func (s *Scanner) peek(n int) ([]byte, error) {
 	if int64(n) > s.end-s.pos {
 		return nil, io.ErrUnexpectedEOF
@@ -79,7 +79,7 @@ func (s *Scanner) peek(n int) ([]byte, error) {
 	if read >= n {
 		return s.buf[:n], nil
 	}
-	if err == nil || errors.Is(err, io.EOF) { // shorter than the caller believes
+	if err == nil || errors.Is(err, io.EOF) { // the file is shorter than end
 		return nil, io.ErrUnexpectedEOF
 	}
 	return nil, fmt.Errorf("read frame at byte %d: %w", s.pos, err)

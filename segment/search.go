@@ -7,12 +7,12 @@ import (
 	"sync"
 )
 
-// indexPageEntries is how many entries are read with one system call, which costs more than to
-// copy them does. They cover at least 1 MiB of frames, the usual fetch.
+// indexPageEntries is how many entries one system call reads; the call costs more than the copy.
+// They cover at least 1 MiB of frames, the usual fetch size.
 const indexPageEntries = 256
 
-// indexSearch is one search of an index, with the entries that it read last. Nothing is kept from
-// one search to the next: the end of an index may be cut and written anew.
+// indexSearch is one search of an index, with the page that it read last. Nothing is cached between
+// searches, because the end of an index may be truncated and rewritten.
 type indexSearch struct {
 	x          *IndexFile
 	first, end int // the entries in page
@@ -32,12 +32,12 @@ func (s *indexSearch) close() {
 	indexSearches.Put(s)
 }
 
-// Find returns the last entry for which before is true; before must be true for
-// the entries up to some place and false from there on. Without one it returns
-// the start of the segment. The error is ErrBadIndex or one of the file system.
+// Find returns the last entry for which before is true, or the start of the segment if there is
+// none. before must be true up to some entry and false after it. The error is ErrBadIndex or an I/O
+// error.
 //
-// It halves, but tries first the two ends of the page that begins where the last search ended:
-// that leaves one read a search to whoever reads the segment from front to back.
+// Find is a binary search that first tries both ends of the page where the last search ended. So a
+// sequential reader of the segment needs one read per search.
 func (x *IndexFile) Find(before func(IndexEntry) bool) (IndexEntry, error) {
 	s := x.search()
 	defer s.close()
@@ -46,7 +46,7 @@ func (x *IndexFile) Find(before func(IndexEntry) bool) (IndexEntry, error) {
 	low, high := 0, x.Len()
 	for low < high {
 		i := int(uint(low+high) / 2)
-		from, to := i, i+1 // what is read if i is not at hand
+		from, to := i, i+1 // what to read if entry i is not in the page
 		switch {
 		case high-low <= indexPageEntries:
 			from, to = low, high
@@ -70,8 +70,9 @@ func (x *IndexFile) Find(before func(IndexEntry) bool) (IndexEntry, error) {
 	return found, nil
 }
 
-// countUpTo is how many entries there are up to the last valid one at or before a position. It
-// goes back from the end, near which cuts are, so that no bad entry can keep one from being made.
+// countUpTo returns the number of entries up to the last valid one at or before a position. It
+// scans backward from the end, near which truncations happen, so that no corrupt entry can prevent
+// one.
 func (x *IndexFile) countUpTo(position int64) (int, error) {
 	s := x.search()
 	defer s.close()
@@ -87,7 +88,7 @@ func (x *IndexFile) countUpTo(position int64) (int, error) {
 	return 0, nil
 }
 
-// entry is entry i. If that has to be read, so are all of [from, to), at most a page.
+// entry returns entry i. If that needs a read, it reads all of [from, to), at most a page.
 func (s *indexSearch) entry(i, from, to int) (IndexEntry, error) {
 	x := s.x
 	if i < s.first || i >= s.end {
@@ -95,7 +96,7 @@ func (s *indexSearch) entry(i, from, to int) (IndexEntry, error) {
 		if pending {
 			return e, nil
 		}
-		if i >= written { // cut meanwhile
+		if i >= written { // truncated meanwhile
 			return IndexEntry{}, fmt.Errorf("%w: entry %d of %d", ErrBadIndex, i, written)
 		}
 		n, err := x.file.ReadAt(s.page[:(min(to, written)-from)*indexEntrySize], indexPreamble+int64(from)*indexEntrySize)
@@ -113,7 +114,7 @@ func (s *indexSearch) entry(i, from, to int) (IndexEntry, error) {
 	return e, nil
 }
 
-// pendingEntry is entry i if that is not in the file yet, and how many are.
+// pendingEntry returns entry i if that is not in the file yet, and the number of entries that are.
 func (x *IndexFile) pendingEntry(i int) (e IndexEntry, pending bool, written int) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -8,14 +8,14 @@ import (
 	"github.com/golang/snappy"
 )
 
-// snappyDecoder reads CodecSnappy: a raw snappy block (what franz-go and C
-// clients write), or Java's framing, big endian:
+// snappyDecoder reads CodecSnappy: a raw snappy block (what franz-go and C clients write), or
+// Java's framing, big endian:
 //
 //	0x82 "SNAPPY" 0x00 (8) | version 1 (4) | compatible from 1 (4) |
 //	blocks: size (4), raw snappy block
 //
-// Blocks are decoded by the reference library. That of package s2, which writes them, would
-// accept its own extensions too, which other readers refuse.
+// Blocks are decoded by the reference library. That of package s2, which writes them, would accept
+// its own extensions too, which other readers reject.
 type snappyDecoder struct {
 	src    []byte
 	framed bool
@@ -30,7 +30,7 @@ const (
 	snappyMagic    = "\x82SNAPPY\x00"
 	snappyHeader   = snappyMagic + "\x00\x00\x00\x01\x00\x00\x00\x01"
 	snappyBlock    = 32 << 10 // bytes a block, as Java writes them
-	snappyMaxRatio = 32       // above the 64 bytes that three can copy
+	snappyMaxRatio = 32       // more than the best case, 64 bytes copied by a 3-byte tag
 )
 
 var errSnappy = errors.New("malformed snappy block")
@@ -72,8 +72,8 @@ func (d *snappyDecoder) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// nextBlock takes the next block, which inflates to n bytes; that is not believed before the
-// bytes that are there could yield it.
+// nextBlock returns the next block and its decompressed size n. It rejects an n that the block's
+// bytes could not produce.
 func (d *snappyDecoder) nextBlock() (block []byte, n int, err error) {
 	if len(d.src) == 0 && (d.framed || d.begun) {
 		return nil, 0, io.EOF
@@ -91,7 +91,8 @@ func (d *snappyDecoder) nextBlock() (block []byte, n int, err error) {
 		block, rest = d.src[4:4+size], d.src[4+size:]
 	}
 	d.src = rest
-	if _, used := binary.Uvarint(block); used > binary.MaxVarintLen32 { // this library takes it, those of consumers do not
+	if _, used := binary.Uvarint(block); used > binary.MaxVarintLen32 {
+		// This library takes it, those of consumers do not.
 		return nil, 0, errSnappy
 	}
 	n, err = snappy.DecodedLen(block)

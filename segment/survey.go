@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Piece is a part of a file of frames: a frame, or bytes that are none.
+// Piece is a part of a .log file: a frame, or bytes that are not one.
 type Piece struct {
 	// Position is where it begins, in bytes.
 	Position int64
@@ -22,14 +22,14 @@ type Piece struct {
 	Bad string
 }
 
-// Survey goes through a file of frames for people to look at: it needs no other file, and behind
-// damage it searches for the next frame. That is a guess, since a record may hold a batch, so
-// nothing may be decided by it. The pieces follow one another from byte 0 to the zeros at the end.
-// An error is one of the disk, and the last thing yielded.
+// Survey walks a .log file for inspection by an operator. It needs no other file, and after
+// corruption it searches for the next frame. That is a guess, since a record may contain a batch,
+// so no decision may depend on it. The pieces are contiguous from byte 0 to the trailing zeros. An
+// error is an I/O error, and is yielded last.
 func Survey(file vfs.File) iter.Seq2[Piece, error] {
 	return func(yield func(Piece, error) bool) {
 		size, filled, err := measure(file)
-		if errors.Is(err, io.EOF) { // a seal has given space back meanwhile
+		if errors.Is(err, io.EOF) { // sealing has freed preallocated space meanwhile
 			size, filled, err = measure(file)
 		}
 		for s := NewScanner(file, 0, size, ChunkFar); err == nil && s.pos < filled; {
@@ -45,7 +45,7 @@ func Survey(file vfs.File) iter.Seq2[Piece, error] {
 	}
 }
 
-// measure is the size of a file, and where the zeros at its end begin.
+// measure returns the size of a file, and where the zeros at its end begin.
 func measure(file vfs.File) (size, filled int64, err error) {
 	if size, err = file.Size(); err == nil {
 		filled, err = lastNonZero(file, 0, size)
@@ -53,13 +53,13 @@ func measure(file vfs.File) (size, filled int64, err error) {
 	return size, filled, err
 }
 
-// survey is the next piece; from filled on there are only zeros.
+// survey returns the next piece; from filled on there are only zeros.
 func (s *Scanner) survey(filled int64) (Piece, error) {
 	p, err := s.pieceAt(s.pos)
 	if err != nil || p.Bad == "" {
 		return p, err
 	}
-	if p.Frame != nil { // its length may be what is wrong: believe it if the next frame agrees
+	if p.Frame != nil { // the length may be corrupt: trust it if the next frame agrees
 		next, err := s.pieceAt(p.Position + p.Size)
 		if err != nil {
 			return p, err
@@ -90,9 +90,9 @@ func (s *Scanner) pieceAt(position int64) (p Piece, err error) {
 	return p, err
 }
 
-// search is the first position in [from, to) of a frame with the right checksum, else to.
-// Records may look like the headers of long frames at every byte: once much was read in vain, a
-// frame is read only if what follows agrees with it.
+// search returns the first position in [from, to) of a frame with a valid checksum, or to. Records
+// may look like headers of long frames at every byte, so after much fruitless reading it reads a
+// frame only if what follows is consistent with it.
 func (s *Scanner) search(from, to int64) (int64, error) {
 	inVain := int64(0)
 	for s.pos = from; s.pos < to; s.pos++ {

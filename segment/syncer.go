@@ -7,36 +7,34 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// frameSyncer is the one place from which the frames of the segment being written are
-// synced: by the goroutine that writes them, and, where that does not wait for the
-// disk, by whoever makes them durable later, beside it.
+// frameSyncer is the only place that syncs the frames of the active segment. The writing goroutine
+// uses it, and so does the concurrent flusher if appends do not wait for the disk.
 //
-// Two syncs never run at once, and none follows one that failed. Of two that run
-// beside each other the kernel tells one alone that it could not write, and the other
-// would take the same frames for durable.
+// Two syncs never run at once, and none follows a failed one. Of two concurrent syncs the kernel
+// reports a write error to only one, and the other would take the same frames as durable.
 type frameSyncer struct {
 	file  vfs.File
 	index *IndexFile
 
-	// written is behind the last whole frame in the file, synced is behind the last
-	// one that is on the disk.
+	// written is the position after the last whole frame in the file, and synced after the last
+	// that is on disk.
 	written, synced atomic.Int64
 
-	// sem has one slot, taken during a sync and during a cut. It is no mutex: a disk may
-	// hang with it.
+	// sem is held during a sync and during a truncation. It is a channel rather than a mutex
+	// because a disk may hang while it is held.
 	sem    chan struct{}
-	failed error // guarded by turn
+	failed error // guarded by sem
 }
 
 func newFrameSyncer(file vfs.File, index *IndexFile) *frameSyncer {
 	return &frameSyncer{file: file, index: index, sem: make(chan struct{}, 1)}
 }
 
-// lock waits for the sync under way; end is the end of this one.
+// lock waits for the sync in flight and takes sem.
 func (s *frameSyncer) lock()   { s.sem <- struct{}{} }
 func (s *frameSyncer) unlock() { <-s.sem }
 
-// pending reports whether there are frames that are not on the disk.
+// pending reports whether there are frames that are not on disk.
 func (s *frameSyncer) pending() bool { return s.synced.Load() < s.written.Load() }
 
 // syncNow syncs the file.
@@ -46,12 +44,12 @@ func (s *frameSyncer) syncNow() error {
 	return s.syncLocked()
 }
 
-// syncLocked is now for who has the turn.
+// syncLocked is syncNow for a caller that holds sem.
 func (s *frameSyncer) syncLocked() error {
 	if s.failed != nil {
 		return s.failed
 	}
-	to := s.written.Load() // what is written from here on may be in it or not
+	to := s.written.Load() // later writes may or may not be covered
 	if err := s.file.Sync(); err != nil {
 		err = syncError("segment", err)
 		if errors.Is(err, ErrSync) {
@@ -63,9 +61,8 @@ func (s *frameSyncer) syncLocked() error {
 	return nil
 }
 
-// syncPending syncs the file if there are frames that are not on the disk, and then writes
-// the index entries that this proves; without wait, those wait for the next call while
-// the index is synced.
+// syncPending syncs the file if it has unsynced frames, and then writes their index entries. Unless
+// wait is set, those are left for the next call if the index is being synced.
 func (s *frameSyncer) syncPending(wait bool) error {
 	s.lock()
 	defer s.unlock()

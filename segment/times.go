@@ -1,9 +1,9 @@
 package segment
 
-// Times calls each with offset and timestamp (milliseconds) of the records of a whole frame, in
-// order, until it returns false. They are inflated as a stream of which nothing is kept, so memory
-// does not follow their size or number. frame must have passed Check once, which has bounded what
-// it inflates to. The error is a *BatchError.
+// Times calls each with the offset and the timestamp, in milliseconds, of every record of a whole
+// frame, in order, until each returns false. Records are decompressed as a stream and not kept, so
+// memory does not grow with their size or number. frame must once have passed Check, which bounded
+// its decompressed size. Errors are *BatchError.
 func Times(frame []byte, each func(Offset, int64) bool) error {
 	h, err := wholeHeader(frame)
 	if err != nil || h.Attributes.Internal() {

@@ -13,74 +13,75 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Range is frames that are not sound: one whose header is, or a stretch (anchor.go).
+// Range is a run of corrupt frames: one frame with a valid header, or all frames between two
+// anchors.
 type Range struct {
 	// From and To are the anchors around it.
 	From, To IndexEntry
-	// Detail is what is wrong, for people.
+	// Detail is a human-readable description.
 	Detail string
 
-	missingAt Cursor // before the frame that nobody had when it was fetched last
+	missingAt Cursor // before the frame that no source had at the last fetch
 }
 
-// Bytes is the size of the range.
+// Bytes returns the size of the range.
 func (r Range) Bytes() int64 { return r.To.Position - r.From.Position }
 
-// Verifier reads the frames and the index of a segment, by their names and past the page cache, and
-// changes nothing. The segment may be appended to meanwhile.
+// Verifier checks the frames and the index of a segment, and changes nothing. It opens the files by
+// name and does not leave them in the page cache. Appends may continue meanwhile.
 type Verifier struct {
 	// FS is the file system.
 	FS vfs.FS
-	// Dir is the folder.
+	// Dir is the directory.
 	Dir string
-	// Header is the segment's.
+	// Header is the segment's header.
 	Header *FileHeader
 	// End is the anchor up to which it reads.
 	End IndexEntry
-	// Indexed is how many entries the index file of a segment without a seal has at least.
+	// Indexed is the minimum number of entries in the index file of an unsealed segment.
 	Indexed int
-	// From leaves out the stretches that end below an offset.
+	// From skips the stretches that end below this offset.
 	From Offset
-	// Pace is told of the offset and the size of each frame. An error ends the exam.
+	// Pace is called with the offset and the size of each frame. An error ends the verification.
 	Pace func(at Offset, bytes int64) error
 }
 
 // Diagnosis is what an Verifier found.
 type Diagnosis struct {
-	// Ranges are the damaged ones.
+	// Ranges lists the corrupt frames.
 	Ranges []Range
 	// File is what is wrong with the file of frames as a whole, or nil.
 	File error
 	// Index is what is wrong with the index, or nil.
 	Index error
 
-	entries []IndexEntry   // that the index should have
-	unread  map[int64]bool // where the blocks begin that the disk did not give
-	end     int64          // up to which it was read
+	entries []IndexEntry   // the entries that the index should have
+	unread  map[int64]bool // start positions of the blocks that the disk failed to read
+	end     int64          // how far the file was read
 }
 
-// Sound reports that nothing was found.
+// Sound reports whether no corruption was found.
 func (d *Diagnosis) Sound() bool { return len(d.Ranges) == 0 && d.File == nil && d.Index == nil }
 
-// Unreadable reports an error that says that a file, or a part of it, is lost to this process.
+// Unreadable reports whether an error means that this process cannot read a file, or a part of it.
 func Unreadable(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EIO)
 }
 
-// Remains reads what is left of a file, with zeros for what is missing or cannot be read.
+// Remains reads what is left of a file, and returns zeros for missing or unreadable parts.
 type Remains struct {
 	// Size is the length of the file when it was opened, in bytes.
 	Size int64
-	// Lost is why it could not be opened, or nil.
+	// Lost is why the file could not be opened, or nil.
 	Lost error
 
 	file vfs.File
-	// mayZeroFill says whether zeros may stand for the block at a position that the disk does not
-	// give. Without it they always may.
+	// mayZeroFill reports whether zeros may replace the unreadable block at a position. If nil,
+	// they always may.
 	mayZeroFill func(block int64) bool
 }
 
-// OpenRemains opens a file, which need not be there.
+// OpenRemains opens a file, which need not exist.
 func OpenRemains(fsys vfs.FS, name string) (Remains, error) {
 	file, err := fsys.OpenReadOnly(name)
 	if Unreadable(err) {
@@ -127,8 +128,8 @@ func (r Remains) Close() {
 	}
 }
 
-// entries are the valid ones of an index file, also behind bad ones. intact is how many of its
-// bytes are good from the first on.
+// entries returns the valid entries of an index file, including those after corrupt ones. intact is
+// the length of the file's valid prefix.
 func (r Remains) entries(start Cursor) (entries []IndexEntry, intact int64, err error) {
 	data := make([]byte, max(indexPreamble, min(r.Size, maxIndexSize)))
 	if _, err := r.ReadAt(data, 0); err != nil {
@@ -148,14 +149,14 @@ func (r Remains) entries(start Cursor) (entries []IndexEntry, intact int64, err 
 	return entries, intact, nil
 }
 
-// Indexed is how many entries were written to the index file.
+// Indexed returns how many entries were written to the index file.
 func (r *Reader) Indexed() int {
 	r.index.mu.RLock()
 	defer r.index.mu.RUnlock()
 	return r.index.written
 }
 
-// Run examines the segment. An error says nothing about it.
+// Run verifies the segment. An error says nothing about whether the segment is corrupt.
 func (x *Verifier) Run() (d Diagnosis, err error) {
 	anchors, err := x.anchors(&d)
 	if err != nil {
@@ -175,7 +176,7 @@ func (x *Verifier) Run() (d Diagnosis, err error) {
 	if err != nil || !broken || len(anchors) == 0 {
 		return d, err
 	}
-	// An index from before a cut has valid entries of other frames.
+	// An index from before a truncation has valid entries that describe other frames.
 	alone := Diagnosis{File: d.File, unread: d.unread, Index: fmt.Errorf("%w: it is of other frames", ErrBadIndex)}
 	if broken, err = x.stretches(&alone, frames, nil); broken || err != nil {
 		return d, err
@@ -183,7 +184,7 @@ func (x *Verifier) Run() (d Diagnosis, err error) {
 	return alone, nil
 }
 
-// anchors are the valid index entries up to the end.
+// anchors returns the valid index entries up to End.
 func (x *Verifier) anchors(d *Diagnosis) ([]IndexEntry, error) {
 	index, err := OpenRemains(x.FS, filepath.Join(x.Dir, IndexName(x.Header.BaseOffset)))
 	if err != nil {
@@ -206,7 +207,8 @@ func (x *Verifier) anchors(d *Diagnosis) ([]IndexEntry, error) {
 	return entries, err
 }
 
-// stretches goes from anchor to anchor; broken says that the headers of some do not.
+// stretches verifies the frames from anchor to anchor. broken is set if the headers of some stretch
+// do not chain.
 func (x *Verifier) stretches(d *Diagnosis, frames Remains, anchors []IndexEntry) (broken bool, err error) {
 	p := headerWalk{scanner: NewScanner(frames, 0, x.End.Position, ChunkFar)}
 	p.visit = func(c Cursor, h Header) error {
@@ -215,7 +217,7 @@ func (x *Verifier) stretches(d *Diagnosis, frames Remains, anchors []IndexEntry)
 			return err
 		}
 		if !ChecksumOK(frame) {
-			c.Offset = h.BaseOffset // behind the gap, in a compacted segment
+			c.Offset = h.BaseOffset // after the gap, in a compacted segment
 			d.Ranges = append(d.Ranges, Range{From: c.anchor(), To: p.at.anchor(), Detail: errChecksum.Error()})
 		}
 		return x.Pace(c.Offset, int64(len(frame)))
@@ -238,14 +240,15 @@ func (x *Verifier) stretches(d *Diagnosis, frames Remains, anchors []IndexEntry)
 		last := i == len(anchors)
 		lacking := slices.DeleteFunc(p.due, func(e IndexEntry) bool { return !last && e.Position == to.Position })
 		d.entries = append(d.entries, lacking...)
-		if len(lacking) > 0 && d.Index == nil && (!last || x.Header.Seal != nil) { // a writer's last entries may wait in memory
+		if len(lacking) > 0 && d.Index == nil && (!last || x.Header.Seal != nil) {
+			// A writer's last entries may wait in memory.
 			d.Index = fmt.Errorf("%w: it has no entry for byte %d", ErrBadIndex, lacking[0].Position)
 		}
 	}
 	return broken, nil
 }
 
-// LastAnchor is the seal of a segment that nobody has open, or its last valid index entry.
+// LastAnchor returns the seal of a segment that is not open, or else its last valid index entry.
 func LastAnchor(fsys vfs.FS, dir string, header *FileHeader) (IndexEntry, error) {
 	_, last, err := anchorsOf(fsys, dir, header)
 	return last, err
@@ -263,8 +266,8 @@ func anchorsOf(fsys vfs.FS, dir string, header *FileHeader) (entries []IndexEntr
 	return entries, entries[len(entries)-1], err
 }
 
-// SalvageUnopened is Reader.Salvage of a segment that nobody has open, and changes nothing.
-// Behind the last anchor only CRCs are checked: whoever takes those frames must know them.
+// SalvageUnopened is Reader.Salvage for a segment that is not open. It changes nothing. After the
+// last anchor it checks only CRCs, so the receiver must be able to verify those frames itself.
 func SalvageUnopened(fsys vfs.FS, dir string, header *FileHeader, w Want) ([]byte, error) {
 	entries, end, err := anchorsOf(fsys, dir, header)
 	if err != nil {

@@ -11,29 +11,29 @@ import (
 const (
 	// pieceSize is the unit in which a segment's checksums are checked.
 	pieceSize = 1 << 20
-	// checkTTL is how long a check counts: no batch is sent that was bad on the disk that long
-	// ago. It is long enough for the consumers at the end of a log to share one check, and so short
-	// that they are sent the very pages that were checked. After a longer time those pages may have
-	// left the cache, and a consumer would get a bad batch again and again.
+	// checkTTL is how long a verification stays valid: no batch is sent that was already corrupt on
+	// disk that long ago. It is long enough for consumers at the end of a log to share one
+	// verification, and short enough that they get the very pages that were verified. With a longer
+	// time those pages could leave the cache, and a consumer would get a corrupt batch repeatedly.
 	checkTTL = 2 * time.Second
 )
 
-// Checks remembers which 1 MiB pieces of a segment this process has checked
-// lately, and where their internal frames are. A frame belongs to the piece in
-// which it begins. The zero value is ready; methods may be called concurrently.
+// Checks caches which 1 MiB pieces of a segment this process has verified recently, and where their
+// internal frames are. A frame belongs to the piece in which it begins. The zero value is ready,
+// and it is safe for concurrent use.
 type Checks struct {
 	mu     sync.Mutex
 	pieces []piece
 }
 
-// piece is what is known of one.
+// piece is the cached state of one piece.
 type piece struct {
 	at       time.Time  // when the check began; zero: never
 	upTo     Cursor     // frames that begin before this were checked
 	internal []Internal // those before upTo
 }
 
-// Internal is where an internal frame is.
+// Internal is the location of an internal frame.
 type Internal struct {
 	// Position is where it begins.
 	Position int64
@@ -41,10 +41,10 @@ type Internal struct {
 	Offset Offset
 }
 
-// Verify checks that every frame that begins in [from, to) is sound, unless that was
-// done in the last two seconds. from and to must be ends of frames (or 0), and the
-// frames up to the anchor final, which is not before to, must never be cut. It returns the first
-// internal frame in the range, if there is one. A wrong frame in or near it is a DamageError.
+// Verify checks every frame that begins in [from, to), unless that was done in the last two
+// seconds. from and to must be frame boundaries. The anchor final must not be before to, and the
+// frames up to it must never be truncated. Verify returns the first internal frame in the range, if
+// there is one, and a DamageError for a corrupt frame in or near the range.
 func (r *Reader) Verify(checks *Checks, from, to int64, final IndexEntry, now time.Time) (first Internal, found bool, err error) {
 	for n := from / pieceSize; n*pieceSize < to; n++ {
 		p, err := r.checked(checks, int(n), to, final, now)
@@ -59,7 +59,7 @@ func (r *Reader) Verify(checks *Checks, from, to int64, final IndexEntry, now ti
 	return first, found, nil
 }
 
-// checked is piece n, with everything in it checked that begins before to.
+// checked returns piece n, after verifying all its frames that begin before to.
 func (r *Reader) checked(checks *Checks, n int, to int64, final IndexEntry, now time.Time) (piece, error) {
 	begin, end := int64(n)*pieceSize, min(int64(n+1)*pieceSize, to)
 	checks.mu.Lock()
@@ -89,7 +89,7 @@ func (r *Reader) checked(checks *Checks, n int, to int64, final IndexEntry, now 
 	return p, nil
 }
 
-// Forget has everything checked again.
+// Forget clears the cache, so that everything is verified again.
 func (c *Checks) Forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *Checks) put(n int, p piece) {
 	c.pieces[n] = p
 }
 
-// firstFrame is where the first frame at or behind begin is.
+// firstFrame returns the cursor of the first frame at or after begin.
 func (r *Reader) firstFrame(begin, end int64) (Cursor, error) {
 	if begin == 0 {
 		return r.header.Start(), nil
@@ -123,10 +123,10 @@ func (r *Reader) firstFrame(begin, end int64) (Cursor, error) {
 	return c, nil
 }
 
-// checkBuffers spare a consumer that catches up a new buffer for each piece.
+// checkBuffers saves a lagging consumer an allocation for each piece.
 var checkBuffers = sync.Pool{New: func() any { return new([ChunkFar]byte) }}
 
-// check goes on with the frames of a piece that begin before end.
+// check continues to verify the frames of a piece that begin before end.
 func (r *Reader) check(p *piece, end, fileEnd int64) error {
 	scanner := NewScanner(r.file, p.upTo.Position, fileEnd, ChunkFar)
 	buffer := checkBuffers.Get().(*[ChunkFar]byte)

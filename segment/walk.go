@@ -8,10 +8,9 @@ import (
 	"math"
 )
 
-// walker reads the records of a batch one after the other, from memory or, with
-// a reader, through a small buffer of which it keeps nothing. It is the only
-// place that knows the grammar of records. It trusts no length: each is checked
-// against the end of its record, and the record against what a batch can hold.
+// walker reads the records of a batch in order, from memory or streamed through a small buffer. It
+// is the only code that parses records. It trusts no length: each is checked against the end of its
+// record, and the record against what a batch can hold.
 type walker struct {
 	buf    []byte
 	pos    int
@@ -20,7 +19,7 @@ type walker struct {
 	keep   bool      // keep keys, values and headers; memory only
 	bare   bool      // but no headers
 	err    error     // of the reader, io.EOF included
-	bad    bool      // met a varint that is too long or cut off
+	bad    bool      // met a varint that is too long or truncated
 }
 
 // rawRecord is a record as the walker finds it.
@@ -35,7 +34,7 @@ type rawRecord struct {
 var (
 	// errShort is a record that ends before its last field.
 	errShort = errors.New("fields reach beyond the end of the record")
-	// errVarint is a number that readers would refuse or read differently.
+	// errVarint is a number that readers would reject or read differently.
 	errVarint = errors.New("a varint is too long or cut off")
 )
 
@@ -54,8 +53,8 @@ func (w *walker) next(i int) (rawRecord, error) {
 	return raw, w.wrap(i, err)
 }
 
-// wrap tells which record an error is about. What the decoder said counts first:
-// it is the reason for the record's end.
+// wrap attributes an error to a record. An error of the decoder takes precedence, because it is why
+// the record ended early.
 func (w *walker) wrap(i int, err error) error {
 	if w.err != nil && w.err != io.EOF {
 		return w.err
@@ -148,11 +147,11 @@ func (w *walker) bytes(end int64) (value []byte, null bool, err error) {
 	return value, false, nil
 }
 
-// offset is the position in the stream.
+// offset returns the position in the stream.
 func (w *walker) offset() int64 { return w.passed + int64(w.pos) }
 
-// varint reads a zigzag varint of at most size bytes. Java's reader refuses a
-// 32-bit one of more than five, however small its value.
+// varint reads a zigzag varint of at most size bytes. Java's reader rejects a 32-bit one of more
+// than five, however small its value.
 func (w *walker) varint(size int) int64 {
 	if w.pos+maxVarlong > len(w.buf) && w.reader != nil {
 		w.fill(maxVarlong)
@@ -201,8 +200,8 @@ func (w *walker) fill(n int) {
 	}
 }
 
-// end checks that nothing is left behind the last record, and that the stream
-// ends well (its own checksum, if it has one).
+// end checks that nothing is left after the last record, and that the stream ends well (its own
+// checksum, if it has one).
 func (w *walker) end() error {
 	if w.reader != nil && w.pos == len(w.buf) {
 		w.fill(1)
@@ -216,7 +215,7 @@ func (w *walker) end() error {
 	return nil
 }
 
-// recordErrorf is an error about record i.
+// recordErrorf returns an error about record i.
 func recordErrorf(reason Reason, i int, format string, args ...any) *BatchError {
 	return &BatchError{Reason: reason, Record: i, Detail: fmt.Sprintf(format, args...)}
 }

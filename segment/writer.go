@@ -12,12 +12,12 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// ErrSync is a failed sync. What is on the disk is unknown from then on; a sync
-// is never tried again.
+// ErrSync marks a failed sync. The state on disk is unknown from then on, and the sync is never
+// retried.
 var ErrSync = errors.New("segment: sync failed")
 
-// syncError marks the failure of a sync, also one for lack of space, as ErrSync; not that of one
-// that never began.
+// syncError wraps a failed sync in ErrSync, even if the cause is a full disk. A sync that never
+// started is not marked.
 func syncError(what string, err error) error {
 	if errors.Is(err, vfs.ErrUnopened) {
 		return fmt.Errorf("sync %s: %w", what, err)
@@ -30,25 +30,25 @@ const (
 	logSuffix    = ".log"
 	indexSuffix  = ".idx"
 	headerSuffix = ".hdr"
-	// TornSuffix ends the names of files that keep what an uncertain recovery cut.
+	// TornSuffix ends the names of files that keep what an uncertain recovery truncated.
 	TornSuffix = ".torn"
 )
 
-// LogName is the name of the file of frames.
+// LogName returns the name of the file of frames.
 func LogName(base Offset) string { return fmt.Sprintf("%020d%s", base, logSuffix) }
 
-// IndexName is the name of the index file.
+// IndexName returns the name of the index file.
 func IndexName(base Offset) string { return fmt.Sprintf("%020d%s", base, indexSuffix) }
 
-// HeaderName is the name of the header file.
+// HeaderName returns the name of the header file.
 func HeaderName(base Offset) string { return fmt.Sprintf("%020d%s", base, headerSuffix) }
 
-// tornName is the name of the file that keeps what was cut at position.
+// tornName returns the name of the file that keeps what was truncated at position.
 func tornName(base Offset, position int64) string {
 	return fmt.Sprintf("%020d-%d%s", base, position, TornSuffix)
 }
 
-// ParseName is the base offset in the name of one of a segment's three files.
+// ParseName returns the base offset in the name of one of a segment's three files.
 func ParseName(name string) (base Offset, ok bool) {
 	digits, suffix := name, ""
 	if dot := strings.IndexByte(name, '.'); dot >= 0 {
@@ -85,16 +85,15 @@ func writeHeader(fsys vfs.FS, dir string, h *FileHeader) error {
 	return nil
 }
 
-// Writer is the end of a log: the segment that is not sealed. Its methods belong
-// to one goroutine at a time; File and Index may be read by others meanwhile.
+// Writer appends to the active segment, the one that is not sealed. Only one goroutine at a time
+// may call its methods; others may read File and Index meanwhile.
 //
-// Crash safety: a round is written behind the synced end and then synced, and
-// only a round at the end can be incomplete. Where rounds are not synced
-// (WriteUnsynced), the header says so before the first of them, and anything behind the
-// last sync can be missing. Index entries follow the sync of what they cover. A cut first takes the index entries behind it off the disk,
-// then shortens the file, and returns when both are durable. After an error that
-// is ErrNoSpace, Cut(End()) makes the writer usable again; after any
-// other it is not used any more.
+// Crash safety: a round is written after the synced end and then synced, so only the last round can
+// be incomplete. If rounds are not synced (WriteUnsynced), the header says so before the first of
+// them, and anything after the last sync can be missing. Index entries are written after the data
+// they cover is synced. A truncation first removes the later index entries from disk, then shortens
+// the file, and returns when both are durable. After ErrNoSpace, Cut(End()) makes the writer usable
+// again. After any other error it must not be used.
 type Writer struct {
 	fsys   vfs.FS
 	dir    string
@@ -105,7 +104,7 @@ type Writer struct {
 
 	end         Cursor
 	allocated   int64 // length of the file
-	zeroed      int64 // up to where the file was written to; see paved
+	zeroed      int64 // how far the file was ever written; see withZeroFill
 	firstAppend int64
 	lastAppend  int64
 	due         []IndexEntry // reused
@@ -114,8 +113,8 @@ type Writer struct {
 // maxPosition is the greatest position that an index entry holds.
 const maxPosition = math.MaxUint32
 
-// Create makes the files of an empty segment and their names durable. Files of
-// that name left by a crash must have been removed.
+// Create creates the files of an empty segment and makes their names durable. The caller must have
+// removed any files of the same name that a crash left.
 func Create(fsys vfs.FS, dir string, header *FileHeader) (*Writer, error) {
 	w := &Writer{fsys: fsys, dir: dir, header: header, end: header.Start()}
 	file, err := fsys.Create(filepath.Join(dir, LogName(header.BaseOffset)))
@@ -134,8 +133,7 @@ func Create(fsys vfs.FS, dir string, header *FileHeader) (*Writer, error) {
 	return w, nil
 }
 
-// Remove unlinks the files of a segment; absent ones are no error. The caller
-// syncs the folder.
+// Remove unlinks the files of a segment; absent ones are no error. The caller syncs the directory.
 func Remove(fsys vfs.FS, dir string, base Offset) error {
 	for _, name := range []string{HeaderName(base), IndexName(base), LogName(base)} {
 		if err := removeIfThere(fsys, filepath.Join(dir, name)); err != nil {
@@ -145,30 +143,29 @@ func Remove(fsys vfs.FS, dir string, base Offset) error {
 	return nil
 }
 
-// Header is the segment's header; not to be changed.
+// Header returns the segment's header, which must not be modified.
 func (w *Writer) Header() *FileHeader { return w.header }
 
-// File is the file of frames.
+// File returns the file of frames.
 func (w *Writer) File() vfs.File { return w.file }
 
-// Index is the segment's index.
+// Index returns the segment's index.
 func (w *Writer) Index() *IndexFile { return w.index }
 
-// End is the place behind the last frame.
+// End returns the cursor after the last frame.
 func (w *Writer) End() Cursor { return w.end }
 
 // Fits reports whether n more bytes can be addressed in this segment.
 func (w *Writer) Fits(n int64) bool { return w.end.Position+n <= maxPosition }
 
-// WriteRound writes frames, which follow each other and the end, and syncs them and
-// all before them, once. now is the wall clock in milliseconds. Their index entries
-// can be found when it returns, and reach the file with FlushIndex. On an error none of
-// them counts.
+// WriteRound appends consecutive frames, and syncs them and all earlier ones with one sync. now is
+// the wall clock in milliseconds. Their index entries are searchable when it returns, and
+// FlushIndex writes them to the file. After an error none of the frames counts as stored.
 func (w *Writer) WriteRound(frames [][]byte, now int64) error {
 	total := size(frames)
 	if total > w.header.RoundLimit {
 		limit := w.header.RoundLimit
-		for limit < 2*total { // in few steps, each of which costs syncs
+		for limit < 2*total { // in few steps, since each costs syncs
 			limit *= 2
 		}
 		if err := w.limitRounds(limit); err != nil {
@@ -185,8 +182,8 @@ func (w *Writer) WriteRound(frames [][]byte, now int64) error {
 	return w.syncer.syncNow()
 }
 
-// WriteUnsynced is WriteRound without the sync: a crash of the machine may take the
-// frames, or any sectors of them, until a later round, Rest or Settle has synced them.
+// WriteUnsynced is WriteRound without the sync. A machine crash may lose the frames, or any of
+// their sectors, until a later WriteRound, SyncRounds, Settle or Reader.SyncFrames has synced them.
 func (w *Writer) WriteUnsynced(frames [][]byte, now int64) error {
 	if !w.header.Unsynced() {
 		if err := w.limitRounds(NoRoundLimit); err != nil {
@@ -196,8 +193,8 @@ func (w *Writer) WriteUnsynced(frames [][]byte, now int64) error {
 	return w.write(frames, size(frames), now)
 }
 
-// SyncRounds ends the use of WriteUnsynced: when it returns, everything is on the disk,
-// and recovery expects it to be. Later rounds are to be synced.
+// SyncRounds ends the use of WriteUnsynced. When it returns, everything is on disk and recovery
+// expects that. Later rounds must be synced.
 func (w *Writer) SyncRounds() error {
 	if !w.header.Unsynced() {
 		return nil
@@ -219,7 +216,7 @@ func (w *Writer) limitRounds(limit int64) error {
 	return nil
 }
 
-// size is how many bytes frames have together.
+// size returns how many bytes frames have together.
 func size(frames [][]byte) (total int64) {
 	for _, frame := range frames {
 		total += int64(len(frame))
@@ -227,7 +224,7 @@ func size(frames [][]byte) (total int64) {
 	return total
 }
 
-// write puts frames behind the end.
+// write appends frames without syncing them.
 func (w *Writer) write(frames [][]byte, total, now int64) error {
 	if err := w.reserve(total); err != nil {
 		return err
@@ -251,25 +248,27 @@ func (w *Writer) write(frames [][]byte, total, now int64) error {
 		w.lastAppend = now
 	}
 	w.index.Add(w.due)
-	w.syncer.written.Store(w.end.Position) // last: a sync lets the entries before it go to the disk
+	// Last, because a sync releases the index entries before it.
+	w.syncer.written.Store(w.end.Position)
 	return nil
 }
 
 const (
 	allocationUnit = 4 << 10
 	allocationStep = 4 << 20
-	// allocationShare is which part of the free space a segment takes ahead at most: a thousand
-	// of them must not fill a volume with zeros.
+	// allocationShare limits a segment's preallocation to this fraction of the free space, so that
+	// a thousand segments do not fill a volume with zeros.
 	allocationShare = 256
 )
 
-// reserve makes room for a round of total bytes, zeroed. It grows by half of what the segment has, between 4 KiB and
-// 4 MiB, so that an idle partition costs kilobytes and a busy one seldom grows
-// (each growth is a journal commit in the next sync).
+// reserve preallocates zeroed space for a round of total bytes. The file grows by half its size,
+// between 4 KiB and 4 MiB, so that an idle partition costs kilobytes and a busy one seldom grows.
+// (Each growth adds a journal commit to the next sync.)
 //
-// Beside a file that simply grows, synced writes of 1 KiB are a quarter faster on ext4, and those of
-// 64 KiB as fast (BenchmarkRatioPreallocated of package log). What decides is that a full disk is
-// met here, where nothing is written yet, and not in a sync, which cannot be tried again.
+// Compared with a file that simply grows, synced writes of 1 KiB are a quarter faster on ext4, and
+// those of 64 KiB equally fast (BenchmarkRatioPreallocated in package log). The main reason is that
+// a full disk shows up here, before anything is written, and not in a sync, which cannot be
+// retried.
 func (w *Writer) reserve(total int64) error {
 	if !w.Fits(total) {
 		return fmt.Errorf("round of %d bytes at byte %d of a segment", total, w.end.Position)
@@ -285,8 +284,8 @@ func (w *Writer) reserve(total int64) error {
 	goal := (need + ahead + allocationUnit - 1) / allocationUnit * allocationUnit
 	err := w.file.Preallocate(w.allocated, goal-w.allocated)
 	if errors.Is(err, vfs.ErrNoSpace) {
-		// A trim is what makes room on a full disk: it must not need more than it is long.
-		// First goes what the system may have given of the larger piece.
+		// A trim is what frees space on a full disk, so its entry must need no more than its own
+		// size. First release whatever the system allocated of the larger request.
 		goal = (need + allocationUnit - 1) / allocationUnit * allocationUnit
 		if err = w.file.Truncate(w.allocated); err == nil {
 			err = w.file.Preallocate(w.allocated, goal-w.allocated)
@@ -299,21 +298,20 @@ func (w *Writer) reserve(total int64) error {
 	return nil
 }
 
-// Appended is the wall clock, in milliseconds, at the first and at the last append of
-// a record to the segment; 0 without one, and where that is not known, as after
-// recovery. Raft's own entries do not count: an election makes no record younger.
+// Appended returns the wall-clock times, in milliseconds, of the first and the last append of a
+// record to the segment. They are 0 if there is none or they are unknown, as after recovery. Raft's
+// own entries do not count, so an election does not extend retention.
 func (w *Writer) Appended() (first, last int64) { return w.firstAppend, w.lastAppend }
 
-// SetAppended says what the caller knows of a recovered segment, which keeps append
-// times only in its seal.
+// SetAppended sets the append times of a recovered segment, since only a seal stores them.
 func (w *Writer) SetAppended(first, last int64) { w.firstAppend, w.lastAppend = first, last }
 
-// FlushIndex writes the index entries that became due and whose frames are synced. It
-// does not sync them. While a checkpoint syncs the index they wait for the next call.
+// FlushIndex writes the pending index entries whose frames are synced, without syncing them. While
+// a checkpoint is syncing the index, they are left for the next call.
 func (w *Writer) FlushIndex() error { return w.index.Flush(false, w.syncer.synced.Load()) }
 
-// CursorAt is the cursor at position, which must be the end of a frame of this
-// term at or before End: it follows the frames from the index entry before.
+// CursorAt returns the cursor at position, which must be the end of a frame of this term, at or
+// before End. It walks the frames from the preceding index entry.
 func (w *Writer) CursorAt(position int64, term Term) (Cursor, error) {
 	entry, err := w.index.Find(func(e IndexEntry) bool { return e.Position <= position })
 	if err != nil && !errors.Is(err, ErrBadIndex) {
@@ -339,10 +337,9 @@ func (w *Writer) CursorAt(position int64, term Term) (Cursor, error) {
 	return c, nil
 }
 
-// Cut drops everything from position on, durably: to must be End or CursorAt of
-// an earlier place.
+// Cut durably truncates the segment at a cursor, which must be End or a result of CursorAt.
 func (w *Writer) Cut(to Cursor) error {
-	w.syncer.lock() // one under way would take what is written here next for synced
+	w.syncer.lock() // a sync in flight would count the next writes here as synced
 	defer w.syncer.unlock()
 	if err := w.index.Truncate(to.Position); err != nil {
 		return err
@@ -359,8 +356,8 @@ func (w *Writer) Cut(to Cursor) error {
 	return nil
 }
 
-// Settle makes frames, index and length durable and gives preallocated space back, so
-// that the next start has less to read. Writing may go on.
+// Settle makes the frames, the index and the length durable, and frees preallocated space, so that
+// the next start has less to read. Writing may continue afterward.
 func (w *Writer) Settle() error {
 	if err := w.syncer.syncPending(true); err != nil {
 		return err
@@ -381,10 +378,9 @@ func (w *Writer) Settle() error {
 	return nil
 }
 
-// Seal closes the segment for writing: index and length are made durable, then
-// the header gets its seal, which a crash can take off until the folder is synced, as
-// Create of the next segment does. The files stay open. A segment without a record is
-// never sealed.
+// Seal closes the segment for writing. It makes the index and the length durable, and then adds the
+// seal to the header. A crash can undo that until the directory is synced, which Create of the next
+// segment does. The files stay open. A segment without records is never sealed.
 func (w *Writer) Seal() error {
 	if w.end.Offset == w.header.BaseOffset {
 		return fmt.Errorf("seal segment %d: it holds no record", w.header.BaseOffset)
@@ -413,13 +409,13 @@ func (w *Writer) Close() error {
 	return errors.Join(w.file.Close(), w.index.Close())
 }
 
-// Reopen makes a sealed segment the end of the log again, cut at position, the
-// end of one of its frames, which has this term. The seal is taken off the disk first: a crash then
-// finds a segment that is not sealed, with all its frames or those before the cut.
+// Reopen makes a sealed segment the active one again, truncated at position, which is the end of
+// one of its frames with this term. It removes the seal on disk first, so a crash leaves an
+// unsealed segment with either all its frames or those before position.
 func Reopen(fsys vfs.FS, dir string, header *FileHeader, position int64, term Term) (*Writer, error) {
 	open := *header
 	open.Seal = nil
-	if open.Unsynced() { // the seal was: all of it is on the disk
+	if open.Unsynced() { // it was sealed, so all of it is on disk
 		open.RoundLimit = MinRoundLimit
 	}
 	if err := writeHeader(fsys, dir, &open); err != nil {
@@ -432,7 +428,7 @@ func Reopen(fsys vfs.FS, dir string, header *FileHeader, position int64, term Te
 	if header.Seal != nil {
 		w.firstAppend, w.lastAppend = header.Seal.FirstAppend, header.Seal.LastAppend
 	}
-	// From the last entry that is left: if the index was lost, the others are made on the way.
+	// Start at the last surviving index entry. If the index was lost, the walk rebuilds it.
 	p := headerWalk{scanner: NewScanner(w.file, 0, position, ChunkFar), at: open.Start()}
 	for _, e := range entries {
 		if e.Position <= position {
@@ -452,8 +448,8 @@ func Reopen(fsys vfs.FS, dir string, header *FileHeader, position int64, term Te
 	return w, nil
 }
 
-// openWriter opens the files of a segment for writing, without a position, and
-// returns the index entries that are valid, but for some that lie before from.
+// openWriter opens a segment's files for writing, without setting the end. It returns the valid
+// index entries, except perhaps some before from.
 func openWriter(fsys vfs.FS, dir string, header *FileHeader, from int64) (*Writer, []IndexEntry, error) {
 	file, err := fsys.Open(filepath.Join(dir, LogName(header.BaseOffset)))
 	if err != nil {

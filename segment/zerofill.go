@@ -2,11 +2,11 @@ package segment
 
 import "slices"
 
-// Preallocated blocks read as zeros because the file system has noted that they were never
-// written. The first write to each changes that note, so that the sync has to write the file's
-// extents behind the data: one more wait for the disk. A round of a few kilobytes pays that nearly
-// every time. So it writes zeros behind its frames, and the next rounds find their blocks ready.
-// A crash cannot tell: there were zeros before.
+// Preallocated blocks read as zeros because the file system marks them as unwritten. The first
+// write to a block clears that mark, so the sync must write the file's extents after the data,
+// which is one more wait for the disk. A round of a few kilobytes pays that nearly every time. So
+// such a round also writes zeros after its frames, and the next rounds find their blocks
+// initialized. Crash recovery is not affected, because the blocks read as zeros before too.
 
 const (
 	// smallRound is the largest round, in bytes, for which it is worth writing every block twice.
@@ -15,10 +15,10 @@ const (
 	zeroFillBytes = 128 << 10
 )
 
-// zeroBlock is never written to.
+// zeroBlock is never modified.
 var zeroBlock [zeroFillBytes]byte
 
-// withZeroFill is what to write for a round of total bytes, whose room is reserved.
+// withZeroFill returns the buffers to write for a round of total bytes, whose space is reserved.
 func (w *Writer) withZeroFill(frames [][]byte, total int64) [][]byte {
 	end := w.end.Position + total
 	if total > smallRound || end <= max(w.zeroed, zeroFillBytes) || w.header.Unsynced() {

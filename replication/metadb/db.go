@@ -34,7 +34,7 @@ type DB struct {
 
 	writing sync.Mutex            // held over a transaction, and before mu; guards what follows
 	bolt    *raftboltdb.BoltStore // nil after Read, Close and a panic
-	summed  bool                  // the file is of segment.FormatMetadata2
+	summed  bool                  // the file has segment.FormatMetadata2
 	mark    witness.Mark          // Writes is the number of bbolt's last transaction
 
 	mu      sync.RWMutex // what follows is changed under both locks
@@ -44,8 +44,8 @@ type DB struct {
 
 var errNotOpen = errors.New("the metadata store is not open for writing")
 
-// Open opens a folder of the machine's own file system, with the errors of Read; where raft.db is
-// missing or empty it makes a new one. The caller makes the names in the folder durable.
+// Open opens a directory, which must be on the real file system, and fails like Read. If raft.db is
+// missing or empty, it creates a new one. The caller makes the names in the directory durable.
 func Open(fsys vfs.FS, dir string) (db *DB, err error) {
 	path := filepath.Join(dir, FileName)
 	if info, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
@@ -64,7 +64,7 @@ func Open(fsys vfs.FS, dir string) (db *DB, err error) {
 	if err != nil {
 		return nil, err
 	}
-	db.mark.Writes++ // raft-boltdb sees to its buckets
+	db.mark.Writes++ // raft-boltdb runs a transaction to create its buckets
 	return db, nil
 }
 
@@ -81,7 +81,7 @@ func (db *DB) Close() error {
 
 func (db *DB) witnessPath() string { return filepath.Join(filepath.Dir(db.dir), WitnessName) }
 
-// owner stands for the value of IdentityKey.
+// owner returns a hash of the value of IdentityKey.
 func (db *DB) owner() uint64 {
 	identity, _ := db.Get([]byte(IdentityKey))
 	sum := fnv.New64a()
@@ -89,7 +89,7 @@ func (db *DB) owner() uint64 {
 	return sum.Sum64()
 }
 
-// write runs a transaction, then makes the same change in memory, and tells the witness.
+// write runs a transaction, makes the same change in memory, and updates the witness.
 func (db *DB) write(transaction func() error, remember func()) error {
 	db.writing.Lock()
 	defer db.writing.Unlock()
@@ -110,7 +110,7 @@ func (db *DB) updateWitness() error {
 	return witness.Write(db.fs, db.witnessPath(), db.mark)
 }
 
-// addSums makes the file one of segment.FormatMetadata2. An empty one needs nothing for it.
+// addSums converts the file to segment.FormatMetadata2. An empty file needs no conversion.
 func (db *DB) addSums() error {
 	if !db.summed && len(db.entries)+len(db.values) > 0 {
 		if err := db.commit(func() error { return db.bolt.StoreLogs(withSums(db.entries)) }); err != nil {
@@ -124,8 +124,9 @@ func (db *DB) addSums() error {
 	return nil
 }
 
-// commit runs one transaction. If the file was cut or damaged since it was read, bbolt faults or
-// panics, perhaps with its locks held: it is never called again then, not even to close it.
+// commit runs one transaction. If the file was truncated or corrupted since it was read, bbolt
+// faults or panics, perhaps with its locks held. It is then never called again, not even to close
+// it.
 func (db *DB) commit(transaction func() error) (err error) {
 	if db.bolt == nil {
 		return errNotOpen
@@ -142,7 +143,7 @@ func (db *DB) commit(transaction func() error) (err error) {
 	return err
 }
 
-// find is the place of an entry, or of the next one.
+// find returns the position of an entry in entries, or of the next one.
 func (db *DB) find(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(db.entries, index, func(e *raft.Log, index uint64) int { return cmp.Compare(e.Index, index) })
 }

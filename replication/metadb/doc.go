@@ -1,23 +1,35 @@
-// Package metadb keeps the metadata group's log, vote and snapshots in DATA/metadata, and does not
-// believe the disk. raft-boltdb and raft's snapshots in files do the writing, and what a crash
-// leaves is theirs: each call is one transaction, synced before it returns.
+// Package metadb stores the metadata group's log, vote and snapshots in DATA/metadata, and does not
+// trust the disk. Its main type, [DB], implements raft's stores. raft-boltdb and raft's file
+// snapshots do the writing and provide the crash safety: each call is one transaction, synced
+// before it returns.
 //
-//	db.go         DB: what raft calls
-//	read.go       Read: everything read and judged, nothing changed
-//	format.go     the checksums on entries and values
-//	pages.go      bbolt's file, read without bbolt
-//	snapshots.go  snapshots, and the checksum on what describes them
+// The package is kept compatible, but it is a building block of the broker. Programs should use
+// packages client, millracetest and server instead.
 //
-// By themselves the libraries notice little. bbolt has a checksum on its two first pages alone,
-// goes back by one transaction without a word if the newer is bad, and follows whatever the other
-// pages say through a mapping: into a panic, a SIGBUS or an endless recursion. So the file is read
-// here first, as plain bytes, and bbolt gets it only if all of it is sound. Raft then reads from
-// memory, which holds the log as far back as raft keeps it behind a snapshot: a bit that flips
-// under a running broker is neither applied nor sent, and is found at the next start.
+// # Usage
 //
-// DATA/last-metadata is the witness of the folder (package witness). It lies outside, so that it
-// tells an older copy of the whole folder, too.
+// Error handling is left out:
 //
-// A folder of segment.FormatMetadata1 gets its checksums at the first write, in two transactions:
-// the entries, then the values. Only the second makes it one of the new format.
+//	db, err := metadb.Open(vfs.OS(), dir)
+//	defer db.Close()
+//	instance, err := raft.NewRaft(config, fsm, db, db, db.Snapshots(), trans)
+//
+// In a new directory, the caller must set [IdentityKey] before anything else, and make the file
+// names durable. [Read] and [Audit] inspect a directory without changing it.
+//
+// # Corruption
+//
+// The libraries detect little corruption by themselves. bbolt checksums only its first two pages,
+// silently goes back one transaction if the newer of them is bad, and follows whatever the other
+// pages say through a memory mapping: into a panic, a SIGBUS or an endless recursion. So this
+// package first reads the file as plain bytes, and hands it to bbolt only if all of it is valid.
+// Raft then reads from memory, which holds the log as far back as raft keeps it after a snapshot. A
+// bit that flips on disk under a running broker is neither applied nor sent, and is found at the
+// next start.
+//
+// DATA/last-metadata is the directory's rollback marker (package witness). It lies outside the
+// directory, so that it also detects an older copy of the whole directory.
+//
+// A directory of segment.FormatMetadata1 gets its checksums at the first write, in two
+// transactions: the entries, then the values. Only the second converts it to the new format.
 package metadb

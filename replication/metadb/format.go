@@ -31,11 +31,11 @@ const (
 	sumSize   = 4
 )
 
-// IdentityKey is the key of the stable store whose value tells the folder from all others. It is
-// set before anything else.
+// IdentityKey is the key in the stable store whose value distinguishes this directory from all
+// others. It is set before anything else.
 const IdentityKey = "millrace/identity"
 
-// v1Keys are all that segment.FormatMetadata1 has.
+// v1Keys lists all keys of segment.FormatMetadata1.
 var v1Keys = []string{"CurrentTerm", "LastVoteCand", "LastVoteTerm", IdentityKey}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -50,7 +50,7 @@ func entrySum(entry *raft.Log) []byte {
 	return binary.BigEndian.AppendUint32(nil, crc32.Checksum(e.Body(), castagnoli))
 }
 
-// withSums are entries as they are stored.
+// withSums returns copies of the entries with checksums, as they are stored.
 func withSums(entries []*raft.Log) []*raft.Log {
 	stored := make([]*raft.Log, len(entries))
 	for i, entry := range entries {

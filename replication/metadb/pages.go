@@ -47,8 +47,9 @@ type pair struct{ key, value []byte }
 // meta is where a transaction left the file.
 type meta struct{ pageSize, root, freeList, pages, transaction uint64 }
 
-// pageFile is a file that is being read. Every length is checked, and every page claimed once:
-// a flipped bit in a page's number leads to one that is free or somebody else's.
+// pageFile is a bbolt file being parsed. Every length is checked, and every page may be claimed
+// only once, because a flipped bit in a page number leads to a page that is free or in use
+// elsewhere.
 type pageFile struct {
 	meta
 	data    []byte
@@ -78,8 +79,8 @@ func readBuckets(data []byte) (map[string][]pair, uint64, error) {
 	return buckets, f.transaction, nil
 }
 
-// openPages finds the last transaction. Both metas must be sound: each lies within one sector,
-// which no crash tears, and of a bad one nobody knows whether it was the newer.
+// openPages finds the last transaction. Both meta pages must be valid: each lies within one sector,
+// which no crash tears, and a corrupt one might have been the newer.
 func openPages(data []byte) (*pageFile, error) {
 	m, err := readMeta(data, 0, 0)
 	if err != nil {
@@ -200,8 +201,9 @@ func (f *pageFile) tree(id, flags uint64) ([]pair, error) {
 	return all, nil
 }
 
-// elements are the pairs of a leaf, or of a branch with its children as values, and where they
-// end; nothing if the page is bad. bbolt leaves no room between them, which tells a wrong count.
+// elements returns the pairs of a leaf, or of a branch with its children as values, and where they
+// end. It returns nothing for a corrupt page. bbolt leaves no gaps between elements, which exposes
+// a wrong count.
 func elements(page []byte, flags uint64) ([]pair, int) {
 	kind, count, size := u16(page[8:]), u16(page[10:]), uint64(len(page))
 	next := pageHeader + count*elementSize

@@ -15,16 +15,16 @@ import (
 
 // Names of files.
 const (
-	// FileName is raft-boltdb's file in the folder.
+	// FileName is raft-boltdb's file in the directory.
 	FileName = "raft.db"
-	// WitnessName is the folder's witness, beside it.
+	// WitnessName is the directory's rollback marker, which is stored next to it.
 	WitnessName = "last-metadata"
 )
 
 // maxFileSize bounds a file in bytes: it is read as a whole.
 const maxFileSize = 4 << 30
 
-// DamageError is a file that is missing, or is not what was written last.
+// DamageError reports a file that is missing, corrupt, or not the last one written.
 type DamageError struct {
 	// Path is the file.
 	Path string
@@ -35,10 +35,10 @@ type DamageError struct {
 // Error names the file and what is wrong.
 func (e *DamageError) Error() string { return fmt.Sprintf("%s: %v", e.Path, e.Err) }
 
-// Unwrap is what is wrong.
+// Unwrap returns what is wrong.
 func (e *DamageError) Unwrap() error { return e.Err }
 
-// asDamage makes damage of an error, unless the file may be sound.
+// asDamage converts an error to a DamageError, unless the file may be intact.
 func asDamage(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -51,9 +51,10 @@ func asDamage(path string, err error) error {
 	return &DamageError{path, err}
 }
 
-// Read reads and checks all that a start needs of a folder. It changes nothing and takes no lock,
-// and the DB cannot be written. The error is a *DamageError, segment.ErrNewerFormat or one of the
-// file system. Beside a running broker it may see damage that is gone at the next look.
+// Read reads and verifies everything in a directory that a start needs. It changes nothing and
+// takes no lock, and the returned DB is read-only. The error is a *DamageError,
+// segment.ErrNewerFormat or an I/O error. While a broker is running, Read may report corruption
+// that is gone at the next call.
 func Read(fsys vfs.FS, dir string) (*DB, error) {
 	db, path := &DB{fs: fsys, dir: dir}, filepath.Join(dir, FileName)
 	seen, err := witness.Read(fsys, db.witnessPath())
@@ -67,7 +68,7 @@ func Read(fsys vfs.FS, dir string) (*DB, error) {
 	if err != nil {
 		return nil, asDamage(path, err)
 	}
-	if seen.Owner != db.owner() { // it is of a folder that was set aside, or the identity tells
+	if seen.Owner != db.owner() { // from a quarantined directory; or the identity check will tell
 		seen = witness.Mark{}
 	}
 	if db.mark.Writes < seen.Writes {
@@ -102,8 +103,8 @@ func (db *DB) decode(data []byte) error {
 	return err
 }
 
-// Audit is Read, also of the snapshots that no start needs, with what is wrong as findings. The DB
-// is nil if a start would refuse the folder.
+// Audit is like Read, but also checks the snapshots that a start does not need, and returns
+// problems as findings. The DB is nil if a start would reject the directory.
 func Audit(fsys vfs.FS, dir string) (*DB, segment.Audit) {
 	found := segment.Audit{Files: 1}
 	db, err := Read(fsys, dir)

@@ -20,12 +20,13 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A snapshot is a folder snapshots/TERM-INDEX-TIME, as raft writes it. Its meta.json has the CRC64
-// of its state.bin, and no checksum of its own, though it says who the voters are. So state.bin
-// begins with a label, an envelope of segment.FormatMetadata2 with the body
+// A snapshot is a directory snapshots/TERM-INDEX-TIME, as raft writes it. Its meta.json has the
+// CRC64 of its state.bin, and no checksum of its own, though it says who the voters are. So
+// state.bin begins with a label, an envelope of segment.FormatMetadata2 with the body
 //
-//	owner   8    of the folder
-//	CRC32C  4    of index (8) | term (8) | configuration's index (8) | configuration, as raft encodes it
+//	owner   8    of the directory
+//	CRC32C  4    of index (8) | term (8) | configuration's index (8) | configuration
+//	             in raft's encoding
 //
 // In segment.FormatMetadata1 it begins with the state, and so with v1Magic.
 const (
@@ -37,7 +38,7 @@ const (
 // snapshots is a raft.SnapshotStore.
 type snapshots struct{ db *DB }
 
-// Snapshots are the folder's snapshots.
+// Snapshots returns the directory's snapshots.
 func (db *DB) Snapshots() raft.SnapshotStore { return snapshots{db} }
 
 func (s snapshots) dir() string { return filepath.Join(s.db.dir, "snapshots") }
@@ -76,9 +77,10 @@ func (s snapshots) ids() ([]string, error) {
 	return ids, nil
 }
 
-// newest checks the newest snapshot, and that some reaches least. It returns its index, 0 for none.
-// The one before it is no substitute: below a snapshot that a leader sent, the log may have entries
-// that were never committed, and lacks some that were acknowledged.
+// newest verifies the newest snapshot, and that some snapshot reaches index least. It returns the
+// newest one's index, or 0 if there is none. The previous snapshot is no substitute: below a
+// snapshot that a leader sent, the log may have entries that were never committed, and lack some
+// that were acknowledged.
 func (s snapshots) newest(least uint64) (index uint64, err error) {
 	ids, err := s.ids()
 	if len(ids) > 0 {
@@ -91,7 +93,7 @@ func (s snapshots) newest(least uint64) (index uint64, err error) {
 	return index, err
 }
 
-// List implements raft.SnapshotStore. It leaves out those that are damaged.
+// List implements raft.SnapshotStore. It leaves out those that are corrupt.
 func (s snapshots) List() ([]*raft.SnapshotMeta, error) {
 	ids, err := s.ids()
 	var list []*raft.SnapshotMeta
@@ -154,7 +156,7 @@ func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, memb
 	return begun, nil
 }
 
-// sink tells the witness of a snapshot once that is durable.
+// sink updates the witness once a snapshot is durable.
 type sink struct {
 	raft.SnapshotSink
 	db    *DB
@@ -167,8 +169,8 @@ func (s *sink) Cancel() error {
 	return s.tidy(s.SnapshotSink.Cancel())
 }
 
-// tidy removes the unfinished folder after an error. Raft leaves it for ever, and on a volume
-// that is nearly full each try would keep what it found free.
+// tidy removes the unfinished directory after an error. Raft would leave it forever, and on a
+// nearly full volume each attempt would keep whatever space it found.
 func (s *sink) tidy(err error) error {
 	if err == nil {
 		return nil

@@ -1,26 +1,38 @@
-// Package seeding copies the sealed segments of a partition's log from one broker to another
-// (docs/internals/raft.md#snapshot-transfer), on the connection that transport keeps apart for it.
-// What is copied, and how it is checked and made a log, is package log's: Seed, SeedSource,
-// Staging.
+// Package seeding is the snapshot transfer for partitions: it copies a log's sealed segments from
+// one broker to another (docs/internals/raft.md#snapshot-transfer), on the connection that package
+// transport reserves for that. A [Server] sends them, and a [Fetch] receives them. Package log
+// defines what is copied, and how it is verified and turned into a log: see its Seed, SeedSource
+// and Staging. Package replication starts a transfer when a leader's log begins after the entries
+// that a follower needs.
 //
-//	wire.go    the two requests: describe a seed, read a part of a file of it
-//	server.go  Server answers them at the broker that gives
-//	fetch.go   Fetch asks them at the broker that takes
+// The package is kept compatible, but it is a building block of the broker. Programs should use
+// packages client, millracetest and server instead.
 //
-// The taker pulls: one read at a time, of at most MaxRead bytes, so that it costs either
-// side a few buffers, and ends when nobody wants it any more. Both sides may throttle,
-// each with one limiter for the whole broker (NewThrottle), and the taker leaves its disk to
-// others for as long as each part kept it busy.
+// # Usage
 //
-// A copy goes on where it was after a connection broke, after the giver restarted, and,
-// since segments and not copies of them are asked for, also when it gives something else
-// by then: a trim took segments away, or a cut opened the last one again. Then the taker
-// gets a new description, and Staging keeps what fits it.
+// Error handling is left out. On the sender:
 //
-// A replica gives only what it has applied, so what is committed: any replica may be
-// asked, also one that is behind. Whether it is far enough is for the caller to see, in
-// the Seed's Index and Term.
+//	seeding.NewServer(mux.Handle, seeding.ServerConfig{Open: openSeed})
 //
-// Package replication asks for it when a leader's log begins behind what a follower
-// needs, see its seed.go.
+// On the receiver:
+//
+//	fetch := seeding.Fetch{Network: mux, Node: leader, Group: group,
+//		Open: func(seed log.Seed) (seeding.Sink, error) { return log.OpenStaging(options, seed) }}
+//	sink, err := fetch.Run(ctx)
+//	err = sink.(*log.Staging).Switch() // after closing the replica's old log
+//
+// A replica sends only applied, and thus committed, entries, so any replica may be asked, even one
+// that lags. The caller must check the seed's Index and Term to see whether it reaches far enough.
+//
+// # Flow control and resumption
+//
+// The receiver pulls, with one read of at most MaxRead bytes at a time. So a transfer costs each
+// side only a few buffers, and stops as soon as the receiver does. Both sides may throttle, each
+// with one limiter for the whole broker (NewThrottle). After each write, the receiver also leaves
+// its disk to others for as long as the write took.
+//
+// A transfer resumes after a broken connection or a restart of the sender. Because the receiver
+// asks for segments, not for a particular copy of them, it also resumes if the sender's seed has
+// changed: a trim removed segments, or a truncation reopened the last one. The receiver then gets a
+// new description, and Staging keeps whatever still matches.
 package seeding

@@ -16,24 +16,24 @@ import (
 )
 
 const (
-	// minBackoff and maxBackoff are between two attempts at a broker that is away, or
-	// whose seed changes; the pause doubles while nothing comes.
+	// minBackoff and maxBackoff bound the exponential backoff while the sender is unavailable or
+	// its seed keeps changing.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 5 * time.Second
-	// maxYield bounds how long the disk is left to others after one part.
+	// maxYield bounds how long the disk is left to others after one write.
 	maxYield = time.Second
-	// maxCorruptFiles is how often one copy may find a file damaged: what is bad at the giver
-	// is bad each time.
+	// maxCorruptFiles is how often one transfer may find a corrupt file. A file that is corrupt at
+	// the sender fails every time.
 	maxCorruptFiles = 3
 )
 
-// Sink takes a seed in; *log.Staging is one.
+// Sink receives a seed. *log.Staging implements it.
 type Sink interface {
-	// Next is what it lacks next, see log.Staging.
+	// Next returns what it needs next; see log.Staging.
 	Next() (file int, at, lacks int64, more bool)
-	// Write takes bytes at that place.
+	// Write stores bytes at that position.
 	Write(data []byte) error
-	// Close gives it up; what it has is kept for another one.
+	// Close releases the sink. What it has received is kept for a later one.
 	Close() error
 }
 
@@ -41,23 +41,23 @@ type Sink interface {
 type Fetch struct {
 	// Network is the mux.
 	Network transport.Network
-	// Node is the broker that gives.
+	// Node is the sending broker.
 	Node metadata.NodeID
 	// Group is the partition.
 	Group transport.GroupID
-	// At is the entry with which the seed must end; 0 for the newest that there is.
+	// At is the entry at which the seed must end, or 0 for the latest available.
 	At segment.Index
-	// Throttle bounds what this broker reads, see NewThrottle; nil: nothing.
+	// Throttle limits this broker's read rate; see NewThrottle. nil means no limit.
 	Throttle *rate.Limiter
-	// Open makes the sink for a seed, and again when the giver has another one. It may
-	// refuse it.
+	// Open returns the sink for a seed, and is called again if the sender's seed changes. It may
+	// reject the seed.
 	Open func(log.Seed) (Sink, error)
 }
 
-// Run copies until all is there, and returns the complete sink. While the giver is away
-// it waits, as long as ctx allows. It ends with an error of the sink or of Open, with the
-// giver's *transport.RemoteError if that has no such seed, and with log.ErrSeedDamaged if
-// its files are bad again and again; then the sink is closed.
+// Run copies the whole seed and returns the complete sink. While the sender is unavailable it
+// waits, as long as ctx allows. It fails with an error of the sink or of Open, with the sender's
+// *transport.RemoteError if that has no such seed, and with log.ErrSeedDamaged if files are
+// repeatedly corrupt. On failure it closes the sink.
 func (f *Fetch) Run(ctx context.Context) (Sink, error) {
 	c := fetchState{Fetch: f, backoff: minBackoff}
 	for {
@@ -77,10 +77,10 @@ func (f *Fetch) Run(ctx context.Context) (Sink, error) {
 	}
 }
 
-// fetchState is a Run.
+// fetchState is the state of one Run.
 type fetchState struct {
 	*Fetch
-	described bool // the session is believed to be there
+	described bool // the session is assumed to exist
 	session   uint64
 	seed      log.Seed
 	sink      Sink
@@ -88,7 +88,7 @@ type fetchState struct {
 	backoff   time.Duration
 }
 
-// step asks for one thing.
+// step makes one request.
 func (c *fetchState) step(ctx context.Context) (done bool, err error) {
 	if !c.described {
 		return false, c.describe(ctx)
@@ -117,8 +117,8 @@ func (c *fetchState) step(ctx context.Context) (done bool, err error) {
 	return false, yieldDisk(ctx, time.Since(begun))
 }
 
-// yieldDisk leaves the disk to others for as long as it was used: those who write to other
-// replicas of this broker wait for its syncs.
+// yieldDisk leaves the disk to others for as long as the last write took, because writes to this
+// broker's other replicas wait for its syncs.
 func yieldDisk(ctx context.Context, worked time.Duration) error {
 	timer := time.NewTimer(min(worked, maxYield))
 	defer timer.Stop()
@@ -130,7 +130,7 @@ func yieldDisk(ctx context.Context, worked time.Duration) error {
 	}
 }
 
-// describe asks for a description, and opens a sink for one that is new.
+// describe requests a description, and opens a new sink if that has changed.
 func (c *fetchState) describe(ctx context.Context) error {
 	answer, err := c.Network.Call(ctx, c.Node, transport.Seed, transport.MethodSeedDescribe, describe{c.Group, c.At}.encode())
 	if err != nil {
@@ -163,7 +163,7 @@ func (c *fetchState) describe(ctx context.Context) error {
 	return nil
 }
 
-// recover says nil if an error is one to go on after.
+// recover returns nil, after any backoff, if the transfer can continue after an error.
 func (c *fetchState) recover(ctx context.Context, err error) error {
 	var remote *transport.RemoteError
 	switch {

@@ -16,22 +16,22 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Codes of the errors with which a Server answers. Numbers are part of the protocol.
+// The error codes of a Server. The numbers are part of the protocol.
 const (
-	// CodeNothing: no replica of the group is here, or its log has no seed that ends
-	// where it was asked for.
+	// CodeNothing means that this node has no replica of the group, or no seed that ends at the
+	// requested entry.
 	CodeNothing = transport.FirstHostCode + 32
-	// CodeChanged: the seed is not there any more as it was described, or was forgotten.
+	// CodeChanged means that the seed no longer matches its description, or that its session was
+	// evicted.
 	CodeChanged = transport.FirstHostCode + 33
 )
 
 const (
-	// maxSessions is how many seeds are being given; one more forgets the one that was
-	// not read for longest, whose taker asks again. Each holds a segment header and the
-	// list of its files, no descriptors.
+	// maxSessions bounds the concurrent transfers. One more evicts the least recently used, whose
+	// receiver then asks again. A session holds a segment header and its list of files, but no
+	// descriptors.
 	maxSessions = 32
-	// maxReading is how many reads are under way, of at most MaxRead bytes each; others
-	// wait.
+	// maxReading bounds the concurrent reads, each of at most MaxRead bytes. Others wait.
 	maxReading = 4
 )
 
@@ -48,28 +48,28 @@ type ServerConfig struct {
 	// Open opens the seed of a group's log that ends at an entry, or the newest for 0.
 	// log.ErrNotFound says that there is none.
 	Open func(group transport.GroupID, at segment.Index) (Source, error)
-	// Throttle bounds what all takers together read, see NewThrottle; nil: nothing.
+	// Throttle limits the combined read rate of all receivers; see NewThrottle. nil means no limit.
 	Throttle *rate.Limiter
 }
 
-// NewThrottle bounds the bytes a second of all copies of a broker that share it.
+// NewThrottle returns a limiter for the combined bytes per second of the transfers that share it.
 func NewThrottle(bytesPerSecond int64) *rate.Limiter {
 	return rate.NewLimiter(rate.Limit(bytesPerSecond), MaxRead)
 }
 
-// Server gives seeds to other brokers. It has no goroutines: it works in those of the
+// Server sends seeds to other brokers. It has no goroutines of its own, and works in those of the
 // requests.
 type Server struct {
 	config  ServerConfig
 	reading chan struct{}
 
 	mu       sync.Mutex
-	sessions []*session // the one read last at the end
+	sessions []*session // in LRU order, most recent last
 }
 
-// session is a seed that is being given.
+// session is one seed that is being sent.
 type session struct {
-	id     uint64 // random, so that one of before a restart is not mistaken
+	id     uint64 // random, so that an ID from before a restart does not match
 	node   metadata.NodeID
 	source Source
 }
@@ -92,7 +92,7 @@ func NewServer(handle func(transport.Method, transport.Handler), config ServerCo
 	return s
 }
 
-// coded gives an error the code by which the taker knows it.
+// coded attaches the wire code to an error.
 func coded(err error) error {
 	code := transport.Code(0)
 	switch {
@@ -132,7 +132,7 @@ func (s *Server) describe(r *transport.Request) ([][]byte, error) {
 	return [][]byte{encodeSeed(opened.id, source.Seed())}, nil
 }
 
-// find is a session of a node, which so was used last; nil without.
+// find returns a node's session and marks it as most recently used, or returns nil.
 func (s *Server) find(node metadata.NodeID, id uint64) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,13 +10,13 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Requests and answers, big endian, numbers unsigned. Each begins with a version.
+// Requests and responses, big endian, numbers unsigned. Each begins with a version.
 //
-//	describe   version 1 | topic id 16 | partition 4 | S 8, 0 for the newest
-//	answer     version 1 | session 8 | log start 8 | S 8 | its term 8 | count 4 |
+//	describe   version 1 | topic ID 16 | partition 4 | S 8, 0 for the newest
+//	response   version 1 | session 8 | log start 8 | S 8 | its term 8 | count 4 |
 //	           count x (base offset 8 | kind 1 | size 8 | sum 4), see log.SeedFile
 //	read       version 1 | session 8 | file 4 | position 8 | length 4
-//	answer     version 1 | length bytes
+//	response   version 1 | length bytes
 const (
 	wireVersion  = 1
 	describeSize = 1 + 16 + 4 + 8
@@ -43,7 +43,7 @@ func (d describe) encode() []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(d.at))
 }
 
-// sized checks version and size of a message; the body behind the version is returned.
+// sized checks version and size of a message; the body after the version is returned.
 func sized(b []byte, size int) ([]byte, error) {
 	if len(b) != size || b[0] != wireVersion {
 		return nil, fmt.Errorf("%w: %d bytes, must be %d of version %d", errMalformed, len(b), size, wireVersion)
@@ -66,7 +66,7 @@ func decodeDescribe(b []byte) (describe, error) {
 	return d, nil
 }
 
-// encodeSeed is the answer to a describe.
+// encodeSeed returns the response to a describe.
 func encodeSeed(session uint64, s *log.Seed) []byte {
 	b := make([]byte, 0, seedSize+len(s.Files)*fileSize)
 	b = append(b, wireVersion)
@@ -83,7 +83,7 @@ func encodeSeed(session uint64, s *log.Seed) []byte {
 	return b
 }
 
-// decodeSeed reads the answer about a group. What it returns has passed Seed.Check.
+// decodeSeed reads the response about a group. What it returns has passed Seed.Check.
 func decodeSeed(group transport.GroupID, b []byte) (session uint64, s log.Seed, err error) {
 	if len(b) < seedSize || b[0] != wireVersion {
 		return 0, s, fmt.Errorf("%w: a description of %d bytes", errMalformed, len(b))

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// Waits of the accept loop after an error, such as no free descriptors.
+// The backoff of the accept loop after an error, such as running out of descriptors.
 const (
 	minAcceptBackoff = 5 * time.Millisecond
 	maxAcceptBackoff = time.Second
 )
 
-// accept is the goroutine of the listener.
+// accept runs the listener's loop.
 func (m *Mux) accept() {
 	backoff := minAcceptBackoff
 	for {
@@ -39,8 +39,8 @@ func (m *Mux) accept() {
 	}
 }
 
-// admit starts the handshake of an accepted connection. When too many are in
-// theirs one is closed, see pickEviction: a real peer is through in a few round trips.
+// admit starts the handshake of an accepted connection. If too many handshakes are in progress, it
+// closes one (see pickEviction); a real peer finishes in a few round trips.
 func (m *Mux) admit(nc net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,7 +58,7 @@ func (m *Mux) admit(nc net.Conn) {
 	}
 }
 
-// handshakeAccepted makes the handshake of an accepted connection and lets it in.
+// handshakeAccepted runs the handshake of an accepted connection and registers it.
 func (m *Mux) handshakeAccepted(nc net.Conn, from origin) {
 	own := m.config.Identity()
 	err := nc.SetDeadline(time.Now().Add(handshakeTimeout))
@@ -85,9 +85,8 @@ func (m *Mux) handshakeAccepted(nc net.Conn, from origin) {
 	m.acceptedLocked(c)
 }
 
-// acceptedLocked lets a connection in. It replaces the one the same peer had of
-// that class (the peer has given that one up, or it would not have dialled), and
-// is a reason to dial the peer at once.
+// acceptedLocked registers an accepted connection. It replaces the peer's previous one of that
+// class, which the peer must have abandoned, and triggers an immediate dial to the peer.
 func (m *Mux) acceptedLocked(c *conn) {
 	if c.class != probe && !m.closed {
 		key := c.acceptedKey()
@@ -104,8 +103,8 @@ func (m *Mux) acceptedLocked(c *conn) {
 	}
 }
 
-// makeRoomLocked closes an accepted connection of c's standing if as many as may
-// stand do: those of members always may.
+// makeRoomLocked closes an accepted connection of c's trust level if that level is at its limit.
+// Registered peers have no limit.
 func (m *Mux) makeRoomLocked(c *conn) {
 	level := c.trust()
 	if level == registered {
@@ -122,7 +121,7 @@ func (m *Mux) makeRoomLocked(c *conn) {
 	}
 }
 
-// evictLocked closes a connection that counts no longer from now on.
+// evictLocked closes a connection and stops counting it at once.
 func (m *Mux) evictLocked(c *conn, err error) {
 	delete(m.conns, c)
 	m.failSoon(c, err)

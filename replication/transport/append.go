@@ -11,12 +11,11 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// AppendEntries implements raft.Transport. It cuts args.Entries in place to
-// MaxEntriesBytes; raft's bookkeeping follows, because it reads the slice after
-// the call. A call to a peer that is down, or that does not know the group yet,
-// is held, see hold. It has no time limit: it ends when the peer has answered,
-// its connection is lost and it left the group, this instance no longer leads in
-// the request's term, or the facade closes.
+// AppendEntries implements raft.Transport. It shortens args.Entries in place to MaxEntriesBytes;
+// raft's bookkeeping follows, because it reads the slice after the call. A call to a peer that is
+// down, or does not know the group yet, is held (see hold). There is no timeout. The call ends when
+// the peer responds, when the peer is disconnected and has left the group, when this instance no
+// longer leads in the request's term, or when the transport closes.
 func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	p, err := g.replica(id)
 	if err != nil {
@@ -46,8 +45,8 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, a
 			return context.Cause(ctx)
 		}
 		if errors.Is(err, ErrTrimmed) {
-			// A refusal has raft look at its log again at once, from the first entry on, and
-			// find that the follower is to be seeded; after an error it would only wait.
+			// After a rejection raft rereads its log at once, from the first entry, and finds that
+			// the follower needs a snapshot. After an error it would only wait.
 			*resp = raft.AppendEntriesResponse{RPCHeader: rpcHeader(id), Term: args.Term, NoRetryBackoff: true}
 			return nil
 		}
@@ -55,7 +54,7 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, a
 		if !ok && failures >= maxAttempts {
 			return fmt.Errorf("append to %s: %w", id, err)
 		}
-		if !ok { // what raft is told of it tries again after its CommitTimeout, which is long
+		if !ok { // retry here: raft would wait for its long CommitTimeout
 			failures++
 			pause(ctx, failures+1)
 			continue
@@ -72,15 +71,14 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, a
 	}
 }
 
-// isHeartbeat recognises raft's heartbeat, as its own transport does
-// (net_transport.go:673): it says who leads, and proves nothing about a log.
+// isHeartbeat recognizes raft's heartbeat as raft's own transport does (net_transport.go:673). A
+// heartbeat announces the leader and proves nothing about a log.
 func isHeartbeat(args *raft.AppendEntriesRequest) bool {
 	return args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0
 }
 
-// lead returns the context of the calls of a term in which this instance leads.
-// A new term ends the calls of the one before and forgets what was acknowledged
-// in it.
+// lead returns the context for calls in a term in which this instance leads. A new term cancels the
+// previous term's calls and forgets its acknowledgements.
 func (g *GroupTransport) lead(term uint64) (context.Context, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -98,15 +96,14 @@ func (g *GroupTransport) lead(term uint64) (context.Context, error) {
 	return g.leading.ctx, nil
 }
 
-// leads reports whether the instance leads in term. Once it was true it stays
-// true until the instance steps down for good: a term is led once. Before Bind
-// nothing is known, and raft is believed.
+// leads reports whether the instance leads in term. Once true, it stays true until the instance
+// steps down for good, since a term is led only once. Before Bind it trusts raft and reports true.
 func (g *GroupTransport) leads(term uint64) bool {
 	instance := g.instance()
 	return instance == nil || instance.State() == raft.Leader && instance.CurrentTerm() == term
 }
 
-// endTermLocked ends all calls of the reign and forgets what was acknowledged.
+// endTermLocked cancels all calls of the leader term and forgets its acknowledgements.
 func (g *GroupTransport) endTermLocked() {
 	g.leading.cancel(ErrNotLeading)
 	for _, p := range g.replicas {
@@ -114,10 +111,9 @@ func (g *GroupTransport) endTermLocked() {
 	}
 }
 
-// LeadershipChanged makes the facade look at its instance again: calls of a term
-// that is no longer led end, and held calls go on or end. The facade calls it
-// itself when raft reports a change of role or membership; calling it once more
-// does no harm. It does not wait.
+// LeadershipChanged makes the transport recheck its instance: calls of a term that it no longer
+// leads end, and held calls continue or end. The transport calls it itself when raft reports a
+// change of role or membership, and extra calls are harmless. It does not block.
 func (g *GroupTransport) LeadershipChanged() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -127,7 +123,7 @@ func (g *GroupTransport) LeadershipChanged() {
 	g.wakeLocked()
 }
 
-// sendAppend sends one AppendEntries and takes note of what its answer proves.
+// sendAppend sends one AppendEntries and records what the response proves.
 func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !g.config.Network.Up(p.node) {
 		return ErrPeerDown // before anything is read from the log
@@ -171,11 +167,11 @@ func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.
 	return nil
 }
 
-// keepToBase raises the hint in a follower's refusal to the base of the own log. After a
-// restart a follower knows of no more than its checkpoint that it is committed, which
-// may be far below what it acknowledged, and its hint says so; raft would look for an
-// entry there that was trimmed since, find none, and fall back to a snapshot, for ever.
-// A follower that does not hold the base refuses that too, and is believed.
+// keepToBase raises the hint in a follower's rejection to the base of the local log. After a
+// restart a follower knows only that its checkpoint is committed, which may be far below what it
+// acknowledged, and its hint says so. Raft would look for an entry there that has since been
+// trimmed, and fall back to a snapshot, forever. A follower that really lacks the base rejects that
+// too, and is then believed.
 func (g *GroupTransport) keepToBase(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	if resp.Success || g.config.Base == nil {
 		return
@@ -185,7 +181,7 @@ func (g *GroupTransport) keepToBase(args *raft.AppendEntriesRequest, resp *raft.
 	}
 }
 
-// form says what the entries of this group carry.
+// form returns what the entries of this group carry: frames or raft's own data.
 func (g *GroupTransport) form() uint8 {
 	if g.config.Source != nil {
 		return formFrames
@@ -193,12 +189,12 @@ func (g *GroupTransport) form() uint8 {
 	return formData
 }
 
-// readEntries returns the data of the entries, after it has cut args.Entries to
-// what fits.
+// readEntries shortens args.Entries to what fits into a request, and returns their data.
 func (g *GroupTransport) readEntries(args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, error) {
 	first := segment.Index(args.Entries[0].Index)
 	if uint64(first) != args.PrevLogEntry+1 {
-		return nil, nil, fmt.Errorf("entry %d behind entry %d", first, args.PrevLogEntry) // indexes are not sent
+		// Indexes are not sent.
+		return nil, nil, fmt.Errorf("entry %d behind entry %d", first, args.PrevLogEntry)
 	}
 	if g.config.Source == nil {
 		data, table := limitEntries(args, g.config.MaxEntriesBytes)
@@ -213,8 +209,8 @@ func (g *GroupTransport) readEntries(args *raft.AppendEntriesRequest) ([][]byte,
 	}
 	table, size := make([]entryMeta, len(headers)), 0
 	for i, h := range headers {
-		// The log may have been cut and written again since raft looked at it: then
-		// these are not the entries that raft will take for acknowledged.
+		// The log may have been truncated and rewritten since raft read it. These would then not be
+		// the entries that raft records as acknowledged.
 		want := args.Entries[i]
 		if uint64(h.Index) != want.Index || uint64(h.Term) != want.Term || RaftType(h.Kind) != want.Type {
 			return nil, nil, fmt.Errorf("wanted entry %d of term %d, got entry %d of term %d (%s)", want.Index, want.Term, h.Index, h.Term, h.Kind)
@@ -229,7 +225,7 @@ func (g *GroupTransport) readEntries(args *raft.AppendEntriesRequest) ([][]byte,
 	return [][]byte{frames}, table, nil
 }
 
-// limitEntries bounds entries that carry their own data, the first always passing.
+// limitEntries bounds the size of entries that carry their own data. It always keeps the first.
 func limitEntries(args *raft.AppendEntriesRequest, limit int) (data [][]byte, table []entryMeta) {
 	size, n := 0, 0
 	for _, entry := range args.Entries {
@@ -248,18 +244,18 @@ func limitEntries(args *raft.AppendEntriesRequest, limit int) (data [][]byte, ta
 	return data, table
 }
 
-// retryPause is the first pause, maxRetryPause the longest, between attempts to
-// reach a peer that seems up and yet fails. Most waiting happens in hold; this
-// only keeps a connection that breaks again and again from becoming a busy loop.
+// retryPause and maxRetryPause bound the backoff between attempts to reach a peer that seems up but
+// fails. Most waiting happens in hold; this only keeps a flapping connection from causing a busy
+// loop.
 const (
 	retryPause    = 5 * time.Millisecond
 	maxRetryPause = time.Second
-	// maxAttempts is how often a peer that answers with an error is tried again,
-	// within a second and a half, before raft hears of it.
+	// maxAttempts is how often a peer that responds with an error is retried, within a second and a
+	// half, before raft sees the error.
 	maxAttempts = 8
 )
 
-// pause waits after the second failure in a row and on.
+// pause backs off from the second consecutive failure on.
 func pause(ctx context.Context, failures int) {
 	if failures < 2 {
 		return
@@ -272,9 +268,8 @@ func pause(ctx context.Context, failures int) {
 	}
 }
 
-// holdReasonOf reports whether a failed call means that the replica is not there, and
-// what to wait for then. Known is how often it had said "group up" before the
-// call.
+// holdReasonOf reports whether a failed call means that the replica is unavailable, and what to
+// wait for. known is the number of its GroupUp announcements before the call.
 func holdReasonOf(err error, known uint64) (holdReason, bool) {
 	var remote *RemoteError
 	switch {
@@ -286,7 +281,8 @@ func holdReasonOf(err error, known uint64) (holdReason, bool) {
 	switch remote.Code {
 	case CodeNoSpace:
 		return holdReason{unknown: true, full: true, announced: known}, true
-	case CodeGroupUnknown, CodeOtherReplica, CodeUnknownMethod: // the last: a node that is just starting
+	case CodeGroupUnknown, CodeOtherReplica, CodeUnknownMethod:
+		// The last: a node that is just starting.
 		return holdReason{unknown: true, announced: known}, true
 	default:
 		return holdReason{}, false

@@ -6,13 +6,13 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// skipBelowBase takes out of a request what this log holds and cannot show as entries any more.
-// Replicas compact at their own times, so a leader that has missed an acknowledgement may ask
-// for less than the base. Raft would refuse that, the leader would step back, and never forward
+// skipBelowBase removes from a request the entries that this log holds but can no longer return as
+// entries. Replicas compact at different times, so a leader that missed an acknowledgement may send
+// entries below the base. Raft would reject them, and the leader would step back and never advance
 // again.
 //
-// Only where the last entry that is left out has the same term here: then so has everything
-// before it (log matching), whoever asks.
+// It does so only if the last skipped entry has the same term here. By Raft's log matching property
+// everything before it then matches too, whichever leader sent it.
 func (g *GroupTransport) skipBelowBase(args *raft.AppendEntriesRequest) {
 	if g.config.Base == nil || g.config.TermOf == nil || isHeartbeat(args) {
 		return
@@ -28,7 +28,7 @@ func (g *GroupTransport) skipBelowBase(args *raft.AppendEntriesRequest) {
 		return
 	}
 	args.PrevLogEntry, args.PrevLogTerm, args.Entries = index, term, args.Entries[len(below.Entries):]
-	if index < base { // all that is left for raft to judge is the leader's term
+	if index < base { // raft only needs to check the leader's term
 		args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex = 0, 0, 0
 	}
 }

@@ -14,22 +14,22 @@ import (
 
 // Errors of a campaign. Test with errors.Is.
 var (
-	// ErrNotVoter is a campaign of a replica without a vote: raft would depose the
-	// leader for it, and then not elect it.
+	// ErrNotVoter rejects a campaign of a non-voter: raft would depose the leader for it, and then
+	// not elect it.
 	ErrNotVoter = errors.New("the replica has no vote in its group")
-	// ErrNotStarted is a campaign before Bind.
+	// ErrNotStarted rejects a campaign before Bind.
 	ErrNotStarted = errors.New("the raft instance is not bound yet")
-	// ErrStaleTerm is a request to campaign that an election overtook, or another one.
+	// ErrStaleTerm rejects a request to campaign that an election or a later request has overtaken.
 	ErrStaleTerm = errors.New("the request to campaign was overtaken")
 )
 
-// Campaign makes this replica stand for election now, without the pre-vote and without waiting for
-// a time-out (docs/internals/failover.md#forced-elections): it injects raft's TimeoutNow. A leader
-// stays what it is, and nil is returned; a replica without a vote, or one whose votes are withheld,
-// does not campaign. It returns once raft has begun, not once it has won.
+// Campaign makes this replica start an election now, without a pre-vote or a timeout
+// (docs/internals/failover.md#forced-elections), by injecting raft's TimeoutNow. On a leader it
+// does nothing and returns nil. A non-voter, or a replica whose votes are withheld, does not
+// campaign. Campaign returns once the election has started, not once it is won.
 //
-// The role is looked at before, and raft may change it in between; a leader that
-// was elected in that moment is deposed, which costs an election and no record.
+// Raft may change its role after Campaign has checked it. A leader elected in that moment is
+// deposed, which costs an election but no records.
 func (g *GroupTransport) Campaign(ctx context.Context) error {
 	instance := g.instance()
 	if instance == nil {
@@ -38,7 +38,7 @@ func (g *GroupTransport) Campaign(ctx context.Context) error {
 	if b := g.voteFilter.Load(); b != nil && !b.open {
 		return ErrVotesWithheld
 	}
-	leader := g.leader.Load() // before whatever takes time
+	leader := g.leader.Load() // before anything that takes time
 	if role, member := g.suffrage(g.config.LocalID); !member || role != raft.Voter {
 		return ErrNotVoter
 	}
@@ -47,13 +47,13 @@ func (g *GroupTransport) Campaign(ctx context.Context) error {
 		if err := g.cancelCandidacy(ctx, term); err != nil {
 			return err
 		}
-		// Raft may have been slow, and others not.
+		// Raft may have been slow while other replicas moved on.
 		if now := instance.CurrentTerm(); instance.State() == raft.Follower && now != term {
 			return fmt.Errorf("%w: %d, this replica is in %d", ErrStaleTerm, term, now)
 		}
 	}
 	if state := instance.State(); state == raft.Leader || state == raft.Candidate {
-		return nil // a candidate began by itself
+		return nil // a candidate has started by itself
 	}
 	if err := g.inject(ctx, instance, leader); err != nil {
 		return fmt.Errorf("campaign: %w", err)
@@ -61,19 +61,17 @@ func (g *GroupTransport) Campaign(ctx context.Context) error {
 	return nil
 }
 
-// busyPause and maxBusyPause bound the pause between two looks whether raft takes a
-// TimeoutNow.
+// busyPause and maxBusyPause bound the backoff between attempts to hand raft a TimeoutNow.
 const (
 	busyPause    = time.Millisecond
 	maxBusyPause = 16 * time.Millisecond
 )
 
-// inject gives raft a TimeoutNow, unless its term has changed since, or its leader. Where
-// disks are slow, raft's main goroutine is busy for as long as a sync takes, and what came
-// meanwhile waits in line: the first entries of a leader that the others have elected,
-// say, and behind them this request, which would depose it, since raft asks nothing when
-// it takes one. So it does not wait in line: it is handed over in a moment in which raft
-// waits for something to do, and has done all that came before.
+// inject hands raft a TimeoutNow, unless its term or leader has changed. On a slow disk, raft's
+// main goroutine is busy for a whole sync, and requests queue up meanwhile. The queue might hold
+// the first entries of a newly elected leader, followed by this request, which would depose that
+// leader, because raft obeys a TimeoutNow unconditionally. So inject does not queue: it hands the
+// request over only when raft is idle and has processed everything earlier.
 func (g *GroupTransport) inject(ctx context.Context, instance Instance, leader *raft.ServerID) error {
 	answers := make(chan raft.RPCResponse, 1)
 	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}}
@@ -83,7 +81,7 @@ func (g *GroupTransport) inject(ctx context.Context, instance Instance, leader *
 		if now := g.leader.Load(); instance.CurrentTerm() != term || now != leader && now != nil && *now != "" {
 			return ErrStaleTerm
 		}
-		if ctx.Err() != nil { // nobody waits for it any more
+		if ctx.Err() != nil { // the caller has given up
 			return ctx.Err()
 		}
 		select {
@@ -111,9 +109,9 @@ func (g *GroupTransport) inject(ctx context.Context, instance Instance, leader *
 	}
 }
 
-// cancelCandidacy makes a candidate, which ignores TimeoutNow until its election has timed
-// out, a follower in a term that nobody leads: an empty AppendEntries without
-// sender, entries or commit index, which claims nothing and proves nothing.
+// cancelCandidacy turns a candidate, which ignores TimeoutNow until its election times out, into a
+// follower in a term without a leader. It uses an empty AppendEntries without sender, entries or
+// commit index, which claims and proves nothing.
 func (g *GroupTransport) cancelCandidacy(ctx context.Context, term uint64) error {
 	request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}, Term: term}
 	if _, err := g.deliver(ctx, raft.RPC{Command: request}); err != nil {
@@ -122,9 +120,9 @@ func (g *GroupTransport) cancelCandidacy(ctx context.Context, term uint64) error
 	return nil
 }
 
-// WithholdVotes puts the group's votes on or off probation (docs/internals/repair.md#probation):
-// while on, this replica neither gives nor asks for votes and pre-votes, and is not made to
-// campaign. A group whose only voter it is elects it all the same, since it asks nobody.
+// WithholdVotes starts or ends probation (docs/internals/repair.md#probation). On probation, this
+// replica neither grants nor requests votes and pre-votes, and cannot be made to campaign. If it is
+// the only voter it is still elected, because it needs no other vote.
 func (g *GroupTransport) WithholdVotes(on bool) {
 	if on {
 		g.voteFilter.Store(&voteFilter{})
@@ -133,15 +131,15 @@ func (g *GroupTransport) WithholdVotes(on bool) {
 	}
 }
 
-// VoteFrom lets a replica on probation take part in the election of a log that ends with
-// an entry, or further on: it gives votes and pre-votes to no other candidate, and asks
-// for them only while its own log ends there. WithholdVotes ends that.
+// VoteFrom lets a replica on probation take part in electing a log that reaches at least the given
+// entry. It grants votes and pre-votes to no other candidate, and requests them only if its own log
+// reaches that far. WithholdVotes ends this.
 func (g *GroupTransport) VoteFrom(term segment.Term, index segment.Index) {
 	g.voteFilter.Store(&voteFilter{open: true, term: uint64(term), index: uint64(index)})
 }
 
-// voteFilter says for whom a replica on probation votes: for nobody, or, if it is open, for
-// candidates whose logs end with an entry or further on.
+// voteFilter says for whom a replica on probation votes: for no candidate or, if open is set, for
+// candidates whose logs reach at least the given entry.
 type voteFilter struct {
 	open        bool
 	term, index uint64
@@ -153,16 +151,16 @@ func (g *GroupTransport) withholds(term, index uint64) bool {
 	return b != nil && (!b.open || term < b.term || term == b.term && index < b.index)
 }
 
-// MayVote reports whether this replica has a vote in its group that is not withheld from
-// everybody: only then may it campaign, and count where a majority must agree.
+// MayVote reports whether this replica is a voter whose vote is not withheld from all candidates.
+// Only then may it campaign, or count toward a majority.
 func (g *GroupTransport) MayVote() bool {
 	role, _ := g.suffrage(g.config.LocalID)
 	b := g.voteFilter.Load()
 	return role == raft.Voter && (b == nil || b.open)
 }
 
-// LastLeader is the last leader that the instance has followed, or been, also when
-// it knows of none any more; empty before the first.
+// LastLeader returns the last leader that the instance followed or was, even if it knows none now.
+// It is empty before the first.
 func (g *GroupTransport) LastLeader() raft.ServerID {
 	if id := g.led.Load(); id != nil {
 		return *id
@@ -183,26 +181,25 @@ func (g *GroupTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *r
 	return nil
 }
 
-// handOverToken is the last mark that was given out.
+// handOverToken is the last token issued to a leader that wants to hand over.
 type handOverToken struct {
 	value  uint64 // random, never 0
 	issued time.Time
 }
 
-// RequestCampaign asks another replica to campaign, see Campaign, which is how
-// leadership is moved to it: raft's own transfer refuses every Apply for up to
-// the election time-out. Nil says that it has begun, or that it leads already.
-// Term is the one whose leadership is to end; a target that has seen a later one
-// refuses, with CodeStaleRequest, because it would depose whoever was elected since.
+// RequestCampaign asks another replica to campaign (see Campaign). That is how leadership is
+// transferred, because raft's own transfer rejects every Apply for up to an election timeout. nil
+// means that the target has started its election, or leads already. term is the term whose
+// leadership should end. A target that has seen a later term rejects the request with
+// CodeStaleRequest, because it would depose the leader elected since.
 //
-// The target does not begin once half of the time until ctx ends has passed, at most
-// half of VoteTimeout: the caller may go on as the leader when ctx ends, and what
-// the network delays, or a slow sync, must not depose it then. The other half is for
-// the votes.
+// The target does not start after half of the time until ctx ends, or half of VoteTimeout if that
+// is less. The caller may resume as the leader when ctx ends, and a request delayed by the network
+// or a slow sync must not depose it then. The other half is for the votes.
 //
-// The two have no clock in common. So the replica first gives out a mark, and may
-// begin for a while after it did, by its own clock; the caller has waited since
-// before, by its own.
+// The two share no clock. So the target first issues a token, and may start only for a limited time
+// after that, by its own clock. The caller's wait, by its own clock, began before the token was
+// issued.
 func (g *GroupTransport) RequestCampaign(ctx context.Context, target raft.ServerID, term segment.Term) error {
 	ctx, cancel := context.WithTimeout(ctx, g.config.VoteTimeout)
 	defer cancel()
@@ -222,8 +219,8 @@ func (g *GroupTransport) RequestCampaign(ctx context.Context, target raft.Server
 	return nil
 }
 
-// callEvenIfClosed makes a call until ctx ends, also when the facade was silenced: that says nothing
-// about a log, and a leader that cannot append any more has to find its successor.
+// callEvenIfClosed makes a call until ctx ends, even if the transport was silenced. The call says
+// nothing about a log, and a leader that can no longer append must still find its successor.
 func (g *GroupTransport) callEvenIfClosed(ctx context.Context, id raft.ServerID, method Method, body []byte) ([]byte, error) {
 	node, _, err := ParseServerID(id)
 	if err != nil {
@@ -241,7 +238,8 @@ func (g *GroupTransport) callHandOver(ctx context.Context, target raft.ServerID,
 	return decodeHandOverReply(reply)
 }
 
-// receiveHandOver is a leader's request to campaign: it gets a mark, or names it.
+// receiveHandOver handles a leader's request to campaign, which either asks for a token or redeems
+// one.
 func (g *GroupTransport) receiveHandOver(ctx context.Context, r *wireReader) ([]byte, error) {
 	request, err := decodeHandOver(r)
 	if err != nil {
@@ -251,7 +249,7 @@ func (g *GroupTransport) receiveHandOver(ctx context.Context, r *wireReader) ([]
 		return encodeHandOverReply(g.issueToken()), nil
 	}
 	given, ok := g.redeemToken(request.token)
-	if !ok { // of an instance before this one, or another leader asked since
+	if !ok { // issued by an earlier instance, or another leader has asked since
 		return nil, fmt.Errorf("%w: mark %x", ErrStaleTerm, request.token)
 	}
 	if err := g.campaignFor(ctx, request.term, time.Until(given.Add(request.within))); err != nil {
@@ -260,7 +258,7 @@ func (g *GroupTransport) receiveHandOver(ctx context.Context, r *wireReader) ([]
 	return encodeHandOverReply(request.token), nil
 }
 
-// issueToken makes a mark, which ends the last one.
+// issueToken returns a new token, which invalidates the previous one.
 func (g *GroupTransport) issueToken() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -268,7 +266,7 @@ func (g *GroupTransport) issueToken() uint64 {
 	return g.token.value
 }
 
-// redeemToken says when a mark was given out, once.
+// redeemToken returns when a token was issued. A token can be redeemed once.
 func (g *GroupTransport) redeemToken(token uint64) (given time.Time, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -279,10 +277,10 @@ func (g *GroupTransport) redeemToken(token uint64) (given time.Time, ok bool) {
 	return given, true
 }
 
-// legacyCampaignWait is how long a broker that sends TimeoutNow waits for the election.
+// legacyCampaignWait is how long an older broker, which sends TimeoutNow, waits for the election.
 const legacyCampaignWait = 500 * time.Millisecond
 
-// receiveTimeoutNow is the request of an older broker.
+// receiveTimeoutNow handles an older broker's request to campaign.
 func (g *GroupTransport) receiveTimeoutNow(ctx context.Context, r *wireReader) ([]byte, error) {
 	term, err := decodeTimeoutNow(r)
 	if err != nil {
@@ -294,8 +292,8 @@ func (g *GroupTransport) receiveTimeoutNow(ctx context.Context, r *wireReader) (
 	return []byte{wireVersion}, nil
 }
 
-// campaignFor campaigns at the request of a leader in a term. One of an earlier term
-// was overtaken by an election, whose leader it would depose.
+// campaignFor campaigns at the request of the leader of a term. It rejects a request from an
+// earlier term, which would depose the leader elected since.
 func (g *GroupTransport) campaignFor(ctx context.Context, term uint64, within time.Duration) error {
 	if instance := g.instance(); instance != nil && term < instance.CurrentTerm() {
 		return fmt.Errorf("%w: %d, this replica is in %d", ErrStaleTerm, term, instance.CurrentTerm())

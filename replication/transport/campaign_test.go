@@ -252,7 +252,7 @@ func TestLateCampaign(t *testing.T) {
 }
 
 // TestCampaignEnds: with its context, where raft does not take it, and with the
-// facade, where raft never answers.
+// transport, where raft never answers.
 func TestCampaignEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEndpoint(t, newFakeNetwork(t), 1, GroupConfig{})

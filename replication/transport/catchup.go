@@ -12,47 +12,47 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A follower that is far behind gets gigabytes that are committed without it, and nobody
-// waits for them. They travel on the connections of segment files, so that they stand in
-// front of nobody's writes, and in one budget of the whole node (Catchup). The last bit goes
-// the usual way.
+// A follower that lags far behind needs gigabytes that are already committed, and that no writer
+// waits for. They travel on the connections for segment files, so that they delay no writes, and
+// share one rate limit for the whole node (Catchup). The last part goes the usual way.
 //
-// Nor does it work without a break: after each request a follower rests for as long as it took
-// to answer, which is the time of its disk. So its disk, and all that others have to sync on
-// it, is its own at least half of the time, and the slower it is, the less it is asked.
+// Catch-up also pauses: after each request the follower is left alone for as long as it took to
+// respond, which is mostly disk time. So its disk is free for other syncs at least half of the
+// time, and a slower disk gets fewer requests.
 //
-// Two things come first. A follower without which nothing would be committed is the one that
-// writers wait for, and is sent everything as fast as it can take it, however far behind. And
-// what is written meanwhile comes on top of the budget: a follower of a leader that is
-// written to faster than that would never be back otherwise.
+// There are two exceptions. A follower without which nothing can be committed blocks writers, so it
+// is sent everything as fast as it can take it, however far it lags. And new writes do not count
+// against the rate limit; otherwise a follower would never catch up with a leader that is written
+// to faster than the limit.
 
 const (
-	// farBehind is how many bytes a follower lacks when it begins to be caught up so, and
-	// closeBehind when that ends. Between them it stays as it is: a follower that hovered
-	// around one limit would change connections with each request.
+	// farBehind is the lag in bytes at which throttled catch-up starts, and closeBehind the lag at
+	// which it ends. The gap is hysteresis: a follower near a single threshold would switch
+	// connections with every request.
 	farBehind   = 16 << 20
 	closeBehind = 2 << 20
-	// ackTimeout is after how long without an acknowledgement a voter that lacks entries is not
-	// relied on any more.
+	// ackTimeout is how long a voter that lacks entries may go without acknowledging before it is
+	// no longer relied on.
 	ackTimeout = time.Second
-	// maxCatchupPause bounds a rest: who was stopped for a minute has not worked for one.
+	// maxCatchupPause bounds a pause, because a follower that was stopped for a minute has not
+	// worked for one.
 	maxCatchupPause = time.Second
 )
 
-// Catchup is what the facades of a node share to send entries to followers that are far
-// behind. One of them at a time reads entries and waits for the budget, in the order in
-// which they came: each group gets its turn, and no more memory is held than one request.
+// Catchup throttles what all groups of a node send to followers that lag far behind. One group at a
+// time reads entries and waits for the rate limit, in FIFO order, so each gets its turn and only
+// one request is held in memory.
 type Catchup struct {
 	budget *rate.Limiter
 
 	mu   sync.Mutex
-	line []chan struct{} // in order; closed is that of the first, whose turn it is
+	line []chan struct{} // FIFO queue; the head's channel is closed
 }
 
-// NewCatchup shares a budget of bytes, perhaps with others.
+// NewCatchup returns a Catchup that draws on a rate limit in bytes, which may have other users.
 func NewCatchup(budget *rate.Limiter) *Catchup { return &Catchup{budget: budget} }
 
-// queue takes a place in the line; it is closed when its turn has come.
+// queue joins the queue, and returns a channel that is closed when the caller is at its head.
 func (c *Catchup) queue() (place chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +63,7 @@ func (c *Catchup) queue() (place chan struct{}) {
 	return place
 }
 
-// leave gives a place up, and with it the turn.
+// leave leaves the queue, and passes the turn on if the caller had it.
 func (c *Catchup) leave(place chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,8 +73,8 @@ func (c *Catchup) leave(place chan struct{}) {
 	}
 }
 
-// takeEntries reads the entries of a request, see readEntries, when it is the follower's
-// turn, and says on which connection they go.
+// takeEntries waits for the follower's turn, reads the entries of a request (see readEntries), and
+// returns the class of connection to send them on.
 func (g *GroupTransport) takeEntries(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) ([][]byte, []entryMeta, Class, error) {
 	behind, far := g.farBehind(p, args)
 	if rest := g.pauseLeft(p); far && rest > 0 {
@@ -105,7 +105,7 @@ func (g *GroupTransport) takeEntries(ctx context.Context, p *replica, args *raft
 	return data, table, Seed, g.throttle(ctx, p, g.netProgress(p, behind, totalLength(data)))
 }
 
-// farBehind is how many bytes a follower lacks, and whether that is far.
+// farBehind returns a follower's lag in bytes, and whether it needs throttled catch-up.
 func (g *GroupTransport) farBehind(p *replica, args *raft.AppendEntriesRequest) (bytes int64, far bool) {
 	if g.config.Catchup == nil || g.config.Behind == nil {
 		return 0, false
@@ -124,7 +124,7 @@ func (g *GroupTransport) farBehind(p *replica, args *raft.AppendEntriesRequest) 
 	return bytes, p.progress.far
 }
 
-// startPause notes how long a follower that is far behind had to work for an answer.
+// startPause pauses a lagging follower's catch-up for as long as its response took.
 func (g *GroupTransport) startPause(p *replica, begun time.Time) {
 	now := time.Now()
 	g.mu.Lock()
@@ -132,15 +132,15 @@ func (g *GroupTransport) startPause(p *replica, begun time.Time) {
 	p.progress.resumeAt = now.Add(min(now.Sub(begun), maxCatchupPause))
 }
 
-// pauseLeft is for how much longer it rests.
+// pauseLeft returns how long that pause still lasts.
 func (g *GroupTransport) pauseLeft(p *replica) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return time.Until(p.progress.resumeAt)
 }
 
-// netProgress is how much closer a request of size bytes brings a follower, beside what was
-// written since the one before. One that is sent again gains nothing.
+// netProgress returns how much a request of size bytes reduces a follower's lag, net of what was
+// written since the previous request. A repeated request makes no progress.
 func (g *GroupTransport) netProgress(p *replica, behind, size int64) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -152,7 +152,7 @@ func (g *GroupTransport) netProgress(p *replica, behind, size int64) int64 {
 	return max(0, size-written)
 }
 
-// throttle takes bytes out of the budget, and waits for them unless writers begin to wait.
+// throttle waits for bytes from the rate limit, unless writers start to depend on the follower.
 func (g *GroupTransport) throttle(ctx context.Context, p *replica, bytes int64) error {
 	budget := g.config.Catchup.budget
 	for bytes > 0 {
@@ -174,8 +174,7 @@ func (g *GroupTransport) throttle(ctx context.Context, p *replica, bytes int64) 
 	return nil
 }
 
-// unlessNeeded waits until something is ready, and reports false once the writers wait for
-// the follower.
+// unlessNeeded waits until ready fires. It reports false as soon as writers depend on the follower.
 func unlessNeeded[T any](ctx context.Context, g *GroupTransport, p *replica, ready <-chan T) (bool, error) {
 	g.mu.Lock()
 	g.waiters++
@@ -189,7 +188,7 @@ func unlessNeeded[T any](ctx context.Context, g *GroupTransport, p *replica, rea
 	defer look.Stop()
 	for {
 		g.mu.Lock()
-		changed := g.changed // before the check: a later change closes it
+		changed := g.changed // before the check, so that a later change closes it
 		g.mu.Unlock()
 		if g.needed(p) {
 			return false, nil
@@ -205,14 +204,14 @@ func unlessNeeded[T any](ctx context.Context, g *GroupTransport, p *replica, rea
 	}
 }
 
-// needed reports whether a follower's acknowledgement is missing for a majority: without it
-// the voters that are connected, hold what is committed and answer are too few.
+// needed reports whether a majority depends on this follower: without it, too few voters are
+// connected, responsive and up to the commit index.
 func (g *GroupTransport) needed(p *replica) bool {
 	instance := g.instance()
 	if instance == nil {
 		return true
 	}
-	// Before the matches, which only grow: what a majority holds makes the commit index.
+	// Read these before the match indexes, which only grow and from which the commit index derives.
 	commit, last := instance.CommitIndex(), instance.LastIndex()
 	servers, now := instance.GetConfiguration().Configuration().Servers, time.Now()
 	g.mu.Lock()
@@ -236,8 +235,8 @@ func (g *GroupTransport) needed(p *replica) bool {
 	return votes && with <= voters/2
 }
 
-// keepsUp reports whether a follower holds what is committed, and everything or has
-// answered lately.
+// keepsUp reports whether a follower holds all committed entries, and either holds everything or
+// has responded recently.
 func (m *Match) keepsUp(commit, last uint64, now time.Time) bool {
 	return uint64(m.Index) >= commit && (uint64(m.Index) >= last || now.Sub(m.At) < ackTimeout)
 }

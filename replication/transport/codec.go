@@ -1,4 +1,4 @@
-//lint:file-ignore SA1019 raft reads Leader and Candidate where Addr is empty, so both are filled in.
+//lint:file-ignore SA1019 raft reads Leader and Candidate if Addr is empty, so both are set.
 
 package transport
 
@@ -12,9 +12,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// The messages of a raft group between brokers, as bodies of the mux's frames,
-// which have the length and a checksum. Big endian. Every request begins with an
-// envelope:
+// The messages of a raft group between brokers, as bodies of the mux's frames, which have the
+// length and a checksum. Big endian. Every request begins with an envelope:
 //
 //	0         1       17          21                22+n
 //	+---------+-------+-----------+--------+--------+--------+--------+
@@ -22,8 +21,8 @@ import (
 //	| (1) = 1 | (16)  | (4)       | (1)    | (n)    | (1)    | (m)    |
 //	+---------+-------+-----------+--------+--------+--------+--------+
 //
-// Target and sender are server ids. A request names the replica that it is meant
-// for, so that one with a new, empty disk is never taken for its old self.
+// Target and sender are server ids. A request names the replica that it is meant for, so that one
+// with a new, empty disk is never taken for its old self.
 //
 // AppendEntries, after the envelope:
 //
@@ -33,15 +32,15 @@ import (
 //	+------+------------+-----------+--------+------+-------+---------------+------
 //	an entry:  term (8)  raft type (1)  length of its data (4)
 //
-// Indexes are implied: prev index + 1 and on. Form says what the data of an entry
-// is: 0 raft's own data (the metadata group), 1 the whole frame as the log stores
-// it (partitions). A heartbeat is an AppendEntries of which all but the term is
-// zero. Extensions and append times of entries are not sent.
+// Indexes are implied: prev index + 1 and on. Form says what the data of an entry is: 0 raft's own
+// data (the metadata group), 1 the whole frame as the log stores it (partitions). A heartbeat is an
+// AppendEntries of which all but the term is zero. Extensions and append times of entries are not
+// sent.
 //
-// RequestVote and RequestPreVote:   term (8) last index (8) last term (8) flags (1)
-// TimeoutNow:                       term of the sender (8)
-// HandOver:                         term of the sender (8) mark (8) milliseconds (4)
-// InstallSnapshot:                  snapshot version (1) term (8) last index (8) last term (8)
+// RequestVote and RequestPreVote:   term (8) last index (8) last term (8) flags (1) TimeoutNow:
+// term of the sender (8) HandOver:                         term of the sender (8) mark (8)
+// milliseconds (4) InstallSnapshot:                  snapshot version (1) term (8) last index (8)
+// last term (8)
 //
 //	configuration index (8) length (4) configuration, length (8) data
 //
@@ -56,7 +55,7 @@ import (
 //	version (1)  count (4)  and for each:
 //	topic (16)  partition (4)  leader (1+n)
 //
-// Leaderless is as Suspect; the leaders in it are empty, and it is answered likewise.
+// Leaderless is as Suspect; the leaders in it are empty, and so is its response.
 //
 // Heartbeats:
 //
@@ -71,9 +70,10 @@ import (
 //	HandOver                         version (1) mark (8)
 //	InstallSnapshot                  version (1) term (8) flags (1)
 //	Suspect                          version (1) count (4), for each group that agrees:
-//	                                 topic (16) partition (4) replica (1+n) last term (8) last index (8)
+//	                                 topic (16) partition (4) replica (1+n) last term (8)
+//	                                 last index (8)
 //	Heartbeats                       version (1) count (4), for each heartbeat, in order:
-//	                                 length (2) reply as to AppendEntries; length 0: send it by itself
+//	                                 length (2) reply as to AppendEntries; length 0: resend it alone
 //
 // Between brokers of different versions: never change; add a version.
 const (
@@ -96,7 +96,7 @@ const (
 	flagTransfer       = 1 << 0 // RequestVote
 )
 
-// protocolVersion is raft's protocol of every request; older ones are not spoken.
+// protocolVersion is raft's protocol version in every request. Older ones are not supported.
 const protocolVersion = raft.ProtocolVersion(3)
 
 // rpcHeader is raft's header for a message of the server: id and address are the
@@ -105,7 +105,7 @@ func rpcHeader(id raft.ServerID) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: protocolVersion, ID: []byte(id), Addr: []byte(id)}
 }
 
-// envelope is the begin of each request.
+// envelope is the start of each request.
 type envelope struct {
 	group          GroupID
 	target, sender raft.ServerID
@@ -118,7 +118,7 @@ func (e envelope) append(room int) []byte {
 	return appendID(appendID(b, e.target), e.sender)
 }
 
-// readEnvelope reads the begin of a request.
+// readEnvelope reads the start of a request.
 func readEnvelope(r *wireReader) (e envelope) {
 	r.version()
 	e.group = r.group()
@@ -147,9 +147,8 @@ func encodeAppend(e envelope, a *raft.AppendEntriesRequest, form uint8, entries 
 	return b
 }
 
-// decodeAppend reads an AppendEntries after its envelope. The entries' data
-// aliases the message, and all entries lie in one allocation. What the data is,
-// the caller finds out by the form.
+// decodeAppend reads an AppendEntries after its envelope. The entries' data aliases the message,
+// and all entries share one allocation. The returned form says what the data is.
 func decodeAppend(r *wireReader, sender raft.ServerID) (*raft.AppendEntriesRequest, uint8, error) {
 	a := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(sender), Leader: []byte(sender)}
 	a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex = r.term(), r.index(), r.term(), r.index()
@@ -181,13 +180,13 @@ func decodeAppend(r *wireReader, sender raft.ServerID) (*raft.AppendEntriesReque
 	return a, form, r.end()
 }
 
-// encodeAppendReply writes the answer to an AppendEntries.
+// encodeAppendReply writes the response to an AppendEntries.
 func encodeAppendReply(resp *raft.AppendEntriesResponse) []byte {
 	b := appendUint64s(append(make([]byte, 0, 18), wireVersion), resp.Term, resp.LastLog)
 	return append(b, flag(resp.Success, flagSuccess)|flag(resp.NoRetryBackoff, flagNoRetryBackoff))
 }
 
-// decodeAppendReply reads the answer of server from.
+// decodeAppendReply reads the response of server from.
 func decodeAppendReply(b []byte, from raft.ServerID, resp *raft.AppendEntriesResponse) error {
 	r := &wireReader{rest: b}
 	r.version()
@@ -216,12 +215,12 @@ func decodeVote(r *wireReader, sender raft.ServerID) (*raft.RequestVoteRequest, 
 	return v, r.end()
 }
 
-// encodeVoteReply writes the answer to either kind of vote.
+// encodeVoteReply writes the response to either kind of vote.
 func encodeVoteReply(term uint64, granted bool) []byte {
 	return append(appendUint64s(append(make([]byte, 0, 10), wireVersion), term), flag(granted, flagGranted))
 }
 
-// decodeVoteReply reads the answer to either kind of vote.
+// decodeVoteReply reads the response to either kind of vote.
 func decodeVoteReply(b []byte) (term uint64, granted bool, err error) {
 	r := &wireReader{rest: b}
 	r.version()
@@ -242,32 +241,32 @@ func decodeTimeoutNow(r *wireReader) (term uint64, err error) {
 	return term, r.end()
 }
 
-// handOver is a request to campaign, see GroupTransport.RequestCampaign.
+// handOver is a request to campaign; see GroupTransport.RequestCampaign.
 type handOver struct {
 	term   uint64        // of the sender
-	token  uint64        // 0: asks for one
-	within time.Duration // of the mark
+	token  uint64        // 0 asks for a token
+	within time.Duration // how long the token is valid after its issue
 }
 
-// encodeHandOver writes it; a part of a millisecond is lost.
+// encodeHandOver writes a handOver, rounding its duration down to milliseconds.
 func encodeHandOver(e envelope, h handOver) []byte {
 	b := appendUint64s(e.append(2*8+4), h.term, h.token)
 	return binary.BigEndian.AppendUint32(b, uint32(min(h.within.Milliseconds(), math.MaxUint32)))
 }
 
-// decodeHandOver reads it after its envelope.
+// decodeHandOver reads a handOver after its envelope.
 func decodeHandOver(r *wireReader) (handOver, error) {
 	h := handOver{term: r.term(), token: r.uint64()}
 	h.within = time.Duration(r.uint32()) * time.Millisecond
 	return h, r.end()
 }
 
-// encodeHandOverReply writes the answer: the mark.
+// encodeHandOverReply writes the response, which is the token.
 func encodeHandOverReply(token uint64) []byte {
 	return appendUint64s(append(make([]byte, 0, 9), wireVersion), token)
 }
 
-// decodeHandOverReply reads it.
+// decodeHandOverReply reads that response.
 func decodeHandOverReply(b []byte) (token uint64, err error) {
 	r := &wireReader{rest: b}
 	r.version()
@@ -304,12 +303,12 @@ func decodeSnapshot(r *wireReader, sender raft.ServerID) (*raft.InstallSnapshotR
 	return s, data, r.end()
 }
 
-// encodeSnapshotReply writes the answer to an InstallSnapshot.
+// encodeSnapshotReply writes the response to an InstallSnapshot.
 func encodeSnapshotReply(resp *raft.InstallSnapshotResponse) []byte {
 	return append(appendUint64s(append(make([]byte, 0, 10), wireVersion), resp.Term), flag(resp.Success, flagSuccess))
 }
 
-// decodeSnapshotReply reads the answer of server from.
+// decodeSnapshotReply reads the response of server from.
 func decodeSnapshotReply(b []byte, from raft.ServerID, resp *raft.InstallSnapshotResponse) error {
 	r := &wireReader{rest: b}
 	r.version()
@@ -321,7 +320,7 @@ func decodeSnapshotReply(b []byte, from raft.ServerID, resp *raft.InstallSnapsho
 	return nil
 }
 
-// groupUpSize is the least that an announcement takes.
+// groupUpSize is the minimum size of an announcement.
 const groupUpSize = 16 + 4 + 1 + 4*8 + 1 + 1
 
 // encodeGroupUps writes announcements.

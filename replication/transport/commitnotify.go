@@ -8,25 +8,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// notifyDelay is how long a moved commit index waits for an AppendEntries that carries it anyway,
-// before it is sent by itself: below the 5 ms of docs/internals/transport.md#heartbeats, and long
-// enough that under load nearly every one is carried.
+// notifyDelay is how long a new commit index waits for an AppendEntries to carry it, before it is
+// sent in a commit notice: an empty AppendEntries. It is below the 5 ms of
+// docs/internals/transport.md#heartbeats, and long enough that under load nearly every commit index
+// is carried.
 const notifyDelay = 2 * time.Millisecond
 
-// A partition that is written to every few milliseconds would send a nudge behind each
-// AppendEntries, twice the messages, to say what the next one says anyway. So after
-// notifyBurst rounds in quick succession the next waits until nothing was committed for notifyInterval.
+// A partition that is written to every few milliseconds would send a commit notice after each
+// AppendEntries, doubling the messages to say what the next one says anyway. So after notifyBurst
+// rounds in quick succession, the next waits until nothing has been committed for notifyInterval.
 const (
 	notifyInterval = 50 * time.Millisecond
 	notifyBurst    = 8
 )
 
-// commitNotifier is the timer of the next round of nudges; guarded by GroupTransport.mu.
+// commitNotifier schedules the next round of commit notices. GroupTransport.mu guards it.
 type commitNotifier struct {
 	timer *time.Timer
 	armed bool      // the timer runs, and holds GroupTransport.work
-	busy  bool      // it runs for notifyInterval
-	paid  time.Time // each round moves it on by notifyInterval, from now at the earliest
+	busy  bool      // the timer is set to notifyInterval
+	paid  time.Time // leaky bucket: each round adds notifyInterval, starting from now
 }
 
 // pace counts a round and returns how long it waits.
@@ -47,9 +48,9 @@ func (n *commitNotifier) stop(work *sync.WaitGroup) {
 	}
 }
 
-// CommitMoved says that this instance's commit index may have moved. Raft would
-// tell idle followers only after CommitTimeout, which is long because it is what
-// an idle group costs. It is cheap, does not wait, and does nothing on a follower.
+// CommitMoved reports that this instance's commit index may have moved. Raft would tell idle
+// followers only after CommitTimeout, which is set long to keep idle groups cheap. CommitMoved is
+// cheap, does not block, and does nothing on a follower.
 func (g *GroupTransport) CommitMoved() {
 	if instance := g.instance(); instance == nil || instance.State() != raft.Leader {
 		return
@@ -70,24 +71,24 @@ func (g *GroupTransport) armLocked() {
 	g.notifier.armed = true
 	g.work.Add(1)
 	delay := notifyDelay
-	if g.config.Source != nil { // for the metadata's followers clients are waiting
+	if g.config.Source != nil { // never pace the metadata group: clients wait for its followers
 		delay = g.notifier.pace(time.Now())
 	}
 	g.notifier.timer = time.AfterFunc(delay, g.notifyRound)
 }
 
-// notifyRound sends the commit index to every follower that has not heard it and
-// that no AppendEntries is under way to.
+// notifyRound sends the commit index to every follower that lacks it and has no AppendEntries in
+// flight.
 func (g *GroupTransport) notifyRound() {
 	defer g.work.Done()
 	g.mu.Lock()
-	g.notifier.armed = false // before the commit index is read: a later move arms anew
+	g.notifier.armed = false // before the commit index is read, so that a later move rearms
 	g.mu.Unlock()
 
-	// In this order. The commit index, then: leader, and only then: of which term.
-	// Read after the term, it could be one that this instance learned as follower
-	// of a later leader; sent in the old term, it would make a follower that still
-	// believes in that term apply a tail that the later leader has cut.
+	// The order matters: read the commit index, then the role, then the term. Read after the term,
+	// the commit index could be one that this instance learned as a follower of a later leader.
+	// Sent in the old term, it would make a follower that is still in that term apply a suffix that
+	// the later leader has truncated.
 	instance := g.instance()
 	commit := instance.CommitIndex()
 	if instance.State() != raft.Leader {
@@ -101,7 +102,7 @@ func (g *GroupTransport) notifyRound() {
 		return
 	}
 	for _, p := range g.replicas {
-		// peersChanged arms when it is up. One that has left would refuse for ever.
+		// peersChanged rearms when the peer is up. A removed replica would reject forever.
 		if !p.needsCommitNotice(commit) || !g.config.Network.Up(p.node) || !g.isMember(p.id) {
 			continue
 		}
@@ -116,15 +117,16 @@ func (g *GroupTransport) notifyRound() {
 	}
 }
 
-// needsCommitNotice reports whether the follower holds committed entries that it does
-// not know to be committed, and nothing is on its way that would tell it.
+// needsCommitNotice reports whether the follower holds committed entries that it does not know to
+// be committed, with no request in flight that would tell it.
 func (p *replica) needsCommitNotice(commit uint64) bool {
 	return p.appending == 0 && !p.notifying && min(commit, uint64(p.progress.match.Index)) > p.progress.commit
 }
 
-// notifyCommit sends one, and the next if it was lost or the commit index has moved. A follower
-// that refuses has lost what it acknowledged, so there may be one copy less of it than was
-// promised: raft, which would find that out after its CommitTimeout, is to ask it at once.
+// notifyCommit sends one commit notice, and schedules another if it was lost or the commit index
+// has moved. A follower that rejects it has lost entries that it acknowledged, so they may have one
+// copy fewer than promised. Raft would notice only after its CommitTimeout, so OnLoss makes it
+// replicate at once.
 func (g *GroupTransport) notifyCommit(ctx context.Context, p *replica, args *raft.AppendEntriesRequest) {
 	var resp raft.AppendEntriesResponse
 	err := g.sendAppend(ctx, p, args, &resp)
@@ -144,17 +146,17 @@ func (g *GroupTransport) notifyCommit(ctx context.Context, p *replica, args *raf
 	}
 }
 
-// countLostNotice counts a nudge that was lost, and returns the failures to pause for.
+// countLostNotice counts a lost commit notice, and returns the failure count for the backoff.
 func (p *replica) countLostNotice() int { return int(p.noticesLost.Add(1)) + 1 }
 
-// begin counts an AppendEntries that goes to the peer.
+// begin counts an AppendEntries to the peer as in flight.
 func (g *GroupTransport) begin(p *replica) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p.appending++
 }
 
-// end counts it off. The commit index may have moved while it was under way.
+// end undoes begin. The commit index may have moved in between.
 func (g *GroupTransport) end(p *replica) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -162,7 +164,7 @@ func (g *GroupTransport) end(p *replica) {
 	g.rearmLocked(p)
 }
 
-// rearmLocked starts a round if the follower wants a nudge by now.
+// rearmLocked schedules a round if the follower now needs a commit notice.
 func (g *GroupTransport) rearmLocked(p *replica) {
 	if instance := g.instance(); instance != nil && p.needsCommitNotice(instance.CommitIndex()) {
 		g.armLocked()

@@ -70,7 +70,7 @@ func nudged(t *testing.T) (*endpoint, *fakeRaft, *recorder) {
 	return a, instance, r
 }
 
-// nudgeOf is the nudge that tells of a commit index.
+// nudgeOf is the commit notice that tells of a commit index.
 func nudgeOf(commit uint64) raft.AppendEntriesRequest {
 	id := testID(1)
 	return raft.AppendEntriesRequest{RPCHeader: rpcHeader(id), Leader: []byte(id), Term: 5, PrevLogEntry: 3, PrevLogTerm: 4, LeaderCommitIndex: commit}

@@ -11,28 +11,28 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// ErrUnconfirmed is a leadership that no majority has confirmed: its followers are
-// away, or know of a later term. Test with errors.Is.
+// ErrUnconfirmed means that no majority has confirmed the leadership: the followers are
+// unavailable, or know a later term. Test with errors.Is.
 var ErrUnconfirmed = errors.New("no majority of the group confirms the leadership")
 
-// confirming batches the rounds of Confirm: one is under way at a time, and all who
-// asked before it began share it.
+// confirming batches the rounds of Confirm. One round is in flight at a time, and all callers that
+// arrived before it began share it.
 type confirming struct {
 	begun  atomic.Uint64 // rounds that have begun
-	slot   chan struct{} // capacity 1, holds whoever runs a round; guards what follows
-	proved uint64        // the last round that a majority has answered
-	term   uint64        // of that one
+	slot   chan struct{} // semaphore of 1, held during a round; guards what follows
+	proved uint64        // the last round that a majority confirmed
+	term   uint64        // the term of that round
 }
 
-// Confirm returns nil if this instance led in term at some moment after the call: a
-// majority of the group's voters, this replica included, has accepted a heartbeat of
-// that term that was sent since (ReadIndex, Raft thesis 6.4). So no later leader had
-// committed anything when Confirm was called: that takes a majority of voters that are
-// in its term by then, and one of those would have refused. It waits until ctx ends,
-// and fails at once when too many voters are away or refuse.
+// Confirm returns nil if this instance led in term at some moment after the call began: a majority
+// of the voters, including this replica, has accepted a heartbeat of that term sent since then
+// (ReadIndex, Raft thesis 6.4). So no later leader had committed anything when Confirm was called.
+// That would have needed a majority of voters in the later term, and one of them would have
+// rejected the heartbeat. Confirm waits until ctx ends, but fails at once if too many voters are
+// unavailable or reject it.
 //
-// Raft's own VerifyLeader would not do: it also counts a late answer to a heartbeat that was sent
-// before it was asked, and after a pause of this process all answers are late
+// Raft's own VerifyLeader is not enough: it also counts a late response to a heartbeat that was
+// sent before the call, and after a pause of this process all responses are late
 // (docs/internals/failover.md#leader-confirmation).
 func (g *GroupTransport) Confirm(ctx context.Context, term segment.Term) error {
 	arrived := g.confirming.begun.Load()
@@ -56,10 +56,10 @@ func (g *GroupTransport) Confirm(ctx context.Context, term segment.Term) error {
 	return nil
 }
 
-// askVoters is one round.
+// askVoters runs one round.
 func (g *GroupTransport) askVoters(ctx context.Context, term uint64) error {
 	if !g.leads(term) {
-		return ErrNotLeading // lead would end the reign for a term that has not come
+		return ErrNotLeading // lead would end the current term for one that has not begun
 	}
 	termCtx, err := g.lead(term)
 	if err != nil {
@@ -69,7 +69,7 @@ func (g *GroupTransport) askVoters(ctx context.Context, term uint64) error {
 	defer cancel(nil)
 	defer context.AfterFunc(termCtx, func() { cancel(context.Cause(termCtx)) })()
 	peers, missing := g.otherVoters()
-	answers := make(chan bool, len(peers)) // so that nobody waits to give one
+	answers := make(chan bool, len(peers)) // buffered, so that no sender blocks
 	if err := g.ask(ctx, peers, term, answers); err != nil {
 		return err
 	}
@@ -86,18 +86,18 @@ func (g *GroupTransport) askVoters(ctx context.Context, term uint64) error {
 			return fmt.Errorf("%w: %s in term %d: %w", ErrUnconfirmed, g.config.Group, term, context.Cause(ctx))
 		}
 	}
-	// This replica is one of the majority: only while it is in term itself. That is
-	// looked at after the others have answered.
+	// This replica counts toward the majority only if it is still in term, which is checked after
+	// the others have responded.
 	_, err = g.lead(term)
 	return err
 }
 
-// otherVoters are the other voters of the group, and how many of them make a majority
-// together with this replica.
+// otherVoters returns the group's other voters, and how many of them form a majority with this
+// replica.
 func (g *GroupTransport) otherVoters() (others []raft.ServerID, needed int) {
 	instance := g.instance()
 	if instance == nil {
-		return nil, 1 // nobody is known: no majority
+		return nil, 1 // no voter is known, so there is no majority
 	}
 	count := 0
 	for _, server := range instance.GetConfiguration().Configuration().Servers {
@@ -115,7 +115,8 @@ func (g *GroupTransport) otherVoters() (others []raft.ServerID, needed int) {
 	return others, needed
 }
 
-// ask sends a heartbeat to each peer; each gives one answer: whether it accepted it.
+// ask sends a heartbeat to each peer, and reports on the channel, once per peer, whether it was
+// accepted.
 func (g *GroupTransport) ask(ctx context.Context, peers []raft.ServerID, term uint64, answers chan<- bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -134,8 +135,8 @@ func (g *GroupTransport) ask(ctx context.Context, peers []raft.ServerID, term ui
 	return nil
 }
 
-// askVoter sends one heartbeat. The answer that comes back on the call is to this one,
-// and to none that was sent before.
+// askVoter sends one heartbeat. The call's response belongs to this heartbeat, never to an earlier
+// one.
 func (g *GroupTransport) askVoter(ctx context.Context, id raft.ServerID, term uint64) (accepted bool, err error) {
 	args := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(g.config.LocalID), Term: term}
 	reply, err := g.callWithTimeout(ctx, id, MethodRaftAppend, encodeAppend(g.envelope(id), args, g.form(), nil))

@@ -13,20 +13,20 @@ import (
 	"time"
 )
 
-// connections counts those of this process.
+// connections numbers the connections of this process.
 var connections atomic.Uint64
 
-// conn is one connection after its handshake, dialled by us (then we call on it)
-// or accepted (then we answer on it). Two goroutines belong to it, a reader and
-// a writer; fail, from anywhere, ends both.
+// conn is one connection after its handshake. A node sends requests on the connections that it
+// dialed, and responses on those that it accepted. Each has a reader and a writer goroutine; fail
+// ends both, and may be called from anywhere.
 type conn struct {
 	number uint64 // of the connections of this process, from 1
 	mux    *Mux
 	net    net.Conn
 	peer   Peer     // as the handshake said
-	own    Identity // what we said in the handshake
+	own    Identity // the identity that we sent in the handshake
 	class  Class
-	link   *link // what it was dialled for; nil if accepted or a probe
+	link   *link // what it was dialed for; nil if accepted or a probe
 	dialed bool
 	born   time.Time
 	limits limits
@@ -42,9 +42,10 @@ type conn struct {
 	reader chan struct{} // closed when the reader has returned
 	err    error         // why, readable after done
 
-	heard    atomic.Int64                 // when bytes last came, in awake time, see Mux.awake
-	stalled  atomic.Bool                  // the reader waits for memory, so silence means nothing
-	arrivals atomic.Pointer[arrivalTimes] // of the node, if the connection counts for it
+	heard   atomic.Int64 // when bytes last arrived, in awake time; see Mux.awake
+	stalled atomic.Bool  // the reader waits for memory, so silence means nothing
+	// arrivals is the node's, if the connection counts toward its liveness.
+	arrivals atomic.Pointer[arrivalTimes]
 
 	pinged      atomic.Bool // the peer has sent a ping since ours was last due
 	pingPending atomic.Bool // a ping waits for the writer
@@ -58,14 +59,14 @@ type conn struct {
 	calls  map[uint64]chan response
 }
 
-// response is what a call waits for.
+// response is the result that a call waits for.
 type response struct {
 	body []byte
 	err  error
 }
 
-// newConn makes a connection whose goroutines are not started yet. An accepted one
-// has the least memory until acceptedLocked knows better.
+// newConn returns a connection whose goroutines are not started yet. An accepted one has the
+// smallest memory budget until acceptedLocked raises it.
 func (m *Mux) newConn(nc net.Conn, peer Peer, own Identity, class Class, dialed bool) *conn {
 	c := &conn{
 		number: connections.Add(1), mux: m, net: nc, peer: peer, own: own, class: class, dialed: dialed, born: time.Now(),
@@ -81,7 +82,7 @@ func (m *Mux) newConn(nc net.Conn, peer Peer, own Identity, class Class, dialed 
 	return c
 }
 
-// call sends a request and waits for its answer.
+// call sends a request and waits for its response.
 func (c *conn) call(ctx context.Context, method Method, bodies [][]byte) ([]byte, error) {
 	if size := totalLength(bodies); size > int64(c.limits.frame) {
 		return nil, c.tooLarge(size)
@@ -108,14 +109,14 @@ func (c *conn) call(ctx context.Context, method Method, bodies [][]byte) ([]byte
 	case <-c.done:
 	}
 	select {
-	case a := <-result: // it came just before the end
+	case a := <-result: // it arrived just before the close
 		return a.body, a.err
 	default:
 		return nil, c.lost()
 	}
 }
 
-// register makes a place for the answer of a new call.
+// register allocates the ID and the response channel of a new call.
 func (c *conn) register() (uint64, chan response, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,7 +136,7 @@ func (c *conn) forget(id uint64) {
 	c.mu.Unlock()
 }
 
-// lost is the error of calls that a broken connection leaves without an answer.
+// lost returns the error for calls that a broken connection leaves without a response.
 func (c *conn) lost() error {
 	if errors.Is(c.err, ErrClosed) {
 		return c.err
@@ -190,8 +191,8 @@ func (c *conn) write() {
 	}
 }
 
-// Read is the connection's own, noting when bytes came: a frame that takes long
-// is not silence.
+// Read reads from the network and records when bytes arrive, so that a slow frame does not count as
+// silence.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.net.Read(p)
 	if n > 0 {
@@ -256,7 +257,7 @@ func (c *conn) receive(r *bufio.Reader, h frameHeader) error {
 	return badFrame("type %d from the side that may not send it", h.kind)
 }
 
-// deliver hands an answer to the call that waits for it.
+// deliver hands a response to the call that waits for it.
 func (c *conn) deliver(r *bufio.Reader, h frameHeader) error {
 	c.mu.Lock()
 	result := c.calls[h.id]
@@ -265,7 +266,7 @@ func (c *conn) deliver(r *bufio.Reader, h frameHeader) error {
 		_, err := io.CopyN(io.Discard, r, int64(h.length))
 		return err
 	}
-	body, err := readBody(r, h, nil) // no more of these than calls we made
+	body, err := readBody(r, h, nil) // bounded by the number of our own calls
 	if err != nil {
 		return err
 	}
@@ -275,7 +276,7 @@ func (c *conn) deliver(r *bufio.Reader, h frameHeader) error {
 	}
 	select {
 	case result <- a:
-	default: // a second answer to one call
+	default: // a second response to one call
 	}
 	return nil
 }
@@ -318,7 +319,7 @@ func (c *conn) handle(r *Request) {
 	handler(r)
 }
 
-// reply queues the answer to request id, whose cost is given back when it was written.
+// reply queues the response to request id. The request's cost is released once that is written.
 func (c *conn) reply(id uint64, cost int64, bodies [][]byte, err error) {
 	h := frameHeader{kind: frameReply, id: id}
 	if size := totalLength(bodies); err == nil && size > int64(c.limits.frame) {
@@ -337,9 +338,10 @@ func (c *conn) reply(id uint64, cost int64, bodies [][]byte, err error) {
 	}
 }
 
-// ping queues a ping unless the last one still waits for the writer. The side that has accepted
-// sends none while it answers those of the other, which hears it so: they are half of what an idle
-// broker does. It begins when they stay away, or when its reader waits for memory.
+// ping queues a ping, unless the last one still waits for the writer. The accepting side sends none
+// while it is responding to the dialer's pings, since its pongs show that it is alive, and pings
+// are half of an idle broker's work. It starts when the dialer's pings stop, or when its own reader
+// waits for memory.
 func (c *conn) ping() {
 	if c.pinged.Swap(false) && !c.dialed || c.pingPending.Swap(true) {
 		return
@@ -349,9 +351,8 @@ func (c *conn) ping() {
 	c.out.push(newFrame(frameHeader{kind: framePing, id: id}, nil, func() { c.pingPending.Store(false) }))
 }
 
-// silence is how long nothing came from the peer, in awake time: whoever was stopped
-// for a minute finds pings to read, and no peer that was silent. Zero while the reader
-// waits for memory.
+// silence returns how long nothing has arrived from the peer, in awake time, so that a process that
+// was stopped for a minute does not blame the peer. It is zero while the reader waits for memory.
 func (c *conn) silence() time.Duration {
 	if c.stalled.Load() {
 		return 0

@@ -8,32 +8,30 @@ import (
 	"time"
 )
 
-// A host that is off, or behind a cable that was pulled, answers nothing. TCP asks again
-// after a second, and then after two more: a node that is back would be found that much
-// later, and what its groups have written meanwhile would wait for it. So a connection
-// that is not answered is begun anew, beside those under way, as often as a peer that is
-// there is pinged; the first that is made is taken.
+// A host that is powered off or unplugged does not respond at all. TCP retries after one second,
+// and again after two more, so a node that comes back would be found that much later, and its
+// groups' new writes would wait. So an unanswered dial is repeated at the ping interval, in
+// parallel with those in flight, and the first connection that succeeds is used.
 
 const (
-	// redialInterval is how often that happens.
+	// redialInterval is the time between parallel dials.
 	redialInterval = pingInterval
-	// redialTimeout is how long each but the first is waited for: until TCP would ask
-	// again. So there are at most ten of them, and a peer that is further away than that
-	// is still reached by the first.
+	// redialTimeout bounds each dial but the first, at the time when TCP would retry. So at most
+	// ten are in flight, and the first dial still reaches a peer with a longer round trip.
 	redialTimeout = time.Second
 )
 
-// connected is what came of one of the connections that were begun.
+// connected is the result of one dial.
 type connected struct {
 	net net.Conn
 	err error
 }
 
-// connect makes a connection to an address before ctx ends. Hurry, which may be nil, is a
-// reason to try at once: the peer was heard.
+// connect dials an address until ctx ends. A signal on hurry, which may be nil, means that the peer
+// was heard from, and starts another dial at once.
 func (m *Mux) connect(ctx context.Context, address string, hurry <-chan struct{}) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // ends those that are still under way
+	defer cancel() // ends those that are still in flight
 	results := make(chan connected)
 	m.spawn(func() { m.connectOnce(ctx, address, results) })
 	again := func() {
@@ -62,7 +60,7 @@ func (m *Mux) connect(ctx context.Context, address string, hurry <-chan struct{}
 	}
 }
 
-// connectOnce is one try; what comes of it is closed when nobody wants it any more.
+// connectOnce dials once, and closes the connection if it is no longer wanted.
 func (m *Mux) connectOnce(ctx context.Context, address string, results chan<- connected) {
 	nc, err := m.config.Dial(ctx, address)
 	select {
@@ -74,8 +72,8 @@ func (m *Mux) connectOnce(ctx context.Context, address string, results chan<- co
 	}
 }
 
-// isNoResponse reports whether nobody answered a dial, so that the next may be answered:
-// not even with a refusal.
+// isNoResponse reports whether a dial got no response at all, not even a refusal, so that the next
+// may succeed.
 func isNoResponse(err error) bool {
 	var timeout net.Error
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout() ||

@@ -1,80 +1,96 @@
-// Package transport carries everything that the nodes of a cluster say to each
-// other. It has two layers: the mux, which connects nodes, and on top of it a
-// facade for each raft group, which makes raft's transport of it.
+// Package transport carries all traffic between the nodes of a cluster. It has two layers. A [Mux]
+// connects one node to all others and runs calls between them. On top of it, a [GroupTransport]
+// implements raft.Transport for one raft group, and the node's [Router] delivers incoming requests
+// to the right group.
+//
+// The package is kept compatible, but it is a building block of the broker. Programs should use
+// packages client, millracetest and server instead.
+//
+// # Usage
+//
+// Error handling is left out. Once for each node:
+//
+//	mux := transport.New(transport.Config{Listener: listener, Identity: identity})
+//	router := transport.NewRouter(transport.RouterConfig{Server: mux})
+//	mux.SetAddress(peer, address)
+//	mux.Start()
+//
+// For each raft instance:
+//
+//	t, err := transport.NewGroupTransport(
+//		transport.GroupConfig{Group: group, LocalID: id, Network: mux})
+//	err = router.Register(t)
+//	instance, err := raft.NewRaft(config, fsm, logs, stable, snapshots, t)
+//	t.Bind(instance)
+//
+// The caller must:
+//
+//   - Never modify a buffer that it passed to Call or Reply. It is sent without a copy, perhaps
+//     after Call has returned because its context ended. An incoming body belongs to the handler or
+//     caller.
+//   - Reply to each request exactly once, and return from a handler soon after its context ends.
+//   - Call [Router.Announce] after each start of a raft instance, and [GroupTransport.CommitMoved]
+//     when the commit index may have moved.
+//   - Close each GroupTransport before it waits for raft's shutdown (see [GroupTransport.Close]),
+//     and close the Router and the Mux at the end.
+//   - Keep the port on a private network. The handshake detects misconfiguration, but does not
+//     authenticate.
 //
 // # The mux
 //
-// One Mux a node (mux.go). To each peer it dials one connection a Class, so that
-// entries and segment files never stand in front of a vote:
+// The mux dials one connection per Class to each peer, so that entries and segment files never
+// delay a vote:
 //
 //	node 1                                                    node 2
 //	 Call ──> outbox ──> writer ── control ──> reader ──> Handler, a goroutine each
-//	   <── answer <───── reader <── control ── writer <── outbox <── Reply
+//	   <── response <─── reader <── control ── writer <── outbox <── Reply
 //	 Call ──> ...                  bulk, seed: the same
 //	 Handler <── ...               and node 2's own three, for its calls
 //
-// Requests go out on the connections a node dialled itself, answers come back on
-// the same one under the call's id. The control connection to every address of
-// SetAddress is dialled at once and kept (peers.go); Up and WatchPeers tell its
-// state. The others are dialled by the first call. CallAddress makes a connection
-// for one call, for founding and joining, when ids are not known.
+// Requests go out on the connections that a node dialed itself, and responses return on the same
+// connection under the call's ID. The control connection to every address given to SetAddress is
+// dialed at once and kept up; Up and WatchPeers report its state. The others are dialed by the
+// first call. CallAddress dials a connection for a single call, for bootstrapping and joining, when
+// node IDs are not known yet.
 //
-// Files, from the wire up: frame.go (a frame), handshake.go (who is there),
-// outbox.go (frames on their way out), request.go (requests and their memory),
-// conn.go (a connection), limits.go (what a peer may cost), peers.go (addresses,
-// dialling), connect.go (a host that answers nothing), accept.go (the listener), watch.go (pings, silence, how often trouble
-// is logged), verdict.go (whether a peer lives), suspicion.go (whether others think
-// so too), mux.go.
+// The mux guarantees:
 //
-// What it promises:
-//
-//   - Nothing is read into memory before the peer has said who it is; a stranger
-//     costs 512 bytes and a goroutine for at most 5 s, and there are at most 128.
-//   - No byte that was flipped on the way is acted on: head and body of each frame
-//     have a CRC32C, and a connection ends with its first bad frame.
-//   - Memory is bounded for each peer, by what is known of it (limits.go). Lengths
-//     are checked before anything is allocated, and bodies are allocated as they
-//     arrive. Requests being handled are bounded in bytes for each connection (then
-//     its reader waits), bytes on their way out as well (then Call waits); answers
-//     that a peer does not read end its connection, pings it does not read the
-//     answers of cost one frame. Strangers cannot take up the connections, or the
-//     memory, of members.
-//   - A peer that does not read or does not answer holds up nobody else: every
-//     connection has a reader and a writer of its own, and a reader never waits
-//     for a handler, only for memory: its own connection's, and for large bodies
-//     that of its class.
-//   - A call ends: with the answer, its context, its connection, or the mux.
-//     Silence of 3 s on a control connection (each side sends a ping each 100 ms)
-//     closes all connections with that peer. While a peer is down, calls fail at
-//     once.
-//   - A request is delivered once or not at all. After ErrConnectionLost, or when
-//     the context ends, nobody knows whether it was; the mux sends nothing again.
-//     Requests of one caller on one class arrive in order, but their handlers run
-//     at the same time.
+//   - Nothing is read into memory before the peer has identified itself. A connection in its
+//     handshake costs 512 bytes and a goroutine for at most 5 s, and there are at most 128 of them.
+//   - No byte that was corrupted in transit is acted on. The head and the body of each frame have a
+//     CRC32C, and the first bad frame closes the connection.
+//   - Memory is bounded for each peer, according to how much is known about it. Lengths are checked
+//     before anything is allocated, and bodies are allocated as they arrive. Each connection bounds
+//     the bytes of requests being handled (then its reader waits) and the bytes queued for sending
+//     (then Call waits). A peer that does not read its responses is disconnected, and one that does
+//     not read its pongs costs one frame. Unknown peers cannot use up the connections or the memory
+//     of members.
+//   - A peer that does not read or respond delays no other peer. Every connection has its own
+//     reader and writer, and a reader never waits for a handler, only for memory: its own
+//     connection's and, for large bodies, its class's.
+//   - Every call ends: with its response, its context, its connection, or the mux. Each side of a
+//     control connection sends something every 100 ms, and 3 s of silence closes all connections
+//     with that peer. While a peer is down, calls fail at once.
+//   - A request is delivered at most once. After ErrConnectionLost, or when the context ends, the
+//     outcome is unknown, and the mux does not retry. One caller's requests on one class arrive in
+//     order, but their handlers run concurrently.
 //   - Close joins every goroutine.
 //
-// Who is let in (handshake.go): a node of the same cluster, or of none yet; not a
-// second node with our own id, not an incarnation that the metadata has replaced
-// (SetIncarnation). Incarnations are random, so an unknown one may be a new disk
-// that wants to join: whether it may is for the metadata to say. The handshake
-// authenticates nobody, it finds mistakes; the port belongs on a private network.
+// The handshake admits a node of the same cluster, or of no cluster yet. It rejects a second node
+// with our own ID, and an incarnation that the metadata has replaced (SetIncarnation). Incarnations
+// are random, so an unknown one may be a new disk that wants to join; the metadata decides whether
+// it may.
 //
-// Bodies are handed over. A buffer passed to Call or Reply is sent from where it
-// is, perhaps after Call has returned because its context ended, and must never be
-// changed again; a body that arrives belongs to the handler or caller.
+// Lock order: Mux.mu (addresses, connections, handlers) may be held while a connection's own lock
+// is taken, never the other way around. No lock is held during I/O, a handler, or Config.Identity.
 //
-// Locks: Mux.mu (addresses, connections, handlers) may be held while a
-// connection's own lock is taken, never the other way round; no lock is held over
-// I/O, a handler, or Config.Identity.
+// # Group transports
 //
-// # The facades
-//
-// A GroupTransport (facade.go) is raft's transport for one group, with what docs/internals/transport.md
-// asks for: entries read from the log as it is on disk, clamped commit indexes, held calls, matches
-// in the leader's own term, and followers that are far behind kept out of the way of the others
-// (catchup.go). The Router (router.go) gives requests to the facade of their group. The heartbeats
-// of many groups to a node travel in one message (heartbeats.go), since they are what idle groups
-// cost: a follower that has nothing to learn is asked nothing else (idle.go), and a leader without
-// followers does not wait for raft to notice (stepdown.go). A replica that was away votes for those
-// that came into its group meanwhile (newcomer.go).
+// A GroupTransport adds what docs/internals/transport.md requires beyond carrying requests: entries
+// are read from the log as it is on disk, commit indexes are clamped, calls to unavailable peers
+// are held, match indexes are tracked within the leader's own term, and followers that lag far
+// behind are throttled. Heartbeats are the main cost of idle groups, so those of many groups travel
+// to a node in one message ([Heartbeats]), and a follower with nothing to learn is sent nothing
+// else. A leader that has lost its majority steps down without waiting for raft to notice. A
+// replica that was away votes for candidates that joined its group meanwhile.
 package transport

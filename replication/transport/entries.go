@@ -9,10 +9,9 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// checkTerms refuses an AppendEntries that no leader can have sent: terms of a
-// log never fall, and no entry is of a later term than the leader's own. Raft
-// takes such a request at its word, and the replica's log would contradict
-// itself from then on.
+// checkTerms rejects an AppendEntries that no leader can have sent: a log's terms never decrease,
+// and no entry has a later term than the leader's. Raft would trust such a request, and the
+// replica's log would be inconsistent from then on.
 func checkTerms(a *raft.AppendEntriesRequest) error {
 	before := a.PrevLogTerm
 	for _, entry := range a.Entries {
@@ -24,8 +23,8 @@ func checkTerms(a *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// checkData prepares entries that carry raft's own data (formData). Raft panics
-// on a configuration that does not decode and on a type it does not know.
+// checkData validates entries that carry raft's own data (formData). Raft panics on a configuration
+// that does not decode, and on an unknown type.
 func checkData(entries []*raft.Log) error {
 	for _, entry := range entries {
 		switch entry.Type {
@@ -41,11 +40,10 @@ func checkData(entries []*raft.Log) error {
 	return nil
 }
 
-// checkFrames verifies entries that carry the frames of a log (formFrames) and
-// puts the data that raft needs in their place. Anything wrong fails the request
-// and not the replica: the bytes may have been damaged on the sender's disk or on
-// the way, and the next attempt may bring good ones; once stored, they would be
-// this replica's own damage.
+// checkFrames verifies entries that carry log frames (formFrames), and replaces their data by what
+// raft needs. A problem fails the request, not the replica: the bytes may have been corrupted on
+// the sender's disk or in transit, and a retry may bring good ones. Once stored, they would be this
+// replica's own corruption.
 func checkFrames(entries []*raft.Log) error {
 	next := segment.Offset(-1)
 	for _, entry := range entries {
@@ -88,8 +86,8 @@ func checkFrame(entry *raft.Log) (segment.Header, error) {
 	if t == raft.LogCommand {
 		return h, nil
 	}
-	// The log store makes this frame again from raft's data. A newer leader may
-	// make it otherwise; better to refuse than to hold other bytes than it does.
+	// The log store rebuilds this frame from raft's data. A newer leader may encode it differently,
+	// and rejecting it is better than storing different bytes.
 	kind, err := SegmentKind(t)
 	if err != nil {
 		return h, err

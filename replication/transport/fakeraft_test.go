@@ -12,7 +12,7 @@ import (
 )
 
 // fakeRaft is an Instance whose state the test sets. It answers requests of its
-// facade's consumer with answer.
+// transport's consumer with answer.
 type fakeRaft struct {
 	mu      sync.Mutex
 	state   raft.RaftState
@@ -75,7 +75,7 @@ func (r *fakeRaft) GetConfiguration() raft.ConfigurationFuture {
 
 func (r *fakeRaft) RegisterObserver(*raft.Observer) {}
 
-// endpoint is a facade with its node, for tests of single requests.
+// endpoint is a transport with its node, for tests of single requests.
 type endpoint struct {
 	*GroupTransport
 	node   *fakeNode
@@ -106,7 +106,7 @@ func newEndpoint(t *testing.T, network *fakeNetwork, node metadata.NodeID, confi
 	return e
 }
 
-// answer makes a test's function raft's main goroutine, until the facade closes.
+// answer makes a test's function raft's main goroutine, until the transport closes.
 func (e *endpoint) answer(t *testing.T, f func(command any) any) {
 	done := make(chan struct{})
 	t.Cleanup(func() { e.Close(); <-done })

@@ -11,20 +11,20 @@ import (
 //
 //	 0        4      5        6       8          16         20         24
 //	+--------+------+--------+-------+----------+----------+----------+--------
-//	| length | type | method | code  | call id  | body CRC | head CRC | body ...
+//	| length | type | method | code  | call ID  | body CRC | head CRC | body ...
 //	+--------+------+--------+-------+----------+----------+----------+--------
 //
 //	length    u32  bytes of the body; checked before anything is allocated
 //	type      u8   below
 //	method    u8   of a request, else 0
 //	code      u16  of an error, else 0
-//	call id   u64  chosen by the caller, echoed in the answer; counter of a ping
+//	call ID   u64  chosen by the caller, echoed in the response; counter of a ping
 //	body CRC  u32  CRC32C of the body
 //	head CRC  u32  CRC32C of bytes 0 to 19
 //
-// The head has a checksum of its own, so that a flipped bit in length is found
-// at once and not after waiting for bytes that never come, or allocating for
-// them; since it covers the body's checksum, no flipped bit anywhere passes.
+// The head has a checksum of its own, so that a flipped bit in length is found at once and not
+// after waiting for bytes that never come, or allocating for them; since it covers the body's
+// checksum, no flipped bit anywhere passes.
 const frameHeaderSize = 24
 
 // DefaultMaxFrame is the largest body, in bytes, unless configured.
@@ -34,11 +34,11 @@ const DefaultMaxFrame = 64 << 20
 type frameType uint8
 
 const (
-	frameRequest frameType = 1 // from the side that dialled; has a method
-	frameReply   frameType = 2 // answer to a request
-	frameError   frameType = 3 // answer to a request: code, and text as the body
+	frameRequest frameType = 1 // from the side that dialed; has a method
+	frameReply   frameType = 2 // response to a request
+	frameError   frameType = 3 // response to a request: code, and text as the body
 	framePing    frameType = 4 // from either side; no body
-	framePong    frameType = 5 // answer to a ping, same call id; no body
+	framePong    frameType = 5 // response to a ping, same call ID; no body
 )
 
 // frameHeader is a frame's head, decoded.
@@ -54,7 +54,7 @@ type frameHeader struct {
 // castagnoli is the table of CRC32C.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksum is the CRC32C of the buffers, one after the other.
+// checksum returns the CRC32C of the buffers, one after the other.
 func checksum(buffers [][]byte) uint32 {
 	var sum uint32
 	for _, b := range buffers {
@@ -94,7 +94,7 @@ func decodeFrameHeader(b []byte, maxBody int) (frameHeader, error) {
 	return h, h.check(maxBody)
 }
 
-// check refuses heads that no sender of this version writes.
+// check rejects heads that no sender of this version writes.
 func (h frameHeader) check(maxBody int) error {
 	limit := uint64(maxBody)
 	switch h.kind {
@@ -119,20 +119,20 @@ func (h frameHeader) check(maxBody int) error {
 }
 
 const (
-	// unbudgetedBody is how many bytes of one body every connection may hold while it
-	// arrives. It is above the default of GroupConfig.MaxEntriesBytes and what
-	// goes with the entries, so that replication asks nobody for memory.
+	// unbudgetedBody is how many bytes of an incoming body any connection may hold without a shared
+	// budget. It exceeds the default GroupConfig.MaxEntriesBytes plus overhead, so that replication
+	// never waits for that budget.
 	unbudgetedBody = 2 << 20
-	// bodyGrowth is how many times what has arrived a body above unbudgetedBody may
-	// occupy.
+	// bodyGrowth bounds the buffer of a body above unbudgetedBody, as a multiple of the bytes
+	// received so far.
 	bodyGrowth = 8
 )
 
-// readBody reads and checks the body that follows head h, whose length the caller
-// has checked. Memory follows what arrives, so that a head alone costs no more than
-// r's own buffer: a body that is longer must first fill that, then it gets at most
-// unbudgetedBody, and beyond that it grows with its bytes. Before it grows, claim is
-// called once; its error ends the read. Nil claims nothing.
+// readBody reads and verifies the body that follows head h, whose length the caller has checked. It
+// allocates as data arrives, so that a head alone costs no more than r's own buffer. A longer body
+// must first fill that buffer, then gets up to unbudgetedBody, and beyond that grows with the bytes
+// received. Before it grows, claim is called once, unless it is nil; an error from it ends the
+// read.
 func readBody(r *bufio.Reader, h frameHeader, claim func() error) ([]byte, error) {
 	size := int(h.length)
 	if size > r.Size() {
@@ -164,13 +164,13 @@ func readBody(r *bufio.Reader, h frameHeader, claim func() error) ([]byte, error
 	return body, nil
 }
 
-// smallBody is the size up to which a body is copied behind its head, so that
-// small frames are one buffer each; larger ones are handed to writev as they are.
+// smallBody is the size up to which a body is copied after its head, so that small frames are one
+// buffer each; larger ones are handed to writev as they are.
 const smallBody = 2 << 10
 
-// outFrame is a frame on its way out.
+// outFrame is a frame queued for sending.
 type outFrame struct {
-	// head is the 24 bytes, and a small body behind them.
+	// head is the 24 bytes, and a small body after them.
 	head []byte
 	// bodies are the caller's own buffers, nil for a small body.
 	bodies [][]byte
@@ -199,7 +199,7 @@ func newFrame(h frameHeader, bodies [][]byte, done func()) *outFrame {
 	return f
 }
 
-// cost is what the frame holds while it waits, its bookkeeping included.
+// cost returns what the frame holds while it waits, its bookkeeping included.
 func (f *outFrame) cost() int64 { return f.size + frameOverhead }
 
 // finish tells the frame's owner that its buffers are free.
@@ -209,7 +209,7 @@ func (f *outFrame) finish() {
 	}
 }
 
-// totalLength is the bytes of all buffers together.
+// totalLength returns the bytes of all buffers together.
 func totalLength(buffers [][]byte) int64 {
 	var n int64
 	for _, b := range buffers {

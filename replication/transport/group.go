@@ -16,31 +16,28 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Network is what the facades need of the mux between the nodes; *Mux is one.
+// Network is what a GroupTransport needs from the mux. *Mux implements it.
 type Network interface {
-	// Call sends a request to a node and waits for the answer, until ctx ends.
-	// It fails at once with ErrPeerDown if the node is down, with
-	// ErrConnectionLost if it goes down before the answer, with a *RemoteError if
-	// the node answered with an error. The parts of the body are sent one after
-	// the other without a copy, and when ctx ends they may be sent later, or be
-	// under way: they must never be changed, whatever Call has returned.
+	// Call sends a request to a node and waits for the response until ctx ends. It fails at once
+	// with ErrPeerDown if the node is down, with ErrConnectionLost if it goes down before the
+	// response, and with a *RemoteError if it responds with an error. The parts of the body are
+	// sent in order without a copy, perhaps even after ctx has ended, so they must never be
+	// modified, whatever Call returns.
 	Call(ctx context.Context, node metadata.NodeID, class Class, method Method, body ...[]byte) ([]byte, error)
 	// Up reports whether the node can be called now.
 	Up(node metadata.NodeID) bool
-	// Silence is how long nothing was heard of the node, which says something ten times
-	// a second.
+	// Silence returns how long nothing has arrived from the node, which sends ten times a second.
 	Silence(node metadata.NodeID) time.Duration
 }
 
 // Source reads the frames of a partition's log for replication. Raft's own entries come without
 // their bytes (docs/internals/raft.md#adapters).
 type Source interface {
-	// ReadEntries returns the frames of up to count entries from first on, back to
-	// back, whole, of at most maxBytes together unless the first alone is larger;
-	// at least one entry, or an error. Index and term of each were checked after
-	// the bytes were read, and nothing was cut meanwhile. The bytes are never changed
-	// afterwards, by anybody: the network may still send them when the call is over.
-	// ErrTrimmed says that the log begins behind the first by now.
+	// ReadEntries returns the whole frames of up to count entries from first on, back to back. They
+	// take at most maxBytes, unless the first alone is larger. It returns at least one entry or an
+	// error. Each entry's index and term were checked after the read, and nothing was truncated
+	// meanwhile. The bytes must never be modified afterward, because the network may still send
+	// them after the call. ErrTrimmed means that the log now starts after first.
 	ReadEntries(first segment.Index, count, maxBytes int) (frames []byte, entries []EntryHeader, err error)
 }
 
@@ -56,8 +53,8 @@ type EntryHeader struct {
 	Size int
 }
 
-// Instance is what a facade asks of the raft instance it serves; *raft.Raft is
-// one. All methods may be called at any time and do not wait.
+// Instance is what a GroupTransport needs from its raft instance. *raft.Raft implements it. All
+// methods may be called at any time, and do not block.
 type Instance interface {
 	// State is the role of the instance.
 	State() raft.RaftState
@@ -76,11 +73,11 @@ type Instance interface {
 	RegisterObserver(*raft.Observer)
 }
 
-// GroupConfig is what a facade needs to know.
+// GroupConfig configures a GroupTransport.
 type GroupConfig struct {
-	// Group is the raft group that the facade serves.
+	// Group is the raft group that the transport serves.
 	Group GroupID
-	// LocalID is this replica's server id, as ServerID makes it.
+	// LocalID is this replica's server ID, as ServerID makes it.
 	LocalID raft.ServerID
 	// Network carries the calls.
 	Network Network
@@ -93,48 +90,48 @@ type GroupConfig struct {
 	// LastKnownCommitted is an index below which the log holds only committed
 	// entries, beside what raft says: that of the checkpoint. May be nil.
 	LastKnownCommitted func() segment.Index
-	// Base is the entry before the first that the log still has, where those before
-	// were removed because every member of the group holds them: a follower that
-	// cannot say so itself is not asked for less. May be nil.
+	// Base returns the entry before the log's first, if earlier entries were removed because every
+	// member of the group holds them. A follower that cannot confirm that itself is not probed
+	// below it. May be nil.
 	Base func() segment.Index
 	// TermOf is the term of an entry, also below Base; false if it is not known. May be nil.
 	TermOf func(segment.Index) (segment.Term, bool)
-	// OnCommitted is told, before the answer goes out, that a leader's request which
-	// raft accepted proves everything up to index to be committed, and that this log
-	// holds it. May be nil.
+	// OnCommitted is called, before the response is sent, when a request that raft accepted proves
+	// that everything up to index is committed and that this log holds it. May be nil.
 	OnCommitted func(index segment.Index)
-	// Admit is asked whether there is space for a leader's entries, all of which may be committed
-	// already, before raft sees them; stored is called when it has. After a refusal the leader
-	// waits for a "group up". May be nil.
+	// Admit is asked whether there is space for a leader's entries, before raft sees them.
+	// committed is set if all of them are already committed. stored is called after raft has
+	// handled them. After a rejection the leader waits for a GroupUp. May be nil.
 	Admit func(entries []*raft.Log, committed bool) (stored func(), ok bool)
-	// OnInSync is told, in a goroutine that sends to the follower, that one is in sync that
-	// was not a moment ago. That it is no longer nobody is told: time alone does that. May
-	// be nil.
+	// OnInSync is called, from a goroutine that sends to a follower, when that follower becomes in
+	// sync. There is no callback for falling out of sync, which happens by time alone. May be nil.
 	OnInSync func()
-	// OnLoss is told that a follower lacks what it had acknowledged, while raft has nothing to
-	// send: whoever hears it proposes something, so that raft replicates at once. May be nil.
+	// OnLoss is called when a follower lacks entries that it had acknowledged, while raft has
+	// nothing to send. The callee should propose something, so that raft replicates at once. May be
+	// nil.
 	OnLoss func()
-	// Belongs reports whether a replica is, or is to be, one of the group, whatever this one has
-	// heard of its configuration. Nil: raft's latest configuration says it. See newcomer.go.
+	// Belongs reports whether a replica is, or will be, a member of the group, whatever
+	// configuration this replica has seen. Such a candidate gets votes. If nil, raft's latest
+	// configuration decides.
 	Belongs func(raft.ServerID) bool
-	// OnRole is told, in raft's main goroutine, that the role of the instance has changed. It
-	// must not wait. May be nil.
+	// OnRole is called from raft's main goroutine when the instance's role changes. It must not
+	// block. May be nil.
 	OnRole func()
-	// Catchup is what the groups of a node share to send entries to followers that are far
-	// behind; nil: they get them as everybody does.
+	// Catchup throttles followers that lag far behind, and is shared by the node's groups. If nil,
+	// they are not throttled.
 	Catchup *Catchup
-	// Behind is about how many bytes of entries the log holds behind one, without asking
-	// the disk. Needed with Catchup.
+	// Behind estimates the bytes of entries after an index, without disk access. Required with
+	// Catchup.
 	Behind func(segment.Index) int64
-	// SeedEnd is the newest entry up to which the log can be copied as files, and its
-	// term; false for none. A follower that holds nothing gets those first. May be nil.
+	// SeedEnd returns the latest entry up to which the log can be copied as files, and its term, or
+	// false if there is none. An empty follower gets those files first. May be nil.
 	SeedEnd func() (index segment.Index, term segment.Term, found bool)
-	// Seed makes this replica of a partition hold everything up to a leader's S, and
-	// returns once it does, or why it does not. It may close this facade on the way,
-	// and then the leader asks the next one. Nil where snapshots are refused.
+	// Seed makes this replica of a partition hold everything up to the leader's entry S, and
+	// returns when it does or has failed. It may close this transport in the process; the leader
+	// then asks its successor. If nil, snapshots are rejected.
 	Seed func(ctx context.Context, request SeedRequest) error
-	// Heartbeats sends this group's heartbeats with those of others. Without it each
-	// goes by itself, at once.
+	// Heartbeats batches this group's heartbeats with those of others. If nil, each is sent at once
+	// by itself.
 	Heartbeats *Heartbeats
 	// VoteTimeout bounds votes and campaign requests, which raft gives no time
 	// limit. Default 5 s.
@@ -143,7 +140,7 @@ type GroupConfig struct {
 	Logger *slog.Logger
 }
 
-// Limits of a facade.
+// Limits of a transport.
 const (
 	// defaultEntriesBytes is the default of GroupConfig.MaxEntriesBytes.
 	defaultEntriesBytes = 1 << 20
@@ -154,106 +151,106 @@ const (
 	MaxSnapshotBytes = segment.MaxFrameSize
 )
 
-// Errors of a facade. Test with errors.Is.
+// Errors of a transport. Test with errors.Is.
 var (
-	// ErrGroupClosed is a call on a facade that was closed or silenced.
+	// ErrGroupClosed means that the transport was closed or silenced.
 	ErrGroupClosed = errors.New("transport of the raft group is closed")
-	// ErrNotLeading is an AppendEntries of a term that this instance no longer
-	// leads in.
+	// ErrNotLeading means that this instance no longer leads in the term of an AppendEntries.
 	ErrNotLeading = errors.New("no longer the leader in the term of the request")
-	// ErrTrimmed is an entry that the log no longer has, see Source.
+	// ErrTrimmed means that the log no longer has an entry; see Source.
 	ErrTrimmed = errors.New("the log begins behind this entry")
-	// ErrPeerLeft is an AppendEntries to a replica that is no longer a member.
+	// ErrPeerLeft means that the target of an AppendEntries is no longer a member.
 	ErrPeerLeft = errors.New("the replica has left the group")
-	// ErrVotesWithheld is a vote, asked for or asked of us, or a campaign, while
-	// the replica is on probation.
+	// ErrVotesWithheld rejects an incoming or outgoing vote request, or a campaign, while the
+	// replica is on probation.
 	ErrVotesWithheld = errors.New("votes are withheld while the replica is on probation")
-	// ErrSnapshotRefused is an InstallSnapshot with content for a partition: replicas are seeded,
-	// and not made of raft's snapshots, see docs/internals/raft.md#snapshot-transfer.
+	// ErrSnapshotRefused rejects an InstallSnapshot with content for a partition. Replicas are
+	// seeded from segment files instead; see docs/internals/raft.md#snapshot-transfer.
 	ErrSnapshotRefused = errors.New("a partition takes no raft snapshots")
 )
 
-// GroupTransport is the raft.Transport of one raft instance of one group, over the mux that all groups of
-// the node share. It is used by one instance and closed with it; the next instance gets a new one.
-// What it does beyond carrying requests, each because stock raft alone would lose something
-// (letters as in docs/internals/transport.md):
+// GroupTransport is the raft.Transport of one raft instance of one group, over the mux that all
+// groups of the node share. It is closed with its instance, and the next instance gets a new one.
+// Besides carrying requests it does the following, each because stock raft alone would lose
+// something. The letters refer to docs/internals/transport.md.
 //
-//	sending     reads the frames of a partition itself, and cuts a request to 1 MiB
-//	            in place                                               append.go
-//	            keeps followers that are far behind out of the way     catchup.go
-//	            holds entries for a peer that is away (h)              hold.go
-//	            sends heartbeats with those of other groups (b)        heartbeats.go
-//	            tells idle followers of a commit (b)                   nudge.go
-//	            asks none that has nothing to learn                    idle.go
-//	            remembers what followers acknowledged (d)              match.go
-//	            has raft step down when nobody follows any more        stepdown.go
-//	            has a new follower seeded first, and waits for one
-//	            that is                                                seed.go
-//	            asks a majority whether it still leads (k)             confirm.go
-//	receiving   verifies every frame, and fails the request            entries.go
-//	            clamps the commit index (a), takes heartbeats through
-//	            raft's main queue (b), says where the logs agree (j)   facade_receive.go
-//	            has a partition seeded, and keeps the snapshot from
-//	            raft                                                   seed.go
-//	both        campaigns when asked to (e), withholds votes           campaign.go
-//	            gives a term up whose leader's disk hangs (c)          resign.go
-//	            ends its own group's calls when it is closed (g)       here
+// When sending, it
+//   - reads a partition's frames itself, and shortens a request to 1 MiB in place
+//   - throttles followers that lag far behind
+//   - holds entries for a peer that is unavailable (h)
+//   - batches heartbeats with those of other groups (b)
+//   - notifies idle followers of a commit (b)
+//   - sends nothing to a follower that has nothing to learn
+//   - tracks what followers have acknowledged (d)
+//   - makes raft step down when it has lost its majority
+//   - has a new follower seeded first, and waits for one that is being seeded
+//   - asks a majority whether it still leads (k)
 //
-// raft calls it from many goroutines. It calls back into raft only through
-// Instance's methods that do not wait, so it can be told things in raft's own
-// goroutines.
+// When receiving, it
+//   - verifies every frame, and fails the request if one is corrupt
+//   - clamps the commit index (a)
+//   - passes heartbeats through raft's main queue (b)
+//   - tells the leader where the logs agree (j)
+//   - has a partition seeded, and keeps the snapshot away from raft
+//
+// It also campaigns on request (e), withholds votes, resigns a term whose leader's disk hangs (c),
+// and ends its own group's calls when it is closed (g).
+//
+// Raft calls it from many goroutines. It calls back into raft only through the non-blocking methods
+// of Instance, so its own methods may be called from raft's goroutines.
 type GroupTransport struct {
 	config     GroupConfig
 	consumer   chan raft.RPC
 	ctx        context.Context               // ends with Close and Silence
 	cancel     context.CancelCauseFunc       // of ctx
-	inbound    atomic.Int32                  // requests handed to raft and not answered
-	voteFilter atomic.Pointer[voteFilter]    // nil: votes are given as raft says
+	inbound    atomic.Int32                  // requests handed to raft that await a response
+	voteFilter atomic.Pointer[voteFilter]    // nil unless on probation
 	led        atomic.Pointer[raft.ServerID] // LastLeader
-	leader     atomic.Pointer[raft.ServerID] // the present one, as raft last said; empty for none
-	bound      atomic.Pointer[Instance]
-	work       sync.WaitGroup // goroutines of this facade
+	// leader is the current leader, as raft last reported; empty for none.
+	leader atomic.Pointer[raft.ServerID]
+	bound  atomic.Pointer[Instance]
+	work   sync.WaitGroup // goroutines of this transport
 
 	confirming confirming
 
 	mu               sync.Mutex // guards what follows; raft is never waited for under it
 	isClosed         bool
-	onClose          func() // leaves the router
+	onClose          func() // unregisters from the router
 	replicas         map[raft.ServerID]*replica
 	leading          leaderTerm
-	resigned         uint64        // the last term of which Resign has ended the reign
+	resigned         uint64        // the last term that Resign has ended
 	waiters          int           // calls in hold
 	changed          chan struct{} // closed and replaced to wake them
 	notifier         commitNotifier
-	awaitingMajority bool // awaitMajority runs
+	awaitingMajority bool // awaitMajority is running
 	token            handOverToken
 }
 
-// leaderTerm is the term for which raft sends entries now. Its context ends when the
-// instance no longer leads in it.
+// leaderTerm is the term in which raft is sending entries. Its context ends when the instance no
+// longer leads in that term.
 type leaderTerm struct {
 	term   uint64
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
 
-// replica is another member of the group as this facade knows it; guarded by GroupTransport.mu, except
-// for what never changes.
+// replica is this transport's state for another member of the group. GroupTransport.mu guards the
+// fields that change.
 type replica struct {
 	id   raft.ServerID   // never changes
 	node metadata.NodeID // never changes
 
-	announced uint64 // how often it said "group up"
-	unknown   bool   // its node said since that it has no such replica
-	appending int    // AppendEntries to it that are under way; heartbeats do not count
-	notifying bool   // a nudge to it is under way
-	// noticesLost is how many were lost in a row.
+	announced uint64 // number of its GroupUp announcements
+	unknown   bool   // its node has since responded that it has no such replica
+	appending int    // AppendEntries in flight to it, not counting heartbeats
+	notifying bool   // a commit notice is in flight to it
+	// noticesLost counts the consecutive commit notices that were lost.
 	noticesLost atomic.Int32
-	progress    progress // in the term of the reign
+	progress    progress // in the current leader term
 }
 
-// NewGroupTransport makes the transport of one raft instance. It takes part once it is
-// registered with a Router, and must be closed.
+// NewGroupTransport returns the transport for one raft instance. It receives requests once it is
+// registered with a Router. The caller must close it.
 func NewGroupTransport(config GroupConfig) (*GroupTransport, error) {
 	if _, _, err := ParseServerID(config.LocalID); err != nil {
 		return nil, fmt.Errorf("transport of %s: %w", config.Group, err)
@@ -280,8 +277,8 @@ func NewGroupTransport(config GroupConfig) (*GroupTransport, error) {
 	}, nil
 }
 
-// Bind tells the facade its raft instance, right after raft.NewRaft has returned.
-// From then on it follows changes of role and membership by itself.
+// Bind gives the transport its raft instance. Call it right after raft.NewRaft returns. From then
+// on the transport follows changes of role and membership by itself.
 func (g *GroupTransport) Bind(instance Instance) {
 	if !g.bound.CompareAndSwap(nil, &instance) {
 		return
@@ -290,8 +287,8 @@ func (g *GroupTransport) Bind(instance Instance) {
 	g.LeadershipChanged()
 }
 
-// observe is the filter of our observer. It runs in raft's own goroutine, right
-// after the change; nothing is ever sent to the observer.
+// observe returns the filter of our observer. It runs in raft's own goroutine, right after the
+// change; nothing is ever sent to the observer.
 func (g *GroupTransport) observe(o *raft.Observation) bool {
 	switch data := o.Data.(type) {
 	case raft.LeaderObservation:
@@ -310,7 +307,7 @@ func (g *GroupTransport) observe(o *raft.Observation) bool {
 	return false
 }
 
-// instance is the raft instance, nil before Bind.
+// instance returns the raft instance, nil before Bind.
 func (g *GroupTransport) instance() Instance {
 	if bound := g.bound.Load(); bound != nil {
 		return *bound
@@ -318,11 +315,10 @@ func (g *GroupTransport) instance() Instance {
 	return nil
 }
 
-// Close fails all calls of this group, outstanding, held and new, leaves the
-// router and joins the facade's goroutines. Raft calls it too, at the end of
-// Shutdown().Error(), which before that waits for goroutines that sit in this
-// facade's calls: so stop with f := Shutdown(); facade.Close(); f.Error(). It may
-// be called more than once.
+// Close fails all calls of this group, whether in flight, held or new, unregisters from the router,
+// and joins the transport's goroutines. Raft calls it too, at the end of Shutdown().Error(), but
+// first waits for goroutines that are blocked in this transport's calls. So stop an instance with f
+// := Shutdown(); transport.Close(); f.Error(). Close may be called more than once.
 func (g *GroupTransport) Close() error {
 	g.Silence()
 	g.mu.Lock()
@@ -336,11 +332,11 @@ func (g *GroupTransport) Close() error {
 	return nil
 }
 
-// Silence ends everything this group sends, and answers every request, those
-// that raft has not answered yet included, as a group that is not here: the
-// instance's last append failed, and nothing it votes or acknowledges may count.
-// Peers hold their entries until the next instance says "group up". It does not
-// wait for raft, whose main goroutine may be the caller.
+// Silence stops all sending for this group, and makes it respond to every request, including those
+// that raft is still handling, as if the group were not on this node. It is for an instance whose
+// last append failed, so that none of its votes or acknowledgements may count. Peers hold their
+// entries until the next instance announces GroupUp. Silence does not wait for raft, whose main
+// goroutine may be the caller.
 func (g *GroupTransport) Silence() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -352,13 +348,13 @@ func (g *GroupTransport) Silence() {
 	g.cancel(ErrGroupClosed)
 }
 
-// Group is the group that the facade serves.
+// Group returns the group that the transport serves.
 func (g *GroupTransport) Group() GroupID { return g.config.Group }
 
 // Consumer implements raft.Transport: the channel of requests, heartbeats too.
 func (g *GroupTransport) Consumer() <-chan raft.RPC { return g.consumer }
 
-// LocalAddr implements raft.Transport: the server id, see ServerID.
+// LocalAddr implements raft.Transport: the server ID, see ServerID.
 func (g *GroupTransport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(g.config.LocalID) }
 
 // EncodePeer implements raft.Transport.
@@ -369,15 +365,15 @@ func (g *GroupTransport) EncodePeer(_ raft.ServerID, address raft.ServerAddress)
 // DecodePeer implements raft.Transport.
 func (g *GroupTransport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler implements raft.Transport by ignoring the handler, which
-// the interface allows: it changes term and state beside raft's main goroutine
-// and lets a leader write entries in a term that it does not lead
-// (hashicorp/raft #695). Heartbeats go through Consumer, like everything else.
+// SetHeartbeatHandler implements raft.Transport by ignoring the handler, which the interface
+// allows. The handler changes term and state concurrently with raft's main goroutine, and lets a
+// leader write entries in a term that it does not lead (hashicorp/raft #695). Heartbeats go through
+// Consumer like everything else.
 func (g *GroupTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntriesPipeline implements raft.Transport: there is none. Raft's own
-// sends one request a trigger, and what did not fit in it, which is most once
-// requests are bounded by bytes, would wait for CommitTimeout.
+// AppendEntriesPipeline implements raft.Transport by declining. Raft's pipeline sends one request
+// per trigger, and whatever does not fit would wait for CommitTimeout. With requests bounded in
+// bytes, that is most entries.
 func (g *GroupTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -397,15 +393,15 @@ func (g *GroupTransport) RequestVote(id raft.ServerID, _ raft.ServerAddress, arg
 func (g *GroupTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	term, granted, err := g.askVote(id, MethodRaftPreVote, args.Term, args.LastLogIndex, args.LastLogTerm, false)
 	if err != nil {
-		// Not with the peer's text: raft takes any error that contains "unexpected
-		// command" for a vote granted by an old server (raft.go, preElectSelf).
+		// Hide the peer's text: raft treats any error that contains "unexpected command" as a vote
+		// granted by an old server (raft.go, preElectSelf).
 		return fmt.Errorf("pre-vote of %s failed: %w", id, opaque{err})
 	}
 	*resp = raft.RequestPreVoteResponse{RPCHeader: rpcHeader(id), Term: term, Granted: granted}
 	return nil
 }
 
-// opaque is an error whose text is not what a peer wrote.
+// opaque wraps an error so that its text contains nothing that a peer wrote.
 type opaque struct{ err error }
 
 func (o opaque) Error() string {
@@ -428,18 +424,18 @@ func (g *GroupTransport) askVote(id raft.ServerID, method Method, term, lastInde
 	if err != nil {
 		return 0, false, fmt.Errorf("ask %s for a vote: %w", id, err)
 	}
-	if g.withholds(lastTerm, lastIndex) { // since the question was asked
+	if g.withholds(lastTerm, lastIndex) { // probation began during the call
 		return 0, false, ErrVotesWithheld
 	}
 	return decodeVoteReply(reply)
 }
 
-// envelope is the begin of a request to the replica.
+// envelope returns the envelope of a request to a replica.
 func (g *GroupTransport) envelope(target raft.ServerID) envelope {
 	return envelope{group: g.config.Group, target: target, sender: g.config.LocalID}
 }
 
-// callWithTimeout makes a call that is worth nothing later: at most VoteTimeout, and
+// callWithTimeout makes a call that is useless when late: it takes at most VoteTimeout, and is
 // never held.
 func (g *GroupTransport) callWithTimeout(ctx context.Context, id raft.ServerID, method Method, body []byte) ([]byte, error) {
 	p, err := g.replica(id)
@@ -457,7 +453,7 @@ func (g *GroupTransport) callWithTimeout(ctx context.Context, id raft.ServerID, 
 	return reply, err
 }
 
-// replica is what the facade knows of another replica. It fails once the facade is closed.
+// replica returns the state for another replica. It fails once the transport is closed.
 func (g *GroupTransport) replica(id raft.ServerID) (*replica, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -476,9 +472,9 @@ func (g *GroupTransport) replica(id raft.ServerID) (*replica, error) {
 	return p, nil
 }
 
-// InstallSnapshot implements raft.Transport. A partition's has no bytes, see
-// askToSeed. The metadata group's goes as a whole, once the peer is up: a failed
-// attempt would put raft to sleep for up to ten seconds.
+// InstallSnapshot implements raft.Transport. A partition's snapshot has no content; see askToSeed.
+// The metadata group's is sent whole, and only once the peer is up, because a failed attempt would
+// make raft sleep for up to ten seconds.
 func (g *GroupTransport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if g.config.Source != nil {
 		return g.askToSeed(id, args, resp)

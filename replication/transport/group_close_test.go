@@ -90,7 +90,7 @@ func TestCloseEndsCalls(t *testing.T) {
 }
 
 // TestShutdownClosesGroupTransport: raft calls Close itself, after it has waited for
-// goroutines that sit in the facade's calls.
+// goroutines that sit in the transport's calls.
 func TestShutdownClosesGroupTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t)
@@ -136,7 +136,7 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// TestNextInstance: a group's place is free once its facade is closed, and only
+// TestNextInstance: a group's place is free once its transport is closed, and only
 // then; a late Close of the old one does not take the new one's place away.
 func TestNextInstance(t *testing.T) {
 	network := newFakeNetwork(t)

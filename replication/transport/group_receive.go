@@ -13,43 +13,43 @@ import (
 	"github.com/millrace/millrace/segment/planted"
 )
 
-// Codes of the errors with which a group's requests are answered. Numbers are
-// part of the protocol.
+// The error codes of a group's requests. The numbers are part of the protocol.
 const (
-	// CodeGroupUnknown: this node has no replica of the group, or its instance is
-	// just being started. It will say "group up" when it has.
+	// CodeGroupUnknown means that this node has no replica of the group, or that its instance is
+	// still starting. It announces GroupUp when it is ready.
 	CodeGroupUnknown = FirstFacadeCode
-	// CodeOtherReplica: the request is for another incarnation of this replica.
+	// CodeOtherReplica means that the request is for another incarnation of this replica.
 	CodeOtherReplica = FirstFacadeCode + 1
-	// CodeGroupBusy: too many requests wait for the group's raft instance.
+	// CodeGroupBusy means that too many requests are waiting for the group's raft instance.
 	CodeGroupBusy = FirstFacadeCode + 2
-	// CodeVotesWithheld: the replica is on probation.
+	// CodeVotesWithheld means that the replica is on probation.
 	CodeVotesWithheld = FirstFacadeCode + 3
-	// CodeSnapshotRefused: the group is a partition, which takes no snapshots with
+	// CodeSnapshotRefused means that the group is a partition, which accepts no snapshots with
 	// content.
 	CodeSnapshotRefused = FirstFacadeCode + 4
-	// CodeStaleRequest: a request to campaign is of an earlier term.
+	// CodeStaleRequest means that a request to campaign is from an earlier term.
 	CodeStaleRequest = FirstFacadeCode + 5
-	// CodeBadEntries: the entries of an AppendEntries are damaged or contradict
-	// themselves. Nothing of it was stored.
+	// CodeBadEntries means that the entries of an AppendEntries are corrupt or inconsistent. None
+	// was stored.
 	CodeBadEntries = FirstFacadeCode + 6
-	// CodeNoSpace: the replica has no room for the entries. It will say "group up" when it may have.
+	// CodeNoSpace means that the replica has no space for the entries. It announces GroupUp when it
+	// may have space again.
 	CodeNoSpace = FirstFacadeCode + 7
 )
 
-// maxInbound bounds the requests of one group that wait for raft: each replica
-// sends one AppendEntries, one heartbeat, one nudge and one vote at a time, so
-// that more are left over from connections that broke while raft was busy.
+// maxInbound bounds the requests of one group that wait for raft. Each replica sends one
+// AppendEntries, one heartbeat, one commit notice and one vote at a time, so any excess is left
+// over from connections that broke while raft was busy.
 const maxInbound = 64
 
-// unknownGroup is the answer for a group that is not here.
+// unknownGroup returns the response for a group that is not here.
 func unknownGroup(g GroupID) error {
 	return &RemoteError{Code: CodeGroupUnknown, Message: fmt.Sprintf("group %s is not running here", g)}
 }
 
-// serve answers a request of a peer. It returns when raft has answered, when ctx
-// has ended, which is when nobody waits for the answer any more, or when the
-// facade closes: raft may never answer when it shuts down.
+// serve handles a peer's request. It returns when raft has responded, when ctx ends because the
+// peer no longer waits, or when the transport closes, since raft may never respond during its
+// shutdown.
 func (g *GroupTransport) serve(ctx context.Context, method Method, sender raft.ServerID, r *wireReader) ([]byte, error) {
 	if g.inbound.Add(1) > maxInbound {
 		g.inbound.Add(-1)
@@ -58,7 +58,7 @@ func (g *GroupTransport) serve(ctx context.Context, method Method, sender raft.S
 	defer g.inbound.Add(-1)
 	reply, err := g.dispatch(ctx, method, sender, r)
 	if g.ctx.Err() != nil {
-		// Whatever raft has said: the instance may have failed to store it.
+		// Whatever raft responded, the instance may have failed to store it.
 		return nil, unknownGroup(g.config.Group)
 	}
 	return reply, coded(err)
@@ -84,7 +84,7 @@ func (g *GroupTransport) dispatch(ctx context.Context, method Method, sender raf
 	}
 }
 
-// coded gives an error the code by which the peer knows it.
+// coded attaches the wire code to an error.
 func coded(err error) error {
 	for _, known := range []struct {
 		err  error
@@ -103,11 +103,11 @@ func coded(err error) error {
 	return err
 }
 
-// deliver hands a request to raft and returns its answer.
+// deliver hands a request to raft and returns its response.
 func (g *GroupTransport) deliver(ctx context.Context, rpc raft.RPC) (any, error) {
 	answers := make(chan raft.RPCResponse, 1) // raft must not wait for us
 	rpc.RespChan = answers
-	if ctx.Err() != nil { // select would draw lots, were raft ready
+	if ctx.Err() != nil { // if raft were ready too, select would choose at random
 		return nil, ctx.Err()
 	}
 	select {
@@ -127,7 +127,7 @@ func (g *GroupTransport) deliver(ctx context.Context, rpc raft.RPC) (any, error)
 	}
 }
 
-// receiveAppend is a leader's AppendEntries or heartbeat.
+// receiveAppend handles a leader's AppendEntries or heartbeat.
 func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
 	args, form, err := decodeAppend(r, sender)
 	if err != nil {
@@ -167,12 +167,10 @@ func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID
 	return encodeAppendReply(resp), nil
 }
 
-// noteCommitted passes on what an accepted request proves to be committed: the
-// commit index as it was clamped. Raft applies it in a goroutine of its own, and
-// until it has come to that the log would not know what it must refuse to cut. A
-// request that was refused proves nothing, not even where its own term's leader
-// and this log agree; and what a silenced instance accepts may rest on entries that
-// it no longer has.
+// noteCommitted reports what an accepted request proves to be committed: its clamped commit index.
+// Raft applies entries in another goroutine, and until then the log would not know which
+// truncations to reject. A rejected request proves nothing, not even if its term's leader and this
+// log agree. And what a silenced instance accepts may depend on entries that it no longer has.
 func (g *GroupTransport) noteCommitted(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	if g.config.OnCommitted == nil || g.ctx.Err() != nil || !resp.Success || resp.Term != args.Term || args.LeaderCommitIndex == 0 {
 		return
@@ -180,10 +178,10 @@ func (g *GroupTransport) noteCommitted(args *raft.AppendEntriesRequest, resp *ra
 	g.config.OnCommitted(segment.Index(args.LeaderCommitIndex))
 }
 
-// clampCommit bounds the commit index of a request by what the request proves:
-// raft applies up to min(commit index, its own last index) (raft.go:1591), and
-// behind prev+len(entries) its own last entries may be ones that the leader never
-// had. Reproduced: without this a follower applies a divergent suffix.
+// clampCommit bounds a request's commit index by what the request proves. Raft applies up to
+// min(commit index, its own last index) (raft.go:1591), but its entries after prev+len(entries) may
+// be ones that the leader never had. Without the clamp a follower applies a divergent suffix; this
+// has been reproduced.
 func clampCommit(args *raft.AppendEntriesRequest) {
 	if planted.NoCommitClamp {
 		return
@@ -191,9 +189,9 @@ func clampCommit(args *raft.AppendEntriesRequest) {
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.PrevLogEntry+uint64(len(args.Entries)))
 }
 
-// hint replaces the last index in a refusal, if the leader's previous entry is not
-// behind our log, by one up to which the logs surely agree: the leader's raft
-// jumps there instead of stepping back one entry a round trip (replication.go:256).
+// hint replaces the last index in a rejection by one up to which the logs certainly agree, unless
+// the leader's previous entry is past the end of our log. The leader's raft then jumps there,
+// instead of stepping back one entry per round trip (replication.go:256).
 func (g *GroupTransport) hint(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	instance := g.instance()
 	if resp.Success || resp.Term != args.Term || args.PrevLogEntry > resp.LastLog || instance == nil {
@@ -206,7 +204,7 @@ func (g *GroupTransport) hint(args *raft.AppendEntriesRequest, resp *raft.Append
 	resp.LastLog = min(resp.LastLog, agreed)
 }
 
-// receiveVote is a candidate's RequestVote.
+// receiveVote handles a candidate's RequestVote.
 func (g *GroupTransport) receiveVote(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
 	args, err := decodeVote(r, sender)
 	if err != nil {
@@ -225,7 +223,7 @@ func (g *GroupTransport) receiveVote(ctx context.Context, sender raft.ServerID, 
 	return encodeVoteReply(resp.Term, resp.Granted), nil
 }
 
-// receivePreVote is a RequestPreVote of a replica that would like to campaign.
+// receivePreVote handles a RequestPreVote.
 func (g *GroupTransport) receivePreVote(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
 	vote, err := decodeVote(r, sender)
 	if err != nil {
@@ -244,7 +242,7 @@ func (g *GroupTransport) receivePreVote(ctx context.Context, sender raft.ServerI
 	return encodeVoteReply(resp.Term, resp.Granted), nil
 }
 
-// deliverVote is deliver for what is withheld during probation, from a candidate.
+// deliverVote is deliver for a candidate's requests, which probation may withhold.
 func (g *GroupTransport) deliverVote(ctx context.Context, from *raft.RequestVoteRequest, command any) (any, error) {
 	if g.withholds(from.LastLogTerm, from.LastLogIndex) {
 		return nil, ErrVotesWithheld
@@ -256,9 +254,9 @@ func (g *GroupTransport) deliverVote(ctx context.Context, from *raft.RequestVote
 	return answer, err
 }
 
-// receiveSnapshot is a leader's InstallSnapshot. Raft's own way to install one must never run on a
-// partition: it cuts and counts what it should not (docs/internals/raft.md#snapshot-transfer,
-// hashicorp/raft #697).
+// receiveSnapshot handles a leader's InstallSnapshot. Raft's own installation must never run on a
+// partition, because it truncates and counts entries that it should not
+// (docs/internals/raft.md#snapshot-transfer, hashicorp/raft #697).
 func (g *GroupTransport) receiveSnapshot(ctx context.Context, sender raft.ServerID, r *wireReader) ([]byte, error) {
 	args, data, err := decodeSnapshot(r, sender)
 	if err != nil {
@@ -281,7 +279,7 @@ func (g *GroupTransport) receiveSnapshot(ctx context.Context, sender raft.Server
 	return encodeSnapshotReply(resp), nil
 }
 
-// What a facade is to raft, and raft to a facade.
+// The interfaces between a GroupTransport and raft.
 var (
 	_ raft.Transport   = (*GroupTransport)(nil)
 	_ raft.WithPreVote = (*GroupTransport)(nil)

@@ -12,10 +12,10 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// The handshake is three messages of one form: the side that dialled says hello,
-// the other one answers with its own identity and whether it accepts, and the
-// first one gives its verdict in turn. So both sides know why a connection is
-// refused. The side that dialled may send requests right behind its verdict.
+// The handshake is three messages with the same layout. The dialer sends a hello, the acceptor
+// responds with its own identity and whether it accepts, and the dialer confirms whether it accepts
+// in turn. So both sides know why a connection is rejected. The dialer may send requests right
+// after its confirmation.
 //
 //	 0         8         10       12     13      14        15
 //	+---------+---------+--------+------+-------+---------+-------------+
@@ -29,27 +29,27 @@ import (
 //	magic        8    "MILLRACE"
 //	version      u16  protocol version, 1
 //	length       u16  bytes of the whole message, checksum included; at most 512
-//	kind         u8   1 hello, 2 answer, 3 verdict
-//	class        u8   what the connection is for; the answer repeats it
+//	kind         u8   1 hello, 2 response, 3 confirmation
+//	class        u8   what the connection is for; the response repeats it
 //	refusal      u8   0 accepted (or a hello), else the reason
 //	cluster len  u8   at most 64
-//	node         i32  node id
+//	node         i32  node ID
 //	text len     u8   at most 255
 //	reserved     3    zero
 //	incarnation  u64  of the node
 //	instance     u64  random number of this mux: tells a node that meets itself
-//	                  from a second process on a copy of its data folder
-//	cluster           cluster id, empty while none is known
+//	                  from a second process on a copy of its data directory
+//	cluster           cluster ID, empty while none is known
 //	text              the refusal in words
 //	CRC          u32  CRC32C of all bytes before it
 //
-// Magic, version, length and the checksum at the end keep their places in every
-// version, so that a newer peer can be told from garbage and be refused.
+// Magic, version, length and the final checksum keep their positions in every version, so that a
+// newer peer can be distinguished from garbage and rejected.
 const (
 	helloMagic   = "MILLRACE"
 	helloVersion = 1
 	helloPrefix  = 12  // magic, version, length
-	helloFixed   = 40  // up to the cluster id
+	helloFixed   = 40  // up to the cluster ID
 	helloMax     = 512 // no message is longer: one array on the stack of the reader
 
 	maxClusterID   = 64
@@ -63,25 +63,25 @@ const (
 	kindConfirm  = 3
 )
 
-// handshakeTimeout bounds a whole handshake on both sides; what has not told us
-// who it is by then is closed.
+// handshakeTimeout bounds a whole handshake on both sides. A connection that has not identified
+// itself by then is closed.
 const handshakeTimeout = 5 * time.Second
 
-// Refusal is why a handshake was refused. Numbers are part of the protocol.
+// Refusal is why a handshake was rejected. Numbers are part of the protocol.
 type Refusal uint8
 
 // The reasons.
 const (
 	// RefusedCluster is a node of another cluster.
 	RefusedCluster Refusal = 1
-	// RefusedDuplicate is a second node with our own id: another incarnation of
-	// it, or another process on a copy of our data folder.
+	// RefusedDuplicate is a second node with our own ID: another incarnation of it, or another
+	// process on a copy of our data directory.
 	RefusedDuplicate Refusal = 2
 	// RefusedRetired is an incarnation that the metadata has replaced by a later one.
 	RefusedRetired Refusal = 3
 	// RefusedVersion is a protocol version that this node does not know.
 	RefusedVersion Refusal = 4
-	// RefusedNode is a node with another id than the dialling side looked for.
+	// RefusedNode is a node with another id than the dialing side looked for.
 	RefusedNode Refusal = 5
 )
 
@@ -113,7 +113,7 @@ type hello struct {
 	text     string
 }
 
-// append appends the message to dst; cluster and text are cut at their limits.
+// append appends the message to dst; cluster and text are truncated at their limits.
 func (h hello) append(dst []byte) []byte {
 	start := len(dst)
 	cluster, text := h.peer.Cluster, h.text
@@ -146,8 +146,8 @@ func decodeHelloPrefix(b []byte) (version uint16, length int, err error) {
 	return version, length, nil
 }
 
-// decodeHello reads a whole message. One of a newer version comes back with its
-// version alone and no error: it is refused, not garbage.
+// decodeHello decodes a whole message. For a newer version it returns only the version and no
+// error, so that the peer is rejected rather than treated as garbage.
 func decodeHello(b []byte) (hello, error) {
 	version, length, err := decodeHelloPrefix(b)
 	if err != nil {
@@ -186,7 +186,7 @@ func decodeHello(b []byte) (hello, error) {
 	return h, h.check()
 }
 
-// check refuses values that no node sends.
+// check rejects values that no node sends.
 func (h hello) check() error {
 	switch {
 	case h.kind < kindHello || h.kind > kindConfirm:
@@ -222,8 +222,8 @@ func readHello(r io.Reader, kind uint8) (hello, error) {
 	return h, err
 }
 
-// checkIdentity decides whether own accepts the peer that sent h. retired tells
-// incarnations that were replaced.
+// checkIdentity returns why own rejects the peer that sent h, or 0. retired reports whether an
+// incarnation was replaced.
 func checkIdentity(own Identity, instance uint64, h hello, retired func(Peer) bool) (Refusal, string) {
 	peer := h.peer
 	switch {
@@ -241,9 +241,8 @@ func checkIdentity(own Identity, instance uint64, h hello, retired func(Peer) bo
 	return 0, ""
 }
 
-// clientHandshake makes the handshake on a connection that we dialled. want is the node
-// expected there, or anyNode. The peer's identity is returned as soon as it is
-// known, also with an error.
+// clientHandshake runs the handshake on a connection that we dialed. want is the expected node, or
+// anyNode. It returns the peer's identity if that is known, even with an error.
 func (m *Mux) clientHandshake(nc net.Conn, class Class, own Identity, want metadata.NodeID) (Peer, error) {
 	msg := hello{version: helloVersion, kind: kindHello, class: class, peer: own, instance: m.instance}
 	if _, err := nc.Write(msg.append(nil)); err != nil {
@@ -270,7 +269,7 @@ func (m *Mux) clientHandshake(nc net.Conn, class Class, own Identity, want metad
 	return answer.peer, nil
 }
 
-// serverHandshake makes the handshake on a connection that was accepted.
+// serverHandshake runs the handshake on an accepted connection.
 func (m *Mux) serverHandshake(nc net.Conn, own Identity) (Peer, Class, error) {
 	h, err := readHello(nc, kindHello)
 	if err != nil {

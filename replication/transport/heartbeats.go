@@ -12,58 +12,58 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// An idle group costs its heartbeats and nothing else. So they are rarer than raft would have them,
-// and those of many groups to a peer travel in one message
-// (docs/internals/transport.md#heartbeats): each by itself would cost both sides a goroutine, a
-// place in the tables of calls, and most of a system call.
+// Heartbeats are the only cost of an idle group. So they are sent less often than raft would, and
+// those of many groups to one peer share a message (docs/internals/transport.md#heartbeats). Sent
+// alone, each would cost both sides a goroutine, an entry in the call table, and most of a system
+// call.
 //
-//	raft's heartbeat goroutines ──> Heartbeats ── one message a tick ──> Router ──> each facade's raft
+//	raft's heartbeat goroutines ─> Heartbeats ─ one message a tick ─> Router ─> each group's raft
 //
-// Raft sends one at a fifth of the followers' time-out after the last at the latest, and
-// cannot be told to wait longer, but its call can: until the tick of its group, which comes
-// once in a period. The groups are spread over the ticks, since raft's goroutines on both
-// sides have to run for each: thousands at once would hold up everything else.
+// Raft sends a heartbeat at most a fifth of the followers' timeout after the last one, and cannot
+// be configured to wait longer. But its call can block until the group's tick, which comes once per
+// period. The groups are spread over the ticks, because each heartbeat runs raft's goroutines on
+// both sides, and thousands at once would delay everything else.
 //
-// The peer's answer waits for no group for long. One whose raft is busy, or that is not
-// there, is left out of it, and its heartbeat is sent once more, by itself: that waits as
-// long as it must, and has its own error.
+// The peer's response waits only briefly for each group. A group that is absent, or whose raft is
+// busy, is left out, and its heartbeat is resent by itself. That call waits as long as needed and
+// has its own error.
 
 const (
 	// heartbeatTick is the time between two messages to a peer, if the period is longer.
 	heartbeatTick = 250 * time.Millisecond
-	// maxHeartbeats bounds those of one message.
+	// maxHeartbeats bounds the heartbeats in one message.
 	maxHeartbeats = 4096
-	// heartbeatGrace is how long the answer to a message waits for the groups.
+	// heartbeatGrace is how long the response to a message waits for the groups.
 	heartbeatGrace = 10 * time.Millisecond
 )
 
-// Heartbeats gathers the heartbeats that the groups of a node send. All methods may be
-// called concurrently.
+// Heartbeats batches the heartbeats that the groups of a node send. It is safe for concurrent use.
 type Heartbeats struct {
 	network  Network
 	tick     time.Duration
-	interval time.Duration // the longest between two of a group, if all is well
+	interval time.Duration // the longest normal gap between a group's heartbeats
 	begun    time.Time
 	ctx      context.Context
 	cancel   context.CancelFunc
 	work     sync.WaitGroup
 
 	mu      sync.Mutex
-	waiting []map[metadata.NodeID][]heartbeat // by the ticks of a period
-	timer   *time.Timer                       // runs while some wait
-	next    int64                             // the tick at which it ends
+	waiting []map[metadata.NodeID][]heartbeat // indexed by tick within the period
+	timer   *time.Timer                       // runs while heartbeats wait
+	next    int64                             // the tick at which the timer fires
 }
 
-// heartbeat is one that waits for its message, and then for its answer.
+// heartbeat is one heartbeat that waits for its message, and then for its response.
 type heartbeat struct {
 	ctx      context.Context // ends when it may not be sent any more
 	body     []byte          // of an AppendEntries
-	response chan []byte     // capacity 1; nil says that there was none
+	response chan []byte     // capacity 1; nil means no response
 }
 
-// NewHeartbeats sends those of each group once in a period, for instances of raft with a
-// HeartbeatTimeout. Their followers are to hear two in that time, and their leaders to have
-// answers to one in their lease. It must be closed.
+// NewHeartbeats returns a batcher that sends each group's heartbeat once per period, for raft
+// instances whose HeartbeatTimeout is timeout. Choose period so that followers get two heartbeats
+// within the timeout, and leaders get responses to one within their lease. The caller must close
+// it.
 func NewHeartbeats(network Network, timeout, period time.Duration) *Heartbeats {
 	ctx, cancel := context.WithCancel(context.Background())
 	ticks := max(1, int(period/heartbeatTick))
@@ -71,7 +71,7 @@ func NewHeartbeats(network Network, timeout, period time.Duration) *Heartbeats {
 		ctx: ctx, cancel: cancel, waiting: make([]map[metadata.NodeID][]heartbeat, ticks)}
 }
 
-// Close ends what is under way; heartbeats are sent one by one after that.
+// Close cancels the messages in flight. Later heartbeats are sent individually.
 func (h *Heartbeats) Close() {
 	h.mu.Lock()
 	h.cancel()
@@ -86,13 +86,13 @@ func (h *Heartbeats) Close() {
 	h.work.Wait()
 }
 
-// place is the tick of a group in each period. Partitions of one topic, and topics of one
-// partition, are spread.
+// place returns a group's tick within the period. It spreads both the partitions of one topic, and
+// topics with one partition.
 func (h *Heartbeats) place(group GroupID) int {
 	return int((uint64(uint32(group.Partition)) + binary.BigEndian.Uint64(group.Topic[:])) % uint64(len(h.waiting)))
 }
 
-// send returns the answer to a heartbeat, or nil if it must be sent by itself.
+// send returns the response to a heartbeat, or nil if it must be sent by itself.
 func (h *Heartbeats) send(ctx context.Context, node metadata.NodeID, group GroupID, body []byte) []byte {
 	b, place := heartbeat{ctx: ctx, body: body, response: make(chan []byte, 1)}, h.place(group)
 	h.mu.Lock()
@@ -114,7 +114,7 @@ func (h *Heartbeats) send(ctx context.Context, node metadata.NodeID, group Group
 	}
 }
 
-// armLocked has the timer end at the next tick for which some wait, from next on.
+// armLocked sets the timer to the first tick, from next on, that has waiting heartbeats.
 func (h *Heartbeats) armLocked(next int64) {
 	ticks := int64(len(h.waiting))
 	end := next + ticks
@@ -132,20 +132,20 @@ func (h *Heartbeats) armLocked(next int64) {
 	}
 }
 
-// flush sends those that waited for this tick, and for others that have passed: where the
-// processor is busy, the timer may be late.
+// flush sends the heartbeats of this tick and of any missed ticks, since the timer may be late on a
+// busy processor.
 func (h *Heartbeats) flush() {
 	defer h.work.Done()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.timer = nil
 	now, ticks := int64(time.Since(h.begun)/h.tick), int64(len(h.waiting))
-	for next := max(h.next, now-ticks+1); next <= now; next++ { // at most a period of them
+	for next := max(h.next, now-ticks+1); next <= now; next++ { // at most one period
 		h.sendLocked(int(next % ticks))
 	}
 	h.next = max(h.next, now+1)
 	if h.ctx.Err() == nil {
-		h.armLocked(h.next) // which may have begun by now: skipped, its groups would wait for a whole period
+		h.armLocked(h.next) // it may have begun by now; skipping it would delay a whole period
 	}
 }
 
@@ -153,14 +153,15 @@ func (h *Heartbeats) flush() {
 func (h *Heartbeats) sendLocked(place int) {
 	for node, all := range h.waiting[place] {
 		delete(h.waiting[place], node)
-		all = slices.DeleteFunc(all, func(b heartbeat) bool { return b.ctx.Err() != nil }) // nobody waits
+		// Their callers gave up.
+		all = slices.DeleteFunc(all, func(b heartbeat) bool { return b.ctx.Err() != nil })
 		for part := range slices.Chunk(all, maxHeartbeats) {
 			h.work.Go(func() { h.exchange(node, part) })
 		}
 	}
 }
 
-// exchange sends one message and hands the answers out.
+// exchange sends one message and distributes the responses.
 func (h *Heartbeats) exchange(node metadata.NodeID, sent []heartbeat) {
 	bodies := make([][]byte, len(sent))
 	for i, b := range sent {
@@ -168,7 +169,7 @@ func (h *Heartbeats) exchange(node metadata.NodeID, sent []heartbeat) {
 	}
 	var answers [][]byte
 	if reply, err := h.network.Call(h.ctx, node, Control, MethodHeartbeats, encodeHeartbeats(bodies)); err == nil {
-		answers, _ = decodeHeartbeats(reply) // what cannot be read is no answer
+		answers, _ = decodeHeartbeats(reply) // an undecodable response counts as none
 	}
 	for i, b := range sent {
 		if i < len(answers) && len(answers[i]) > 0 {
@@ -180,7 +181,7 @@ func (h *Heartbeats) exchange(node metadata.NodeID, sent []heartbeat) {
 }
 
 // encodeHeartbeats writes the bodies of at most maxHeartbeats AppendEntries, or of their
-// answers, of which some may be empty.
+// responses, of which some may be empty.
 func encodeHeartbeats(bodies [][]byte) []byte {
 	size := 1 + 4
 	for _, body := range bodies {
@@ -193,7 +194,8 @@ func encodeHeartbeats(bodies [][]byte) []byte {
 	return b
 }
 
-// decodeHeartbeats reads them; they alias b. Its error is ErrMalformed.
+// decodeHeartbeats returns the inverse of encodeHeartbeats. The bodies alias b. Errors wrap
+// ErrMalformed.
 func decodeHeartbeats(b []byte) ([][]byte, error) {
 	r := &wireReader{rest: b}
 	r.version()
@@ -206,8 +208,8 @@ func decodeHeartbeats(b []byte) ([][]byte, error) {
 	return bodies, r.end()
 }
 
-// handleHeartbeats answers a peer's heartbeats: all are with their groups before the
-// first answer is waited for.
+// handleHeartbeats handles a peer's batch of heartbeats. It hands all of them to their groups
+// before it waits for the first response.
 func (r *Router) handleHeartbeats(req *Request) {
 	bodies, err := decodeHeartbeats(req.Body)
 	if err != nil {
@@ -243,7 +245,7 @@ func (r *Router) handleHeartbeats(req *Request) {
 	req.Reply(encodeHeartbeats(replies))
 }
 
-// offer hands a heartbeat to its group's raft, if that waits for something to do.
+// offer hands a heartbeat to its group's raft, if that is idle.
 func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCResponse) {
 	message := &wireReader{rest: body}
 	e := readEnvelope(message)
@@ -267,8 +269,7 @@ func (r *Router) offer(from Peer, body []byte) (*GroupTransport, chan raft.RPCRe
 	}
 }
 
-// heartbeatReply is raft's answer on its way back, nil where it does not count, see
-// serve.
+// heartbeatReply encodes raft's response, or returns nil if it must not count; see serve.
 func (g *GroupTransport) heartbeatReply(answer raft.RPCResponse) []byte {
 	resp, ok := answer.Response.(*raft.AppendEntriesResponse)
 	if !ok || answer.Error != nil || g.ctx.Err() != nil {

@@ -7,35 +7,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// holdReason is why a call is held.
+// holdReason says why a call is held.
 type holdReason struct {
-	// unknown: the peer answered that it has no such replica. Else it is down.
+	// unknown is set if the peer responded that it has no such replica. Otherwise the peer is down.
 	unknown bool
-	// full: it has the replica, without space. That is waited for in the same way, but still
-	// follows: its leader goes on serving reads.
+	// full is set if the peer has the replica but no space. The call waits in the same way, but the
+	// replica still counts as a follower, so its leader keeps serving reads.
 	full bool
-	// announced is how often the replica had said "group up" before the call was
-	// sent. The announcement and the answer travel on different connections: one
-	// that arrived in between is the reason to try again at once, and waiting for
-	// the next one could be for ever.
+	// announced is the number of the replica's GroupUp announcements before the call was sent.
+	// Announcements and responses travel on different connections. One that arrived in between
+	// calls for an immediate retry, because waiting for the next could take forever.
 	announced uint64
 }
 
-// unknownRecheck is how long a call waits for the "group up" of a replica on a
-// node that is up before it looks again without: an announcement may be lost
-// with the call that carries it.
+// unknownRecheck is how long a call waits for a GroupUp from a node that is up before it retries
+// anyway, since an announcement may be lost.
 const unknownRecheck = 10 * time.Second
 
-// hold waits until the peer is up again and, where that was the trouble, the
-// replica has said that it knows the group. Without it each failed AppendEntries
-// would double a sleep of raft's of up to 10.24 s that nothing can end
-// (replication.go:207), and a broker that comes back would get its first entry
-// after that.
+// hold waits until the peer is up again and, if it did not know the group, until the replica has
+// announced GroupUp. Without this, each failed AppendEntries would double raft's uninterruptible
+// backoff, up to 10.24 s (replication.go:207), and a returning broker would get its first entry
+// only after that.
 //
-// It ends with an error when the replica is no longer a member (raft cannot stop
-// a replication goroutine that sits in a call) or ctx ends: then this instance
-// no longer leads, or the facade is closed. There is no time limit. It reports
-// whether it had to wait.
+// It fails when the replica is no longer a member, because raft cannot stop a replication goroutine
+// that is blocked in a call. It also fails when ctx ends, which means that this instance no longer
+// leads or the transport is closed. There is no timeout. It reports whether it had to wait.
 func (g *GroupTransport) hold(ctx context.Context, p *replica, gone holdReason) (waited bool, err error) {
 	g.mu.Lock()
 	g.waiters++
@@ -57,7 +53,7 @@ func (g *GroupTransport) hold(ctx context.Context, p *replica, gone holdReason) 
 		case !g.isMember(p.id):
 			return waited, ErrPeerLeft
 		case !g.config.Network.Up(p.node):
-			gone, recheck = holdReason{}, nil // when it is back, that is reason enough
+			gone, recheck = holdReason{}, nil // when it returns, that is enough to retry
 		case gone.unknown && announced == gone.announced:
 			if recheck == nil {
 				timer := time.NewTimer(unknownRecheck)
@@ -76,7 +72,7 @@ func (g *GroupTransport) hold(ctx context.Context, p *replica, gone holdReason) 
 	}
 }
 
-// wakeLocked lets the held calls look again.
+// wakeLocked wakes the held calls.
 func (g *GroupTransport) wakeLocked() {
 	if g.waiters > 0 {
 		close(g.changed)
@@ -84,8 +80,8 @@ func (g *GroupTransport) wakeLocked() {
 	}
 }
 
-// peersChanged lets the held calls look again, after a node went up or down, and has
-// the followers that are back hear what was committed meanwhile.
+// peersChanged wakes the held calls after a node went up or down, and tells returning followers
+// what was committed meanwhile.
 func (g *GroupTransport) peersChanged() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -93,8 +89,9 @@ func (g *GroupTransport) peersChanged() {
 	for _, p := range g.replicas {
 		switch up := g.config.Network.Up(p.node); {
 		case !up:
-			p.progress.match.Away = true // an idle leader would not ask it before the next heartbeat
-		case p.progress.match.Away: // it is back, and a nudge tells with what
+			// An idle leader would not notice before the next heartbeat.
+			p.progress.match.Away = true
+		case p.progress.match.Away: // it is back; a commit notice finds out what it has
 			p.progress.commit = 0
 		}
 		g.rearmLocked(p)
@@ -102,24 +99,24 @@ func (g *GroupTransport) peersChanged() {
 	g.checkMajorityLocked()
 }
 
-// groupUp notes that a replica has said that its instance has started. Replicas
-// that this facade never called are not waited for.
+// groupUp records a replica's announcement that its instance has started. It ignores replicas that
+// this transport never called.
 func (g *GroupTransport) groupUp(replica raft.ServerID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p := g.replicas[replica]; p != nil {
 		p.announced++
 		p.unknown = false
-		// A new instance knows of nothing that it is committed, nor of a leader: the
-		// nudge tells it both, whatever the one before it knew.
+		// A new instance knows neither the commit index nor the leader, whatever its predecessor
+		// knew. A commit notice tells it both.
 		p.progress.commit = 0
 		g.rearmLocked(p)
 		g.wakeLocked()
 	}
 }
 
-// campaigned notes that a follower stands for election. If it does not win, it is in a later
-// term, and follows this leader no more: the nudge finds out.
+// campaigned records that a follower is running for election. If it loses, it is in a later term
+// and no longer follows this leader, which a commit notice finds out.
 func (g *GroupTransport) campaigned(replica raft.ServerID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -129,21 +126,21 @@ func (g *GroupTransport) campaigned(replica raft.ServerID) {
 	}
 }
 
-// announcements is how often the replica has said "group up" so far.
+// announcements returns how often the replica has announced GroupUp.
 func (g *GroupTransport) announcements(p *replica) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return p.announced
 }
 
-// isMember reports whether the replica is in the latest configuration; before
-// Bind, raft is believed.
+// isMember reports whether the replica is in the latest configuration. Before Bind it trusts raft
+// and reports true.
 func (g *GroupTransport) isMember(id raft.ServerID) bool {
 	_, member := g.suffrage(id)
 	return member || g.instance() == nil
 }
 
-// suffrage is the role of a replica in the latest configuration.
+// suffrage returns the role of a replica in the latest configuration.
 func (g *GroupTransport) suffrage(id raft.ServerID) (raft.ServerSuffrage, bool) {
 	instance := g.instance()
 	if instance == nil {

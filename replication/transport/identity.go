@@ -22,7 +22,7 @@ type GroupID struct {
 	Partition int32
 }
 
-// String is "metadata" or the topic id and the partition, as in folder names.
+// String is "metadata" or the topic ID and the partition, as in directory names.
 func (g GroupID) String() string {
 	if g == (GroupID{}) {
 		return "metadata"
@@ -33,15 +33,15 @@ func (g GroupID) String() string {
 // ErrServerID is returned by ParseServerID for text that ServerID did not make.
 var ErrServerID = errors.New("transport: server id is not NODE/INCARNATION")
 
-// maxServerID bounds the text of a server id on the wire: ten digits, a slash
-// and sixteen hexadecimal digits, and some room.
+// maxServerID bounds the text of a server ID on the wire: ten digits, a slash and sixteen
+// hexadecimal digits, and some room.
 const maxServerID = 64
 
-// ServerID is raft's ServerID and, byte for byte, its ServerAddress of one replica:
-// "node/incarnation", as in "3/00c0ffee00c0ffee". A replica that lost its disk has another
-// incarnation, hence is another server: it can neither vote nor acknowledge as the one that forgot
-// (docs/internals/repair.md#replica-identity). Network addresses are in the metadata only; the mux
-// finds the node by its number.
+// ServerID returns a replica's raft ServerID, which is also its ServerAddress: "node/incarnation",
+// as in "3/00c0ffee00c0ffee". A replica that lost its disk has a new incarnation and is thus
+// another server, so it can neither vote nor acknowledge as its former self
+// (docs/internals/repair.md#replica-identity). Network addresses are stored only in the metadata;
+// the mux finds a node by its number.
 func ServerID(node metadata.NodeID, incarnation uint64) raft.ServerID {
 	return raft.ServerID(fmt.Sprintf("%d/%016x", node, incarnation))
 }
@@ -52,7 +52,7 @@ func ParseServerID(id raft.ServerID) (node metadata.NodeID, incarnation uint64, 
 	n, nodeErr := strconv.ParseInt(number, 10, 32)
 	incarnation, hexErr := strconv.ParseUint(digits, 16, 64)
 	node = metadata.NodeID(n)
-	// The one text that ServerID makes of the two, without making it: this runs for each
+	// Accept only the text that ServerID would produce, without formatting it: this runs for each
 	// message.
 	canonical := len(digits) == 16 && !strings.ContainsAny(digits, "ABCDEF") &&
 		(number == "0" || number != "" && number[0] >= '1' && number[0] <= '9')

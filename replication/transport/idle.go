@@ -6,27 +6,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// After each CommitTimeout raft asks every follower again, also where nothing has happened
-// since. That is worth having: whatever went wrong before is tried again then, a follower
-// that lost what it had acknowledged is found out, and a leader that was replaced hears of
-// it. But with thousands of groups that nobody writes to it would be what a node does most.
+// After each CommitTimeout raft sends every follower an AppendEntries, even if nothing has
+// happened. That is useful: it retries whatever failed before, exposes a follower that lost what it
+// acknowledged, and tells a deposed leader. But with thousands of idle groups it would be most of a
+// node's work.
 //
-// So a follower is asked only if it has something to learn. One that holds the leader's last
-// entry, has heard that it is committed and accepts the heartbeats would say what it said the
-// last time, and raft gets that answer here. Whatever changes that, a refused heartbeat, a
-// replica that is gone or has started again, a connection that was lost, has the next
-// question sent.
+// So the request is sent only if the follower has something to learn. A follower that holds the
+// leader's last entry, knows that it is committed, and accepts heartbeats would repeat its last
+// response, so raft is given that response locally. Anything that changes this (a rejected
+// heartbeat, a replica that is gone or has restarted, a lost connection) causes the next request to
+// be sent.
 //
-// Raft takes the answer for a contact with the follower, and counts the leader's lease from
-// it. A leader that was cut off would lead for longer by the time since the follower was
-// heard in truth, so that must be short: maxSilence.
+// Raft counts the response as contact with the follower, and renews the leader's lease from it. A
+// partitioned leader would keep leading for as much longer as the real last contact is old, so that
+// time must be short: maxSilence.
 
-// maxSilence is for how long nothing may have come from a node for which an answer is given:
-// five pings.
+// maxSilence is how long a node may have been silent for a local response to be given on its
+// behalf: five pings.
 const maxSilence = 5 * pingInterval
 
-// respondForIdle answers an AppendEntries for a follower that has nothing to learn from it, and
-// reports whether it did.
+// respondForIdle responds locally to an AppendEntries from which the follower would learn nothing,
+// and reports whether it did.
 func (g *GroupTransport) respondForIdle(p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	if g.config.Heartbeats == nil || len(args.Entries) > 0 || g.config.Network.Silence(p.node) > maxSilence {
 		return false
@@ -42,16 +42,16 @@ func (g *GroupTransport) respondForIdle(p *replica, args *raft.AppendEntriesRequ
 	return true
 }
 
-// knows reports whether the follower was there when it was last asked, has acknowledged an
-// entry as its last, and has heard up to there what is committed. One that has started again
-// has heard nothing, see groupUp.
+// knows reports whether the follower was reachable at the last request, has acknowledged last as
+// its last entry, and knows the commit index up to there. A restarted follower knows nothing; see
+// groupUp.
 func (pr *progress) knows(last, commit uint64) bool {
 	return !pr.match.Away && uint64(pr.match.Index) == last && pr.commit >= min(commit, last)
 }
 
-// noteContact takes an answer that says nothing about a log, a heartbeat's. But a follower
-// that lacked nothing, and has not started again since, still lacks nothing: it stays in
-// sync without being asked.
+// noteContact records a response that says nothing about a log, such as a heartbeat's. A follower
+// that was fully caught up and has not restarted is still caught up, so it stays in sync without
+// further requests.
 func (g *GroupTransport) noteContact(p *replica, term uint64, resp *raft.AppendEntriesResponse) {
 	g.update(p, term, func(pr *progress, now time.Time) {
 		if !resp.Success || resp.Term != term {
@@ -64,7 +64,7 @@ func (g *GroupTransport) noteContact(p *replica, term uint64, resp *raft.AppendE
 		pr.accepted, p.unknown = now, false
 		instance := g.instance()
 		switch {
-		case pr.match.Away: // it is back, and a nudge tells with what
+		case pr.match.Away: // it is back; a commit notice finds out what it has
 			pr.commit = 0
 			g.rearmLocked(p)
 		case instance != nil && pr.knows(uint64(pr.match.Index), instance.CommitIndex()):

@@ -8,10 +8,9 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// RaftType is the raft entry type under which raft sees a frame of the log.
-// Raft's own three kinds keep their meaning; everything else, kinds unknown to
-// this version included, is a command, so that the state machine decides about
-// it and raft does not panic on it.
+// RaftType returns the raft entry type under which raft sees a frame of the log. Raft's own three
+// kinds keep their meaning; everything else, kinds unknown to this version included, is a command,
+// so that the state machine decides about it and raft does not panic on it.
 func RaftType(kind segment.Kind) raft.LogType {
 	switch kind {
 	case segment.KindNoop:
@@ -25,9 +24,9 @@ func RaftType(kind segment.Kind) raft.LogType {
 	}
 }
 
-// SegmentKind is the kind of internal frame in which the log keeps an entry that
-// raft itself made. A command has no kind of its own, its data is a whole frame
-// that says it; for that and for raft's deprecated types there is an error.
+// SegmentKind returns the kind of internal frame in which the log stores an entry that raft itself
+// created. It fails for raft's deprecated types, and for a command, whose data is a whole frame
+// with its own kind.
 func SegmentKind(t raft.LogType) (segment.Kind, error) {
 	switch t {
 	case raft.LogNoop:
@@ -41,9 +40,9 @@ func SegmentKind(t raft.LogType) (segment.Kind, error) {
 	}
 }
 
-// internalFrame is the frame of an entry that raft made: a function of kind, next
-// offset, content and term alone, so that every replica stores equal bytes though
-// raft carries only the content.
+// internalFrame returns the frame of an entry that raft made: a function of kind, next offset,
+// content and term alone, so that every replica stores equal bytes though raft carries only the
+// content.
 func internalFrame(kind segment.Kind, next segment.Offset, term segment.Term, content []byte) []byte {
 	frame := segment.EncodeInternal(kind, next, content)
 	segment.Stamp(frame, next, term)

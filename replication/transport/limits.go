@@ -10,27 +10,27 @@ import (
 	"time"
 )
 
-// What a peer may cost depends on what is known of it. The port authenticates
-// nobody, but it does not lend a stranger what a member needs.
+// trustLevel says how much is known about a peer, which limits what the peer may cost. The port
+// does not authenticate, but an unknown peer cannot take the resources that members need.
 //
-//	standing    who                                    connections    body of a request  memory
-//	stranger    has not finished its handshake         128, for 5 s   none               512 bytes
-//	newcomer    names no cluster (or we know none),    64             256 KiB            32 KiB
-//	            or calls an address
-//	claimant    names our cluster, but the metadata    96             MaxFrame           4 MiB
-//	            does not know its incarnation
-//	registered  its incarnation is in the metadata     1 a class      MaxFrame           PeerMemory
+//	level         who                               connections   request body  memory
+//	(handshaking) has not finished its handshake    128, for 5 s  none          512 bytes
+//	anonymous     names no cluster (or we know      64            256 KiB       32 KiB
+//	              none), or calls an address
+//	unregistered  names our cluster, but its        96            MaxFrame      4 MiB
+//	              incarnation is not in the metadata
+//	registered    its incarnation is in the         1 per class   MaxFrame      PeerMemory
+//	              metadata
 //
-// Memory is what one connection's requests may hold while they are handled
-// (Config.PeerMemory). While bodies arrive, each connection may hold unbudgetedBody,
-// and what is larger shares a budget with the connections of the same class and
-// standing: an append never waits for a claimant or a segment file, nor a vote for
-// an append. One connection has one body under way, and one that is too slow is
-// closed, so the budget comes round.
+// Memory is what one connection's requests may hold while they are handled (Config.PeerMemory).
+// While bodies arrive, each connection may hold unbudgetedBody. Larger bodies share a budget with
+// the connections of the same class and level, so an append never waits for an unregistered peer or
+// a segment file, nor a vote for an append. A connection receives one body at a time and is closed
+// if that is too slow, so the budget always frees up.
 //
-// When a limit of connections is reached, the host that has most of them loses its
-// oldest: a flood closes its own connections first, and never those of members,
-// which nothing here counts.
+// When a connection limit is reached, the host with the most connections loses its oldest. So a
+// flood closes its own connections first, and never those of members, which these limits do not
+// count.
 type trustLevel uint8
 
 const (
@@ -42,27 +42,26 @@ const (
 const (
 	// maxHandshakes is how many accepted connections may be in their handshake.
 	maxHandshakes = 128
-	// maxAnonymous and maxUnregistered are how many accepted connections of them may
-	// stand. 96 are three classes of 32 nodes: a node that has joined and has not
-	// caught up knows nobody's incarnation.
+	// maxAnonymous and maxUnregistered bound the accepted connections at those levels. 96 is three
+	// classes for 32 nodes: a node that has joined but not caught up knows no peer's incarnation.
 	maxAnonymous    = 64
 	maxUnregistered = 96
 
-	// anonymousFrame is the largest body that a newcomer and we may send each
-	// other; package replication's introductions are at most as long.
+	// anonymousFrame is the largest body sent to or from an anonymous peer. The start-up messages
+	// of package replication fit within it.
 	anonymousFrame = 256 << 10
-	// anonymousMemory is Config.PeerMemory of a newcomer: eight requests.
+	// anonymousMemory is Config.PeerMemory for an anonymous peer: eight requests.
 	anonymousMemory = 8 * requestOverhead
-	// unregisteredMemory is Config.PeerMemory of a claimant, if that is not less.
+	// unregisteredMemory caps Config.PeerMemory for an unregistered peer.
 	unregisteredMemory = 4 << 20
 
-	// memberRecvBodies and unregisteredRecvBodies are how many bodies of the largest size
-	// may arrive at the same time in one class.
+	// memberRecvBodies and unregisteredRecvBodies are how many bodies of the maximum size may
+	// arrive concurrently in one class.
 	memberRecvBodies       = 2
 	unregisteredRecvBodies = 1
 
-	// recvGrace and minRecvRate bound how long a body above unbudgetedBody may take
-	// to arrive: so long, and a second for so many bytes.
+	// recvGrace and minRecvRate bound how long a body above unbudgetedBody may take to arrive:
+	// recvGrace, plus one second per minRecvRate bytes.
 	recvGrace   = 30 * time.Second
 	minRecvRate = 256 << 10
 )
@@ -70,11 +69,11 @@ const (
 // limits is what a connection may cost.
 type limits struct {
 	frame       int   // largest body in bytes, in both directions
-	memory      int64 // of requests being handled and of answers, in bytes
-	connections int   // of this standing that may stand
+	memory      int64 // of requests being handled and of responses, in bytes
+	connections int   // most connections at this trust level
 }
 
-// limitsOf is what connections of a standing may cost.
+// limitsOf returns the limits for connections at a trust level.
 func (m *Mux) limitsOf(s trustLevel) limits {
 	frame, memory := m.config.MaxFrame, m.config.PeerMemory
 	switch s {
@@ -86,15 +85,16 @@ func (m *Mux) limitsOf(s trustLevel) limits {
 	return limits{frame: frame, memory: memory}
 }
 
-// handshakeTrust is the standing that a handshake gives, the same on both sides.
+// handshakeTrust returns the trust level that a handshake establishes. It is the same on both
+// sides.
 func handshakeTrust(own Identity, peer Peer, class Class) trustLevel {
 	if class == probe || own.Cluster == "" || peer.Cluster == "" {
 		return anonymous
 	}
-	return unregistered // else the handshake would have been refused
+	return unregistered // a different cluster would have been rejected
 }
 
-// trust is what is known of an accepted connection's peer by now.
+// trust returns the current trust level of an accepted connection's peer.
 func (c *conn) trust() trustLevel {
 	if c.member.Load() {
 		return registered
@@ -102,7 +102,7 @@ func (c *conn) trust() trustLevel {
 	return handshakeTrust(c.own, c.peer, c.class)
 }
 
-// promoteLocked makes a claimant whose incarnation the metadata has a member.
+// promoteLocked makes an unregistered peer registered, if the metadata has its incarnation.
 func (m *Mux) promoteLocked(c *conn) {
 	if c.dialed || c.trust() != unregistered || m.current[c.peer.Node] != c.peer.Incarnation {
 		return
@@ -111,9 +111,9 @@ func (m *Mux) promoteLocked(c *conn) {
 	c.budget.raise(m.limitsOf(registered).memory)
 }
 
-// tooLarge is the error of a request that the peer would close the connection for.
-// One that only our not knowing each other's cluster yet forbids counts as not
-// sent: the connection is made anew once both do.
+// tooLarge returns the error for a request that would make the peer close the connection. If the
+// only reason is that the two do not know each other's cluster yet, it counts as not sent: the
+// connection is redialed once both do.
 func (c *conn) tooLarge(size int64) error {
 	err := fmt.Errorf("%w: a request of %d bytes to a node that names no cluster", ErrTooLarge, size)
 	if c.class == probe {
@@ -122,10 +122,10 @@ func (c *conn) tooLarge(size int64) error {
 	return downError(err)
 }
 
-// recvBudgets are the budgets of the bodies above unbudgetedBody that arrive, by class.
+// recvBudgets holds the memory budgets for incoming bodies above unbudgetedBody, by class.
 type recvBudgets struct{ members, unregistered [classes]*budget }
 
-// newRecvBudgets is the budgets for bodies of at most maxFrame bytes.
+// newRecvBudgets returns the budgets for bodies of at most maxFrame bytes.
 func newRecvBudgets(maxFrame int) recvBudgets {
 	var r recvBudgets
 	for class := range classes {
@@ -135,7 +135,7 @@ func newRecvBudgets(maxFrame int) recvBudgets {
 	return r
 }
 
-// of is the budget of a connection that takes bodies above unbudgetedBody.
+// of returns the budget for a connection's bodies above unbudgetedBody.
 func (r *recvBudgets) of(c *conn) *budget {
 	if c.member.Load() {
 		return r.members[c.class]
@@ -143,10 +143,9 @@ func (r *recvBudgets) of(c *conn) *budget {
 	return r.unregistered[c.class]
 }
 
-// receiveBody reads the body of a request. Beyond unbudgetedBody it waits for all the
-// memory it will need, not for a part: two that held parts could wait for each
-// other. What it waits for depends on nothing but bytes on their way, and those
-// that hold it up must come in time.
+// receiveBody reads the body of a request. Beyond unbudgetedBody it waits for all the memory that
+// it will need at once, because two readers that each held a part could deadlock. The wait depends
+// only on other bodies in transit, which have a deadline.
 func (c *conn) receiveBody(r *bufio.Reader, h frameHeader) ([]byte, error) {
 	size := int64(h.length)
 	var shared *budget // once claimed
@@ -172,11 +171,11 @@ func (c *conn) receiveBody(r *bufio.Reader, h frameHeader) ([]byte, error) {
 	return body, c.net.SetReadDeadline(time.Time{})
 }
 
-// wait takes n bytes of a budget; its error is that of a connection which ended.
+// wait acquires n bytes from a budget. It fails only if the connection ends.
 func (c *conn) wait(b *budget, n int64) error {
 	c.stalled.Store(true)
 	ok := b.acquire(n, c.done)
-	c.noteHeard() // before stalled falls: the wait was not silence
+	c.noteHeard() // before stalled is cleared: the wait was not silence
 	c.stalled.Store(false)
 	if !ok {
 		return c.err
@@ -190,7 +189,7 @@ type origin struct {
 	order uint64 // of arrival, from 1
 }
 
-// hostOf is the host of a connection's other end.
+// hostOf returns the host of a connection's other end.
 func hostOf(nc net.Conn) string {
 	address := nc.RemoteAddr()
 	if address == nil {
@@ -203,8 +202,8 @@ func hostOf(nc net.Conn) string {
 	return host
 }
 
-// pickEviction picks the connection that is closed for a new one: the oldest of the
-// host that has most of them.
+// pickEviction returns the connection to close for a new one: the oldest of the host that has the
+// most.
 func pickEviction[K any](all iter.Seq2[K, origin]) (victim K) {
 	held := map[string]int{}
 	for _, e := range all {

@@ -10,25 +10,24 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// Liveness is what a mux has seen of another node's process
-// (docs/internals/failover.md#failure-detection). It is one node's view: a link may be broken and
-// the node be well, so that nobody may be deposed for it before others were asked.
+// Liveness is a mux's view of another node's process
+// (docs/internals/failover.md#failure-detection). It is only one node's view: a link may be broken
+// while the node is fine, so no leader may be deposed on it before other nodes are asked.
 type Liveness uint8
 
 const (
-	// Present is a node that is heard, or was until a moment ago, or that this mux
-	// has not known for long enough to miss.
+	// Present means that the node was heard from recently, or has not been known long enough to be
+	// missed.
 	Present Liveness = iota
-	// Gone is a process that has ended: its connections broke, and nobody listens
-	// at its address.
+	// Gone means that the process has ended: its connections broke, and its address refuses
+	// connections.
 	Gone
-	// Silent is a node of which nothing was heard on any control connection for
-	// longer than its frames usually take, and for a second at least: a machine or
-	// a link that is down, or a process that is stopped.
+	// Silent means that nothing has arrived on any control connection for unusually long, and for
+	// at least a second. The machine or a link is down, or the process is stopped.
 	Silent
 )
 
-// String names the verdict in logs.
+// String returns the name used in logs.
 func (v Liveness) String() string {
 	switch v {
 	case Present:
@@ -42,19 +41,18 @@ func (v Liveness) String() string {
 }
 
 const (
-	// silenceFloor is the least silence after which a node counts as silent: ten
-	// pings that did not come.
+	// silenceFloor is the shortest silence after which a node counts as Silent: ten missed pings.
 	silenceFloor = time.Second
-	// silenceDeviations is how many mean deviations above their mean the gaps
-	// between frames are still no silence.
+	// silenceDeviations is how many mean deviations a gap between frames may exceed the mean before
+	// it counts as silence.
 	silenceDeviations = 8
 	// gapWeight is the weight of the past in mean and deviation: the last
 	// one and a half seconds of pings count most.
 	gapWeight = 16
 )
 
-// arrivalTimes is when a node was heard on its control connections, in both directions.
-// It outlives them. Silence is measured in awake time, see Mux.awake.
+// arrivalTimes tracks when a node was heard from on its control connections, in both directions. It
+// outlives the connections. Silence is measured in awake time; see Mux.advanceAwake.
 type arrivalTimes struct {
 	mu        sync.Mutex
 	heard     time.Duration // in mux time
@@ -62,11 +60,11 @@ type arrivalTimes struct {
 	mean, dev time.Duration // of the gaps between frames, as RFC 6298 smooths round trips
 }
 
-// record notes that bytes came. What comes within half a ping of the last is of the
-// same burst, and says nothing about how long the next one takes. Nor do two other
-// gaps: one in which this process was stopped itself, and one after which the node
-// counted as silent. That was a fault; a node that is paused again and again would
-// teach patience with each, and be missed later each time.
+// record notes that bytes arrived. Three kinds of gap are left out of the statistics. One shorter
+// than half a ping interval is within a burst, and says nothing about the next. One in which this
+// process was itself stopped is not the peer's. And one after which the node counted as silent was
+// a fault: otherwise a node that pauses repeatedly would raise the threshold each time, and be
+// detected later and later.
 func (p *arrivalTimes) record(now, awake time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,14 +77,14 @@ func (p *arrivalTimes) record(now, awake time.Duration) {
 	p.heard, p.awake = now, awake
 }
 
-// silent reports whether the node has missed its time.
+// silent reports whether the node's silence exceeds its threshold.
 func (p *arrivalTimes) silent(awake time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.silentLocked(awake)
 }
 
-// silence is how long nothing was heard of the node.
+// silence returns how long nothing was heard of the node.
 func (p *arrivalTimes) silence(awake time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,28 +96,28 @@ func (p *arrivalTimes) silentLocked(awake time.Duration) bool {
 	return awake-p.awake > limit
 }
 
-// advanceAwake advances the awake clock: the time in which this process could have heard
-// anybody. A process that was stopped, or got no processor, for a minute finds
-// pings to read afterwards, and must not take its peers for dead before it has
-// read them: that minute counts as two pings.
+// advanceAwake advances the awake clock, which counts the time in which this process could have
+// heard from its peers. A process that was stopped or starved of CPU for a minute has pings waiting
+// to be read, and must not declare its peers dead before it reads them. So that minute counts as
+// two ping intervals.
 func (m *Mux) advanceAwake(elapsed time.Duration) {
 	m.awake.Add(int64(min(elapsed, 2*pingInterval)))
 }
 
-// newArrivalTimes begins to listen for a node; what it does not say counts from now on.
+// newArrivalTimes starts tracking a node. Its silence counts from now.
 func (m *Mux) newArrivalTimes() *arrivalTimes {
 	return &arrivalTimes{heard: m.now(), awake: time.Duration(m.awake.Load()), mean: pingInterval}
 }
 
-// listenLocked has a control connection count for its node. One of a node that
-// names no cluster does not: its disk is empty, so whatever ran on it is gone.
+// listenLocked makes a control connection count toward its node's liveness. That of a node without
+// a cluster does not count: its disk is empty, so its replicas are gone.
 func (m *Mux) listenLocked(c *conn) {
 	if p := m.peers[c.peer.Node]; p != nil && c.class == Control && c.peer.Cluster != "" {
 		c.arrivals.Store(p.arrivals)
 	}
 }
 
-// Liveness is what this mux has seen of a node; Present for one without an address.
+// Liveness returns this mux's view of a node. A node without an address is Present.
 func (m *Mux) Liveness(node metadata.NodeID) Liveness {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -131,8 +129,8 @@ func (m *Mux) Liveness(node metadata.NodeID) Liveness {
 	return p.liveness
 }
 
-// Silence is how long nothing was heard of a node on any control connection, in awake
-// time; for ever for one without an address.
+// Silence returns how long nothing has arrived from a node on any control connection, in awake
+// time. It is infinite for a node without an address.
 func (m *Mux) Silence(node metadata.NodeID) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -143,7 +141,7 @@ func (m *Mux) Silence(node metadata.NodeID) time.Duration {
 	return p.arrivals.silence(time.Duration(m.awake.Load()))
 }
 
-// Suspects are the nodes that are not Present. WatchPeers tells when they change.
+// Suspects returns the nodes that are not Present. WatchPeers signals changes.
 func (m *Mux) Suspects() []metadata.NodeID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -156,7 +154,7 @@ func (m *Mux) Suspects() []metadata.NodeID {
 	return nodes
 }
 
-// updateAllLiveness looks at every peer, each pingInterval.
+// updateAllLiveness updates every peer. It runs once per pingInterval.
 func (m *Mux) updateAllLiveness() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -165,7 +163,7 @@ func (m *Mux) updateAllLiveness() {
 	}
 }
 
-// updateLivenessLocked looks at a peer and tells the watchers of a new verdict.
+// updateLivenessLocked updates a peer's liveness, and notifies the watchers of a change.
 func (m *Mux) updateLivenessLocked(p *peer) {
 	if v := m.livenessLocked(p); v != p.liveness {
 		p.liveness = v
@@ -173,8 +171,8 @@ func (m *Mux) updateLivenessLocked(p *peer) {
 	}
 }
 
-// livenessLocked looks at both directions: a node whose address is wrong, or is
-// behind a firewall, refuses us, and is heard all the same.
+// livenessLocked considers both directions: a node with a wrong address, or after a firewall,
+// refuses our dials but is still heard from.
 func (m *Mux) livenessLocked(p *peer) Liveness {
 	connected := false
 	for c := range m.conns {
@@ -182,7 +180,7 @@ func (m *Mux) livenessLocked(p *peer) Liveness {
 			continue
 		}
 		if c.stalled.Load() {
-			return Present // it is we who do not read
+			return Present // we are the side that is not reading
 		}
 		connected = true
 	}
@@ -198,7 +196,7 @@ func (m *Mux) livenessLocked(p *peer) Liveness {
 // wsaConnectionRefused is the error of Windows, for which package syscall has no name.
 const wsaConnectionRefused = syscall.Errno(10061)
 
-// isRefused reports whether a dial failed because nobody listens.
+// isRefused reports whether a dial failed because nothing listens at the address.
 func isRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaConnectionRefused)
 }

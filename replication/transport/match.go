@@ -8,21 +8,20 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Match is what a follower has acknowledged to this leader in its current term.
-// Raft itself tells nobody.
+// Match is what a follower has acknowledged to this leader in the current term. Raft does not
+// expose it.
 type Match struct {
-	// Index is the last entry it acknowledged; it holds everything up to there, as
-	// this leader does.
+	// Index is the last entry that it acknowledged. Its log matches the leader's up to there.
 	Index segment.Index
 	// Term is the term of that entry.
 	Term segment.Term
-	// At is when it last acknowledged something, or, lacking nothing, accepted a heartbeat.
+	// At is when it last acknowledged something or, while fully caught up, accepted a heartbeat.
 	At time.Time
-	// CaughtUpAt is the latest moment of which is known that the follower came to
-	// hold everything that the leader held then, zero for none.
+	// CaughtUpAt is the latest time for which the follower is known to have received everything
+	// that the leader had then, or zero.
 	CaughtUpAt time.Time
-	// Away: it, or its node, was not there when it was last asked. What it acknowledged
-	// before may be lost.
+	// Away is set if the replica or its node was unavailable at the last request. What it
+	// acknowledged before may be lost.
 	Away bool
 }
 
@@ -30,29 +29,28 @@ type Match struct {
 // replica.lag.time.max.ms is 30 s; a broker that is down is not in sync at once).
 const InSyncLag = 10 * time.Second
 
-// InSync reports whether the follower is there and had all there was not long ago.
+// InSync reports whether the follower is available and was caught up within InSyncLag.
 func (m Match) InSync(now time.Time) bool { return !m.Away && now.Sub(m.CaughtUpAt) < InSyncLag }
 
-// progress is the match of a follower and what goes with it; all of it belongs to
-// one leader term and is forgotten with it, because a later leader may cut what
-// was acknowledged to this one.
+// progress is the leader's state for one follower. It belongs to one leader term and is discarded
+// with it, because a later leader may truncate what was acknowledged to this one.
 type progress struct {
 	match    Match
 	commit   uint64    // the highest commit index that it is known to have heard
-	accepted time.Time // when it last accepted a request; zero once it has refused one
+	accepted time.Time // when it last accepted a request; zero after a rejection
 
-	// One moment at a time is watched: when the follower acknowledges what the
-	// leader's last entry was then, it was caught up as of then.
+	// watchedAt and watchedIndex sample the leader's last index at one time. When the follower
+	// acknowledges that index, it was caught up as of that time.
 	watchedAt    time.Time
 	watchedIndex uint64
 
-	far      bool      // it is caught up beside the writes, see Catchup
-	left     int64     // and lacked so many bytes behind the last request; 0: not known
-	resumeAt time.Time // and gets the next one then
+	far      bool      // in throttled catch-up; see Catchup
+	left     int64     // its lag in bytes after the last request; 0 if unknown
+	resumeAt time.Time // when it may get the next request
 }
 
-// mark begins to watch the moment before a request is sent, unless an earlier one
-// is still watched.
+// mark samples the leader's last index before a request is sent, unless an earlier sample is
+// pending.
 func (g *GroupTransport) mark(p *replica) {
 	instance := g.instance()
 	if instance == nil {
@@ -66,9 +64,9 @@ func (g *GroupTransport) mark(p *replica) {
 	}
 }
 
-// acknowledge notes what an answer proves: a follower that accepts a request has
-// the entry before it and those in it. Answers of another term than the reign's
-// prove nothing any more. A heartbeat proves nothing about a log, see idle.go.
+// acknowledge records what a response proves: a follower that accepts a request has its entries and
+// the one before them. Responses from another term prove nothing, and a heartbeat proves nothing
+// about a log; see noteContact.
 func (g *GroupTransport) acknowledge(p *replica, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	index, term := lastEntry(args)
 	switch {
@@ -81,14 +79,14 @@ func (g *GroupTransport) acknowledge(p *replica, args *raft.AppendEntriesRequest
 	}
 }
 
-// rejectsPrevEntry reports whether a follower that follows this leader lacks the entry before those of
-// a request.
+// rejectsPrevEntry reports whether a follower of this leader lacks the entry before those of a
+// request.
 func rejectsPrevEntry(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	return !resp.Success && resp.Term == args.Term && args.PrevLogEntry > 0
 }
 
-// forget notes that a follower lacks an entry. If it had acknowledged it, its machine went down
-// with what was not synced: it counts for what it acknowledges from here on.
+// forget records that a follower lacks an entry. If it had acknowledged that entry, its machine
+// went down with unsynced data, and only its future acknowledgements count.
 func (g *GroupTransport) forget(p *replica, args *raft.AppendEntriesRequest) {
 	g.update(p, args.Term, func(pr *progress, now time.Time) {
 		if args.PrevLogEntry <= uint64(pr.match.Index) {
@@ -98,7 +96,7 @@ func (g *GroupTransport) forget(p *replica, args *raft.AppendEntriesRequest) {
 	})
 }
 
-// advance writes an acknowledgement down.
+// advance records an acknowledgement.
 func (g *GroupTransport) advance(p *replica, leaderTerm, index, term, commit uint64) {
 	g.update(p, leaderTerm, func(pr *progress, now time.Time) {
 		p.unknown = false
@@ -106,7 +104,7 @@ func (g *GroupTransport) advance(p *replica, leaderTerm, index, term, commit uin
 	})
 }
 
-// update changes what is known of a follower in a term, and tells if that makes it in sync.
+// update changes a follower's progress within a term, and calls OnInSync if that brings it in sync.
 func (g *GroupTransport) update(p *replica, leaderTerm uint64, change func(*progress, time.Time)) {
 	g.mu.Lock()
 	if g.leading.term != leaderTerm || g.leading.ctx.Err() != nil {
@@ -136,8 +134,8 @@ func (g *GroupTransport) advanceLocked(pr *progress, now time.Time, index, term,
 	g.noteCaughtUpLocked(pr, now)
 }
 
-// noteCaughtUpLocked notes that a follower is caught up as of now, if it lacks nothing. The
-// leader's last entry is looked at after now: it may only be a later one.
+// noteCaughtUpLocked records that a follower is caught up as of now, if it has the leader's last
+// entry. That index is read after now, so it can only be too high.
 func (g *GroupTransport) noteCaughtUpLocked(pr *progress, now time.Time) {
 	m := &pr.match
 	if instance := g.instance(); instance != nil && m.Index > 0 && uint64(m.Index) >= instance.LastIndex() {
@@ -145,7 +143,7 @@ func (g *GroupTransport) noteCaughtUpLocked(pr *progress, now time.Time) {
 	}
 }
 
-// missed notes that a follower was not there. Its node may be, and say that it knows of no such
+// missed records that a follower was unavailable. Its node may be up and report that it has no such
 // replica.
 func (g *GroupTransport) missed(p *replica, why holdReason) {
 	g.mu.Lock()
@@ -154,7 +152,7 @@ func (g *GroupTransport) missed(p *replica, why holdReason) {
 	g.checkMajorityLocked()
 }
 
-// lastEntry is index and term of the last entry that a request proves.
+// lastEntry returns the index and term of the last entry that a request proves.
 func lastEntry(args *raft.AppendEntriesRequest) (index, term uint64) {
 	if n := len(args.Entries); n > 0 {
 		return args.Entries[n-1].Index, args.Entries[n-1].Term
@@ -162,9 +160,9 @@ func lastEntry(args *raft.AppendEntriesRequest) (index, term uint64) {
 	return args.PrevLogEntry, args.PrevLogTerm
 }
 
-// Matches is what the followers have acknowledged to this instance as the leader
-// of term; empty if it does not lead in it. Followers that acknowledged nothing
-// yet are left out.
+// Matches returns what the followers have acknowledged to this instance as the leader of term. It
+// is empty if the instance does not lead in that term, and omits followers that have acknowledged
+// nothing.
 func (g *GroupTransport) Matches(term segment.Term) map[raft.ServerID]Match {
 	g.mu.Lock()
 	defer g.mu.Unlock()

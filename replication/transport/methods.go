@@ -2,22 +2,22 @@ package transport
 
 import "fmt"
 
-// Class is one of the separate connections to a peer, so that a large transfer
-// never stands in front of a vote. It travels in the handshake.
+// Class selects one of the separate connections to a peer, so that a large transfer never delays a
+// vote. It is sent in the handshake.
 type Class uint8
 
 // The classes. Numbers are part of the protocol.
 const (
-	// Control carries what is small and urgent: votes, heartbeats, metadata,
-	// gossip. It is dialled as soon as an address is known and kept up.
+	// Control carries what is small and urgent: votes, heartbeats, metadata, gossip. It is dialed
+	// as soon as an address is known and kept up.
 	Control Class = 0
-	// Bulk carries entries. It is dialled by the first call.
+	// Bulk carries entries. It is dialed by the first call.
 	Bulk Class = 1
-	// Seed carries segment files, and the entries of followers that are far behind. It is
-	// dialled by the first call.
+	// Seed carries segment files, and the entries of followers that are far behind. It is dialed by
+	// the first call.
 	Seed Class = 2
 
-	// classes is the number of classes a peer is dialled for.
+	// classes is the number of classes a peer is dialed for.
 	classes = 3
 
 	// probe is a connection made by CallAddress for one call.
@@ -39,15 +39,16 @@ func (c Class) String() string {
 	return fmt.Sprintf("class(%d)", uint8(c))
 }
 
-// Method is what a request asks for. It travels in the frame, so a number never
-// changes its meaning and a retired one is never used again.
+// Method identifies what a request asks for. It is sent in the frame, so a number never changes its
+// meaning and is never reused.
 type Method uint8
 
 // The methods, in the order they were added.
 const (
-	// MethodFounding asks a node that may have an empty disk who it is (CallAddress).
+	// MethodFounding asks a node that may have an empty disk for its identity, during bootstrap
+	// (CallAddress).
 	MethodFounding Method = 1
-	// MethodJoin asks a member of a cluster to take a node in.
+	// MethodJoin asks a member of a cluster to admit a node.
 	MethodJoin Method = 2
 	// MethodMetaChange forwards a command to the metadata leader.
 	MethodMetaChange Method = 3
@@ -69,20 +70,20 @@ const (
 	MethodGossip Method = 11
 	// MethodGossipPull asks a peer for all it knows of leadership.
 	MethodGossipPull Method = 12
-	// MethodForward passes a client's request to the broker that must answer it.
+	// MethodForward passes a client's request to the broker that must handle it.
 	MethodForward Method = 13
 	// MethodMoveLeader asks the leader of a partition to hand its leadership over.
 	MethodMoveLeader Method = 14
-	// MethodQuorum asks the metadata leader how the members of its group are.
+	// MethodQuorum asks the metadata leader for the state of its group's members.
 	MethodQuorum Method = 15
-	// MethodSuspect asks a peer whether it, too, takes the leaders of groups for dead.
+	// MethodSuspect asks a peer whether it also considers the leaders of some groups dead.
 	MethodSuspect Method = 16
 	// MethodSeedDescribe asks a replica what its log can be seeded with.
 	MethodSeedDescribe Method = 17
 	// MethodSeedRead reads a part of a file of a seed.
 	MethodSeedRead Method = 18
-	// MethodRaftHandOver asks a replica to campaign while the leader that hands over
-	// waits. MethodRaftTimeoutNow, which it replaces, has no end.
+	// MethodRaftHandOver asks a replica to campaign within the time that the old leader waits. It
+	// replaces MethodRaftTimeoutNow, which has no deadline.
 	MethodRaftHandOver Method = 19
 	// MethodLogSize asks a replica how large its log is.
 	MethodLogSize Method = 24
@@ -92,15 +93,15 @@ const (
 	MethodLeaderless Method = 28
 	// MethodHeartbeats is raft's heartbeats of many groups.
 	MethodHeartbeats Method = 29
-	// MethodFrames asks a replica for frames that are damaged at the caller.
+	// MethodFrames asks a replica for frames that are corrupt at the caller.
 	MethodFrames Method = 32
-	// MethodVouch asks a replica whether its log is sound.
+	// MethodVouch asks a replica to verify its log.
 	MethodVouch Method = 33
 	// MethodSpaceLevel says how short of disk space a node is.
 	MethodSpaceLevel Method = 40
 	// MethodLogStart asks the leader of partitions where their logs begin.
 	MethodLogStart Method = 41
-	// MethodBacklogs asks the leader of partitions what lies behind positions of consumers.
+	// MethodBacklogs asks the leader of partitions for the lag after consumers' committed offsets.
 	MethodBacklogs Method = 48
 	// MethodReclaimed asks a follower whether it has removed the files below a log start.
 	MethodReclaimed Method = 49

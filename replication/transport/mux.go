@@ -21,22 +21,21 @@ type Config struct {
 	Listener net.Listener
 	// Dial connects to an address of SetAddress or CallAddress. Nil: TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Identity is what this node says of itself, asked at each handshake and each
-	// 100 ms: the cluster id may become known while the mux runs (connections
-	// made without it are then made anew); node and incarnation never change. It
-	// is called with no lock held and must not wait.
+	// Identity returns this node's identity. It is called at each handshake and every 100 ms,
+	// because the cluster ID may become known while the mux runs; connections made without it are
+	// then redialed. Node and incarnation never change. It is called with no lock held and must not
+	// block.
 	Identity func() Identity
 	// Logger gets connections and refusals. Nil: slog.Default.
 	Logger *slog.Logger
-	// MaxFrame is the largest body of a request or answer in bytes, 1 to 1 GiB.
-	// 0: 64 MiB. All nodes of a cluster must agree.
+	// MaxFrame is the largest body of a request or response in bytes, 1 to 1 GiB. 0: 64 MiB. All
+	// nodes of a cluster must agree.
 	MaxFrame int
-	// PeerMemory is how many bytes of requests being handled, and of answers not
-	// yet sent, one connection of a member may hold before it is read no further
-	// (of others less, see limits.go); a request counts 4 KiB beside its body, and
-	// one above the limit is let through alone. What admitted requests answer is
-	// added on top, up to two frames; beyond that the connection is closed.
-	// 0: 64 MiB.
+	// PeerMemory bounds the bytes of requests being handled, and of unsent responses, on one
+	// connection of a member; other peers get less. At the limit the connection is not read
+	// further. A request counts 4 KiB plus its body, and one that exceeds the limit is admitted
+	// alone. Responses to admitted requests may exceed the limit by two frames, beyond which the
+	// connection is closed. 0 means 64 MiB.
 	PeerMemory int64
 }
 
@@ -48,8 +47,7 @@ const (
 	maxFrameLimit = 1 << 30
 )
 
-// Mux is the connections of one node with all others. All methods may be called
-// concurrently.
+// Mux holds the connections between one node and all others. It is safe for concurrent use.
 type Mux struct {
 	config      Config
 	instance    uint64    // random; see the handshake
@@ -59,14 +57,14 @@ type Mux struct {
 	wg          sync.WaitGroup // every goroutine of the mux
 	logLimit    logLimiter
 	recvBudgets recvBudgets
-	awake       atomic.Int64 // see wake, in nanoseconds
+	awake       atomic.Int64 // in nanoseconds; see advanceAwake
 
 	mu          sync.Mutex // may be held while taking a conn's locks, never the other way
 	started     bool
 	closed      bool
 	handlers    map[Method]Handler
 	peers       map[metadata.NodeID]*peer
-	conns       map[*conn]struct{}    // all that stand
+	conns       map[*conn]struct{}    // all open connections
 	accepted    map[acceptedKey]*conn // the newest accepted of each peer and class
 	handshaking map[net.Conn]origin   // accepted, in their handshake
 	acceptCount uint64
@@ -75,15 +73,15 @@ type Mux struct {
 	watchers    map[chan<- struct{}]int
 }
 
-// acceptedKey names the one accepted connection that a peer has of a class; a
-// new one replaces it. Probes are not counted among them. The cluster belongs to
-// it: who names none must not replace the connection of a member.
+// acceptedKey identifies the one accepted connection that a peer may have of a class; a new one
+// replaces it. Probes are exempt. The key includes the cluster, so that an anonymous peer cannot
+// replace a member's connection.
 type acceptedKey struct {
 	peer  Peer
 	class Class
 }
 
-// acceptedKey is the key of an accepted connection, the zero value for others.
+// acceptedKey returns the key of an accepted connection, the zero value for others.
 func (c *conn) acceptedKey() acceptedKey {
 	if c.dialed || c.class == probe {
 		return acceptedKey{class: probe}
@@ -124,7 +122,7 @@ func New(config Config) *Mux {
 	return m
 }
 
-// now is the time since the mux was made, by the monotonic clock.
+// now returns the time since the mux was made, by the monotonic clock.
 func (m *Mux) now() time.Duration { return time.Since(m.epoch) }
 
 // Handle sets the handler of a method, before or after Start; nil removes it.
@@ -134,14 +132,14 @@ func (m *Mux) Handle(method Method, handler Handler) {
 	m.handlers[method] = handler
 }
 
-// handler is the handler of a method, nil if it has none.
+// handler returns the handler of a method, nil if it has none.
 func (m *Mux) handler(method Method) Handler {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.handlers[method]
 }
 
-// Start begins to accept and to dial. Once.
+// Start starts accepting and dialing. Later calls do nothing.
 func (m *Mux) Start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -158,10 +156,10 @@ func (m *Mux) Start() {
 	}
 }
 
-// Close closes the listener and all connections, fails outstanding calls with
-// ErrClosed, and waits for every goroutine, those of handlers included: whatever
-// handlers wait for must end with Request.Context or be closed before. It
-// returns the listener's error. Calling it again waits for the same.
+// Close closes the listener and all connections, fails calls in flight with ErrClosed, and waits
+// for all goroutines, including handlers. So whatever a handler waits for must end with
+// Request.Context, or be closed first. Close returns the listener's error. A second call waits in
+// the same way.
 func (m *Mux) Close() error {
 	m.mu.Lock()
 	first := !m.closed
@@ -224,21 +222,19 @@ func (m *Mux) startLocked(c *conn) {
 	m.spawnLocked(c.write)
 }
 
-// failSoon closes a connection from under mu, which conn.fail needs itself.
+// failSoon closes a connection asynchronously, for callers that hold mu, which conn.fail needs.
 func (m *Mux) failSoon(c *conn, err error) {
 	m.spawnLocked(func() { c.fail(err) })
 }
 
-// Call sends a request to a node on its connection of the class and returns the
-// answer. The buffers of the body are sent one after the other without copying
-// and must never be changed afterwards, not even when Call has failed.
+// Call sends a request to a node on the connection of a class, and returns the response. The
+// buffers of the body are sent in order without a copy, and must never be modified afterward, even
+// if Call fails.
 //
-// It fails at once with ErrPeerDown if the node cannot be reached (it waits for
-// an attempt to dial that is under way, never for the next one), with
-// ErrConnectionLost if the connection breaks before the answer, with ErrClosed
-// when the mux closes, with ctx's error when that ends, with ErrTooLarge, and
-// with the *RemoteError that the handler replied with. It has no time-out of its
-// own beyond the 3 s after which a silent peer counts as down.
+// It fails at once with ErrPeerDown if the node is unreachable; it waits for a dial in flight, but
+// never for the next one. It also fails with ErrConnectionLost if the connection breaks before the
+// response, with ErrClosed when the mux closes, with ctx's error, with ErrTooLarge, or with the
+// handler's *RemoteError. Its only timeout is the 3 s after which a silent peer counts as down.
 func (m *Mux) Call(ctx context.Context, node metadata.NodeID, class Class, method Method, body ...[]byte) ([]byte, error) {
 	reply, err := m.callNode(ctx, node, class, method, body)
 	if err != nil {
@@ -259,7 +255,7 @@ func (m *Mux) callNode(ctx context.Context, node metadata.NodeID, class Class, m
 	return c.call(ctx, method, body)
 }
 
-// checkBody refuses requests that the peer would close the connection for.
+// checkBody rejects requests that the peer would close the connection for.
 func (m *Mux) checkBody(method Method, body [][]byte) error {
 	if size := totalLength(body); size > int64(m.config.MaxFrame) {
 		return fmt.Errorf("%w: a request of %d bytes", ErrTooLarge, size)
@@ -270,11 +266,10 @@ func (m *Mux) checkBody(method Method, body [][]byte) error {
 	return nil
 }
 
-// CallAddress sends a request to whoever answers at an address, on a connection
-// made for this call, and returns who that was (as far as known, also with an
-// error; see RefusedError) and the answer. It is for times when ids are not
-// known yet. A node that calls its own address gets its own Identity and its own
-// handler's answer. It fails like Call.
+// CallAddress sends a request to an address, on a connection dialed for this call, for use when
+// node IDs are not known yet. It returns the response and the peer's identity; the identity is
+// returned even with an error, as far as it is known (see RefusedError). A node that calls its own
+// address gets its own Identity and its own handler's response. It fails like Call.
 func (m *Mux) CallAddress(ctx context.Context, address string, method Method, body ...[]byte) (Peer, []byte, error) {
 	peer, reply, err := m.callAddress(ctx, address, method, body)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // outboxLimit is how many bytes may wait for one connection's writer before a
-// Call waits; answers are bounded by the peer's budget instead.
+// Call waits; responses are bounded by the peer's budget instead.
 const outboxLimit = 16 << 20
 
 // frameOverhead is what a waiting frame costs beside its bytes, so that the limit
@@ -21,19 +21,19 @@ type outbox struct {
 	mu     sync.Mutex
 	queue  []*outFrame
 	bytes  int64         // cost of frames queued or being written
-	ponged bool          // a ping waits for its answer
+	ponged bool          // a ping waits for its response
 	pongID uint64        // of the newest such ping
 	room   chan struct{} // closed and replaced when bytes fall, closed for good by close
 	closed bool
 }
 
-// newOutbox is an empty outbox.
+// newOutbox returns an empty outbox.
 func newOutbox() *outbox {
 	return &outbox{wake: make(chan struct{}, 1), room: make(chan struct{})}
 }
 
-// push queues a frame without waiting. If the outbox is closed the frame is
-// finished at once and push reports false.
+// push queues a frame without blocking. If the outbox is closed the frame is finished at once and
+// push reports false.
 func (o *outbox) push(f *outFrame) bool {
 	o.mu.Lock()
 	ok := o.pushLocked(f)
@@ -55,8 +55,8 @@ func (o *outbox) pushLocked(f *outFrame) bool {
 	return true
 }
 
-// pong answers the ping of that id, and no earlier one that still waits for its
-// answer: a peer that pings and never reads costs one frame, not one a ping.
+// pong queues the response to a ping, replacing any earlier pong that is still queued. So a peer
+// that pings and never reads costs one frame, not one per ping.
 func (o *outbox) pong(id uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -90,7 +90,7 @@ func (o *outbox) put(ctx context.Context, f *outFrame) (bool, error) {
 func (o *outbox) take(batch []*outFrame) []*outFrame {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.ponged { // first: it measures the way, not what lies before it
+	if o.ponged { // first, so that the round trip excludes queueing
 		f := newFrame(frameHeader{kind: framePong, id: o.pongID}, nil, nil)
 		o.ponged = false
 		o.bytes += f.cost()
@@ -102,7 +102,7 @@ func (o *outbox) take(batch []*outFrame) []*outFrame {
 	return batch
 }
 
-// written makes room for what take had returned, whose costs are cost together.
+// written releases the total cost of the frames that take returned.
 func (o *outbox) written(cost int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -11,15 +11,14 @@ import (
 
 // Times of the connections to peers.
 const (
-	// dialTimeout bounds dialling and handshake of a connection we make.
+	// dialTimeout bounds dialing and handshake of a connection we make.
 	dialTimeout = 3 * time.Second
-	// minBackoff and maxBackoff bound the wait between attempts to dial a peer;
-	// it doubles from one to the other and ends at once when the peer dials us.
+	// minBackoff and maxBackoff bound the exponential backoff between dials of a peer. It is reset
+	// when the peer dials us.
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
-	// stableAfter is how long a connection must have lived for the next attempt
-	// to come without a wait: a peer that accepts and closes must not be dialled
-	// in a loop.
+	// stableAfter is how long a connection must have lived for the next attempt to come without a
+	// wait: a peer that accepts and closes must not be dialed in a loop.
 	stableAfter = time.Second
 )
 
@@ -30,11 +29,11 @@ type Peer struct {
 	Node metadata.NodeID
 	// Incarnation is that of the node's disk.
 	Incarnation metadata.Incarnation
-	// Cluster is the cluster id, at most 64 bytes, empty while the node knows none.
+	// Cluster is the cluster ID, at most 64 bytes, empty while the node knows none.
 	Cluster string
 }
 
-// Identity is a Peer seen from inside: what this node says of itself.
+// Identity is this node's own Peer value.
 type Identity = Peer
 
 // anyNode is a dial that expects no particular node.
@@ -47,12 +46,12 @@ type peer struct {
 	removed  bool
 	wake     chan struct{} // capacity 1: ends a wait of keepControl
 	arrivals *arrivalTimes // never changes
-	liveness Liveness      // as last told to the watchers
+	liveness Liveness      // as last reported to the watchers
 	links    [classes]link
 }
 
-// link is our outgoing connection of one class to a peer: none, being dialled,
-// or up. Guarded by Mux.mu.
+// link is our outgoing connection of one class to a peer: none, being dialed, or up. Guarded by
+// Mux.mu.
 type link struct {
 	peer    *peer
 	class   Class
@@ -63,7 +62,7 @@ type link struct {
 	retryAt time.Time     // no attempt before
 }
 
-// attempt is one dial and handshake under way; calls wait for it together.
+// attempt is one dial and handshake in flight; calls wait for it together.
 type attempt struct {
 	address string
 	hurry   chan struct{} // capacity 1: the peer was heard, see connect
@@ -74,14 +73,14 @@ type attempt struct {
 
 // Status describes a peer, for logs and administration.
 type Status struct {
-	// Address is what is dialled.
+	// Address is what is dialed.
 	Address string
-	// Up is whether the control connection to it stands.
+	// Up is whether the control connection is established.
 	Up bool
-	// Peer is who answered there, zero while not Up.
+	// Peer is the identity that responded there. Zero while not Up.
 	Peer Peer
-	// Connection tells one control connection from the next: a peer that is Up at two
-	// looks may have started anew in between. Zero while not Up.
+	// Connection distinguishes one control connection from the next, since a peer that is Up at two
+	// checks may have restarted in between. Zero while not Up.
 	Connection uint64
 	// Silence is how long nothing came on the control connection, give or take the
 	// 100 ms between two pings. Zero while not Up.
@@ -92,9 +91,9 @@ type Status struct {
 	Err error
 }
 
-// SetAddress makes node known at address, or moves it there (connections to the
-// old address are closed), or with an empty address forgets it. The control
-// connection is dialled at once and kept. The mux's own id is ignored.
+// SetAddress makes node known at address, or moves it there (connections to the old address are
+// closed), or with an empty address forgets it. The control connection is dialed at once and kept.
+// The mux's own ID is ignored.
 func (m *Mux) SetAddress(node metadata.NodeID, address string) {
 	if node == m.config.Identity().Node {
 		return
@@ -134,10 +133,10 @@ func (m *Mux) SetAddress(node metadata.NodeID, address string) {
 	}
 }
 
-// SetIncarnation tells the incarnation that the metadata has for a node, and those that it
-// has replaced. These, and the one that was told before, are retired: their connections are
-// closed and their handshakes refused until the mux closes. Incarnations never heard of are
-// let in, since a node with a new disk must be able to join.
+// SetIncarnation records a node's incarnation according to the metadata, and those that it
+// replaced. Those, and the previously recorded one, are retired: their connections are closed, and
+// their handshakes are rejected until the mux closes. Unknown incarnations are admitted, because a
+// node with a new disk must be able to join.
 func (m *Mux) SetIncarnation(node metadata.NodeID, incarnation metadata.Incarnation, replaced ...metadata.Incarnation) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -189,8 +188,7 @@ func (m *Mux) isRetired(p Peer) bool {
 	return m.retired[incarnationKey{p.Node, p.Incarnation}]
 }
 
-// Up reports whether our control connection to the node stands. Silence of 3 s
-// ends it.
+// Up reports whether our control connection to the node is established. 3 s of silence closes it.
 func (m *Mux) Up(node metadata.NodeID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -198,8 +196,8 @@ func (m *Mux) Up(node metadata.NodeID) bool {
 	return p != nil && p.links[Control].conn != nil
 }
 
-// Lasting is Up with a connection that was made when both ends knew their cluster. Any other is
-// closed and made anew within a moment of their knowing it.
+// Lasting is like Up, but requires a connection that was made when both ends knew their cluster.
+// Any other connection is closed and redialed shortly after they learn it.
 func (m *Mux) Lasting(node metadata.NodeID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -227,8 +225,8 @@ func (m *Mux) Status(node metadata.NodeID) (Status, bool) {
 	return s, true
 }
 
-// WatchPeers sends on ch, without waiting, whenever Up or Verdict of any node
-// changes; give it capacity 1 and look again at what matters. cancel ends it.
+// WatchPeers sends on ch, without blocking, whenever Up or Liveness of any node changes. Give ch
+// capacity 1, and recheck the state on each signal. cancel ends the watch.
 func (m *Mux) WatchPeers(ch chan<- struct{}) (cancel func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -249,7 +247,7 @@ func (m *Mux) notifyLocked() {
 	}
 }
 
-// wakeUp sends without waiting.
+// wakeUp sends without blocking.
 func wakeUp(ch chan<- struct{}) {
 	select {
 	case ch <- struct{}{}:
@@ -257,8 +255,8 @@ func wakeUp(ch chan<- struct{}) {
 	}
 }
 
-// wakeLocked forgets the waits of a peer's links: it has shown that it lives, or
-// has a new address.
+// wakeLocked resets the backoff of a peer's links, because it has shown that it is alive or has a
+// new address.
 func (m *Mux) wakeLocked(p *peer) {
 	for i := range p.links {
 		l := &p.links[i]
@@ -318,8 +316,8 @@ func (m *Mux) keepControl(p *peer) {
 	}
 }
 
-// connection returns the connection of a class to a node, dialling it if need be.
-// It fails at once if the last attempt failed.
+// connection returns the connection of a class to a node, dialing it if need be. It fails at once
+// if the last attempt failed.
 func (m *Mux) connection(ctx context.Context, node metadata.NodeID, class Class) (*conn, error) {
 	m.mu.Lock()
 	l, err := m.linkLocked(node, class)
@@ -346,7 +344,7 @@ func (m *Mux) connection(ctx context.Context, node metadata.NodeID, class Class)
 	return a.conn, nil
 }
 
-// linkLocked finds a link that is up, being dialled, or may be dialled now.
+// linkLocked finds a link that is up, being dialed, or may be dialed now.
 func (m *Mux) linkLocked(node metadata.NodeID, class Class) (*link, error) {
 	p := m.peers[node]
 	switch {
@@ -363,9 +361,9 @@ func (m *Mux) linkLocked(node metadata.NodeID, class Class) (*link, error) {
 	if l.conn != nil {
 		return l, nil
 	}
-	// Dialling a host that has vanished takes seconds, so a call waits for the
-	// first attempt only, not for a repeated one; and a peer whose control
-	// connection cannot be made is not tried on the others.
+	// Dialing a host that has vanished takes seconds, so a call waits for the first attempt only,
+	// not for a repeated one; and a peer whose control connection cannot be made is not tried on
+	// the others.
 	for _, tried := range []*link{control, l} {
 		if tried.conn == nil && tried.backoff > 0 && (tried.dialing != nil || tried == control || time.Now().Before(tried.retryAt)) {
 			return nil, downError(tried.err)
@@ -415,7 +413,7 @@ func (m *Mux) attempt(l *link, a *attempt) {
 		a.err, l.err = err, err
 		if current {
 			if l.delayLocked(); isNoResponse(err) {
-				l.retryAt = time.Time{} // the attempt was long, and dialled as often as it may
+				l.retryAt = time.Time{} // the attempt was long, and already redialed at full rate
 			}
 			m.updateLivenessLocked(l.peer)
 		}
@@ -429,14 +427,14 @@ func (m *Mux) attempt(l *link, a *attempt) {
 	}
 }
 
-// delayLocked puts the next attempt off, longer each time.
+// delayLocked backs off the next attempt exponentially.
 func (l *link) delayLocked() {
 	l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
 	l.retryAt = time.Now().Add(l.backoff)
 }
 
-// dialPeer makes a connection and its handshake. want is the node expected there, hurry
-// as in connect. It tells who answered as soon as that is known, also with an error.
+// dialPeer dials a connection and runs its handshake. want is the expected node, and hurry is as in
+// connect. It returns the peer's identity if that is known, even with an error.
 func (m *Mux) dialPeer(ctx context.Context, address string, class Class, want metadata.NodeID, hurry <-chan struct{}) (*conn, Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// Handler answers requests of one method, each in a goroutine of its own. It
+// Handler serves requests of one method, each in a goroutine of its own. It
 // must call Reply or ReplyError of the request exactly once, before or after it
 // returns, and must return soon after Request.Context ends: Mux.Close waits.
 type Handler func(*Request)
@@ -34,21 +34,21 @@ func NewRequest(ctx context.Context, peer Peer, class Class, method Method, body
 	return &Request{Peer: peer, Class: class, Method: method, Body: body, ctx: ctx, respond: answer}
 }
 
-// Context ends when the caller's connection breaks, after which nobody hears the
-// answer, or when the mux closes.
+// Context ends when the caller's connection breaks, so that no response can reach it, or when the
+// mux closes.
 func (r *Request) Context() context.Context { return r.ctx }
 
-// Reply answers with the buffers one after the other. They must not be changed
-// afterwards. It does not wait for the network. A second answer is ignored.
+// Reply responds with the buffers one after the other. They must not be changed afterwards. It does
+// not wait for the network. A second response is ignored.
 func (r *Request) Reply(body ...[]byte) {
 	if !r.responded.Swap(true) {
 		r.respond(body, nil)
 	}
 }
 
-// ReplyError answers with an error, which the caller gets as a *RemoteError:
-// code and message are those of the *RemoteError in err's chain, or CodeInternal
-// and err's text. A second answer is ignored.
+// ReplyError responds with an error, which the caller gets as a *RemoteError: code and message are
+// those of the *RemoteError in err's chain, or CodeInternal and err's text. A second response is
+// ignored.
 func (r *Request) ReplyError(err error) {
 	if !r.responded.Swap(true) {
 		r.respond(nil, asRemote(err))
@@ -59,9 +59,8 @@ func (r *Request) ReplyError(err error) {
 // and its bookkeeping. It bounds the number of requests being handled.
 const requestOverhead = 4 << 10
 
-// budget bounds bytes: those of requests being handled, and of their answers not
-// yet written, for one connection; or those of the large bodies that arrive on
-// several.
+// budget bounds bytes: those of requests being handled, and of their responses not yet written, for
+// one connection; or those of the large bodies that arrive on several.
 type budget struct {
 	mu    sync.Mutex
 	limit int64
@@ -74,7 +73,7 @@ func newBudget(limit int64) *budget {
 	return &budget{limit: limit, free: make(chan struct{})}
 }
 
-// acquire waits until n bytes are free, and reports false if stop ends first.
+// acquire waits for n bytes and takes them. It reports false if stop fires first.
 func (b *budget) acquire(n int64, stop <-chan struct{}) bool {
 	for {
 		free, ok := b.tryAcquire(n)
@@ -89,7 +88,8 @@ func (b *budget) acquire(n int64, stop <-chan struct{}) bool {
 	}
 }
 
-// tryAcquire takes n bytes if they are free; else the channel says when to look again.
+// tryAcquire takes n bytes if they are free. Otherwise it returns a channel that signals when to
+// retry.
 func (b *budget) tryAcquire(n int64) (<-chan struct{}, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -100,8 +100,8 @@ func (b *budget) tryAcquire(n int64) (<-chan struct{}, bool) {
 	return nil, true
 }
 
-// add counts n bytes that are there already: an answer. It reports whether they
-// are within the limit and the grace on top of it.
+// add counts n bytes that are already allocated, for a response. It reports whether the total is
+// within the limit plus grace.
 func (b *budget) add(n, grace int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -125,7 +125,7 @@ func (b *budget) release(n int64) {
 	b.wakeLocked()
 }
 
-// wakeLocked lets whoever waits look again; the caller holds mu.
+// wakeLocked wakes all waiters. The caller holds mu.
 func (b *budget) wakeLocked() {
 	close(b.free)
 	b.free = make(chan struct{})

@@ -6,8 +6,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Leading reports whether the facade's instance leads, and in which term. It does
-// not wait, so it answers while raft's main goroutine sits in a call to the disk.
+// Leading reports whether the instance leads, and in which term. It does not block, so it works
+// while raft's main goroutine waits for the disk.
 func (g *GroupTransport) Leading() (term segment.Term, leads bool) {
 	instance := g.instance()
 	if instance == nil || instance.State() != raft.Leader {
@@ -16,14 +16,14 @@ func (g *GroupTransport) Leading() (term segment.Term, leads bool) {
 	return segment.Term(instance.CurrentTerm()), true
 }
 
-// Resign ends everything that this instance says as the leader of a term, for good: heartbeats and
-// entries, under way and to come, fail with ErrNotLeading. Raft itself cannot step down while its
-// main goroutine waits for the disk, but its heartbeats go on from other goroutines, and would
-// keep the followers from electing anybody (docs/internals/failover.md#hung-disks). What peers ask
-// of the instance still reaches it, and RequestCampaign still goes out. It does not wait.
+// Resign permanently stops everything that this instance sends as the leader of a term: heartbeats
+// and entries, in flight or future, fail with ErrNotLeading. Raft cannot step down while its main
+// goroutine waits for the disk, but its heartbeats continue from other goroutines and would keep
+// the followers from holding an election (docs/internals/failover.md#hung-disks). Requests from
+// peers still reach the instance, and RequestCampaign still works. Resign does not block.
 //
-// When raft goes on it learns of the next leader, or finds that its lease is over;
-// in a later term it may lead again.
+// When raft resumes, it learns of the next leader or finds that its lease has expired. It may lead
+// again in a later term.
 func (g *GroupTransport) Resign(term segment.Term) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -12,16 +12,16 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// ErrGroupRegistered is a second facade for a group whose first is not closed.
+// ErrGroupRegistered means that the group's previous transport is not closed yet.
 var ErrGroupRegistered = errors.New("the raft group is registered already")
 
-// GroupUp is what a replica says to its peers after each start of its raft instance
+// GroupUp is a replica's announcement to its peers after each start of its raft instance
 // (docs/internals/failover.md#group-up). It wakes their held calls, and lets the replicas of a
-// group without a leader agree on who campaigns.
+// leaderless group agree on which of them campaigns.
 type GroupUp struct {
 	// Group is the group whose instance has started.
 	Group GroupID
-	// Replica is the server id of the replica that says so.
+	// Replica is the server ID of the announcing replica.
 	Replica raft.ServerID
 	// LastTerm and LastIndex are the last entry of its log.
 	LastTerm segment.Term
@@ -31,11 +31,10 @@ type GroupUp struct {
 	Term segment.Term
 	// Leader is the leader it knows, empty for none.
 	Leader raft.ServerID
-	// Probation is 0, or says that the replica is on probation
-	// (docs/internals/repair.md#probation): it may lack what it acknowledged to leaders of this
-	// term and before.
+	// Probation is nonzero if the replica is on probation (docs/internals/repair.md#probation): it
+	// may lack entries that it acknowledged to leaders of this term or earlier.
 	Probation segment.Term
-	// Withholds: it gives no votes.
+	// Withholds is set if it grants no votes.
 	Withholds bool
 }
 
@@ -44,7 +43,7 @@ type Server interface {
 	Network
 	// Handle sets the handler of a method; nil removes it.
 	Handle(method Method, handler Handler)
-	// WatchPeers sends on ch, without waiting, whenever Up of any node changes.
+	// WatchPeers sends on ch, without blocking, whenever Up of any node changes.
 	WatchPeers(ch chan<- struct{}) (cancel func())
 }
 
@@ -52,17 +51,16 @@ type Server interface {
 type RouterConfig struct {
 	// Server is the node's mux.
 	Server Server
-	// OnGroupUp is told of each GroupUp from a peer, after the held calls were
-	// woken, in the goroutine of the request. May be nil.
+	// OnGroupUp is called for each GroupUp from a peer, in the request's goroutine, after the held
+	// calls were woken. May be nil.
 	OnGroupUp func(from metadata.NodeID, up GroupUp)
 }
 
-// raftMethods are the methods whose requests go to a group's facade.
+// raftMethods are the methods whose requests go to a group's transport.
 var raftMethods = [...]Method{MethodRaftAppend, MethodRaftVote, MethodRaftPreVote, MethodRaftTimeoutNow, MethodRaftSnapshot, MethodRaftHandOver}
 
-// Router hands the raft requests that arrive at a node to the facades of its
-// groups. It has one goroutine, for the peers that go up and down; requests are
-// answered in the mux's own.
+// Router delivers the raft requests that arrive at a node to the transports of its groups. It has
+// one goroutine, which watches peers go up and down. Requests are handled in the mux's goroutines.
 type Router struct {
 	config RouterConfig
 	cancel func() // of WatchPeers
@@ -70,7 +68,7 @@ type Router struct {
 	once   sync.Once
 	work   sync.WaitGroup
 
-	mu     sync.RWMutex // never held while a facade is called
+	mu     sync.RWMutex // never held while a transport is called
 	groups map[GroupID]*GroupTransport
 }
 
@@ -88,8 +86,8 @@ func NewRouter(config RouterConfig) *Router {
 	return r
 }
 
-// Close removes the handlers and joins the router's goroutine. Facades are closed
-// by their owners. It may be called more than once.
+// Close removes the handlers and joins the router's goroutine. Transports are closed by their
+// owners. It may be called more than once.
 func (r *Router) Close() error {
 	r.once.Do(func() {
 		for _, method := range raftMethods {
@@ -104,8 +102,8 @@ func (r *Router) Close() error {
 	return nil
 }
 
-// Register lets requests reach the facade, until that is closed. What arrives
-// before its raft instance runs waits for it.
+// Register routes requests to the transport until that is closed. Requests that arrive before its
+// raft instance runs wait for it.
 func (r *Router) Register(g *GroupTransport) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -122,21 +120,21 @@ func (r *Router) Register(g *GroupTransport) error {
 	return nil
 }
 
-// remove takes a closed facade out; its group's place is free then.
+// remove unregisters a closed transport, so that the group can register a new one.
 func (r *Router) remove(g GroupID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.groups, g)
 }
 
-// lookup finds the facade of a group, nil if it is not here.
+// lookup finds the transport of a group, nil if it is not here.
 func (r *Router) lookup(g GroupID) *GroupTransport {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.groups[g]
 }
 
-// watch lets all held calls look again whenever a peer went up or down.
+// watch wakes all held calls whenever a peer goes up or down.
 func (r *Router) watch(changes <-chan struct{}) {
 	for {
 		select {
@@ -156,7 +154,7 @@ func (r *Router) watch(changes <-chan struct{}) {
 	}
 }
 
-// handleRaft answers a raft request.
+// handleRaft serves a raft request.
 func (r *Router) handleRaft(req *Request) {
 	reply, err := r.route(req)
 	if err != nil {
@@ -166,9 +164,8 @@ func (r *Router) handleRaft(req *Request) {
 	req.Reply(reply)
 }
 
-// route finds the replica that a request is for. The group may be unknown here,
-// and its replica another one than is meant: the caller is told which, and holds
-// its entries.
+// route delivers a request to its replica. The group may be unknown here, or have another
+// incarnation of the replica. The error tells the caller which, and the caller holds its entries.
 func (r *Router) route(req *Request) ([]byte, error) {
 	message := &wireReader{rest: req.Body}
 	e := readEnvelope(message)
@@ -183,14 +180,14 @@ func (r *Router) route(req *Request) ([]byte, error) {
 		return nil, unknownGroup(e.group)
 	}
 	if e.target != g.config.LocalID {
-		// A replica that lost its disk is another server. It must not vote, or acknowledge, as the
-		// one that is meant (docs/internals/repair.md#replica-identity).
+		// A replica that lost its disk is another server. It must not vote or acknowledge as the
+		// intended one (docs/internals/repair.md#replica-identity).
 		return nil, &RemoteError{Code: CodeOtherReplica, Message: fmt.Sprintf("group %s has replica %s here, not %s", e.group, g.config.LocalID, e.target)}
 	}
 	return g.serve(req.Context(), req.Method, e.sender, message)
 }
 
-// sentBy checks that a message speaks for a replica of the node it came from.
+// sentBy checks that a message's sender is a replica on the node that it came from.
 func sentBy(peer Peer, sender raft.ServerID) error {
 	node, _, err := ParseServerID(sender)
 	if err != nil {
@@ -226,9 +223,9 @@ func (r *Router) handleGroupUp(req *Request) {
 // maxGroupUps bounds the announcements of one message.
 const maxGroupUps = 4096
 
-// Announce tells a node which instances of this node have started. It fails like
-// Call; an announcement that was lost is made up for when the node is up again,
-// and within ten seconds otherwise, see hold.
+// Announce tells a node which instances of this node have started. It fails like Call. If an
+// announcement is lost, held calls still retry when the node comes up again, or within ten seconds;
+// see hold.
 func (r *Router) Announce(ctx context.Context, node metadata.NodeID, ups ...GroupUp) error {
 	for len(ups) > 0 {
 		n := min(len(ups), maxGroupUps)

@@ -11,37 +11,36 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A leader's raft falls back to an InstallSnapshot when a follower needs an entry that was trimmed,
-// and a facade asks for the same where a follower holds nothing yet. For a partition that carries
-// nothing but an index, S: the follower gets the segments up to S over other requests (package
-// seeding), and answers when it has them. Raft of the follower never sees it: its own way to
-// install cuts and counts what it should not (docs/internals/raft.md#snapshot-transfer,
-// hashicorp/raft #697).
+// A leader's raft falls back to InstallSnapshot when a follower needs a trimmed entry, and a
+// GroupTransport sends the same request to an empty follower. For a partition the request carries
+// only an index, S. The follower fetches the segments up to S with other requests (package
+// seeding), and responds when it has them. The follower's raft never sees the request, because its
+// own installation truncates and counts entries that it should not
+// (docs/internals/raft.md#snapshot-transfer, hashicorp/raft #697).
 
-// SeedRequest is what a leader asks of a follower.
+// SeedRequest is a leader's request that a follower fetch a snapshot.
 type SeedRequest struct {
-	// Leader asks, and has the segments.
+	// Leader sent the request, and has the segments.
 	Leader raft.ServerID
 	// Node is the leader's node.
 	Node metadata.NodeID
 	// Term is the term in which it leads.
 	Term segment.Term
-	// Index is S, an entry that is committed: the follower is to hold everything up to
-	// it.
+	// Index is S, a committed entry. The follower must come to hold everything up to it.
 	Index segment.Index
 	// IndexTerm is the term of entry S.
 	IndexTerm segment.Term
 }
 
-// seedFirst has a follower that holds nothing copy what is sealed, and reports whether it
-// did: raft begins with entry 1 at a replica that is new. (At an old one only where the two
-// logs agree on nothing that either knows to be committed; it answers at once if it holds S
-// all the same.) Sealed segments are committed, so as files they cost neither side the work
-// of entries, and the copy goes on where it was after a crash.
+// seedFirst makes an empty follower copy the sealed segments, and reports whether it did. Raft
+// starts at entry 1 with a new replica. (With an old replica it does so only if the two logs share
+// nothing that either knows to be committed; that replica responds at once if it holds S anyway.)
+// Sealed segments are committed, so copying them as files spares both sides the work per entry, and
+// the copy resumes after a crash.
 //
-// Raft hears that its entries were accepted. It looks at args.Entries after the call, as
-// always, and finds S there: the follower holds everything up to it, which is what an
-// accepted entry S says.
+// Raft is told that its entries were accepted. As always it reads args.Entries after the call, and
+// finds S there. The follower holds everything up to S, which is exactly what accepting entry S
+// means.
 func (g *GroupTransport) seedFirst(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (asked bool, err error) {
 	if g.config.SeedEnd == nil || args.PrevLogEntry > 0 || len(args.Entries) == 0 {
 		return false, nil
@@ -64,11 +63,10 @@ func (g *GroupTransport) seedFirst(id raft.ServerID, args *raft.AppendEntriesReq
 	return true, nil
 }
 
-// askToSeed sends a partition's InstallSnapshot, and waits for the answer for as long as
-// the copy takes: for days, if need be. Raft sends heartbeats meanwhile by itself, and
-// nothing else to this follower. The follower may go away on the way, as it always does
-// when it starts a new raft instance on what it got; the same request, again, to the new
-// instance finds it done.
+// askToSeed sends a partition's InstallSnapshot and waits for the response as long as the copy
+// takes, for days if necessary. Meanwhile raft sends this follower only heartbeats. The follower
+// may disappear during the call, as it always does when it restarts its raft instance on the new
+// data. The request is then repeated, and the new instance finds the work done.
 func (g *GroupTransport) askToSeed(id raft.ServerID, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse) error {
 	if args.Size != 0 {
 		return ErrSnapshotRefused
@@ -97,8 +95,8 @@ func (g *GroupTransport) askToSeed(id raft.ServerID, args *raft.InstallSnapshotR
 		}
 		gone, ok := holdReasonOf(err, known)
 		if !ok {
-			// After a refusal raft tries again by itself, less and less often; after an error it
-			// waits until something is written, or for its CommitTimeout.
+			// After a rejection raft retries by itself, with backoff. After an error it would wait
+			// for the next write or its CommitTimeout.
 			g.config.Logger.Debug("a follower was not seeded", "raft_group", g.config.Group.String(), "replica", string(id), "err", err)
 			*resp = raft.InstallSnapshotResponse{RPCHeader: rpcHeader(id), Term: args.Term}
 			return nil
@@ -114,11 +112,10 @@ func (g *GroupTransport) askToSeed(id raft.ServerID, args *raft.InstallSnapshotR
 	}
 }
 
-// receiveSeed is a leader's request to be seeded by it. One of an earlier term is
-// refused with the present one, so that who sent it steps down; before the copy and
-// after it, which may take long. Success says no more than that the log holds S, which
-// is committed, so raft's term need not be raised for it first: the leader's next
-// heartbeat does that.
+// receiveSeed handles a leader's request to seed from it. A request from an earlier term is
+// rejected with the current term, so that its sender steps down. That is checked both before and
+// after the copy, which may take long. Success only says that the log holds the committed entry S,
+// so raft's term need not be raised first; the leader's next heartbeat does that.
 func (g *GroupTransport) receiveSeed(ctx context.Context, sender raft.ServerID, args *raft.InstallSnapshotRequest) ([]byte, error) {
 	if args.Size != 0 || g.config.Seed == nil {
 		return nil, ErrSnapshotRefused

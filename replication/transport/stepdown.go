@@ -9,16 +9,16 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// Raft has a leader step down that hears of a later term in the answer to an AppendEntries,
-// or has no contact with a majority for as long as its lease. In an idle group both are slow:
-// there are few AppendEntries, and the lease must be longer than the time between two
-// heartbeats. Clients would go on writing to a leader that was cut off, for as long. So the
-// facade sees to both. It hands raft an empty AppendEntries of the leader's own term without
-// sender, entries or commit index: that claims nothing, changes no term, and makes a leader,
-// and nobody else, a follower, since a term has one leader at most.
+// Raft makes a leader step down when an AppendEntries response shows a later term, or when it has
+// no contact with a majority for the length of its lease. Both are slow in an idle group: there are
+// few AppendEntries, and the lease must exceed the time between two heartbeats. Clients would keep
+// writing to a partitioned leader for that long. So the transport detects both cases itself. It
+// hands raft an empty AppendEntries of the leader's own term, without sender, entries or commit
+// index. That claims nothing and changes no term. It turns a leader into a follower and affects no
+// other role, because a term has at most one leader.
 
-// quorumLossTimeout is how long a leader goes on that cannot reach a majority. A connection that breaks
-// is there again much sooner, if the other process lives.
+// quorumLossTimeout is how long a leader continues without reaching a majority. A broken connection
+// is restored much sooner if the other process is alive.
 const quorumLossTimeout = 1500 * time.Millisecond
 
 // stepDownLocked ends the leadership of a term.
@@ -31,14 +31,15 @@ func (g *GroupTransport) stepDownLocked(term uint64, why string) {
 		ctx, cancel := context.WithTimeout(g.ctx, g.config.VoteTimeout)
 		defer cancel()
 		request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: protocolVersion}, Term: term}
-		if _, err := g.deliver(ctx, raft.RPC{Command: request}); err != nil { // it has a lease, too
+		if _, err := g.deliver(ctx, raft.RPC{Command: request}); err != nil {
+			// Its lease will expire anyway.
 			g.config.Logger.Debug("raft was not told to step down", "raft_group", g.config.Group.String(), "err", err)
 		}
 	})
 }
 
-// checkMajorityLocked is called whenever a follower may have gone. If too few are left, and
-// do not come back, the leader steps down.
+// checkMajorityLocked is called whenever a follower may have become unavailable. If too few remain,
+// and they do not return, the leader steps down.
 func (g *GroupTransport) checkMajorityLocked() {
 	if g.isClosed || g.awaitingMajority || g.hasMajorityLocked() {
 		return
@@ -74,8 +75,9 @@ func (g *GroupTransport) awaitMajority() {
 	}
 }
 
-// hasMajorityLocked reports whether the voters whose nodes are heard, and have not said that they
-// have none, are a majority together with this replica. It is true of everybody but a leader.
+// hasMajorityLocked reports whether this replica forms a majority with the voters whose nodes are
+// reachable and have not denied having a replica. It is always true on a replica that does not
+// lead.
 func (g *GroupTransport) hasMajorityLocked() bool {
 	instance := g.instance()
 	if instance == nil || g.leading.ctx.Err() != nil || !g.leads(g.leading.term) {
@@ -89,7 +91,7 @@ func (g *GroupTransport) hasMajorityLocked() bool {
 		voters++
 		p := g.replicas[server.ID]
 		if server.ID == g.config.LocalID || p == nil || !p.unknown && g.reaches(p.node) {
-			there++ // of one that was never called nothing is known
+			there++ // a replica that was never called is assumed present
 		}
 	}
 	return there > voters/2

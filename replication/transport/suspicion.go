@@ -8,9 +8,9 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Suspicion is a group whose leader a node takes for dead. Peers are asked about it before anybody
-// campaigns (MethodSuspect, docs/internals/failover.md#failure-detection), which stands for the
-// pre-vote that a campaign at will leaves out.
+// Suspicion names a group whose leader a node considers dead. Peers are asked about it before any
+// replica campaigns (MethodSuspect, docs/internals/failover.md#failure-detection). That replaces
+// the pre-vote, which a forced election skips.
 type Suspicion struct {
 	// Group is the group.
 	Group GroupID
@@ -18,8 +18,8 @@ type Suspicion struct {
 	Leader raft.ServerID
 }
 
-// Agreement is the answer of a replica with a vote to a Suspicion that it shares.
-// A replica that does not share it, or has no vote, does not answer.
+// Agreement is a voter's response to a Suspicion that it shares. A non-voter, or a replica that
+// disagrees, sends none.
 type Agreement struct {
 	// Group is the group.
 	Group GroupID
@@ -35,13 +35,13 @@ type Agreement struct {
 // MaxSuspicions bounds the groups of one message.
 const MaxSuspicions = 4096
 
-// The least that a suspicion and an agreement take.
+// The minimum encoded sizes of a suspicion and an agreement.
 const (
 	suspicionSize = 16 + 4 + 1
 	agreementSize = 16 + 4 + 1 + 2*8
 )
 
-// EncodeSuspicions writes at most MaxSuspicions of them.
+// EncodeSuspicions encodes at most MaxSuspicions suspicions.
 func EncodeSuspicions(suspicions []Suspicion) []byte {
 	b := binary.BigEndian.AppendUint32([]byte{wireVersion}, uint32(len(suspicions)))
 	for _, s := range suspicions {
@@ -50,7 +50,7 @@ func EncodeSuspicions(suspicions []Suspicion) []byte {
 	return b
 }
 
-// DecodeSuspicions reads them; its error is ErrMalformed.
+// DecodeSuspicions returns the inverse of EncodeSuspicions. Errors wrap ErrMalformed.
 func DecodeSuspicions(b []byte) ([]Suspicion, error) {
 	r := &wireReader{rest: b}
 	r.version()
@@ -61,7 +61,7 @@ func DecodeSuspicions(b []byte) ([]Suspicion, error) {
 	return suspicions, r.end()
 }
 
-// EncodeAgreements writes at most MaxSuspicions of them.
+// EncodeAgreements encodes at most MaxSuspicions agreements.
 func EncodeAgreements(agreements []Agreement) []byte {
 	b := binary.BigEndian.AppendUint32([]byte{wireVersion}, uint32(len(agreements)))
 	for _, a := range agreements {
@@ -71,7 +71,7 @@ func EncodeAgreements(agreements []Agreement) []byte {
 	return b
 }
 
-// DecodeAgreements reads them; its error is ErrMalformed.
+// DecodeAgreements returns the inverse of EncodeAgreements. Errors wrap ErrMalformed.
 func DecodeAgreements(b []byte) ([]Agreement, error) {
 	r := &wireReader{rest: b}
 	r.version()

@@ -4,27 +4,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A replica that was away while another came into its group does not know that one. Raft gives
-// no vote to a candidate that its latest configuration does not name as a voter (raft.go:1667,
-// 1701, 1780), and so a majority can be there, hold everything, and never elect anybody: the
-// group of 1, 2 and 3 became that of 1, 3 and 4 while 1 was away; 3 loses its disk, 4 asks 1.
-// (Found by the simulator.)
+// A replica that was away while another joined its group does not know the new member. Raft grants
+// no vote to a candidate that is not a voter in its latest configuration (raft.go:1667, 1701,
+// 1780), so a majority can be up, hold everything, and never elect a leader. For example, the group
+// {1, 2, 3} becomes {1, 3, 4} while 1 is away; then 3 loses its disk, and 4 asks 1 for a vote. (The
+// simulator found this.)
 //
-// The Raft paper has servers vote for candidates that are not in their configuration (section
-// 6): a configuration is used before it is committed, and what is safe follows from the logs and
-// from one vote a term. Raft refuses them because of servers that have left and campaign again
-// and again. Those are kept out by Belongs here, and by the leader that the others hear.
+// In the Raft paper, servers do vote for candidates outside their configuration (section 6): a
+// configuration takes effect before it is committed, and safety follows from the logs and from one
+// vote per term. The library rejects them to fend off removed servers that keep campaigning. Here
+// those are kept out by Belongs, and by the leader that the other replicas hear from.
 
-// admitVote has raft judge a candidate by its log alone, if that belongs to the group and is not
-// known to raft as a voter: it skips the look at the configuration where a request has no id.
+// admitVote makes raft evaluate a candidate by its log alone, if the candidate belongs to the group
+// but raft does not know it as a voter. Raft skips the configuration check for a request without an
+// ID.
 func (g *GroupTransport) admitVote(vote *raft.RequestVoteRequest, candidate raft.ServerID) {
 	if g.isUnknownVoter(candidate) {
 		vote.ID = nil
 	}
 }
 
-// admitPreVote does the same for a pre-vote, where raft always looks: it is asked as by a voter
-// that it knows. Nothing is stored of a pre-vote, and the answer goes to the candidate.
+// admitPreVote does the same for a pre-vote. Raft always checks the configuration there, so the
+// request is given the ID of a known voter. A pre-vote stores nothing, and the response goes to the
+// real candidate.
 func (g *GroupTransport) admitPreVote(vote *raft.RequestPreVoteRequest, candidate raft.ServerID) {
 	if !g.isUnknownVoter(candidate) {
 		return
@@ -37,8 +39,8 @@ func (g *GroupTransport) admitPreVote(vote *raft.RequestPreVoteRequest, candidat
 	}
 }
 
-// isUnknownVoter reports whether a replica is one of the group, and this one has not heard that it
-// got a vote.
+// isUnknownVoter reports whether a replica belongs to the group, while this one has not learned
+// that it is a voter.
 func (g *GroupTransport) isUnknownVoter(id raft.ServerID) bool {
 	if g.instance() == nil || g.config.Belongs == nil || !g.config.Belongs(id) {
 		return false

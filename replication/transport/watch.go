@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Times of the watch over connections.
+// The timing of connection monitoring.
 const (
 	// pingInterval is how often each side of a control connection sends a ping or answers one,
 	// and how often silence is looked for.
@@ -18,20 +18,21 @@ const (
 	// silenceLimit is how long a peer may be silent on a control connection
 	// before it is taken as down and all connections with it are closed.
 	silenceLimit = 3 * time.Second
-	// idlePings is how many intervals lie between the pings of other connections,
-	// and how many times the silence they are allowed is longer: they are watched
-	// only in case a single connection breaks without a word.
+	// idlePings is the factor by which other connections are pinged less often, and may be silent
+	// for longer. They are monitored only in case a single connection breaks silently.
 	idlePings = 10
 )
 
 // errSilent is why connections of a silent peer are closed.
 var errSilent = errors.New("peer is silent")
 
-// errOutdated is why connections are closed that were made under an identity that is no longer ours.
+// errOutdated is why connections are closed that were made under an identity that is no longer
+// ours.
 var errOutdated = errors.New("made before the cluster id was known")
 
-// closeOutdated does before a dial what watch would do at its next tick. A node that has joined a
-// cluster dials at once, and its peers need their own connections anew before they take it in.
+// closeOutdated does before a dial what watch would do at its next tick. A node that has just
+// joined a cluster dials at once, and its peers must redial their own connections before they admit
+// it.
 func (m *Mux) closeOutdated() {
 	m.mu.Lock()
 	conns := slices.Collect(maps.Keys(m.conns))
@@ -73,7 +74,7 @@ func (m *Mux) watch() {
 	}
 }
 
-// inspect looks after one connection.
+// inspect pings one connection, or closes it if it is silent or outdated.
 func (m *Mux) inspect(c *conn, own Identity, tick int) {
 	limit, urgent := silenceLimit, c.class == Control
 	if !urgent {
@@ -97,7 +98,7 @@ func (m *Mux) closePeer(p Peer, err error) {
 	m.mu.Lock()
 	var conns []*conn
 	for c := range m.conns {
-		if c.peer == p { // of that cluster, too: who names none ends no member's
+		if c.peer == p { // the cluster must match too: an anonymous peer closes no member's
 			conns = append(conns, c)
 		}
 	}
@@ -108,13 +109,13 @@ func (m *Mux) closePeer(p Peer, err error) {
 	}
 }
 
-// logInterval is how often one kind of trouble with one peer is logged.
+// logInterval is how often one kind of problem with one peer is logged.
 const logInterval = time.Minute
 
 // maxLogKeys bounds what the limiter remembers.
 const maxLogKeys = 1024
 
-// logLimiter remembers when something was last logged.
+// logLimiter rate-limits log messages by key.
 type logLimiter struct {
 	mu   sync.Mutex
 	last map[string]time.Time
@@ -135,8 +136,8 @@ func (n *logLimiter) allow(key string) bool {
 	return true
 }
 
-// logLimited logs trouble with a peer, or with a host whose node is not known, at
-// most once a minute for each of them and each kind.
+// logLimited logs a problem with a peer, or with a host whose node is unknown, at most once a
+// minute for each peer and kind.
 func (m *Mux) logLimited(what string, p Peer, class Class, nc net.Conn, err error) {
 	address := ""
 	if nc != nil && nc.RemoteAddr() != nil {

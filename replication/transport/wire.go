@@ -14,14 +14,13 @@ import (
 // request would overflow.
 const maxIndex = 1 << 62
 
-// ErrMalformed is the error of a message of a raft group that does not decode:
-// too short, too long, a length or count over its limit, or a version that this
-// broker does not know. The message is refused; nothing else happens.
+// ErrMalformed is the error of a message of a raft group that does not decode: too short, too long,
+// a length or count over its limit, or a version that this broker does not know. The message is
+// rejected; nothing else happens.
 var ErrMalformed = errors.New("transport: malformed raft message")
 
-// wireReader takes a message apart, big endian. Every length is checked against
-// the bytes left; after the first error all further values are zero, so that
-// callers look at the error once, at the end.
+// wireReader decodes a big-endian message. It checks every length against the remaining bytes.
+// After the first error all values are zero, so callers check the error once, at the end.
 type wireReader struct {
 	rest []byte
 	err  error
@@ -98,7 +97,7 @@ func (r *wireReader) count(size, limit int) int {
 	return int(n)
 }
 
-// id reads a server id.
+// id reads a server ID.
 func (r *wireReader) id() raft.ServerID {
 	n := int(r.uint8())
 	if n > maxServerID {
@@ -125,7 +124,7 @@ func (r *wireReader) version() {
 	}
 }
 
-// end is the first error, or one about bytes that are left over.
+// end returns the first error, or one about bytes that are left over.
 func (r *wireReader) end() error {
 	if len(r.rest) > 0 {
 		r.fail("%d bytes left over", len(r.rest))
@@ -133,7 +132,7 @@ func (r *wireReader) end() error {
 	return r.err
 }
 
-// appendID writes a server id, which is at most maxServerID bytes long.
+// appendID writes a server ID, which is at most maxServerID bytes long.
 func appendID(b []byte, id raft.ServerID) []byte {
 	return append(append(b, uint8(len(id))), id...)
 }

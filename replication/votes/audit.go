@@ -10,9 +10,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Audit reads a file of votes and judges it as Open would, and changes nothing. A process may
-// write to it meanwhile: a round that is met half written is whole at the next look. registered are
-// the incarnations of the replicas that may vote; nil if it is missing or damaged.
+// Audit reads a votes file and checks it as Open would, without changing anything. A process may
+// write to it meanwhile: a half-written round is complete at the next pass. registered holds the
+// incarnations of the replicas that may vote, and is nil if the file is missing or corrupt.
 func Audit(fsys vfs.FS, path string) (found segment.Audit, registered map[transport.GroupID]uint64) {
 	found = segment.Confirm(func() (once segment.Audit) {
 		once, registered = auditOnce(fsys, path)

@@ -14,38 +14,36 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Sizes of the file of votes, in bytes.
+// Sizes of the votes file, in bytes.
 const (
-	// minCapacity is the least that is preallocated, and as much again for
-	// the spare file.
+	// minCapacity is the minimum preallocation, for the file and for the spare file each.
 	minCapacity = 1 << 19
 	// minRewrite is the least that is written before the file is replaced.
 	minRewrite = minCapacity / 2
-	// rewriteFactor is how many times its live size a file grows to before it
-	// is replaced; twice that is preallocated, for the case that a new file has no
-	// space.
+	// rewriteFactor is the multiple of its live size at which a file is replaced. Twice that is
+	// preallocated, in case there is no space for a new file.
 	rewriteFactor = 4
 	// retryRewrite is how much is written before a replacement that had no
 	// space is tried again.
 	retryRewrite = maxRoundSize
 )
 
-// Suffixes of files beside the file of votes.
+// The suffixes of the files next to the votes file.
 const (
-	// newSuffix is the file that is about to replace it. A crash can leave
-	// one behind; it never holds anything that was promised.
+	// newSuffix marks the file that is about to replace it. A crash can leave one behind; it never
+	// holds acknowledged data.
 	newSuffix = ".new"
-	// spareSuffix is a file of zeros that replaces it on a full disk. What a
-	// stopped process left of it is replaced by the next.
+	// spareSuffix marks a preallocated file of zeros that replaces it on a full disk. Each process
+	// recreates it.
 	spareSuffix = ".spare"
-	// TornSuffix is what was cut off an uncertain end; never removed.
+	// TornSuffix marks a copy of an uncertain end that was truncated. It is never removed.
 	TornSuffix = ".torn"
 )
 
-// Open opens the file, which it makes if absent, recovers it after a crash,
-// and replaces it by a fresh one. A file with a bad place that no crash explains,
-// or that is behind its witness, is a *CorruptionError and is left as it is.
-// The directory must exist, and only one File at a time may have the file open.
+// Open opens the votes file, creating it if needed, recovers it after a crash, and replaces it by a
+// fresh copy. It returns a *CorruptionError, and leaves the file untouched, if no crash explains a
+// bad part or if the file is older than its witness. The directory must exist, and only one File at
+// a time may have the file open.
 func Open(fsys vfs.FS, path string) (*File, error) {
 	data, content, err := read(fsys, path)
 	if err != nil {
@@ -80,8 +78,7 @@ func Open(fsys vfs.FS, path string) (*File, error) {
 	return v, nil
 }
 
-// doubtAll keeps what an uncertain end holds in a file of its own, and puts all
-// groups in doubt.
+// doubtAll copies an uncertain end into a separate file, and marks all groups as in doubt.
 func doubtAll(fsys vfs.FS, path string, end []byte, groups map[transport.GroupID]groupState) error {
 	name := path + TornSuffix
 	for i := 1; ; i++ {
@@ -102,7 +99,7 @@ func doubtAll(fsys vfs.FS, path string, end []byte, groups map[transport.GroupID
 	return nil
 }
 
-// write is the goroutine that stores what waits.
+// write is the writer goroutine.
 func (v *File) write() {
 	defer close(v.stopped)
 	for {
@@ -151,7 +148,7 @@ func (v *File) flush() bool {
 	}
 	batch.err = err
 	close(batch.done)
-	if next := v.next; next != nil { // it was decided on top of what has failed
+	if next := v.next; next != nil { // it was based on the failed batch
 		v.next = nil
 		next.err = err
 		close(next.done)
@@ -177,9 +174,8 @@ type diskFile struct {
 	spareCapacity int64    // its preallocated bytes
 }
 
-// store writes one round and syncs it. An error that is vfs.ErrNoSpace means that
-// nothing was stored and later calls may succeed; after any other the file must
-// not be used.
+// store writes one round and syncs it. After vfs.ErrNoSpace nothing was stored, and later calls may
+// succeed. After any other error the file must not be used.
 func (f *diskFile) store(records []record, groups map[transport.GroupID]groupState) error {
 	var encoded []byte
 	for _, r := range records {
@@ -211,8 +207,8 @@ func (f *diskFile) store(records []record, groups map[transport.GroupID]groupSta
 	return witness.Write(f.fs, witnessOf(f.path), f.mark)
 }
 
-// finalError is ErrFailed, so that a failed sync or rename never counts as a
-// mere lack of space: what is durable is not known any more.
+// finalError wraps err in ErrFailed, so that a failed sync or rename never passes for a mere full
+// disk: what is durable is no longer known.
 func finalError(what string, err error) error {
 	if errors.Is(err, ErrFailed) {
 		return err
@@ -220,8 +216,8 @@ func finalError(what string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrFailed, what, err)
 }
 
-// rewrite replaces the file by one that holds only what counts. An error that is
-// vfs.ErrNoSpace means that the old file is still in use as it was.
+// rewrite replaces the file by one with only the live records. After vfs.ErrNoSpace the old file is
+// unchanged and still in use.
 func (f *diskFile) rewrite(groups map[transport.GroupID]groupState) error {
 	data, sequence := encodeFile(groups, f.mark)
 	size := int64(len(data))
@@ -248,8 +244,8 @@ func (f *diskFile) rewrite(groups map[transport.GroupID]groupState) error {
 	return nil
 }
 
-// replacement is a file with this content, synced, under a name beside the present
-// one: a new file, or without space for one the spare.
+// replacement returns a synced file with this content, under a temporary name: a new file, or the
+// spare if there is no space for one.
 func (f *diskFile) replacement(data []byte) (name string, file vfs.File, capacity int64, err error) {
 	name, capacity = f.path+newSuffix, max(minCapacity, 2*rewriteFactor*int64(len(data)))
 	file, err = f.create(name, capacity)
@@ -291,10 +287,9 @@ func (f *diskFile) fill(name string, file vfs.File, data []byte) error {
 	return nil
 }
 
-// makeSpare keeps a spare file as large as the present one. On a full disk its space
-// is what the replaced file has just given back, unless somebody else was quicker:
-// then the next replacement tries again. Nothing depends on it before it is written
-// and synced, so its own failure means nothing.
+// makeSpare keeps a spare file as large as the current one. On a full disk it uses the space that
+// the replaced file has just freed. If another writer took that first, the next replacement tries
+// again. Nothing depends on the spare until it is written and synced, so errors are ignored.
 func (f *diskFile) makeSpare() {
 	if f.spare != nil {
 		if f.spareCapacity >= f.capacity {
@@ -308,8 +303,7 @@ func (f *diskFile) makeSpare() {
 	}
 }
 
-// encodeFile is a whole file, all of it settled, and the sequence of the
-// round after it.
+// encodeFile returns a whole file, all of it settled, and the sequence of the round after it.
 func encodeFile(groups map[transport.GroupID]groupState, mark witness.Mark) (data []byte, sequence uint64) {
 	var rounds, encoded []byte
 	sequence = 1
@@ -330,9 +324,8 @@ func encodeFile(groups map[transport.GroupID]groupState, mark witness.Mark) (dat
 	return append(appendHeader(nil, int64(blockSize+len(rounds)), mark), rounds...), sequence
 }
 
-// reuse goes on with the old file, for lack of space for a new one. What a process left
-// behind that died after writing it is written again: if its sync failed, another one
-// alone would not make it durable.
+// reuse continues with the old file when there is no space for a new one. It rewrites the last
+// round of the previous process: if that sync failed, another sync alone would not make it durable.
 func (f *diskFile) reuse(data []byte, content content) error {
 	file, err := f.fs.Open(f.path)
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// The file of votes, DATA/votes.log. It is one block that describes the file,
-// then rounds, each in blocks of its own, then zeros up to the preallocated end.
-// A round is one write with one sync and holds the records of all groups that
-// waited for it. Integers are big-endian. Format segment.FormatVotes2:
+// The votes file, DATA/votes.log. It is one block that describes the file, then rounds, each in
+// blocks of its own, then zeros up to the preallocated end. A round is one write with one sync and
+// holds the records of all groups that waited for it. Integers are big-endian. Format
+// segment.FormatVotes2:
 //
 //	 block 0
 //	 0       8        12     16        24    28      36       44
@@ -27,7 +27,7 @@ import (
 //	format   segment.FormatVotes1 says 1, and has nothing from byte 28 on
 //	settled  end of the rounds that were synced before the file got its name
 //	owner    drawn once, and handed on to the file that replaces this one
-//	writes   rounds that were added to the files before; each behind settled is one more
+//	writes   rounds that were added to the files before; each after settled is one more
 //	CRC      CRC32C of bytes 0 to 23, and of 28 to 43
 //
 //	 a round, at a multiple of 4096
@@ -53,8 +53,8 @@ import (
 //	kind 4 forget     the group is gone
 //	kind 5 doubt      what the group last voted may be lost (see File)
 //
-// A round never shares a block with the one before: writing it cannot damage
-// what was synced, even where sectors are not written atomically.
+// A round never shares a block with the one before: writing it cannot corrupt what was synced, even
+// where sectors are not written atomically.
 const (
 	fileMagic    = "MRVOTES\n"
 	roundMagic   = "MRVR"
@@ -89,7 +89,7 @@ type record struct {
 	text  string
 }
 
-// size is the record's bytes on disk.
+// size returns the record's bytes on disk.
 func (r record) size() int { return recordFixedSize + len(r.text) }
 
 // append appends the record to dst. The caller has checked the text's length.

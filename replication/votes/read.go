@@ -11,19 +11,20 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// WitnessName is the witness of a file of votes, in the same folder (package witness).
+// WitnessName is the name of the votes file's rollback marker (package witness), in the same
+// directory.
 const WitnessName = "last-vote"
 
 func witnessOf(path string) string { return filepath.Join(filepath.Dir(path), WitnessName) }
 
-// Check is the error with which Open would refuse a file. It changes nothing.
+// Check returns the error with which Open would reject a file. It changes nothing.
 func Check(fsys vfs.FS, path string) error {
 	_, _, err := read(fsys, path)
 	return err
 }
 
-// read reads a file of votes and holds it against its witness. Of a missing one data is nil: it
-// knows no replica, so that none can speak, and goes on counting where the lost one was.
+// read reads a votes file and checks it against its witness. For a missing file, data is nil and
+// the content has no replicas, so that none can vote; the write count continues from the witness.
 func read(fsys vfs.FS, path string) (data []byte, c content, err error) {
 	seen, err := witness.Read(fsys, witnessOf(path))
 	if err != nil {
@@ -40,7 +41,7 @@ func read(fsys vfs.FS, path string) (data []byte, c content, err error) {
 	case err != nil, seen.Owner == 0:
 	case c.mark.Owner != seen.Owner:
 		err = corruption(0, "it is not the one that this node wrote last, says "+WitnessName)
-	case c.tail == endsUncertain: // no replica of it will speak
+	case c.tail == endsUncertain: // none of its replicas will vote
 		c.mark.Writes = max(c.mark.Writes, seen.Writes)
 	case c.mark.Writes < seen.Writes:
 		err = corruption(c.end, fmt.Sprintf("it is an older copy, or has lost its end: it has had %d writes, and %s knows of %d", c.mark.Writes, WitnessName, seen.Writes))

@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Voter is a replica that has voted for nobody in its term.
+// Voter describes a replica that has not voted in its current term.
 type Voter struct {
 	// Incarnation is the replica's.
 	Incarnation uint64
@@ -14,8 +14,8 @@ type Voter struct {
 	Term uint64
 }
 
-// Rebuild replaces a file of votes that nobody has open, durably and at once. Whatever was voted is
-// forgotten, so it is only for replicas that are alone in their groups.
+// Rebuild atomically and durably replaces a votes file that is not open. All votes are forgotten,
+// so it is safe only for replicas that are alone in their groups.
 func Rebuild(fsys vfs.FS, path string, voters map[transport.GroupID]Voter) error {
 	seen, err := witness.Read(fsys, witnessOf(path))
 	if err != nil {

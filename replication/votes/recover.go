@@ -9,16 +9,16 @@ import (
 	"github.com/millrace/millrace/replication/witness"
 )
 
-// ending says how a file of votes ends.
+// ending says how a votes file ends.
 type ending uint8
 
 const (
-	// endsClean: only zeros follow the last round.
+	// endsClean means that only zeros follow the last round.
 	endsClean ending = iota
-	// endsTorn: the last round was never completed, so nobody was promised it.
+	// endsTorn means that the last round is incomplete, and so was never acknowledged.
 	endsTorn
-	// endsUncertain: the last round is bad and nothing says whether it was cut
-	// off by a crash or went bad later.
+	// endsUncertain means that the last round is bad, and may have been either torn by a crash or
+	// corrupted later.
 	endsUncertain
 )
 
@@ -31,11 +31,11 @@ type groupState struct {
 	doubt         bool
 }
 
-// content is what a file of votes says.
+// content is what a votes file says.
 type content struct {
 	groups map[transport.GroupID]groupState
 	tail   ending
-	// end is the position behind the last good round; what a bad one left begins there.
+	// end is the position after the last valid round, where any bad round begins.
 	end int64
 	// next is the sequence of the next round.
 	next uint64
@@ -43,15 +43,14 @@ type content struct {
 	mark witness.Mark
 }
 
-// scan reads a whole file of votes. A bad place that a crash cannot explain
-// is a *CorruptionError.
+// scan reads a whole votes file. It returns a *CorruptionError for a bad part that no crash
+// explains.
 //
-// A crash can spoil only the last round, because each begins after the sync of
-// the one before. So a bad round is corruption if it lies in what was settled
-// when the file got its name, or if anything follows it that is not part of it.
-// Else it is torn for certain if a sector of it is still all zeros, as
-// preallocated, or the file ends inside it (assumption: a disk does not turn
-// synced sectors into zeros), and uncertain without such a hole.
+// A crash can tear only the last round, because each round begins after the previous one is synced.
+// So a bad round is corruption if it is in the part that was synced before the file got its name,
+// or if anything follows it that is not part of it. Otherwise it is certainly torn if one of its
+// sectors is still all zeros, as preallocated, or if the file ends inside it (assuming that a disk
+// does not turn synced sectors into zeros). Without such a hole it is uncertain.
 func scan(data []byte) (content, error) {
 	content := content{groups: map[transport.GroupID]groupState{}, end: blockSize, next: 1}
 	settled, mark, err := decodeHeader(data)
@@ -99,8 +98,8 @@ func intactRound(b []byte, sequence uint64) (records []byte, size int, ok bool) 
 	return records, wholeBlocks(roundHeaderSize + length), true
 }
 
-// classifyEnding decides what a round that is not intact is; b begins with it and
-// goes to the end of the file.
+// classifyEnding classifies a round that is not intact. b runs from that round to the end of the
+// file.
 func classifyEnding(b []byte, position int64, sequence uint64) (ending, error) {
 	used := len(bytes.TrimRight(b, "\x00"))
 	if used == 0 {
@@ -167,7 +166,7 @@ func applyRecord(groups map[transport.GroupID]groupState, r record) {
 	case kindDoubt:
 		state.doubt = true
 	}
-	if known { // a write of an instance that lost a race with Forget says nothing
+	if known { // ignore a write that lost a race with Forget
 		groups[r.group] = state
 	}
 }

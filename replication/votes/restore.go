@@ -8,18 +8,18 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Somebody removes votes.log under a running broker, replaces it by an older copy, or
-// cuts it. The process notices nothing: it goes on writing into a file without a name, and
-// the next one would find no votes, or old ones. What is in memory is right, though: it is
-// exactly what was promised, since a record gets there only after its sync and nothing is
-// promised before. So a whole new file is written from it, and no replica is lost.
+// votes.log may be removed, replaced by an older copy, or truncated under a running broker. The
+// process does not notice, and keeps writing to an unlinked file, so the next process would find no
+// votes or stale ones. But the state in memory is exactly what was acknowledged, because a record
+// is applied there only after its sync, and nothing is acknowledged earlier. So a whole new file is
+// written from memory, and no replica is lost.
 //
-// A process that dies before the file is looked at leaves what the others make of it:
-// without votes, all its replicas count as lost (lost.go).
+// If the process dies before the file is checked, the usual rule applies: without votes, all its
+// replicas count as lost.
 
-// Restore looks whether the file is still there under its name, and writes it anew if not;
-// true if it did. It waits for its turn among those that store something. After an error
-// that is not ErrFailed the next call tries again.
+// Restore checks that the file still exists under its name, rewrites it if not, and reports whether
+// it did. It queues with the writes. After an error other than ErrFailed, the next call tries
+// again.
 func (v *File) Restore() (bool, error) {
 	call := &restoreCall{done: make(chan struct{})}
 	v.mu.Lock()
@@ -45,8 +45,8 @@ type restoreCall struct {
 	err      error
 }
 
-// restore answers the calls of Restore. The writer calls it, before it stores what waits:
-// that belongs into the new file.
+// restore serves the waiting calls of Restore. The writer calls it before storing the next batch,
+// which belongs in the new file.
 func (v *File) restore() {
 	v.mu.Lock()
 	calls, failed := v.restores, v.failed
@@ -70,7 +70,7 @@ func (v *File) restore() {
 	}
 }
 
-// restore writes the file anew if its name stands for another one, or for none.
+// restore rewrites the file if its name now refers to another file, or to none.
 func (f *diskFile) restore(groups map[transport.GroupID]groupState) (bool, error) {
 	info, err := f.fs.Stat(f.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -83,8 +83,8 @@ func (f *diskFile) restore(groups map[transport.GroupID]groupState) (bool, error
 	return err == nil, err
 }
 
-// identify remembers which file has just got the name. Without an answer the next look
-// writes it once more.
+// identify remembers which file now has the name. If Stat fails, the next Restore rewrites the
+// file.
 func (f *diskFile) identify() {
 	f.info = nil
 	if info, err := f.fs.Stat(f.path); err == nil {

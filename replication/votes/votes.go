@@ -1,15 +1,28 @@
-// Package votes keeps what raft must never forget, of all partition groups of a node, in
-// one file: the terms they are in, and whom they voted for. With it goes the incarnation
-// of each group's replica, so that a replica that lost either its folder or its votes is
-// known to have.
+// Package votes is raft's stable store for all partition groups of a node. One [File] holds each
+// group's current term and vote, so that concurrent elections share a sync. It also holds the
+// incarnation of each group's replica, which reveals a replica that has lost either its directory
+// or its votes.
 //
-//	votes.go    File: who stores what, and who waits for whom; Store: raft's view of it
-//	file.go     the file on the disk, written in rounds and replaced before it is full
-//	format.go   its layout
-//	recover.go  what a crash, or a bad disk, has left of it
-//	read.go     whether it is the file that was written last; audit.go the same for people
-//	rebuild.go  a new one for a node that is alone
-//	restore.go  a file that somebody took away under a running process
+// The package is kept compatible, but it is a building block of the broker. Programs should use
+// packages client, millracetest and server instead.
+//
+// # Usage
+//
+// Error handling is left out:
+//
+//	file, err := votes.Open(vfs.OS(), path)
+//	defer file.Close()
+//
+//	err = file.Register(group, incarnation)
+//	instance, err := raft.NewRaft(config, fsm, logs, file.Group(group), snapshots, trans)
+//
+// The caller must:
+//
+//   - Register a new replica before it votes or acknowledges anything, and Forget it when it is
+//     removed.
+//   - Treat an existing replica as lost if [File.Incarnation] does not return its incarnation.
+//   - Call [File.Restore] periodically, which rewrites a file that was removed or replaced.
+//   - Exit the process after [ErrFailed].
 package votes
 
 import (
@@ -24,26 +37,26 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// Errors of the file of votes. Test with errors.Is.
+// Errors of the votes file. Test with errors.Is.
 var (
-	// ErrCorrupt is a file of votes with a bad place that no crash explains;
-	// the error in the chain is a *CorruptionError. Nothing was changed.
+	// ErrCorrupt means that the file has a bad part that no crash explains. The error chain
+	// contains a *CorruptionError. Nothing was changed.
 	ErrCorrupt = errors.New("file of votes is corrupt")
-	// ErrFailed is a file of votes whose write or sync has failed: what is
-	// durable is not known, nothing is stored any more, and the process must end.
+	// ErrFailed means that a write or a sync has failed. What is durable is unknown, nothing more
+	// is stored, and the process must exit.
 	ErrFailed = errors.New("file of votes failed")
-	// ErrClosed is a use after Close.
+	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("file of votes is closed")
-	// ErrIncarnation is a write for a replica that is not the one registered:
-	// never registered, forgotten, or replaced by another incarnation.
+	// ErrIncarnation rejects a write for a replica that was never registered, was forgotten, or was
+	// replaced by another incarnation.
 	ErrIncarnation = errors.New("not the replica registered in the file of votes")
-	// ErrTermBack is a current term below the stored one.
+	// ErrTermBack rejects a current term below the stored one.
 	ErrTermBack = errors.New("current term would go back")
-	// ErrKey is a key that raft does not store.
+	// ErrKey rejects a key that raft does not use.
 	ErrKey = errors.New("not a key of raft's stable store")
 )
 
-// CorruptionError says where a file of votes is bad.
+// CorruptionError says where a votes file is bad.
 type CorruptionError struct {
 	// Path is the file.
 	Path string
@@ -61,36 +74,34 @@ func (e *CorruptionError) Error() string {
 // Unwrap makes errors.Is(err, ErrCorrupt) true.
 func (e *CorruptionError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
-// corruption is a *CorruptionError; read fills in the path.
+// corruption returns a *CorruptionError; read fills in the path.
 func corruption(position int64, detail string) error {
 	return &CorruptionError{Position: position, Err: errors.New(detail)}
 }
 
-// File is the file with the terms and votes of all partition groups of a node,
-// and the incarnation of each group's replica here. All methods may be called
-// concurrently; those that write wait for a sync that they share with all others
-// waiting at that moment.
+// File stores the terms and votes of all partition groups of a node, and the incarnation of each
+// group's local replica. It is safe for concurrent use. Methods that write wait for a sync, which
+// all concurrent writers share.
 //
-// Why not raft-boltdb: it syncs for each Set and cannot be put on the crashing
-// file system. Safety over crashes:
+// It is used instead of raft-boltdb, which syncs for each Set and cannot run on the crashing file
+// system. Crash safety:
 //
-//   - A round of records is written into blocks of its own and synced before any
-//     of its callers goes on, and the next begins after that. So a crash spoils
-//     at most the last round, which was promised to nobody, and recovery cuts it.
-//   - The file is preallocated, and replaced before it is full by a new one that
-//     holds only what counts: written, synced, renamed, directory synced. A crash
-//     leaves the old or the new file. If there is no space for a new one, a spare
-//     file of zeros that was preallocated becomes it, and the space of the replaced
-//     one the next spare. Without any the old one is used up; half of it is kept
-//     for that.
-//   - Open always replaces the file so. A round that a process had written
-//     but not synced when it died is read back from the page cache and would be
-//     believed durable (raft grants a repeated vote without storing it again), and
-//     after a failed sync the page cache may even show what is not on the disk.
-//   - A last round that may have been promised and gone bad later is kept beside
-//     the file as votes.log.torn, and all groups known are in doubt for ever: they
-//     might vote twice in a term, so Incarnation does not know them any more and
-//     their replicas count as lost. Only a new incarnation ends that.
+//   - A round of records is written into blocks of its own, and synced before any of its callers
+//     returns and before the next round begins. So a crash tears at most the last round, which was
+//     never acknowledged, and recovery truncates it.
+//   - The file is preallocated. Before it fills up, it is replaced by a new file with only the live
+//     records: written, synced, renamed, and the directory synced. A crash leaves the old or the
+//     new file. If there is no space for a new file, a preallocated spare file of zeros is used,
+//     and the replaced file's space becomes the next spare. Without a spare, the rest of the old
+//     file is used; half of it is reserved for that.
+//   - Open always replaces the file in this way. Otherwise a round that a dead process had written
+//     but not synced would be read from the page cache and taken as durable (raft grants a repeated
+//     vote without storing it again). After a failed sync, the page cache may even show data that
+//     will never reach the disk.
+//   - A last round that may have been acknowledged and corrupted later is kept as votes.log.torn,
+//     and all known groups are permanently in doubt. They might vote twice in a term, so
+//     Incarnation no longer reports them, and their replicas count as lost. Only a new incarnation
+//     ends that.
 type File struct {
 	path string
 
@@ -100,22 +111,22 @@ type File struct {
 
 	mu       sync.Mutex
 	groups   map[transport.GroupID]groupState // what is durable; changed by the writer alone
-	writing  *batch                           // what the writer writes now; nil if nothing
-	next     *batch                           // what it takes next; nil if nothing waits
+	writing  *batch                           // the batch being written, or nil
+	next     *batch                           // the batch to write next, or nil
 	restores []*restoreCall                   // calls of Restore that wait
 	closed   bool
 	failed   error // ErrFailed and why, once it happened
 
-	file *diskFile // the writer's own after Open
+	file *diskFile // used only by the writer after Open
 
 	pace atomic.Int64 // see Pace
 }
 
-// paceWeight is how many rounds in a row it takes, about, until a slow one is forgotten.
+// paceWeight is roughly how many rounds it takes for a slow one to be forgotten.
 const paceWeight = 15
 
-// Pace is how long it takes to store something, by the slowest of the last times; 0 before
-// the first. Elections take several times that.
+// Pace returns how long a write takes, as a decaying maximum of the recent ones, or 0 before the
+// first. An election takes several times that.
 func (v *File) Pace() time.Duration { return time.Duration(v.pace.Load()) }
 
 // notePace notes how long a round took. The writer alone calls it.
@@ -127,15 +138,15 @@ func (v *File) notePace(took time.Duration) {
 type batch struct {
 	records []record
 	size    int // of the round, header included
-	// states is what the records make of the groups; nil: forgotten.
+	// states holds the groups' states after these records. nil means forgotten.
 	states map[transport.GroupID]*groupState
 	done   chan struct{}
 	err    error // readable after done
 }
 
-// Register names the incarnation of the group's replica on this node, durably,
-// before it votes or acknowledges anything. A group that has this incarnation
-// already keeps what it stored; any other starts with no term and no vote.
+// Register durably records the incarnation of a group's local replica. Call it before the replica
+// votes or acknowledges anything. A group that already has this incarnation keeps its state; any
+// other starts with no term and no vote.
 func (v *File) Register(group transport.GroupID, incarnation uint64) error {
 	return v.submit(group, func(s groupState, known bool) (*record, error) {
 		if known && s.incarnation == incarnation {
@@ -155,8 +166,8 @@ func (v *File) Forget(group transport.GroupID) error {
 	})
 }
 
-// Incarnation is the incarnation registered for a group's replica; false if none
-// is, or if the group is in doubt.
+// Incarnation returns the incarnation registered for a group's replica; false if none is, or if the
+// group is in doubt.
 func (v *File) Incarnation(group transport.GroupID) (uint64, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -164,8 +175,8 @@ func (v *File) Incarnation(group transport.GroupID) (uint64, bool) {
 	return state.incarnation, known && !state.doubt
 }
 
-// Term is the last term that a replica of a group is known to have been in, also where its
-// last vote is in doubt; 0 if none is known, or it is another replica that is registered.
+// Term returns the last known term of a group's replica, even if its last vote is in doubt. It
+// returns 0 if none is known or another incarnation is registered.
 func (v *File) Term(group transport.GroupID, incarnation uint64) uint64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -194,10 +205,9 @@ func (v *File) Groups() []transport.GroupID {
 	return groups
 }
 
-// Group is raft's stable store for a group, bound to the incarnation registered
-// now: once that is forgotten or replaced, its writes fail with
-// ErrIncarnation, so that an instance that is slow to stop cannot vote for
-// its successor.
+// Group returns raft's stable store for a group, bound to the incarnation that is registered now.
+// Once that is forgotten or replaced, writes fail with ErrIncarnation, so that an instance that is
+// slow to stop cannot vote for its successor.
 func (v *File) Group(group transport.GroupID) *Store {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -205,9 +215,8 @@ func (v *File) Group(group transport.GroupID) *Store {
 	return &Store{votes: v, group: group, incarnation: state.incarnation, known: known}
 }
 
-// Store implements raft.StableStore for one group. It may be used
-// concurrently. Writes are durable when they return; an error means that nothing
-// was promised.
+// Store implements raft.StableStore for one group. It is safe for concurrent use. Writes are
+// durable when they return; after an error the caller must not act on the write.
 type Store struct {
 	votes       *File
 	group       transport.GroupID
@@ -251,9 +260,9 @@ func (g *Store) SetUint64(key []byte, value uint64) error {
 	return fmt.Errorf("%w: %q", ErrKey, key)
 }
 
-// Set implements raft.StableStore for LastVoteCand: term and candidate become
-// durable as one record, so that no crash pairs a term with another term's
-// candidate; left out only if both are unchanged.
+// Set implements raft.StableStore for LastVoteCand. The term and the candidate become durable as
+// one record, so that no crash pairs a term with another term's candidate. The write is skipped
+// only if both are unchanged.
 func (g *Store) Set(key, value []byte) error {
 	if !bytes.Equal(key, keyLastVoteCand) {
 		return fmt.Errorf("%w: %q", ErrKey, key)
@@ -310,8 +319,8 @@ func (g *Store) Get(key []byte) ([]byte, error) {
 	return []byte(state.voteCandidate), nil
 }
 
-// state is the group's durable state. A store that is closed or has failed still
-// answers; a replica that is not the registered one has no state.
+// state returns the group's durable state, even after Close or a failure. A replica that is not the
+// registered one has no state.
 func (g *Store) state() (groupState, error) {
 	g.votes.mu.Lock()
 	defer g.votes.mu.Unlock()
@@ -332,9 +341,9 @@ func (g *Store) submit(decide func(groupState) (*record, error)) error {
 	})
 }
 
-// submit lets decide look at the group's state, as it will be after all writes
-// that wait, and waits until its record, if it returns one, is durable. Without
-// a record it waits for what it looked at: it may not be durable yet.
+// submit calls decide with the group's state as it will be after all pending writes, and waits
+// until the record that decide returns is durable. If there is no record, it waits until the state
+// that decide saw is durable.
 func (v *File) submit(group transport.GroupID, decide func(s groupState, known bool) (*record, error)) error {
 	for {
 		batch, full, err := v.enqueue(group, decide)
@@ -348,9 +357,8 @@ func (v *File) submit(group transport.GroupID, decide func(s groupState, known b
 	}
 }
 
-// enqueue adds a record to the batch that waits and returns it; nil if nothing
-// has to be waited for. full means that the batch had no room, so the caller
-// waits for it and tries again.
+// enqueue adds a record to the next batch, and returns the batch to wait for, or nil if there is
+// none. full means that the batch had no room: the caller waits for it and tries again.
 func (v *File) enqueue(group transport.GroupID, decide func(groupState, bool) (*record, error)) (joined *batch, full bool, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -379,8 +387,8 @@ func (v *File) enqueue(group transport.GroupID, decide func(groupState, bool) (*
 	return v.next, false, nil
 }
 
-// stateLocked is a group's state after all writes that wait, and the batch that
-// makes it so, nil if it is durable. The caller holds mu.
+// stateLocked returns a group's state after all pending writes, and the batch that produces it, or
+// nil if the state is durable. The caller holds mu.
 func (v *File) stateLocked(group transport.GroupID) (state groupState, known bool, pending *batch) {
 	for _, batch := range []*batch{v.next, v.writing} {
 		if batch == nil {
@@ -396,7 +404,7 @@ func (v *File) stateLocked(group transport.GroupID) (state groupState, known boo
 	return state, known, nil
 }
 
-// add puts a record behind the others; state is the group's before it.
+// add puts a record after the others; state is the group's before it.
 func (b *batch) add(r record, state groupState, known bool) {
 	b.records = append(b.records, r)
 	b.size += r.size()
@@ -411,7 +419,8 @@ func (b *batch) add(r record, state groupState, known bool) {
 	}
 }
 
-// poke sends without waiting: whoever reads the channel looks at everything anyway.
+// poke signals without blocking. One pending signal is enough, because the receiver checks
+// everything.
 func poke(ch chan<- struct{}) {
 	select {
 	case ch <- struct{}{}:
@@ -438,8 +447,8 @@ func (v *File) Close() error {
 	return nil
 }
 
-// liveRecords is the records that make an empty file say what groups says, in a
-// fixed order, so that equal contents are equal files.
+// liveRecords returns the records that reproduce groups in an empty file. Their order is fixed, so
+// equal states give equal files.
 func liveRecords(groups map[transport.GroupID]groupState) []record {
 	ids := make([]transport.GroupID, 0, len(groups))
 	for id := range groups {

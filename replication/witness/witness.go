@@ -1,13 +1,28 @@
-// Package witness notices that a file has forgotten its last writes: it was replaced by an older
-// copy or by that of another node, or its end was cut off or zeroed. Such a file is sound by
-// itself, and a node that believed it could vote twice in a term.
+// Package witness keeps a rollback marker for a file. (It is unrelated to Raft's witness, a voter
+// without data.) The marker reveals that the file has lost its last writes: it was replaced by an
+// older copy or by another node's, or its end was truncated or zeroed. Such a file is valid by
+// itself, and a node that trusted it could vote twice in a term.
 //
-// A witness is a few bytes beside the file. They are written in place after each sync of that
-// file, before anything is promised, and never synced. So a witness costs no time, and is never
-// ahead of an honest file: a crash leaves it as it was, behind, or unreadable, and one that is
-// unreadable or missing says nothing. It misses what is lost in both files: a whole disk that was
-// rolled back, which the start counter tells, and the last seconds before a power cut in which
-// the file was damaged as well.
+// The package is kept compatible, but it is a building block of the broker. Programs should use
+// packages client, millracetest and server instead.
+//
+// # Usage
+//
+// The caller must write the [Mark] after each sync of the file, before it acknowledges anything,
+// and compare it when it opens the file:
+//
+//	err := witness.Write(fsys, path, witness.Mark{Owner: owner, Writes: writes})
+//
+//	seen, err := witness.Read(fsys, path)
+//	rolledBack := seen.Owner == owner && seen.Writes > writes
+//
+// # Guarantees
+//
+// A witness is a few bytes next to the file, written in place and never synced. So it costs no
+// time, and is never ahead of an intact file: a crash leaves it unchanged, stale or unreadable, and
+// an unreadable or missing witness asserts nothing. It cannot detect what both files have lost: a
+// rollback of the whole disk, which the start counter detects, or the last seconds before a power
+// cut that also corrupted the file.
 //
 // Body of format segment.FormatWitness1:
 //
@@ -25,9 +40,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Mark is how far a file was written, durably. The zero value says nothing.
+// Mark records how far a file was durably written. The zero value asserts nothing.
 type Mark struct {
-	// Owner tells the file from those of other nodes.
+	// Owner distinguishes the file from those of other nodes.
 	Owner uint64
 	// Writes counts the writes to it.
 	Writes uint64
@@ -56,8 +71,8 @@ func decode(data []byte) (Mark, error) {
 	return m, d.Finish()
 }
 
-// Read is what a witness says. Beside a running process it must be read before its file. The
-// error is one of the file system, or segment.ErrNewerFormat.
+// Read returns a witness's mark. If a process may be writing, read the witness before its file. The
+// error is an I/O error or segment.ErrNewerFormat.
 func Read(fsys vfs.FS, path string) (m Mark, err error) {
 	data, err := vfs.ReadFile(fsys, path, maxSize)
 	if err == nil {
@@ -72,8 +87,8 @@ func Read(fsys vfs.FS, path string) (m Mark, err error) {
 	return m, nil
 }
 
-// Write notes a mark that is durable in its file. One goroutine at a time a path. For lack of
-// space or descriptors the witness stays behind, which is no error.
+// Write records a mark that is already durable in its file. Only one goroutine at a time may write
+// a given path. If space or descriptors run out, the witness stays stale, which is not an error.
 func Write(fsys vfs.FS, path string, m Mark) error {
 	file, err := fsys.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,6 +1,11 @@
-// Package paired is for benchmarks whose figure is a ratio: how fast some work is beside the
-// bare system calls or the library that it cannot do without. Machines and their disks change
-// their pace from second to second, so the two take turns, and the median of the turns counts.
+// Package paired runs benchmarks whose result is a ratio: the speed of some work relative to the
+// bare system calls or library calls that it needs. The speed of machines and disks varies from
+// second to second, so [Run] alternates between the two and reports the median ratio:
+//
+//	paired.Run(b, appendToLog, writeAndSync)
+//
+// The package is kept compatible, but it exists for Millrace's own benchmarks. Programs should use
+// packages client, millracetest and server instead.
 package paired
 
 import (
@@ -9,10 +14,10 @@ import (
 	"time"
 )
 
-// Run calls ours and bare in turns, each going first every other time, and reports two metrics:
-// "x-bare", the median of bare's time over ours (1 is as fast, less is slower), and
-// "x-bare-in-all", the same of the sums, which shows what is paid seldom. The benchmark's own time
-// and allocations are those of ours alone. A call should take a millisecond or more.
+// Run calls ours and bare alternately, swapping their order each time, and reports two metrics.
+// "x-bare" is the median of bare's time divided by ours: 1 is equally fast, and less is slower.
+// "x-bare-in-all" is the ratio of the sums, which includes rare costs. The benchmark's own time and
+// allocations cover only ours. A call should take a millisecond or more.
 func Run(b *testing.B, ours, bare func()) {
 	var ratios []float64
 	var ourSum, bareSum time.Duration
@@ -36,7 +41,7 @@ func Run(b *testing.B, ours, bare func()) {
 	b.ReportMetric(float64(bareSum)/float64(ourSum), "x-bare-in-all")
 }
 
-// Times is work that is done n times over.
+// Times returns a function that calls work n times.
 func Times(n int, work func()) func() {
 	return func() {
 		for range n {

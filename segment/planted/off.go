@@ -2,7 +2,7 @@
 
 package planted
 
-// The bugs, all off; see the names.
+// The bugs, all disabled. The Name constants describe them.
 const (
 	NoCommitClamp    = false
 	NoSync           = false

@@ -6,12 +6,12 @@ import "os"
 
 var chosen = os.Getenv(Variable)
 
-// Chosen reports whether one of them is on.
+// Chosen reports whether a bug is enabled.
 func Chosen() bool {
 	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed
 }
 
-// The bugs; at most one is on, see the names.
+// The bugs, of which at most one is enabled. The Name constants describe them.
 var (
 	NoCommitClamp    = chosen == NameNoCommitClamp
 	NoSync           = chosen == NameNoSync

@@ -1,10 +1,17 @@
-// Package planted names bugs that can be put into the product on purpose, to see
-// whether the simulator's oracle finds them (cmd/internal/simulation).
+// Package planted holds switches for mutation testing: deliberate bugs that show whether the
+// simulator's oracle (cmd/internal/simulation) detects them. Product code guards each mutant with a
+// switch:
 //
-// In every ordinary build they are constants that are false, and the compiler
-// leaves out what stands behind them. Built with the tag plantedbug, the one that
-// the environment variable MILLRACE_PLANTED_BUG names is on. No release is built
-// with that tag.
+//	if planted.NoSync {
+//		return nil // skip the sync
+//	}
+//
+// In an ordinary build the switches are false constants, and the compiler removes the guarded code.
+// With the build tag plantedbug, the environment variable MILLRACE_PLANTED_BUG enables the bug that
+// it names. No release is built with that tag.
+//
+// The package is kept compatible, but it exists for Millrace's own tests. Programs should use
+// packages client, millracetest and server instead.
 package planted
 
 // Variable is the environment variable that names the bug.
@@ -12,18 +19,18 @@ const Variable = "MILLRACE_PLANTED_BUG"
 
 // Names of the bugs, in the order of the simulator's table.
 const (
-	// NameNoCommitClamp: a follower takes the leader's commit index as it comes, and applies
+	// NameNoCommitClamp makes a follower take the leader's commit index unclamped, and so apply
 	// entries of its own that the leader never had (docs/internals/transport.md#commit-index).
 	NameNoCommitClamp = "commit-clamp-off"
-	// NameNoSync: an append returns without having synced the segment.
+	// NameNoSync makes an append return without syncing the segment.
 	NameNoSync = "sync-left-out"
-	// NameCheckBeforeApply: a batch's sequence is judged when it is handed to raft, not where it
-	// gets its place in the log (docs/internals/raft.md#checks-at-append).
+	// NameCheckBeforeApply checks a batch's sequence when it is handed to raft, instead of when it
+	// gets its position in the log (docs/internals/raft.md#checks-at-append).
 	NameCheckBeforeApply = "check-before-apply"
-	// NameNoIncarnation: a replica whose folder or vote record is gone is made anew and speaks for
-	// its old self (docs/internals/repair.md#replica-identity).
+	// NameNoIncarnation recreates a replica that lost its directory or its vote record under its
+	// old identity (docs/internals/repair.md#replica-identity).
 	NameNoIncarnation = "incarnation-check-off"
-	// NameNoSeed: a replica that needs a seed goes on behind it, and counts for its group, without
-	// the segments that the seed is made of (docs/internals/raft.md#snapshot-transfer).
+	// NameNoSeed lets a replica that needs a seed continue after it, and count toward the quorum,
+	// without the seed's segments (docs/internals/raft.md#snapshot-transfer).
 	NameNoSeed = "counted-before-seeded"
 )

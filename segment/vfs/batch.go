@@ -7,26 +7,26 @@ import (
 	"sync/atomic"
 )
 
-// Batch is a file system on which many files and folders are made of which nobody relies
-// on any before all are durable. Their syncs do nothing: Settle makes up for all of them,
-// with one sync of the volume, where each by itself would cost a commit of the journal.
-// A crash before Settle has returned leaves anything of what was done on it, in any order.
-// After it, files and file system go on as the Scheduled one.
+// Batch is a file system for creating many files and directories, none of which is relied on until
+// all are durable. Their syncs do nothing. Settle replaces them with one sync of the volume, where
+// each would otherwise cost a journal commit. A crash before Settle returns may leave any subset of
+// the changes, in any order. After Settle, the Batch and its files behave like the Scheduled file
+// system.
 //
-// Where the volume cannot be synced as a whole, each file and folder is synced when it is
-// asked for, as on any FS. All methods but Settle may be called concurrently.
+// If the volume cannot be synced as a whole, each file and directory is synced on request, as on
+// any FS. All methods but Settle may be called concurrently.
 type Batch struct {
 	*Scheduled
 	settled atomic.Bool
-	// volume is the batch's own: the system tells of data that it could not write once to
-	// each that has the volume open, and those whose data it was must hear of it, too.
+	// volume is the batch's own handle. The kernel reports a write-back error once to each open
+	// handle of the volume, and the owners of the affected data must see it too.
 	volume Volume
 
 	mu        sync.Mutex
-	flushFile File // one of the files, open once more for the sync behind that of the volume
+	flushFile File // one of the files, opened again for the sync after the volume's
 }
 
-// Batch begins one, which must be settled.
+// Batch starts a batch. The caller must call Settle.
 func (s *Scheduled) Batch() (b *Batch, err error) {
 	b = &Batch{Scheduled: s}
 	if b.settled.Store(s.scheduler == nil); s.scheduler != nil {
@@ -47,7 +47,7 @@ func (b *Batch) Open(name string) (File, error) {
 	return b.deferSync(name, file, err)
 }
 
-// deferSync leaves the syncs of a file that was opened to Settle.
+// deferSync wraps an opened file so that its syncs are left to Settle.
 func (b *Batch) deferSync(name string, file File, err error) (File, error) {
 	if err != nil || b.settled.Load() || !b.volume.Holds(name) {
 		return file, err
@@ -67,7 +67,7 @@ func (b *Batch) deferSync(name string, file File, err error) (File, error) {
 	return later, nil
 }
 
-// SyncDir makes the names in a folder durable, or leaves that to Settle; see FS.
+// SyncDir makes the names in a directory durable, or leaves that to Settle; see FS.
 func (b *Batch) SyncDir(dir string) error {
 	if !b.settled.Load() && b.volume.Holds(dir) {
 		return nil
@@ -75,18 +75,18 @@ func (b *Batch) SyncDir(dir string) error {
 	return b.Scheduled.SyncDir(dir)
 }
 
-// ErrVolumeSync is a sync of the volume that failed, perhaps for a file of another program.
+// ErrVolumeSync means that a sync of the volume failed, perhaps because of another program's file.
 var ErrVolumeSync = errors.New("some file of the volume could not be written")
 
-// Settle makes everything durable that was done on the batch, and ends it. After an error what
-// was made must be made anew; any but ErrVolumeSync is as final as that of File.Sync. Nobody
-// else may use the batch, or its files, meanwhile.
+// Settle makes all changes of the batch durable, and ends it. After an error the files must be
+// created again, and any error but ErrVolumeSync is as final as one of File.Sync. No other
+// goroutine may use the batch or its files meanwhile.
 func (b *Batch) Settle() error {
 	defer b.settled.Store(true)
 	if b.volume == nil {
-		return nil // nothing was put off
+		return nil // no sync was deferred
 	}
-	defer b.volume.Close() // these were only synced
+	defer b.volume.Close() // the handles were used only to sync
 	if b.flushFile == nil {
 		return nil // no file was touched
 	}
@@ -101,7 +101,7 @@ func (b *Batch) Settle() error {
 	return nil
 }
 
-// unsyncedFile is a file whose Sync is left to Settle, before that.
+// unsyncedFile is a file whose Sync does nothing until Settle.
 type unsyncedFile struct {
 	File
 	batch *Batch

@@ -7,14 +7,15 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// Go takes every system call for a short one: the goroutine keeps its processor until the runtime's
-// monitor has found it there twice. So no more syncs than there are processors can begin between two
-// of its looks. The others wait for a processor, with everything else that the node has to do, and
-// not in Schedule, where they would have shared one sync of the volume. Of a sync it is known that
-// it waits, so it gives its processor away at once. Three brokers on two cores, with 500 partitions
-// that are written to a record at a time, acknowledge half as many again.
+// Go assumes that every system call is short: the goroutine keeps its processor until the runtime's
+// monitor has seen it in the call twice. So between two checks of the monitor, no more syncs can
+// start than there are processors. The others wait for a processor, along with all other work of
+// the node, instead of in Schedule, where they would have shared one sync of the volume. A sync is
+// known to block, so it gives up its processor at once. With this, three brokers on two cores, with
+// 500 partitions written one record at a time, acknowledge 50% more.
 //
-// The runtime has no exported way to say so. It has promised to keep these two (go.dev/issue/67401).
+// The runtime exports no way to say that a call blocks, but has promised to keep these two
+// functions (go.dev/issue/67401). The build tag nolinkname turns their use off.
 
 //go:linkname entersyscallblock runtime.entersyscallblock
 func entersyscallblock()
@@ -22,8 +23,8 @@ func entersyscallblock()
 //go:linkname exitsyscall runtime.exitsyscall
 func exitsyscall()
 
-// blockingCall is a system call that takes a descriptor and will wait. Between the two calls of the
-// runtime the goroutine has no processor: its stack must not grow, nor the race detector be called.
+// blockingCall makes a blocking system call on a descriptor. Between the two runtime calls the
+// goroutine has no processor, so its stack must not grow and the race detector must not be called.
 //
 //go:nosplit
 //go:norace

@@ -2,16 +2,16 @@ package vfs
 
 import "errors"
 
-// Errors of the seam. Test with errors.Is.
+// Errors of the file system. Test with errors.Is.
 var (
-	// ErrNoSpace is a write, create or preallocation refused for lack of space
-	// or quota (ENOSPC, EDQUOT). It says nothing bad about what is stored.
+	// ErrNoSpace means that a write, create or preallocation failed for lack of space or quota
+	// (ENOSPC, EDQUOT). Stored data is not affected.
 	ErrNoSpace = errors.New("no space left on the device")
-	// ErrLocked is a Lock that another process, or another FS user, holds.
+	// ErrLocked means that another process, or another user of the FS, holds the lock.
 	ErrLocked = errors.New("locked by another process")
-	// ErrUnopened is a Sync of a file that rests and could not be opened again, for lack of
-	// descriptors say: no sync has failed, and nothing is in doubt.
+	// ErrUnopened means that Sync could not reopen a file that was closed while idle, for example
+	// for lack of descriptors. No sync has failed, and no data is in doubt.
 	ErrUnopened = errors.New("file could not be opened again")
-	// ErrTooLarge is a file that ReadFile finds longer than its limit.
+	// ErrTooLarge means that a file exceeds the limit of ReadFile.
 	ErrTooLarge = errors.New("file too large")
 )

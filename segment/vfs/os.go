@@ -11,12 +11,11 @@ import (
 )
 
 const (
-	fileMode = 0o640 // owner writes, group reads (backup tools); nobody else sees records
+	fileMode = 0o640 // owner writes, group reads (for backup tools), others get nothing
 	dirMode  = 0o750
 )
 
-// OS is the file system of the operating system. It keeps no state: all its
-// values are equal and safe for concurrent use.
+// OS returns the operating system's file system. It has no state, and is safe for concurrent use.
 func OS() FS { return osFS{} }
 
 // osFS implements FS with package os; what differs between systems is in
@@ -42,9 +41,9 @@ func lacksDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// descriptorLimitError is a lack of descriptors where a file was to be made: as with a lack of
-// space nothing was changed, and it passes, so that callers need not know it. It is
-// not said of other calls, which may come after a change.
+// descriptorLimitError means that a file could not be created for lack of descriptors. As with a
+// full disk, nothing was changed and the condition is temporary, so it matches ErrNoSpace and
+// callers need no special case. Other calls do not return it, because they may follow a change.
 type descriptorLimitError struct{ error }
 
 func (e descriptorLimitError) Is(target error) bool { return target == ErrNoSpace }
@@ -151,7 +150,7 @@ func (f *osFile) Preallocate(off, length int64) error {
 // Sync makes data and length durable; see File.
 func (f *osFile) Sync() error { return mapError(syncData(f.file)) }
 
-// Size is the present length; see File.
+// Size returns the present length; see File.
 func (f *osFile) Size() (int64, error) {
 	info, err := f.file.Stat()
 	if err != nil {
@@ -163,13 +162,13 @@ func (f *osFile) Size() (int64, error) {
 // Close closes the descriptor; it does not sync.
 func (f *osFile) Close() error { return mapError(f.file.Close()) }
 
-// Fd is the descriptor for sendfile, valid until Close; see Descriptor.
+// Fd returns the descriptor for sendfile, valid until Close; see Descriptor.
 func (f *osFile) Fd() uintptr { return f.file.Fd() }
 
 // errIsDir is the cause when a directory is opened as a file.
 var errIsDir = errors.New("is a directory")
 
-// mapError makes a lack of space recognisable as ErrNoSpace and keeps the rest.
+// mapError makes a lack of space recognizable as ErrNoSpace and keeps the rest.
 func mapError(err error) error {
 	if err != nil && isNoSpace(err) {
 		return fmt.Errorf("%w: %w", ErrNoSpace, err)
@@ -187,14 +186,14 @@ func extend(file *os.File, size int64) error {
 	return file.Truncate(size)
 }
 
-// TempSuffix ends the name of the file that WriteFile fills before it renames.
-// A crash can leave one behind; it never holds anything that was promised.
+// TempSuffix ends the name of the file that WriteFile fills before the rename. A crash can leave
+// one behind; it never holds acknowledged data.
 const TempSuffix = ".tmp"
 
-// WriteFile replaces the whole content of a file so that a crash leaves the old
-// or the new content under the name, never a mixture, and the new one once it
-// has returned: temporary file, Sync, Rename, SyncDir. The directory of name
-// must exist. One goroutine at a time a name.
+// WriteFile atomically replaces the content of a file, with a temporary file, Sync, Rename and
+// SyncDir. A crash leaves the old or the new content, never a mix, and the new content once
+// WriteFile has returned. The file's directory must exist. Only one goroutine at a time may write a
+// given name.
 func WriteFile(fsys FS, name string, data []byte) error {
 	if err := PlaceFile(fsys, name, data); err != nil {
 		return err
@@ -214,7 +213,7 @@ func PlaceFile(fsys FS, name string, data []byte) error {
 // copyPiece is how many bytes CopyFile holds in memory at a time.
 const copyPiece = 1 << 20
 
-// CopyFile is WriteFile of everything that can be read from a reader.
+// CopyFile is WriteFile with the content from a reader.
 func CopyFile(fsys FS, name string, from io.Reader) error {
 	err := replaceFile(fsys, name, func(file File) error {
 		buf := make([]byte, copyPiece)
@@ -240,7 +239,7 @@ func CopyFile(fsys FS, name string, from io.Reader) error {
 	return syncName(fsys, name)
 }
 
-// replaceFile is PlaceFile of what fill writes.
+// replaceFile is PlaceFile with the content that fill writes.
 func replaceFile(fsys FS, name string, fill func(File) error) error {
 	temp := name + TempSuffix
 	err := writeNew(fsys, temp, fill)
@@ -262,8 +261,9 @@ func replaceFile(fsys FS, name string, fill func(File) error) error {
 func syncName(fsys FS, name string) error {
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
 		if errors.Is(err, ErrNoSpace) {
-			// The new content is there, and maybe on the disk: who takes this for a
-			// write that did not happen goes on with the old one. It stays a failed sync.
+			// The new content is visible and may be on disk. A caller that took this for a write
+			// that did not happen would continue with the old content, so it must remain a failed
+			// sync.
 			err = &fs.PathError{Op: "sync", Path: filepath.Dir(name), Err: errors.New(ErrNoSpace.Error())}
 		}
 		return fmt.Errorf("write %s: sync its name: %w", name, err)

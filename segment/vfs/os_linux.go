@@ -92,7 +92,7 @@ func withDescriptor(file *os.File, op string, call func(fd int) error) error {
 	return nil
 }
 
-// blockSize is the unit in which statfs counts.
+// blockSize returns the unit in which statfs counts.
 func blockSize(s *unix.Statfs_t) int64 { return int64(s.Frsize) }
 
 // blocking holds the sync system calls, made through blockingCall.

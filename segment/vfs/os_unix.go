@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isNoSpace recognises a full disk and a used-up quota.
+// isNoSpace recognizes a full disk and a used-up quota.
 func isNoSpace(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
 }
@@ -35,10 +35,10 @@ func lockFile(file *os.File) error {
 // descriptorPause is how long to wait before a descriptor is asked for again.
 const descriptorPause = 10 * time.Millisecond
 
-// syncDir makes renames, creations and removals in a directory durable. It waits where
-// there is no descriptor for that. The names have changed by now, so that callers must take
-// an error for a failed sync and end the process; and it takes no more than a moment in
-// which clients open connections faster than others are closed to get here.
+// syncDir makes renames, creations and removals in a directory durable. If no descriptor is
+// available, it waits for one. The names have already changed, so callers must treat any error as a
+// failed sync and exit, and a brief burst of client connections is enough to run out of
+// descriptors.
 func syncDir(dir string) error {
 	file, err := os.Open(dir)
 	for lacksDescriptors(err) {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// isNoSpace recognises a full disk and a used-up quota.
+// isNoSpace recognizes a full disk and a used-up quota.
 func isNoSpace(err error) bool {
 	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL) ||
 		errors.Is(err, windows.ERROR_DISK_QUOTA_EXCEEDED)
@@ -30,7 +30,7 @@ func syncDir(dir string) error {
 	return err
 }
 
-// measure is the size of a volume, within the user's quota.
+// measure returns the size of a volume, within the user's quota.
 func measure(dir string) (Space, error) {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {

@@ -2,9 +2,9 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
-// ReadOnce is File.ReadAt for much that nobody will read again soon. What was not in memory
-// does not stay there, so that a copy of old files leaves the page cache to those who use
-// it: on Linux 6.14 and later; elsewhere it is ReadAt.
+// ReadOnce is File.ReadAt for bulk data that will not be read again soon. On Linux 6.14 and later,
+// pages that were not cached do not stay in the page cache, so that copying old files does not
+// evict hot data. Elsewhere it is ReadAt.
 func ReadOnce(f File, p []byte, off int64) (int, error) {
 	real, ok := f.(*osFile)
 	if !ok {
@@ -17,7 +17,7 @@ func ReadOnce(f File, p []byte, off int64) (int, error) {
 			n, err = unix.Preadv2(fd, [][]byte{p[read:]}, off+int64(read), unix.RWF_DONTCACHE)
 			return err
 		})
-		if err != nil || n <= 0 { // an older kernel or file system; or the end, or an error, which ReadAt tells
+		if err != nil || n <= 0 { // unsupported here, or EOF or an error, which ReadAt reports
 			rest, err := f.ReadAt(p[read:], off+int64(read))
 			return read + rest, err
 		}

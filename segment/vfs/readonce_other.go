@@ -2,5 +2,5 @@
 
 package vfs
 
-// ReadOnce is File.ReadAt for much that nobody will read again soon.
+// ReadOnce is File.ReadAt for bulk data that will not be read again soon.
 func ReadOnce(f File, p []byte, off int64) (int, error) { return f.ReadAt(p, off) }

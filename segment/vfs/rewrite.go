@@ -9,16 +9,14 @@ import (
 // rewritePiece is how many bytes Rewrite holds in memory at a time.
 const rewritePiece = 1 << 20
 
-// Rewrite writes a file's bytes to their places once more and syncs them, so that
-// what can be read is durable when it returns. It is for what a process finds after
-// another one ended because a Sync failed: the kernel holds the pages for clean then,
-// reads are served from them, and a Sync of the file writes nothing and succeeds
-// (fsyncgate). It needs no space.
+// Rewrite writes a file's bytes back in place and syncs them, so that whatever can be read is
+// durable when it returns. It is for files that a process finds after its predecessor exited on a
+// failed Sync: the kernel then considers the pages clean, serves reads from them, and lets a Sync
+// succeed without writing anything (fsyncgate). Rewrite needs no space.
 //
-// A crash in the middle leaves each sector as it can be read now or as it was on the
-// disk. So it is for files whose writer synced, with success, what one write needs
-// before it began the next; only the last is in doubt, as after any crash. Nobody
-// else may have the file open for writing.
+// A crash in the middle leaves each sector either as it reads now or as it was on disk. So it suits
+// files whose writer successfully synced each write before it began the next: only the last write
+// is in doubt, as after any crash. No other writer may have the file open.
 func Rewrite(fsys FS, name string) (err error) {
 	file, err := fsys.Open(name)
 	if err != nil {

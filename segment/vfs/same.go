@@ -5,9 +5,10 @@ import (
 	"os"
 )
 
-// SameFile reports whether two answers of Stat are about one file, under whatever names:
-// a file that was removed and made anew is another one, as long as the old is open. It is
-// for files, not for directories.
+// SameFile reports whether two results of Stat describe the same file, under any names. A file that
+// was removed and recreated is a different one, as long as the old one is open. It does not work
+// for directories.
 func SameFile(a, b fs.FileInfo) bool {
-	return os.SameFile(a, b) || a.Sys() == b.Sys() // the second is for crashfs: its files are pointers
+	// The second is for crashfs: its files are pointers.
+	return os.SameFile(a, b) || a.Sys() == b.Sys()
 }

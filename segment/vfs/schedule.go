@@ -6,66 +6,65 @@ import (
 	"time"
 )
 
-// A node writes to thousands of logs, and each waits for a sync of its own file. Each of
-// these takes a thread, and a commit of the file system's journal, though the disk could
-// do them all at once. So the syncs of a volume pass through one place, which does them one
-// by one while few wait, and syncs the whole volume, once for all that wait, where that is
-// cheaper. What either costs is measured all the time: the volume has other people's dirty
-// pages, too, and to write these may take longer than it saves.
+// A node writes to thousands of logs, and each waits for a sync of its own file. Each sync takes a
+// thread and a commit of the file system's journal, although the disk could do them all at once. So
+// the syncs of a volume go through one scheduler. It syncs files one by one while few are waiting,
+// and syncs the whole volume, once for all waiters, when that is cheaper. It measures both costs
+// continuously, because the volume also has dirty pages of other programs, and writing those may
+// cost more than is saved.
 //
-//	Sync ──> fewer than syncSlots under way ──────────────────> sync the file
-//	    └──> wait for a place ──> few wait ───────────────────> sync the file
-//	                         └──> many wait: the first of them ──> sync the volume, and then
-//	                                                             its own file; the others
-//	                                                             are done with that
+//	Sync ──> fewer than syncSlots in flight ──────────────────> sync the file
+//	    └──> wait for a slot ───> few waiters ────────────────> sync the file
+//	                         └──> many: the first waiter ─────> sync the volume, and then
+//	                                                            its own file; that completes
+//	                                                            the others too
 //
-// A sync covers only what was written before it began. So who comes while the volume is
-// being synced waits for the next turn.
+// A sync covers only what was written before it began. So a call that arrives during a sync of the
+// volume waits for the next turn.
 //
-// Other people's dirty pages can make one sync of the volume take many seconds, in which no
-// log of the node could be appended to, and every group would take its leader's disk for
-// hung. So nobody waits for it longer than volumeSyncTimeout, but for the one who syncs it:
-// the others go back to where they waited, and sync their files beside it.
+// Dirty pages of other programs can make one sync of the volume take many seconds. No log of the
+// node could be appended to meanwhile, and every group would consider its leader's disk hung. So
+// only the call that syncs the volume waits longer than volumeSyncTimeout. The others return to the
+// queue and sync their own files concurrently.
 //
-// A sync of the volume that fails does not say whose file could not be written, so each file's
-// own sync decides. The volume is then not synced again: its next sync would succeed, and would
+// A failed sync of the volume does not say which file could not be written, so each file's own sync
+// decides. The volume is never synced again after that: its next sync would succeed, and would
 // vouch for a file whose write had failed before that file asked for a sync.
 //
-// Measured on ext4 with 1,000 files that are written to at the same time, a KiB a sync:
-// 10 µs of CPU time a write instead of 55, and a longest wait of a third. Writes with
-// RWF_DSYNC, also into zeroed files, gained nothing beside fdatasync.
+// Measured on ext4 with 1,000 files written concurrently, at 1 KiB per sync: 10 µs of CPU time per
+// write instead of 55, and a third of the longest wait. Writes with RWF_DSYNC, even into zeroed
+// files, gained nothing over fdatasync.
 //
-// Three brokers on two cores, 1,000 active partitions, a KiB a record, 20,000 offered a
-// second: 12,600 acknowledged a second this way, 11,100 one by one, 11,600 with the volume
-// synced whenever syncSlots wait. One journal for all files, with nothing else ever synced,
-// would reach 19,400, and 1.9 times as much as now without a limit to what is offered. For
-// less than twice, a second copy of every byte and a recovery from two places are too dear.
+// With three brokers on two cores, 1,000 active partitions, 1 KiB records and 20,000 offered per
+// second, this scheme acknowledges 12,600 per second. Syncing one by one gives 11,100, and syncing
+// the volume whenever syncSlots calls wait gives 11,600. One journal for all files, with nothing
+// else ever synced, would reach 19,400, and 1.9 times the present rate under unlimited load. A gain
+// of less than two does not justify a second copy of every byte and a recovery from two places.
 
 const (
-	// syncSlots is how many files are synced at the same time, and how many must wait
-	// before the volume is.
+	// syncSlots is how many files are synced concurrently, and how many calls must wait before the
+	// volume is synced instead.
 	syncSlots = 16
-	// volumeCostFactor is how much longer, for each file that waits, a sync of the volume may
-	// take than one by one: it saves CPU time.
+	// volumeCostFactor is how much longer, per waiting file, a sync of the volume may take than
+	// syncing one by one. It is above 1 because that saves CPU time.
 	volumeCostFactor = 2
-	// volumeRetryFactor bounds what it costs to find out that the volume is still slow: it is
-	// tried again after so many times as long as it took.
+	// volumeRetryFactor bounds the cost of finding out that the volume is still slow: its sync is
+	// retried after this multiple of its last duration.
 	volumeRetryFactor = 100
-	// volumeSyncTimeout is how long the others wait for a sync of the volume.
+	// volumeSyncTimeout is how long the other calls wait for a sync of the volume.
 	volumeSyncTimeout = 500 * time.Millisecond
 )
 
-// Scheduled is a file system on which the syncs of many files wait together. It is made
-// by Schedule.
+// Scheduled is a file system that batches the syncs of many files. Schedule creates one.
 type Scheduled struct {
 	FS
 	scheduler    *syncScheduler // nil: the volume cannot be synced as a whole
 	reopenVolume func() (Volume, error)
 }
 
-// Schedule returns the file system with syncs that wait together, for the files on the
-// volume of one folder. Where that cannot be synced as a whole, and elsewhere, each file is
-// synced by itself, as before. The caller closes it when it has closed the files.
+// Schedule returns a file system that batches the syncs of files on the volume that holds dir.
+// Files on other volumes, or on a volume that cannot be synced as a whole, are synced individually.
+// The caller closes the result after closing its files.
 func Schedule(fsys FS, dir string) (*Scheduled, error) {
 	opener, ok := fsys.(VolumeOpener)
 	if !ok {
@@ -128,22 +127,22 @@ type describedFile struct {
 	Descriptor
 }
 
-// syncScheduler schedules those of one volume.
+// syncScheduler schedules the syncs of one volume. mu guards the fields below it.
 type syncScheduler struct {
 	volume Volume
 	now    func() time.Time
 
 	mu       sync.Mutex
-	inFlight int         // files that are being synced
-	group    *syncGroup  // for whom the volume is being synced; nil if nobody waits for that
-	slow     bool        // the volume is being synced, and nobody waits for that any more
+	inFlight int         // file syncs in flight
+	group    *syncGroup  // the calls waiting for the volume sync in flight, or nil
+	slow     bool        // a volume sync is in flight, and its group has timed out
 	failed   bool        // a sync of the volume has failed
-	waiting  []*syncCall // in the order in which they came
+	waiting  []*syncCall // in order of arrival
 
-	fileLatency   time.Duration // that a file takes, smoothed
-	volumeLatency time.Duration // that the volume takes for each file that waited, smoothed
-	took          time.Duration // that the volume took last
-	ended         time.Time     // when that was
+	fileLatency   time.Duration // smoothed duration of a file sync
+	volumeLatency time.Duration // smoothed duration of a volume sync, per waiting file
+	took          time.Duration // duration of the last volume sync
+	ended         time.Time     // when it ended
 }
 
 // syncCall is a Sync that waits.
@@ -152,14 +151,14 @@ type syncCall struct {
 	turn chan syncTurn // capacity 1
 }
 
-// syncGroup are the calls that one sync of the volume is for.
+// syncGroup is the calls that share one sync of the volume.
 type syncGroup struct {
 	size   int
-	others []*syncCall // all but the one that syncs it; none once they have lost patience
+	others []*syncCall // all but the one that syncs; empty after the timeout
 }
 
-// syncTurn says what a call that has waited is to do: sync its file, or return err if it
-// is done, or sync the volume for others too.
+// syncTurn tells a waiting call what to do: return err if done is set, sync the volume if group is
+// set, and otherwise sync its file.
 type syncTurn struct {
 	group *syncGroup
 	done  bool
@@ -196,8 +195,8 @@ func (s *syncScheduler) syncFile(file File) error {
 	return err
 }
 
-// syncVolume syncs for all who waited. The sync of one file behind that of the volume is
-// what makes it count, see Volume.
+// syncVolume syncs for a whole group. Only the file sync after the volume sync makes the data
+// durable; see Volume.
 func (s *syncScheduler) syncVolume(file File, c *syncGroup) error {
 	begun := s.now()
 	impatient := time.AfterFunc(volumeSyncTimeout, func() { s.abandonGroup(c) })
@@ -221,12 +220,12 @@ func (s *syncScheduler) syncVolume(file File, c *syncGroup) error {
 	return err
 }
 
-// abandonGroup has those who wait for a slow sync of the volume wait for their own files.
+// abandonGroup requeues the calls that wait for a slow sync of the volume, to sync their own files.
 func (s *syncScheduler) abandonGroup(c *syncGroup) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.group != c {
-		return // it has ended in this moment
+		return // it has just ended
 	}
 	s.group, s.slow = nil, true
 	s.waiting = append(c.others, s.waiting...)
@@ -234,7 +233,7 @@ func (s *syncScheduler) abandonGroup(c *syncGroup) {
 	s.next()
 }
 
-// next gives the free places to those that wait. The caller holds mu.
+// next hands free slots to waiting calls. The caller holds mu.
 func (s *syncScheduler) next() {
 	if s.group != nil {
 		return
@@ -253,7 +252,7 @@ func (s *syncScheduler) next() {
 	}
 }
 
-// shouldSyncVolume reports whether those that wait are better served by a sync of the volume.
+// shouldSyncVolume reports whether a sync of the volume serves the waiting calls better.
 func (s *syncScheduler) shouldSyncVolume() bool {
 	if len(s.waiting) < syncSlots || s.slow || s.failed {
 		return false
@@ -261,7 +260,7 @@ func (s *syncScheduler) shouldSyncVolume() bool {
 	return s.volumeLatency <= volumeCostFactor*s.fileLatency/syncSlots || s.now().Sub(s.ended) >= volumeRetryFactor*s.took
 }
 
-// smooth follows what is measured, an eighth of the way at a time.
+// smooth updates an exponential moving average with weight 1/8.
 func smooth(before, now time.Duration) time.Duration {
 	if before == 0 {
 		return now

@@ -7,10 +7,10 @@ import (
 
 // Space is the size of a volume, in bytes.
 type Space struct {
-	// Total is all of it.
+	// Total is the volume's capacity.
 	Total int64
-	// Free is what the user of the FS may still take. The FS that a broker gives to its logs
-	// leaves the broker's reserve out.
+	// Free is what the user of the FS may still allocate. The FS that a broker gives to its logs
+	// excludes the broker's reserve.
 	Free int64
 }
 
@@ -23,9 +23,9 @@ func (osFS) Space(dir string) (Space, error) {
 	return space, nil
 }
 
-// Room is ErrNoSpace unless n more bytes may be written in a directory. It sets nothing
-// aside: who writes much asks again every megabyte or so. A volume that cannot be measured
-// has room.
+// Room returns ErrNoSpace unless n more bytes can be written in a directory. It reserves nothing,
+// so a bulk writer calls it again every megabyte or so. A volume that cannot be measured counts as
+// having room.
 func Room(fsys FS, dir string, n int64) error {
 	if space, err := fsys.Space(dir); err == nil && space.Free < n {
 		return fmt.Errorf("%w: %d bytes are needed in %s, %d may be used", ErrNoSpace, n, dir, space.Free)

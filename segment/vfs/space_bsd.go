@@ -4,5 +4,5 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
-// blockSize is the unit in which statfs counts.
+// blockSize returns the unit in which statfs counts.
 func blockSize(s *unix.Statfs_t) int64 { return int64(s.Bsize) }

@@ -1,23 +1,38 @@
-// Package vfs is the file-system seam of Millrace: every byte that a broker
-// stores goes through FS and File, except the bbolt files of the metadata group.
+// Package vfs is Millrace's file system abstraction. Every byte that a broker stores goes through
+// [FS] and [File], except the bbolt files of the metadata group.
 //
-// There are two implementations. OS (os.go) is the real one; it alone decides
-// which system call makes a file or a directory durable. crashfs.FS (package
-// crashfs below) keeps a durable and a volatile image in memory and can cut the
-// power, tear writes, fail or stall the nth operation and run out of space, so
-// that a whole broker can be crashed inside a test.
+// There are two implementations. [OS] is the real one, and the only code that decides which system
+// call makes a file or a directory durable. crashfs.FS keeps a durable and a volatile image in
+// memory. It can cut the power, tear writes, fail or stall the nth operation and run out of space,
+// so that a whole broker can be crashed inside a test.
 //
-// What the interface promises, and all that callers may rely on:
+// The package is kept compatible, but it is a building block of the broker. Programs should use
+// packages client, millracetest and server instead.
 //
-//   - A write is visible to later reads at once, durable only after Sync.
-//   - Sync makes the data and the length of that file durable, nothing else: a
-//     new name, a rename or a removal is durable only after SyncDir of the
-//     directory that holds the name.
-//   - A failed Sync or SyncDir says nothing about what is durable and must never
-//     be retried (fsyncgate): the process stops using the data folder. Nor may its
-//     successor believe what it reads: until the machine boots, that may be in memory
-//     alone, and a Sync of it may do nothing. What is to count is written again.
-//   - Neither writes nor sectors nor length changes are atomic over a crash.
+// # Usage
+//
+// To create a durable file (error handling is left out):
+//
+//	fsys := vfs.OS()
+//	file, err := fsys.Create(name)
+//	_, err = file.WriteAt(data, 0)
+//	err = file.Sync()                      // the content is durable
+//	err = fsys.SyncDir(filepath.Dir(name)) // and now the name
+//
+// [WriteFile] replaces a whole file atomically.
+//
+// # Contract
+//
+// Callers may rely on these rules, and on nothing else:
+//
+//   - A write is visible to later reads at once, but durable only after Sync.
+//   - Sync makes the data and the length of that file durable, and nothing else. A new name, a
+//     rename or a removal is durable only after SyncDir of the directory that holds the name.
+//   - A failed Sync or SyncDir says nothing about what is durable, and must never be retried
+//     (fsyncgate): the process stops using the data directory. Its successor must not trust what it
+//     reads either. Until the machine reboots, that data may exist only in memory, and a Sync of it
+//     may do nothing. Whatever must be durable has to be written again.
+//   - Writes, sectors and length changes are not atomic across a crash.
 package vfs
 
 import (
@@ -25,11 +40,10 @@ import (
 	"io/fs"
 )
 
-// File is an open file. ReadAt may be called concurrently with everything;
-// WriteAt, WritevAt, Truncate and Preallocate belong to one goroutine at a time, and
-// Sync to one at a time, which may be another: it then covers what was written before
-// it began, and maybe some of what is written meanwhile. Close is not concurrent with
-// anything.
+// File is an open file. ReadAt may be called concurrently with everything. Only one goroutine at a
+// time may call WriteAt, WritevAt, Truncate and Preallocate. Only one at a time may call Sync, but
+// it may be a different one: the Sync then covers what was written before it began, and perhaps
+// some of what is written meanwhile. Close must not run concurrently with anything.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -55,9 +69,8 @@ type Descriptor interface {
 	Fd() uintptr
 }
 
-// FS is a file system. All methods may be called concurrently. Names are paths
-// in the system's syntax. Errors satisfy errors.Is with fs.ErrNotExist,
-// fs.ErrExist and ErrNoSpace where these apply.
+// FS is a file system. It is safe for concurrent use. Names are paths in the system's syntax.
+// Errors satisfy errors.Is with fs.ErrNotExist, fs.ErrExist and ErrNoSpace where these apply.
 type FS interface {
 	// Create makes a new file for reading and writing and fails with
 	// fs.ErrExist if there is one. The name is durable after SyncDir.
@@ -66,7 +79,7 @@ type FS interface {
 	Open(name string) (File, error)
 	// OpenReadOnly opens an existing file for reading.
 	OpenReadOnly(name string) (File, error)
-	// Rename replaces newName atomically; durable after SyncDir of both folders.
+	// Rename replaces newName atomically; durable after SyncDir of both directories.
 	Rename(oldName, newName string) error
 	// Remove unlinks a file or an empty directory.
 	Remove(name string) error
@@ -84,7 +97,7 @@ type FS interface {
 	// Space measures the volume that holds a directory. It takes microseconds.
 	Space(dir string) (Space, error)
 	// Lock takes an exclusive lock on a file, made if absent, without waiting;
-	// held by somebody else it fails with ErrLocked. Closing releases it; the
+	// if it is held, Lock fails with ErrLocked. Closing releases it; the
 	// file stays.
 	Lock(name string) (io.Closer, error)
 }

@@ -2,18 +2,19 @@ package vfs
 
 import "io"
 
-// Volume is what holds a folder: a mounted file system.
+// Volume is a mounted file system.
 type Volume interface {
-	// Sync writes out what was written to any file of the volume before the call, and
-	// the names that were set or removed in any of its folders, and waits for it. A Sync
-	// of any one of the files that returns nil after it makes all of that durable: it
-	// empties the cache of the device, and finds out whether the file system gave up
-	// meanwhile, of which Sync alone may say nothing. An error may be about any file of the
-	// volume, another program's too, and is reported once. It says that nothing can be
-	// relied on; each open file whose write failed reports that to its own next Sync.
+	// Sync writes out all data written to any file of the volume before the call, and all name
+	// changes in its directories, and waits for that. A successful File.Sync of any one of its
+	// files afterward makes all of it durable: that flushes the device's cache, and detects whether
+	// the file system has shut down meanwhile, which this Sync alone may not report.
+	//
+	// An error may concern any file of the volume, including another program's, and is reported
+	// once. It means that nothing can be relied on. Each open file whose write failed reports that
+	// at its own next Sync.
 	Sync() error
-	// Holds reports whether a file or folder, which exists, is on the volume: one below
-	// the folder may be a link to another volume, or another may be mounted there.
+	// Holds reports whether an existing file or directory is on the volume. A path below the
+	// directory may be a link to another volume, or a mount point.
 	Holds(name string) bool
 	io.Closer
 }
@@ -21,10 +22,10 @@ type Volume interface {
 // VolumeOpener is implemented by file systems of which some volumes can be synced as a
 // whole.
 type VolumeOpener interface {
-	// OpenVolume opens the volume that holds a folder; errors.ErrUnsupported where its
-	// kind, or the system, does not promise what Volume does.
+	// OpenVolume opens the volume that holds a directory. It returns errors.ErrUnsupported if the
+	// file system type or the operating system cannot keep Volume's contract.
 	OpenVolume(dir string) (Volume, error)
 }
 
-// OpenVolume opens the volume of a folder; see VolumeOpener. Linux has ext4 and XFS.
+// OpenVolume opens the volume of a directory; see VolumeOpener. It supports ext4 and XFS on Linux.
 func (osFS) OpenVolume(dir string) (Volume, error) { return openVolume(dir) }

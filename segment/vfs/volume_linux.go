@@ -8,18 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// osVolume is a volume by an open folder on it.
+// osVolume is a volume, represented by an open directory on it.
 type osVolume struct {
 	dir    *os.File
 	device uint64
 }
 
-// openVolume opens a volume whose syncfs can be relied on. Since Linux 5.8 it tells
-// errors of writing data back, of all files, to each that has the volume open; before, it
-// told none. Of ext4 and XFS it is known that it waits for the data and for the journal,
-// which holds the names.
-// What it does not always do is to empty the device's cache, where the journal had
-// nothing to write; fdatasync does, on both.
+// openVolume opens a volume whose syncfs is reliable. Since Linux 5.8, syncfs reports write-back
+// errors of all files to each open handle of the volume; earlier it reported none. ext4 and XFS are
+// known to wait for the data and for the journal, which holds the names. They do not always flush
+// the device's cache if the journal had nothing to write, but fdatasync does on both.
 func openVolume(dir string) (Volume, error) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(dir, &stat); err != nil {
@@ -64,5 +62,5 @@ func (v *osVolume) Holds(name string) bool {
 	return unix.Stat(name, &stat) == nil && stat.Dev == v.device
 }
 
-// Close closes the folder.
+// Close closes the directory.
 func (v *osVolume) Close() error { return v.dir.Close() }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// openVolume finds no volume: no call of the system promises what Volume does.
+// openVolume always fails, because no system call here keeps Volume's contract.
 func openVolume(dir string) (Volume, error) {
 	return nil, fmt.Errorf("sync the volume of %s: %w", dir, errors.ErrUnsupported)
 }

@@ -6,13 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WrittenEnd is a position in [from, size] behind which a file of that size holds only zeros, as
-// far as the file system knows without reading: preallocated space that was never written. It is
-// size where nothing is known.
+// WrittenEnd returns a position in [from, size] after which a file of that size holds only zeros:
+// preallocated space that was never written. It asks the file system without reading, and returns
+// size if that does not know.
 func WrittenEnd(f File, from, size int64) int64 {
 	d, ok := f.(Descriptor)
 	for ok && from < size {
-		data, err := unix.Seek(int(d.Fd()), from, unix.SEEK_DATA) // nobody uses the file's position
+		// No other code uses the file position.
+		data, err := unix.Seek(int(d.Fd()), from, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) {
 			return from
 		}

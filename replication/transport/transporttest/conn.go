@@ -61,7 +61,7 @@ type stream struct {
 	changed  chan struct{} // closed and replaced whenever something below changes
 	chunks   []chunk
 	bytes    int   // in chunks
-	finished bool  // the writer has closed: EOF behind the chunks
+	finished bool  // the writer has closed: EOF after the chunks
 	err      error // the reader has closed, or the connection was reset
 }
 
@@ -71,7 +71,7 @@ type chunk struct {
 	due  time.Time
 }
 
-// newStream is an empty direction over a link.
+// newStream returns an empty direction over a link.
 func newStream(n *Network, link linkKey) *stream {
 	return &stream{network: n, link: link, changed: make(chan struct{})}
 }

@@ -1,20 +1,27 @@
-// Package transporttest is a network in memory for tests of what talks over
-// net.Conn, with faults on each directed link between two hosts.
+// Package transporttest is an in-memory [Network] for testing code that uses net.Conn, with fault
+// injection on each directed link between two hosts:
 //
-// It needs no sockets, so it runs in a testing/synctest bubble. An address is
-// "host:anything"; the host part names the machine, and the pair (from, to) of
-// machines names a link. What is said of links takes hosts, and panics when it is
-// given an address. Connections behave like TCP: bytes arrive in order and
-// whole or not at all, a reader sees what was sent before the end, a full
-// window makes the writer wait.
+//	network := transporttest.New()
+//	listener, err := network.Listen("b:1")
+//	conn, err := network.Dial(ctx, "a", "b:1")
+//	network.Drop("a", "b") // until Restore
 //
-// Faults, which also act on connections that stand:
+// It needs no sockets, so it runs in a testing/synctest bubble. An address is "host:anything". The
+// host part names the machine, and a pair (from, to) of machines names a link. Methods on links
+// take hosts, and panic if they are given an address. Connections behave like TCP: bytes arrive in
+// order and intact or not at all, a reader sees what was sent before a close, and a full window
+// blocks the writer.
 //
-//	Drop     packets of the link vanish: bytes stay in the window until Restore
-//	         (TCP would send them again), a dial hangs until its context ends
-//	Cut      the link is refused: connections are reset, dials fail at once
-//	Delay    bytes of the link arrive so much later
-//	Corrupt  one bit of the next bytes of the link is flipped
+// The faults also affect established connections:
+//
+//	Drop     the link's packets vanish: bytes stay in the window until Restore
+//	         (TCP would resend them), and a dial hangs until its context ends
+//	Cut      the link is refused: connections are reset, and dials fail at once
+//	Delay    the link's bytes arrive later
+//	Corrupt  one bit of the link's next bytes is flipped
+//
+// The package is kept compatible, but it exists for Millrace's own tests. Programs should use
+// packages client, millracetest and server instead.
 package transporttest
 
 import (
@@ -29,7 +36,7 @@ import (
 	"time"
 )
 
-// window is how many bytes of one direction of a connection may be under way.
+// window is how many bytes of one direction of a connection may be in flight.
 const window = 256 << 10
 
 // backlog is how many connections wait for Accept before dials hang.
@@ -39,10 +46,9 @@ const backlog = 64
 var (
 	// ErrReset is a connection that Cut has broken.
 	ErrReset = errors.New("connection reset by peer")
-	// ErrRefused is a dial to an address where nobody listens, or over a link
-	// that is cut.
+	// ErrRefused means that nothing listens at the address, or that the link is cut.
 	ErrRefused = fmt.Errorf("%w", syscall.ECONNREFUSED)
-	// ErrKilled is a dial of what is left of a process that was killed.
+	// ErrKilled is returned to a dial from a host that was killed.
 	ErrKilled = errors.New("the process of this host has ended")
 )
 
@@ -69,7 +75,7 @@ type fault struct {
 	corrupt bool
 }
 
-// New is a network without faults.
+// New returns a network without faults.
 func New() *Network {
 	return &Network{
 		listeners: map[string]*listener{}, links: map[linkKey]*fault{}, conns: map[*conn]struct{}{},
@@ -77,7 +83,7 @@ func New() *Network {
 	}
 }
 
-// Host is the part of an address that names the machine.
+// Host returns the part of an address that names the machine.
 func Host(address string) string {
 	host, _, _ := strings.Cut(address, ":")
 	return host
@@ -96,8 +102,8 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// host panics if name is the address of a host instead: a fault of a link that
-// nobody uses would make a test pass that tested nothing.
+// host panics if name is an address instead of a host. A fault on an unused link would let a test
+// pass without testing anything.
 func host(name string) string {
 	if Host(name) != name {
 		panic(fmt.Sprintf("transporttest: %q is an address, not a host", name))
@@ -172,7 +178,7 @@ func (n *Network) connect(ctx context.Context, l *listener, from, address string
 	return nil, err
 }
 
-// fault is the state of a link; the caller holds mu.
+// fault returns the state of a link; the caller holds mu.
 func (n *Network) fault(k linkKey) *fault {
 	f := n.links[k]
 	if f == nil {
@@ -182,7 +188,7 @@ func (n *Network) fault(k linkKey) *fault {
 	return f
 }
 
-// change changes a link and tells everybody.
+// change modifies a link and wakes all waiters.
 func (n *Network) change(from, to string, f func(*fault)) {
 	link := linkKey{host(from), host(to)}
 	n.mu.Lock()
@@ -215,7 +221,7 @@ func (n *Network) Cut(from, to string) {
 	n.Reset(from, to)
 }
 
-// Reset breaks the connections that stand between two hosts; new ones can be made.
+// Reset breaks the established connections between two hosts. New ones can be made.
 func (n *Network) Reset(a, b string) {
 	out, back := linkKey{host(a), host(b)}, linkKey{host(b), host(a)}
 	n.mu.Lock()
@@ -250,9 +256,9 @@ func (n *Network) RestoreAll() {
 	n.announce()
 }
 
-// Kill is the end of a host's process: its listeners close and its connections
-// are reset, as the kernel does for it. Until the host listens again it makes none: the
-// goroutines of the dead process are still there, and would be heard once more.
+// Kill simulates the death of a host's process: its listeners close and its connections are reset,
+// as the kernel would do. The host cannot dial until it listens again, because the dead process's
+// goroutines still run and would otherwise reconnect.
 func (n *Network) Kill(name string) {
 	dead := host(name)
 	n.mu.Lock()
@@ -278,7 +284,7 @@ func (n *Network) Kill(name string) {
 	}
 }
 
-// Connections is the number of connections that stand.
+// Connections returns the number of open connections.
 func (n *Network) Connections() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

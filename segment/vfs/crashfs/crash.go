@@ -10,11 +10,11 @@ import (
 type Keep uint8
 
 const (
-	// KeepRandom draws it, as the package comment says.
+	// KeepRandom decides at random, as the package comment describes.
 	KeepRandom Keep = iota
 	// KeepNothing leaves exactly what was synced.
 	KeepNothing
-	// KeepEverything leaves all: the process died, the machine did not.
+	// KeepEverything keeps all changes: the process died, but the machine did not.
 	KeepEverything
 )
 
@@ -27,20 +27,20 @@ type CrashOptions struct {
 	TearSectors bool
 }
 
-// Crash cuts the power: calls that are under way end first or fail, everything
-// of this boot fails with ErrCrashed from then on, stalled calls included, and
-// the disk is left as the options say. Locks are gone, faults stay armed.
+// Crash cuts the power. Calls in flight either finish first or fail. From then on every call of
+// this boot fails with ErrCrashed, including stalled calls, and the disk is left as the options
+// say. Locks are released, and faults stay armed.
 func (d *FS) Crash(o CrashOptions) {
 	mutated.noteCrash()
 	d.mu.Lock()
 	b := d.boot
 	d.mu.Unlock()
-	b.held.Lock() // waits for calls under way, keeps later ones out
+	b.held.Lock() // waits for calls in flight, keeps later ones out
 	defer b.held.Unlock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if b.over {
-		return // somebody else's crash came first
+		return // a concurrent crash came first
 	}
 	b.over = true
 	close(b.dead)
@@ -49,9 +49,9 @@ func (d *FS) Crash(o CrashOptions) {
 	d.lose(o)
 }
 
-// Clone copies the disk as it is, unsynced changes included, for a test that
-// tries several crashes of one state. Faults and traces are not copied, and the
-// copy has its own seed. It must not race with calls that are under way.
+// Clone copies the disk as it is, unsynced changes included, for a test that tries several crashes
+// of one state. Faults and traces are not copied, and the copy has its own seed. It must not race
+// with calls that are in flight.
 func (d *FS) Clone(seed int64) *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -63,15 +63,14 @@ func (d *FS) Clone(seed int64) *FS {
 	return clone
 }
 
-// lose leaves on the disk what survives. The caller holds mu, and no call is
-// under way.
+// lose reduces the disk to what survives. The caller holds mu, and no call is in flight.
 func (d *FS) lose(o CrashOptions) {
 	l := loss{CrashOptions: o, rng: d.rng, seen: make(map[*inode]bool)}
 	l.directory(d.root)
 	d.count()
 }
 
-// count takes links and space anew from the names that there are.
+// count recomputes link counts and used space from the existing names.
 func (d *FS) count() {
 	used := int64(0)
 	seen := make(map[*inode]bool)
@@ -122,7 +121,7 @@ func (l *loss) odds() float64 {
 	}
 }
 
-// directory decides for the names of a directory, then for what they stand for.
+// directory decides which name changes of a directory survive, and then recurses.
 func (l *loss) directory(d *directory) {
 	odds := l.odds()
 	for _, c := range d.pending {
@@ -146,8 +145,8 @@ func (l *loss) directory(d *directory) {
 	}
 }
 
-// survives decides for one change of a name. Of a move, the new name is decided
-// first, whichever directory comes first: without it the old one stays.
+// survives decides whether one name change survives. For a move, the new name is decided first,
+// whichever directory comes first: without it the old name stays.
 func (l *loss) survives(c nameChange, odds float64) bool {
 	kept := l.rng.Float64() < odds
 	if c.move == nil {
@@ -163,7 +162,7 @@ func (l *loss) survives(c nameChange, odds float64) bool {
 	return c.move.arrived && kept
 }
 
-// file decides for the content of a file.
+// file decides what survives of a file's content.
 func (l *loss) file(n *inode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -185,7 +184,7 @@ func (l *loss) file(n *inode) {
 	n.pending, n.unsynced, n.lost, n.failed, n.unreported = nil, 0, nil, nil, nil
 }
 
-// found lets some of the sectors that a failed Sync lost be on the disk after all.
+// found lets some of the sectors that a failed Sync lost be on disk after all.
 func (l *loss) found(n *inode, result *image, odds float64) {
 	for _, s := range slices.Sorted(maps.Keys(n.lost)) {
 		if l.rng.Float64() < odds {
@@ -194,7 +193,7 @@ func (l *loss) found(n *inode, result *image, odds float64) {
 	}
 }
 
-// sizedUpTo draws how many changes of the length survive: a first part of them.
+// sizedUpTo draws how many of the length changes survive. They are always a prefix.
 func (l *loss) sizedUpTo(n int, odds float64) int {
 	switch odds {
 	case 0:
@@ -208,10 +207,9 @@ func (l *loss) sizedUpTo(n int, odds float64) int {
 	return l.rng.IntN(n + 1)
 }
 
-// replay carries out what survives of the unsynced changes, in their order:
-// lengths of the first sized, data sector by sector. In each sector a change
-// survives only if all earlier ones did, since the later version of a sector
-// holds the earlier one.
+// replay applies the surviving unsynced changes in order: the lengths of the first sized changes,
+// and data sector by sector. Within a sector a change survives only if all earlier ones did,
+// because a later version of a sector includes the earlier one.
 func (l *loss) replay(n *inode, result *image, sized int, odds float64) {
 	stopped := make(map[int64]bool)
 	for i := range n.pending {

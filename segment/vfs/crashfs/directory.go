@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// entry is what a name stands for: one of the two.
+// entry is the target of a name: a file or a directory.
 type entry struct {
 	file *inode
 	dir  *directory
@@ -51,9 +51,9 @@ func (c nameChange) apply(names map[string]entry) {
 	}
 }
 
-// sync makes the names durable. The first half of a move whose other half is not
-// durable yet stays undone, and so does what was done to that name after it. What
-// an earlier failed one lost stays lost, until the name is changed again.
+// sync makes the names durable. The removal half of a move stays pending while its other half is
+// not durable, and so do later changes to that name. What an earlier failed sync lost stays lost
+// until the name changes again.
 func (d *directory) sync() { d.syncFirst(len(d.pending)) }
 
 // syncFirst is sync of the oldest changes.
@@ -108,8 +108,8 @@ func (d *directory) emptyCache() {
 	d.syncFirst(count)
 }
 
-// failSync is a SyncDir that failed: no later one makes what was to be synced
-// durable. It may be on the disk all the same.
+// failSync models a failed SyncDir: no later one makes the pending changes durable, though they may
+// reach the disk anyway.
 func (d *directory) failSync() {
 	for i := range d.pending {
 		d.pending[i].lost = true
@@ -143,7 +143,7 @@ func (d *FS) unlink(dir *directory, name string) {
 	d.unref(e)
 }
 
-// unref takes a name away from what it stood for.
+// unref drops one link to a name's target.
 func (d *FS) unref(e entry) {
 	if e.file != nil {
 		e.file.links--
@@ -151,8 +151,7 @@ func (d *FS) unref(e entry) {
 	}
 }
 
-// release gives the space of a file back that nothing refers to any more. The
-// caller holds mu.
+// release frees the space of a file without links or handles. The caller holds mu.
 func (d *FS) release(node *inode) {
 	if node.links > 0 || node.handles > 0 {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A disk is used as the file system of its present boot.
+// An FS acts as the file system of its current boot.
 var _ vfs.FS = (*FS)(nil)
 
 // Create makes a new file; see vfs.FS.

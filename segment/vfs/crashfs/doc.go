@@ -1,57 +1,69 @@
-// Package crashfs is a file system in memory that can lose power. It implements
-// vfs.FS for tests: whole brokers run on it, are cut off in the middle of
-// anything, and start again on what a disk could hold at that moment.
+// Package crashfs is an in-memory file system that can lose power. It implements vfs.FS for tests:
+// whole brokers run on it, are cut off at any point, and restart on whatever a real disk could hold
+// at that moment.
 //
-// An FS is a disk. Mount gives a vfs.FS of its present boot; Crash ends the boot
-// (every call on its mounts and files, begun or later, fails with ErrCrashed) and
-// leaves what survives for the next mount. Several FS values live side by side,
-// one for each broker of a cluster.
+// The package is kept compatible, but it exists for Millrace's own tests. Programs should use
+// packages client, millracetest and server instead.
+//
+// # Usage
+//
+// An [FS] is one disk. A cluster uses one for each broker.
+//
+//	disk := crashfs.New(seed)
+//	disk.Inject(crashfs.Fault{Op: crashfs.OpSync, Nth: 3}) // optional: fail the third sync
+//	run(disk.Mount())
+//	disk.Crash(crashfs.CrashOptions{})
+//	check(disk.Mount()) // sees what survived
+//
+// Mount returns a vfs.FS for the current boot. Crash ends the boot: every call on its mounts and
+// files, in flight or later, fails with ErrCrashed. Give the code under test a Mount, not the FS
+// itself, so that a goroutine that outlives the crash cannot touch the next boot's disk.
 //
 // # What a crash leaves
 //
-// A file has a durable image, a volatile one, and the ordered list of changes
-// that lead from one to the other; Sync makes the volatile one durable. At a
-// crash, drawn from the seed:
+// A file has a durable image, a volatile image, and the ordered list of changes between them. Sync
+// makes the volatile image durable. A crash decides at random, from the seed:
 //
-//   - Each 512-byte sector holds what it held after some number of the unsynced
-//     writes to it, from none to all, independently of all other sectors: a write
-//     may be dropped, kept, or torn, and a later one may survive an earlier one.
-//   - The length is what it was after some number of the unsynced changes,
-//     independently of the data: bytes may be there without the length, or zeros
-//     with it. A cut (a truncation to less) is there or not as a whole; if not,
-//     nothing done to the file after it is there either.
-//   - A name that was created, renamed or removed since the last SyncDir of its
-//     directory is in its old or its new state, each change independently of the
-//     others. A rename within a directory is one change. A rename between two is
-//     durable in part after SyncDir of the new one, wholly after both.
+//   - Each 512-byte sector holds its content after some number of the unsynced writes to it, from
+//     none to all, independently of all other sectors. So a write may be dropped, kept or torn, and
+//     a later write may survive while an earlier one does not.
+//   - The length is that after some number of the unsynced changes, independently of the data:
+//     bytes may survive without the length, or the length with zeros. A truncation to a smaller
+//     size survives wholly or not at all. If it does not, no later change to the file survives
+//     either.
+//   - A name that was created, renamed or removed since the last SyncDir of its directory is in its
+//     old or its new state, each change independently of the others. A rename within a directory is
+//     one change. A rename between two is partly durable after SyncDir of the new directory, and
+//     wholly after SyncDir of both.
 //
-// Per file and per directory the odds are drawn as well, so that all-lost and
-// all-kept are frequent and mixtures occur.
+// The odds are also drawn for each file and directory, so that losing all and keeping all are
+// frequent, and mixtures occur too.
 //
 // # Assumptions
 //
-// Synced sectors do not change by themselves, unless a test says so with FlipBit
-// or Corrupt. A file with very much unsynced data (16 MiB, or 16,384 changes) is
-// partly written back on its own, as kernels do; no promise is made by that.
+// Synced sectors do not change, unless a test calls FlipBit or Corrupt. A file with a lot of
+// unsynced data (16 MiB, or 16,384 changes) is partly written back on its own, as kernels do;
+// callers cannot rely on that.
 //
-// # A sync that failed
+// # Failed syncs
 //
-// It is what Linux makes of it (fsyncgate). The sectors that were to be written are
-// lost: they stay in memory, clean, so that everybody reads them, also a program
-// that starts later in the same boot, and later Syncs return nil without writing
-// them. A crash may find some of them on the disk. Whoever writes them again makes
-// them dirty again, and the Sync after that durable; it writes no other of the lost
-// ones. Changes of a length are in the file system's journal, and stay to be synced.
+// A failed sync behaves as on Linux (fsyncgate). The sectors that it should have written are lost:
+// they stay in memory, marked clean, so all readers see them, including a program that starts later
+// in the same boot, and later Syncs return nil without writing them. A crash may find some of them
+// on disk. Writing such a sector again makes it dirty, and the next Sync makes it durable, but none
+// of the other lost sectors. Length changes are in the file system's journal, and remain pending.
 //
-// The names that a failed SyncDir was to make durable are lost in the same way,
-// until they are set or removed again. (A journal that cannot be written ends the
-// file system, on Linux, and so loses less.)
+// The names that a failed SyncDir should have made durable are lost in the same way, until they are
+// set or removed again. (On Linux, a journal that cannot be written shuts the file system down, and
+// so loses less.)
 //
-// # A sync that is left out
+// # Omitted syncs
 //
-// The environment can make the syncs of one call site do nothing, on all disks of the
-// process, to see whether a test notices: see EnvOmit.
+// An environment variable can disable the syncs of one call site, on all disks of the process, to
+// see whether a test notices; see EnvOmit.
 //
-// Locks: FS.mu guards names, faults and the space count; each inode has a lock for
-// its data. FS.mu is never taken under an inode's lock.
+// # Locks
+//
+// FS.mu guards names, faults and the space count. Each inode has a lock for its data. FS.mu is
+// never taken under an inode's lock.
 package crashfs

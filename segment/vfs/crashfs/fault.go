@@ -55,7 +55,7 @@ var opNames = [opCount]string{
 	"read", "write", "truncate", "preallocate", "sync", "close",
 }
 
-// String is the call in a word.
+// String returns the call in a word.
 func (o Op) String() string {
 	if o < opCount {
 		return opNames[o]
@@ -72,22 +72,21 @@ func (o Op) changes() bool {
 	return false
 }
 
-// Fault is something that happens at the nth call of a kind.
+// Fault describes what happens at the nth call of a kind.
 type Fault struct {
 	// Op is the kind of call; OpAny and OpChange match several.
 	Op Op
 	// PathContains is a part of the path as it was passed to Open or the FS; ""
 	// matches all.
 	PathContains string
-	// PathEnds is how that path must end, besides.
+	// PathEnds is a suffix that the path must also have.
 	PathEnds string
-	// Nth is which of the matching calls from now on, counted from 1; 0 is the
-	// first.
+	// Nth selects which of the future matching calls is hit, counted from 1. 0 means the first.
 	Nth int
 	// Repeat makes all calls from the nth on fail, until Remove.
 	Repeat bool
-	// Err is what the call returns instead of being carried out. nil is
-	// ErrInjected, unless Stall or Do say that the fault is another one.
+	// Err is what the call returns instead of running. nil means ErrInjected, unless Stall or Do is
+	// set.
 	Err error
 	// Short makes a write store its first half before it fails.
 	Short bool
@@ -115,8 +114,7 @@ type Injected struct {
 	fault *armed
 }
 
-// Inject arms a fault. Several match independently; the first that fires at a
-// call is the one that counts.
+// Inject arms a fault. Faults match independently, and the first that fires at a call takes effect.
 func (d *FS) Inject(f Fault) *Injected {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -126,7 +124,7 @@ func (d *FS) Inject(f Fault) *Injected {
 	return &Injected{disk: d, fault: a}
 }
 
-// Fired is how often the fault happened. A call that is stalled counts.
+// Fired returns how often the fault happened. A call that is stalled counts.
 func (i *Injected) Fired() int { return int(i.fault.fired.Load()) }
 
 // Remove disarms the fault; calls that it holds stay held.
@@ -220,7 +218,7 @@ func (d *FS) done(b *boot, e Event) error {
 	return e.Err
 }
 
-// Count is how often a kind of call was made since New, failed ones included.
+// Count returns how often a kind of call was made since New, failed ones included.
 func (d *FS) Count(op Op) int64 { return d.counts[op].Load() }
 
 // Event is a call as a Trace records it.
@@ -237,7 +235,7 @@ type Event struct {
 	Err error
 }
 
-// Trace records calls. All methods may be called concurrently.
+// Trace records calls. It is safe for concurrent use.
 type Trace struct {
 	disk *FS
 
@@ -269,15 +267,14 @@ func (t *Trace) Stop() []Event {
 	return t.Events()
 }
 
-// Events are the calls recorded so far.
+// Events returns the calls recorded so far.
 func (t *Trace) Events() []Event {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return append([]Event(nil), t.events...)
 }
 
-// Count is how many of the recorded calls are of a kind and on a path that
-// contains a text.
+// Count returns how many of the recorded calls are of a kind and on a path that contains a text.
 func (t *Trace) Count(op Op, pathContains string) int {
 	n := 0
 	for _, e := range t.Events() {

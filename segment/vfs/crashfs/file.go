@@ -23,8 +23,7 @@ func (m *Mount) handle(node *inode, path string, write bool) *file {
 	return &file{mount: m, node: node, path: path, write: write}
 }
 
-// run is the frame of every operation on a file. It passes on whether a fault
-// wants the write to be short.
+// run wraps every operation on a file. It tells do whether a fault asks for a short write.
 func (f *file) run(op Op, off, length int64, do func(short bool) error) error {
 	short, err := f.mount.disk.fire(f.mount.boot, op, f.path)
 	if err == nil || short {
@@ -104,8 +103,8 @@ func (f *file) WritevAt(buffers [][]byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// take counts the space of a range in, as far as there is any, and returns how
-// many bytes of the range have space. The caller holds the inode's lock.
+// take allocates space for a range, as far as there is any, and returns how many bytes of the range
+// fit. The caller holds the inode's lock.
 func (d *FS) take(m *image, off, length int64) int64 {
 	need := m.holes(off, length) * pageSize
 	limit := d.limit.Load()
@@ -197,7 +196,7 @@ func (f *file) Sync() error {
 	})
 }
 
-// Size is the present length; see vfs.File.
+// Size returns the present length; see vfs.File.
 func (f *file) Size() (size int64, err error) {
 	err = f.run(OpStat, 0, 0, func(bool) error {
 		f.node.mu.RLock()

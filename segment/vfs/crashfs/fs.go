@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	// ErrCrashed is what every call gives on a file or mount of an earlier boot.
+	// ErrCrashed is returned by every call on a file or mount of an earlier boot.
 	ErrCrashed = errors.New("crashfs: the power was cut")
 	// ErrInjected is the error of a Fault that names none: an I/O error.
 	ErrInjected = errors.New("crashfs: injected input/output error")
@@ -27,10 +27,9 @@ var (
 	errNotEmpty = syscall.ENOTEMPTY
 )
 
-// FS is a disk; see the package comment. It implements vfs.FS as a mount of
-// whatever its present boot is. A program under test that may outlive a crash
-// for a moment should be given a Mount instead, so that it cannot touch the disk
-// of the next boot. All methods may be called concurrently.
+// FS is a disk; see the package comment. It implements vfs.FS as a mount of its current boot. A
+// program under test that may briefly outlive a crash should get a Mount instead, so that it cannot
+// touch the next boot's disk. It is safe for concurrent use.
 type FS struct {
 	mu     sync.Mutex // names, links, handles, faults, rng
 	boot   *boot
@@ -55,13 +54,13 @@ type FS struct {
 // boot is the time between two crashes.
 type boot struct {
 	dead chan struct{} // closed by the crash
-	// held is read-locked while a call is under way, so that a crash falls
-	// between calls and a file operation has happened or has not.
+	// held is read-locked while a call is in flight, so that a crash falls between calls and a file
+	// operation has happened or has not.
 	held sync.RWMutex
 	over bool // guarded by held
 }
 
-// Mount is a vfs.FS of one boot. All methods may be called concurrently.
+// Mount is a vfs.FS of one boot. It is safe for concurrent use.
 type Mount struct {
 	disk *FS
 	boot *boot
@@ -80,7 +79,7 @@ func New(seed int64) *FS {
 
 func newBoot() *boot { return &boot{dead: make(chan struct{})} }
 
-// Mount is the file system of the present boot.
+// Mount returns the file system of the present boot.
 func (d *FS) Mount() *Mount {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -98,11 +97,11 @@ func (d *FS) SetFree(bytes int64) {
 	d.limit.Store(d.used.Load() + bytes)
 }
 
-// Used is how many bytes are allocated, in steps of 8 KiB.
+// Used returns how many bytes are allocated, in steps of 8 KiB.
 func (d *FS) Used() int64 { return d.used.Load() }
 
-// FlipBit inverts a bit of a file as it is on the disk (bit 0 is the lowest of
-// the first byte), durably.
+// FlipBit inverts a bit of a file as it is on disk (bit 0 is the lowest of the first byte),
+// durably.
 func (d *FS) FlipBit(path string, bit int64) error {
 	return d.change(path, func(m *image) error {
 		if bit < 0 || bit/8 >= m.size {
@@ -113,8 +112,8 @@ func (d *FS) FlipBit(path string, bit int64) error {
 	})
 }
 
-// Corrupt replaces bytes of a file as they are on the disk, durably, without
-// changing its length: a misdirected write, a lost one, bad memory.
+// Corrupt replaces bytes of a file as they are on disk, durably, without changing its length: a
+// misdirected write, a lost one, bad memory.
 func (d *FS) Corrupt(path string, off int64, data []byte) error {
 	return d.change(path, func(m *image) error {
 		if off < 0 || off+int64(len(data)) > m.size {
@@ -125,7 +124,7 @@ func (d *FS) Corrupt(path string, off int64, data []byte) error {
 	})
 }
 
-// change alters both images of a file behind its users' backs.
+// change alters both images of a file, bypassing its open handles.
 func (d *FS) change(path string, alter func(*image) error) error {
 	d.mu.Lock()
 	node, err := d.file(path)
@@ -139,7 +138,7 @@ func (d *FS) change(path string, alter func(*image) error) error {
 		return &fs.PathError{Op: "corrupt", Path: path, Err: err}
 	}
 	if err := alter(&node.durable); err != nil && !errors.Is(err, fs.ErrInvalid) {
-		return err // ErrInvalid: not so long yet on the disk
+		return err // ErrInvalid only means that the durable image is shorter
 	}
 	return nil
 }
@@ -196,7 +195,7 @@ func (d *FS) parent(path string) (dir *directory, name string, err error) {
 	return dir, names[len(names)-1], nil
 }
 
-// split cuts a path into names; relative paths begin at the root.
+// split splits a path into names. Relative paths begin at the root.
 func split(path string) []string {
 	path = strings.Trim(filepath.ToSlash(filepath.Clean(path)), "/")
 	if path == "" || path == "." {
@@ -205,8 +204,7 @@ func split(path string) []string {
 	return strings.Split(path, "/")
 }
 
-// run is the frame of every operation on names: faults, the boot, the lock, the
-// count, the trace.
+// run wraps every operation on names with faults, the boot check, locking, counting and tracing.
 func (m *Mount) run(op Op, path string, do func() error) error {
 	_, err := m.disk.fire(m.boot, op, path)
 	if err == nil {
@@ -461,7 +459,7 @@ func (i fileInfo) Mode() fs.FileMode {
 	return 0o640
 }
 
-// sorted are the names in the directory.
+// sorted returns the names in the directory.
 func (d *directory) sorted() []string {
 	names := make([]string, 0, len(d.names))
 	for name := range d.names {

@@ -13,8 +13,8 @@ type page struct {
 // zeroPage is preallocated space.
 var zeroPage = &page{data: new([pageSize]byte), shared: true}
 
-// image is the content of a file: pages, nil for holes, and a length. Bytes
-// behind the length are zero.
+// image is the content of a file: pages, nil for holes, and a length. Bytes after the length are
+// zero.
 type image struct {
 	pages []*page
 	size  int64
@@ -30,7 +30,7 @@ func (m *image) clone() image {
 	return image{pages: append([]*page(nil), m.pages...), size: m.size}
 }
 
-// allocated is the space that the image takes.
+// allocated returns the space that the image takes.
 func (m *image) allocated() int64 {
 	n := int64(0)
 	for _, p := range m.pages {
@@ -91,7 +91,7 @@ func (m *image) extend(n int64) {
 	}
 }
 
-// truncate sets the length and zeroes what lies behind it.
+// truncate sets the length and zeroes what lies after it.
 func (m *image) truncate(size int64) {
 	if size < m.size {
 		keep := (size + pageSize - 1) / pageSize

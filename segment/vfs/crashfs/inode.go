@@ -45,9 +45,8 @@ type inode struct {
 	settled  int64 // changes that have left pending
 
 	unreported error // of a sync of the volume that lost writes; the next Sync returns it
-	// lost are the sectors that a failed Sync left in the volatile image alone,
-	// clean, so that no later Sync writes them; failed is the volatile image of
-	// that moment, nil without one.
+	// lost holds the sectors that a failed Sync left only in the volatile image, marked clean so
+	// that no later Sync writes them. failed is the volatile image at that moment, or nil.
 	lost   map[int64]bool
 	failed *image
 }
@@ -89,8 +88,8 @@ func (n *inode) writeBack(count int) {
 	n.settled += int64(count)
 }
 
-// sync makes the volatile image durable, by sharing the pages that changed, but
-// for what an earlier failed one lost.
+// sync makes the volatile image durable by sharing the changed pages, except for what an earlier
+// failed sync lost.
 func (n *inode) sync() {
 	for i := range n.pending {
 		c := &n.pending[i]
@@ -110,10 +109,9 @@ func (n *inode) sync() {
 	n.pending, n.unsynced = n.pending[:0], 0
 }
 
-// failSync is a Sync that failed, as Linux does it: the kernel could not write the
-// data, says so once, and takes the pages for clean. They can still be read, and
-// no later Sync writes them, unless they are written to again. Lengths are the
-// journal's, and stay to be synced.
+// failSync models a failed Sync as on Linux: the kernel could not write the data, reports that
+// once, and marks the pages clean. They stay readable, and no later Sync writes them unless they
+// are modified again. Lengths are in the journal, and remain pending.
 func (n *inode) failSync() {
 	if n.lost == nil {
 		n.lost = make(map[int64]bool)
@@ -151,7 +149,7 @@ func (n *inode) settle(c *change) {
 		n.durable.truncate(c.size)
 		for s := range n.lost {
 			if c.kind == changeTruncate && s*sectorSize >= c.size {
-				delete(n.lost, s) // zeros, here and there
+				delete(n.lost, s) // zeros in both images
 			}
 		}
 	}

@@ -13,16 +13,16 @@ import (
 // disks of a test process. A stack is written as the places of its calls, FILE:LINE,
 // from the innermost on, with spaces between them.
 const (
-	// EnvReport, if not empty, has each stack that syncs printed once to standard error,
-	// behind ReportSync, and ReportCrash at the first crash.
+	// EnvReport, if not empty, prints each stack that syncs once to standard error, prefixed by
+	// ReportSync. It also prints ReportCrash at the first crash.
 	EnvReport = "CRASHFS_REPORT"
-	// EnvOmit holds pieces of stacks, one a line. A sync whose stack has one of them makes
-	// nothing durable. It is counted and traced, and meets faults, as any other: a test
-	// can tell only by what a crash leaves.
+	// EnvOmit holds stack fragments, one per line. A sync whose stack contains one makes nothing
+	// durable. It is still counted, traced and subject to faults, so a test can notice only by what
+	// a crash leaves.
 	EnvOmit = "CRASHFS_OMIT"
 )
 
-// How the lines begin that EnvReport asks for.
+// The prefixes of the lines that EnvReport prints.
 const (
 	ReportSync  = "crashfs: sync by "
 	ReportCrash = "crashfs: crash"
@@ -44,7 +44,7 @@ var mutated = mutation{
 	omit:   strings.FieldsFunc(os.Getenv(EnvOmit), func(r rune) bool { return r == '\n' }),
 }
 
-// omits reports whether the sync that calls it is to do nothing.
+// omits reports whether the calling sync should do nothing.
 func (m *mutation) omits() bool {
 	if !m.report && len(m.omit) == 0 {
 		return false
@@ -68,7 +68,7 @@ func (m *mutation) omits() bool {
 	return omitted
 }
 
-// noteCrash tells that this process could notice a sync that was omitted.
+// noteCrash reports that this process has crashed a disk, and so could notice an omitted sync.
 func (m *mutation) noteCrash() {
 	if m.report {
 		m.crashed.Do(func() { fmt.Fprintln(os.Stderr, ReportCrash) })

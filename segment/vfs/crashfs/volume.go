@@ -21,23 +21,23 @@ func (m *Mount) OpenVolume(dir string) (vfs.Volume, error) {
 // OpenVolume opens the disk in its present boot; see Mount.OpenVolume.
 func (d *FS) OpenVolume(dir string) (vfs.Volume, error) { return d.Mount().OpenVolume(dir) }
 
-// volume is the whole disk, by one of its folders.
+// volume is the whole disk, by one of its directories.
 type volume struct {
 	mount    *Mount
 	dir      string
 	reported *atomic.Int64 // of the disk's volumeFailures, those that this handle has reported
 }
 
-// cached is a file as far as it was written out into the cache of the device: it is
-// durable when that is emptied, which a sync of any file does.
+// cached is the part of a file that was written out to the device's cache. It becomes durable when
+// a sync of any file flushes that cache.
 type cached struct {
 	node *inode
 	upTo int64 // of the changes that the file ever had
 }
 
-// Sync writes all files and names out; a crash can still lose them, see vfs.Volume. One
-// that fails does to every file what a failed Sync of it does, and the next Sync of each file
-// that lost a write by it fails too, as on Linux. So does the next of each other open volume.
+// Sync writes out all files and names; a crash can still lose them (see vfs.Volume). A failure
+// affects every file like a failed Sync of that file. As on Linux, the next Sync of each file that
+// lost a write fails too, and so does the next Sync of every other open handle of the volume.
 func (v volume) Sync() error {
 	d, done := v.mount.disk, false
 	err := v.mount.run(OpSync, v.dir, func() error {
@@ -117,7 +117,7 @@ func (d *FS) emptyCache() {
 // unlimited is the size in bytes of a disk without a limit.
 const unlimited = 1 << 50
 
-// Space is what SetFree has left; see vfs.FS. It meets no faults, and is not counted.
+// Space returns what SetFree has left; see vfs.FS. It meets no faults, and is not counted.
 func (d *FS) Space(string) (vfs.Space, error) {
 	total := d.limit.Load()
 	if total < 0 {

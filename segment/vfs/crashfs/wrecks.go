@@ -8,20 +8,21 @@ import (
 	"sync"
 )
 
-// Wreck is a copy of a disk as a crash has left it.
+// Wreck is a copy of a disk as a crash left it.
 type Wreck struct {
 	// Disk is the copy.
 	Disk *FS
-	// Done says that the operation had returned.
+	// Done is set if the operation had returned.
 	Done bool
-	// Where names the crash point, for people.
+	// Where describes the crash point.
 	Where string
 }
 
-// Wrecks runs an operation, which may have many goroutines, and returns what crashes leave
-// before each of its changes and at its end: the end of the process alone, and power cuts that
-// keep nothing of what is not synced, all, and so many drawn mixtures. Of power cuts that leave
-// the same, one is returned. No other fault may be armed, and no change be under way.
+// Wrecks runs an operation, which may use many goroutines, and returns the disks that a crash would
+// leave before each of its changes and at its end. For each point it returns a process kill, a
+// power cut that keeps no unsynced change, one that keeps all, and draws random mixtures. Power
+// cuts with identical results are returned once. No other fault may be armed, and no change may be
+// in flight.
 func (d *FS) Wrecks(draws int, run func()) (found []Wreck) {
 	var points []*FS
 	var changing sync.Mutex // one change at a time, so that a copy is of one moment
