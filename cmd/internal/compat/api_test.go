@@ -3,24 +3,218 @@
 package compat
 
 import (
-	"path/filepath"
+	"fmt"
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"maps"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// apidiff is run with go run, which keeps its dependencies out of go.mod.
-const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f"
-
+// TestGoAPI lists what a program can rely on, one fact a line, and requires each line of the release
+// in the working tree. apidiff cannot do that here: it reports a type as changed when it has moved
+// to an internal package behind an alias, and then does not look at its fields and methods.
 func TestGoAPI(t *testing.T) {
 	t.Parallel()
-	exported := filepath.Join(t.TempDir(), "released.api")
-	run(t, released.source, "go", "run", apidiff, "-m", "-w", exported, module)
-	// apidiff exits with 0 whatever it finds; each line of its report is one incompatible change.
-	report := run(t, current.source, "go", "run", apidiff, "-m", "-incompatible", exported, module)
-	for line := range strings.Lines(report) {
-		// apidiff skips internal packages but not programs, which cannot be imported either.
-		if !strings.HasPrefix(line, "- ./cmd/") && !strings.HasPrefix(line, "- package "+module+"/cmd/") {
-			t.Errorf("incompatible with release 0.1.0: %s", strings.TrimSpace(line))
+	before := importable(t, released.source)
+	if len(before) != 19 {
+		t.Fatalf("found %d packages of the release, which has 19", len(before))
+	}
+	for _, line := range missingAPI(before, importable(t, current.source)) {
+		// The meaning of NewestFormat is that it rises.
+		if !strings.HasPrefix(line, module+"/segment.NewestFormat is const") {
+			t.Errorf("incompatible with release 0.1.0, no longer true: %s", line)
 		}
+	}
+}
+
+func TestAPIComparison(t *testing.T) {
+	t.Parallel()
+	const old = `type T struct{ A int; b int }; func (T) M(x int) {}; type I interface{ F() }; func G(T) {}; const C = 1`
+	for _, c := range []struct{ name, old, new, want string }{
+		{"a parameter is renamed", "x int", "y int", ""},
+		{"a field is added", "b int", "B int", ""},
+		{"a type is renamed behind an alias", "type T struct", "type T = U; type U struct", ""},
+		{"a field is removed behind an alias", "type T struct{ A int;", "type T = U; type U struct{", "p.T field A"},
+		{"a field has another type", "A int", "A int64", "p.T field A"},
+		{"a struct is no longer comparable", "b int", "b []int", "p.T is comparable"},
+		{"a method needs a pointer", "func (T)", "func (*T)", "p.T method M"},
+		{"an interface gains a method", "F()", "F(); H()", "p.I is interface"},
+		{"a parameter has another type", "G(T)", "G(*T)", "p.G"},
+		{"a constant has another value", "C = 1", "C = 2", "p.C"},
+	} {
+		got := missingAPI(compile(t, old), compile(t, strings.Replace(old, c.old, c.new, 1)))
+		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], c.want)) {
+			t.Errorf("%s: reported %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// packages are the packages of a source tree, by import path.
+type packages map[string]*types.Package
+
+func compile(t *testing.T, source string) packages {
+	files := token.NewFileSet()
+	file, err := parser.ParseFile(files, "p.go", "package p; "+source, 0)
+	must(t, err)
+	p, err := new(types.Config).Check("p", files, []*ast.File{file}, nil)
+	must(t, err)
+	return packages{"p": p}
+}
+
+// importable loads the packages that another module can import.
+func importable(t *testing.T, source string) packages {
+	files := map[string]string{}
+	for line := range strings.Lines(run(t, source, "go", "list", "-export", "-f", "{{.ImportPath}} {{.Export}}",
+		"./client", "./client/millracetest", "./log/...", "./replication/...", "./segment/...", "./server/...")) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		files[path] = file
+	}
+	loader := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
+	all := packages{}
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		if !strings.Contains(path, "/internal/") {
+			p, err := loader.Import(path)
+			must(t, err)
+			all[path] = p
+		}
+	}
+	return all
+}
+
+// missingAPI returns the facts about before that do not hold for after.
+func missingAPI(before, after packages) (missing []string) {
+	// A type keeps the name under which it was released, wherever an alias leads.
+	names := typeNames{}
+	for path, p := range before {
+		for _, name := range p.Scope().Names() {
+			was, isType := p.Scope().Lookup(name).(*types.TypeName)
+			if !isType || was.IsAlias() || !was.Exported() || after[path] == nil || after[path].Scope().Lookup(name) == nil {
+				continue
+			}
+			if now, ok := types.Unalias(after[path].Scope().Lookup(name).Type()).(*types.Named); ok {
+				names[now.Obj()] = path + "." + name
+			}
+		}
+	}
+	holds := names.facts(after)
+	for fact := range (typeNames{}).facts(before) {
+		if !holds[fact] {
+			missing = append(missing, fact)
+		}
+	}
+	slices.Sort(missing)
+	return missing
+}
+
+// typeNames are the names to print for types that have moved.
+type typeNames map[*types.TypeName]string
+
+func (n typeNames) facts(all packages) map[string]bool {
+	facts := map[string]bool{}
+	for path, p := range all {
+		for _, name := range p.Scope().Names() {
+			if !token.IsExported(name) {
+				continue
+			}
+			add := func(format string, args ...any) { facts[path+"."+name+" "+fmt.Sprintf(format, args...)] = true }
+			switch o := p.Scope().Lookup(name).(type) {
+			case *types.Const:
+				add("is const %s = %s", n.text(o.Type()), o.Val().ExactString())
+			case *types.Var:
+				add("is var %s", n.text(o.Type()))
+			case *types.Func:
+				add("is %s", n.text(o.Type()))
+			case *types.TypeName:
+				n.typeFacts(o.Type(), add)
+			}
+		}
+	}
+	return facts
+}
+
+func (n typeNames) typeFacts(t types.Type, add func(string, ...any)) {
+	add("names %s", n.text(t))
+	if types.Comparable(t) {
+		add("is comparable")
+	}
+	switch u := t.Underlying().(type) {
+	case *types.Struct:
+		n.fieldFacts(u, add)
+	case *types.Interface:
+		// All methods are one fact, since a program's own implementation would lack a new one. No
+		// program implements an interface that has an unexported method.
+		if !slices.ContainsFunc(slices.Collect(u.Methods()), func(m *types.Func) bool { return !m.Exported() }) {
+			add("is %s", n.text(u))
+		}
+	default:
+		add("is %s", n.text(u))
+	}
+	for prefix, receiver := range map[string]types.Type{"": t, "pointer ": types.NewPointer(t)} {
+		for m := range types.NewMethodSet(receiver).Methods() {
+			if m.Obj().Exported() {
+				add("%smethod %s %s", prefix, m.Obj().Name(), n.text(m.Type()))
+			}
+		}
+	}
+}
+
+func (n typeNames) fieldFacts(s *types.Struct, add func(string, ...any)) {
+	for f := range s.Fields() {
+		if f.Exported() {
+			add("field %s %s", f.Name(), n.text(f.Type()))
+		}
+		if inner, ok := f.Type().Underlying().(*types.Struct); ok && f.Embedded() {
+			n.fieldFacts(inner, add)
+		}
+	}
+}
+
+// text prints a type without aliases and without the names of parameters.
+func (n typeNames) text(t types.Type) string {
+	var parts []string
+	switch t := types.Unalias(t).(type) {
+	case *types.Named:
+		name, moved := n[t.Obj()]
+		if !moved {
+			name, _, _ = strings.Cut(t.String(), "[")
+		}
+		for argument := range t.TypeArgs().Types() {
+			name += "[" + n.text(argument) + "]"
+		}
+		return name
+	case *types.Pointer:
+		return "*" + n.text(t.Elem())
+	case *types.Slice:
+		return "[]" + n.text(t.Elem())
+	case *types.Array:
+		return fmt.Sprintf("[%d]%s", t.Len(), n.text(t.Elem()))
+	case *types.Map:
+		return "map[" + n.text(t.Key()) + "]" + n.text(t.Elem())
+	case *types.Chan:
+		return [...]string{types.SendRecv: "chan ", types.SendOnly: "chan<- ", types.RecvOnly: "<-chan "}[t.Dir()] + n.text(t.Elem())
+	case *types.Tuple:
+		for v := range t.Variables() {
+			parts = append(parts, n.text(v.Type()))
+		}
+		return "(" + strings.Join(parts, ", ") + ")"
+	case *types.Signature:
+		if t.Variadic() {
+			return "variadic func" + n.text(t.Params()) + n.text(t.Results())
+		}
+		return "func" + n.text(t.Params()) + n.text(t.Results())
+	case *types.Interface:
+		for m := range t.Methods() {
+			parts = append(parts, m.Name()+" "+n.text(m.Type()))
+		}
+		return "interface{" + strings.Join(parts, "; ") + "}"
+	default:
+		return t.String()
 	}
 }

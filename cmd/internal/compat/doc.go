@@ -2,7 +2,7 @@
 // scripts written for that release keep working, and the data that it stored opens whole.
 //
 // The tests have the build tag compat; make compat runs them. They build the release from the git
-// history, so they need a full clone, and the go command downloads apidiff at the first run.
+// history, so they need a full clone.
 //
 //   - api_test.go compares the exported Go names of every importable package.
 //   - surface_test.go compares what the two binaries offer: commands, flags, JSON fields,
