@@ -19,7 +19,7 @@ func (p *Replica) Confirm(ctx context.Context, term segment.Term) error {
 	if in == nil || !p.leadsReady(term) {
 		return ErrNotLeader
 	}
-	if err := in.facade.Confirm(ctx, term); err != nil {
+	if err := in.transport.Confirm(ctx, term); err != nil {
 		return fmt.Errorf("%w, as far as is known: %w", ErrNotLeader, err)
 	}
 	return nil

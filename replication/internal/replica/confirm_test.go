@@ -37,7 +37,7 @@ func (n *trioNode) away(reset bool) {
 func (n *trioNode) electAnother(t *testing.T) (next *trioNode) {
 	t.Helper()
 	next = n.trio.others(n)[0]
-	testutil.Must(t, next.partition.current().facade.Campaign(t.Context()))
+	testutil.Must(t, next.partition.current().transport.Campaign(t.Context()))
 	testutil.Eventually(t, "the next leader", func() bool { return next.role().Ready })
 	return next
 }

@@ -10,7 +10,7 @@ import (
 func (p *Replica) VoterState() (raftutil.VoterState, bool) {
 	in := p.current()
 	up, running := p.Status()
-	if in == nil || !running || !in.facade.MayVote() {
+	if in == nil || !running || !in.transport.MayVote() {
 		return raftutil.VoterState{}, false
 	}
 	if p.isRetired() {
@@ -18,7 +18,7 @@ func (p *Replica) VoterState() (raftutil.VoterState, bool) {
 	}
 	voters := raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers)
 	raftutil.PreferredFirst(voters, raftutil.ServerIDs(p.Assignment()))
-	return raftutil.VoterState{GroupUp: up, Voters: voters, LastLeader: in.facade.LastLeader()}, true
+	return raftutil.VoterState{GroupUp: up, Voters: voters, LastLeader: in.transport.LastLeader()}, true
 }
 
 // Leaderless implements elector.

@@ -42,7 +42,7 @@ func TestFaultsUnderLoad(t *testing.T) {
 			n.start()
 		}
 		if in := other.partition.current(); in != nil && random.IntN(2) == 0 {
-			_ = in.facade.Campaign(t.Context())
+			_ = in.transport.Campaign(t.Context())
 		}
 		<-time.After(time.Duration(random.IntN(longest)) * time.Millisecond)
 		g.network.RestoreAll()

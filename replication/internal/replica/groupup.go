@@ -35,7 +35,7 @@ func (p *Replica) Status() (transport.GroupUp, bool) {
 		LastIndex: p.Log().LastIndex(),
 		Term:      segment.Term(in.raft.CurrentTerm()),
 		Leader:    leader,
-		Probation: p.probation.doubt(),
+		Probation: p.probation.doubtTerm(),
 		Withholds: p.probation.withholds(),
 	}, true
 }
@@ -44,8 +44,8 @@ func (p *Replica) Status() (transport.GroupUp, bool) {
 // says that the peer should hear of this replica too.
 func (p *Replica) PeerUp(s transport.GroupUp) bool {
 	answer := p.peers.Record(s)
-	p.probation.hear(s)
-	p.relieve(s)
+	p.probation.observe(s)
+	p.transferForProbation(s)
 	p.campaignIfFirst(p.Connected)
 	return answer
 }
@@ -59,19 +59,19 @@ func (p *Replica) StandForElection() {
 	if p.closed {
 		return
 	}
-	p.restarts.Go(func() {
+	p.background.Go(func() {
 		select {
 		case <-p.stop:
-		case <-time.After(p.timeToSpeak()):
+		case <-time.After(p.peerGrace()):
 			p.campaignIfFirst(func(raft.ServerID) bool { return false })
 		}
 	})
 }
 
-// timeToSpeak is how long connected peers have. Brokers that make a thousand replicas are
+// peerGrace is how long connected peers have. Brokers that make a thousand replicas are
 // a second apart; whoever stood in for the preferred one would meet its campaign, and one of the
 // two could depose the other without being elected.
-func (p *Replica) timeToSpeak() time.Duration {
+func (p *Replica) peerGrace() time.Duration {
 	if members := p.members(); p.Log().LastIndex() == 1 && len(members) > 0 && members[0] != p.config.Local {
 		return raftutil.FirstChoice
 	}
@@ -82,11 +82,11 @@ func (p *Replica) timeToSpeak() time.Duration {
 // say "group up" as soon as it runs.
 func (p *Replica) Connected(id raft.ServerID) bool {
 	node, _, err := transport.ParseServerID(id)
-	return err == nil && p.config.Up(node) && !p.silent(id)
+	return err == nil && p.config.Up(node) && !p.isReplaced(id)
 }
 
-// silent reports whether a replica is lost, so that it never says anything again.
-func (p *Replica) silent(id raft.ServerID) bool {
+// isReplaced reports whether a replica is lost, so that it never says anything again.
+func (p *Replica) isReplaced(id raft.ServerID) bool {
 	node, incarnation, err := transport.ParseServerID(id)
 	return err == nil && p.isLost(metadata.Replica{Node: node, Incarnation: incarnation})
 }
@@ -116,7 +116,7 @@ func (p *Replica) startCampaign(in *instance, ended func()) bool {
 		return false // raft has been asked, or nobody is there to ask
 	}
 	p.campaigning = true
-	p.restarts.Go(func() {
+	p.background.Go(func() {
 		defer ended()
 		p.campaign(in)
 	})
@@ -133,7 +133,7 @@ func (p *Replica) campaign(in *instance) {
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), raftutil.CampaignTimeout)
 	defer cancel()
-	if err := in.facade.Campaign(ctx); err != nil {
+	if err := in.transport.Campaign(ctx); err != nil {
 		p.config.Logger.Debug("no election started", "topic", p.config.Topic, "partition", p.config.Group.Partition, "err", err)
 	}
 }

@@ -308,7 +308,7 @@ func (g *trio) ready() *trioNode {
 	return found
 }
 
-// inStep waits until all running replicas have applied the same entries.
+// caughtUpVoter waits until all running replicas have applied the same entries.
 func (g *trio) inStep() {
 	g.t.Helper()
 	testutil.Eventually(g.t, "all replicas to be in step", func() bool {

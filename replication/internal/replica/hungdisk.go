@@ -29,7 +29,7 @@ func (in *instance) hasResigned() bool {
 // and then for proposals that came past the look at the role.
 func (in *instance) diskHangs() {
 	p := in.partition
-	term, leads := in.facade.Leading()
+	term, leads := in.transport.Leading()
 	if !leads {
 		return
 	}
@@ -40,10 +40,10 @@ func (in *instance) diskHangs() {
 		in.resign(term)
 	}
 	// Never appended: raft did not get them.
-	p.refuse(p.queue.expel())
+	p.reject(p.queue.takeAll())
 	// Raft has these, or is being given them. It answers when the disk does; the
 	// clients should ask the next leader before that.
-	for _, proposal := range in.unanswered.all() {
+	for _, proposal := range in.inflight.all() {
 		if !proposal.barrier {
 			proposal.resolve(Result{}, ErrUnknownOutcome)
 		}
@@ -53,16 +53,16 @@ func (in *instance) diskHangs() {
 // resign makes this replica no leader for clients and peers, and has another elected.
 func (in *instance) resign(term segment.Term) {
 	p := in.partition
-	successors := p.successors(in.facade.Matches(term)) // before they are forgotten
+	successors := p.successors(in.transport.Matches(term)) // before they are forgotten
 	in.resigned.Store(uint64(term))
-	in.facade.Resign(term)
-	p.lead(Leadership{})
+	in.transport.Resign(term)
+	p.setLeadership(Leadership{})
 	p.config.Logger.Debug("this replica gives up leading its group: the disk hangs", "topic", p.config.Topic,
 		"partition", p.config.Group.Partition, "term", int64(term))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.closed {
-		p.restarts.Go(func() { p.elect(in, term, successors) })
+		p.background.Go(func() { p.elect(in, term, successors) })
 	}
 }
 
@@ -72,11 +72,11 @@ func (in *instance) resign(term segment.Term) {
 // is nil if this instance does not lead, or nobody could instead.
 func (in *instance) findSuccessor() (elect func()) {
 	p := in.partition
-	term, leads := in.facade.Leading()
+	term, leads := in.transport.Leading()
 	if !leads || !p.electable() {
 		return nil
 	}
-	successors := p.successors(in.facade.Matches(term)) // before they are forgotten
+	successors := p.successors(in.transport.Matches(term)) // before they are forgotten
 	return func() { p.elect(in, term, successors) }
 }
 
@@ -102,7 +102,7 @@ func (p *Replica) successors(matches map[raft.ServerID]transport.Match) []raft.S
 
 // elect has one of the followers elected.
 func (p *Replica) elect(in *instance, term segment.Term, successors []raft.ServerID) {
-	raftutil.ElectOneOf(in.facade, p.stop, term, successors, func(id raft.ServerID, err error) {
+	raftutil.ElectOneOf(in.transport, p.stop, term, successors, func(id raft.ServerID, err error) {
 		p.config.Logger.Debug("no election started", "topic", p.config.Topic, "partition", p.config.Group.Partition, "at", string(id), "err", err)
 	})
 }
@@ -120,7 +120,7 @@ func (p *Replica) StepAsideIfCorrupt(cause error, grace time.Duration) {
 		return
 	}
 	if elect := in.findSuccessor(); elect != nil {
-		in.facade.Silence()
+		in.transport.Silence()
 		elect()
 		p.replaceInstance(cause)
 	}

@@ -24,10 +24,10 @@ func (i Inspector) Raft() *raft.Raft {
 }
 
 // Transport returns the transport of the running raft instance.
-func (i Inspector) Transport() *transport.Facade { return i.p.current().facade }
+func (i Inspector) Transport() *transport.Facade { return i.p.current().transport }
 
 // OnProbation reports whether the end of the log is in doubt.
-func (i Inspector) OnProbation() bool { return i.p.probation.doubt() != 0 }
+func (i Inspector) OnProbation() bool { return i.p.probation.doubtTerm() != 0 }
 
 // WithholdsVotes reports whether the replica grants no votes.
 func (i Inspector) WithholdsVotes() bool { return i.p.probation.withholds() }
@@ -57,7 +57,7 @@ func (i Inspector) Propose(ctx context.Context, term segment.Term, frame []byte)
 }
 
 // MarkStaging makes the replica believe that a snapshot transfer has left files.
-func (i Inspector) MarkStaging() { i.p.leftover.Store(true) }
+func (i Inspector) MarkStaging() { i.p.stagingExists.Store(true) }
 
 // Poisoned returns a function that reports whether an append has failed in the raft instance that
 // runs now, and whether that instance then asked another replica to campaign.
@@ -65,6 +65,6 @@ func (i Inspector) Poisoned() func() (failed, handedOver bool) {
 	in := i.p.current()
 	return func() (bool, bool) {
 		failed := in.failure.Load() != nil
-		return failed, failed && in.succession != nil
+		return failed, failed && in.electSuccessor != nil
 	}
 }

@@ -51,7 +51,7 @@ func raftConfig(id raft.ServerID, t raftutil.Timings, logger hclog.Logger) *raft
 type instance struct {
 	partition *Replica
 	raft      *raft.Raft
-	facade    *transport.Facade
+	transport *transport.Facade
 	store     *logStore
 
 	gate    sync.Mutex // guards closing and inside, and the closing of left and quiet
@@ -62,15 +62,15 @@ type instance struct {
 
 	abandoned chan struct{} // closed when raft is not going to answer any more
 
-	resigned   atomic.Uint64 // the last term that it gave up because the disk hung
-	disk       diskCalls
-	unanswered unanswered            // what raft was handed
-	pending    atomic.Int64          // proposals handed over and not answered
-	failure    atomic.Pointer[error] // why StoreLogs poisoned it
-	succession func()                // has another replica elected, if it was poisoned as a leader; else nil
-	role       roleWatch
-	workers    sync.WaitGroup // followRole
-	once       sync.Once
+	resigned       atomic.Uint64 // the last term that it gave up because the disk hung
+	disk           diskCalls
+	inflight       inflightProposals     // what raft was handed
+	pending        atomic.Int64          // proposals handed over and not answered
+	failure        atomic.Pointer[error] // why StoreLogs poisoned it
+	electSuccessor func()                // has another replica elected, if it was poisoned as a leader; else nil
+	role           roleWatch
+	workers        sync.WaitGroup // followRole
+	once           sync.Once
 }
 
 // newInstance starts raft on the partition's log as it is.
@@ -81,13 +81,13 @@ func (p *Replica) newInstance() (in *instance, err error) {
 		quiet:     make(chan struct{}),
 		abandoned: make(chan struct{}),
 	}
-	in.unanswered.answer = in.answer
+	in.inflight.complete = in.complete
 	l := p.Log() // for the life of the instance
 	p.configure(l)
-	if in.facade, err = p.facade(l, in.roleChanged); err != nil {
+	if in.transport, err = p.newTransport(l, in.roleChanged); err != nil {
 		return nil, err
 	}
-	p.probation.applyTo(in.facade)
+	p.probation.applyTo(in.transport)
 	in.store = &logStore{log: l, proposals: p.proposals, disk: &in.disk, space: p.config.Space, observer: p.config.Observer, failed: in.poisoned,
 		watch:    raftutil.NewStoreWatch(p.config.Disk, l.Steps, in.diskHangs),
 		appended: func(done *Proposal) { p.queue.release(len(done.frame)) }}
@@ -98,14 +98,14 @@ func (p *Replica) newInstance() (in *instance, err error) {
 	}
 	stable := stableStore{p.config.Stable, &in.disk, &in.store.poisoned, &snapshots.started, in.termFailed}
 	config := raftConfig(p.config.Local, p.config.Timings, raftutil.Logger(p.config.Logger, p.config.Topic, p.config.Group.Partition))
-	in.raft, err = raftutil.NewRaft(config, machine, in.store, stable, snapshots, in.facade)
+	in.raft, err = raftutil.NewRaft(config, machine, in.store, stable, snapshots, in.transport)
 	if err != nil {
-		in.facade.Close()
+		in.transport.Close()
 		return nil, fmt.Errorf("start raft of %s/%d: %w", p.config.Topic, p.config.Group.Partition, err)
 	}
 	snapshots.started.Store(true)
-	in.facade.Bind(in.raft)
-	if err := p.config.Register(in.facade); err != nil {
+	in.transport.Bind(in.raft)
+	if err := p.config.Register(in.transport); err != nil {
 		return nil, errors.Join(err, in.raft.Shutdown().Error())
 	}
 	return in, nil // its role is followed once it is the current one
@@ -152,10 +152,10 @@ func closeOnce(ch chan struct{}) {
 
 // apply hands a proposal to raft, in order; the answer comes through the future.
 func (in *instance) apply(proposal *Proposal) {
-	if planted.CheckBeforeApply && in.judgedEarly(proposal) {
+	if planted.CheckBeforeApply && in.checkedEarly(proposal) {
 		return
 	}
-	in.unanswered.handing(proposal)
+	in.inflight.beginApply(proposal)
 	var future raft.Future
 	if proposal.barrier {
 		future = in.raft.Barrier(0)
@@ -164,11 +164,11 @@ func (in *instance) apply(proposal *Proposal) {
 		future = in.raft.ApplyLog(raft.Log{Data: proposal.frame, Extensions: handle}, 0)
 	}
 	in.pending.Add(1)
-	in.unanswered.add(pending{proposal, future})
+	in.inflight.add(inflightProposal{proposal, future})
 }
 
-// answer waits for raft's future and resolves the proposal.
-func (in *instance) answer(p pending) {
+// complete waits for raft's future and resolves the proposal.
+func (in *instance) complete(p inflightProposal) {
 	raftutil.EndFutureWith(p.future, in.abandoned)
 	if p.proposal.barrier {
 		in.barrierPassed(p.future)
@@ -190,7 +190,7 @@ func (in *instance) barrierPassed(future raft.Future) {
 		return
 	}
 	// The state machine sees neither the no-op nor the barrier.
-	in.facade.CommitMoved()
+	in.transport.CommitMoved()
 	indexed, ok := future.(raft.IndexFuture)
 	if !ok {
 		return
@@ -201,15 +201,15 @@ func (in *instance) barrierPassed(future raft.Future) {
 		return
 	}
 	if seen.Leader && !seen.Ready && seen.Term == info.Term {
-		in.partition.ready(seen)
+		in.partition.markReady(seen)
 	}
 }
 
 // moved follows the state machine: what was applied was committed, which the
 // followers should hear of soon. A replica that applies something needs no seed.
 func (in *instance) moved() {
-	in.facade.CommitMoved()
-	if p := in.partition; p.leftover.Load() && p.config.Tidy != nil {
+	in.transport.CommitMoved()
+	if p := in.partition; p.stagingExists.Load() && p.config.Tidy != nil {
 		p.config.Tidy(p)
 	}
 }
@@ -217,7 +217,7 @@ func (in *instance) moved() {
 // termFailed ends the broker: a term that cannot be stored is a disk that cannot
 // be trusted. Where it only had no space nothing was stored, and the replica starts again.
 func (in *instance) termFailed(err error) {
-	in.facade.Silence()
+	in.transport.Silence()
 	if diskerr.NoSpace(err) && !diskerr.Fatal(err) {
 		in.partition.config.Space.ReleaseSpare()
 		in.failure.Store(&err)
@@ -231,10 +231,10 @@ func (in *instance) termFailed(err error) {
 // poisoned keeps the instance from acting any further.
 func (in *instance) poisoned(err error) {
 	if errors.Is(err, log.ErrNoSpace) {
-		in.succession = in.findSuccessor() // while it still knows what the others have
+		in.electSuccessor = in.findSuccessor() // while it still knows what the others have
 	}
 	in.failure.Store(&err)
-	in.facade.Silence()
+	in.transport.Silence()
 	in.partition.poisoned(err)
 }
 
@@ -258,14 +258,14 @@ func (in *instance) shutdown() {
 	in.gate.Unlock()
 	in.awaitQuiet()
 	done := in.raft.Shutdown()
-	in.facade.Close()
+	in.transport.Close()
 	if err := done.Error(); err != nil {
 		in.partition.config.Logger.Warn("raft did not stop cleanly", "topic", in.partition.config.Topic, "err", err)
 	}
-	in.unanswered.release()
+	in.inflight.release()
 	<-in.left
 	in.workers.Wait()
-	in.answerAll()
+	in.completeAll()
 }
 
 // awaitQuiet lets raft answer what it was handed: shut down with entries in its
@@ -279,7 +279,7 @@ func (in *instance) awaitQuiet() {
 			return
 		case <-time.After(closeGrace):
 		}
-		if !in.disk.underWay() {
+		if !in.disk.inFlight() {
 			return
 		}
 	}
@@ -288,7 +288,7 @@ func (in *instance) awaitQuiet() {
 // reportStuck names the replica that keeps the broker from stopping.
 func (in *instance) reportStuck() {
 	in.partition.config.Logger.Warn("replica is slow to stop", "topic", in.partition.config.Topic, "partition", in.partition.config.Group.Partition,
-		"waits_for_disk", in.disk.underWay(), "unanswered", in.pending.Load(), "after", closeGrace)
+		"waits_for_disk", in.disk.inFlight(), "unanswered", in.pending.Load(), "after", closeGrace)
 }
 
 // diskCalls counts what raft's goroutines have under way with the disk. The nil
@@ -304,12 +304,12 @@ func (d *diskCalls) begin() (end func()) {
 	return func() { d.count.Add(-1) }
 }
 
-func (d *diskCalls) underWay() bool { return d.count.Load() > 0 }
+func (d *diskCalls) inFlight() bool { return d.count.Load() > 0 }
 
-// answerAll waits for the answers that a stopped raft gave to what it was handed, for closeGrace.
+// completeAll waits for the answers that a stopped raft gave to what it was handed, for closeGrace.
 // What it has left in its channels is unknown then, see EndFutureWith.
-func (in *instance) answerAll() {
-	done := in.unanswered.done()
+func (in *instance) completeAll() {
+	done := in.inflight.done()
 	if done == nil {
 		return
 	}
@@ -321,13 +321,13 @@ func (in *instance) answerAll() {
 	}
 }
 
-// facade makes the transport of one raft instance on a log of the partition.
-func (p *Replica) facade(l *log.Log, roleChanged func()) (*transport.Facade, error) {
+// newTransport makes the transport of one raft instance on a log of the partition.
+func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.Facade, error) {
 	return transport.NewFacade(transport.FacadeConfig{
 		Group: p.config.Group, LocalID: p.config.Local, Network: p.config.Network, Source: frames{l}, LastKnownCommitted: l.Applied,
 		Base: l.ReplayBase, TermOf: l.TermOf, OnCommitted: l.NoteCommitted, Catchup: p.config.Copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.seed,
-		Heartbeats: p.config.Heartbeats, OnInSync: func() { p.config.Announce(p) }, OnLoss: p.proposeNothing, OnRole: roleChanged, Logger: p.config.Logger,
-		Admit:   p.takes,
+		Heartbeats: p.config.Heartbeats, OnInSync: func() { p.config.Announce(p) }, OnLoss: p.proposeBarrier, OnRole: roleChanged, Logger: p.config.Logger,
+		Admit:   p.admitEntries,
 		Belongs: func(id raft.ServerID) bool { return slices.Contains(raftutil.ServerIDs(p.Assignment()), id) },
 	})
 }

@@ -63,16 +63,16 @@ func TestLateRoleOfAStoppedInstance(t *testing.T) {
 				return
 			}
 			if late.CompareAndSwap(false, true) {
-				p.lead(Leadership{Leader: true, Ready: true, Term: 99})
+				p.setLeadership(Leadership{Leader: true, Ready: true, Term: 99})
 			}
 		}
 		n.start()
 		g.leader()
 		p := n.partition
-		p.lead(Leadership{Leader: true, Term: 98})
+		p.setLeadership(Leadership{Leader: true, Term: 98})
 		close(stopping)
 		p.fail(errors.New("made up"))
-		p.restarts.Wait()
+		p.background.Wait()
 		if l := p.Leadership(); l.Leader {
 			t.Errorf("a replica without an instance has the role %+v", l)
 		}
@@ -84,15 +84,15 @@ func TestLateRoleOfAStoppedInstance(t *testing.T) {
 func TestReadyOnlyInTheRoleThatWasSeen(t *testing.T) {
 	p := &Replica{config: Config{Announce: func(*Replica) {}, Logger: slog.New(slog.DiscardHandler)}}
 	p.leadership.Store(&Leadership{})
-	p.lead(Leadership{Leader: true, Term: 7})
+	p.setLeadership(Leadership{Leader: true, Term: 7})
 	seen := p.leadership.Load()
-	p.lead(Leadership{})
-	p.ready(seen)
+	p.setLeadership(Leadership{})
+	p.markReady(seen)
 	if l := p.Leadership(); l != (Leadership{}) {
 		t.Errorf("ready after the leadership was lost: %+v", l)
 	}
-	p.lead(Leadership{Leader: true, Term: 7})
-	p.ready(p.leadership.Load())
+	p.setLeadership(Leadership{Leader: true, Term: 7})
+	p.markReady(p.leadership.Load())
 	if l := p.Leadership(); l != (Leadership{Leader: true, Ready: true, Term: 7}) {
 		t.Errorf("not ready though nothing had changed: %+v", l)
 	}
@@ -106,7 +106,7 @@ func TestFailedReplicaDoesNotStartAgain(t *testing.T) {
 		p := g.leader().partition
 		p.replaceInstance(log.ErrNoSpace)
 		p.fail(errors.New("made up"))
-		p.restarts.Wait()
+		p.background.Wait()
 		if p.current() != nil {
 			t.Error("a replica that is out of its group for good takes part again")
 		}
@@ -150,7 +150,7 @@ func TestStuckDiskIsWaitedFor(t *testing.T) {
 		n.start()
 		testutil.Eventually(t, "its turn to lead", func() bool {
 			if in := n.partition.current(); in != nil {
-				_ = in.facade.Campaign(t.Context())
+				_ = in.transport.Campaign(t.Context())
 			}
 			return n.role().Ready
 		})
@@ -191,7 +191,7 @@ func TestStuckDiskIsWaitedFor(t *testing.T) {
 		for _, proposal := range proposals {
 			<-proposal.Done()
 		}
-		if in.unanswered.done() != nil {
+		if in.inflight.done() != nil {
 			t.Error("a goroutine waits for an answer that never comes")
 		}
 	})
@@ -280,7 +280,7 @@ func TestDamageAtTheNextInstanceStopsTheReplica(t *testing.T) {
 			return fmt.Errorf("read its log: %w", &log.CorruptionError{File: "00000000000000000000.log"})
 		}
 		p.replaceInstance(log.ErrNoSpace)
-		p.restarts.Wait()
+		p.background.Wait()
 		var corrupt *log.CorruptionError
 		if p.current() != nil || !errors.As(p.Failed(), &corrupt) {
 			t.Errorf("takes part: %v, out because of %v, want the damage", p.current() != nil, p.Failed())
@@ -329,7 +329,7 @@ func TestEntryThatDoesNotFitStopsTheReplica(t *testing.T) {
 		if err := in.store.StoreLog(command(uint64(end)+2, uint64(leader.role().Term), p.Log().NextOffset(), 1)); !errors.Is(err, log.ErrMismatch) {
 			t.Fatalf("an entry behind a gap: %v, want %v", err, log.ErrMismatch)
 		}
-		p.restarts.Wait()
+		p.background.Wait()
 		if p.current() != nil || !errors.Is(p.Failed(), log.ErrMismatch) {
 			t.Errorf("takes part: %v, out because of %v", p.current() != nil, p.Failed())
 		}
@@ -372,7 +372,7 @@ func TestNewInstanceIsTriedAgain(t *testing.T) {
 			return register(f)
 		}
 		p.replaceInstance(log.ErrNoSpace)
-		p.restarts.Wait()
+		p.background.Wait()
 		if p.current() == nil || p.Failed() != nil || tries != 2 {
 			t.Errorf("takes part: %v, after %d tries, out because of %v", p.current() != nil, tries, p.Failed())
 		}

@@ -18,7 +18,7 @@ func (p *Replica) InSyncNodes(up func(metadata.NodeID) bool) []metadata.NodeID {
 		return nil
 	}
 	var nodes []metadata.NodeID
-	matches := in.facade.Matches(p.Leadership().Term)
+	matches := in.transport.Matches(p.Leadership().Term)
 	for _, r := range p.Voters() {
 		if p.isLost(r) {
 			continue // what it acknowledged, it has no more
@@ -52,7 +52,7 @@ func (p *Replica) FollowerLag() (most int64) {
 	if in == nil || !role.Ready {
 		return 0
 	}
-	matches := in.facade.Matches(role.Term)
+	matches := in.transport.Matches(role.Term)
 	if term, leads := in.leads(); !leads || segment.Term(term) != role.Term {
 		return 0 // the matches are forgotten already
 	}

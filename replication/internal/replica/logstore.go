@@ -37,13 +37,13 @@ type logStore struct {
 	// not wait for raft, whose main goroutine is the caller.
 	failed func(error)
 
-	poisoned   atomic.Bool
-	regrouping atomic.Bool // a configuration is being stored, of which raft tells nobody yet
+	poisoned      atomic.Bool
+	storingConfig atomic.Bool // a configuration is being stored, of which raft tells nobody yet
 }
 
 var _ raft.LogStore = (*logStore)(nil)
 
-// FirstIndex implements raft.logStore.
+// FirstIndex implements raft.LogStore.
 func (s *logStore) FirstIndex() (uint64, error) {
 	if s.log.LastIndex() < s.log.FirstIndex() {
 		return 0, nil
@@ -51,11 +51,11 @@ func (s *logStore) FirstIndex() (uint64, error) {
 	return uint64(s.log.FirstIndex()), nil
 }
 
-// LastIndex implements raft.logStore: the base of an emptied log, not zero, or
+// LastIndex implements raft.LogStore: the base of an emptied log, not zero, or
 // raft would believe that it holds nothing and start from index 1 again.
 func (s *logStore) LastIndex() (uint64, error) { return uint64(s.log.LastIndex()), nil }
 
-// GetLog implements raft.logStore. Entries that carry records come without their
+// GetLog implements raft.LogStore. Entries that carry records come without their
 // bytes: the transport reads those itself, and the state machine needs only the
 // index. Absent is raft.ErrLogNotFound itself, because raft compares identity
 // (replication.go:223); a wrapped one would leave a follower behind for ever.
@@ -85,10 +85,10 @@ func (s *logStore) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// StoreLog implements raft.logStore.
+// StoreLog implements raft.LogStore.
 func (s *logStore) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.logStore: it judges and stamps fresh entries, checks
+// StoreLogs implements raft.LogStore: it judges and stamps fresh entries, checks
 // those of a leader, writes once, syncs once, and is atomic. On return the
 // entries are durable here. After log.ErrNoSpace none of them is there or ever was
 // visible. After a *log.FatalError nothing is known: the index is written behind
@@ -102,8 +102,8 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	s.watch.Begin()
 	defer s.watch.End()
 	if entries[0].Type == raft.LogConfiguration { // a leader's comes alone
-		s.regrouping.Store(true)
-		defer s.regrouping.Store(false)
+		s.storingConfig.Store(true)
+		defer s.storingConfig.Store(false)
 	}
 	if s.space != nil {
 		beforeStore(s.space, entries)
@@ -158,7 +158,7 @@ func (s *logStore) stage(batch *log.Append, entry *raft.Log) (*Proposal, error) 
 		// In place: raft keeps this very entry for the state machine, and the
 		// transport reads what the log holds.
 		entry.Extensions = nil
-		entry.Data = judge(batch, s.proposals, p, staged.Term)
+		entry.Data = checkAtAppend(batch, s.proposals, p, staged.Term)
 		staged.Frame, staged.Kind = entry.Data, kindOf(entry.Data)
 	default:
 		header, err := segment.DecodeHeader(entry.Data)
@@ -189,7 +189,7 @@ func kindOf(frame []byte) segment.Kind {
 	return kind
 }
 
-// DeleteRange implements raft.logStore. It always means "cut the suffix from
+// DeleteRange implements raft.LogStore. It always means "cut the suffix from
 // min": raft also calls it to trim old entries, which the snapshot settings of
 // this package rule out. The log refuses to cut what is known to be committed.
 func (s *logStore) DeleteRange(first, last uint64) error {
@@ -199,7 +199,7 @@ func (s *logStore) DeleteRange(first, last uint64) error {
 	if end := uint64(s.log.LastIndex()); last < end {
 		return fmt.Errorf("refused to delete entries %d to %d: only a suffix may be cut, and the log ends at %d", first, last, end)
 	}
-	if err := s.log.CutFrom(segment.Index(first)); err != nil {
+	if err := s.log.TruncateSuffix(segment.Index(first)); err != nil {
 		err = fmt.Errorf("cut the log from entry %d: %w", first, err)
 		s.poison(err)
 		return err

@@ -49,7 +49,7 @@ func (p *Replica) Membership() (Membership, bool) {
 	}
 	// The commit index is read before the matches, so a follower that has acknowledged it holds
 	// everything that was acknowledged to a client.
-	return Membership{Servers: servers, Term: term, in: in, index: index, commit: commit, matches: in.facade.Matches(term)}, true
+	return Membership{Servers: servers, Term: term, in: in, index: index, commit: commit, matches: in.transport.Matches(term)}, true
 }
 
 // CaughtUp reports whether a follower holds everything that is committed, or lags only briefly.
@@ -79,7 +79,7 @@ func (m Membership) change(request func(*raft.Raft)) error {
 	if err := p.holdQueue(ctx); err != nil {
 		return err
 	}
-	defer p.letQueueGo()
+	defer p.releaseQueue()
 	// Nothing waits for raft's future, which would never resolve after a shutdown. The caller's
 	// next Membership shows the outcome.
 	request(m.in.raft)
@@ -91,7 +91,7 @@ func (p *Replica) Assign(replicas []metadata.Replica) bool {
 	if slices.Equal(replicas, p.Assignment()) {
 		return false
 	}
-	p.roster.Store(&replicas)
+	p.assignment.Store(&replicas)
 	for _, r := range replicas {
 		if p.isLost(r) {
 			p.ForgetPeer(r) // it never reports again
@@ -125,7 +125,7 @@ func (p *Replica) ConsistsOf(replicas []metadata.Replica) bool {
 func (p *Replica) committedMembers(in *instance) (servers []raft.Server, index, commit segment.Index, ok bool) {
 	index, commit = p.Log().ConfigurationIndex(), segment.Index(in.raft.CommitIndex())
 	config := in.raft.GetConfiguration()
-	if config.Error() != nil || index > commit || in.store.regrouping.Load() || index != p.Log().ConfigurationIndex() {
+	if config.Error() != nil || index > commit || in.store.storingConfig.Load() || index != p.Log().ConfigurationIndex() {
 		return nil, 0, 0, false
 	}
 	return config.Configuration().Servers, index, commit, true
@@ -154,7 +154,7 @@ func follows(m transport.Match, commit segment.Index) bool {
 
 // Assignment are the replicas that the partition is to have, in order of preference, and
 // behind them those that have not left yet.
-func (p *Replica) Assignment() []metadata.Replica { return *p.roster.Load() }
+func (p *Replica) Assignment() []metadata.Replica { return *p.assignment.Load() }
 
 // Voters are those of them that vote in the group now.
 func (p *Replica) Voters() []metadata.Replica {

@@ -2,17 +2,17 @@ package replica
 
 import "github.com/millrace/millrace/log"
 
-// judgedEarly is the bug planted.CheckBeforeApply, in no ordinary build: a batch is
+// checkedEarly is the bug planted.CheckBeforeApply, in no ordinary build: a batch is
 // judged by the end of the log as it is when the batch is handed to raft, which says
 // nothing about the place that it gets. A gap passes if an earlier batch of the
 // producer is under way.
-func (in *instance) judgedEarly(p *Proposal) bool {
+func (in *instance) checkedEarly(p *Proposal) bool {
 	if p.barrier || p.header.ProducerID < 0 {
 		return false
 	}
 	partition := in.partition
 	batch := partition.Log().Begin()
-	verdict := batch.Judge(p.header)
+	verdict := batch.CheckSequence(p.header)
 	batch.Abort()
 	partition.proposals.mu.Lock()
 	underWay := len(partition.proposals.producers[p.header.ProducerID]) > 0

@@ -69,7 +69,7 @@ import (
 //
 // Where nobody can take over, that leader ends the doubt itself, when this replica has
 // everything up to an entry N that was the last of the leader's log at some time after this
-// process began (leaderWord). What it had acknowledged to that leader, in this term, is below
+// process began (leaderLogEnd). What it had acknowledged to that leader, in this term, is below
 // N, since a leader's log only grows. So what the leader believes has come true. What leaders
 // of earlier terms had committed is in its log, as in every leader's, and below N too. Until
 // then this replica gives no vote, whatever is committed by that belief, and a commit index
@@ -98,56 +98,56 @@ type probation struct {
 	// longest is the longest log of all voters, while all are present and nobody else can
 	// elect a leader: on hard probation it votes for that one.
 	longest atomic.Pointer[raftutil.LogEnd]
-	// led is when a leader was known last; serveProbation's alone.
+	// led is when a leader was known last; runProbation's alone.
 	led time.Time
-	// lost are the voters that were lost when their brokers were asked last; serveProbation's alone.
+	// lost are the voters that were lost when their brokers were asked last; runProbation's alone.
 	lost []raft.ServerID
-	// word is what the leader in office said of its log.
-	word struct {
+	// leaderEnd is what the leader in office said of its log.
+	leaderEnd struct {
 		sync.Mutex
-		leaderWord
+		leaderLogEnd
 	}
 }
 
-// leaderWord is how far a leader's log goes, by what it said in one term since this process
+// leaderLogEnd is how far a leader's log goes, by what it said in one term since this process
 // began. A single word may have been on its way since before. Of two that follow each other
 // one is younger: a leader says the next when this one was answered, or had its time.
-type leaderWord struct {
-	leader raft.ServerID
-	term   segment.Term
-	last   segment.Index // the highest
-	words  int
+type leaderLogEnd struct {
+	leader  raft.ServerID
+	term    segment.Term
+	last    segment.Index // the highest
+	reports int
 }
 
-// hear notes what a replica says of itself, if it leads.
-func (w *leaderWord) hear(s transport.GroupUp) {
+// observe notes what a replica says of itself, if it leads.
+func (w *leaderLogEnd) observe(s transport.GroupUp) {
 	if s.Leader != s.Replica || s.Term < w.term {
 		return
 	}
 	if s.Term != w.term || s.Replica != w.leader {
-		*w = leaderWord{leader: s.Replica, term: s.Term}
+		*w = leaderLogEnd{leader: s.Replica, term: s.Term}
 	}
-	w.words++
+	w.reports++
 	w.last = max(w.last, s.LastIndex)
 }
 
 // reached reports whether a replica that has everything up to an entry of the leader's log has
 // all that this leader may believe it to have.
-func (w *leaderWord) reached(leader raft.ServerID, term segment.Term, commit segment.Index) bool {
-	return w.words >= 2 && w.leader == leader && w.term == term && commit >= w.last
+func (w *leaderLogEnd) reached(leader raft.ServerID, term segment.Term, commit segment.Index) bool {
+	return w.reports >= 2 && w.leader == leader && w.term == term && commit >= w.last
 }
 
-// hear notes the word of a leader, as long as there is doubt.
-func (b *probation) hear(s transport.GroupUp) {
-	if b.doubt() == 0 {
+// observe notes the word of a leader, as long as there is doubt.
+func (b *probation) observe(s transport.GroupUp) {
+	if b.doubtTerm() == 0 {
 		return
 	}
-	b.word.Lock()
-	defer b.word.Unlock()
-	b.word.hear(s)
+	b.leaderEnd.Lock()
+	defer b.leaderEnd.Unlock()
+	b.leaderEnd.observe(s)
 }
 
-func (b *probation) doubt() segment.Term { return segment.Term(b.since.Load()) }
+func (b *probation) doubtTerm() segment.Term { return segment.Term(b.since.Load()) }
 
 // withholds reports whether the replica gives no votes.
 func (b *probation) withholds() bool {
@@ -190,8 +190,8 @@ func (p *Replica) beginProbation() error {
 	return nil
 }
 
-// serveProbation looks after the replica until its probation is over.
-func (p *Replica) serveProbation() {
+// runProbation looks after the replica until its probation is over.
+func (p *Replica) runProbation() {
 	tick := time.NewTicker(probationInterval)
 	defer tick.Stop()
 	var leaderless, reminded time.Time
@@ -207,7 +207,7 @@ func (p *Replica) serveProbation() {
 		switch {
 		case in == nil:
 			continue
-		case p.settled(in):
+		case p.endProbation(in):
 			p.config.Restarted(p) // the others count on its vote now
 			return
 		case p.probation.waived.Load():
@@ -217,12 +217,12 @@ func (p *Replica) serveProbation() {
 			if p.followLongest(in) || before && !leads { // what the others said may be too old
 				reminded = time.Time{}
 			}
-		case !p.nobodyElse(in):
+		case !p.cannotElectWithout(in):
 			leaderless = time.Time{}
 		case leaderless.IsZero():
 			leaderless = now
 		case now.Sub(leaderless) >= LeaderlessLimit:
-			if p.probation.lost = p.lostVoters(in); p.nobodyElse(in) { // not on an old answer
+			if p.probation.lost = p.lostVoters(in); p.cannotElectWithout(in) { // not on an old answer
 				p.waiveProbation(in)
 			}
 			reminded = time.Time{}
@@ -235,12 +235,12 @@ func (p *Replica) serveProbation() {
 	}
 }
 
-// settled ends the doubt once the log is certain to be the group's: another leader
+// endProbation ends the doubt once the log is certain to be the group's: another leader
 // made it so, or it leads itself, with what it has.
-func (p *Replica) settled(in *instance) bool {
+func (p *Replica) endProbation(in *instance) bool {
 	own := p.Leadership()
-	term, brought := p.broughtUp(in)
-	leads := own.Ready && own.Term > p.probation.doubt()
+	term, brought := p.caughtUpByLeader(in)
+	leads := own.Ready && own.Term > p.probation.doubtTerm()
 	if !brought && !leads {
 		return false
 	}
@@ -261,7 +261,7 @@ func (p *Replica) settled(in *instance) bool {
 	p.probation.since.Store(0)
 	p.probation.longest.Store(nil)
 	if in := p.current(); in != nil {
-		p.probation.applyTo(in.facade)
+		p.probation.applyTo(in.transport)
 	}
 	return true
 }
@@ -271,7 +271,7 @@ func (p *Replica) waiveProbation(in *instance) {
 	p.probation.waived.Store(true)
 	p.config.Logger.Warn("replica votes although the end of its log is in doubt: the others cannot elect a leader without it, and acknowledged records may be lost",
 		"topic", p.config.Topic, "partition", p.config.Group.Partition, "dir", p.Log().Dir())
-	p.probation.applyTo(in.facade)
+	p.probation.applyTo(in.transport)
 	p.StandForElection()
 }
 
@@ -283,7 +283,7 @@ func (p *Replica) followLongest(in *instance) (begun bool) {
 		return false
 	}
 	p.probation.longest.Store(longest)
-	p.probation.applyTo(in.facade)
+	p.probation.applyTo(in.transport)
 	if longest == nil || before != nil {
 		return false
 	}
@@ -310,15 +310,15 @@ func (p *Replica) longestOfAll(in *instance) *raftutil.LogEnd {
 	if !running {
 		return nil
 	}
-	return p.peers.Longest(own, raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers), p.silent, p.probation.led)
+	return p.peers.Longest(own, raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers), p.isReplaced, p.probation.led)
 }
 
-// broughtUp reports whether a leader has ended the doubt, and of which term: one of a later
+// caughtUpByLeader reports whether a leader has ended the doubt, and of which term: one of a later
 // term than the damage has brought the replica to a commit index of its own term, or see
 // heldByLeader.
-func (p *Replica) broughtUp(in *instance) (segment.Term, bool) {
+func (p *Replica) caughtUpByLeader(in *instance) (segment.Term, bool) {
 	term := in.raft.CurrentTerm()
-	if segment.Term(term) <= p.probation.doubt() {
+	if segment.Term(term) <= p.probation.doubtTerm() {
 		return segment.Term(term), p.heldByLeader(in, segment.Term(term))
 	}
 	// Not only a follower: raft lets a candidate that was told to campaign follow another
@@ -342,20 +342,20 @@ func (p *Replica) broughtUp(in *instance) (segment.Term, bool) {
 func (p *Replica) heldByLeader(in *instance, term segment.Term) bool {
 	commit := segment.Index(in.raft.CommitIndex())
 	_, leader := in.raft.LeaderWithID()
-	p.probation.word.Lock()
-	defer p.probation.word.Unlock()
-	return leader != p.config.Local && p.probation.word.reached(leader, term, commit) && segment.Term(in.raft.CurrentTerm()) == term
+	p.probation.leaderEnd.Lock()
+	defer p.probation.leaderEnd.Unlock()
+	return leader != p.config.Local && p.probation.leaderEnd.reached(leader, term, commit) && segment.Term(in.raft.CurrentTerm()) == term
 }
 
-// nobodyElse reports whether a majority of the group is present, knows no leader, and
+// cannotElectWithout reports whether a majority of the group is present, knows no leader, and
 // could elect none of those whose logs are in no doubt.
-func (p *Replica) nobodyElse(in *instance) bool {
+func (p *Replica) cannotElectWithout(in *instance) bool {
 	members := p.members()
 	if _, leader := in.raft.LeaderWithID(); leader != "" {
 		return false
 	}
 	present, doubtful := p.peers.Present(members, p.config.Local, func(id raft.ServerID) bool {
-		return p.silent(id) || slices.Contains(p.probation.lost, id)
+		return p.isReplaced(id) || slices.Contains(p.probation.lost, id)
 	})
 	majority := len(members)/2 + 1
 	return present+1 >= majority && len(members)-(doubtful+1) < majority
@@ -370,7 +370,7 @@ func (p *Replica) lostVoters(in *instance) []raft.ServerID {
 		return nil
 	}
 	members := p.members()
-	left := slices.DeleteFunc(slices.Clone(members), p.silent)
+	left := slices.DeleteFunc(slices.Clone(members), p.isReplaced)
 	lost := slices.DeleteFunc(slices.Clone(left), func(id raft.ServerID) bool {
 		return id == p.config.Local || !p.Connected(id) || !p.config.SaidLost(p.config.Group, id)
 	})
@@ -380,25 +380,25 @@ func (p *Replica) lostVoters(in *instance) []raft.ServerID {
 	return lost
 }
 
-// relieve hands leadership over if a replica on probation says that this leader may
+// transferForProbation hands leadership over if a replica on probation says that this leader may
 // believe too much of it. At most one hand-over is under way.
-func (p *Replica) relieve(s transport.GroupUp) {
+func (p *Replica) transferForProbation(s transport.GroupUp) {
 	role := p.Leadership()
 	if s.Probation == 0 || !role.Leader || s.Probation < role.Term {
 		return
 	}
 	waiting, _, err := transport.ParseServerID(s.Replica)
-	if err != nil || !p.relieving.CompareAndSwap(false, true) {
+	if err != nil || !p.transferring.CompareAndSwap(false, true) {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		p.relieving.Store(false)
+		p.transferring.Store(false)
 		return
 	}
-	p.restarts.Go(func() {
-		defer p.relieving.Store(false)
+	p.background.Go(func() {
+		defer p.transferring.Store(false)
 		ctx, cancel := context.WithTimeout(context.Background(), raftutil.CampaignTimeout)
 		defer cancel()
 		err := p.Transfer(ctx, raftutil.NoLeader, func(n metadata.NodeID) bool { return n != waiting && p.config.Up(n) })

@@ -169,9 +169,9 @@ func TestLeaderWord(t *testing.T) {
 		"a follower says nothing": {[]transport.GroupUp{says("3/3", "1/1", 5, 8), says("3/3", "1/1", 5, 8)}, 10, false},
 		"another led before":      {[]transport.GroupUp{says("3/3", "3/3", 4, 8), says("1/1", "1/1", 5, 9), says("1/1", "1/1", 5, 9)}, 9, true},
 	} {
-		var w leaderWord
+		var w leaderLogEnd
 		for _, s := range row.heard {
-			w.hear(s)
+			w.observe(s)
 		}
 		if got := w.reached("1/1", 5, row.commit); got != row.want {
 			t.Errorf("%s: %t", name, got)
@@ -198,7 +198,7 @@ func TestAllOnProbation(t *testing.T) {
 		leader.start()
 		g.store(1, 200)
 		testutil.Eventually(t, "the end of all doubt", func() bool {
-			return leader.partition.probation.doubt()+second.partition.probation.doubt()+third.partition.probation.doubt() == 0
+			return leader.partition.probation.doubtTerm()+second.partition.probation.doubtTerm()+third.partition.probation.doubtTerm() == 0
 		})
 	})
 }

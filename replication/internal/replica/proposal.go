@@ -124,12 +124,12 @@ type proposalTable struct {
 	mu        sync.Mutex
 	next      uint64
 	open      map[uint64]*Proposal
-	producers map[int64]underWay
+	producers map[int64]producerWindow
 	refusals  refusalTable
 }
 
 func newProposalTable() *proposalTable {
-	return &proposalTable{open: map[uint64]*Proposal{}, producers: map[int64]underWay{}, refusals: refusalTable{now: time.Now}}
+	return &proposalTable{open: map[uint64]*Proposal{}, producers: map[int64]producerWindow{}, refusals: refusalTable{now: time.Now}}
 }
 
 // add gives the proposal its handle.
@@ -168,8 +168,8 @@ func (t *proposalTable) settle(p *Proposal, err error) (open bool) {
 	return open
 }
 
-// refuse notes that a batch was refused before it had a handle.
-func (t *proposalTable) refuse(h segment.Header) {
+// reject notes that a batch was refused before it had a handle.
+func (t *proposalTable) reject(h segment.Header) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.refusals.note(h)

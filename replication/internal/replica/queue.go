@@ -137,9 +137,9 @@ func (q *queue) next() *Proposal {
 	return p
 }
 
-// expel takes everything queued, and lets everybody who waits for room in first, to
+// takeAll takes everything queued, and lets everybody who waits for room in first, to
 // take that too: all of it is to be refused.
-func (q *queue) expel() []*Proposal {
+func (q *queue) takeAll() []*Proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for e := q.waiting.Front(); e != nil; e = q.waiting.Front() {

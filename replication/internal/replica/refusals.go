@@ -59,8 +59,8 @@ func (r Refusal) Earlier(other Refusal) Refusal {
 }
 
 const (
-	// refusalMemory is how long a refusal is remembered at least.
-	refusalMemory = time.Minute
+	// refusalTTL is how long a refusal is remembered at least.
+	refusalTTL = time.Minute
 	// maxRefusals bounds each generation of a partition; beyond it every unknown
 	// producer counts as refused, which errs on the side of a retry.
 	maxRefusals = 1000
@@ -116,9 +116,9 @@ func (t *refusalTable) precedes(h segment.Header) bool {
 func (t *refusalTable) age() {
 	now := t.now()
 	switch age := now.Sub(t.began); {
-	case age < refusalMemory:
+	case age < refusalTTL:
 		return
-	case age < 2*refusalMemory:
+	case age < 2*refusalTTL:
 		t.old = t.young
 	default:
 		t.old = refusalSet{}
@@ -136,16 +136,16 @@ func willRetry(err error) bool {
 	return err != nil
 }
 
-// underWay are the batches of one producer that were handed to raft and whose
+// producerWindow are the batches of one producer that were handed to raft and whose
 // outcome is not known, in that order.
-type underWay []*Proposal
+type producerWindow []*Proposal
 
 // precedes reports whether a batch would overtake one that was handed to raft
 // before it. Called where the log knows nothing of the producer, so what was
 // handed over before is not in the log: raft has refused it, or cut it, and the
 // goroutine that will say so has not run yet. The first stands for all: a client
 // sends in the order of its sequence.
-func (u underWay) precedes(p *Proposal) bool {
+func (u producerWindow) precedes(p *Proposal) bool {
 	if len(u) == 0 || u[0].handle >= p.handle {
 		return false
 	}
@@ -153,7 +153,7 @@ func (u underWay) precedes(p *Proposal) bool {
 	return ok && r.Precedes(p.header)
 }
 
-func (u underWay) without(p *Proposal) underWay {
+func (u producerWindow) without(p *Proposal) producerWindow {
 	at := slices.Index(u, p) // the first one most often: outcomes come in order
 	if at == 0 {
 		u[0] = nil

@@ -55,7 +55,7 @@ func TestUnknownProducerNeverOvertakesARefusedBatch(t *testing.T) {
 		{"raft refused it", func(t *testing.T, s *logStore) { s.proposals.settle(fresh(t, s, 0, 4), ErrNotLeader) }, notLeader},
 		{"raft refused it, and nobody was told yet", func(t *testing.T, s *logStore) { fresh(t, s, 0, 4) }, notLeader},
 		{"its outcome is unknown", func(t *testing.T, s *logStore) { s.proposals.settle(fresh(t, s, 0, 4), ErrUnknownOutcome) }, notLeader},
-		{"it never reached raft", func(t *testing.T, s *logStore) { s.proposals.refuse(fresh(t, s, 0, 4).header) }, notLeader},
+		{"it never reached raft", func(t *testing.T, s *logStore) { s.proposals.reject(fresh(t, s, 0, 4).header) }, notLeader},
 		{"it was refused for good", func(t *testing.T, s *logStore) {
 			s.proposals.settle(fresh(t, s, 0, 4), &VoidError{segment.Void{Code: segment.VoidFencedEpoch}})
 		}, 0},
@@ -64,7 +64,7 @@ func TestUnknownProducerNeverOvertakesARefusedBatch(t *testing.T) {
 		{"one of an older epoch was refused", func(t *testing.T, s *logStore) { s.proposals.settle(fresh(t, s, -1, 4), ErrNotLeader) }, 0},
 		{"long ago", func(t *testing.T, s *logStore) {
 			s.proposals.settle(fresh(t, s, 0, 4), ErrNotLeader)
-			later := time.Now().Add(2 * refusalMemory)
+			later := time.Now().Add(2 * refusalTTL)
 			s.proposals.refusals.now = func() time.Time { return later }
 		}, 0},
 	} {

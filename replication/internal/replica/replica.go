@@ -70,9 +70,9 @@ type Replica struct {
 	peers     raftutil.PeerStates
 	proposals *proposalTable
 
-	// hold has one slot, taken by drain for each proposal, and by a transfer throughout.
+	// applyGate has one slot, taken by drain for each proposal, and by a transfer throughout.
 	// It is no mutex: both sides wait for raft with it, which may wait for a hung disk.
-	hold chan struct{}
+	applyGate chan struct{}
 
 	mu          sync.Mutex // guards what follows and restarts; never held while raft is called
 	instance    *instance
@@ -81,11 +81,11 @@ type Replica struct {
 	retired     bool     // the node stops: it stands for no election
 	seeding     *seedJob // the last one
 
-	staging  sync.Mutex  // held while the folder of a seed is used
-	leftover atomic.Bool // there may be such a folder that nobody uses
-	copied   atomic.Int64
+	staging       sync.Mutex  // held while the folder of a seed is used
+	stagingExists atomic.Bool // there may be such a folder that nobody uses
+	copied        atomic.Int64
 
-	roster          atomic.Pointer[[]metadata.Replica] // see assigned
+	assignment      atomic.Pointer[[]metadata.Replica] // see assigned
 	leadership      atomic.Pointer[Leadership]
 	ledSince        atomic.Pointer[time.Time] // when the present or last leadership began
 	ledIn           atomic.Uint64             // and its term, 0 before the first
@@ -97,12 +97,12 @@ type Replica struct {
 
 	starved atomic.Bool // it has refused entries for lack of space, and its leader waits
 
-	probation probation
-	relieving atomic.Bool // a goroutine of restarts hands leadership over for a replica on probation
+	probation    probation
+	transferring atomic.Bool // a goroutine of restarts hands leadership over for a replica on probation
 
-	stop     chan struct{}
-	draining sync.WaitGroup // drain, while something is queued
-	restarts sync.WaitGroup // goroutines that replace the instance or campaign
+	stop       chan struct{}
+	draining   sync.WaitGroup // drain, while something is queued
+	background sync.WaitGroup // goroutines that replace the instance or campaign
 }
 
 // Start runs the replica whose log is open. On an error the log is
@@ -111,14 +111,14 @@ func Start(config Config) (*Replica, error) {
 	p := &Replica{
 		config:    config,
 		proposals: newProposalTable(),
-		hold:      make(chan struct{}, 1),
+		applyGate: make(chan struct{}, 1),
 		stop:      make(chan struct{}),
 	}
 	p.log.Store(config.Opened)
-	p.leftover.Store(true) // of the process before
+	p.stagingExists.Store(true) // of the process before
 	p.queue = newQueue(func() { p.draining.Go(p.drain) })
 	p.leadership.Store(&Leadership{})
-	p.roster.Store(&config.Replicas)
+	p.assignment.Store(&config.Replicas)
 	if err := p.beginProbation(); err != nil {
 		return nil, errors.Join(err, p.Log().Close())
 	}
@@ -127,8 +127,8 @@ func Start(config Config) (*Replica, error) {
 		return nil, errors.Join(err, p.Log().Close())
 	}
 	p.run(in)
-	if p.probation.doubt() != 0 {
-		p.restarts.Go(p.serveProbation)
+	if p.probation.doubtTerm() != 0 {
+		p.background.Go(p.runProbation)
 	}
 	return p, nil
 }
@@ -146,7 +146,7 @@ func (p *Replica) run(in *instance) {
 	// Only now: a change of role puts a barrier into the queue, which goes nowhere
 	// while there is no instance.
 	in.follow()
-	p.probation.applyTo(in.facade) // once more: it may have ended meanwhile
+	p.probation.applyTo(in.transport) // once more: it may have ended meanwhile
 	p.mu.Unlock()
 	if err := in.failure.Load(); err != nil {
 		p.poisoned(*err)
@@ -190,7 +190,7 @@ func (p *Replica) Propose(ctx context.Context, frame []byte, guard Guard) *Propo
 		return failedProposal(err)
 	}
 	if !p.Leadership().Leader {
-		p.proposals.refuse(header)
+		p.proposals.reject(header)
 		return failedProposal(ErrNotLeader)
 	}
 	if header.FrameSize() != len(frame) || header.Attributes.Internal() {
@@ -200,7 +200,7 @@ func (p *Replica) Propose(ctx context.Context, frame []byte, guard Guard) *Propo
 	proposal := newProposal(frame, header, guard)
 	proposal.offered = time.Now()
 	if err := p.admit(proposal); err != nil {
-		p.proposals.refuse(header)
+		p.proposals.reject(header)
 		return failedProposal(err)
 	}
 	return p.enqueue(ctx, proposal)
@@ -208,7 +208,7 @@ func (p *Replica) Propose(ctx context.Context, frame []byte, guard Guard) *Propo
 
 func (p *Replica) enqueue(ctx context.Context, proposal *Proposal) *Proposal {
 	if err := p.queue.add(ctx, proposal); err != nil {
-		p.proposals.refuse(proposal.header)
+		p.proposals.reject(proposal.header)
 		proposal.resolve(Result{}, err)
 	}
 	return proposal
@@ -221,35 +221,35 @@ func (p *Replica) drain() {
 	// to be refused (stuck.go).
 	for proposal := p.queue.next(); proposal != nil; proposal = p.queue.next() {
 		select {
-		case p.hold <- struct{}{}:
-			p.hand(proposal)
-			<-p.hold
+		case p.applyGate <- struct{}{}:
+			p.submit(proposal)
+			<-p.applyGate
 		case <-p.stop:
-			p.refuse([]*Proposal{proposal})
+			p.reject([]*Proposal{proposal})
 		}
 	}
 }
 
-// hand gives one proposal to the running instance.
-func (p *Replica) hand(proposal *Proposal) {
+// submit gives one proposal to the running instance.
+func (p *Replica) submit(proposal *Proposal) {
 	p.mu.Lock()
 	in := p.instance
 	entered := in != nil && in.enter()
 	p.mu.Unlock()
 	if !entered {
-		p.refuse([]*Proposal{proposal})
+		p.reject([]*Proposal{proposal})
 		return
 	}
 	defer in.leave()
 	if in.hasResigned() {
-		p.refuse([]*Proposal{proposal})
+		p.reject([]*Proposal{proposal})
 		return
 	}
 	in.apply(proposal)
 }
 
-// refuse answers proposals that no instance will ever see.
-func (p *Replica) refuse(proposals []*Proposal) {
+// reject answers proposals that no instance will ever see.
+func (p *Replica) reject(proposals []*Proposal) {
 	for _, proposal := range proposals {
 		p.settle(proposal, Result{}, ErrNotLeader)
 	}
@@ -267,8 +267,8 @@ func (p *Replica) settle(proposal *Proposal, result Result, err error) {
 	proposal.resolve(result, err)
 }
 
-// lead records a change of role and tells the node.
-func (p *Replica) lead(l Leadership) {
+// setLeadership records a change of role and tells the node.
+func (p *Replica) setLeadership(l Leadership) {
 	if *p.leadership.Load() == l {
 		return
 	}
@@ -281,9 +281,9 @@ func (p *Replica) lead(l Leadership) {
 	p.config.Announce(p)
 }
 
-// ready makes the leader ready unless its role has changed since it was seen: it
+// markReady makes the leader ready unless its role has changed since it was seen: it
 // was looked at outside of every lock.
-func (p *Replica) ready(seen *Leadership) {
+func (p *Replica) markReady(seen *Leadership) {
 	if p.leadership.CompareAndSwap(seen, &Leadership{Leader: true, Ready: true, Term: seen.Term}) {
 		p.config.Logger.Debug("the leader is ready", "topic", p.config.Topic, "partition", p.config.Group.Partition, "term", int64(seen.Term))
 		if p.config.Observer != nil {
@@ -320,16 +320,16 @@ func (p *Replica) replaceInstance(cause error) {
 		return
 	}
 	p.instance = nil
-	p.restarts.Add(1)
+	p.background.Add(1)
 	p.mu.Unlock()
-	p.lead(Leadership{}) // not under the lock: whoever hears of it may look at the partition
+	p.setLeadership(Leadership{}) // not under the lock: whoever hears of it may look at the partition
 	go func() {
-		defer p.restarts.Done()
-		if old.succession != nil {
-			old.succession()
+		defer p.background.Done()
+		if old.electSuccessor != nil {
+			old.electSuccessor()
 		}
 		old.close()
-		p.lead(Leadership{}) // what the old instance may have said since
+		p.setLeadership(Leadership{}) // what the old instance may have said since
 		if cause != nil && p.Failed() == nil {
 			p.startAgain(cause)
 		}
@@ -408,10 +408,10 @@ func (p *Replica) Close() error {
 		in.close()
 	}
 	p.draining.Wait() // nothing is queued any more, so that it starts no more
-	p.restarts.Wait()
+	p.background.Wait()
 	p.staging.Lock() // whoever removes what was copied ends before the folder has another owner
 	defer p.staging.Unlock()
-	p.lead(Leadership{})
+	p.setLeadership(Leadership{})
 	return p.Log().Close()
 }
 

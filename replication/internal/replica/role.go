@@ -54,26 +54,26 @@ func (in *instance) followRole() {
 	for in.role.next() {
 		term, leads := in.leads()
 		if !leads {
-			in.partition.lead(Leadership{})
+			in.partition.setLeadership(Leadership{})
 			continue
 		}
 		if term == in.role.led {
 			continue // it may have resigned since
 		}
 		in.role.led = term
-		in.partition.lead(Leadership{Leader: true, Term: segment.Term(term)})
+		in.partition.setLeadership(Leadership{Leader: true, Term: segment.Term(term)})
 		if in.hasResigned() { // before this goroutine heard that it leads
-			in.partition.lead(Leadership{})
+			in.partition.setLeadership(Leadership{})
 			continue
 		}
 		// The no-op is invisible to the state machine; a barrier behind it
 		// returns once everything before was applied.
-		in.partition.proposeNothing()
+		in.partition.proposeBarrier()
 	}
 }
 
-// proposeNothing puts a barrier behind everything that was proposed.
-func (p *Replica) proposeNothing() {
+// proposeBarrier puts a barrier behind everything that was proposed.
+func (p *Replica) proposeBarrier() {
 	p.queue.addBarrier(&Proposal{barrier: true, done: make(chan struct{})})
 }
 

@@ -44,7 +44,7 @@ func (p *Replica) admit(proposal *Proposal) error {
 	if !p.config.Space.Reserve(cost, diskspace.Low) {
 		return p.config.Space.NoSpaceError()
 	}
-	if low := p.cramped(); low != nil {
+	if low := p.lowVoters(); low != nil {
 		p.config.Space.Settle(cost)
 		return fmt.Errorf("%w: brokers %v are down to millrace.disk.reserve, and the partition has no majority without them: %s", vfs.ErrNoSpace, low, diskspace.Advice)
 	}
@@ -60,8 +60,8 @@ func (p *Proposal) settleReservation() {
 	}
 }
 
-// cramped are the voters that are low, if there is no majority without them; else nil.
-func (p *Replica) cramped() (low []metadata.NodeID) {
+// lowVoters are the voters that are low, if there is no majority without them; else nil.
+func (p *Replica) lowVoters() (low []metadata.NodeID) {
 	if !p.config.Space.AnyLow() {
 		return nil
 	}
@@ -79,17 +79,17 @@ func (p *Replica) cramped() (low []metadata.NodeID) {
 	return low
 }
 
-// takes is a follower's decision about entries; see transport.FacadeConfig.Admit. In a group that
+// admitEntries is a follower's decision about entries; see transport.FacadeConfig.Admit. In a group that
 // is cramped the leader accepts no more, and the few records that it has not committed yet
 // stand before the trim that would help: those are taken by a follower that is full, too.
-func (p *Replica) takes(entries []*raft.Log, committed bool) (stored func(), ok bool) {
+func (p *Replica) admitEntries(entries []*raft.Log, committed bool) (stored func(), ok bool) {
 	size, _ := recordBytes(entries)
 	cost := diskspace.Cost(size)
 	switch {
 	case size == 0:
 	case !p.config.Internal && p.config.Space.Reserve(cost, diskspace.Full):
 		return func() { p.config.Space.Settle(cost) }, true
-	case (p.config.Internal || !committed && p.cramped() != nil) && p.config.Space.AboveFloor(cost):
+	case (p.config.Internal || !committed && p.lowVoters() != nil) && p.config.Space.AboveFloor(cost):
 	default:
 		p.starved.Store(true)
 		return nil, false

@@ -40,7 +40,7 @@ func (p *Replica) Transfer(ctx context.Context, to metadata.NodeID, up func(meta
 	if err := p.holdQueue(ctx); err != nil {
 		return err
 	}
-	defer p.letQueueGo()
+	defer p.releaseQueue()
 	began, role := time.Now(), p.Leadership()
 	if !role.Leader {
 		return nil
@@ -51,7 +51,7 @@ func (p *Replica) Transfer(ctx context.Context, to metadata.NodeID, up func(meta
 		if err != nil {
 			return err
 		}
-		request := func(ctx context.Context) error { return in.facade.RequestCampaign(ctx, target, role.Term) }
+		request := func(ctx context.Context) error { return in.transport.RequestCampaign(ctx, target, role.Term) }
 		found := time.Now()
 		err = awaitDeposed(ctx, request, func() bool { return in.raft.State() == raft.Leader })
 		p.config.Logger.Debug("leadership was offered", "topic", p.config.Topic, "partition", p.config.Group.Partition, "to", string(target),
@@ -68,11 +68,11 @@ func (p *Replica) Transfer(ctx context.Context, to metadata.NodeID, up func(meta
 	}
 }
 
-// holdQueue lets no proposal reach raft until letQueueGo. Whoever has the queue may
+// holdQueue lets no proposal reach raft until releaseQueue. Whoever has the queue may
 // wait for a disk that hangs, so that the caller's patience counts, and Close.
 func (p *Replica) holdQueue(ctx context.Context) error {
 	select {
-	case p.hold <- struct{}{}:
+	case p.applyGate <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -81,7 +81,7 @@ func (p *Replica) holdQueue(ctx context.Context) error {
 	}
 }
 
-func (p *Replica) letQueueGo() { <-p.hold }
+func (p *Replica) releaseQueue() { <-p.applyGate }
 
 // awaitDeposed requests a campaign and waits for its outcome, for transferWait or until
 // the deadline of ctx. A caller that gives up sooner, or an answer that is lost, does
@@ -121,7 +121,7 @@ func (p *Replica) awaitSuccessor(ctx context.Context, in *instance, to metadata.
 		if in.pending.Load() > 0 {
 			return false
 		}
-		target = p.inStep(in, to, up)
+		target = p.caughtUpVoter(in, to, up)
 		return target != ""
 	})
 	if err != nil {
@@ -140,9 +140,9 @@ func (p *Replica) hasCandidate(to metadata.NodeID, up func(metadata.NodeID) bool
 	return false
 }
 
-// inStep is a follower that acknowledged everything, in order of preference.
-func (p *Replica) inStep(in *instance, to metadata.NodeID, up func(metadata.NodeID) bool) raft.ServerID {
-	matches := in.facade.Matches(p.Leadership().Term)
+// caughtUpVoter is a follower that acknowledged everything, in order of preference.
+func (p *Replica) caughtUpVoter(in *instance, to metadata.NodeID, up func(metadata.NodeID) bool) raft.ServerID {
+	matches := in.transport.Matches(p.Leadership().Term)
 	for _, r := range p.Voters() {
 		id := transport.ServerID(r.Node, r.Incarnation)
 		match, known := matches[id]

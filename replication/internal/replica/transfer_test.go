@@ -59,7 +59,7 @@ func TestLeaderWaitsForWhoMayCampaign(t *testing.T) {
 // never handed over when that closes, and this is the answer to it.
 func TestTransferBehindAHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &Replica{proposals: newProposalTable(), hold: make(chan struct{}, 1), stop: make(chan struct{})}
+		p := &Replica{proposals: newProposalTable(), applyGate: make(chan struct{}, 1), stop: make(chan struct{})}
 		p.queue = newQueue(func() { p.draining.Go(p.drain) })
 		testutil.Must(t, p.holdQueue(t.Context()))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -84,8 +84,8 @@ func TestTransferBehindAHungDisk(t *testing.T) {
 		if _, err := testutil.Await(t.Context(), proposal); !errors.Is(err, ErrNotLeader) {
 			t.Error(err)
 		}
-		p.letQueueGo()
-		p.hold <- struct{}{} // has room again
+		p.releaseQueue()
+		p.applyGate <- struct{}{} // has room again
 	})
 }
 

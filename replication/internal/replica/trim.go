@@ -104,7 +104,7 @@ func (p *Replica) HeldByAll(term segment.Term, excused func(member raft.ServerID
 	}
 	// The log hears of the entries of an election only with the next one, which may be this trim.
 	through = max(p.Log().Applied(), segment.Index(in.raft.CommitIndex()))
-	matches, now := in.facade.Matches(term), time.Now()
+	matches, now := in.transport.Matches(term), time.Now()
 	for _, member := range members.Configuration().Servers {
 		match := matches[member.ID]
 		heard := match.At

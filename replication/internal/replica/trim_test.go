@@ -113,7 +113,7 @@ func TestTrimsUnderLoad(t *testing.T) {
 		switch round % 4 {
 		case 1:
 			if in := g.nodes[random.IntN(3)].partition.current(); in != nil {
-				_ = in.facade.Campaign(t.Context())
+				_ = in.transport.Campaign(t.Context())
 			}
 		case 3:
 			n := g.nodes[random.IntN(3)]

@@ -122,7 +122,7 @@ func TestFirstSuccessorFails(t *testing.T) {
 		testutil.Must(t, old.append(1))
 		var first raft.ServerID
 		testutil.Eventually(t, "both followers to have acknowledged everything", func() bool {
-			matches := old.partition.current().facade.Matches(old.role().Term)
+			matches := old.partition.current().transport.Matches(old.role().Term)
 			first = old.partition.successors(matches)[0]
 			a, b := matches[g.replicaID(g.others(old)[0])], matches[g.replicaID(g.others(old)[1])]
 			return a.Index == b.Index && a.Index == old.partition.Log().LastIndex()

@@ -33,7 +33,7 @@ func TestPoisonedFollowerSaysNothing(t *testing.T) {
 		leader.partition.Propose(t.Context(), testutil.Batch(-1, -1, -1, 1), Guard{})
 		testutil.Eventually(t, "the follower's append to fail", func() bool { return in.failure.Load() != nil })
 
-		facade, id := leader.partition.current().facade, g.replicaID(follower)
+		facade, id := leader.partition.current().transport, g.replicaID(follower)
 		term := uint64(leader.role().Term)
 		header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte(leader.partition.ServerID()), Addr: []byte(leader.partition.ServerID())}
 		var vote raft.RequestVoteResponse
@@ -72,11 +72,11 @@ func TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits(t *testing.T) {
 		n := g.leader()
 		p := n.partition
 		p.replaceInstance(nil)
-		p.restarts.Wait()
+		p.background.Wait()
 		in, err := p.newInstance()
 		testutil.Must(t, err)
 		testutil.Eventually(t, "raft to lead", func() bool {
-			_ = in.facade.Campaign(t.Context())
+			_ = in.transport.Campaign(t.Context())
 			return in.raft.State() == raft.Leader
 		})
 		for range 20 { // a watch that has begun too early hears of it, and its barrier goes

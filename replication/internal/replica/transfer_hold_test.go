@@ -59,7 +59,7 @@ func TestMembersAreHeldToo(t *testing.T) {
 		if err := add(); err == nil || p.Log().ConfigurationIndex() != before {
 			t.Errorf("a member was added during a transfer (%v)", err)
 		}
-		p.letQueueGo()
+		p.releaseQueue()
 		testutil.Must(t, add())
 		if p.Log().ConfigurationIndex() == before {
 			t.Error("no member was added behind it")

@@ -145,7 +145,7 @@ func (p *Replica) joinSeed(r transport.SeedRequest) (*seedJob, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	job := &seedJob{request: r, cancel: cancel, done: make(chan struct{}), waiting: 1}
 	p.seeding = job
-	p.restarts.Go(func() { p.runSeed(ctx, job) })
+	p.background.Go(func() { p.runSeed(ctx, job) })
 	return job, nil
 }
 
@@ -163,7 +163,7 @@ func (p *Replica) runSeed(ctx context.Context, job *seedJob) {
 	defer job.cancel()
 	p.staging.Lock() // until the job before has ended
 	job.err = p.seedOnce(ctx, job)
-	p.leftover.Store(true)
+	p.stagingExists.Store(true)
 	p.staging.Unlock()
 	var fatal *log.FatalError
 	switch {
@@ -266,9 +266,9 @@ func (p *Replica) takeSeed(job *seedJob, staging *log.Staging) (switched bool, e
 	}
 	p.instance = nil
 	p.mu.Unlock()
-	p.lead(Leadership{})
+	p.setLeadership(Leadership{})
 	in.close() // nothing is appended, voted or acknowledged from here on
-	p.lead(Leadership{})
+	p.setLeadership(Leadership{})
 	if in.failure.Load() == nil && p.Failed() == nil {
 		// A later leader than the one that asked will ask itself, if it has to.
 		if later := in.raft.CurrentTerm() > uint64(r.Term); !later && !p.holds(r) {
@@ -346,7 +346,7 @@ func (p *Replica) resume() error {
 // without a seed, or the seed was switched to. Once the partition is closed the folder
 // belongs to whoever opens it next, who may be copying into it.
 func (p *Replica) RemoveStaging() {
-	if !p.leftover.Load() || !p.staging.TryLock() {
+	if !p.stagingExists.Load() || !p.staging.TryLock() {
 		return
 	}
 	defer p.staging.Unlock()
@@ -362,7 +362,7 @@ func (p *Replica) RemoveStaging() {
 		p.config.Logger.Warn("could not remove what was copied for nothing", "topic", p.config.Topic, "partition", p.config.Group.Partition, "err", err)
 		return
 	}
-	p.leftover.Store(false)
+	p.stagingExists.Store(false)
 }
 
 // ServeSnapshots lets other nodes copy from the replicas of this one; find is nil for a group

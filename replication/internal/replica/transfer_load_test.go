@@ -36,12 +36,12 @@ func TestTransferAtLoad(t *testing.T) {
 		testutil.Must(t, p.holdQueue(t.Context()))
 		successor, err := p.awaitSuccessor(t.Context(), in, raftutil.NoLeader, n.mux.Up)
 		end := p.Log().LastIndex()
-		match := in.facade.Matches(role.Term)[successor]
+		match := in.transport.Matches(role.Term)[successor]
 		if err == nil {
 			<-time.After(5 * syncTime) // what raft had would be in the log now
 		}
 		later, still := p.Log().LastIndex(), p.Leadership() == role
-		p.letQueueGo()
+		p.releaseQueue()
 		switch {
 		case !still, errors.Is(err, ErrNoSuccessor): // the machine is busy
 		case err != nil:

@@ -113,7 +113,7 @@ func TestFailedAppendWithElection(t *testing.T) {
 		n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Err: vfs.ErrNoSpace, Nth: 1})
 		other := g.nodes[(int(n.id)+round)%3]
 		if in := other.partition.current(); in != nil && other != n {
-			_ = in.facade.Campaign(t.Context())
+			_ = in.transport.Campaign(t.Context())
 		}
 		w.progress(50)
 	}
@@ -244,7 +244,7 @@ func TestReadyOnlyAfterTheNoOp(t *testing.T) {
 		before := old.role().Term
 		testutil.Eventually(t, "another leader", func() bool {
 			if in := next.partition.current(); in != nil {
-				_ = in.facade.Campaign(t.Context())
+				_ = in.transport.Campaign(t.Context())
 			}
 			return next.role().Leader
 		})

@@ -6,8 +6,8 @@ import (
 )
 
 // answerer is an answerer that records what it is given once it may go on.
-func answerer(release <-chan struct{}, answered *[]*Proposal) func(pending) {
-	return func(p pending) {
+func answerer(release <-chan struct{}, answered *[]*Proposal) func(inflightProposal) {
+	return func(p inflightProposal) {
 		<-release
 		*answered = append(*answered, p.proposal)
 	}
@@ -17,18 +17,18 @@ func TestUnansweredKeepsOrderAndBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var answered, want []*Proposal
-		u := unanswered{answer: answerer(release, &answered)}
+		u := inflightProposals{complete: answerer(release, &answered)}
 		added := 0
 		go func() {
-			for range 2 * maxUnanswered {
+			for range 2 * maxInflight {
 				p := sized(0)
 				want = append(want, p)
-				u.add(pending{proposal: p})
+				u.add(inflightProposal{proposal: p})
 				added++
 			}
 		}()
 		synctest.Wait()
-		if added != maxUnanswered+1 { // one is being answered
+		if added != maxInflight+1 { // one is being answered
 			t.Errorf("%d went in before the first answer", added)
 		}
 		close(release)
@@ -50,13 +50,13 @@ func TestUnansweredIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var answered []*Proposal
-		u := unanswered{answer: answerer(release, &answered)}
-		const count = maxUnanswered + 10
+		u := inflightProposals{complete: answerer(release, &answered)}
+		const count = maxInflight + 10
 		added := make(chan struct{})
 		go func() {
 			defer close(added)
 			for range count {
-				u.add(pending{proposal: sized(0)})
+				u.add(inflightProposal{proposal: sized(0)})
 			}
 		}()
 		synctest.Wait()

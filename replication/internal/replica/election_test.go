@@ -20,7 +20,7 @@ func TestOnlyVotersStand(t *testing.T) {
 		if !stands() {
 			t.Fatal("a leader has no vote")
 		}
-		facade := replica.partition.current().facade
+		facade := replica.partition.current().transport
 		facade.WithholdVotes(true)
 		if stands() {
 			t.Error("it stands on probation")
@@ -40,4 +40,14 @@ func TestOnlyVotersStand(t *testing.T) {
 		})
 		testutil.Eventually(t, "it knows that it has no vote", func() bool { return !stands() })
 	})
+}
+
+// TestRetiredReplicaStandsForNoElection: the term would stay on its disk, above that of
+// who leads by then.
+func TestRetiredReplicaStandsForNoElection(t *testing.T) {
+	p := &Replica{}
+	p.Retire()
+	if p.startCampaign(nil, func() {}) {
+		t.Error("it campaigns")
+	}
 }

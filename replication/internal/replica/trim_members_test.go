@@ -33,12 +33,12 @@ func TestTrimWaitsForAMemberThatIsUnknown(t *testing.T) {
 					return false
 				}
 				p, term := leader.partition, leader.role().Term
-				facade := p.current().facade
+				facade := p.current().transport
 				matches := facade.Matches(term)
 				if _, heard := matches[g.replicaID(away)]; heard {
 					for _, n := range g.nodes {
 						if n != away && n != leader {
-							_ = n.partition.current().facade.Campaign(ctx)
+							_ = n.partition.current().transport.Campaign(ctx)
 						}
 					}
 					return false

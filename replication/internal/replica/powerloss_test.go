@@ -140,7 +140,7 @@ func TestLostVoterOnProbation(t *testing.T) {
 		successor := metadata.Replica{Node: third.id, Incarnation: 0xabc, Index: 7}
 		for _, n := range []*trioNode{leader, second} {
 			roster := append(slices.Clone(n.partition.Assignment()), successor)
-			n.partition.roster.Store(&roster)
+			n.partition.assignment.Store(&roster)
 		}
 		leader.partition.peers.Forget(second.partition.ServerID())
 		g.store(2, 300)
@@ -164,11 +164,11 @@ func TestCandidateIsBroughtUp(t *testing.T) {
 		}
 		winner, loser := others[0], others[1]
 		loser.partition.probation.since.Store(loser.raft.CurrentTerm())
-		loser.facade.VoteFrom(99, 1) // so it asks for no votes, and gives none
-		testutil.Must(t, loser.facade.Campaign(t.Context()))
-		testutil.Must(t, winner.facade.Campaign(t.Context()))
+		loser.transport.VoteFrom(99, 1) // so it asks for no votes, and gives none
+		testutil.Must(t, loser.transport.Campaign(t.Context()))
+		testutil.Must(t, winner.transport.Campaign(t.Context()))
 		time.Sleep(time.Second)
-		if _, brought := loser.partition.broughtUp(loser); !brought && winner.raft.State() == raft.Leader {
+		if _, brought := loser.partition.caughtUpByLeader(loser); !brought && winner.raft.State() == raft.Leader {
 			t.Errorf("a %v of term %d is not brought up by the leader of term %d", loser.raft.State(), loser.raft.CurrentTerm(), winner.raft.CurrentTerm())
 		}
 		g.stop()

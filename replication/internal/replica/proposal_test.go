@@ -94,7 +94,7 @@ func loseLeadership(g *trio) map[segment.Offset]uint64 {
 	})
 	testutil.Eventually(t, "the next leader", func() bool {
 		if in := next.partition.current(); in != nil && !next.role().Leader {
-			_ = in.facade.Campaign(ctx)
+			_ = in.transport.Campaign(ctx)
 		}
 		return next.role().Ready
 	})
