@@ -11,8 +11,8 @@ import (
 	"unicode"
 )
 
-// cleanAddresses gives the addresses their meant form: without blanks around them, and with
-// "*" as the wildcard it stands for. An empty entry of Join, as after a last comma, is dropped.
+// cleanAddresses normalizes the addresses: it trims white space and turns "*" into the wildcard
+// host. It drops empty entries of Join, as after a trailing comma.
 func (c *Config) cleanAddresses() {
 	for _, address := range []*string{&c.KafkaAddr, &c.RPCAddr, &c.HTTPAddr, &c.Advertise, &c.RPCAdvertise, &c.FoundWithout} {
 		*address = strings.TrimSpace(*address)
@@ -27,7 +27,7 @@ func (c *Config) cleanAddresses() {
 		}
 	}
 	if join == nil && len(c.Join) > 0 {
-		join = []string{""} // to be rejected: without a list the broker would found its own cluster
+		join = []string{""} // to be rejected: without a list the broker would bootstrap its own cluster
 	}
 	c.Join = join
 }
@@ -93,7 +93,7 @@ func checkAddress(text string, listens bool) error {
 	return checkHost(host)
 }
 
-// checkHost rejects a host that can never resolve, for which the broker would wait for ever.
+// checkHost rejects a host that can never resolve, for which the broker would wait forever.
 func checkHost(host string) error {
 	if !isName(host) {
 		return nil
@@ -115,13 +115,13 @@ func checkHost(host string) error {
 
 func isDigits(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
-// hostOf is the host of host:port.
+// hostOf returns the host of host:port.
 func hostOf(address string) string {
 	host, _, _ := net.SplitHostPort(address)
 	return host
 }
 
-// withHost is an address with another host, and its port as a number.
+// withHost returns an address with another host, and with its port as a number.
 func withHost(address, host string) string {
 	_, port, _ := net.SplitHostPort(address)
 	if n, err := net.LookupPort("tcp", port); err == nil {

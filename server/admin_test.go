@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// New partitions can be written to when the answer comes, and are there after a crash.
+// New partitions can be written to when the response comes, and are there after a crash.
 func TestAddedPartitionsAreServed(t *testing.T) {
 	config := testConfig(t)
 	b := openBroker(t, config)

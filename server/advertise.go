@@ -20,11 +20,10 @@ const lookupTimeout = 2 * time.Second
 // user typed is kept, names included. Only a wildcard leaves a choice.
 type advertiser struct {
 	config *Config
-	// rpc and kafka are the addresses as given, with the ports really listened on; their hosts
-	// may be wildcards.
+	// rpc and kafka are the addresses as given, with the bound ports. Their hosts may be wildcards.
 	rpc, kafka string
-	// named is kafka if that is what this broker tells its own clients too; else it is empty,
-	// and each client is told the address at which it connected.
+	// named is kafka if this broker also gives that address to its own clients. Otherwise it is
+	// empty, and each client gets the address at which it connected.
 	named string
 
 	hostname         string
@@ -50,7 +49,7 @@ func newAdvertiser(ctx context.Context, c *Config, s *sockets) *advertiser {
 	return a
 }
 
-// given is the address that the flags name for a listener, and whether it is as typed.
+// given returns the address that the flags name for a listener, and whether it is as typed.
 func (a *advertiser) given(flag, advertise, listen string, l net.Listener) (address string, typed bool) {
 	if advertise != "" {
 		if !isWildcard(hostOf(advertise)) {
@@ -73,8 +72,8 @@ func (a *advertiser) isLocalName(host string) bool {
 	return host == "localhost" || host == a.hostname && !strings.Contains(host, ".") && !listed
 }
 
-// defaults are the addresses of a broker that knows nothing of its network: a wildcard becomes
-// the name of the machine, as in Kafka.
+// defaults returns the addresses to use without any knowledge of the network: a wildcard becomes
+// the machine's name, as in Kafka.
 func (a *advertiser) defaults() (rpc, kafka string) {
 	return replaceWildcard(a.rpc, a.hostname), replaceWildcard(a.kafka, a.hostname)
 }
@@ -92,9 +91,9 @@ func (a *advertiser) hasChoice() bool {
 	return isWildcard(hostOf(a.rpc)) || isWildcard(hostOf(a.kafka))
 }
 
-// choose is replication.Config.Advertise. The name of a container or a pod often resolves
-// nowhere else, so other brokers get an address that is known to work: the one of the --join
-// list at which this broker has reached itself, else the one from which it reached the others.
+// choose implements replication.Config.Advertise. The name of a container or a pod often resolves
+// nowhere else, so other brokers get an address that is known to work: the entry of --join at which
+// this broker has reached itself, or else the address from which it reached the others.
 func (a *advertiser) choose(ctx context.Context, self string) (rpc, kafka string) {
 	rpc = a.rpc
 	switch outbound := a.outbound.Load(); {
@@ -112,8 +111,8 @@ func (a *advertiser) choose(ctx context.Context, self string) (rpc, kafka string
 	return rpc, replaceWildcard(a.kafka, hostOf(rpc))
 }
 
-// prefersHostname reports whether clients are better told the name of the machine than the
-// host of the RPC address, which may be on a network that is for brokers only.
+// prefersHostname reports whether clients should get the machine's name instead of the host of the
+// RPC address, which may be on a network for brokers only.
 func (a *advertiser) prefersHostname(rpc string) bool {
 	switch host := hostOf(rpc); {
 	case !isWildcard(hostOf(a.kafka)), strings.HasPrefix(host, a.hostname+"."): // the same name, qualified
@@ -129,10 +128,10 @@ func (a *advertiser) hostnameIsPublic() bool {
 	return strings.Contains(a.hostname, ".") && a.hostnameResolves()
 }
 
-// alwaysLeadsHere reports whether a host of the --join list, at which this broker has reached
-// itself, leads every broker here. These do so only by chance: the name of a whole service, with an
-// address for each broker; a load balancer, which stands alone in the list; and a loopback address
-// among those of other machines.
+// alwaysLeadsHere reports whether a host of --join, at which this broker has reached itself,
+// reaches this broker from every other one too. These hosts do so only by chance: the name of a
+// whole service, with an address for each broker; a load balancer, which is the only entry of the
+// list; and a loopback address among those of other machines.
 func (a *advertiser) alwaysLeadsHere(ctx context.Context, host string) bool {
 	remote := func(address string) bool { return !routing.IsLoopback(hostOf(address)) }
 	if isWildcard(host) || routing.IsLoopback(host) && slices.ContainsFunc(a.config.Join, remote) {
@@ -170,7 +169,7 @@ func (a *advertiser) resolve(ctx context.Context, name string) []net.IPAddr {
 	return ips
 }
 
-// dial connects to another broker, and notes from which address.
+// dial connects to another broker, and records the local address of the connection.
 func (a *advertiser) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := a.config.Dial(ctx, address)
 	if err != nil {

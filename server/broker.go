@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// drainGrace is how long a graceful stop waits for requests under way.
+	// drainGrace is how long a graceful stop waits for requests in flight.
 	drainGrace = 10 * time.Second
-	// transferGrace is how long it tries to move leadership away.
+	// transferGrace is how long a graceful stop tries to transfer leaderships.
 	transferGrace = 10 * time.Second
 	// retryPause is the pause between two attempts to catch up at start.
 	retryPause = 50 * time.Millisecond
@@ -44,7 +44,7 @@ type Broker struct {
 	took      atomic.Int64    // nanoseconds from Open to ready
 	stopping  context.Context // ends when a stop begins
 	stop      context.CancelFunc
-	draining  context.Context // ends when leaderships are handed over
+	draining  context.Context // ends when the leaderships are transferred
 	drain     context.CancelFunc
 	context   context.Context // ends with the broker
 	cancel    context.CancelFunc
@@ -56,27 +56,26 @@ type Broker struct {
 	closeErr  error
 }
 
-// Info says how a broker can be reached; for the line that announces it.
+// Info holds a broker's identity and addresses.
 type Info struct {
 	// Node is the broker's id.
 	Node int32
 	// Cluster is the cluster id, empty until the broker belongs to one.
 	Cluster string
-	// Kafka is the address really listened on for clients, host:port.
+	// Kafka is the bound address for clients, host:port.
 	Kafka string
-	// RPC is the address really listened on for other brokers.
+	// RPC is the bound address for other brokers.
 	RPC string
-	// HTTP is the address really listened on for health, empty for none.
+	// HTTP is the bound address for health checks and metrics, empty for none.
 	HTTP string
 	// Took is how long it took from Open until the broker was ready, 0 before.
 	Took time.Duration
 }
 
-// Open starts a broker: the binary's own constructor, without globals, so that
-// any number of brokers run in one process. It returns when the data folder is
-// locked and read and the listeners are bound; [Broker.WaitReady] waits until the
-// broker can serve. Open waits for a name to listen on that does not resolve to this machine
-// yet. ctx bounds Open alone.
+// Open starts a broker. It uses no global state, so any number of brokers can run in one process.
+// It returns when the data directory is locked and read and the listeners are bound;
+// [Broker.WaitReady] waits until the broker can serve. If a listen address is a name that does not
+// resolve to this machine yet, Open waits for it. ctx bounds only Open.
 func Open(ctx context.Context, config Config) (*Broker, error) {
 	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: metrics.New(api.Names()),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
@@ -103,11 +102,10 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	return b, nil
 }
 
-// begin accepts clients once the metadata is caught up, so that none is told of
-// an empty cluster (see network.Reserve), and announces the broker when every replica is ready. A
-// partition without a majority keeps the broker from being ready, not from
-// serving the others; a founder that has not joined yet keeps topics from being
-// created too.
+// begin starts accepting clients once the metadata has caught up, so that none sees an empty
+// cluster (see network.Reserve), and marks the broker ready when every replica is. A partition
+// without a majority keeps the broker from being ready, but not from serving other partitions. A
+// bootstrap broker that has not joined yet also keeps topics from being created.
 func (b *Broker) begin() {
 	for b.host.Meta().CaughtUp(b.context) != nil {
 		select {
@@ -135,9 +133,9 @@ func (b *Broker) begin() {
 	close(b.ready)
 }
 
-// watchFatal ends the broker when its storage failed, or its address was lost: clients are cut off at
-// once, the owner is told, then everything is closed, which may take as long as
-// the disk does.
+// watchFatal stops the broker when its storage has failed or its address was lost. It closes the
+// client connections at once, calls Config.OnFatal, and then closes the rest, which may block on
+// the disk.
 func (b *Broker) watchFatal() {
 	select {
 	case <-b.closed:
@@ -146,19 +144,18 @@ func (b *Broker) watchFatal() {
 		b.stop()
 		b.listener.Kill()
 		b.config.OnFatal(err)
-		_ = b.close(false) // the error is known
+		_ = b.close(false) // OnFatal has reported the cause
 	}
 }
 
-// Ready is closed once the broker can serve: its metadata is caught up, all
-// founders of the cluster have joined it, and every replica on it is recovered and
-// has a known leader.
+// Ready is closed once the broker can serve: its metadata has caught up, all bootstrap brokers have
+// joined the cluster, and every local replica is recovered and has a known leader.
 func (b *Broker) Ready() <-chan struct{} { return b.ready }
 
-// Stopped is closed when the broker was closed, by whomever.
+// Stopped is closed once the broker has stopped, for any reason.
 func (b *Broker) Stopped() <-chan struct{} { return b.closed }
 
-// Info says how the broker can be reached.
+// Info returns the broker's identity and addresses.
 func (b *Broker) Info() Info {
 	info := b.info
 	info.Cluster = b.host.ClusterID()
@@ -166,21 +163,21 @@ func (b *Broker) Info() Info {
 	return info
 }
 
-// KafkaAddr is the address at which Kafka clients connect.
+// KafkaAddr returns the address at which Kafka clients connect.
 func (b *Broker) KafkaAddr() string { return b.info.Kafka }
 
-// Close stops the broker gracefully: it is not ready any more, moves leadership
-// to other brokers, answers the requests under way, and closes its folder with a
-// mark that makes the next start fast.
+// Close stops the broker gracefully. The broker stops being ready, transfers its leaderships,
+// completes the requests in flight, and marks its data directory as cleanly closed, which makes the
+// next start fast.
 func (b *Broker) Close() error { return b.close(true) }
 
-// Kill stops the broker as abruptly as can be done within a process: nothing is
-// handed over, finished or marked. For tests of what a crash does.
+// Kill stops the broker as abruptly as is possible within a process: it transfers, completes and
+// marks nothing. It is for testing crashes.
 func (b *Broker) Kill() error { return b.close(false) }
 
 func (b *Broker) close(graceful bool) error {
 	b.closeOnce.Do(func() {
-		b.stop() // /readyz says no
+		b.stop() // /readyz fails from now on
 		if graceful {
 			b.closeErr = b.closeGracefully()
 		} else {
@@ -200,13 +197,13 @@ func (b *Broker) close(graceful bool) error {
 	return b.closeErr
 }
 
-// closeGracefully hands leadership over first, and tells clients where it went; then it
-// answers what is under way, and closes the replicas.
+// closeGracefully transfers the leaderships and redirects the clients, then completes the requests
+// in flight and closes the replicas.
 func (b *Broker) closeGracefully() error {
 	ctx, cancel := context.WithTimeout(context.Background(), transferGrace)
 	defer cancel()
 	b.host.HandOverAll(ctx)
-	b.host.HandOverAll(ctx) // what found its followers busy, while clients can still be told
+	b.host.HandOverAll(ctx) // retry those whose followers were busy, while clients can still be redirected
 	b.router.AwaitRedirects(ctx, b.listener.Connections)
 	b.drain()
 	b.listener.Drain(drainGrace)
@@ -214,8 +211,8 @@ func (b *Broker) closeGracefully() error {
 	return b.host.Shutdown(ctx)
 }
 
-// ReadyLine is the line that announces a broker: it begins with "ready" and has
-// node=, cluster=, kafka=, rpc=, http= and took=.
+// ReadyLine returns the line that announces a broker. It starts with "ready" and has node=,
+// cluster=, kafka=, rpc=, http= and took=.
 func (i Info) ReadyLine() string {
 	http := i.HTTP
 	if http == "" {

@@ -259,7 +259,7 @@ func lastingAddress(t *testing.T) string {
 	t.Helper()
 	const lowest, count = 14_000, 6000
 	for range count {
-		// Test processes that run side by side begin at different places.
+		// Test processes that run in parallel begin at different places.
 		address := fmt.Sprint("127.0.0.1:", lowest+(int64(os.Getpid())*601+portsGiven.Add(1))%count)
 		if l, err := net.Listen("tcp", address); err == nil {
 			l.Close()
@@ -385,7 +385,7 @@ func TestHTTP(t *testing.T) {
 }
 
 // One clear line for what an operator gets wrong.
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejects(t *testing.T) {
 	config := testConfig(t)
 	b := openBroker(t, config)
 	inUse := testConfig(t)

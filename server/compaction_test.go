@@ -24,9 +24,9 @@ func bytesOf(config Config, topic string) (total int64) {
 	return total
 }
 
-// TestCompactedPositions: what a broker gathered without compacting shrinks to kilobytes, with
+// TestCommittedOffsetsAreCompacted: what a broker gathered without compacting shrinks to kilobytes, with
 // the default configuration of the topic, and the next coordinator loads it.
-func TestCompactedPositions(t *testing.T) {
+func TestCommittedOffsetsAreCompacted(t *testing.T) {
 	const commits = 100
 	config := testConfig(t)
 	var b *Broker
@@ -43,7 +43,7 @@ func TestCompactedPositions(t *testing.T) {
 	for n := range int64(commits) {
 		var offsets kadm.Offsets
 		offsets.Add(kadm.Offset{Topic: "t", At: n, LeaderEpoch: -1, Metadata: strings.Repeat("m", 2000)})
-		apitest.Must(t, kadm.NewClient(c).CommitAllOffsets(t.Context(), fmt.Sprint("g", min(n, 1)), offsets))
+		apitest.Succeeded(t, kadm.NewClient(c).CommitAllOffsets(t.Context(), fmt.Sprint("g", min(n, 1)), offsets))
 	}
 	before := bytesOf(config, apitest.OffsetsTopic)
 	restart("10")

@@ -15,10 +15,10 @@ import (
 	"github.com/millrace/millrace/server/internal/network"
 )
 
-// Config says how a broker runs. Open copies it, fills in the defaults named
-// here, reports everything that is wrong at once, and never changes it again.
+// Config configures a broker. Open copies it, fills in the defaults, and reports all errors at
+// once.
 type Config struct {
-	// DataDir is the data folder, made if absent. Default ./millrace-data.
+	// DataDir is the data directory, which is created if absent. Default ./millrace-data.
 	DataDir string
 	// NodeID is the broker's id, at least 0 and unique in the cluster. The zero
 	// value is broker 0; the command line's default is 1.
@@ -26,10 +26,9 @@ type Config struct {
 	// KafkaAddr is where Kafka clients connect, host:port; port 0 takes a free
 	// one. Default 127.0.0.1:9092.
 	KafkaAddr string
-	// Advertise is what clients are told as this broker's address, host:port.
-	// A wildcard counts as not given. Default: KafkaAddr, with a name kept as it is.
-	// Without a name there, this broker tells each of its own clients the address at
-	// which it connected.
+	// Advertise is the address that clients get for this broker, host:port. A wildcard counts as
+	// not given. Default: KafkaAddr, with a name kept as it is. If that has no name, this broker
+	// gives each of its own clients the address at which the client connected.
 	Advertise string
 	// RPCAddr is where other brokers connect, host:port; port 0 only without
 	// Join, or to join a cluster that exists. Default 127.0.0.1:33145.
@@ -44,7 +43,7 @@ type Config struct {
 	// Join are the RPC addresses of the cluster's brokers, this one's included;
 	// none for a single node.
 	Join []string
-	// FoundWithout is the RPC address of a founder that will never come.
+	// FoundWithout is the RPC address of a bootstrap broker that will never join.
 	FoundWithout string
 	// Rack is the failure domain of this broker, empty for none.
 	Rack string
@@ -53,19 +52,19 @@ type Config struct {
 	// Version is the program's version, as /version and the metadata show it.
 	Version string
 
-	// FS is the file system of the data folder. Default vfs.OS().
+	// FS is the file system of the data directory. Default vfs.OS().
 	FS vfs.FS
-	// Listen opens the broker's listeners. Default net.Listen, but that clients are refused
-	// until there is something to tell them; with a Listen of one's own they wait.
+	// Listen opens the broker's listeners. The default is like net.Listen, but refuses client
+	// connections until the broker has metadata; with a custom Listen they wait instead.
 	Listen func(network, address string) (net.Listener, error)
 	// Dial connects to other brokers. Default TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// MetaStores opens the storage of the metadata group. Default raft-boltdb in
-	// the data folder.
+	// MetaStores opens the storage of the metadata group. Default raft-boltdb in the data
+	// directory.
 	MetaStores replication.StoreFactory
-	// Timings are raft's clocks; zero values are the defaults.
+	// Timings are Raft's timeouts and intervals; zero values mean the defaults.
 	Timings replication.Timings
-	// Logger takes the broker's log, each line with node and component. Default: discarded.
+	// Logger receives the broker's log, each line with node and component. Default: discarded.
 	Logger *slog.Logger
 	// OnFatal is called once, on a goroutine of its own, when the disk can no
 	// longer be trusted; the broker closes itself. A process that serves nothing
@@ -132,7 +131,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate reports everything that is wrong.
+// validate returns the parsed settings, and all errors of the configuration at once.
 func (c *Config) validate() (*configs.Broker, error) {
 	var faults []error
 	if c.NodeID < 0 {

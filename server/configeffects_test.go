@@ -33,11 +33,11 @@ func (a alteredTopic) edit(resource string, edits ...string) {
 	defer w.Close()
 	w.MustEdit(a, resource, edits...)
 	for _, b := range a.brokers {
-		apitest.Must(a.T, b.host.Meta().CaughtUp(a.Context()))
+		apitest.Succeeded(a.T, b.host.Meta().CaughtUp(a.Context()))
 	}
 }
 
-// atLeader asks one broker after the other, until the answer is final.
+// atLeader asks one broker after the other, until the response is final.
 func (a alteredTopic) atLeader(ask func(*apitest.Client) int16) (err error) {
 	next := 0
 	apitest.Eventually(a, "a leader answers", func() bool {
@@ -68,7 +68,7 @@ func (a alteredTopic) write(frame []byte, want error) (offset segment.Offset) {
 func (a alteredTopic) fetch(offset segment.Offset) (h segment.Header) {
 	topic := apitest.FetchTopic(a.name, segment.TopicID{}, 0)
 	topic.Partitions[0].FetchOffset = int64(offset)
-	apitest.Must(a.T, a.atLeader(func(w *apitest.Client) int16 {
+	apitest.Succeeded(a.T, a.atLeader(func(w *apitest.Client) int16 {
 		got := w.Request(a, apitest.FetchRequest(12, topic)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		h, _ = segment.DecodeHeader(got.RecordBatches)
 		return got.ErrorCode
@@ -215,7 +215,7 @@ func TestConfigsTakeEffect(t *testing.T) {
 	for i := range brokers {
 		configs[i].KafkaAddr = "127.0.0.1:0"
 		b, err := Open(t.Context(), configs[i])
-		apitest.Must(t, err)
+		apitest.Succeeded(t, err)
 		brokers[i] = b
 	}
 	for _, b := range brokers {

@@ -23,7 +23,7 @@ func starts(t testing.TB, admin *kadm.Client, topic string) map[int32]int64 {
 	apitest.Eventually(t, "the log starts are known", func() bool {
 		var err error
 		listed, err = admin.ListStartOffsets(t.Context(), topic)
-		return apitest.Must(t, errors.Join(err, listed.Error()))
+		return apitest.Succeeded(t, errors.Join(err, listed.Error()))
 	})
 	found := map[int32]int64{}
 	listed.Each(func(o kadm.ListedOffset) { found[o.Partition] = o.Offset })
@@ -53,7 +53,7 @@ func TestDeleteRecordsEndToEnd(t *testing.T) {
 	apitest.Eventually(t, "the records are deleted", func() (done bool) { // leadership may move meanwhile
 		var err error
 		deleted, err = admin.DeleteRecords(t.Context(), offsets)
-		return apitest.Must(t, errors.Join(err, deleted.Error()))
+		return apitest.Succeeded(t, errors.Join(err, deleted.Error()))
 	})
 	for p, want := range map[int32]int64{0: 7, 1: 20} {
 		if r, _ := deleted.Lookup("events", p); r.LowWatermark != want {
@@ -72,7 +72,7 @@ func TestDeleteRecordsEndToEnd(t *testing.T) {
 		if err = errors.Join(err, deleted.Error()); err == nil {
 			t.Fatal("an offset above the high watermark was accepted")
 		}
-		return errors.Is(err, kerr.OffsetOutOfRange) || apitest.Must(t, err)
+		return errors.Is(err, kerr.OffsetOutOfRange) || apitest.Succeeded(t, err)
 	})
 	for _, b := range brokers {
 		if err := b.Kill(); err != nil {

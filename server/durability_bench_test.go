@@ -85,7 +85,7 @@ func threeBrokers(b *testing.B, syncs *atomic.Int64) *kgo.Client {
 
 // BenchmarkDurability compares millrace.durability=replicated with fsync: three brokers on
 // one disk, a partition each, in turns of a second; medians. One record at a time, and
-// then with 256 KiB under way.
+// then with 256 KiB in flight.
 //
 //	go test -run '^$' -bench Durability -benchtime 7x ./server
 func BenchmarkDurability(b *testing.B) {

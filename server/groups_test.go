@@ -32,7 +32,7 @@ func TestLargeGroupAndNegativeOffsetsAreKept(t *testing.T) {
 	for _, at := range []int64{7, -1, -2} {
 		var offsets kadm.Offsets
 		offsets.Add(kadm.Offset{Topic: "t", At: at, LeaderEpoch: -1})
-		apitest.Must(t, admin.CommitAllOffsets(t.Context(), "reset", offsets))
+		apitest.Succeeded(t, admin.CommitAllOffsets(t.Context(), "reset", offsets))
 	}
 	var consumer kmsg.ConsumerMemberMetadata
 	for i := range 600 {
@@ -41,8 +41,8 @@ func TestLargeGroupAndNegativeOffsetsAreKept(t *testing.T) {
 	const members = 40
 	subscription := consumer.AppendTo(nil)
 	for _, assignment := range []string{"replaced", "assigned"} {
-		g := apitest.JoinWireGroup(t, b.KafkaAddr(), members, subscription)
-		apitest.Must(t, g.Assign(t, []byte(assignment)))
+		g := apitest.JoinGroup(t, b.KafkaAddr(), members, subscription)
+		apitest.Succeeded(t, g.Assign(t, []byte(assignment)))
 		if assignment == "replaced" {
 			g.Leave(t)
 		}

@@ -65,7 +65,7 @@ func TestReadyzNamesAHungDisk(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-// readyChecks is what /readyz?verbose answers.
+// readyChecks returns the checks of /readyz?verbose.
 func readyChecks(t *testing.T, b *Broker) (status int, checks map[string]httpapi.Check) {
 	t.Helper()
 	resp, err := http.Get("http://" + b.Info().HTTP + "/readyz?verbose")

@@ -277,7 +277,7 @@ func (s scraper) admin(b *Broker) *kadm.Client {
 	return kadm.NewClient(apitest.NewClient(s, []string{b.KafkaAddr()}))
 }
 
-// ask returns the first error code of the answer.
+// ask returns the first error code of the response.
 func (s scraper) ask(b *Broker, request kmsg.Request) int16 {
 	w := apitest.Dial(s, b.KafkaAddr())
 	defer w.Close()

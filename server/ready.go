@@ -33,7 +33,7 @@ func (b *Broker) WaitReady(ctx context.Context) error {
 	return fmt.Errorf("broker %d is not ready (%w): %s", b.config.NodeID, ctx.Err(), b.waitingFor())
 }
 
-// waitingFor names the first condition of readiness that is not met.
+// waitingFor describes the first condition of readiness that is not met.
 func (b *Broker) waitingFor() string {
 	meta := b.host.Meta()
 	if text := meta.Waiting(); text != "" {

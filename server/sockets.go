@@ -27,7 +27,7 @@ type endpoint struct {
 	listener      *net.Listener
 }
 
-// listen binds all of them, or none.
+// listen binds all listeners, or none.
 func listen(ctx context.Context, c *Config) (*sockets, error) {
 	s := &sockets{}
 	endpoints := []endpoint{
@@ -85,7 +85,7 @@ func (e endpoint) await(ctx context.Context, c *Config) (net.Listener, error) {
 }
 
 // openName listens on the first address of the endpoint's name that this machine has, IPv4
-// first. It resolves the name itself because the lookup of net.Listen cannot be cancelled.
+// first. It resolves the name itself because the lookup of net.Listen cannot be canceled.
 func (e endpoint) openName(ctx context.Context, c *Config) (net.Listener, error) {
 	if c.ownListen {
 		return e.open("tcp", e.address)
@@ -141,7 +141,7 @@ func (e endpoint) overlaps(other endpoint) bool {
 	return withHost(e.address, "") == withHost(other.address, "") && (host == otherHost || isWildcard(host) || isWildcard(otherHost))
 }
 
-// cause takes the address, which the caller names, out of a network error.
+// cause strips from a network error the address, which the caller names itself.
 func cause(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Err != nil {

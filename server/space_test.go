@@ -25,8 +25,8 @@ func (g *gaugedFS) Space(string) (vfs.Space, error) {
 	return vfs.Space{Total: 1e9, Free: g.free.Load()}, nil
 }
 
-// TestSpaceIsTold: by DescribeLogDirs, /healthz and /metrics, of a broker that starts in its reserve.
-func TestSpaceIsTold(t *testing.T) {
+// TestDiskSpaceIsReported: by DescribeLogDirs, /healthz and /metrics, of a broker that starts in its reserve.
+func TestDiskSpaceIsReported(t *testing.T) {
 	config, disk := testConfig(t), &gaugedFS{FS: vfs.OS()}
 	config.FS = disk
 	disk.free.Store(4e7)

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/network"
 )
 
-// hostConfig is the configuration of the layer below.
+// hostConfig returns the configuration of the replication layer.
 func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Config {
 	c := &b.config
 	rpc, kafka := b.advertiser.defaults()

@@ -36,7 +36,7 @@ func TestAcknowledgementWaitsForNothing(t *testing.T) {
 	}
 }
 
-// acks=0 gets no answer; a refusal closes the connection, as in Kafka.
+// acks=0 gets no response; a rejection closes the connection, as in Kafka.
 func TestAcksZero(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
@@ -45,7 +45,7 @@ func TestAcksZero(t *testing.T) {
 	req := apitest.ProduceRequest("t", 0, apitest.Batch(1))
 	req.Acks = 0
 	c.Send(t, req)
-	c.Request(t, kmsg.NewPtrApiVersionsRequest()) // the next answer is this one's
+	c.Request(t, kmsg.NewPtrApiVersionsRequest()) // the next response is this one's
 	if got := n.Cluster.Replica("t", 0).Records.NextOffset(); got != 1 {
 		t.Fatalf("log end %d", got)
 	}
@@ -54,8 +54,8 @@ func TestAcksZero(t *testing.T) {
 	c.ExpectClosed(t)
 }
 
-// A producer that waits for no answer is told of a full disk as of every other refusal.
-func TestAcksZeroThatThePartitionRefuses(t *testing.T) {
+// A producer that waits for no response is told of a full disk as of every other rejection.
+func TestAcksZeroThatThePartitionRejects(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
 	n.Cluster.Replica("t", 0).Decide(func(_ []byte, p *apitest.Proposal) bool {

@@ -20,7 +20,7 @@ func TestSoftwareName(t *testing.T) {
 	}
 }
 
-func TestUnsupportedApiVersionsIsAnsweredWithTheList(t *testing.T) {
+func TestUnsupportedApiVersionsGetsTheList(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	c := apitest.Dial(t, n.Addr)
 	defer c.Close()

@@ -13,10 +13,10 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// TestUnconfirmedLeaderAnswersNothing: what only a leader may say is not said by one that
+// TestUnconfirmedLeaderReturnsOnlyErrors: what only a leader may say is not said by one that
 // no majority confirms, though it believes to lead, before and after; and all of it is
 // said by one that is confirmed.
-func TestUnconfirmedLeaderAnswersNothing(t *testing.T) {
+func TestUnconfirmedLeaderReturnsOnlyErrors(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, nil)
 	p := n.Cluster.Replica("t", 0)

@@ -43,7 +43,7 @@ func TestAutomaticCreationHappensOnce(t *testing.T) {
 	}
 }
 
-func TestCompactionKeysThatAreRefused(t *testing.T) {
+func TestInvalidCompactionKeysAreRejected(t *testing.T) {
 	n := newTestNode(t, 1, map[string]string{"log.cleaner.min.compaction.lag.ms": "1000"})
 	for _, tt := range []struct {
 		configs map[string]string
@@ -116,7 +116,7 @@ func TestClientsCannotCreateReservedTopics(t *testing.T) {
 	n.expectTopic(t, apitest.CreationOf("__mine", 1, 1), nil, "")
 }
 
-func TestReservedTopicOfAnOldFolderCanBeDeleted(t *testing.T) {
+func TestReservedTopicFromAnOldReleaseCanBeDeleted(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Cluster.MustChange(&metadata.CreateTopic{Name: "__transaction_state", ID: segment.NewTopicID(), Internal: true,
 		Partitions: []metadata.Partition{{Replicas: []metadata.Replica{{Node: 1, Incarnation: 1, NodeIncarnation: 1}}}}})
@@ -165,7 +165,7 @@ func TestConcurrentCreationsFillTheLimitExactly(t *testing.T) {
 
 // The controller gave up because its disk hangs. Those who asked for the controller
 // look for the next one; those who asked any broker try again.
-func TestResignedControllerSendsClientsOn(t *testing.T) {
+func TestResignedControllerRedirectsClients(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Cluster.Mu.Lock()
 	n.Cluster.ChangeErr = fmt.Errorf("%w: %w (last: %w)", replication.ErrMetadataUnavailable, context.Canceled, replication.ErrControllerResigned)

@@ -42,7 +42,7 @@ func TestStopEndsWaits(t *testing.T) {
 }
 
 // Requests that no client sends close their connection, without an allocation
-// from what they claim, and disturb nobody else.
+// from what they claim, and disturb no other client.
 func TestBadFramesCloseTheConnection(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	other := apitest.Dial(t, n.Addr)
@@ -93,8 +93,8 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 }
 
 // Only a request that carries records or grows with a group may be large. Another
-// is refused for its length and key alone.
-func TestLargeRequestsWithoutRecordsAreRefused(t *testing.T) {
+// is rejected for its length and key alone.
+func TestLargeRequestsWithoutRecordsAreRejected(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	head := binary.BigEndian.AppendUint32(nil, apitest.MaxOrdinaryFrame+1)
 	for _, key := range []uint16{3, 1, 12, 999} {
@@ -128,8 +128,8 @@ func TestConnectionLimits(t *testing.T) {
 	b.Request(t, req)
 }
 
-// The answers of one connection come in the order of its requests.
-func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
+// The responses of one connection come in the order of its requests.
+func TestResponsesKeepTheOrderOfRequests(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 3, nil)
 	c := apitest.Dial(t, n.Addr)
@@ -164,8 +164,8 @@ func TestPanicClosesOneConnection(t *testing.T) {
 	other.Request(t, kmsg.NewPtrApiVersionsRequest())
 }
 
-// A stop answers what was read and closes.
-func TestDrainAnswersWhatIsUnderWay(t *testing.T) {
+// A stop responds to what was read and closes.
+func TestDrainCompletesRequestsInFlight(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
 	hold := make(chan *apitest.Proposal, 1)

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/server/internal/configs"
 )
 
-// altered is the one answer to such a request, as the name of its error.
+// altered is the one response to such a request, as the name of its error.
 func (n *testNode) altered(t *testing.T, req *kmsg.IncrementalAlterConfigsRequest) (name, message string) {
 	t.Helper()
 	got := n.Call(t, req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
@@ -102,8 +102,8 @@ func (n *testNode) drainedAs(t *testing.T, broker string, keys ...string) (value
 	return value, source, got.ErrorCode
 }
 
-// TestDrainedIsTold: of every broker by every broker, and cannot be set at the start.
-func TestDrainedIsTold(t *testing.T) {
+// TestDrainedIsDescribed: of every broker by every broker, and cannot be set at the start.
+func TestDrainedIsDescribed(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	n.Cluster.MustChange(&metadata.DrainBroker{Node: 2, Drained: true})
 	for _, row := range []struct {
@@ -131,8 +131,8 @@ func TestDrainedIsTold(t *testing.T) {
 	}
 }
 
-// TestNothingIsPlacedOnADrainedBroker: and rather than to have fewer replicas for good,
-// a topic is refused.
+// TestNothingIsPlacedOnADrainedBroker: and rather than to have fewer replicas permanently,
+// a topic is rejected.
 func TestNothingIsPlacedOnADrainedBroker(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	before := n.Topic(t, "before", 1, nil, 2, 1)

@@ -17,12 +17,12 @@ import (
 //
 //   - A field of the request counts if the script fails when the broker gets the default in its
 //     place, as it would if the handler did not read it.
-//   - A field of the answer counts if the script expects it to be something else than its default,
+//   - A field of the response counts if the script expects it to be something else than its default,
 //     which it would be if the handler did not set it.
 //   - Any other must be listed as unused, with a reason. Then the script has to pass with another
-//     value in the request, and all answers must have the default.
+//     value in the request, and all responses must have the default.
 //
-// That last play also has a tagged field that nobody knows in the header and in every struct.
+// That last play also has a tagged field that is unknown in the header and in every struct.
 func TestFields(t *testing.T) {
 	asserted, unused := 0, 0
 	for i := range apis {
@@ -49,7 +49,7 @@ func accountForFields(t *testing.T, s *apiScript, version int16) (asserted, unus
 		t.Fatalf("v%d: %v", version, err)
 	}
 	if version == s.api.max {
-		for _, line := range played.refusals {
+		for _, line := range played.rejections {
 			t.Log(line)
 		}
 	}
@@ -93,7 +93,7 @@ func TestVersionsOfKafka42(t *testing.T) {
 	}
 }
 
-// wireMessage is a request or an answer.
+// wireMessage is a request or a response.
 type wireMessage interface {
 	GetVersion() int16
 	SetVersion(int16)

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// TestLoadFollowsTheEnd: compaction may remove a position, before a coordinator has come to it,
+// TestLoadFollowsTheEnd: compaction may remove a committed offset, before a coordinator has come to it,
 // for one that was committed since the load began.
 func TestLoadFollowsTheEnd(t *testing.T) {
 	n := newTestNode(t, 1, nil)
@@ -42,7 +42,7 @@ func TestGroupSettingsReachTheCoordinator(t *testing.T) {
 	})
 	n.Topic(t, offsetsTopic, 1, nil)
 	n.Topic(t, "t", 2, nil)
-	if err := apitest.JoinWireGroup(t, n.Addr, 2, make([]byte, 1000)).Assign(t, nil); err != kerr.UnknownServerError {
+	if err := apitest.JoinGroup(t, n.Addr, 2, make([]byte, 1000)).Assign(t, nil); err != kerr.UnknownServerError {
 		t.Errorf("a state over the limit: %v", err)
 	}
 	for _, tt := range []struct {
@@ -74,7 +74,7 @@ func TestGroupLargerThanTheRequestMemory(t *testing.T) {
 	n := newTestNode(t, 1, map[string]string{"millrace.request.memory.bytes": "1048576", "group.initial.rebalance.delay.ms": "0"})
 	n.Topic(t, offsetsTopic, 1, nil)
 	const members = 20
-	g := apitest.JoinWireGroup(t, n.Addr, members, make([]byte, 30_000))
+	g := apitest.JoinGroup(t, n.Addr, members, make([]byte, 30_000))
 	apitest.Must(t, g.Assign(t, make([]byte, apitest.MaxOrdinaryFrame/members+1)))
 }
 
@@ -88,7 +88,7 @@ func TestWaitingJoinKeepsNothingLarge(t *testing.T) {
 	}
 }
 
-// commitRaw commits a position of a consumer outside of any group on a connection.
+// commitRaw commits an offset of a consumer outside of any group on a connection.
 func commitRaw(t *testing.T, w *apitest.Client, offset int64) int16 {
 	t.Helper()
 	req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
@@ -101,7 +101,7 @@ func commitRaw(t *testing.T, w *apitest.Client, offset int64) int16 {
 	return w.Request(t, req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 }
 
-// committed is the group's position, asked for until its coordinator can tell.
+// committed is the group's committed offset, asked for until its coordinator can tell.
 func (n *testNode) committed(t *testing.T) (offset int64) {
 	t.Helper()
 	fetch := kmsg.NewPtrOffsetFetchRequest()
@@ -126,8 +126,8 @@ func (n *testNode) leadAgain(p *apitest.Partition, term segment.Term) {
 	}
 }
 
-// TestLateCommit: a commit that was under way while its client went elsewhere takes no
-// position back, neither in the term in which it was sent nor when this broker coordinates
+// TestLateCommit: a commit that was in flight while its client went elsewhere takes no
+// committed offset back, neither in the term in which it was sent nor when this broker coordinates
 // the group again; its connection ends, and the client can say on a new one that it means
 // it. What goes forward is taken from any connection.
 func TestLateCommit(t *testing.T) {
@@ -159,7 +159,7 @@ func TestLateCommit(t *testing.T) {
 	must("sent again", connect(), 150, 0, 150)
 
 	n.leadAgain(n.Cluster.Replica(offsetsTopic, 0), 7)
-	if got := n.committed(t); got != 150 { // nobody else than the shard of the new term is confirmed
+	if got := n.committed(t); got != 150 { // only the shard of the new term is confirmed
 		t.Fatalf("after the change the position is %d", got)
 	}
 	must("forward on an old connection", oldest, 160, 0, 160)
@@ -168,7 +168,7 @@ func TestLateCommit(t *testing.T) {
 	must("sent again after the change", connect(), 140, 0, 140)
 }
 
-// TestClientMayGoBack: a client that has been connected for long takes its position back
+// TestClientMayGoBack: a client that has been connected for long takes its committed offset back
 // behind a change of coordinator, and notices nothing of the rule against late commits.
 func TestClientMayGoBack(t *testing.T) {
 	n := newTestNode(t, 1, nil)

@@ -17,9 +17,9 @@ import (
 	"github.com/millrace/millrace/server/internal/network"
 )
 
-// TestAnswersWaitForTheNextLeader: who asks while there is none is told of the next, and
+// TestResponsesWaitForTheNextLeader: a client that asks while there is none gets the next, and
 // not that there is none.
-func TestAnswersWaitForTheNextLeader(t *testing.T) {
+func TestResponsesWaitForTheNextLeader(t *testing.T) {
 	next := replication.LeaderInfo{Node: 2, Term: 6}
 	for _, row := range []struct {
 		name string
@@ -64,9 +64,9 @@ func TestAnswersWaitForTheNextLeader(t *testing.T) {
 	}
 }
 
-// TestVacantSeatHoldsUpNothingElse: an acknowledgement and records are sent at once, whatever
-// else an answer has to say, and a refusal when the client's own time is over.
-func TestVacantSeatHoldsUpNothingElse(t *testing.T) {
+// TestLeaderlessPartitionDelaysNothingElse: an acknowledgement and records are sent at once, whatever
+// else a response has to say, and a rejection when the client's own time is over.
+func TestLeaderlessPartitionDelaysNothingElse(t *testing.T) {
 	const patience = 300 * time.Millisecond // of the client
 	for name, ask := range map[string]func(t *testing.T, topic *metadata.Topic) kmsg.Request{
 		"produce": func(t *testing.T, topic *metadata.Topic) kmsg.Request {
@@ -114,9 +114,9 @@ func TestVacantSeatHoldsUpNothingElse(t *testing.T) {
 	}
 }
 
-// TestMetadataHoldsNoOthersUp: an answer of metadata does not wait for a leader while the client
+// TestMetadataDelaysNoOtherRequests: a response of metadata does not wait for a leader while the client
 // has sent more on the same connection.
-func TestMetadataHoldsNoOthersUp(t *testing.T) {
+func TestMetadataDelaysNoOtherRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newQuietNode(t)
 		n.Cluster.LeaderlessTopic(0, 1)

@@ -85,7 +85,7 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	}
 }
 
-// TestDeleteRecords: every answer, in every version.
+// TestDeleteRecords: every response, in every version.
 func TestDeleteRecords(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	for name, policy := range map[string]string{"t": "delete", "both": "compact,delete", "compacted": "compact", "neither": "", "unready": "delete", "stuck": "delete"} {
@@ -139,7 +139,7 @@ func TestDeleteRecords(t *testing.T) {
 	}
 }
 
-func TestSearchesByTimeTakeTurns(t *testing.T) {
+func TestTimestampLookupsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 1024, nil)
 		n.Topic(t, "t", 1, nil)

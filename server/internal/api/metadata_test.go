@@ -147,7 +147,7 @@ func TestFindCoordinator(t *testing.T) {
 }
 
 // A transactional producer fails at once instead of asking again and again.
-func TestTransactionalProducersAreRefusedAtOnce(t *testing.T) {
+func TestTransactionalProducersAreRejectedAtOnce(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	c := apitest.NewClient(t, []string{n.Addr}, kgo.TransactionalID("t"))
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -211,8 +211,8 @@ func racked(t *testing.T, racks ...string) *testNode {
 	return n
 }
 
-// TestRacksAreTold: clients hear of the racks, of none as null.
-func TestRacksAreTold(t *testing.T) {
+// TestRacksAreDescribed: clients hear of the racks, of none as null.
+func TestRacksAreDescribed(t *testing.T) {
 	n := racked(t, "eu-1a", "eu-1b", "")
 	want := []string{"eu-1a", "eu-1b", "<nil>"}
 	text := func(rack *string) string {
@@ -265,7 +265,7 @@ func TestTopicsSpreadOverRacks(t *testing.T) {
 	}
 }
 
-func TestMetadataAnswersATopicOnce(t *testing.T) {
+func TestMetadataDescribesATopicOnce(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
 	req := kmsg.NewPtrMetadataRequest()

@@ -38,14 +38,14 @@ type scene struct {
 	variables  map[string]string
 	topicNames map[[16]byte]string
 
-	answer  kmsg.Response // the last one
-	took    time.Duration
-	onWire  []string // its fields
-	matched []string // those that were as expected, and not their default
+	response kmsg.Response // the last one
+	took     time.Duration
+	onWire   []string // its fields
+	matched  []string // those that were as expected, and not their default
 
-	// Of all answers of the script's own API:
+	// Of all responses of the script's own API:
 	expected, set map[string]bool // fields that were matched, and that were not their default
-	refusals      []string
+	rejections    []string
 }
 
 // play runs a script; change alters the requests of its API before they are sent. The error is the
@@ -73,7 +73,7 @@ func (script *apiScript) play(t *testing.T, version int16, change func(kmsg.Requ
 				}
 			case asked:
 				s.matched = nil
-				err = s.expectStruct(reflect.ValueOf(s.answer).Elem(), "", step.fields)
+				err = s.expectStruct(reflect.ValueOf(s.response).Elem(), "", step.fields)
 				for _, path := range s.matched {
 					s.expected[path] = s.expected[path] || own
 				}
@@ -137,7 +137,7 @@ func (s *scene) request(api *row, version int16, step scriptStep) kmsg.Request {
 	return req
 }
 
-// ask sends a request and reads its answer.
+// ask sends a request and reads its response.
 func (s *scene) ask(req kmsg.Request, strangeTags bool) error {
 	out := apitest.Frame(1, req)
 	if strangeTags && req.IsFlexible() {
@@ -163,25 +163,25 @@ func (s *scene) ask(req kmsg.Request, strangeTags bool) error {
 	if _, err := io.ReadFull(s.conn, body); err != nil {
 		return err
 	}
-	s.answer, s.took = apitest.DecodeResponse(s.t, req, body), time.Since(began)
-	s.onWire = fieldsOnWire(s.answer)
+	s.response, s.took = apitest.DecodeResponse(s.t, req, body), time.Since(began)
+	s.onWire = fieldsOnWire(s.response)
 	s.settle()
 	return nil
 }
 
-// note keeps what the last answer has. If the script does not go on to judge it, it has no error.
+// note keeps what the last response has. If the script does not go on to judge it, it has no error.
 func (s *scene) note(step scriptStep, judged bool) error {
-	refusals := s.refusalsIn(s.answer)
-	if len(refusals) > 0 && !judged {
-		return fmt.Errorf("refused: %q", refusals)
+	rejections := s.errorsIn(s.response)
+	if len(rejections) > 0 && !judged {
+		return fmt.Errorf("refused: %q", rejections)
 	}
 	if step.other != nil {
 		return nil
 	}
-	if len(refusals) > 0 {
-		s.refusals = append(s.refusals, step.about+" | "+strings.Join(refusals, "; "))
+	if len(rejections) > 0 {
+		s.rejections = append(s.rejections, step.about+" | "+strings.Join(rejections, "; "))
 	}
-	eachField(reflect.ValueOf(s.answer), "", func(path string, field, standard reflect.Value) {
+	eachField(reflect.ValueOf(s.response), "", func(path string, field, standard reflect.Value) {
 		if !s.set[path] && !holdsStructs(field.Type()) {
 			s.set[path] = s.show(field, path) != s.show(standard, path)
 		}
@@ -194,7 +194,7 @@ func (s *scene) act(line string) error {
 	defer s.settle()
 	topic, _ := s.fake.View().TopicNamed("t")
 	switch verb, argument, _ := strings.Cut(line, " "); verb {
-	case "took": // the last answer
+	case "took": // the last response
 		if s.took.String() != argument {
 			return fmt.Errorf("it took %v", s.took)
 		}
@@ -224,7 +224,7 @@ func (s *scene) act(line string) error {
 		key := []byte("\x00\x01\x00\x01g\x00\x01t\x00\x00\x00\x01")
 		s.fake.Replica(offsetsTopic, 0).Fill(segment.Build([]segment.Record{{Key: key, Value: []byte{0, 99}}}, segment.BuildOptions{}))
 		s.reload()
-	case "commit": // for t/1 in group g, by somebody who does not wait
+	case "commit": // for t/1 in group g, by a client that does not wait
 		commit := kmsg.NewPtrOffsetCommitRequest()
 		commit.Group, commit.Topics = "g", []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 1, Offset: 99}}}}
 		ctx, cancel := context.WithCancel(s.t.Context())

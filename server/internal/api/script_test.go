@@ -25,16 +25,16 @@ import (
 //	# what the next request is about
 //	> Group: g, Topics: {Topic: t}     a request, in the version that is played
 //	> Heartbeat Group: g               one of another API, in its newest version
-//	< ErrorCode: UNKNOWN_MEMBER_ID     what its answer has; there may be several such lines
+//	< ErrorCode: UNKNOWN_MEMBER_ID     what its response has; there may be several such lines
 //	= took 2s                          something that is done to the broker or seen of it: scene.act
-//	unused >Rack <Brokers: why         fields of request (>) and answer (<) that do nothing
+//	unused >Rack <Brokers: why         fields of request (>) and response (<) that do nothing
 //
-// A line may begin with the versions that it is for (3, 3-5, 3+); an answer is passed over with
+// A line may begin with the versions that it is for (3, 3-5, 3+); a response is passed over with
 // its request. An indented line continues the one before. Fields are YAML, with kmsg's names; those
 // that a version lacks are left out. A list of one needs no brackets. A topic id is written as the
-// topic's name, records as key=value. In answers, "~text" is what contains that text, and $name is
+// topic's name, records as key=value. In responses, "~text" is what contains that text, and $name is
 // any value the first time and the same from then on, also in requests. A request without a "<"
-// must be answered without an error, and so must every struct of which no ErrorCode is expected.
+// must be served without an error, and so must every struct of which no ErrorCode is expected.
 
 type apiScript struct {
 	api    *row
@@ -62,7 +62,7 @@ func readScript(t *testing.T, api *row) *apiScript {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// There are no quotas, so nobody is ever throttled.
+	// There are no quotas, so no client is ever throttled.
 	s := &apiScript{api: api, unused: []*unusedField{{versions: "0+", field: "<ThrottleMillis", found: true}}}
 	lines, about := strings.Split(string(data), "\n"), ""
 	for i := 0; i < len(lines); i++ {
@@ -197,7 +197,7 @@ func scriptBatch(text string, timestamp int64) []byte {
 	return segment.Build(records, segment.BuildOptions{})
 }
 
-// show is a value of an answer as scripts write it.
+// show is a value of a response as scripts write it.
 func (s *scene) show(v reflect.Value, path string) string {
 	switch {
 	case v.Kind() == reflect.Pointer && v.IsNil(), v.Kind() == reflect.Array && v.IsZero():
@@ -234,7 +234,7 @@ func (s *scene) showRecords(frames []byte) string {
 	return strings.Join(words, " ")
 }
 
-// expect compares a part of the last answer with what a script says. A list that ends with "..."
+// expect compares a part of the last response with what a script says. A list that ends with "..."
 // has the elements before that among others.
 func (s *scene) expect(v, standard reflect.Value, path string, n *yaml.Node) error {
 	switch {
@@ -281,7 +281,7 @@ func (s *scene) expectList(v reflect.Value, path string, want []*yaml.Node) erro
 }
 
 func (s *scene) expectStruct(v reflect.Value, prefix string, n *yaml.Node) error {
-	standard, failed := blankOf(v.Type()), s.refusalIn(v)
+	standard, failed := blankOf(v.Type()), s.errorIn(v)
 	for pair := range slices.Chunk(n.Content, 2) {
 		name := pair[0].Value
 		f, path := s.fieldNamed(v, name), prefix+name
@@ -292,7 +292,7 @@ func (s *scene) expectStruct(v reflect.Value, prefix string, n *yaml.Node) error
 			continue
 		}
 		if err := s.expect(f, standard.FieldByName(name), path, pair[1]); err != nil {
-			return fmt.Errorf("%w %s", err, s.refusalIn(v))
+			return fmt.Errorf("%w %s", err, s.errorIn(v))
 		}
 	}
 	if failed != "" {
@@ -301,17 +301,17 @@ func (s *scene) expectStruct(v reflect.Value, prefix string, n *yaml.Node) error
 	return nil
 }
 
-// refusalIn is the error that a struct has, if any.
-func (s *scene) refusalIn(v reflect.Value) string {
+// errorIn is the error that a struct has, if any.
+func (s *scene) errorIn(v reflect.Value) string {
 	if code := v.FieldByName("ErrorCode"); code.IsValid() && !code.IsZero() {
 		return s.show(code, "ErrorCode")
 	}
 	return ""
 }
 
-// refusalsIn are all codes and messages of an answer.
-func (s *scene) refusalsIn(answer kmsg.Response) (all []string) {
-	eachField(reflect.ValueOf(answer), "", func(path string, field, _ reflect.Value) {
+// errorsIn are all codes and messages of a response.
+func (s *scene) errorsIn(response kmsg.Response) (all []string) {
+	eachField(reflect.ValueOf(response), "", func(path string, field, _ reflect.Value) {
 		if (strings.HasSuffix(path, "ErrorCode") || strings.HasSuffix(path, "ErrorMessage")) && !field.IsZero() {
 			all = append(all, s.show(field, path))
 		}

@@ -46,7 +46,7 @@ func TestProducersOutlastASlowDisk(t *testing.T) {
 }
 
 // A batch of the usual greatest size gets through a line of 80 kbit/s, in both directions.
-func TestThinLine(t *testing.T) {
+func TestLowBandwidthClient(t *testing.T) {
 	const size, perSecond = 1_000_000, 10_000
 	synctest.Test(t, func(t *testing.T) {
 		c := besieged(t).Dial()
@@ -115,7 +115,7 @@ func beginningOf(size uint32, sent int) []byte {
 
 // Whatever a crowd leaves unfinished: clients that were there wait for nothing, new ones for
 // nothing small and not for the whole crowd, memory stays bounded, and the crowd is closed.
-func TestSlowClientsHoldNobodyUp(t *testing.T) {
+func TestSlowClientsDelayNoOthers(t *testing.T) {
 	often := func(req kmsg.Request) []byte { return bytes.Repeat(apitest.Frame(1, req), 10) }
 	greedy, wide := apitest.FetchAll("inflated", 1), apitest.FetchAll("wide", 300)
 	greedy.MinBytes, greedy.MaxWaitMillis, wide.MaxWaitMillis = 1<<30, 20_000, 0
@@ -193,7 +193,7 @@ func TestTrustedClientsThatHang(t *testing.T) {
 	})
 }
 
-// While nobody waits for its memory, a slow client has its time, in both directions.
+// While no other client waits for its memory, a slow client has its time, in both directions.
 func TestSlowClientHasItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := besieged(t).Dial()
@@ -212,7 +212,7 @@ func TestSlowClientHasItsTime(t *testing.T) {
 	})
 }
 
-func TestIdleTimeCountsFromTheLastAnswer(t *testing.T) {
+func TestIdleTimeCountsFromTheLastResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 0, map[string]string{"connections.max.idle.ms": "10000"})
 		n.Topic(t, "t", 1, nil)
@@ -241,8 +241,8 @@ func TestStopDoesNotWaitForClientsThatNeverRead(t *testing.T) {
 	})
 }
 
-// Requests keep their memory until they are answered, and so for as long as a fetch before them waits.
-func TestLongPollGivesWay(t *testing.T) {
+// Requests keep their memory until they are served, and so for as long as a fetch before them waits.
+func TestLongPollEndsUnderMemoryPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := besieged(t)
 		regular, parker := n.regular(t), n.Dial()

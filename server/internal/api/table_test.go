@@ -44,8 +44,8 @@ func TestOneFileForEachKey(t *testing.T) {
 
 }
 
-// Every handler, at every version, answers something that decodes.
-func TestEveryVersionIsAnswered(t *testing.T) {
+// Every handler, at every version, returns a response that decodes.
+func TestEveryVersionIsServed(t *testing.T) {
 	n := newTestNode(t, 1, map[string]string{"offsets.topic.num.partitions": "2", "group.initial.rebalance.delay.ms": "0"})
 	n.Topic(t, "t", 1, nil)
 	for i := range apis {

@@ -27,7 +27,7 @@ func (c *laggingCluster) CaughtUp(context.Context) error {
 	return nil
 }
 
-// The refusal of an addition may come before the news of the one that was faster.
+// The rejection of an addition may come before the news of the one that was faster.
 func TestAdditionIsPlannedAnew(t *testing.T) {
 	first := newTestNode(t, 1, nil)
 	first.Topic(t, "t", 1, nil)
@@ -187,7 +187,7 @@ func TestDeleteTopics(t *testing.T) {
 	}
 }
 
-// What a client is told when the metadata group cannot change anything.
+// What a client gets when the metadata group cannot change anything.
 func TestChangesWithoutController(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Cluster.Mu.Lock()

@@ -40,6 +40,7 @@ func Noise(n int) []byte {
 	return b
 }
 
+// ZeroBatch is one record with a value of that many zeros.
 func ZeroBatch(size int) []byte {
 	return segment.Build([]segment.Record{{Value: make([]byte, size)}}, segment.BuildOptions{})
 }

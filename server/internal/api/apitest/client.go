@@ -10,37 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// MustEdit alters a resource through the broker at the other end.
-func (w *Client) MustEdit(t testing.TB, resource string, edits ...string) {
-	t.Helper()
-	if got := w.Request(t, EditRequest(resource, edits...)).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 {
-		t.Errorf("%q %v: code %d, %s", resource, edits, got.ErrorCode, Text(got.ErrorMessage))
-	}
-}
-
-// Config describes one key as "value@source [name=value@source ...]".
-func (w *Client) Config(t testing.TB, resource, key string) (text string) {
-	t.Helper()
-	req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: true, Resources: []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: resourceNamed(resource), ResourceName: resource, ConfigNames: []string{key}}}}
-	sources := []string{"?", "topic", "broker", "cluster", "static", "default"}
-	for _, c := range w.Request(t, req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
-		var chain []string
-		for _, s := range c.ConfigSynonyms {
-			chain = append(chain, fmt.Sprintf("%s=%s@%s", s.Name, *s.Value, sources[s.Source]))
-		}
-		if c.Value == nil {
-			c.Value = new("null")
-		}
-		if text = fmt.Sprintf("%s@%s %v", *c.Value, sources[c.Source], chain); c.ReadOnly {
-			text += " read-only"
-		}
-	}
-	return text
-}
 
 // The limits of packages network and admission that these tests rely on.
 const (
@@ -59,6 +31,7 @@ type Client struct {
 	next int32
 }
 
+// Dial connects over TCP.
 func Dial(t testing.TB, addr string) *Client {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -104,7 +77,7 @@ func (w *Client) MustWrite(t testing.TB, b []byte) {
 	}
 }
 
-// Receive reads one answer.
+// Receive reads one response.
 func (w *Client) Receive(t testing.TB) (int32, []byte) {
 	t.Helper()
 	var prefix [4]byte
@@ -118,7 +91,7 @@ func (w *Client) Receive(t testing.TB) (int32, []byte) {
 	return int32(binary.BigEndian.Uint32(body)), body[4:]
 }
 
-// Request sends one request and decodes its answer.
+// Request sends one request and decodes its response.
 func (w *Client) Request(t testing.TB, req kmsg.Request) kmsg.Response {
 	t.Helper()
 	want := w.Send(t, req)
@@ -129,6 +102,7 @@ func (w *Client) Request(t testing.TB, req kmsg.Request) kmsg.Response {
 	return DecodeResponse(t, req, body)
 }
 
+// DecodeResponse decodes the body of the response to req, and checks that no bytes are left over.
 func DecodeResponse(t testing.TB, req kmsg.Request, body []byte) kmsg.Response {
 	t.Helper()
 	resp := req.ResponseKind()
@@ -145,10 +119,10 @@ func DecodeResponse(t testing.TB, req kmsg.Request, body []byte) kmsg.Response {
 	return resp
 }
 
-// ExpectClosed waits until the broker closes the connection, without an answer.
+// ExpectClosed waits until the broker closes the connection, without a response.
 func (w *Client) ExpectClosed(t testing.TB) {
 	t.Helper()
-	// Well before the handshake's time-out, which would close it too.
+	// Well before the handshake's timeout, which would close it too.
 	if err := w.SetReadDeadline(time.Now().Add(HandshakeTimeout / 2)); err != nil {
 		t.Fatal(err)
 	}
@@ -156,4 +130,44 @@ func (w *Client) ExpectClosed(t testing.TB) {
 	if n > 0 || errors.Is(err, os.ErrDeadlineExceeded) || err == nil {
 		t.Fatalf("the connection is open: read %d bytes, %v", n, err)
 	}
+}
+
+// MustEdit alters a resource through the broker at the other end.
+func (w *Client) MustEdit(t testing.TB, resource string, edits ...string) {
+	t.Helper()
+	if got := w.Request(t, EditRequest(resource, edits...)).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 {
+		t.Errorf("%q %v: code %d, %s", resource, edits, got.ErrorCode, Text(got.ErrorMessage))
+	}
+}
+
+// Config describes one key as "value@source [name=value@source ...]".
+func (w *Client) Config(t testing.TB, resource, key string) (text string) {
+	t.Helper()
+	req := &kmsg.DescribeConfigsRequest{Version: 4, IncludeSynonyms: true, Resources: []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: resourceNamed(resource), ResourceName: resource, ConfigNames: []string{key}}}}
+	sources := []string{"?", "topic", "broker", "cluster", "static", "default"}
+	for _, c := range w.Request(t, req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs {
+		var chain []string
+		for _, s := range c.ConfigSynonyms {
+			chain = append(chain, fmt.Sprintf("%s=%s@%s", s.Name, *s.Value, sources[s.Source]))
+		}
+		if c.Value == nil {
+			c.Value = new("null")
+		}
+		if text = fmt.Sprintf("%s@%s %v", *c.Value, sources[c.Source], chain); c.ReadOnly {
+			text += " read-only"
+		}
+	}
+	return text
+}
+
+// NewClient is a franz-go client with the given options.
+func NewClient(t testing.TB, brokers []string, options ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...)}, options...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
 }

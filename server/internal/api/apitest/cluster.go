@@ -43,6 +43,7 @@ type Cluster struct {
 	watchers      map[chan<- struct{}]struct{}
 }
 
+// NewCluster returns a cluster with brokers 1 to brokers, all alive.
 func NewCluster(t testing.TB, brokers int) *Cluster {
 	c := &Cluster{t: t, state: metadata.NewState(), Up: map[metadata.NodeID]bool{},
 		Leaders: map[string]replication.LeaderInfo{}, partitions: map[string]*Partition{}, watchers: map[chan<- struct{}]struct{}{}}
@@ -55,10 +56,12 @@ func NewCluster(t testing.TB, brokers int) *Cluster {
 	return c
 }
 
+// PartitionName is the key of a partition in Cluster.Leaders.
 func PartitionName(topic segment.TopicID, number int32) string {
 	return fmt.Sprintf("%s/%d", topic, number)
 }
 
+// MustChange applies a command or fails the test.
 func (c *Cluster) MustChange(cmd metadata.Command) metadata.Result {
 	c.t.Helper()
 	r, err := c.Change(context.Background(), cmd)
@@ -250,7 +253,7 @@ func (c *Cluster) Replica(topic string, number int32) *Partition {
 	return p.(*Partition)
 }
 
-// Lead has a broker lead a partition in a term, or nobody.
+// Lead has a broker lead a partition in a term, or none.
 func (c *Cluster) Lead(topic string, number int32, info replication.LeaderInfo) {
 	t, _ := c.View().TopicNamed(topic)
 	c.Mu.Lock()

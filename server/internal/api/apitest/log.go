@@ -55,6 +55,7 @@ func (l *Log) InFile(t testing.TB, n *Node) {
 	l.File = f
 }
 
+// Append stores a batch in a term and returns its base offset.
 func (l *Log) Append(frame []byte, term segment.Term) segment.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -146,7 +146,7 @@ func (n *Node) Call(t testing.TB, req kmsg.Request) kmsg.Response {
 	return c.Request(t, req)
 }
 
-// ProduceOne sends a request with one batch and returns its part of the answer.
+// ProduceOne sends a request with one batch and returns its part of the response.
 func (n *Node) ProduceOne(t testing.TB, req *kmsg.ProduceRequest) kmsg.ProduceResponseTopicPartition {
 	t.Helper()
 	return n.Call(t, req).(*kmsg.ProduceResponse).Topics[0].Partitions[0]

@@ -78,17 +78,19 @@ func (p *Partition) Set(change func(*Partition)) {
 	change(p)
 }
 
-// Decide makes propose answer every batch that follows.
+// Decide makes propose handle every batch that follows.
 func (p *Partition) Decide(propose func(frame []byte, p *Proposal) bool) {
 	p.Set(func(p *Partition) { p.propose = propose })
 }
 
+// Proposal is a routing.Proposal that a test completes.
 type Proposal struct {
 	done   chan struct{}
 	result replication.Result
 	err    error
 }
 
+// Resolve completes the proposal.
 func (p *Proposal) Resolve(r replication.Result, err error) {
 	p.result, p.err = r, err
 	close(p.done)
@@ -105,3 +107,6 @@ func (p *Partition) Fill(batches ...[]byte) []byte {
 	}
 	return all
 }
+
+// OKResult is the result of a batch that was appended at base.
+func OKResult(base segment.Offset) replication.Result { return replication.Result{Base: base} }

@@ -15,7 +15,7 @@ type Pipeliner struct {
 	*Client
 	Partition *Partition
 	round     time.Duration
-	Paused    time.Duration // between the outcome of its last batch and its last answer
+	Paused    time.Duration // between the outcome of its last batch and its last response
 	queued    []time.Time   // when each batch of the last burst reached it
 }
 
@@ -33,7 +33,7 @@ func NewPipeliner(t *testing.T, n *Node, round time.Duration) *Pipeliner {
 	return p
 }
 
-// Burst sends requests with a gap between them and then reads their answers. It returns for how
+// Burst sends requests with a gap between them and then reads their responses. It returns for how
 // long the first was held back, and in how many rounds they went.
 func (p *Pipeliner) Burst(t *testing.T, requests, size int, gap time.Duration) (held time.Duration, rounds int) {
 	t.Helper()

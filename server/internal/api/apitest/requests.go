@@ -2,17 +2,14 @@ package apitest
 
 import (
 	"strings"
-	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/configs"
 )
 
+// CreateRequest creates one topic. configs alternates keys and values.
 func CreateRequest(name string, partitions int32, factor int16, configs ...string) *kmsg.CreateTopicsRequest {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(7)
@@ -26,17 +23,6 @@ func CreateRequest(name string, partitions int32, factor int16, configs ...strin
 	}
 	req.Topics = append(req.Topics, t)
 	return req
-}
-
-// NewClient is a franz-go client with the given options.
-func NewClient(t testing.TB, brokers []string, options ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...)}, options...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
 }
 
 // resourceNamed is a broker if the name is empty or begins with a digit, else a topic.
@@ -68,11 +54,13 @@ func EditRequest(resource string, edits ...string) *kmsg.IncrementalAlterConfigs
 	return req
 }
 
+// CreationOf creates one topic with a timeout of a minute.
 func CreationOf(name string, partitions int32, factor int16) *kmsg.CreateTopicsRequest {
 	return &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000,
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: partitions, ReplicationFactor: factor}}}
 }
 
+// AutomaticCreationOf creates a topic through Metadata.
 func AutomaticCreationOf(name string) *kmsg.MetadataRequest {
 	return &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}}
 }
@@ -131,6 +119,7 @@ func FetchRequest(version int16, topic *kmsg.FetchRequestTopic) *kmsg.FetchReque
 	return req
 }
 
+// FetchTopic asks for up to 1 MiB of each partition.
 func FetchTopic(name string, id segment.TopicID, numbers ...int32) *kmsg.FetchRequestTopic {
 	t := kmsg.NewFetchRequestTopic()
 	t.Topic, t.TopicID = name, id
@@ -141,71 +130,6 @@ func FetchTopic(name string, id segment.TopicID, numbers ...int32) *kmsg.FetchRe
 	}
 	return &t
 }
-
-// wireGroup is the group "big", whose members each have a connection. The first one leads.
-type wireGroup struct {
-	conns      []*Client
-	ids        []string
-	generation int32
-}
-
-// JoinWireGroup lets members with the same subscription join one generation.
-func JoinWireGroup(t *testing.T, addr string, members int, subscription []byte) *wireGroup {
-	t.Helper()
-	g := &wireGroup{}
-	join := &kmsg.JoinGroupRequest{
-		Version: 5, Group: "big", ProtocolType: "consumer", SessionTimeoutMillis: 300_000, RebalanceTimeoutMillis: 300_000,
-		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}},
-	}
-	var resp *kmsg.JoinGroupResponse
-	for range members {
-		c := Dial(t, addr)
-		t.Cleanup(func() { c.Close() })
-		Eventually(t, "the coordinator gives out a member id", func() bool {
-			resp = c.Request(t, join).(*kmsg.JoinGroupResponse)
-			return resp.ErrorCode == kerr.MemberIDRequired.Code
-		})
-		g.conns, g.ids = append(g.conns, c), append(g.ids, resp.MemberID)
-	}
-	join.Protocols[0].Metadata = subscription
-	join.MemberID = g.ids[0]
-	g.conns[0].Request(t, join) // generation 1; the next one waits for every id that was given out
-	join.Protocols = append(join.Protocols, kmsg.JoinGroupRequestProtocol{Name: "other"})
-	for i, c := range g.conns {
-		join.MemberID = g.ids[i]
-		c.Send(t, join)
-	}
-	for _, c := range g.conns {
-		_, body := c.Receive(t)
-		if resp = DecodeResponse(t, join, body).(*kmsg.JoinGroupResponse); resp.ErrorCode != 0 {
-			t.Fatalf("join: %v", kerr.ErrorForCode(resp.ErrorCode))
-		}
-	}
-	g.generation = resp.Generation
-	return g
-}
-
-// Assign sends the leader's SyncGroup, with the same assignment for every member.
-func (g *wireGroup) Assign(t *testing.T, assignment []byte) error {
-	t.Helper()
-	req := &kmsg.SyncGroupRequest{Version: 3, Group: "big", MemberID: g.ids[0], Generation: g.generation}
-	for _, id := range g.ids {
-		req.GroupAssignment = append(req.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: id, MemberAssignment: assignment})
-	}
-	return kerr.ErrorForCode(g.conns[0].Request(t, req).(*kmsg.SyncGroupResponse).ErrorCode)
-}
-
-// leave takes all members out of the group.
-func (g *wireGroup) Leave(t *testing.T) {
-	t.Helper()
-	leave := &kmsg.LeaveGroupRequest{Version: 3, Group: "big"}
-	for _, id := range g.ids {
-		leave.Members = append(leave.Members, kmsg.LeaveGroupRequestMember{MemberID: id})
-	}
-	g.conns[0].Request(t, leave)
-}
-
-func OKResult(base segment.Offset) replication.Result { return replication.Result{Base: base} }
 
 // ProduceRequest writes one batch with acks=-1.
 func ProduceRequest(topic string, number int32, frames ...[]byte) *kmsg.ProduceRequest {
@@ -223,6 +147,7 @@ func ProduceRequest(topic string, number int32, frames ...[]byte) *kmsg.ProduceR
 	return req
 }
 
+// Text returns the string, or "" for nil.
 func Text(s *string) string {
 	if s == nil {
 		return ""
@@ -230,6 +155,7 @@ func Text(s *string) string {
 	return *s
 }
 
+// FetchAll asks for all partitions of a topic, by name.
 func FetchAll(topic string, partitions int32) *kmsg.FetchRequest {
 	var all []int32
 	for p := range partitions {

@@ -9,12 +9,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Must reports whether there was no error; one that does not pass fails the test.
-func Must(t testing.TB, err error) bool {
+// Must fails the test if there is an error.
+func Must(t testing.TB, err error) {
 	t.Helper()
-	if err != nil && !errors.Is(err, kerr.NotLeaderForPartition) && !errors.Is(err, kerr.LeaderNotAvailable) &&
-		!errors.Is(err, kerr.OffsetNotAvailable) {
+	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Succeeded reports whether there was no error. An error that is not that of an election in progress
+// fails the test.
+func Succeeded(t testing.TB, err error) bool {
+	t.Helper()
+	if !errors.Is(err, kerr.NotLeaderForPartition) && !errors.Is(err, kerr.LeaderNotAvailable) && !errors.Is(err, kerr.OffsetNotAvailable) {
+		Must(t, err)
 	}
 	return err == nil
 }

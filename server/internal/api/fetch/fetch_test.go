@@ -23,7 +23,7 @@ import (
 
 // Every version must decode with the generated decoder to what was meant:
 // records from memory, records from a file, an error with a leader, nothing.
-func TestFetchAnswersDecodeInEveryVersion(t *testing.T) {
+func TestFetchResponsesDecodeInEveryVersion(t *testing.T) {
 	n := newTestNode(t, 3, map[string]string{"millrace.fetch.inflate": "never"})
 	here := n.Topic(t, "here", 3, nil)
 	away := n.Topic(t, "away", 1, nil, 2, 1)
@@ -66,8 +66,8 @@ func TestFetchAnswersDecodeInEveryVersion(t *testing.T) {
 	}
 }
 
-// What a consumer is told where it can get nothing.
-func TestFetchRefusals(t *testing.T) {
+// What a consumer gets where it can get nothing.
+func TestFetchErrors(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	topic := n.Topic(t, "t", 1, nil)
 	p := n.Cluster.Replica("t", 0)
@@ -289,7 +289,7 @@ func TestFetchPortion(t *testing.T) {
 	}
 }
 
-// TestStoppingBrokerHoldsFetches until it has handed over what it led: clients whose partitions
+// TestStoppingBrokerHoldsFetches until it has transferred what it led: clients whose partitions
 // stay would ask again at once, all the time.
 func TestStoppingBrokerHoldsFetches(t *testing.T) {
 	const patience = 300 * time.Millisecond
@@ -315,8 +315,8 @@ func TestStoppingBrokerHoldsFetches(t *testing.T) {
 	}
 }
 
-// TestStoppingBrokerSendsAConsumerOnOnce: for all its partitions, unless one of them stays.
-func TestStoppingBrokerSendsAConsumerOnOnce(t *testing.T) {
+// TestStoppingBrokerRedirectsAConsumerOnce: for all its partitions, unless one of them stays.
+func TestStoppingBrokerRedirectsAConsumerOnce(t *testing.T) {
 	for goes, want := range map[time.Duration]time.Duration{4*transferPoll + 1: 5 * transferPoll, time.Minute: transferWait} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newQuietNode(t)
@@ -341,7 +341,7 @@ func TestStoppingBrokerSendsAConsumerOnOnce(t *testing.T) {
 	}
 }
 
-// A fetch that wants no bytes at least is answered at once.
+// A fetch that wants no bytes at least is served at once.
 func TestFetchOfNoMinimumDoesNotWait(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, nil)

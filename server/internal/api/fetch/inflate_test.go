@@ -157,7 +157,7 @@ func TestPlainRecordsStayInTheirFile(t *testing.T) {
 	}
 }
 
-// Plain and compressed batches of one answer keep their order.
+// Plain and compressed batches of one response keep their order.
 func TestMixedBatchesAreInflatedInOrder(t *testing.T) {
 	for _, file := range []bool{false, true} {
 		n := newTestNode(t, 1, nil)
@@ -189,7 +189,7 @@ func TestMixedBatchesAreInflatedInOrder(t *testing.T) {
 }
 
 // Inflating makes a new CRC: what went bad in its file after the log's check must not get one.
-func TestDamageIsNotInflated(t *testing.T) {
+func TestCorruptBatchIsNotInflated(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, nil)
 	value := append(apitest.Noise(1000), make([]byte, 1000)...)

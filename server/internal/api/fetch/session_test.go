@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// An incremental fetch of a thousand idle partitions is under 200 bytes, request and answer
+// An incremental fetch of a thousand idle partitions is under 200 bytes, request and response
 // together, and still notices a record in any of them.
 func TestIdleSessionIsSmall(t *testing.T) {
 	n := newTestNode(t, 1, nil)
@@ -69,8 +69,8 @@ func TestSessionsWithoutRoom(t *testing.T) {
 	}
 }
 
-// A tiny request brings an answer as large as its session: those that nobody reads are bounded.
-func TestUnreadAnswersOfOneSession(t *testing.T) {
+// A tiny request brings a response as large as its session: unread ones are bounded.
+func TestUnreadResponsesOfOneSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 10
 		n, req := newPipedNode(t, 1024, nil), apitest.FetchAll("nope", partitions)
@@ -104,7 +104,7 @@ func TestUnreadAnswersOfOneSession(t *testing.T) {
 }
 
 // Partitions that are forgotten count for nothing, so every session could keep room for all there may be.
-func TestSessionsLetGoOfForgottenPartitions(t *testing.T) {
+func TestSessionsReleaseForgottenPartitions(t *testing.T) {
 	const sessions, partitions = 10, 50_000
 	heap := func() int64 {
 		var stats runtime.MemStats

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-func TestWhoLingers(t *testing.T) {
+func TestWhichProducersLinger(t *testing.T) {
 	const ms = time.Millisecond
 	for _, row := range []struct {
 		name              string

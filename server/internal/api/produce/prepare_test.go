@@ -127,10 +127,10 @@ func TestLogAppendTime(t *testing.T) {
 	}
 }
 
-// TestSmallBatchLetsGoOfItsRequest (docs/internals/raft.md#adapters): the log keeps recent batches
+// TestSmallBatchDoesNotRetainItsRequest (docs/internals/raft.md#adapters): the log keeps recent batches
 // in memory, and counts their own bytes. One that is a small part of its request must not keep all
 // of it.
-func TestSmallBatchLetsGoOfItsRequest(t *testing.T) {
+func TestSmallBatchDoesNotRetainItsRequest(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, map[string]string{"millrace.compression": "none"})
 	for name, row := range map[string]struct {

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// The groups' positions are written by their coordinators alone.
+// The groups' committed offsets are written by their coordinators alone.
 func TestClientsDoNotWriteToInternalTopics(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, apitest.OffsetsTopic, 1, nil)
@@ -35,7 +35,7 @@ func idempotentBatch(id int64, sequence int32) []byte {
 		segment.BuildOptions{Producer: &segment.Producer{ID: id, Epoch: 0, Sequence: sequence}})
 }
 
-// proposalOutcomes is what a client is told about each end of a proposal. K1: a
+// proposalOutcomes is what a client gets for each end of a proposal. K1: a
 // definite code only where the record will never be read.
 func TestProduceOutcomes(t *testing.T) {
 	void := func(code segment.VoidCode) error {
@@ -81,7 +81,7 @@ func TestProduceOutcomes(t *testing.T) {
 }
 
 // What is wrong with a request or its target, before anything is proposed.
-func TestProduceRefusals(t *testing.T) {
+func TestProduceRejections(t *testing.T) {
 	n := newTestNode(t, 3, map[string]string{"message.max.bytes": "2000"})
 	n.Topic(t, "t", 1, nil)
 	n.Topic(t, "elsewhere", 1, nil, 2, 3)
@@ -141,7 +141,7 @@ func TestProduceRefusals(t *testing.T) {
 	}
 }
 
-// A refusal for want of leadership names the leader and its address (KIP-951).
+// A rejection for want of leadership names the leader and its address (KIP-951).
 func TestProduceNamesTheLeader(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	n.Topic(t, "t", 1, nil, 2, 1)
@@ -170,7 +170,7 @@ func TestManyBatchesForOnePartition(t *testing.T) {
 	}
 }
 
-// The client's time-out ends the wait, not the write: the outcome is unknown.
+// The client's timeout ends the wait, not the write: the outcome is unknown.
 func TestProduceTimesOut(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
@@ -221,7 +221,7 @@ func TestOrderOfAConnectionIsKept(t *testing.T) {
 	}
 }
 
-// Many partitions in one request are prepared side by side, and each is answered
+// Many partitions in one request are prepared in parallel, and each is served
 // in its place.
 func TestManyPartitionsInOneRequest(t *testing.T) {
 	n := newTestNode(t, 1, nil)

@@ -90,7 +90,7 @@ func TestBatchesThatGrowStayInTheBudget(t *testing.T) {
 }
 
 // A proposal keeps its batch, and one request may name thousands of partitions.
-func TestPostponedBatchIsLetGoWithItsMemory(t *testing.T) {
+func TestPostponedBatchIsReleasedWithItsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, partition := newRecodingNode(t)
 		if !n.Memory.Recompression().TryReserve(growthBudget / 4 * 3) { // leaves none to spare
@@ -104,7 +104,7 @@ func TestPostponedBatchIsLetGoWithItsMemory(t *testing.T) {
 		})
 		w := n.Dial()
 		defer w.Close()
-		w.Send(t, packedRequest(t, 0)) // its answer is not read, so that the next request stays
+		w.Send(t, packedRequest(t, 0)) // its response is not read, so that the next request stays
 		w.Send(t, packedRequest(t, 1))
 		<-proposed
 		second := <-proposed
@@ -136,7 +136,7 @@ func TestPostponedBatchesTimeOut(t *testing.T) {
 	})
 }
 
-func TestPostponedBatchThatNobodyWaitsForGivesUp(t *testing.T) {
+func TestPostponedBatchWithAcksZeroTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, partition := newRecodingNode(t)
 		if !n.Memory.Recompression().TryReserve(growthBudget / 4 * 3) { // leaves none to spare

@@ -13,9 +13,9 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// A gap in a producer's sequence that this broker's own refusal made must not
+// A gap in a producer's sequence that this broker's own rejection made must not
 // look like a loss of data.
-func TestSequenceGapAfterRefusal(t *testing.T) {
+func TestSequenceGapAfterRejection(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
 	p := n.Cluster.Replica("t", 0)
@@ -24,7 +24,7 @@ func TestSequenceGapAfterRefusal(t *testing.T) {
 		return true
 	}
 	p.Decide(gap)
-	for range 2 { // being told so once is no refusal that could explain the next
+	for range 2 { // being told so once is no rejection that could explain the next
 		if got := n.ProduceOne(t, apitest.ProduceRequest("t", 0, idempotentBatch(7, 5))); got.ErrorCode != kerr.OutOfOrderSequenceNumber.Code {
 			t.Fatalf("a gap of the client's own: code %d", got.ErrorCode)
 		}
@@ -43,10 +43,10 @@ func TestSequenceGapAfterRefusal(t *testing.T) {
 	}
 }
 
-// The next request queues its batches before the answer to the one before is
-// made: the partition must know by then what was refused, because a log that knows
+// The next request queues its batches before the response to the one before is
+// made: the partition must know by then what was rejected, because a log that knows
 // nothing of a producer takes any batch for its first.
-func TestPartitionHearsOfRefusals(t *testing.T) {
+func TestProposalsCarryEarlierRejections(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
 	p := n.Cluster.Replica("t", 0)
@@ -89,8 +89,8 @@ func TestPartitionHearsOfRefusals(t *testing.T) {
 	}
 }
 
-// Two requests in one write: the second is under way before the first is answered.
-func TestRefusalIsKnownBeforeTheNextRequestQueues(t *testing.T) {
+// Two requests in one write: the second is in flight before the first is served.
+func TestRejectionIsKnownBeforeTheNextRequestQueues(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)
 	p := n.Cluster.Replica("t", 0)
@@ -114,7 +114,7 @@ func TestRefusalIsKnownBeforeTheNextRequestQueues(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreForgottenAndBounded(t *testing.T) {
+func TestRejectionsExpireAndAreBounded(t *testing.T) {
 	now := time.Unix(1000, 0)
 	r := newRejections(func() time.Time { return now })
 	key := func(i int) rejectionKey { return rejectionKey{producer: int64(i)} }

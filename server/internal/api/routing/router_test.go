@@ -18,9 +18,9 @@ type countedCluster struct {
 	asked atomic.Int64
 }
 
-// TestManySeatsAreAwaitedAtOnce: many vacant partitions hold an answer up for as long as one,
+// TestManyLeadersAreAwaitedAtOnce: many leaderless partitions hold a response up for as long as one,
 // and who waits for them does not look at all of them whenever one gets its leader.
-func TestManySeatsAreAwaitedAtOnce(t *testing.T) {
+func TestManyLeadersAreAwaitedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 300
 		counted := &countedCluster{Cluster: apitest.NewCluster(t, 3)}
@@ -50,4 +50,9 @@ func TestManySeatsAreAwaitedAtOnce(t *testing.T) {
 			t.Errorf("looked at %d seats, more than %d", asked, most)
 		}
 	})
+}
+
+func (c *countedCluster) Leader(topic segment.TopicID, number int32) (replication.LeaderInfo, bool) {
+	c.asked.Add(1)
+	return c.Cluster.Leader(topic, number)
 }

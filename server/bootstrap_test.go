@@ -64,12 +64,12 @@ func (f *founder) open(t *testing.T) *Broker {
 
 // A cluster that is being founded has one broker for a moment. Nothing may be
 // decided by that number: no broker is ready, and requests that create topics wait until all three
-// founders have joined. One whose time-out ends before gets a retriable error.
-func TestNothingIsCreatedWhileTheClusterIsFounded(t *testing.T) {
+// founders have joined. One whose timeout ends before gets a retriable error.
+func TestNothingIsCreatedDuringBootstrap(t *testing.T) {
 	nodes := founders(t)
 	join := make(chan struct{})
 	nodes[2].config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-		select { // it answers the others, and asks nobody
+		select { // it responds to the others, and dials none
 		case <-join:
 		case <-ctx.Done():
 			return nil, ctx.Err()

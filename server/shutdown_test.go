@@ -13,9 +13,9 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// TestStoppingBrokerSendsClientsOn: who writes to a broker while that stops is told, again
+// TestStoppingBrokerRedirectsClients: a producer on a stopping broker is told, again
 // and again, who leads now, and does not find its connection closed instead.
-func TestStoppingBrokerSendsClientsOn(t *testing.T) {
+func TestStoppingBrokerRedirectsClients(t *testing.T) {
 	configs, brokers, addrs := openThree(t)
 	createTopic1(t, apitest.NewClient(t, addrs), "events", 1, 3)
 	topic, _ := brokers[0].host.Meta().View().TopicNamed("events")
