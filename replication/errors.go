@@ -3,11 +3,14 @@ package replication
 import (
 	"github.com/millrace/millrace/replication/internal/balancer"
 	"github.com/millrace/millrace/replication/internal/datadir"
-	"github.com/millrace/millrace/replication/internal/host"
+	"github.com/millrace/millrace/replication/internal/manager"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/offline"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/recovery"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicaset"
+	"github.com/millrace/millrace/replication/internal/replicastore"
 )
 
 // Errors of a proposal. What a client may do next depends only on which one it is.
@@ -43,20 +46,20 @@ var (
 
 // Errors that keep a replica out of its group.
 var (
-	ErrLostReplica    = host.ErrLostReplica    // its directory or vote record is missing
-	ErrVotesInDoubt   = host.ErrVotesInDoubt   // its last vote may be lost
-	ErrReplacedDisk   = host.ErrReplacedDisk   // the disk is an old copy
-	ErrBeingRecovered = host.ErrBeingRecovered // a forced recovery has stopped it
+	ErrLostReplica    = replicaset.ErrLostReplica    // its directory or vote record is missing
+	ErrVotesInDoubt   = replicastore.ErrVotesInDoubt // its last vote may be lost
+	ErrReplacedDisk   = manager.ErrReplacedDisk      // the disk is an old copy
+	ErrBeingRecovered = recovery.ErrBeingRecovered   // a forced recovery has stopped it
 )
 
 // Errors of the forced recovery of a partition.
 var (
-	ErrHasLeader     = host.ErrHasLeader     // no recovery is needed
-	ErrMayRun        = host.ErrMayRun        // replicas that were not given up may still run
-	ErrNotGone       = host.ErrNotGone       // a broker that was given up responds
-	ErrNoSurvivor    = host.ErrNoSurvivor    // no replica has a usable log
-	ErrRecoveryWaits = host.ErrRecoveryWaits // the recovery has begun but not ended
-	ErrNoMetadata    = host.ErrNoMetadata    // the metadata group has no quorum
+	ErrHasLeader     = recovery.ErrHasLeader     // no recovery is needed
+	ErrMayRun        = recovery.ErrMayRun        // replicas that were not given up may still run
+	ErrNotGone       = recovery.ErrNotGone       // a broker that was given up responds
+	ErrNoSurvivor    = recovery.ErrNoSurvivor    // no replica has a usable log
+	ErrRecoveryWaits = recovery.ErrRecoveryWaits // the recovery has begun but not ended
+	ErrNoMetadata    = recovery.ErrNoMetadata    // the metadata group has no quorum
 )
 
 // Errors of the tools for stopped brokers. Nothing was changed.

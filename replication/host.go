@@ -110,7 +110,7 @@ func (h *Host) Shutdown(ctx context.Context) error { return h.inner.Shutdown(ctx
 
 // Survivors asks the brokers of a partition what is left of its replicas.
 func (h *Host) Survivors(ctx context.Context, topic segment.TopicID, partition int32) (*Survivors, error) {
-	return h.inner.Survivors(ctx, topic, partition)
+	return h.inner.RecoveryCandidates(ctx, topic, partition)
 }
 
 // TornTails counts the logs whose incomplete last write was truncated when they were opened.

@@ -6,6 +6,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/recovery"
 	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -38,12 +39,12 @@ type Healing = repair.Stats
 type Unhealed = repair.Unrepaired
 
 // Survivors are the candidates for a forced recovery of a partition.
-type Survivors = host.Survivors
+type Survivors = recovery.Candidates
 
 // ReplicaState is what is left of one replica.
-type ReplicaState = host.ReplicaState
+type ReplicaState = recovery.ReplicaState
 
 // CanGoOn returns an error unless a partition can be recovered from the replica on a node.
 func CanGoOn(replicas []ReplicaState, from metadata.NodeID) error {
-	return host.CanGoOn(replicas, from)
+	return recovery.CanRecover(replicas, from)
 }

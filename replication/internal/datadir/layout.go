@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/log"
@@ -101,3 +102,20 @@ func (a Assignment) Name() string { return fmt.Sprintf("%s/%d", a.Topic.Name, a.
 // for an older topic of the same name, so that clients that know no topic ids do not take the
 // new leader for a stale one. A replica that has run has heard of a later one.
 func (a Assignment) FirstTerm() uint64 { return max(1, a.Topic.StartTerm) }
+
+// AssignmentOf returns the replica of a group that the view gives a node.
+func AssignmentOf(view *metadata.View, node metadata.NodeID, group transport.GroupID) (Assignment, bool) {
+	topic, ok := view.Topic(group.Topic)
+	if !ok || group.Partition < 0 || int(group.Partition) >= len(topic.Partitions) {
+		return Assignment{}, false
+	}
+	replica, ok := topic.Partitions[group.Partition].On(node)
+	return Assignment{Topic: topic, Partition: group.Partition, Replica: replica}, ok
+}
+
+// IsAssigned reports whether the view lists any replica of a group on a node, even a leaving one.
+func IsAssigned(view *metadata.View, node metadata.NodeID, group transport.GroupID) bool {
+	topic, ok := view.Topic(group.Topic)
+	return ok && int(group.Partition) < len(topic.Partitions) &&
+		slices.ContainsFunc(topic.Partitions[group.Partition].Members(), func(r metadata.Replica) bool { return r.Node == node })
+}

@@ -7,8 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/additions"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -76,7 +78,7 @@ func TestAddedReplicaIsMadeOnce(t *testing.T) {
 		n.stop()
 		testutil.Must(t, n.fs.RemoveAll(folder), n.fs.Remove("/data/votes.log"))
 		n.start()
-		testutil.Eventually(t, "the replica to be missed", func() bool { return errors.Is(n.host.ReplicaFailed(topic.ID, 1), ErrLostReplica) })
+		testutil.Eventually(t, "the replica to be missed", func() bool { return errors.Is(n.host.ReplicaFailed(topic.ID, 1), replicaset.ErrLostReplica) })
 	})
 }
 
@@ -101,7 +103,10 @@ func TestAddedPartitionsWaitForLeaders(t *testing.T) {
 		c.announces(topic, 3)
 		late.stop()
 		c.addOn(topic, late.id)
-		c.running().host.announceAdded(topic.ID, announcePatience)
+		for _, n := range c.nodes[:2] { // one of them leads the metadata group
+			h := n.host
+			h.start(additions.New(additions.Config{Node: n.id, Metadata: h.meta, Leaders: h.leaders, Logger: h.logger, MaxWait: time.Second}).Run)
+		}
 		c.announces(topic, 4)
 	})
 }

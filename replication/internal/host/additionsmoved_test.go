@@ -8,6 +8,8 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/balancer"
 	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/membership"
+	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -97,7 +99,7 @@ func TestAddedPartitionsAreRebalanced(t *testing.T) {
 		testutil.Eventually(t, "the new broker to have its share", func() bool {
 			view := c.running().host.Meta().View()
 			b, ok := view.Broker(2)
-			return ok && b.Filled && view.ReplicaCounts()[2] == 2 && len(unsettled(view)) == 0
+			return ok && b.Filled && view.ReplicaCounts()[2] == 2 && countUnsettled(view) == 0
 		})
 		for i, p := range c.latest(topic).Partitions {
 			c.produce(topic, int32(i), 1)
@@ -115,8 +117,26 @@ func TestViewFromBeforeAnAddition(t *testing.T) {
 		before := h.Meta().View()
 		c.addOn(topic, 1)
 		c.produce(topic, 1, 0)
-		if len(h.strayed(before)) > 0 {
-			t.Error("a partition has strayed from a view that does not know it")
-		}
+		h.start(membership.New(membership.Config{
+			Replicas: h.replicas, Metadata: staleMetadata{h.meta, before}, Logger: h.logger,
+			Leaders: publishSpy{h.leaders, func() { t.Error("a partition has drifted from a view that does not know it") }},
+		}).Run)
+		time.Sleep(2 * membership.DriftInterval) // virtual
 	})
 }
+
+// staleMetadata is a metadata group whose view never changes.
+type staleMetadata struct {
+	membership.Metadata
+	view *metadata.View
+}
+
+func (m staleMetadata) View() *metadata.View { return m.view }
+
+// publishSpy sees each partition for which a membership.Controller considers a step.
+type publishSpy struct {
+	membership.Leaders
+	published func()
+}
+
+func (s publishSpy) Publish(*replica.Replica) { s.published() }

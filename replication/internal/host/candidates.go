@@ -10,7 +10,7 @@ import (
 func (h *Host) candidates(group *transport.GroupID) []failover.Candidate {
 	switch {
 	case group == nil:
-		replicas := h.All()
+		replicas := h.replicas.All()
 		all := make([]failover.Candidate, 0, len(replicas)+1)
 		for _, p := range replicas {
 			all = append(all, p)
@@ -19,7 +19,7 @@ func (h *Host) candidates(group *transport.GroupID) []failover.Candidate {
 	case *group == transport.GroupID{}:
 		return []failover.Candidate{h.meta}
 	}
-	if p, ok := h.Get(*group); ok {
+	if p, ok := h.replicas.Get(*group); ok {
 		return []failover.Candidate{p}
 	}
 	return nil

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"strconv"
+
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -14,14 +16,11 @@ func (h *Host) policy(view *metadata.View, topic *metadata.Topic) replica.Policy
 	return h.config.Policy(view, topic)
 }
 
-// configureLogs brings the topics' configuration to the running logs. It belongs to
-// the reconciler's goroutine.
-func (h *Host) configureLogs(view *metadata.View, topics []*metadata.Topic) {
-	policies := map[*metadata.Topic]replica.Policy{}
-	for p, topic := range h.runningOf(topics) {
-		if _, known := policies[topic]; !known {
-			policies[topic] = h.policy(view, topic)
-		}
-		p.SetPolicy(policies[topic])
+// segmentBytes is the topic's segment.bytes, Kafka's default if unset.
+func segmentBytes(topic *metadata.Topic) int64 {
+	n, err := strconv.ParseInt(topic.Configs["segment.bytes"], 10, 64)
+	if err != nil || n <= 0 {
+		return 1 << 30
 	}
+	return n
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/offline"
 	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/internal/replica"
-	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/votes"
@@ -21,14 +20,14 @@ import (
 func (h *Host) newControllers() {
 	c, id := &h.config, h.node.ID()
 	moves := balancer.Config{
-		Node: id, Replicas: h, Leaders: h.leaders, Peers: h.mux, Metadata: h.meta, Low: h.space.Low,
+		Node: id, Replicas: h.replicas, Leaders: h.leaders, Peers: h.mux, Metadata: h.meta, Low: h.space.Low,
 		Logger: h.logger, Closed: h.context.Done(),
 	}
 	h.mover = balancer.NewMover(moves)
 	h.repair = repair.New(repair.Config{
-		Node: h.node, Votes: h.votes, Replicas: h, Manager: repairManager{h}, Peers: h.mux, Throttle: h.copying,
+		Node: h.node, Votes: h.votes, Replicas: h.replicas, Manager: repairManager{h.replicas, h.store, h.replacer}, Peers: h.mux, Throttle: h.copying,
 		Scrub: c.Scrub, View: h.meta.View, Leader: h.leaderOf, Transfer: h.mover.Transfer,
-		AuditOwnFiles: h.auditOwnFiles, Opened: h.settled, Logger: h.logger, Fatal: h.fatal, Failed: h.unsound.Load,
+		AuditOwnFiles: h.auditOwnFiles, Opened: h.reconciler.Loaded(), Logger: h.logger, Fatal: h.fatal, Failed: h.unsound.Load,
 	})
 	h.preferred = balancer.NewPreferredLeaders(moves, c.Balance, h.mover, h.repair.CorruptOn)
 	h.drainer = balancer.NewDrainer(moves, h.mover)
@@ -36,18 +35,18 @@ func (h *Host) newControllers() {
 
 	policies := cleanup.NewPolicies(h.meta, h.policy, h.logger)
 	h.retention = cleanup.NewRetention(cleanup.RetentionConfig{
-		Replicas: h, Policies: policies, Node: h.node, Space: h.space, Interval: c.RetentionInterval,
+		Replicas: h.replicas, Policies: policies, Node: h.node, Space: h.space, Interval: c.RetentionInterval,
 		Logger: h.logger, Fatal: h.fatal,
 	})
 	h.cleaner = cleanup.NewCleaner(cleanup.CleanerConfig{
-		Replicas: h, Policies: policies, Node: h.node, Settings: c.Cleaner, Logger: h.logger, Fatal: h.fatal,
+		Replicas: h.replicas, Policies: policies, Node: h.node, Settings: c.Cleaner, Logger: h.logger, Fatal: h.fatal,
 	})
 	h.spaceMonitor = cleanup.NewSpaceMonitor(cleanup.SpaceConfig{
-		Replicas: h, Space: h.space, Retention: h.retention, DataDir: c.DataDir, Leader: h.leaderOf,
+		Replicas: h.replicas, Space: h.space, Retention: h.retention, DataDir: c.DataDir, Leader: h.leaderOf,
 		Announce: h.leaders.TellPeers, SendLevel: h.leaders.TellSpaceLevel, OnLow: h.drainer.Wake,
-		OnRoom: func() { syncutil.Signal(h.poke) }, Logger: h.logger,
+		OnRoom: h.reconciler.Wake, Logger: h.logger,
 	})
-	h.backlogs = backlog.New(backlog.Config{Node: id, Replicas: h, Peers: h.mux, Leader: h.leaderOf, Logger: h.logger})
+	h.backlogs = backlog.New(backlog.Config{Node: id, Replicas: h.replicas, Peers: h.mux, Leader: h.leaderOf, Logger: h.logger})
 
 	h.mux.Handle(transport.MethodMoveLeader, h.mover.Handle)
 	h.mux.Handle(transport.MethodLogSize, h.rebalancer.HandleLogSize)

@@ -75,7 +75,7 @@ func (n *hostNode) hasWritten(topic *metadata.Topic) {
 func TestCrashInTopicDelete(t *testing.T) {
 	var topic, other *metadata.Topic
 	confirmed := func(n *hostNode) {
-		testutil.Eventually(n.cluster.T, "the end of the deletion", func() bool { return !deleted(n.host.meta.View(), topic.ID) })
+		testutil.Eventually(n.cluster.T, "the end of the deletion", func() bool { return !isBeingDeleted(n.host.meta.View(), topic.ID) })
 	}
 	wrecks := wrecksOf(t, "topic delete", func(n *hostNode) func() {
 		topic, other = n.written("events", 2), n.written("other", 1)
@@ -122,7 +122,7 @@ func TestCrashInReplicaRemoval(t *testing.T) {
 	for _, w := range wrecksOf(t, "folders", func(n *hostNode) func() {
 		topic := n.written("events", 1)
 		folder = n.folder(topic, 0)
-		return func() { testutil.Must(t, n.host.removeFolder(datadir.Assignment{Topic: topic})) }
+		return func() { testutil.Must(t, n.host.store.Remove(datadir.Assignment{Topic: topic})) }
 	}) {
 		if w.Done && testutil.IsOnDisk(w.Disk, folder) {
 			t.Errorf("%s: it is back", w.Where)
@@ -133,7 +133,7 @@ func TestCrashInReplicaRemoval(t *testing.T) {
 // TestCrashInSettingAside: a folder is in its place or in the quarantine, and in the end only there.
 func TestCrashInSettingAside(t *testing.T) {
 	for folder, move := range map[string]func(*Host) error{
-		"/data/topics/events/stray": func(h *Host) error { return h.quarantine("events", "stray", "") },
+		"/data/topics/events/stray": func(h *Host) error { return h.store.Quarantine("events", "stray", "") },
 		"/data/metadata":            func(h *Host) error { return h.meta.SetAside() },
 	} {
 		wrecks := wrecksOf(t, "folders", func(n *hostNode) func() {

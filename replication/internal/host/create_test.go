@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
@@ -28,7 +29,7 @@ func TestFirstReplicaIsMadeDuringAMove(t *testing.T) {
 		c.nodes[1].stop()
 		late.start()
 		late.hasReplica(topic, 0)
-		time.Sleep(strayInterval) // virtual: time to elect itself
+		time.Sleep(membership.DriftInterval) // virtual: time to elect itself
 		c.nodes[0].start()
 		c.nodes[1].start()
 		c.ready()

@@ -150,6 +150,6 @@ func (n *hostNode) touchEveryFile(topic *metadata.Topic, acknowledged map[segmen
 	change(other)
 	until("a new replica", func(ctx context.Context) bool { _, led := h.Leader(other.ID, 0); return led })
 	change(&metadata.DeleteTopic{ID: other.ID})
-	until("its removal", func(context.Context) bool { return !deleted(h.meta.View(), other.ID) })
+	until("its removal", func(context.Context) bool { return !isBeingDeleted(h.meta.View(), other.ID) })
 	synctest.Wait()
 }

@@ -42,7 +42,7 @@ func forgottenLog(t *testing.T) (n *hostNode, topic *metadata.Topic) {
 func (n *hostNode) startsWithout(topic *metadata.Topic) {
 	n.cluster.Helper()
 	n.start()
-	testutil.Eventually(n.cluster.T, "the replica to be looked at", func() bool { return n.host.has(datadir.Assignment{Topic: topic}.Group()) })
+	testutil.Eventually(n.cluster.T, "the replica to be looked at", func() bool { return n.host.replicas.Has(datadir.Assignment{Topic: topic}.Group()) })
 	if p, runs := n.host.Partition(topic.ID, 0); runs {
 		n.cluster.Fatalf("the replica runs without its votes, with %d records", p.Log().NextOffset())
 	}

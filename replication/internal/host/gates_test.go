@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/manager"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -27,7 +28,7 @@ func (n *hostNode) reconciled() {
 	n.cluster.Helper()
 	for range 3 {
 		select {
-		case n.host.poke <- struct{}{}:
+		case manager.Inspect(n.host.reconciler).Wake() <- struct{}{}:
 		case <-time.After(testutil.Timeout):
 			n.cluster.Fatal("the node does not look at its replicas")
 		}
@@ -113,7 +114,7 @@ func TestDiskThatBecomesAnotherEndsTheBroker(t *testing.T) {
 		c.produce(c.create("orders", 1), 0, 1)
 		testutil.Must(t, n.host.node.Reincarnate())
 		n.reconciled()
-		if !n.logs.Has("storage failed") || !n.logs.Has(ErrReplacedDisk.Error()) {
+		if !n.logs.Has("storage failed") || !n.logs.Has(manager.ErrReplacedDisk.Error()) {
 			t.Error("the replicas of a disk that is another one now go on")
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/manager"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -69,7 +70,7 @@ func TestCopyThatCanAskNobody(t *testing.T) {
 			c.nodes = all
 		}
 		alone()
-		testutil.Eventually(t, "the broker to stop", func() bool { return first.logs.Has(ErrReplacedDisk.Error()) })
+		testutil.Eventually(t, "the broker to stop", func() bool { return first.logs.Has(manager.ErrReplacedDisk.Error()) })
 		first.stop()
 		alone()
 		c.ready()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/additions"
 	"github.com/millrace/millrace/replication/internal/backlog"
 	"github.com/millrace/millrace/replication/internal/balancer"
 	"github.com/millrace/millrace/replication/internal/cleanup"
@@ -23,15 +24,19 @@ import (
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/failover"
 	"github.com/millrace/millrace/replication/internal/leaders"
+	"github.com/millrace/millrace/replication/internal/manager"
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/recovery"
 	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicaset"
+	"github.com/millrace/millrace/replication/internal/replicastore"
 	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/votes"
-	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -143,7 +148,6 @@ type Host struct {
 	cleaner      *cleanup.Cleaner
 	spaceMonitor *cleanup.SpaceMonitor
 	backlogs     *backlog.Service
-	torn         atomic.Int64 // see TornTails
 
 	leaders *leaders.Tracker
 	space   *diskspace.Tracker
@@ -152,33 +156,23 @@ type Host struct {
 
 	checkpointer *log.Checkpointer
 
-	mu         sync.RWMutex
-	partitions map[transport.GroupID]*replica.Replica
-	failed     map[transport.GroupID]failure // out of its group
-	left       map[transport.GroupID]leftReplica
-	gone       []*replica.Replica          // without their folders; the reconciler stops them
-	unmade     map[transport.GroupID]error // could not be made yet
-	aside      map[string][]string         // folders in the quarantine that nobody was told of, by reason
+	replicas   *replicaset.Set
+	store      *replicastore.Store
+	startup    manager.StartupBarrier
+	reconciler *manager.Reconciler
+	replacer   *manager.Replacer
+	membership *membership.Controller
+	additions  *additions.Announcer
+	states     *recovery.StateService
+	recovery   *recovery.Coordinator
 
-	speaking metadata.Incarnation // of the running replicas; the reconciler's alone
-	// followed is the view that everything here was last made to match, nil if something has
-	// to be looked at again; the reconciler's alone
-	followed *metadata.View
-	// stoppedFor are the recoveries that have heard of the replica here; the reconciler's alone
-	stoppedFor map[transport.GroupID]uint64
-	heirless   atomic.Bool // the reconciler waits for a leader, see recover.go
-	caughtUp   atomic.Bool
-	settled    chan struct{} // closed when unknown folders were set aside once
-	poke       chan struct{} // asks the reconciler to look again
-	look       chan struct{} // asks lostLoop for a look at all folders
-	lost       chan struct{} // tells lostLoop that a replica is out of its group
-	context    context.Context
-	cancel     context.CancelFunc
-	stop       chan struct{}
-	workers    sync.WaitGroup
-	unsound    atomic.Bool // fatal was called
-	fatalOnce  sync.Once
-	closeOnce  sync.Once
+	context   context.Context
+	cancel    context.CancelFunc
+	stop      chan struct{}
+	workers   sync.WaitGroup
+	unsound   atomic.Bool // fatal was called
+	fatalOnce sync.Once
+	closeOnce sync.Once
 }
 
 // Open starts a node. It returns once the data folder is locked and read and the
@@ -189,18 +183,9 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	}
 	h := &Host{
 		config: config, logger: config.Logger,
-		partitions: map[transport.GroupID]*replica.Replica{},
-		failed:     map[transport.GroupID]failure{},
-		unmade:     map[transport.GroupID]error{},
-		left:       map[transport.GroupID]leftReplica{},
-		aside:      map[string][]string{},
-		stoppedFor: map[transport.GroupID]uint64{},
-		settled:    make(chan struct{}),
-		poke:       make(chan struct{}, 1),
-		look:       make(chan struct{}, 1),
-		lost:       make(chan struct{}, 1),
-		space:      diskspace.NewTracker(config.FS, config.DataDir, config.Node, config.DiskReserve),
-		stop:       make(chan struct{}),
+		replicas: replicaset.New(),
+		space:    diskspace.NewTracker(config.FS, config.DataDir, config.Node, config.DiskReserve),
+		stop:     make(chan struct{}),
 	}
 	h.context, h.cancel = context.WithCancel(context.Background())
 	if err := h.openParts(ctx); err != nil {
@@ -212,18 +197,13 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	if config.CopyRates != nil {
 		h.workers.Go(h.followCopyRates)
 	}
-	h.workers.Add(2)
-	go h.reconcileLoop()
-	go h.settle()
-	h.workers.Go(func() { h.flusher.Run(h.stop, h.flushFailed) })
-	h.workers.Go(func() { h.checkpointer.Run(h.stop, h.flushFailed) })
+	h.start(h.reconciler.Run, h.replacer.Run, h.membership.Run, h.additions.Run)
+	h.workers.Go(func() { h.flusher.Run(h.stop, h.replacer.SyncFailed) })
+	h.workers.Go(func() { h.checkpointer.Run(h.stop, h.replacer.SyncFailed) })
 	h.start(h.repair.Run, h.preferred.Run, h.drainer.Run, h.rebalancer.Run, h.retention.Run, h.cleaner.Run)
 	if config.DiskReserve != 0 {
 		h.start(h.spaceMonitor.Run)
 	}
-	h.workers.Go(h.membershipLoop)
-	h.workers.Go(h.lostLoop)
-	h.workers.Go(h.announceLoop)
 	h.workers.Go(h.restFiles)
 	return h, nil
 }
@@ -250,13 +230,14 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 	if err := h.openNode(); err != nil {
 		return err
 	}
+	topics := replicastore.TopicsDir(c.DataDir)
 	// Its name is durable before a replica is made: node.json, beside it, is replaced before
 	// any start is registered.
-	if err := c.FS.MkdirAll(h.topicsDir()); err != nil {
+	if err := c.FS.MkdirAll(topics); err != nil {
 		return fmt.Errorf("make the topics folder: %w", err)
 	}
-	h.disk = raftutil.NewDiskHealth(h.topicsDir(), h.logger)
-	if h.logs, err = vfs.Schedule(c.FS, h.topicsDir()); err != nil {
+	h.disk = raftutil.NewDiskHealth(topics, h.logger)
+	if h.logs, err = vfs.Schedule(c.FS, topics); err != nil {
 		return fmt.Errorf("open the volume of the topics folder: %w", err)
 	}
 	if h.votes, err = votes.Open(c.FS, filepath.Join(c.DataDir, "votes.log")); err != nil {
@@ -293,7 +274,7 @@ func (h *Host) openParts(ctx context.Context) (err error) {
 		Logger: h.logger, Fatal: h.fatal, MakeRoom: h.space.ReleaseSpare,
 	})
 	if err == nil {
-		h.mux.Handle(transport.MethodReplicaState, h.handleReplicaState)
+		h.newManager()
 		h.newControllers()
 	}
 	return err
@@ -308,9 +289,6 @@ func (h *Host) fatal(err error) {
 	})
 }
 
-// TornTails counts the logs whose unfinished last write was cut when they were opened.
-func (h *Host) TornTails() int64 { return h.torn.Load() }
-
 // Meta is the metadata group.
 func (h *Host) Meta() *metagroup.Group { return h.meta }
 
@@ -323,25 +301,6 @@ func (h *Host) ClusterID() string { return h.node.ClusterID() }
 // Incarnation identifies this node's disk.
 func (h *Host) Incarnation() metadata.Incarnation { return h.node.Incarnation() }
 
-// Partition returns this node's replica.
-func (h *Host) Partition(id segment.TopicID, p int32) (*replica.Replica, bool) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	partition, ok := h.partitions[transport.GroupID{Topic: id, Partition: p}]
-	return partition, ok
-}
-
-// ReplicaFailed says why this node's replica is out of its group, nil if it is not.
-func (h *Host) ReplicaFailed(id segment.TopicID, p int32) error {
-	group := transport.GroupID{Topic: id, Partition: p}
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	if partition, ok := h.partitions[group]; ok {
-		return partition.Failed()
-	}
-	return cmp.Or(h.failed[group].err, h.unmade[group])
-}
-
 // WaitReady returns when the metadata is caught up, all founders of the cluster
 // have joined it, and every local replica is recovered (or is known to be out of
 // its group) and has a known leader. A new node also gives its connections a moment.
@@ -350,7 +309,7 @@ func (h *Host) WaitReady(ctx context.Context) error {
 	defer h.WatchLeaders(changed)()
 	defer h.meta.Watch(changed)()
 	select {
-	case <-h.settled:
+	case <-h.reconciler.Loaded():
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -389,7 +348,7 @@ func (h *Host) trouble() (text string, grace int) {
 	first, count := "", 0
 	for topic, partition := range h.localReplicas() {
 		group := transport.GroupID{Topic: topic.ID, Partition: partition}
-		if h.replicaReady(group) || !h.has(group) { // or it is being recovered, and knows nothing yet
+		if h.replicaReady(group) || !h.replicas.Has(group) { // or it is being recovered, and knows nothing yet
 			continue
 		}
 		if count++; count == 1 {
@@ -432,26 +391,11 @@ func (h *Host) replicaReady(group transport.GroupID) bool {
 	if h.ReplicaFailed(group.Topic, group.Partition) != nil {
 		return true
 	}
-	if !h.has(group) {
+	if !h.replicas.Has(group) {
 		return false
 	}
 	_, known := h.Leader(group.Topic, group.Partition)
 	return known
-}
-
-// settle waits for the metadata leader's commit index of this start, and only
-// then lets delete records act and sets unknown folders aside.
-func (h *Host) settle() {
-	defer h.workers.Done()
-	for h.meta.CaughtUp(h.context) != nil {
-		select {
-		case <-h.stop:
-			return
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-	h.caughtUp.Store(true)
-	syncutil.Signal(h.poke)
 }
 
 // Shutdown moves leadership away (HandOverAll), as far as that works until ctx ends, and
@@ -470,7 +414,7 @@ func (h *Host) close(clean bool) (err error) {
 		close(h.stop)
 		h.workers.Wait()
 		h.space.MakeRoom(0)
-		partitions := h.All()
+		partitions := h.replicas.All()
 		errs := syncutil.Parallel(partitions, func(p *replica.Replica) error { return p.Close() })
 		if clean && len(partitions) > 0 {
 			h.repair.SaveEnds()
@@ -480,23 +424,12 @@ func (h *Host) close(clean bool) (err error) {
 		// would count as stopped cleanly. Nor is it clean where storage failed and the
 		// stop was faster: the next start must not believe what it finds in the page
 		// cache.
-		if clean && err == nil && !h.unsound.Load() && (h.recovered() || h.node.CleanStop()) {
+		if clean && err == nil && !h.unsound.Load() && (h.reconciler.OpenedAll() || h.node.CleanStop()) {
 			err = h.node.MarkClean()
 		}
 		err = errors.Join(err, h.closeNode())
 	})
 	return err
-}
-
-// recovered reports whether this start opened every replica of the node. If it
-// did not, the end of one may be as a crash left it, and no stop is clean.
-func (h *Host) recovered() bool {
-	select {
-	case <-h.settled:
-	default:
-		return false
-	}
-	return len(h.failedReplicas()) == 0
 }
 
 // closeParts closes everything but the identity of the data folder.
@@ -549,7 +482,7 @@ func (h *Host) HungDisks() (hung []raftutil.HungDisk) {
 func (h *Host) DiskSpace() diskspace.Usage { return h.space.Refresh() }
 
 // keepSpare makes the spare file as large as it should be.
-func (h *Host) keepSpare() { h.space.KeepSpare(len(h.All())) }
+func (h *Host) keepSpare() { h.space.KeepSpare(h.replicas.Len()) }
 
 // openNode locks the data directory.
 func (h *Host) openNode() error {

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicastore"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/metamodel"
@@ -381,7 +382,7 @@ func TestHalfMadeReplicaIsMadeAnew(t *testing.T) {
 // TestCrashWhileManyAreMade: replicas of a topic become durable together, so a crash
 // before that leaves anything of any of them.
 func TestCrashWhileManyAreMade(t *testing.T) {
-	const partitions = worthABatch
+	const partitions = replicastore.MinBatch
 	for name, at := range map[string]crashfs.Fault{
 		"some are written":     {Op: crashfs.OpRename, PathContains: "manifest", Nth: partitions / 2},
 		"all are written":      {Op: crashfs.OpSync, PathContains: "/data/topics"},

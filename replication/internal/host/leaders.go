@@ -2,7 +2,6 @@ package host
 
 import (
 	"github.com/millrace/millrace/replication/internal/leaders"
-	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 )
@@ -10,21 +9,16 @@ import (
 // newLeaders wires the leader tracker.
 func (h *Host) newLeaders() *leaders.Tracker {
 	return leaders.New(leaders.Config{
-		Node: h.node.ID(), Peers: h.mux, Router: h.router, Replicas: h, Logger: h.logger,
+		Node: h.node.ID(), Peers: h.mux, Router: h.router, Replicas: h.replicas, Logger: h.logger,
 		Deleted: h.isDeleted, NotLeader: h.detector.NotLeader,
 		SpaceLevel: func() byte { return byte(h.space.Level()) },
-		Changed: func() {
-			if h.heirless.Load() {
-				syncutil.Signal(h.poke)
-			}
-		},
 	})
 }
 
 // isDeleted reports whether a topic is being deleted. It is false until the metadata has caught
 // up: the metadata may not even be open before that, and no topic has been forgotten yet.
 func (h *Host) isDeleted(topic segment.TopicID) bool {
-	if !h.caughtUp.Load() {
+	if !h.startup.Passed() {
 		return false
 	}
 	_, deleted := h.meta.View().Deletion(topic)

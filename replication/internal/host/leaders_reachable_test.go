@@ -20,7 +20,7 @@ func TestNewNodeMeetsItsPeersBeforeItIsReady(t *testing.T) {
 			n.fs = crashfs.New(99)
 			c.network.Cut(transporttest.Host(hostAddress(3)), transporttest.Host(hostAddress(2)))
 			n.start()
-			testutil.Eventually(t, "all else to be ready", func() bool { return n.host.recovered() && n.host.ready() })
+			testutil.Eventually(t, "all else to be ready", func() bool { return n.host.reconciler.OpenedAll() && n.host.ready() })
 			defer time.AfterFunc(cut, c.network.RestoreAll).Stop()
 			testutil.Must(t, n.host.WaitReady(t.Context()))
 			if got := n.host.Reachable(2); got != want {

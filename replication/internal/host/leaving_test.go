@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
@@ -36,7 +37,7 @@ func TestNobodyLeavesBeforeThatIsCommitted(t *testing.T) {
 		testutil.Eventually(t, "the leader to have written it", func() bool {
 			return len(replica.Inspect(leader).Raft().GetConfiguration().Configuration().Servers) == 2
 		})
-		<-time.After(10 * memberInterval) // as often has the leader looked whether it is done
+		<-time.After(10 * membership.StepInterval) // as often has the leader looked whether it is done
 		now, _ := c.running().host.Meta().View().Topic(topic.ID)
 		if _, err := leaves.fs.Stat(leaves.folder(topic, 0)); err != nil || now.Partitions[0].IsSettled() {
 			t.Errorf("it has left (%t) and its folder is gone (%v), and a majority does not know it", now.Partitions[0].IsSettled(), err)

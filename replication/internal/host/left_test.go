@@ -11,6 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/manager"
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
@@ -53,11 +56,11 @@ func TestReplicaLeftWhileItsBrokerWasDown(t *testing.T) {
 		leader.mux.Handle(transport.MethodReplicaState, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
 		n.start()
 		c.ready()
-		time.Sleep(2 * replaceInterval)
+		time.Sleep(2 * manager.AskInterval)
 		if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil {
 			t.Errorf("its folder is gone before the group was asked: %v", err)
 		}
-		leader.mux.Handle(transport.MethodReplicaState, leader.handleReplicaState)
+		leader.mux.Handle(transport.MethodReplicaState, leader.states.Handler(leader.context))
 		c.settledOn(topic, 1, 2, 4)
 		if kept := n.quarantined(); kept != 0 {
 			t.Errorf("%d folders are set aside", kept)
@@ -84,12 +87,12 @@ func TestMemberThatTheMetadataForgotIsKept(t *testing.T) {
 		testutil.Must(t, replica.Inspect(group).Raft().AddNonvoter(id, raft.ServerAddress(id), 0, 0).Error())
 		n.start()
 		c.ready()
-		for range 2 * strayInterval / memberInterval {
+		for range 2 * membership.DriftInterval / membership.StepInterval {
 			_, err := n.fs.Stat(n.folder(topic, 0))
 			if err != nil && slices.Contains(group.CommittedIDs(), id) {
 				t.Fatalf("the folder of a member is gone: %v", err)
 			}
-			time.Sleep(memberInterval)
+			time.Sleep(membership.StepInterval)
 		}
 		c.settledOn(topic, 1, 2) // the leader puts the group right, and then it can go
 	})
@@ -110,9 +113,9 @@ func TestLeftReplicaOfARecoveredPartitionIsKept(t *testing.T) {
 		c.nodes[1].stop()
 		c.leaderless(c.nodes[0], topic)
 		n.start()
-		testutil.Eventually(t, "the folder to be found", func() bool { return len(n.host.leftReplicas()) == 1 })
+		testutil.Eventually(t, "the folder to be found", func() bool { return manager.Inspect(n.host.reconciler).RemovedReplicas() == 1 })
 		c.recovered(c.nodes[0], topic, raftutil.NoLeader, 2)
-		testutil.Eventually(t, "the folder to be dealt with", func() bool { return len(n.host.leftReplicas()) == 0 })
+		testutil.Eventually(t, "the folder to be dealt with", func() bool { return manager.Inspect(n.host.reconciler).RemovedReplicas() == 0 })
 		if kept := n.setAside(topic); kept != 1 {
 			t.Errorf("%d folders are set aside, want 1", kept)
 		}
@@ -124,7 +127,7 @@ func TestLeftReplicaOfARecoveredPartitionIsKept(t *testing.T) {
 func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
-		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
 		topic := c.createOn("orders", 2)
 		c.produceMany(topic, 0, 10)
 		survivor, only := c.nodes[0], c.nodes[4]
@@ -140,8 +143,10 @@ func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 		survivor.lengthenMetadata(20) // beyond the end of the other log
 		survivor.snapshotMetadata()
 		c.network.RestoreAll()
-		testutil.Eventually(t, "the move to be forgotten", func() bool { return !only.host.assigned(only.host.Meta().View(), topic.ID, 0) })
-		time.Sleep(2 * replaceInterval)
+		testutil.Eventually(t, "the move to be forgotten", func() bool {
+			return !datadir.IsAssigned(only.host.Meta().View(), only.id, transport.GroupID{Topic: topic.ID})
+		})
+		time.Sleep(2 * manager.AskInterval)
 		if _, err := only.fs.Stat(only.folder(topic, 0)); err != nil {
 			t.Errorf("the only copy is gone: %v", err)
 		}
@@ -154,7 +159,7 @@ func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 func TestForgottenReplicaOutlivesARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
-		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
 		topic := c.createOn("orders", 1, 2, 3)
 		c.produceMany(topic, 0, 10)
 		c.equal(topic, 0, 10, 1, 2, 3)
@@ -177,8 +182,8 @@ func TestForgottenReplicaOutlivesARecovery(t *testing.T) {
 		testutil.Eventually(t, "the heir to be alone", func() bool { return survivor.settledOn(topic, []metadata.NodeID{survivor.id}) })
 		survivor.snapshotMetadata()
 		c.network.RestoreAll()
-		testutil.Eventually(t, "the replica to be stopped", func() bool { return len(only.host.partitionsOf(topic.ID)) == 0 })
-		time.Sleep(2 * replaceInterval)
+		testutil.Eventually(t, "the replica to be stopped", func() bool { return len(only.host.replicas.OfTopic(topic.ID)) == 0 })
+		time.Sleep(2 * manager.AskInterval)
 		if _, err := only.fs.Stat(only.folder(topic, 0)); err != nil && only.setAside(topic) == 0 {
 			t.Errorf("the only copy of ten records is gone: %v", err)
 		}

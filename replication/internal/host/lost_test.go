@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
@@ -104,7 +105,7 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 				loser.stop()
 				loser.takeAway(topic, what)
 				loser.start()
-				loser.failedWith(topic, 0, ErrLostReplica)
+				loser.failedWith(topic, 0, replicaset.ErrLostReplica)
 				testutil.Eventually(t, "the leader to stand down: it has no majority", func() bool {
 					p, ok := c.nodes[0].host.Partition(topic.ID, 0)
 					return ok && !p.Leadership().Leader
@@ -151,7 +152,7 @@ func TestReplicaLostWhileItRuns(t *testing.T) {
 					testutil.Eventually(t, "the votes to be there again", func() bool { return loser.logs.Has("written anew") })
 				}
 				if strings.Contains(what, "folder") {
-					loser.failedWith(topic, 0, ErrLostReplica)
+					loser.failedWith(topic, 0, replicaset.ErrLostReplica)
 					if c.incarnation(topic, loser.id) != old {
 						t.Error("it was replaced while the others had no leader")
 					}
@@ -229,7 +230,7 @@ func TestReplacedDiskTakesItsReplicasBack(t *testing.T) {
 				if kept := n.quarantined(); (kept == 5) != (what == "an older copy") {
 					t.Errorf("%d folders are kept", kept)
 				}
-				if failed := n.host.failedReplicas(); len(failed) != 0 {
+				if failed := n.host.replicas.Failures(); len(failed) != 0 {
 					t.Errorf("still out of their groups: %v", failed)
 				}
 			})
@@ -275,7 +276,7 @@ func TestOnlyReplicaIsLost(t *testing.T) {
 		c.settledOn(other, 1, 2, 3)
 		c.produceMany(other, 5, 10)
 		c.equal(other, 0, 10, 1, 2, 3) // by then the first would have been replaced too
-		n.failedWith(topic, 0, ErrLostReplica)
+		n.failedWith(topic, 0, replicaset.ErrLostReplica)
 		if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil || c.incarnation(topic, 2) != old {
 			t.Errorf("the last copy was touched: %v", err)
 		}
@@ -310,7 +311,7 @@ func TestReplacementSurvivesCrashes(t *testing.T) {
 				n.stop()
 				testutil.Must(t, n.fs.Remove("/data/votes.log"))
 				n.start()
-				n.failedWith(topic, 0, ErrLostReplica)
+				n.failedWith(topic, 0, replicaset.ErrLostReplica)
 				testutil.Must(t, n.host.WaitReady(t.Context())) // the group has no leader for long
 				cut := make(chan struct{})
 				at.Do = func() {

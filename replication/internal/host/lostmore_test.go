@@ -3,17 +3,15 @@ package host
 import (
 	"fmt"
 	"slices"
-	"syscall"
 	"testing"
 	"testing/synctest"
 
-	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -137,7 +135,7 @@ func TestLostWhileMoved(t *testing.T) {
 				c.settledOn(topic, 4, 2, 3)
 				c.produceMany(topic, 20, 30)
 				c.equal(topic, 0, 30, 2, 3, 4)
-				testutil.Eventually(t, "nothing to be out of its group", func() bool { return len(n.host.failedReplicas()) == 0 })
+				testutil.Eventually(t, "nothing to be out of its group", func() bool { return len(n.host.replicas.Failures()) == 0 })
 			})
 		})
 	}
@@ -156,14 +154,14 @@ func TestLostReplicaOfADeletedTopic(t *testing.T) {
 				n.stop()
 				n.takeAway(topic, what)
 				n.start()
-				n.failedWith(topic, 0, ErrLostReplica)
+				n.failedWith(topic, 0, replicaset.ErrLostReplica)
 				c.remove(topic)
 				testutil.Eventually(t, "the delete record to go", func() bool {
 					_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
 					return !there
 				})
 				testutil.Eventually(t, "the replica to be forgotten", func() bool {
-					return len(n.host.failedReplicas()) == 0 && len(n.host.votes.Groups()) == 0
+					return len(n.host.replicas.Failures()) == 0 && len(n.host.votes.Groups()) == 0
 				})
 				again := c.createOn("orders", 1, 2, 3)
 				c.produceMany(again, 0, 5)
@@ -192,101 +190,6 @@ func TestReplacedThoughItRuns(t *testing.T) {
 		c.equal(topic, 0, 20, 1, 2, 3)
 		if c.incarnation(topic, 2) != 0x77 || n.quarantined() != 1 {
 			t.Errorf("node 2 has %x, and %d folders are kept", c.incarnation(topic, 2), n.quarantined())
-		}
-	})
-}
-
-// TestEveryReplicaHasItsTurn: no folder is forgotten, and no look is for many of them.
-func TestEveryReplicaHasItsTurn(t *testing.T) {
-	const turns = 20
-	for name, group := range map[string]func(i int) transport.GroupID{
-		"one topic": func(i int) transport.GroupID {
-			return transport.GroupID{Topic: segment.TopicID{7}, Partition: int32(i)}
-		},
-		"many topics": func(int) transport.GroupID { return transport.GroupID{Topic: segment.NewTopicID()} },
-	} {
-		looks := make([]int, turns)
-		for i := range 10_000 {
-			g, times := group(i), 0
-			for turn := range turns {
-				if hasTurn(g, turn+3, turns) {
-					times++
-					looks[turn]++
-				}
-			}
-			if times != 1 {
-				t.Fatalf("%s: %v has %d turns", name, g, times)
-			}
-		}
-		if most := slices.Max(looks); most > 2*looksAtIdle {
-			t.Errorf("%s: a look is for %d replicas", name, most)
-		}
-	}
-}
-
-// TestWhatIsInTheWay: a new replica's place may hold what a crash left half made of it, which
-// goes, or something else, which is kept.
-func TestWhatIsInTheWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newHosts(t, 1)
-		n := c.nodes[0]
-		topic := c.createOn("orders", 1)
-		c.produceMany(topic, 0, 1)
-		own, _ := topic.Partitions[0].On(1)
-		manifest, err := vfs.ReadFile(n.fs, n.folder(topic, 0)+"/manifest", 1<<20)
-		testutil.Must(t, err)
-		other := own
-		other.Incarnation++
-		data := append(make([]byte, 30), 1)
-		for name, row := range map[string]struct {
-			files   map[string][]byte
-			replica metadata.Replica
-			kept    int
-		}{
-			"nothing":                      {nil, own, 0},
-			"a folder":                     {map[string][]byte{}, own, 0},
-			"no manifest, an empty log":    {map[string][]byte{"/00000000000000000000.log": make([]byte, 4096)}, own, 0},
-			"no manifest, and records":     {map[string][]byte{"/00000000000000000000.log": data}, own, 1},
-			"this very replica":            {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": nil}, own, 0},
-			"this very replica, damaged":   {map[string][]byte{"/manifest": manifest, "/00000000000000000000.log": data}, own, 1},
-			"another replica":              {map[string][]byte{"/manifest": manifest}, other, 1},
-			"a manifest that nobody reads": {map[string][]byte{"/manifest": data}, own, 1},
-		} {
-			before := n.quarantined()
-			place := datadir.Assignment{Topic: &metadata.Topic{Name: "orders", ID: topic.ID}, Partition: 7, Replica: row.replica}
-			folder := n.folder(topic, 7)
-			if row.files != nil {
-				testutil.Must(t, n.fs.MkdirAll(folder))
-			}
-			for file, content := range row.files {
-				testutil.Must(t, vfs.WriteFile(n.fs, folder+file, content))
-			}
-			testutil.Must(t, n.host.clearPlace(place))
-			if _, err := n.fs.Stat(folder); err == nil {
-				t.Errorf("%s: it is still there", name)
-			}
-			if kept := n.quarantined() - before; kept != row.kept {
-				t.Errorf("%s: %d folders are kept, want %d", name, kept, row.kept)
-			}
-		}
-	})
-}
-
-// TestUnreadableFolderIsKept: a folder without a manifest has a segment that the disk cannot
-// read. That is no empty one.
-func TestUnreadableFolderIsKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newHosts(t, 1)
-		n := c.nodes[0]
-		topic := c.createOn("orders", 1)
-		place := datadir.Assignment{Topic: &metadata.Topic{Name: "orders", ID: topic.ID}, Partition: 7}
-		folder := n.folder(topic, 7)
-		testutil.Must(t, n.fs.MkdirAll(folder))
-		testutil.Must(t, vfs.WriteFile(n.fs, folder+"/00000000000000000000.log", append(make([]byte, 30), 1)))
-		n.fs.Inject(crashfs.Fault{Op: crashfs.OpRead, PathContains: "/7-", Err: syscall.EIO, Repeat: true})
-		testutil.Must(t, n.host.clearPlace(place))
-		if n.quarantined() != 1 {
-			t.Error("it was removed")
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -127,7 +128,7 @@ func TestLastCopyIsNotReplaced(t *testing.T) {
 		voteless.takeAway(topic, "votes")
 		c.nodes[2].stop() // what is left has no majority, and does not know it yet
 		voteless.start()
-		voteless.failedWith(topic, 0, ErrLostReplica)
+		voteless.failedWith(topic, 0, replicaset.ErrLostReplica)
 		testutil.Eventually(t, "it to know the leader", func() bool {
 			info, known := voteless.host.Leader(topic.ID, 0)
 			return known && info.Node == leader.id

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
@@ -44,7 +45,7 @@ func TestGroupIsPutRight(t *testing.T) {
 		stranger := transport.ServerID(4, 4)
 		testutil.Must(t, leader.RemoveServer(raftutil.ServerIDs(topic.Partitions[0].Replicas)[2], 0, 0).Error(),
 			leader.AddNonvoter(stranger, raft.ServerAddress(stranger), 0, 0).Error())
-		time.Sleep(2 * strayInterval)
+		time.Sleep(2 * membership.DriftInterval)
 		c.settledOn(topic, 1, 2, 3)
 		c.produceMany(topic, 10, 20)
 		c.reassign(topic, 1, 2, 4)

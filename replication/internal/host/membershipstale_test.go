@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/transport/transporttest"
@@ -25,7 +26,7 @@ func (n *hostNode) between(change func(from, to string), others ...*hostNode) {
 func TestLeaderThatMissedACancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
-		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
 		id, _ := c.nodes[0].host.Meta().Leader()
 		controller, first, behind, target := c.nodes[id-1], c.nodes[id%5], c.nodes[(id+1)%5], c.nodes[(id+2)%5]
 		topic := c.createOn("orders", first.id, behind.id)
@@ -34,17 +35,17 @@ func TestLeaderThatMissedACancellation(t *testing.T) {
 		target.between(c.network.Cut, first, behind)
 		c.reassign(topic, target.id)
 		target.hasReplica(topic, 0)
-		testutil.Eventually(t, "the move to be known", func() bool { return len(unsettled(behind.host.Meta().View())) == 1 })
+		testutil.Eventually(t, "the move to be known", func() bool { return countUnsettled(behind.host.Meta().View()) == 1 })
 		controller.between(c.network.Cut, behind, target)
 		meta := controller.host.Meta()
 		now, _ := meta.View().Topic(topic.ID)
 		back, _ := meta.View().CancelReassignment(now, 0)
 		_, _, err := meta.Change(t.Context(), back)
 		testutil.Must(t, err)
-		testutil.Eventually(t, "the move to be taken back", func() bool { return len(unsettled(meta.View())) == 0 })
+		testutil.Eventually(t, "the move to be taken back", func() bool { return countUnsettled(meta.View()) == 0 })
 		testutil.Eventually(t, "the other leader", func() bool { return first.host.MoveLeader(t.Context(), topic.ID, 0, behind.id) == nil })
 		target.between(c.network.Restore, first, behind)
-		time.Sleep(strayInterval) // time for all steps
+		time.Sleep(membership.DriftInterval) // time for all steps
 		c.produceMany(topic, 10, 20)
 		c.network.RestoreAll()
 		c.settledOn(topic, first.id, behind.id)
@@ -58,7 +59,7 @@ func TestLeaderThatMissedACancellation(t *testing.T) {
 func TestDeposedLeaderReportsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 5, testutil.LongTimings)
-		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
 		id, _ := c.nodes[0].host.Meta().Leader()
 		old, next, third, target := c.nodes[id%5], c.nodes[(id+1)%5], c.nodes[(id+2)%5], c.nodes[(id+3)%5]
 		topic := c.createOn("orders", old.id, next.id, third.id)
@@ -72,7 +73,7 @@ func TestDeposedLeaderReportsNothing(t *testing.T) {
 		only := partitionOn(t, target, topic)
 		testutil.Eventually(t, "the new replica to be alone", func() bool { return len(only.CommittedIDs()) == 1 })
 		c.reassign(topic, old.id, next.id, third.id)
-		time.Sleep(strayInterval)
+		time.Sleep(membership.DriftInterval)
 		c.network.RestoreAll()
 		c.settledOn(topic, old.id, next.id, third.id)
 		c.equal(topic, 0, 10, old.id, next.id, third.id)

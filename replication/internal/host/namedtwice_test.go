@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -40,7 +41,7 @@ func TestFolderAndVotesNameTheReplica(t *testing.T) {
 				n.stop()
 				testutil.Must(t, exchange(n, topic))
 				n.start()
-				n.failedWith(topic, 0, ErrLostReplica)
+				n.failedWith(topic, 0, replicaset.ErrLostReplica)
 			})
 		})
 	}

@@ -13,7 +13,7 @@ type Holdings struct {
 // Holdings are those of this moment. Neither the disk nor a peer is asked.
 func (h *Host) Holdings() Holdings {
 	all := Holdings{Bytes: map[segment.TopicID]int64{}}
-	for _, p := range h.All() {
+	for _, p := range h.replicas.All() {
 		all.Bytes[p.ID().Topic] += p.Log().Size()
 		all.MaxLag = max(all.MaxLag, p.FollowerLag())
 	}

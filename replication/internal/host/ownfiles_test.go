@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/offline"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -374,7 +375,7 @@ func TestRepairWithoutAGoodCopy(t *testing.T) {
 			testutil.Must(t, c.start(n))
 		}
 		for _, n := range c.nodes {
-			n.failedWith(c.topic, 0, ErrLostReplica)
+			n.failedWith(c.topic, 0, replicaset.ErrLostReplica)
 		}
 		c.recovered(c.nodes[0], c.topic, raftutil.NoLeader)
 		for _, n := range c.nodes {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -86,10 +87,10 @@ func TestProbationBesideALostManifest(t *testing.T) {
 		for _, n := range c.nodes {
 			n.start()
 		}
-		loser.failedWith(topic, 0, ErrLostReplica)
+		loser.failedWith(topic, 0, replicaset.ErrLostReplica)
 		doubtful.hasReplica(topic, 0)
 		testutil.KeepsFor(t, 3*replica.LeaderlessLimit, "segments that are left are not passed over", replica.Inspect(partitionOn(t, doubtful, topic)).WithholdsVotes)
-		if said := loser.host.replicaState(partitionOn(t, doubtful, topic).ID()); !strings.Contains(said.Failure, "debug repair") {
+		if said := loser.host.states.Local(partitionOn(t, doubtful, topic).ID()); !strings.Contains(said.Failure, "debug repair") {
 			t.Errorf("an operator is told: %s", said.Failure)
 		}
 		loser.stop()
@@ -118,7 +119,7 @@ func TestProbationOfTwoBesideALostReplica(t *testing.T) {
 		for _, n := range c.nodes {
 			n.start()
 		}
-		loser.failedWith(topic, 0, ErrLostReplica)
+		loser.failedWith(topic, 0, replicaset.ErrLostReplica)
 		for _, n := range []*hostNode{first, second} {
 			n.hasReplica(topic, 0)
 			testutil.KeepsFor(t, 2*replica.LeaderlessLimit, "the longest log is not outvoted", replica.Inspect(partitionOn(t, n, topic)).WithholdsVotes)

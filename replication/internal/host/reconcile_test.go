@@ -2,11 +2,7 @@ package host
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"io/fs"
-	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -14,6 +10,8 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicaset"
+	"github.com/millrace/millrace/replication/internal/replicastore"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
@@ -110,22 +108,6 @@ func TestReplicaWithoutDescriptorsIsTriedAgain(t *testing.T) {
 		n.start()
 		c.ready()
 	})
-}
-
-// TestManyFailuresAreToldInFew: an error with a line for each of ten thousand
-// replicas helps nobody.
-func TestManyFailuresAreToldInFew(t *testing.T) {
-	errs := make([]error, 100)
-	if several(slices.Clone(errs)) != nil {
-		t.Error("no failure is one")
-	}
-	for i := range errs {
-		errs[i] = fmt.Errorf("%d: %w", i, syscall.EMFILE)
-	}
-	err := several(errs)
-	if lines := strings.Count(err.Error(), "\n") + 1; lines != maxTold+1 || !strings.HasSuffix(err.Error(), "and 95 more replicas") || !errors.Is(err, syscall.EMFILE) {
-		t.Errorf("told in %d lines: %v", lines, err)
-	}
 }
 
 // TestStrangeThingsInTheTopicsFolder: what an operator or a tool left there is
@@ -231,7 +213,7 @@ func TestVoteInDoubtIsLost(t *testing.T) {
 		testutil.Must(t, n.fs.FlipBit("/data/votes.log", int64(end-1)*8))
 		n.start()
 		testutil.Eventually(t, "another replica", func() bool { return c.incarnation(topic, 2) != old })
-		if !n.logs.Has(ErrVotesInDoubt.Error()) || !n.logs.Has("kept as votes.log.torn") {
+		if !n.logs.Has(replicastore.ErrVotesInDoubt.Error()) || !n.logs.Has("kept as votes.log.torn") {
 			t.Error("it was not said that the votes are in doubt, and where they are")
 		}
 		if _, err := n.fs.Stat("/data/votes.log.torn"); err != nil {
@@ -297,7 +279,7 @@ func TestTopicThatCannotBeMadeHoldsUpNoOther(t *testing.T) {
 		n.stop()
 		testutil.Must(t, n.fs.RemoveAll(n.folder(bad, 0)))
 		n.start()
-		n.failedWith(bad, 0, ErrLostReplica) // once
+		n.failedWith(bad, 0, replicaset.ErrLostReplica) // once
 		c.produce(bad, 1, 2)
 		c.produce(good, 0, 3)
 	})
@@ -327,62 +309,6 @@ func TestTopicThatCannotBeRemovedHoldsUpNoOther(t *testing.T) {
 		fault.Remove()
 		testutil.Eventually(t, "the folder to go", gone(stuck))
 	})
-}
-
-func TestSortMade(t *testing.T) {
-	failure := errors.New("made up")
-	assignments := func(indexes ...uint64) (list []datadir.Assignment) {
-		for _, i := range indexes {
-			list = append(list, datadir.Assignment{Topic: &metadata.Topic{Index: i}})
-		}
-		return list
-	}
-	for name, row := range map[string]struct {
-		known   uint64
-		created []uint64
-		failed  []int // positions in created
-		made    []uint64
-		index   uint64
-		unmade  []uint64
-	}{
-		"all":                           {0, []uint64{3, 5}, nil, []uint64{3, 5}, 5, nil},
-		"none":                          {2, []uint64{3, 5}, []int{0, 1}, nil, 2, nil},
-		"the last":                      {0, []uint64{3, 5}, []int{1}, []uint64{3}, 3, nil},
-		"the first":                     {0, []uint64{3, 5}, []int{0}, []uint64{5}, 5, []uint64{3}},
-		"one of a topic's replicas":     {0, []uint64{3, 3, 5}, []int{1}, []uint64{5}, 5, []uint64{3}},
-		"an old one again":              {9, []uint64{3, 12}, []int{0}, []uint64{12}, 12, []uint64{3}},
-		"an old one at last, not other": {9, []uint64{3, 7}, []int{1}, []uint64{3}, 9, []uint64{7}},
-		"an old one at last":            {9, []uint64{7}, nil, []uint64{7}, 9, nil},
-	} {
-		t.Run(name, func(t *testing.T) {
-			errs := make([]error, len(row.created))
-			for _, i := range row.failed {
-				errs[i] = failure
-			}
-			list, index, unmade := sortMade(row.known, assignments(row.created...), errs)
-			var made []uint64
-			for _, a := range list {
-				made = append(made, a.Topic.Index)
-			}
-			if !slices.Equal(made, row.made) || index != row.index || !slices.Equal(unmade, row.unmade) {
-				t.Errorf("made %v, index %d, unmade %v, want %v, %d, %v", made, index, unmade, row.made, row.index, row.unmade)
-			}
-		})
-	}
-	var indexes []uint64
-	for i := range uint64(2 * (datadir.MaxUnmade + 10)) {
-		indexes = append(indexes, i+1)
-	}
-	errs := make([]error, len(indexes))
-	for i := range errs {
-		if i%2 == 0 {
-			errs[i] = failure
-		}
-	}
-	made, index, unmade := sortMade(0, assignments(indexes...), errs)
-	if len(unmade) != datadir.MaxUnmade || len(made) != datadir.MaxUnmade || index != unmade[datadir.MaxUnmade-1]+1 {
-		t.Errorf("of too many that failed %d are named, %d others are made, up to %d", len(unmade), len(made), index)
-	}
 }
 
 // TestQuarantineThatCannotBeReadIsTriedAgain: a name that nobody can look at is not
@@ -510,7 +436,7 @@ func TestOlderNodeFileWithoutVotes(t *testing.T) {
 				testutil.Must(t, vfs.WriteFile(n.fs, "/data/node.json", saved))
 				testutil.Must(t, n.fs.Remove("/data/votes.log"))
 				n.start()
-				testutil.Eventually(t, "the replica to be looked at", func() bool { return n.host.has(datadir.Assignment{Topic: topic}.Group()) })
+				testutil.Eventually(t, "the replica to be looked at", func() bool { return n.host.replicas.Has(datadir.Assignment{Topic: topic}.Group()) })
 				if p, runs := n.host.Partition(topic.ID, 0); runs {
 					t.Fatalf("it runs, with %d records of 20", p.Log().NextOffset())
 				}
@@ -519,4 +445,10 @@ func TestOlderNodeFileWithoutVotes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// isBeingDeleted reports whether the view has a delete record for a topic.
+func isBeingDeleted(view *metadata.View, id segment.TopicID) bool {
+	_, ok := view.Deletion(id)
+	return ok
 }

@@ -13,7 +13,9 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/recovery"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport/transporttest"
@@ -88,7 +90,7 @@ func TestRecoverPartition(t *testing.T) {
 		c.produceMany(topic, 0, 30)
 		c.holds(topic, 1, 30)
 		survivor := c.nodes[0]
-		if _, err := c.recover(survivor, topic, raftutil.NoLeader); !errors.Is(err, ErrHasLeader) {
+		if _, err := c.recover(survivor, topic, raftutil.NoLeader); !errors.Is(err, recovery.ErrHasLeader) {
 			t.Fatalf("a partition with a leader is recovered: %v", err)
 		}
 		c.nodes[1].stop()
@@ -99,10 +101,10 @@ func TestRecoverPartition(t *testing.T) {
 			gone []metadata.NodeID
 			want error
 		}{
-			"nobody said that they do not run": {raftutil.NoLeader, nil, ErrMayRun},
-			"one may run":                      {raftutil.NoLeader, []metadata.NodeID{2}, ErrMayRun},
-			"the survivor is no survivor":      {raftutil.NoLeader, []metadata.NodeID{1, 2, 3}, ErrNotGone},
-			"from one that is gone":            {2, []metadata.NodeID{2, 3}, ErrNoSurvivor},
+			"nobody said that they do not run": {raftutil.NoLeader, nil, recovery.ErrMayRun},
+			"one may run":                      {raftutil.NoLeader, []metadata.NodeID{2}, recovery.ErrMayRun},
+			"the survivor is no survivor":      {raftutil.NoLeader, []metadata.NodeID{1, 2, 3}, recovery.ErrNotGone},
+			"from one that is gone":            {2, []metadata.NodeID{2, 3}, recovery.ErrNoSurvivor},
 		} {
 			testutil.Eventually(t, name, func() bool { // until the broken connections were noticed
 				_, err := c.recover(c.nodes[4], topic, row.from, row.gone...)
@@ -168,7 +170,7 @@ func TestRecoverFromLostFolders(t *testing.T) {
 			n.start()
 		}
 		for _, n := range c.nodes {
-			n.failedWith(topic, 0, ErrLostReplica)
+			n.failedWith(topic, 0, replicaset.ErrLostReplica)
 		}
 		info := c.recovered(c.nodes[0], topic, raftutil.NoLeader)
 		if info.Node == 1 {
@@ -200,7 +202,7 @@ func TestRecoverWithNewDisks(t *testing.T) {
 		}
 		c.ready()
 		c.leaderless(c.nodes[0], topic)
-		if _, err := c.recover(c.nodes[0], topic, raftutil.NoLeader); !errors.Is(err, ErrMayRun) {
+		if _, err := c.recover(c.nodes[0], topic, raftutil.NoLeader); !errors.Is(err, recovery.ErrMayRun) {
 			t.Fatalf("recovered while processes may run on the old disks: %v", err)
 		}
 		c.recovered(c.nodes[0], topic, raftutil.NoLeader, 2, 3)
@@ -226,7 +228,7 @@ func TestRecoveryTakesTheLongestLog(t *testing.T) {
 		c.nodes[0].start()
 		change := recoverCommand(c.nodes[4].host, topic, 3)
 		c.change(change)
-		c.nodes[0].failedWith(topic, 0, ErrBeingRecovered)
+		c.nodes[0].failedWith(topic, 0, recovery.ErrBeingRecovered)
 		testutil.Eventually(t, "the replica that is up to be stopped", func() bool {
 			now, _ := c.nodes[4].host.Meta().View().Topic(topic.ID)
 			return len(now.Partitions[0].Recovery.Ends) == 1
@@ -398,12 +400,12 @@ func TestHeirIsLate(t *testing.T) {
 				c.nodes[0].stop()
 				c.nodes[1].start()
 				testutil.Eventually(t, "a log to be chosen", func() bool { return state().Ended > 0 })
-				c.nodes[1].failedWith(topic, 0, ErrBeingRecovered)
+				c.nodes[1].failedWith(topic, 0, recovery.ErrBeingRecovered)
 				// One that comes later in the metadata is made, and the first not forgotten.
 				c.produce(c.createOn("later", 2, 4, 5), 0, 1)
 				c.nodes[1].stop()
 				c.nodes[1].start()
-				c.nodes[1].failedWith(topic, 0, ErrBeingRecovered)
+				c.nodes[1].failedWith(topic, 0, recovery.ErrBeingRecovered)
 				if _, err := c.nodes[1].fs.Stat(c.nodes[1].folder(topic, 0)); err != nil || c.nodes[1].setAside(topic) > 0 {
 					t.Fatalf("the second broker has given its log up: %v", err)
 				}

@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/recovery"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -54,7 +56,7 @@ func TestSecondRecoveryHasLaterTerms(t *testing.T) {
 		first := c.recovered(c.nodes[0], topic, raftutil.NoLeader, 2)
 		c.nodes[0].stop()
 		c.nodes[1].start()
-		c.nodes[1].failedWith(topic, 0, ErrBeingRecovered)
+		c.nodes[1].failedWith(topic, 0, recovery.ErrBeingRecovered)
 		if second := c.recovered(c.nodes[1], topic, raftutil.NoLeader, 1); second.Term <= first.Term {
 			t.Errorf("the second heir leads in term %d, the first led in %d", second.Term, first.Term)
 		}
@@ -83,7 +85,7 @@ func (n *hostNode) holdReconciler() (release func()) {
 func TestLeavingReplicaMissesARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
-		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
 		topic := c.createOn("orders", 1, 2, 3)
 		c.produceMany(topic, 0, 10)
 		c.equal(topic, 0, 10, 1, 2, 3)
@@ -112,7 +114,7 @@ func TestLeavingReplicaMissesARecovery(t *testing.T) {
 func TestReplacedLeaderTakesNobodyIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
-		time.Sleep(strayInterval) // virtual: all vote in the metadata group
+		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
 		topic := c.createOn("orders", 1, 2, 3)
 		c.produceMany(topic, 0, 10)
 		c.equal(topic, 0, 10, 1, 2, 3)

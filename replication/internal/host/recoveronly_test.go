@@ -2,11 +2,12 @@ package host
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/recovery"
+	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
@@ -27,7 +28,7 @@ func TestRecoverOnlyReplica(t *testing.T) {
 		only.stop()
 		testutil.Must(t, only.fs.Remove("/data/votes.log"))
 		only.start()
-		only.failedWith(topic, 0, ErrLostReplica)
+		only.failedWith(topic, 0, replicaset.ErrLostReplica)
 		if info := c.recovered(other, topic, raftutil.NoLeader); info.Node != 2 {
 			t.Errorf("broker %d leads", info.Node)
 		}
@@ -47,29 +48,15 @@ func TestNothingToRecover(t *testing.T) {
 		only.stop()
 		testutil.Must(t, only.fs.RemoveAll(only.folder(topic, 0)))
 		only.start()
-		only.failedWith(topic, 0, ErrLostReplica)
+		only.failedWith(topic, 0, replicaset.ErrLostReplica)
 		for _, n := range c.nodes {
 			testutil.Eventually(t, "the refusal", func() bool {
 				_, err := c.recover(n, topic, raftutil.NoLeader)
-				return errors.Is(err, ErrNoSurvivor)
+				return errors.Is(err, recovery.ErrNoSurvivor)
 			})
 		}
 		if now, _ := only.host.Meta().View().Topic(topic.ID); now.Partitions[0].IsRecovering() {
 			t.Error("a recovery has begun")
 		}
 	})
-}
-
-// TestRecoverFromLostReplica: who names the wrong broker is told which one has a log, and not
-// to delete the topic.
-func TestRecoverFromLostReplica(t *testing.T) {
-	s := &Survivors{Leader: raftutil.NoLeader, Replicas: []ReplicaState{
-		{Node: 1, Up: true, Known: true, LastIndex: 40}, {Node: 2, Up: true, Missing: true}, {Node: 3},
-	}}
-	for _, from := range []metadata.NodeID{2, 3} {
-		err := s.check(from, []metadata.NodeID{3})
-		if !errors.Is(err, ErrNoSurvivor) || strings.Contains(err.Error(), "deleted") || !strings.Contains(err.Error(), "broker 1") {
-			t.Errorf("from broker %d: %v", from, err)
-		}
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/membership"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -25,7 +26,7 @@ func TestNoChangeBeforeTheFirstCommit(t *testing.T) {
 		p.StartElection(func() {})
 		testutil.Eventually(t, "the election", func() bool { return p.Leadership().Leader })
 		c.reassign(topic, 1, 2, 3)
-		time.Sleep(2 * memberInterval) // virtual
+		time.Sleep(2 * membership.StepInterval) // virtual
 		members, committed := p.Membership()
 		if !committed {
 			t.Fatal("the new leader does not know that the configuration is committed")

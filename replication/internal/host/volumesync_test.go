@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/replication/internal/replicastore"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
@@ -41,8 +42,8 @@ func TestWriteErrorOfAnotherProgram(t *testing.T) {
 			config.Fatal = func(err error) { t.Errorf("the broker stops: %v", err) }
 		}))
 		c.ready()
-		topic := c.create("orders", worthABatch)
-		for p := range int32(worthABatch) {
+		topic := c.create("orders", replicastore.MinBatch)
+		for p := range int32(replicastore.MinBatch) {
 			c.produce(topic, p, 1)
 		}
 		if disk.syncs.Load() == 0 {
@@ -52,7 +53,7 @@ func TestWriteErrorOfAnotherProgram(t *testing.T) {
 		n.stop()
 		n.start()
 		c.ready()
-		for p := range int32(worthABatch) {
+		for p := range int32(replicastore.MinBatch) {
 			if offset := c.produce(topic, p, 2); offset != 1 {
 				t.Errorf("partition %d goes on at offset %d, want 1", p, offset)
 			}

@@ -55,7 +55,7 @@ func (t *Tracker) handleGossip(r *transport.Request) {
 		}
 	}
 	if changed { // a notification makes every waiting fetch check all its partitions
-		t.notify()
+		t.watchers.Notify()
 	}
 	r.Reply()
 }

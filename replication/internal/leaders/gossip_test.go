@@ -30,7 +30,7 @@ func newReceiver(t *testing.T) (*Tracker, func(...report) error) {
 	}
 	from, to := newMux(1), newMux(2)
 	tracker := New(Config{
-		Node: 2, Peers: to, Changed: func() {},
+		Node: 2, Peers: to,
 		Deleted:   func(segment.TopicID) bool { return false },
 		NotLeader: func(transport.GroupID, metadata.NodeID, segment.Term) {},
 	})

@@ -98,5 +98,5 @@ func (t *Tracker) peerChanged(l *link, up bool) {
 			t.Publish(p)
 		}
 	}
-	t.notify()
+	t.watchers.Notify()
 }

@@ -30,7 +30,7 @@ func (t *Tracker) Publish(p *replica.Replica) {
 	if !t.recordRole(p) {
 		return
 	}
-	t.notify()
+	t.watchers.Notify()
 	t.broadcast(p.ID())
 }
 

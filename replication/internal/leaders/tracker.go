@@ -68,8 +68,6 @@ type Config struct {
 	Deleted func(segment.TopicID) bool
 	// NotLeader is called when a peer reports that its replica does not lead a group in a term.
 	NotLeader func(group transport.GroupID, peer metadata.NodeID, term segment.Term)
-	// Changed is called whenever the watchers are notified.
-	Changed func()
 	// SpaceLevel returns this node's disk space level, as it is sent to peers.
 	SpaceLevel func() byte
 	Logger     *slog.Logger
@@ -128,8 +126,3 @@ func (t *Tracker) Forget(group transport.GroupID) { t.table.forget(group) }
 
 // ForgetTopic drops what is known of all partitions of a deleted topic.
 func (t *Tracker) ForgetTopic(id segment.TopicID) { t.table.forgetTopic(id) }
-
-func (t *Tracker) notify() {
-	t.watchers.Notify()
-	t.config.Changed()
-}

@@ -103,12 +103,7 @@ type Config struct {
 
 // assignment returns the replica that the metadata gives this node now.
 func (c *Config) assignment(group transport.GroupID) (datadir.Assignment, bool) {
-	topic, ok := c.View().Topic(group.Topic)
-	if !ok || group.Partition < 0 || int(group.Partition) >= len(topic.Partitions) {
-		return datadir.Assignment{}, false
-	}
-	own, ok := topic.Partitions[group.Partition].On(c.Node.ID())
-	return datadir.Assignment{Topic: topic, Partition: group.Partition, Replica: own}, ok
+	return datadir.AssignmentOf(c.View(), c.Node.ID(), group)
 }
 
 // Stats counts what a node has found and repaired since it started.

@@ -1,0 +1,104 @@
+package recovery
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// Candidates describes what is left of a partition, as input to a forced recovery.
+type Candidates struct {
+	// Leader is NoLeader, or the current leader, in which case there is nothing to recover.
+	Leader metadata.NodeID
+	// Recovering is set while a recovery is in progress. It waits for the brokers in Waiting.
+	Recovering bool
+	Waiting    []metadata.NodeID
+	// Replicas are all replicas of the partition, the preferred one first.
+	Replicas []ReplicaState
+
+	topic     *metadata.Topic
+	partition metadata.Partition
+	index     uint64 // of the view that was used to query the brokers
+}
+
+// Best returns the replica that a recovery would choose: the one with the longest known log.
+func (c *Candidates) Best() (best ReplicaState, ok bool) {
+	for _, r := range c.Replicas {
+		longer := cmp.Or(cmp.Compare(r.LastTerm, best.LastTerm), cmp.Compare(r.LastIndex, best.LastIndex)) > 0
+		if r.Known && r.LastIndex > 0 && (!ok || longer) {
+			best, ok = r, true
+		}
+	}
+	return best, ok
+}
+
+// MayRun returns the brokers with a replica that the cluster cannot stop. The operator must declare
+// them gone before a recovery can begin.
+func (c *Candidates) MayRun() (nodes []metadata.NodeID) {
+	for _, r := range c.Replicas {
+		if !r.stopsItself() && !slices.Contains(nodes, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+// check rejects a recovery that is not needed, or that could create a second history.
+func (c *Candidates) check(from metadata.NodeID, gone []metadata.NodeID) error {
+	if c.Leader != raftutil.NoLeader {
+		return fmt.Errorf("%w: broker %d", ErrHasLeader, c.Leader)
+	}
+	lost := map[metadata.NodeID]bool{} // whether a broker has a replica that it cannot stop
+	for _, r := range c.Replicas {
+		lost[r.Node] = lost[r.Node] || !r.stopsItself()
+	}
+	for _, node := range append(slices.Clone(gone), from) {
+		if _, has := lost[node]; !has && node != raftutil.NoLeader {
+			return &metadata.Refusal{Code: metadata.InvalidReplicas, Detail: fmt.Sprintf("broker %d has no replica of the partition", node)}
+		}
+	}
+	for _, node := range gone {
+		if !lost[node] {
+			return fmt.Errorf("%w: broker %d", ErrNotGone, node)
+		}
+	}
+	if err := CanRecover(c.Replicas, from); err != nil && !c.Recovering {
+		return err
+	}
+	if mayRun := slices.DeleteFunc(c.MayRun(), func(n metadata.NodeID) bool { return slices.Contains(gone, n) }); len(mayRun) > 0 {
+		return fmt.Errorf("%w: on %s", ErrMayRun, raftutil.FormatBrokers(mayRun))
+	}
+	return nil
+}
+
+// CanRecover checks whether a recovery could begin with the log on broker from, or with any log if
+// from is NoLeader. The error wraps ErrNoSurvivor and says what to do instead.
+func CanRecover(replicas []ReplicaState, from metadata.NodeID) error {
+	var usable, silent, old []metadata.NodeID
+	for _, r := range replicas {
+		if r.OldLog {
+			old = append(old, r.Node)
+		}
+		if !r.Up && !slices.Contains(silent, r.Node) {
+			silent = append(silent, r.Node)
+		}
+		if r.stopsItself() && !r.Missing && (!r.Known || r.LastIndex > 0) && !slices.Contains(usable, r.Node) {
+			usable = append(usable, r.Node)
+		}
+	}
+	switch {
+	case slices.Contains(old, from):
+	case len(usable) == 0 && len(silent) > 0:
+		return fmt.Errorf("%w among the brokers that answer: start %s, where the log may still be", ErrNoSurvivor, raftutil.FormatBrokers(silent))
+	case len(usable) == 0 && len(old) > 0:
+		return fmt.Errorf("%w, but broker %d still has a log from before it became a new incarnation: take it with --from %[2]d", ErrNoSurvivor, old[0])
+	case len(usable) == 0:
+		return fmt.Errorf("%w: the partition can only be deleted with its topic", ErrNoSurvivor)
+	case from != raftutil.NoLeader && !slices.Contains(usable, from):
+		return fmt.Errorf("on broker %d %w, but there is a log on %s", from, ErrNoSurvivor, raftutil.FormatBrokers(usable))
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/leaders"
+	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// Errors of Recover. After any but ErrRecoveryWaits, nothing has changed.
+var (
+	// ErrHasLeader means that the partition is available and needs no recovery.
+	ErrHasLeader = errors.New("the partition has a leader")
+	// ErrMayRun means that a replica may run where the cluster cannot stop it, and the operator has
+	// not declared its broker gone.
+	ErrMayRun = errors.New("replicas may still run")
+	// ErrNotGone means that the operator declared a broker gone that still responds.
+	ErrNotGone = errors.New("the broker answers and stops its replica by itself")
+	// ErrNoSurvivor means that no replica has a usable log, or that the named one has none.
+	ErrNoSurvivor = errors.New("no replica is left that could go on")
+	// ErrRecoveryWaits means that the recovery has begun and continues in the background.
+	ErrRecoveryWaits = errors.New("the recovery has begun")
+	// ErrNoMetadata means that the metadata group, which a recovery needs, has no leader itself.
+	ErrNoMetadata = errors.New("the cluster's metadata has no quorum, and without it no partition can be recovered")
+)
+
+// CoordinatorConfig holds the dependencies of a Coordinator. All fields are required.
+type CoordinatorConfig struct {
+	Metadata Metadata
+	Leaders  Leaders
+	States   *StateService
+	Logger   *slog.Logger
+	// Closed is closed when the node stops, which ends a Recover that is waiting.
+	Closed <-chan struct{}
+}
+
+// Coordinator starts forced recoveries for an operator. It is safe for concurrent use.
+type Coordinator struct{ config CoordinatorConfig }
+
+// NewCoordinator returns a Coordinator.
+func NewCoordinator(config CoordinatorConfig) *Coordinator { return &Coordinator{config} }
+
+// Candidates queries all brokers that have a replica of a partition. It works on any node.
+func (c *Coordinator) Candidates(ctx context.Context, topic segment.TopicID, partition int32) (*Candidates, error) {
+	caught, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	if err := c.config.Metadata.CaughtUp(caught); err != nil {
+		return nil, fmt.Errorf("%w: %s", ErrNoMetadata, metagroup.Brief(err))
+	}
+	view, group := c.config.Metadata.View(), transport.GroupID{Topic: topic, Partition: partition}
+	t, ok := view.Topic(topic)
+	if !ok || partition < 0 || int(partition) >= len(t.Partitions) {
+		return nil, &metadata.Refusal{Code: metadata.UnknownTopic, Detail: "no such partition"}
+	}
+	found := &Candidates{Leader: raftutil.NoLeader, topic: t, partition: t.Partitions[partition], index: view.Index()}
+	if found.Recovering = found.partition.IsRecovering(); found.Recovering {
+		for _, r := range found.partition.Recovery.Waiting {
+			found.Waiting = append(found.Waiting, r.Node)
+		}
+	}
+	members := found.partition.Members()
+	found.Replicas = make([]ReplicaState, len(members))
+	var work sync.WaitGroup
+	for i, r := range members {
+		work.Go(func() { found.Replicas[i] = c.config.States.askReplica(ctx, view, group, r) })
+	}
+	work.Wait()
+	// The last known leader may have lost its replica since, in which case it reports a failure.
+	info, known := c.config.Leaders.Leader(topic, partition)
+	if known && !slices.ContainsFunc(found.Replicas, func(r ReplicaState) bool { return r.Node == info.Node && r.Up && r.Failure != "" }) {
+		found.Leader = info.Node
+	}
+	for _, r := range found.Replicas {
+		if r.Leads {
+			found.Leader = r.Node
+		}
+	}
+	return found, nil
+}
+
+// Recover makes a partition that has lost the majority of its replicas continue from one log: that
+// on broker from, or the longest if from is NoLeader. Acknowledged records that are not in that log
+// are lost. gone lists the brokers for which the operator declares that no process runs their
+// replica: those that do not respond, or have another disk now.
+//
+// Recover returns the new leader once there is one. If ctx ends first, the recovery continues in
+// the background. While a recovery waits, Recover can be called again with more brokers gone.
+func (c *Coordinator) Recover(ctx context.Context, topic segment.TopicID, partition int32, from metadata.NodeID, gone []metadata.NodeID) (leaders.Info, error) {
+	found, err := c.Candidates(ctx, topic, partition)
+	if err != nil {
+		return leaders.Info{}, err
+	}
+	if err := found.check(from, gone); err != nil {
+		return leaders.Info{}, err
+	}
+	change := &metadata.RecoverPartition{Topic: topic, Partition: partition, Seen: found.partition.Changed, View: found.index, From: from, Term: uint64(c.config.Leaders.LastTerm(topic, partition))}
+	if before := found.partition.Recovery; before != nil { // the survivors may not know of its term
+		change.Term = max(change.Term, before.Term)
+	}
+	for i, r := range found.partition.Members() {
+		if !found.Replicas[i].stopsItself() && slices.Contains(gone, r.Node) {
+			change.Gone = append(change.Gone, r.Incarnation)
+		}
+		if !slices.ContainsFunc(change.Successors, func(next metadata.Successor) bool { return next.Node == r.Node }) {
+			change.Successors = append(change.Successors, metadata.Successor{Node: r.Node, Incarnation: uint64(datadir.NewIncarnation())})
+		}
+	}
+	if _, _, err := c.config.Metadata.Change(ctx, change); err != nil {
+		return leaders.Info{}, err
+	}
+	c.config.Logger.Warn("an operator recovers a partition without a majority of its replicas", "topic", found.topic.Name, "partition", partition, "from", from, "gone", gone)
+	if slices.ContainsFunc(found.Replicas, func(r ReplicaState) bool { return r.OldLog && r.Node == from }) {
+		c.awaitOldLog(ctx, topic, partition)
+	}
+	return c.awaitRecovered(ctx, topic, partition)
+}
+
+// awaitOldLog gives a broker time to report a log that belongs to no current replica. The recovery
+// does not list that broker among those that it waits for.
+func (c *Coordinator) awaitOldLog(ctx context.Context, topic segment.TopicID, partition int32) {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	_ = c.config.Metadata.WaitView(ctx, func(view *metadata.View) bool { // awaitRecovered reports the outcome
+		t, exists := view.Topic(topic)
+		return !exists || !t.Partitions[partition].IsRecovering()
+	})
+}
+
+// awaitRecovered waits until this node knows the leader of a recovered partition.
+func (c *Coordinator) awaitRecovered(ctx context.Context, topic segment.TopicID, partition int32) (leaders.Info, error) {
+	changed := make(chan struct{}, 1)
+	defer c.config.Leaders.Watch(changed)()
+	defer c.config.Metadata.Watch(changed)()
+	for {
+		t, ok := c.config.Metadata.View().Topic(topic)
+		if !ok {
+			return leaders.Info{}, &metadata.Refusal{Code: metadata.UnknownTopic, Detail: "the topic was deleted"}
+		}
+		recovery := t.Partitions[partition].Recovery
+		info, known := c.config.Leaders.Leader(topic, partition)
+		if known && recovery != nil && recovery.Ended > 0 && uint64(info.Term) > recovery.Term {
+			return info, nil
+		}
+		waits := fmt.Errorf("%w %s", ErrRecoveryWaits, waitsFor(recovery))
+		if recovery != nil && recovery.Ended == 0 && len(recovery.Waiting) == 0 {
+			return leaders.Info{}, waits // only another call of Recover can help
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return leaders.Info{}, waits
+		case <-c.config.Closed:
+			return leaders.Info{}, raftutil.ErrClosed
+		}
+	}
+}
+
+// waitsFor describes why a recovery has not ended.
+func waitsFor(r *metadata.Recovery) string {
+	switch {
+	case r == nil:
+		return "and was not heard of here yet"
+	case len(r.Waiting) > 0:
+		var nodes []metadata.NodeID
+		for _, w := range r.Waiting {
+			nodes = append(nodes, w.Node)
+		}
+		return "and waits until the replica is stopped on " + raftutil.FormatBrokers(nodes)
+	case r.Ended == 0:
+		return "and no replica that was stopped has a log that can go on"
+	}
+	return "and the replica whose log goes on does not lead yet"
+}
