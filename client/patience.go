@@ -61,8 +61,8 @@ func abandoning[T any](ctx context.Context, ask func() (T, error)) (T, error) {
 	return r.answer, r.err
 }
 
-// pastFrozen repeats a read that needs one particular broker for as long as that is frozen, or until
-// ctx ends. Within seconds the cluster gives the groups of a frozen broker to others.
+// pastFrozen repeats a read that needs one particular broker for as long as that is frozen, or
+// until ctx ends. Within seconds the cluster gives the groups of a frozen broker to others.
 func pastFrozen[T any](ctx context.Context, a *Admin, read func() (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, retryLimit)
 	defer cancel()

@@ -24,7 +24,7 @@ func TestDrainWaitsForHandover(t *testing.T) {
 
 func TestDrainCountsVoters(t *testing.T) {
 	withCluster(t, [][]int32{{1, 2, 3}, {1, 2}, {1, 4}}, func(t *testing.T, c *cluster, s *Service) {
-		c.stalled, c.targets[1] = true, []int32{1, 2, 4} // broker 4 has no vote before it is in sync
+		c.stalled, c.targets[0] = true, []int32{1, 2, 3, 4} // broker 4 has no vote before it is in sync
 		for _, want := range []string{"[false true [1]]", "[false false [0 1]]"} {
 			status, err := s.Drain(t.Context(), 2, DrainOptions{DryRun: true})
 			check(t, err)

@@ -90,8 +90,8 @@ func TestBytesLeft(t *testing.T) {
 	})
 }
 
-// TestLeadersThatAreHandedOver: partitions that lack a leader in turn, as while a broker is drained,
-// are not leaderless.
+// TestLeadersThatAreHandedOver: partitions that lack a leader in turn, as while a broker is
+// drained, are not leaderless.
 func TestLeadersThatAreHandedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leaders := [][]int32{{2, -1, -1}, {-1, 3, -1}, {2, -1, -1}} // of t/0, t/1 and t/2

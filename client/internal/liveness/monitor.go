@@ -15,7 +15,8 @@
 // read-only requests are closed, so that franz-go asks another broker.
 //
 // A connection with a write in flight is never closed, since franz-go would repeat the write. A
-// write that needs a new connection is safe: franz-go sends it only after a response to ApiVersions.
+// write that needs a new connection is safe: franz-go sends it only after a response to
+// ApiVersions.
 package liveness
 
 import (
