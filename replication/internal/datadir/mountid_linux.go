@@ -21,44 +21,44 @@ import (
 //   - Any other mount has an id that is not reused since Linux 6.8. A new bind mount has a new
 //     one, so a restarted container assumes a loss that did not happen, which is safe.
 
-// mountIDs names the mounts that hold the folders, sorted; nil if one of them is unknown.
-func mountIDs(folders []string) []string {
+// mountIDs returns the sorted ids of the mounts that hold dirs, or nil if one is unknown.
+func mountIDs(dirs []string) []string {
 	ids := map[uint64]string{} // by device
-	for _, folder := range folders {
+	for _, dir := range dirs {
 		var stat unix.Stat_t
-		if unix.Stat(folder, &stat) != nil {
+		if unix.Stat(dir, &stat) != nil {
 			return nil
 		}
 		device := uint64(stat.Dev) // 32 bits on some architectures
 		if _, seen := ids[device]; seen {
 			continue
 		}
-		if ids[device] = mountID(folder, device); ids[device] == "" {
+		if ids[device] = mountID(dir, device); ids[device] == "" {
 			return nil
 		}
 	}
 	return slices.Compact(slices.Sorted(maps.Values(ids)))
 }
 
-// mountID names the mount that holds a folder of a device; empty if it is unknown.
-func mountID(folder string, device uint64) string {
+// mountID returns the id of the mount that holds a directory of a device, or "" if it is unknown.
+func mountID(dir string, device uint64) string {
 	if id := superblockID("/sys", device); id != "" && !reusesSysfsInodes() {
 		return id
 	}
 	var volume unix.Statfs_t
-	if unix.Statfs(folder, &volume) == nil && volume.Type == unix.TMPFS_MAGIC {
+	if unix.Statfs(dir, &volume) == nil && volume.Type == unix.TMPFS_MAGIC {
 		return "tmpfs"
 	}
 	var stat unix.Statx_t
-	err := unix.Statx(unix.AT_FDCWD, folder, 0, unix.STATX_MNT_ID_UNIQUE, &stat)
+	err := unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE, &stat)
 	if err != nil || stat.Mask&unix.STATX_MNT_ID_UNIQUE == 0 {
 		return ""
 	}
 	return fmt.Sprintf("mount %d", stat.Mnt_id)
 }
 
-// superblockID names the superblock on a block device by its directory in sysfs; empty if it
-// has none.
+// superblockID identifies the superblock on a block device by its directory in sysfs. It returns ""
+// if there is none.
 func superblockID(sysfs string, device uint64) string {
 	block, err := os.Readlink(fmt.Sprintf("%s/dev/block/%d:%d", sysfs, unix.Major(device), unix.Minor(device)))
 	if err != nil {

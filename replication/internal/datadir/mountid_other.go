@@ -2,5 +2,5 @@
 
 package datadir
 
-// mountIDs knows no mounts: only Linux tells whether its page cache has survived.
+// mountIDs returns nil: only Linux tells whether its page cache has survived.
 func mountIDs([]string) []string { return nil }

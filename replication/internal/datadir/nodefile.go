@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// DATA/node.json is one JSON object, replaced as a whole (vfs.WriteFile):
+// DATA/node.json is one JSON object, replaced atomically (vfs.WriteFile):
 //
 //	{
 //	  "format": 12,                       segment.FormatNode2; absent in FormatNode1
@@ -26,23 +26,26 @@ import (
 //	  "member": true,                     DATA/metadata is of this incarnation and cluster
 //	  "boot": "f0a1...",                  boot and mounts at the last start, see bootID
 //	  "clean": false,                     the last stop was graceful
-//	  "metadata_index": 12,               see Node.MetadataIndex
-//	  "unmade": [7],                      topics at or below M, by index, that could not be made; absent if none
+//	  "metadata_index": 12,               M, see Node.MetadataIndex
+//	  "unmade": [7],                      indexes of the topics at or below M that could not be
+//	                                      created; absent if none
 //	  "starts": 3,                        start counter
-//	  "start_unused": true,               it was never offered to the cluster; absent if it may have been
-//	  "clock": 1700000000000,             wall clock when it was last believed, in ms since 1970; absent if never
-//	  "peers": [ {"node": 2, "incarnation": "...", "address": "host:port", "starts": 7, "session": "..."} ],
+//	  "start_unused": true,               never offered to the cluster; absent if it may have been
+//	  "clock": 1700000000000,             last trusted wall clock, in ms since 1970; absent if none
+//	  "peers": [{"node": 2, "incarnation": "...", "address": "host:port", "starts": 7,
+//	             "session": "..."}],
 //	  "checksum": "1c291ca3"              CRC32C of this object in compact form with "checksum": ""
 //	}
 //
-// Every later format keeps "format" and "checksum" as they are, so that this program can tell it
-// from damage.
+// Every later format keeps "format" and "checksum" as they are, so that this program can tell a
+// newer file from a corrupt one.
 //
-// peers are the other brokers as this node last knew them. They are a hint where
-// to find the group before the metadata is there, and what an old copy of a disk
-// is recognised by before any raft instance runs on it.
+// peers lists the other brokers as this node last knew them. They tell where to find the group
+// before the metadata is available, and let this node detect that a peer's disk is an old copy
+// before any Raft instance runs on it.
 
-// NodeFile is the content of node.json.
+// NodeFile is the content of node.json; the comment above describes the fields. Only offline repair
+// needs more of it than Node's methods offer.
 type NodeFile struct {
 	Node          metadata.NodeID
 	Incarnation   metadata.Incarnation
@@ -64,22 +67,22 @@ type Peer struct {
 	Incarnation metadata.Incarnation
 	Address     string
 	Starts      uint64
-	Session     uint64 // the process that registered that start; 0 if not known
+	Session     uint64 // of the process that registered that start; 0 if unknown
 }
 
 const (
 	// maxNodeFile bounds node.json in bytes.
 	maxNodeFile = 1 << 20
-	// MaxUnmade bounds the topics at or below M that could not be made.
+	// MaxUnmade bounds the number of topics at or below M that could not be created.
 	MaxUnmade = 1024
 	// maxBootID bounds a boot id in bytes.
 	maxBootID = 128
 )
 
-// HexNumber is an incarnation as text: JSON readers round large numbers.
+// HexNumber is a 64-bit id that is encoded as text, because JSON readers round large numbers.
 type HexNumber uint64
 
-// MarshalText is 16 hexadecimal digits.
+// MarshalText returns 16 hexadecimal digits.
 func (h HexNumber) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%016x", uint64(h)), nil }
 
 // UnmarshalText reads what MarshalText wrote.
@@ -92,7 +95,7 @@ func (h *HexNumber) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// nodeJSON and peerJSON are the files' fields in their order on disk.
+// nodeJSON and peerJSON have the file's fields in their order on disk.
 type nodeJSON struct {
 	Format        segment.Format `json:"format,omitempty"`
 	Node          int32          `json:"node"`
@@ -131,24 +134,25 @@ func nodeSum(compact []byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(compact, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// checkNodeFile checks the checksum, over the text and so whatever the fields are, and then the format.
+// checkNodeFile verifies the checksum and then the format. The checksum is computed over the text,
+// so it covers the unknown fields of a newer format too.
 func checkNodeFile(data []byte) error {
-	var said struct {
+	var header struct {
 		Format   segment.Format
 		Checksum string
 	}
 	var compact bytes.Buffer
-	if err := cmp.Or(json.Unmarshal(data, &said), json.Compact(&compact, data)); err != nil {
+	if err := cmp.Or(json.Unmarshal(data, &header), json.Compact(&compact, data)); err != nil {
 		return err
 	}
 	const field = `"checksum":"`
-	if sum := nodeSum(bytes.Replace(compact.Bytes(), []byte(field+said.Checksum), []byte(field), 1)); sum != said.Checksum {
-		return fmt.Errorf("checksum %q, the content has %s", said.Checksum, sum)
+	if sum := nodeSum(bytes.Replace(compact.Bytes(), []byte(field+header.Checksum), []byte(field), 1)); sum != header.Checksum {
+		return fmt.Errorf("checksum %q, the content has %s", header.Checksum, sum)
 	}
-	return said.Format.Check()
+	return header.Format.Check()
 }
 
-// encode is the content of node.json.
+// encode returns the text of node.json.
 func (f NodeFile) encode() (data []byte, err error) {
 	j := nodeJSON{Format: segment.FormatNode2, Node: int32(f.Node), Incarnation: HexNumber(f.Incarnation), Cluster: f.Cluster, Member: f.Member, Boot: f.Boot,
 		Clean: f.Clean, MetadataIndex: f.MetadataIndex, Unmade: f.Unmade, Starts: f.Starts, StartUnused: f.StartUnused, Clock: f.Clock, Peers: []peerJSON{}}
@@ -167,7 +171,7 @@ func (f NodeFile) encode() (data []byte, err error) {
 	return append(data, '\n'), nil
 }
 
-// ReadNodeFile reads the node.json of a data folder.
+// ReadNodeFile reads the node.json of a data directory, without locking it.
 func ReadNodeFile(fsys vfs.FS, dir string) (NodeFile, error) {
 	data, err := vfs.ReadFile(fsys, filepath.Join(dir, NodeFileName), maxNodeFile)
 	if err != nil {
@@ -176,8 +180,8 @@ func ReadNodeFile(fsys vfs.FS, dir string) (NodeFile, error) {
 	return decodeNodeFile(data)
 }
 
-// decodeNodeFile reads what encode wrote, and refuses everything else: a flipped
-// digit of the incarnation would be another broker.
+// decodeNodeFile parses what encode wrote, and rejects everything else: one flipped digit of the
+// incarnation would make this another broker.
 func decodeNodeFile(data []byte) (NodeFile, error) {
 	var j nodeJSON
 	if err := cmp.Or(checkNodeFile(data), json.Unmarshal(data, &j)); err != nil {

@@ -11,35 +11,29 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A node's own files are those that no other node can give back: node.json, votes.log and
-// metadata/ say what it has promised. They are judged before a start changes anything.
+// A node's own files are those that no other node can restore: node.json, votes.log and metadata/
+// record what it has promised. They are checked before a start changes anything:
 //
-//	damaged, cut, an older copy, another node's    the start is refused with ErrOwnFile; the ways
-//	                                               out are reset.go and, for a single node, repair.go
-//	votes.log is gone, or its last write bad       the replicas are lost, and replaced (lost.go)
-//	metadata/ is gone, or node.json is of an       the disk joins as another one (join.go); it is
-//	earlier start                                  refused if there is nobody to join
-//	node.json is older, and of the last start      it goes on, see Host.hasRun
+//   - A file is corrupt, truncated, an older copy or another node's: the start fails with
+//     ErrOwnFile. Package offline resets the node or, for a single node, repairs it.
+//   - votes.log is missing, or its last write is corrupt: the replicas count as lost, and are
+//     replaced.
+//   - metadata/ is missing, or node.json is of an earlier start: the disk joins as a new
+//     incarnation (package metagroup). The start fails if there is no broker to join.
+//   - node.json is an older copy, but of the last start: the node continues, since votes.log
+//     still tells which replicas have run.
 
-// Names in the data folder.
-const (
-	NodeFileName   = "node.json"
-	VotesName      = "votes.log"
-	MetadataName   = "metadata"
-	QuarantineName = "quarantine"
-)
-
-// ErrOwnFile is a node that may have forgotten what it voted for or acknowledged, and must not
-// take part as who it was. The text names the file and the way out.
+// ErrOwnFile means that the node may have forgotten what it voted for or acknowledged, and must not
+// run as the same incarnation. The text names the file and the remedy.
 var ErrOwnFile = errors.New("this node cannot go on as who it was")
 
-// OwnFileError is ErrOwnFile for a data folder.
+// OwnFileError wraps why in ErrOwnFile, and adds the command that resets the directory.
 func OwnFileError(dir string, why error) error {
 	return fmt.Errorf("%w: %w; it joins its cluster as a new incarnation after: millrace debug reset-node %s", ErrOwnFile, why, dir)
 }
 
-// OpenChecked is Open, unless the node's own files are corrupt. It checks metadata/ only
-// if stores is nil, which stands for BoltStores.
+// OpenChecked is Open, but fails if the node's own files are corrupt. It checks metadata/ only if
+// stores is nil, which stands for BoltStores.
 func OpenChecked(fsys vfs.FS, dir string, id metadata.NodeID, stores StoreFactory) (*Node, error) {
 	checks := []func(*Node) error{(*Node).CheckVotes}
 	if stores == nil {
@@ -48,7 +42,7 @@ func OpenChecked(fsys vfs.FS, dir string, id metadata.NodeID, stores StoreFactor
 	return OpenInBoot(fsys, dir, id, bootID(fsys, dir), checks...)
 }
 
-// CheckVotes judges votes.log, and changes nothing.
+// CheckVotes verifies votes.log, and changes nothing.
 func (n *Node) CheckVotes() error {
 	err := votes.Check(n.fs, n.Path(VotesName))
 	if errors.Is(err, votes.ErrCorrupt) {
@@ -57,7 +51,7 @@ func (n *Node) CheckVotes() error {
 	return err
 }
 
-// checkMetadata judges the folder of BoltStores, and changes nothing.
+// checkMetadata verifies the directory of BoltStores, and changes nothing.
 func (n *Node) checkMetadata() error {
 	if _, err := n.fs.Stat(n.Path(MetadataName)); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -73,22 +67,22 @@ func (n *Node) checkMetadata() error {
 	case !errors.As(err, new(*metadb.DamageError)):
 		return err
 	case !n.IsMember():
-		return nil // a crash left it half made
+		return nil // a crash interrupted its creation
 	}
 	return OwnFileError(n.dir, err)
 }
 
-// CheckOwns is an error unless node.json and the stores of the metadata group belong together.
+// CheckOwns returns an error unless node.json and the stores of the metadata group belong together.
 func (f NodeFile) CheckOwns(stores MetaStores) error {
 	if !f.Member {
-		// Who is no member clears the stores: they must be those of a founding or joining that a
-		// crash has ended before raft ran.
+		// A node that is not a member clears the stores, so they must be those of a bootstrap or
+		// join that crashed before Raft ran.
 		if term, _ := stores.GetUint64(votes.KeyCurrentTerm); term > 1 {
 			return errors.New("it says that the node has not joined a cluster, and metadata/raft.db that it has")
 		}
 		return nil
 	}
-	found, _ := ReadIdentity(stores) // or nobody's
+	found, _ := ReadIdentity(stores) // zero on an error, which matches no node
 	if found.Cluster != f.Cluster || found.Node != int32(f.Node) || found.Incarnation != HexNumber(f.Incarnation) {
 		return fmt.Errorf("it is of node %d/%s in cluster %s, and metadata/raft.db of node %d/%016x in cluster %s",
 			f.Node, f.Incarnation, f.Cluster, found.Node, uint64(found.Incarnation), found.Cluster)

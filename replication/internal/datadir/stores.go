@@ -11,50 +11,54 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// StoreIdentity says whose the stores are. It is written before anything of raft,
-// so stores without it never took part.
+// StoreIdentity names the owner of the metadata stores. It is written before any of Raft's data, so
+// stores without it never took part in the group.
 type StoreIdentity struct {
 	Cluster     string    `json:"cluster"`
 	Node        int32     `json:"node"`
 	Incarnation HexNumber `json:"incarnation"`
-	// Founders is how many brokers found the cluster, for who writes Found; 0 in the
-	// stores of all others.
+	// Founders is the number of initial brokers, in the stores of the node that writes
+	// metadata.Found. It is 0 in all others.
 	Founders int `json:"founders,omitempty"`
 }
 
-// IdentityKey is where it is kept in the stable store.
-var IdentityKey = []byte(metadb.IdentityKey)
+// WriteIdentity durably stamps new stores with their owner.
+func WriteIdentity(stores MetaStores, identity StoreIdentity) error {
+	text, err := json.Marshal(identity)
+	if err != nil {
+		return err
+	}
+	return stores.Set([]byte(metadb.IdentityKey), text)
+}
 
-// ReadIdentity reads whose the stores are; without a word of it the text of the
-// error is "not found".
+// ReadIdentity reads the identity of the stores. If they have none, the error's text is "not
+// found".
 func ReadIdentity(stores MetaStores) (identity StoreIdentity, err error) {
-	text, err := stores.Get(IdentityKey)
+	text, err := stores.Get([]byte(metadb.IdentityKey))
 	if err == nil {
 		err = json.Unmarshal(text, &identity)
 	}
 	return identity, err
 }
 
-// MetaStores keep the metadata group on disk: log, term and vote, snapshots. As
-// raft wants it, each call that writes is durable when it returns; a missing key
-// is an error whose text is "not found".
+// MetaStores keep the metadata group's log, term, vote and snapshots on disk. As Raft requires,
+// each write is durable when it returns, and a missing key is an error whose text is "not found".
 type MetaStores interface {
 	raft.LogStore
 	raft.StableStore
-	// Snapshots are whole states of the metadata.
+	// Snapshots returns the store of the metadata's snapshots.
 	Snapshots() raft.SnapshotStore
-	// Close releases the files. Calls after it fail; it may be called once.
+	// Close releases the files. It may be called once, and later calls of any method fail.
 	Close() error
 }
 
-// StoreFactory opens the stores in a folder that exists, and makes what is
-// missing; on return the files' names are durable. The real one, BoltStores,
-// needs the machine's own file system; tests that crash whole brokers pass a
-// model that syncs at the same calls (package metamodel).
+// StoreFactory opens the stores in an existing directory, and creates missing files; their names
+// are durable on return. BoltStores needs the machine's own file system. Tests that crash whole
+// brokers pass a model that syncs at the same calls (package metamodel).
 type StoreFactory func(fsys vfs.FS, dir string) (MetaStores, error)
 
-// BoltStores is the StoreFactory of the product: DIR/raft.db and DIR/snapshots, see package
-// metadb. It syncs once for each call that writes.
+// BoltStores is the default StoreFactory: DIR/raft.db and DIR/snapshots, see package metadb. It
+// syncs once for each write.
 func BoltStores(fsys vfs.FS, dir string) (MetaStores, error) {
 	db, err := metadb.Open(fsys, dir)
 	if err != nil {

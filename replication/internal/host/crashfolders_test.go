@@ -134,7 +134,6 @@ func TestCrashInReplicaRemoval(t *testing.T) {
 func TestCrashInSettingAside(t *testing.T) {
 	for folder, move := range map[string]func(*Host) error{
 		"/data/topics/events/stray": func(h *Host) error { return h.store.Quarantine("events", "stray", "") },
-		"/data/metadata":            func(h *Host) error { return h.meta.SetAside() },
 	} {
 		wrecks := wrecksOf(t, "folders", func(n *hostNode) func() {
 			n.written("events", 1)

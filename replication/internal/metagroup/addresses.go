@@ -10,46 +10,46 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// Where brokers are dialled. An address is text, and a name in it is resolved at each dial.
-// No safety rests on an address: every handshake checks cluster, node id and incarnation, so
-// a wrong one only costs time. A node learns of addresses in three ways:
+// An address is text, and a name in it is resolved at each dial. Safety does not depend on
+// addresses: every handshake checks cluster, node id and incarnation, so a wrong address only costs
+// time. A node learns addresses in three ways:
 //
-//   - A broker introduces itself. That is current, and replaces what the mux has.
-//   - The metadata has its registration. That may be old, since every start replays the log,
+//   - From a broker's hello. That is current, and replaces the address that the mux has.
+//   - From its registration in the metadata. That may be old, since every start replays the log,
 //     so it never replaces the address of a live connection.
-//   - While a broker is not connected, this node asks the --join list and the registered
-//     address again (findPeers). That repairs what the other two got wrong, without a quorum.
+//   - While a broker is not connected, this node probes the --join list and the registered address
+//     again (findPeers). That corrects the other two, and needs no quorum.
 
 // findInterval is how often a node looks for the brokers that it is not connected to.
 const findInterval = time.Second
 
-// addressBook is what a Group knows of addresses beyond the metadata and the mux.
+// addressBook holds the addresses that neither the metadata nor the mux has. mu guards all fields.
 type addressBook struct {
 	mu sync.Mutex
-	// rpc and kafka are what this node advertises. They are empty until the first round of
-	// asking if Config.Advertise decides.
+	// rpc and kafka are what this node advertises. With Config.Advertise they are empty until the
+	// first round of probes.
 	rpc, kafka string
 	// self is the address of the --join list at which this node has reached itself.
 	self string
-	// unreachable are the advertised addresses at which brokers did not answer while they
-	// answered at another one, which is dialled instead.
+	// unreachable holds the advertised address of each broker that responded only at another
+	// address, which is dialed instead.
 	unreachable map[metadata.NodeID]string
 }
 
-// advertised are this node's addresses for brokers and for clients.
+// advertised returns this node's addresses for brokers and for clients.
 func (m *Group) advertised() (rpc, kafka string) {
 	m.addresses.mu.Lock()
 	defer m.addresses.mu.Unlock()
 	return m.addresses.rpc, m.addresses.kafka
 }
 
-// findSelf lets Config.Advertise choose this node's addresses after a round of asking.
-func (m *Group) findSelf(answers []probeResult) {
+// findSelf lets Config.Advertise choose this node's addresses after a round of probes.
+func (m *Group) findSelf(results []probeResult) {
 	if m.config.Advertise == nil {
 		return
 	}
 	var own []string
-	for _, a := range answers {
+	for _, a := range results {
 		if a.err == nil && a.peer.Node == m.node.ID() && slices.Contains(m.config.Join, a.address) {
 			own = append(own, a.address)
 		}
@@ -82,8 +82,8 @@ func (m *Group) registrationOutdated() bool {
 	return ok && m.registeredIn(view) && (b.RPCAddress != rpc || b.KafkaAddress != kafka)
 }
 
-// dialAt has the mux dial a broker at the address that it advertises, unless that is known
-// to be unreachable.
+// dialAt makes the mux dial a broker at the address that it advertises, unless that is known to be
+// unreachable.
 func (m *Group) dialAt(node metadata.NodeID, address string) {
 	m.addresses.mu.Lock()
 	defer m.addresses.mu.Unlock()
@@ -93,7 +93,7 @@ func (m *Group) dialAt(node metadata.NodeID, address string) {
 	}
 }
 
-// dialRegistered is dialAt for a registration, which leaves a live connection alone.
+// dialRegistered is dialAt for a registered address. It leaves a live connection alone.
 func (m *Group) dialRegistered(b *metadata.Broker) {
 	status, _ := m.config.Mux.Status(b.Node)
 	if !status.Up || status.Peer.Cluster == "" || slices.Contains(b.Retired, status.Peer.Incarnation) {
@@ -101,7 +101,7 @@ func (m *Group) dialRegistered(b *metadata.Broker) {
 	}
 }
 
-// AddressOf is where a broker is connected, or else where it is registered.
+// AddressOf returns the address at which a broker is connected, or else its registered one.
 func (m *Group) AddressOf(b *metadata.Broker) string {
 	if status, _ := m.config.Mux.Status(b.Node); status.Up && status.Peer.Incarnation == b.Incarnation {
 		return status.Address
@@ -122,8 +122,8 @@ func (m *Group) mayDial(peer transport.Peer) bool {
 	return !view.Retired(peer.Incarnation)
 }
 
-// findPeers looks for the brokers that are not connected while raft runs, until Close. Before
-// that, enter and checkDiskWithPeers do the asking.
+// findPeers looks for the brokers that are not connected while Raft runs, until Close. Before Raft
+// runs, bootstrapOrJoin and checkDiskWithPeers send the probes.
 func (m *Group) findPeers() {
 	tick := time.NewTicker(findInterval)
 	defer tick.Stop()
@@ -146,8 +146,8 @@ func (m *Group) findPeers() {
 	}
 }
 
-// untriedAddresses are those at which a missing broker, or this node itself, may be found and
-// which the mux does not dial anyway. A broker that is merely down has none.
+// untriedAddresses returns the addresses at which a missing broker, or this node itself, may be
+// found and which the mux does not dial anyway. A broker that is merely down has none.
 func (m *Group) untriedAddresses() []string {
 	view := m.View()
 	m.addresses.mu.Lock()
@@ -155,7 +155,7 @@ func (m *Group) untriedAddresses() []string {
 	missing := m.config.Advertise != nil && m.addresses.self == ""
 	addresses := slices.Clone(m.config.Join)
 	var tried []string
-	if m.config.Advertise == nil { // else findSelf needs the answers of this node
+	if m.config.Advertise == nil { // else findSelf needs this node's own response
 		tried = append(tried, m.addresses.rpc)
 	}
 	for node := range m.otherNodes(nil) {
@@ -178,8 +178,8 @@ func (m *Group) untriedAddresses() []string {
 	return slices.DeleteFunc(normalize(addresses), func(a string) bool { return slices.Contains(tried, a) })
 }
 
-// chooseAddress has the mux dial a broker that has answered. Its advertised address comes first,
-// because an address of the --join list may be that of a load balancer.
+// chooseAddress makes the mux dial a broker that responded to a probe. It prefers the advertised
+// address, because an address of the --join list may be that of a load balancer.
 func (m *Group) chooseAddress(a probeResult) {
 	node, direct := a.peer.Node, a
 	if a.hello.Address != a.address {

@@ -3,12 +3,14 @@ package metagroup
 import (
 	"context"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// VoterState implements elector. A node that is stopping does not stand, see
-// campaignIfFirst.
+// VoterState returns this member's state for the failure detector, or false if it cannot vote or
+// campaign. A node that is stopping does not campaign; see campaignIfFirst.
 func (m *Group) VoterState() (raftutil.VoterState, bool) {
 	m.mu.Lock()
 	in, closed := m.instance, m.closed
@@ -23,8 +25,8 @@ func (m *Group) VoterState() (raftutil.VoterState, bool) {
 	return raftutil.VoterState{GroupUp: up, Voters: raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers), LastLeader: in.transport.LastLeader()}, true
 }
 
-// Leaderless implements elector. Raft itself is as quick in the metadata group, unless its
-// time-outs were made longer.
+// Leaderless reports whether the failure detector should arrange an election because the group has
+// no leader. Raft itself is as quick in the metadata group, unless its timeouts were raised.
 func (m *Group) Leaderless() (group transport.GroupID, alone bool) {
 	in := m.current()
 	if in == nil || m.config.Timings.Election <= raftutil.ElectionPatience {
@@ -34,7 +36,8 @@ func (m *Group) Leaderless() (group transport.GroupID, alone bool) {
 	return group, leader == ""
 }
 
-// StartElection implements elector.
+// StartElection makes this member campaign, unless it is doing so already or is stopping. It does
+// not block, and calls begun once the election has started or will not.
 func (m *Group) StartElection(begun func()) {
 	in := m.current()
 	if in == nil {
@@ -54,11 +57,39 @@ func (m *Group) StartElection(begun func()) {
 	})
 }
 
-// campaign asks raft for an election and returns when it has begun.
+// campaign asks Raft for an election and returns when that has started.
 func (m *Group) campaign(in *instance) {
 	ctx, cancel := context.WithTimeout(m.ctx, raftutil.CampaignTimeout)
 	defer cancel()
 	if err := in.transport.Campaign(ctx); err != nil {
 		m.logger.Debug("no election of the metadata leader started", "err", err)
 	}
+}
+
+// campaignIfFirst starts an election if this replica is the one to win it, as a single voter always
+// is, and reports whether it did. A node that is stopping never campaigns. It has just handed its
+// leadership over and its knowledge of the others is stale, so the term of its election would stay
+// on its disk and depose its successor at the next start.
+func (m *Group) campaignIfFirst(in *instance) bool {
+	m.mu.Lock()
+	closed := m.closed
+	m.mu.Unlock()
+	if closed {
+		return false
+	}
+	own, err := in.groupUp()
+	if err != nil {
+		return false
+	}
+	var voters []raft.ServerID
+	for _, s := range in.raft.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			voters = append(voters, s.ID)
+		}
+	}
+	if !m.peers.ShouldCampaign(own, voters, func(raft.ServerID) bool { return false }) {
+		return false
+	}
+	m.campaign(in)
+	return true
 }

@@ -3,9 +3,11 @@ package metagroup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -73,4 +75,70 @@ func testMetaChangeIsOfItsSender(t *testing.T) {
 			t.Errorf("%s: the state has changed", row.name)
 		}
 	}
+}
+
+// TestMetaChangeOnceOverLostAnswers lets the leader apply a forwarded change while
+// its answers are lost.
+func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
+		leader := net.leader()
+		var other *testNode
+		for _, n := range nodes {
+			if n != leader {
+				other = n
+			}
+		}
+		from, to := fmt.Sprintf("host%d", leader.id), fmt.Sprintf("host%d", other.id)
+		before := leader.group.View().NextProducerID()
+		answered := make(chan error, 1)
+		net.network.Drop(from, to) // requests arrive, answers do not
+		go func() {
+			_, err := other.change(&metadata.AllocateProducerIDs{Node: other.id, Count: 10})
+			answered <- err
+		}()
+		testutil.Eventually(t, "the change at the leader", func() bool { return leader.group.View().NextProducerID() > before })
+		net.network.Cut(from, to) // the answer is lost for good, the change is sent again
+		net.network.Restore(from, to)
+		if err := <-answered; err != nil {
+			t.Fatal(err)
+		}
+		if got := net.leader().group.View().NextProducerID() - before; got != 10 {
+			t.Errorf("%d ids were taken for one block of 10", got)
+		}
+	})
+}
+
+func TestMetaRefusalIsTyped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
+		nodes[1].create("a")
+		for _, n := range nodes {
+			_, err := n.change(&metadata.CreateTopic{Name: "a", ID: [16]byte{9}})
+			var refusal *metadata.Refusal
+			if !errors.As(err, &refusal) || refusal.Code != metadata.TopicExists {
+				t.Errorf("node %d: %v", n.id, err)
+			}
+		}
+	})
+}
+
+func TestMetaChangeWithoutQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
+		nodes[1].stop()
+		nodes[2].stop()
+		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+		defer cancel()
+		_, _, err := nodes[0].group.Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 1})
+		if !errors.Is(err, ErrMetadataUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("change: %v", err)
+		}
+		if err := nodes[0].group.CaughtUp(ctx); !errors.Is(err, ErrMetadataUnavailable) {
+			t.Errorf("caught up: %v", err)
+		}
+	})
 }

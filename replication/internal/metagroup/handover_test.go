@@ -3,8 +3,13 @@ package metagroup
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 )
@@ -48,5 +53,66 @@ func TestMetaStoppingNodeStandsForNoElection(t *testing.T) {
 		}
 		stop(false)
 		testutil.Eventually(t, "the node's turn", campaigns) // else the test proves nothing
+	})
+}
+
+// TestMetaMembersAreHeldToo: the same in the metadata group, whose leader would give a
+// follower that has lost its vote another one at once.
+func TestMetaMembersAreHeldToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		net.timings.Heartbeat = testutil.LongTimings.Heartbeat // another leader would not be held
+		nodes := net.bootstrapped(3)
+		var m *Group
+		testutil.Eventually(t, "a leader", func() bool {
+			for _, n := range nodes {
+				if n.group.Leads() {
+					m = n.group
+				}
+			}
+			return m != nil
+		})
+		in := m.current()
+		voters := func() int { return len(raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers)) }
+		testutil.Eventually(t, "three voters", func() bool { return voters() == 3 })
+		m.changes.paused.Store(true)
+		for _, s := range in.raft.GetConfiguration().Configuration().Servers {
+			if s.ID != in.id {
+				testutil.Must(t, in.raft.DemoteVoter(s.ID, 0, testutil.Timeout).Error())
+				break
+			}
+		}
+		for end := time.Now().Add(3 * leaderInterval); time.Now().Before(end); {
+			if voters() != 2 {
+				t.Fatal("a vote was given while the leadership is handed over")
+			}
+			testutil.Pause()
+		}
+		m.changes.paused.Store(false)
+		testutil.Eventually(t, "the vote", func() bool { return voters() == 3 || in.raft.State() != raft.Leader })
+	})
+}
+
+// TestMetaHoldsChanges: while a leader hands over, no change enters its log, or the
+// successor would miss it and lose the election; it is made by whoever leads after that.
+func TestMetaHoldsChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestCluster(t).add(1).start()
+		n.serves()
+		n.group.changes.paused.Store(true)
+		done := make(chan error, 1)
+		last := n.group.current().raft.LastIndex()
+		go func() {
+			_, err := n.change(&metadata.AllocateProducerIDs{Node: 1, Count: 10})
+			done <- err
+		}()
+		for range 50 {
+			testutil.Pause()
+		}
+		if now := n.group.current().raft.LastIndex(); now != last {
+			t.Errorf("the log has grown from %d to %d", last, now)
+		}
+		n.group.changes.paused.Store(false)
+		testutil.Must(t, <-done)
 	})
 }

@@ -1,65 +1,63 @@
 package metagroup
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
-	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
-// An peerHello is what two nodes tell each other whenever one of them starts:
-// request and answer of MethodFounding have the same form. Node id, incarnation
-// and cluster are in the handshake; the rest is here, as JSON, because it is sent
-// seldom and newer versions add to it.
+// peerHello is what two nodes exchange whenever one of them starts: both the request and the
+// response of transport.MethodFounding. Node id, incarnation and cluster are in the handshake. The
+// rest is here, as JSON, because it is sent rarely and newer versions add fields.
 type peerHello struct {
-	// Address is where the sender is dialled; empty while it does not know that itself.
+	// Address is the sender's RPC address; empty while the sender does not know it.
 	Address string `json:"address"`
 	// Version is the sender's release and the levels that it supports, as it registers them. Release
 	// 0.1.0 sends none.
 	Version string `json:"version,omitempty"`
 	// List is the sender's --join list, sorted; empty for none.
 	List []string `json:"list,omitempty"`
-	// Member: the sender has its part of its cluster's metadata group.
+	// Member is set if the sender has its stores of its cluster's metadata group.
 	Member bool `json:"member,omitempty"`
 	// Receiver is what the sender knows of the receiver's registration.
 	Receiver *knownRegistration `json:"you,omitempty"`
-	// Up is the sender's replica of the metadata group, nil while it does not run.
+	// Up is the state of the sender's replica of the metadata group; nil while that does not run.
 	Up *replicaUp `json:"up,omitempty"`
 }
 
-// knownRegistration is a broker as the metadata has it.
+// knownRegistration is a broker's registration as a peer knows it.
 type knownRegistration struct {
-	Incarnation datadir.HexNumber `json:"incarnation"`        // of the broker now
-	Starts      uint64            `json:"starts"`             // its start counter
-	Replaced    bool              `json:"replaced,omitempty"` // the receiver's incarnation was replaced by it
-	Session     datadir.HexNumber `json:"session,omitempty"`  // the process that registered that start; 0 if not known
+	Incarnation datadir.HexNumber `json:"incarnation"` // the broker's current one
+	Starts      uint64            `json:"starts"`      // its start counter
+	// it replaced the receiver's incarnation
+	Replaced bool `json:"replaced,omitempty"`
+	// of the process that registered; 0 if unknown
+	Session datadir.HexNumber `json:"session,omitempty"`
 }
 
-// replicaUp is transport.GroupUp of the metadata group.
+// replicaUp is transport.GroupUp for the metadata group, as JSON.
 type replicaUp struct {
 	Replica   string `json:"replica"`
 	LastTerm  uint64 `json:"last_term"`
 	LastIndex uint64 `json:"last_index"`
-	Leader    string `json:"leader,omitempty"` // raft id of the leader it knows
+	Leader    string `json:"leader,omitempty"` // Raft id of the leader that the replica knows
 }
 
 const (
-	// maxHelloSize bounds an introduction in bytes.
+	// maxHelloSize bounds a hello in bytes.
 	maxHelloSize = 256 << 10
-	// helloTimeout bounds one introduction.
+	// helloTimeout bounds one exchange of hellos.
 	helloTimeout = time.Second
-	// upInterval is how often a replica without a leader, or that is no member yet,
-	// introduces itself again, and the leader to who is no member yet.
+	// upInterval is how often a replica repeats its hello while it has no leader or is not a member
+	// yet, and how often the leader does to a broker that is not a member yet.
 	upInterval = 250 * time.Millisecond
 )
 
@@ -74,8 +72,7 @@ func decodeHello(b []byte) (peerHello, error) {
 	return i, nil
 }
 
-// introduce is what this node says of itself to a node; to nobody in particular
-// if that is unknown.
+// encodeHello returns this node's hello for a peer. to is raftutil.NoLeader if the peer is unknown.
 func (m *Group) encodeHello(to metadata.NodeID, incarnation metadata.Incarnation) ([]byte, error) {
 	address, _ := m.advertised()
 	own := peerHello{Address: address, Version: m.config.Version, List: m.config.Join, Member: m.node.IsMember(), Receiver: m.registrationOf(to, incarnation)}
@@ -87,8 +84,8 @@ func (m *Group) encodeHello(to metadata.NodeID, incarnation metadata.Incarnation
 	return json.Marshal(own)
 }
 
-// registrationOf is the registration of a broker as far as this node knows: in its view, and as
-// saved. After a start the view begins with what is old.
+// registrationOf returns what this node knows of a broker's registration, from its view and from
+// node.json. It needs both because the view is stale just after a start.
 func (m *Group) registrationOf(node metadata.NodeID, incarnation metadata.Incarnation) *knownRegistration {
 	view := m.View()
 	var known *knownRegistration
@@ -109,7 +106,7 @@ func (m *Group) registrationOf(node metadata.NodeID, incarnation metadata.Incarn
 	return known
 }
 
-// handleHello answers an introduction with this node's own.
+// handleHello responds to a peer's hello with this node's own.
 func (m *Group) handleHello(r *transport.Request) {
 	theirs, err := decodeHello(r.Body)
 	if err != nil {
@@ -122,7 +119,7 @@ func (m *Group) handleHello(r *transport.Request) {
 	}
 	m.learnFromHello(r.Peer, theirs)
 	if !m.node.IsMember() && r.Peer.Node != m.node.ID() {
-		m.visited(r.Peer)
+		m.newcomers.record(r.Peer)
 	}
 	own, err := m.encodeHello(r.Peer.Node, r.Peer.Incarnation)
 	if err != nil {
@@ -132,8 +129,8 @@ func (m *Group) handleHello(r *transport.Request) {
 	r.Reply(own)
 }
 
-// learnFromHello learns from an introduction: where a broker is now, which may be another
-// place than the metadata has, and how far its log goes.
+// learnFromHello records a broker's current address, which may differ from the registered one, and
+// the end of its log. It also checks whether the hello shows this disk to be an old copy.
 func (m *Group) learnFromHello(peer transport.Peer, theirs peerHello) {
 	own := m.node.Identity()
 	if peer.Cluster == "" || peer.Cluster != own.Cluster || peer.Node == own.Node {
@@ -151,193 +148,4 @@ func (m *Group) learnFromHello(peer transport.Peer, theirs peerHello) {
 	if in := m.current(); in != nil && news {
 		in.wakeAnnouncer()
 	}
-}
-
-// groupUp is this replica's own line.
-func (in *instance) groupUp() (transport.GroupUp, error) {
-	last := in.raft.LastIndex()
-	term, err := in.termOf(last)
-	if err != nil {
-		return transport.GroupUp{}, err
-	}
-	return transport.GroupUp{Replica: in.id, LastTerm: segment.Term(term), LastIndex: segment.Index(last),
-		Term: segment.Term(in.raft.CurrentTerm()), Leader: in.leader()}, nil
-}
-
-// termOf is the term of an entry, which a snapshot may have replaced.
-func (in *instance) termOf(index uint64) (uint64, error) {
-	if index == 0 {
-		return 0, nil
-	}
-	var entry raft.Log
-	err := in.stores.GetLog(index, &entry)
-	if err == nil {
-		return entry.Term, nil
-	}
-	snapshots, listErr := in.stores.Snapshots().List()
-	if listErr != nil || len(snapshots) == 0 || snapshots[0].Index != index {
-		return 0, err
-	}
-	return snapshots[0].Term, nil
-}
-
-// wakeAnnouncer makes announce look again.
-func (in *instance) wakeAnnouncer() {
-	syncutil.Signal(in.peerNews)
-}
-
-// announce tells the others that this replica runs, which ends the waiting of calls that their
-// transports hold for it, and lets the longest log campaign as soon as a majority is up and nobody
-// knows a leader (docs/internals/failover.md#group-up).
-func (m *Group) announce(in *instance) {
-	changed := make(chan struct{}, 1)
-	defer m.Watch(changed)()
-	defer m.config.Mux.WatchPeers(changed)()
-	tick := time.NewTicker(upInterval)
-	defer tick.Stop()
-	told := map[metadata.NodeID]transport.Peer{}
-	var campaigned time.Time
-	for {
-		m.forgetDisconnected()
-		due := m.tellPeers(in, told)
-		if time.Since(campaigned) > m.config.Timings.Election && m.campaignIfFirst(in) {
-			campaigned = time.Now()
-		}
-		ticks := tick.C
-		if !due {
-			ticks = nil
-		}
-		select {
-		case <-in.stopped:
-			return
-		case <-changed:
-		case <-in.peerNews:
-		case <-ticks:
-		}
-	}
-}
-
-// forgetDisconnected forgets what peers said that are no longer connected.
-func (m *Group) forgetDisconnected() {
-	for _, id := range m.peers.All() {
-		if !m.connected(id) {
-			m.peers.Forget(id)
-		}
-	}
-}
-
-// tellPeers introduces this replica to the brokers it has not told yet, as who
-// they are now, to all while it has no leader or is no member, and as the leader to
-// each that is no member yet. It reports whether it must do so again without being
-// asked.
-func (m *Group) tellPeers(in *instance, told map[metadata.NodeID]transport.Peer) (again bool) {
-	servers := in.raft.GetConfiguration().Configuration().Servers
-	_, led := m.Leader()
-	toAll := !led || !isMember(servers, in.id)
-	again = toAll
-	var work sync.WaitGroup
-	for node := range m.otherNodes(servers) {
-		status, ok := m.config.Mux.Status(node)
-		if !ok || !status.Up {
-			delete(told, node)
-			continue
-		}
-		outside := m.awaitsMembership(in, servers, status.Peer)
-		again = again || outside
-		first := told[node] != status.Peer
-		if !first && !toAll && !outside {
-			continue
-		}
-		told[node] = status.Peer
-		work.Go(func() { m.sendHello(in, status.Peer, first) })
-	}
-	work.Wait()
-	return again
-}
-
-// awaitsMembership reports whether this node leads and a broker is registered and no
-// member yet. Its replica may have begun to run after the leader introduced itself,
-// and may know others only, since a follower had it registered: nobody but the
-// leader knows who waits for whom.
-func (m *Group) awaitsMembership(in *instance, servers []raft.Server, peer transport.Peer) bool {
-	b, ok := m.View().Broker(peer.Node)
-	return ok && b.Incarnation == peer.Incarnation && in.raft.State() == raft.Leader && !isMember(servers, brokerID(b))
-}
-
-func isMember(servers []raft.Server, id raft.ServerID) bool {
-	return slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id })
-}
-
-// otherNodes are all brokers that this one knows of.
-func (m *Group) otherNodes(servers []raft.Server) map[metadata.NodeID]bool {
-	nodes := map[metadata.NodeID]bool{}
-	for _, s := range servers {
-		if node, _, err := transport.ParseServerID(s.ID); err == nil {
-			nodes[node] = true
-		}
-	}
-	for b := range m.View().Brokers() {
-		nodes[b.Node] = true
-	}
-	for _, p := range m.node.KnownPeers() {
-		nodes[p.Node] = true
-	}
-	for _, id := range m.peers.All() { // whoever has introduced itself
-		if node, _, err := transport.ParseServerID(id); err == nil {
-			nodes[node] = true
-		}
-	}
-	delete(nodes, m.node.ID())
-	return nodes
-}
-
-// sendHello introduces this replica to a connected broker; announce also ends
-// the waiting of what is held there.
-func (m *Group) sendHello(in *instance, peer transport.Peer, announce bool) {
-	ctx, cancel := context.WithTimeout(m.ctx, helloTimeout)
-	defer cancel()
-	own, err := m.encodeHello(peer.Node, peer.Incarnation)
-	if err != nil {
-		return
-	}
-	if up, err := in.groupUp(); err == nil && announce {
-		if err := m.config.Router.Announce(ctx, peer.Node, up); err != nil {
-			m.logger.Debug("metadata replica not announced", "peer", peer.Node, "err", err)
-		}
-	}
-	reply, err := m.config.Mux.Call(ctx, peer.Node, transport.Control, transport.MethodFounding, own)
-	if err != nil {
-		return
-	}
-	if theirs, err := decodeHello(reply); err == nil {
-		m.learnFromHello(peer, theirs)
-	}
-}
-
-// campaignIfFirst starts an election if this replica is the one to win it; a
-// single voter always is. It reports whether it did. A node that is stopping has
-// just handed its leadership over, and what it knows of the others is old: the term
-// of its election would stay on its disk and depose its successor at the next start.
-func (m *Group) campaignIfFirst(in *instance) bool {
-	m.mu.Lock()
-	closed := m.closed
-	m.mu.Unlock()
-	if closed {
-		return false
-	}
-	own, err := in.groupUp()
-	if err != nil {
-		return false
-	}
-	var voters []raft.ServerID
-	for _, s := range in.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			voters = append(voters, s.ID)
-		}
-	}
-	if !m.peers.ShouldCampaign(own, voters, func(raft.ServerID) bool { return false }) {
-		return false
-	}
-	m.campaign(in)
-	return true
 }

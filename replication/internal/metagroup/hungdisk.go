@@ -1,32 +1,30 @@
 package metagroup
 
 import (
-	"time"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/segment"
 )
 
-// The metadata group's leader with a disk that hangs gives its leadership up like a
-// partition's, see stuck.go. Its files are a library's, so the calls that store
-// entries are watched from outside (failStop), each as one step.
+// A leader of the metadata group whose disk hangs resigns, as a partition's leader does (package
+// replica). A library writes its files, so failStop times the calls that store entries from
+// outside, each as one step.
 
-// hasResigned reports whether the instance has given up the term it is in.
+// hasResigned reports whether the instance has resigned its current term.
 func (in *instance) hasResigned() bool {
 	resigned := in.resigned.Load()
 	return resigned > 0 && resigned >= in.raft.CurrentTerm()
 }
 
-// hasResigned is that of the running instance.
+// hasResigned reports whether an instance runs and has resigned its current term.
 func (m *Group) hasResigned() bool {
 	in := m.current()
 	return in != nil && in.hasResigned()
 }
 
-// leader is the one that raft knows, empty for none. Raft takes itself for the leader
-// for as long as it waits for the disk, and hears of no other.
+// leader returns the leader that Raft knows, or "" if there is none or this instance has resigned.
+// While Raft waits for the disk, it still considers itself the leader and hears of no other.
 func (in *instance) leader() raft.ServerID {
 	_, id := in.raft.LeaderWithID()
 	if id == in.id && in.hasResigned() {
@@ -35,8 +33,8 @@ func (in *instance) leader() raft.ServerID {
 	return id
 }
 
-// onDiskHang gives the leadership up, if this instance has it and the others can elect
-// another without it. It is called again while the disk hangs, until they can.
+// onDiskHang resigns if this instance leads and the other voters can elect a leader without it. It
+// is called repeatedly while the disk hangs, until they can.
 func (m *Group) onDiskHang(in *instance) {
 	term, leads := in.transport.Leading()
 	if !leads || in.resigned.Load() >= uint64(term) {
@@ -50,9 +48,10 @@ func (m *Group) onDiskHang(in *instance) {
 		}
 	}
 	if len(others) <= len(voters)/2 {
-		return // nobody could lead instead, and the disk may come back
+		return // no other node could lead, and the disk may recover
 	}
-	raftutil.LongestFirst(others, in.transport.Matches(term)) // before they are forgotten
+	// before resign discards the match indexes
+	raftutil.LongestFirst(others, in.transport.Matches(term))
 	in.resign(term)
 	m.notifyLeaderChange()
 	m.logger.Info("this node gives up leading the metadata group: its disk hangs", "term", int64(term))
@@ -63,8 +62,8 @@ func (m *Group) onDiskHang(in *instance) {
 	}
 }
 
-// resign makes this node no leader for peers and for itself, and lets go whoever
-// waits for raft: the next leader can be asked before the disk is back.
+// resign stops this node from acting as leader, toward its peers and locally. It releases the
+// callers that wait for Raft, so that they can ask the next leader before the disk recovers.
 func (in *instance) resign(term segment.Term) {
 	in.resigned.Store(uint64(term))
 	in.transport.Resign(term)
@@ -74,27 +73,9 @@ func (in *instance) resign(term segment.Term) {
 	in.termResigned = make(chan struct{})
 }
 
-// elect has one of the others elected.
+// elect asks the other voters to campaign, one at a time.
 func (m *Group) elect(in *instance, term segment.Term, others []raft.ServerID) {
 	raftutil.ElectOneOf(in.transport, in.stopped, term, others, func(id raft.ServerID, err error) {
 		m.logger.Debug("no election of the metadata leader started", "at", string(id), "err", err)
 	})
-}
-
-// awaitSpace pauses after a write that had no space, and reports whether the instance still runs.
-func (m *Group) awaitSpace(in *instance, tries int, err error) bool {
-	const pause, quiet = 100 * time.Millisecond, 10
-	if m.config.MakeRoom != nil {
-		m.config.MakeRoom()
-	}
-	if tries == quiet {
-		m.logger.Warn("the cluster's metadata cannot change on this broker until its volume has space", "err", err)
-	}
-	select {
-	case <-time.After(pause):
-		return true
-	case <-in.stopped:
-	case <-m.ctx.Done():
-	}
-	return false
 }

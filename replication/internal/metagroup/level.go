@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -202,7 +203,8 @@ func (m *Group) followLevel(view *metadata.View) error {
 		return err
 	}
 	defer m.clearWaiting()
-	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
+	backoff := syncutil.Backoff{Min: minRetry, Max: maxRetry}
+	for {
 		err := m.node.RaiseLevel(level)
 		if err == nil {
 			m.logger.Info("the data directory was raised to the cluster level", "cluster_level", int(level))
@@ -214,7 +216,7 @@ func (m *Group) followLevel(view *metadata.View) error {
 			m.config.MakeRoom()
 		}
 		m.setWaiting("the data directory cannot be raised to cluster level %d: %v", level, err)
-		if m.pause(pause) != nil {
+		if m.pause(backoff.Next()) != nil {
 			return raftutil.ErrClosed
 		}
 	}

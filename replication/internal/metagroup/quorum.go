@@ -22,7 +22,7 @@ type Quorum struct {
 	Term segment.Term
 	// Commit is the last committed entry of the group's log.
 	Commit segment.Index
-	// Members are in the order of raft's configuration, the leader included.
+	// Members are in the order of Raft's configuration, the leader included.
 	Members []QuorumMember
 }
 
@@ -30,22 +30,22 @@ type Quorum struct {
 type QuorumMember struct {
 	// Node holds the replica.
 	Node metadata.NodeID
-	// Incarnation is the node's disk. While a disk is replaced, two of one node may be
-	// members.
+	// Incarnation identifies the node's disk. While a disk is being replaced, two incarnations of
+	// one node may be members.
 	Incarnation metadata.Incarnation
-	// Voter has a vote; all others follow.
+	// Voter is false for a member that only follows.
 	Voter bool
-	// Last is the last entry it is known to hold, 0 if nothing is known.
+	// Last is the last entry that the member is known to hold; 0 if unknown.
 	Last segment.Index
-	// HeardAt is when it last acknowledged something, on the leader's clock; zero for
-	// the leader and if it never did in this term.
+	// HeardAt is the time of the member's last acknowledgment, on the leader's clock. It is zero
+	// for the leader, and if there was none in this term.
 	HeardAt time.Time
-	// CaughtUpAt is the latest moment of which is known that it held everything; zero
-	// if there is none in this term.
+	// CaughtUpAt is the last time at which the member is known to have held the whole log; zero if
+	// it never did in this term.
 	CaughtUpAt time.Time
 }
 
-// Quorum asks the leader of the metadata group how its members are, from any node. It
+// Quorum asks the leader of the metadata group for the state of its members, from any node. It
 // waits for a leader until ctx ends.
 func (m *Group) Quorum(ctx context.Context) (q Quorum, err error) {
 	err = m.retry(ctx, func(ctx context.Context) error {
@@ -58,7 +58,7 @@ func (m *Group) Quorum(ctx context.Context) (q Quorum, err error) {
 	return q, err
 }
 
-// serveQuorum answers as the leader.
+// serveQuorum responds with the encoded Quorum, as the leader.
 func (m *Group) serveQuorum(ctx context.Context, _ []byte) ([]byte, error) {
 	in := m.current()
 	if in == nil || !in.leads() {
@@ -85,13 +85,13 @@ func (m *Group) serveQuorum(ctx context.Context, _ []byte) ([]byte, error) {
 		}
 		q.Members = append(q.Members, member)
 	}
-	if !in.leads() { // what was read may be of two terms
+	if !in.leads() { // the values read may be of two terms
 		return nil, m.notLeader()
 	}
 	return encodeQuorum(q), nil
 }
 
-// The state of the group, big-endian; times are milliseconds since 1970, 0 for none:
+// An encoded Quorum is big-endian; times are milliseconds since 1970, 0 for none:
 //
 //	i32 leader | u64 term | u64 commit | u32 n, n x
 //	(i32 node | u64 incarnation | u8 voter | u64 last | i64 heard at | i64 caught up at)

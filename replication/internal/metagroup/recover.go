@@ -19,55 +19,55 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A metadata group that has lost the majority of its voters for good. On the word of an
-// operator it goes on with the log of one broker, which must not run meanwhile: the command
-// works on its data folder. It ends the log, in one write, with
+// Forced recovery is for a metadata group that has lost the majority of its voters for good. On an
+// operator's command, the group continues from the log of one broker. That broker must be stopped,
+// since the command works on its data directory. In one write, it appends to the log:
 //
-//   - a configuration in which that broker is the only voter. It elects itself at its next
-//     start, and commits all that its log holds;
-//   - for each broker that was given up, the registration of a disk that nobody has. So
-//     the disk it had is retired: should it come back after all, this cluster refuses it, and
-//     its broker joins as a new, empty one. Two of them could go on as the old group
-//     otherwise. They can until they hear from this cluster, so it has to run before they do.
+//   - A configuration in which that broker is the only voter. The broker elects itself at its next
+//     start, and commits all that its log holds.
+//   - For each broker that was given up, the registration of a disk that does not exist. This
+//     retires the disk that it had: should that come back after all, the cluster rejects it, and
+//     its broker joins as a new, empty one. Two such brokers could otherwise continue as the old
+//     group. They still can until they hear from this cluster, so it has to run before they do.
 //
-// The others of the old group come back as they are, and follow: their logs must not know
-// more than this one, so the one with the last entry is to be chosen, by term and then by
-// index. That log holds every committed change that any of them has, by Raft's own argument
-// (a log that ends in a later term comes from a leader that had them all). One that has
-// applied more since it started, or made a replica by what it knows, stops rather than forget
-// it (failStop.DeleteRange). Where it is sent a snapshot instead of entries it cannot tell; the
-// replicas that this does not name are kept (Partition.releasedBy).
+// The other members of the old group come back unchanged, and follow. Their logs must not be ahead
+// of this one, so the operator has to choose the log with the highest last entry, by term and then
+// by index. That log holds every committed change that any of them has, by Raft's own argument (a
+// log that ends in a later term comes from a leader that had them all). A broker that has applied
+// more since it started, or has created a replica from such an entry, stops rather than forget it
+// (failStop.DeleteRange). It cannot tell if it is sent a snapshot instead of entries; it then keeps
+// the replicas that the snapshot does not name.
 //
-// raft.RecoverCluster would not do: it leaves a snapshot and no log, and a broker whose own
-// log has another entry at that index would be sent the snapshot again and again.
+// raft.RecoverCluster would not do: it leaves a snapshot and no log, and a broker whose own log has
+// another entry at that index would be sent the snapshot again and again.
 
-// Errors of the recovery of the metadata. Nothing was changed.
+// Errors of a forced recovery. Nothing was changed.
 var (
-	// ErrHasQuorum: the brokers that are not given up are a majority.
+	// ErrHasQuorum means that the brokers that are not given up are a majority.
 	ErrHasQuorum = errors.New("the cluster's metadata has a quorum")
-	// ErrNoMember: the folder has no part of a cluster's metadata that could go on.
+	// ErrNoMember means that the directory holds no metadata from which a cluster could continue.
 	ErrNoMember = errors.New("the data folder holds no metadata of a cluster")
 )
 
-// MetadataMember is a broker as the log of a survivor has it. Its JSON is shown to
-// operators: fields may be added, never renamed.
+// MetadataMember is a broker as a survivor's log knows it. Its JSON is shown to operators: fields
+// may be added, never renamed.
 type MetadataMember struct {
 	// Node is the broker.
 	Node metadata.NodeID `json:"node"`
-	// Address is where other brokers dial it, empty if it is not registered.
+	// Address is the broker's RPC address; empty if it is not registered.
 	Address string `json:"address"`
-	// Voter: it has a vote in the metadata group.
+	// Voter is set if the broker votes in the metadata group.
 	Voter bool `json:"voter"`
 }
 
-// MetadataSurvivor is the metadata in the data folder of a broker that does not run. Its
-// methods must not be called concurrently.
+// MetadataSurvivor is the metadata in the data directory of a stopped broker. Its methods must not
+// be called concurrently.
 type MetadataSurvivor struct {
 	// Cluster is the cluster's id, Node the broker.
 	Cluster string
 	Node    metadata.NodeID
-	// LastTerm and LastIndex are the last entry of its log: of several survivors the one
-	// with the highest term has to be chosen, and among equals that with the highest index.
+	// LastTerm and LastIndex identify the last entry of its log. Of several survivors, choose the
+	// one with the highest term, and among equals the one with the highest index.
 	LastTerm  segment.Term
 	LastIndex segment.Index
 	// Members are the brokers that the log knows, ascending.
@@ -78,8 +78,9 @@ type MetadataSurvivor struct {
 	view   *metadata.View
 }
 
-// OpenMetadataSurvivor locks the data folder of a broker, which fails if that runs, and reads
-// its metadata, without changing what it says. stores is BoltStores if nil. Close it.
+// OpenMetadataSurvivor locks the data directory of a broker, which fails if the broker runs, and
+// reads its metadata without changing the content. stores is datadir.BoltStores if nil. The caller
+// must Close the survivor.
 func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores datadir.StoreFactory) (*MetadataSurvivor, error) {
 	own, err := datadir.Inspect(fsys, dir)
 	if err != nil {
@@ -105,7 +106,7 @@ func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores datadir.StoreFactory) 
 	return s, nil
 }
 
-// Close gives the folder free.
+// Close closes the stores and unlocks the directory.
 func (s *MetadataSurvivor) Close() error {
 	var err error
 	if s.stores != nil {
@@ -114,8 +115,8 @@ func (s *MetadataSurvivor) Close() error {
 	return errors.Join(err, s.node.Close())
 }
 
-// read finds the state and the members at the end of the log. What is not committed there
-// will be, since this broker is to lead.
+// read computes the state and the members at the end of the log. Uncommitted entries count: this
+// broker is to lead, and will commit them.
 func (s *MetadataSurvivor) read() error {
 	state, last, servers, err := newestSnapshot(s.stores.Snapshots())
 	if err != nil {
@@ -148,8 +149,8 @@ func (s *MetadataSurvivor) read() error {
 	return nil
 }
 
-// newestSnapshot restores the newest snapshot that can be read, as raft does; an empty state
-// if there is none.
+// newestSnapshot restores the newest readable snapshot, as Raft does. It returns an empty state if
+// there are no snapshots.
 func newestSnapshot(snapshots raft.SnapshotStore) (state *metadata.State, last raft.Log, servers []raft.Server, err error) {
 	all, err := snapshots.List()
 	if err != nil {
@@ -196,9 +197,9 @@ func (s *MetadataSurvivor) voters() (nodes []metadata.NodeID) {
 	return nodes
 }
 
-// Missing is how many more voters have to be given up before the metadata can be recovered:
-// as long as it is above 0 the brokers that are left can elect a leader. It is a
-// [*metadata.Refusal] to give up this broker, or one that the metadata do not know.
+// Missing returns how many more voters have to be given up before the metadata can be recovered.
+// While it is above 0, the remaining brokers can elect a leader. It returns a [*metadata.Refusal]
+// if gone has this broker, or one that the metadata does not know.
 func (s *MetadataSurvivor) Missing(gone []metadata.NodeID) (int, error) {
 	for _, node := range gone {
 		switch {
@@ -213,10 +214,10 @@ func (s *MetadataSurvivor) Missing(gone []metadata.NodeID) (int, error) {
 	return max(0, len(left)-len(voters)/2), nil
 }
 
-// Recover makes this broker the only voter of the metadata group, from its next start on.
-// gone are the brokers whose disks are given up: no process may run on them now, and one that
-// comes back later is a new, empty broker. Changes of the metadata that were acknowledged and
-// are not in this log are lost. Afterwards the survivor can only be closed.
+// Recover makes this broker the only voter of the metadata group, from its next start on. gone
+// lists the brokers whose disks are given up: no process may run on them now, and one that comes
+// back later is a new, empty broker. Acknowledged metadata changes that are not in this log are
+// lost. Afterwards the survivor can only be closed.
 func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
 	missing, err := s.Missing(gone)
 	if err != nil {
@@ -240,7 +241,7 @@ func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
 	if err != nil {
 		return err
 	}
-	// The term is first: raft may find no entry above it.
+	// Store the term first: Raft must not find an entry of a higher term.
 	if err := s.stores.SetUint64(votes.KeyCurrentTerm, term); err != nil {
 		return fmt.Errorf("store the term of the metadata group: %w", err)
 	}
@@ -250,17 +251,17 @@ func (s *MetadataSurvivor) Recover(gone []metadata.NodeID) error {
 	return nil
 }
 
-// RecoveryTerms is how far above every term that the survivor remembers it goes on: the
-// others may have had elections of which it has not heard, and no log of theirs may count
-// for more than this one.
+// RecoveryTerms is how far a forced recovery raises the term above all that the survivor remembers.
+// The others may have held elections that it has not heard of, and none of their logs may outrank
+// this one.
 const RecoveryTerms = 1000
 
-// recoveryProducerIDs are skipped: the others may have given out ids of which the survivor has
-// not heard, to producers that still write. A second producer with such an id would have its
-// records taken for copies of theirs, acknowledged and not kept.
+// recoveryProducerIDs is how many producer ids a recovery skips. The others may have assigned ids
+// that the survivor has not heard of, to producers that still write. The records of a second
+// producer with such an id would be taken for duplicates: acknowledged, but not stored.
 const recoveryProducerIDs = 1000 * metadata.ProducerIDBlock
 
-// recoveryEntries are the entries that the survivor's log is to end with.
+// recoveryEntries returns the entries that Recover appends to the survivor's log.
 func (s *MetadataSurvivor) recoveryEntries(term uint64, gone []metadata.NodeID) ([]*raft.Log, error) {
 	id := transport.ServerID(s.Node, uint64(s.node.Incarnation()))
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
@@ -292,8 +293,8 @@ func (s *MetadataSurvivor) recoveryEntries(term uint64, gone []metadata.NodeID) 
 	return entries, nil
 }
 
-// StoredMetadata is whose the metadata in a data folder is, and what it says at the end of its log.
-// It changes nothing.
+// StoredMetadata returns the identity of the metadata stores in a data directory, and the view at
+// the end of their log. It changes nothing.
 func StoredMetadata(fsys vfs.FS, dir string) (datadir.StoreIdentity, *metadata.View, error) {
 	db, err := metadb.Read(fsys, filepath.Join(dir, datadir.MetadataName))
 	if err != nil {

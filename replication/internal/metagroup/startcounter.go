@@ -6,36 +6,39 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/syncutil"
 )
 
-// The start counter is what an old copy of a disk is recognised by (docs/internals/metadata.md,
-// faults D14). It is raised on the disk before it is registered, so an honest disk begins above all
-// that the cluster has seen, and a copy does not.
+// The start counter detects an old copy of a disk (docs/internals/metadata.md, fault D14). It is
+// raised on the disk before it is registered, so an intact disk starts above every value that the
+// cluster has seen, and a copy does not.
 //
-// A copy must not get there by itself, as it would by starts that fail, or by hours in which it
-// reaches nobody. So a member's number is unused until it has passed checkDiskWithPeers and is about
-// to be registered. One that is unused is not raised: the next start takes it again.
+// A copy must not catch up by itself, as it would through failed starts, or through hours in which
+// it reaches no peer. So a member's value counts as unused until the node has passed
+// checkDiskWithPeers and is about to register. An unused value is not raised: the next start takes
+// it again.
 
 // startRaiseInterval is how often a running node raises its start counter.
 const startRaiseInterval = time.Hour
 
-// UseStart is that of the node, and waits for space on the disk.
+// useStart calls Node.UseStart, and retries while the disk lacks space.
 func (m *Group) useStart() error {
-	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
+	backoff := syncutil.Backoff{Min: minRetry, Max: maxRetry}
+	for {
 		err := m.node.UseStart()
 		if err == nil || !diskerr.Transient(err) {
 			return err
 		}
 		m.setWaiting("this start cannot be noted on the disk: %v", err)
-		if err := m.pause(pause); err != nil {
+		if err := m.pause(backoff.Next()); err != nil {
 			return err
 		}
 	}
 }
 
-// raiseStartsHourly raises the start counter, first on the disk and then in the
-// metadata, so that a copy of the disk that is older than an hour is recognised. An
-// hour that is left out, for lack of space, only makes that longer.
+// raiseStartsHourly raises the start counter, first on the disk and then in the metadata, so that a
+// copy of the disk that is older than an hour is detected. Skipping an hour for lack of space only
+// widens that window.
 func (m *Group) raiseStartsHourly() {
 	ticker := time.NewTicker(startRaiseInterval)
 	defer ticker.Stop()

@@ -10,25 +10,25 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// Who votes in the metadata group. The more voters, the more of them may be lost; but
-// two have no quorum without each other, so that a group of two dies with either, where
-// a group of one dies with one of them only. So a cluster that grows from one broker has
-// one voter until there are three, and one that shrinks to two is left by the vote of the
-// broker that is drained, before that is stopped.
+// More voters tolerate more failures, with one exception. Two have no quorum without each other, so
+// a group of two fails with either broker, whereas a group of one fails with only one of them. So a
+// cluster that grows from one broker keeps one voter until there are three, and in a cluster that
+// shrinks to two, a drained broker loses its vote before it is stopped.
 //
-// A voter that died is no voter that the others need: while it is one, one more must be
-// there for each majority. Its vote goes to a broker that has none, when there is one; and
-// an even number of voters is safer without it in any case.
+// A dead voter is a burden: while it counts, each majority needs one more of the others. Its vote
+// goes to a non-voter if there is one. An even number of voters is safer without it in any case.
 
-// absences is how long each member has not been there with everything that is committed.
-// Only the time between looks counts, see maxAbsence.
+// absences tracks how long each member has been disconnected or has lagged the commit index.
 type absences struct {
-	last time.Time
+	last time.Time // of the previous update
 	of   map[raft.ServerID]time.Duration
-	// handedOver is when this leader last tried to give its leadership away.
-	handedOver time.Time
 }
 
+func newAbsences(now time.Time) absences {
+	return absences{last: now, of: map[raft.ServerID]time.Duration{}}
+}
+
+// update adds the time since the previous one, at most maxAbsence, to each absent member.
 func (a *absences) update(now time.Time, g *membership) {
 	passed := min(now.Sub(a.last), maxAbsence)
 	a.last = now
@@ -41,9 +41,9 @@ func (a *absences) update(now time.Time, g *membership) {
 	}
 }
 
-// demotion takes a vote away: that of a voter that has been away for too long, if there is
-// somebody to get it or the number of voters is even; and that of a drained one of two. It
-// stays a member, and may get a vote when it is back.
+// demotion returns the step that takes a vote away, or nil. It demotes a voter that has been absent
+// for too long, if another member can get the vote or the number of voters is even, and the drained
+// one of two voters. The broker stays a member, and may be promoted when it is back.
 func (g *membership) demotion(voters []raft.ServerID) *memberStep {
 	even := len(voters)%2 == 0
 	for _, id := range voters {
@@ -51,7 +51,7 @@ func (g *membership) demotion(voters []raft.ServerID) *memberStep {
 		switch {
 		case !long && !drained, !g.hasQuorum(raftutil.Without(voters, id)):
 			continue
-		case id == g.self: // without a vote it could not lead
+		case id == g.self: // a leader must be a voter
 			return &memberStep{what: "handing over", id: id}
 		}
 		return &memberStep{"taking the vote of", id, func(r *raft.Raft, previous uint64) raft.IndexFuture {
@@ -61,7 +61,7 @@ func (g *membership) demotion(voters []raft.ServerID) *memberStep {
 	return nil
 }
 
-// promotion gives a member that holds everything a vote.
+// promotion returns the step that gives a caught-up member a vote, or nil.
 func (g *membership) promotion(voters []raft.ServerID) *memberStep {
 	if len(voters) >= maxVoters || len(voters) == 1 && !g.mayAddSecondVoter(voters[0]) {
 		return nil
@@ -79,8 +79,8 @@ func (g *membership) promotion(voters []raft.ServerID) *memberStep {
 	return nil
 }
 
-// mayAddSecondVoter: the only voter may get a second: when a third can follow at once, when it is
-// to be stopped, and where a cluster is founded by two, who want it so.
+// mayAddSecondVoter reports whether a single voter may be joined by a second: if a third can follow
+// at once, if the first is to be stopped, or if the operator bootstraps a cluster of two.
 func (g *membership) mayAddSecondVoter(only raft.ServerID) bool {
 	return g.view.Founders() == 2 || g.promotable() >= 2 || g.drained(only)
 }

@@ -206,7 +206,7 @@ func (r *FolderRepair) planNodeFile(covered map[string]bool) {
 	for _, a := range r.mine { // none may be made anew, empty
 		next.MetadataIndex = max(next.MetadataIndex, a.Since())
 	}
-	r.replaceOwn(datadir.NodeFileName, func() error { return r.own.Update(func(f *datadir.NodeFile) { *f = next }) })
+	r.replaceOwn(datadir.NodeFileName, func() error { return r.own.Replace(next) })
 }
 
 // planVotes derives a votes.log that is lost, or lacks a replica that was made.

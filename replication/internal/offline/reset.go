@@ -148,7 +148,7 @@ func (r *NodeReset) Do() error {
 		return fmt.Errorf("keep node.json: %w", err)
 	}
 	next := datadir.NodeFile{Node: r.Node, Incarnation: datadir.NewIncarnation(), Cluster: r.Cluster, Member: r.Cluster != "", Peers: r.peers}
-	if err := n.Update(func(f *datadir.NodeFile) { *f = next }); err != nil {
+	if err := n.Replace(next); err != nil {
 		return err
 	}
 	for _, name := range r.Files {
@@ -159,9 +159,8 @@ func (r *NodeReset) Do() error {
 			return fmt.Errorf("set %s aside: %w", name, err)
 		}
 	}
-	return n.Update(func(f *datadir.NodeFile) {
-		if f.Member = false; r.Alone {
-			f.Cluster = ""
-		}
-	})
+	if next.Member = false; r.Alone {
+		next.Cluster = ""
+	}
+	return n.Replace(next)
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/leaders"
-	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/rpccode"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -55,7 +55,7 @@ func (c *Coordinator) Candidates(ctx context.Context, topic segment.TopicID, par
 	caught, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	if err := c.config.Metadata.CaughtUp(caught); err != nil {
-		return nil, fmt.Errorf("%w: %s", ErrNoMetadata, metagroup.Brief(err))
+		return nil, fmt.Errorf("%w: %s", ErrNoMetadata, rpccode.Reason(err))
 	}
 	view, group := c.config.Metadata.View(), transport.GroupID{Topic: topic, Partition: partition}
 	t, ok := view.Topic(topic)

@@ -9,11 +9,13 @@ import (
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment/vfs"
@@ -110,4 +112,83 @@ func TestMetaRestoreFails(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestUnknownCommandStopsTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		n := net.add(1).start()
+		n.serves()
+		future := n.group.current().raft.Apply([]byte("what a newer version might write"), time.Second)
+		if err := future.Error(); err != nil {
+			t.Fatal(err)
+		}
+		testutil.Eventually(t, "the node to stop", func() bool { return n.fatalError() != nil })
+		if !errors.Is(n.fatalError(), metadata.ErrCorrupt) {
+			t.Errorf("stopped for %v", n.fatalError())
+		}
+		if err := n.group.current().raft.Snapshot().Error(); err == nil {
+			t.Error("a state that could not be followed was made a snapshot")
+		}
+	})
+}
+
+// TestMetaNothingIsAppliedBehindAnUnknownCommand: what a command of a newer version
+// did to the state is not known here.
+func TestMetaNothingIsAppliedBehindAnUnknownCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestCluster(t).add(1).start()
+		n.serves()
+		view := n.group.View()
+		known, err := metadata.EncodeCommand(metadata.Origin{}, n.group.registration())
+		testutil.Must(t, err)
+		machine := &fsm{group: n.group, state: metadata.NewState()}
+		for i, data := range [][]byte{[]byte("what a newer version might write"), known} {
+			if a := machine.Apply(&raft.Log{Index: view.Index() + 1 + uint64(i), Data: data}).(applyResponse); a.err == nil {
+				t.Errorf("command %d was applied: %+v", i, a.result)
+			}
+		}
+		if n.group.View() != view || n.fatalError() == nil {
+			t.Errorf("the view moved: %v, the node stops: %v", n.group.View() != view, n.fatalError())
+		}
+	})
+}
+
+// TestMetaSnapshot drives the group over the snapshot threshold; a node that was
+// away then gets the snapshot, and all restart from theirs.
+func TestMetaSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
+		nodes[2].stop()
+		for range 100 {
+			if _, err := nodes[0].change(&metadata.AllocateProducerIDs{Node: 1, Count: 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, n := range nodes[:2] {
+			if err := n.group.current().raft.Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 5 {
+			if _, err := nodes[1].change(&metadata.AllocateProducerIDs{Node: 2, Count: 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		nodes[2].start()
+		net.settled()
+		net.sameState()
+		for _, n := range nodes {
+			n.kill()
+		}
+		for _, n := range nodes {
+			n.start()
+		}
+		net.settled()
+		if got := nodes[2].group.View().NextProducerID(); got != 105 {
+			t.Errorf("next producer id %d", got)
+		}
+		net.sameState()
+	})
 }

@@ -3,6 +3,7 @@ package metagroup
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestRolledBackDisk: a disk that is an old copy has forgotten votes; it must not
@@ -159,4 +161,28 @@ func TestLostMetadataFolder(t *testing.T) {
 		}
 		net.sameState()
 	})
+}
+
+// TestCrashWhileQuarantiningStores checks that the stores are either in place or in the quarantine
+// after a crash, and only there once the move has returned.
+func TestCrashWhileQuarantiningStores(t *testing.T) {
+	draws := 24
+	if os.Getenv("MILLRACE_TORTURE") != "" {
+		draws = 200
+	}
+	var wrecks []crashfs.Wreck
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		n := net.bootstrapped(1)[0]
+		synctest.Wait()
+		wrecks = n.fs.Wrecks(draws, func() { testutil.Must(t, n.group.quarantineStores()) })
+	})
+	t.Attr("cases", fmt.Sprintf("%d crash: folders", len(wrecks)))
+	for _, w := range wrecks {
+		kept, _ := w.Disk.List("/data/quarantine")
+		inPlace := testutil.IsOnDisk(w.Disk, "/data/metadata")
+		if inPlace && w.Done || !inPlace && len(kept) == 0 {
+			t.Fatalf("%s: the stores are lost, or back in place", w.Where)
+		}
+	}
 }

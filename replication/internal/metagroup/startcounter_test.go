@@ -61,18 +61,3 @@ func TestMetaFullDiskKeepsNode(t *testing.T) {
 		}
 	})
 }
-
-// TestVotersAreReadFromAFullDisk: nothing is written for that.
-func TestVotersAreReadFromAFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newTestCluster(t).add(1).start()
-		defer n.stop()
-		n.serves()
-		synctest.Wait()
-		defer n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, Err: vfs.ErrNoSpace, Repeat: true}).Remove()
-		bare := n.group.current().stores.(*failStop).MetaStores // as at a start: failStop skips the write
-		if voters, err := n.group.storedVoters(bare); err != nil || len(voters) != 1 {
-			t.Errorf("voters %v: %v", voters, err)
-		}
-	})
-}

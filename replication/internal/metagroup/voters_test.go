@@ -101,7 +101,7 @@ func TestWhoVotes(t *testing.T) {
 // member does not come back.
 func TestAbsence(t *testing.T) {
 	now := time.Now()
-	a := absences{last: now, of: map[raft.ServerID]time.Duration{}}
+	a := newAbsences(now)
 	g := membership{self: "1", commit: 10, servers: []raft.Server{{ID: "1"}, {ID: "2"}, {ID: "3"}},
 		matches: map[raft.ServerID]transport.Match{"2": {Index: 10}, "3": {Index: 9}}, connected: func(raft.ServerID) bool { return true }}
 	look := func(passed time.Duration) { now = now.Add(passed); a.update(now, &g) }
@@ -253,28 +253,4 @@ func TestMetaDrainedLeaderOfTwo(t *testing.T) {
 	net.votes(other.id)
 	leader.stop()
 	other.create("alone")
-}
-
-// TestMetaHoldsChanges: while a leader hands over, no change enters its log, or the
-// successor would miss it and lose the election; it is made by whoever leads after that.
-func TestMetaHoldsChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newTestCluster(t).add(1).start()
-		n.serves()
-		n.group.changesPaused.Store(true)
-		done := make(chan error, 1)
-		last := n.group.current().raft.LastIndex()
-		go func() {
-			_, err := n.change(&metadata.AllocateProducerIDs{Node: 1, Count: 10})
-			done <- err
-		}()
-		for range 50 {
-			testutil.Pause()
-		}
-		if now := n.group.current().raft.LastIndex(); now != last {
-			t.Errorf("the log has grown from %d to %d", last, now)
-		}
-		n.group.changesPaused.Store(false)
-		testutil.Must(t, <-done)
-	})
 }

@@ -2,7 +2,6 @@ package metagroup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -126,111 +125,6 @@ func TestMetaLeaderKills(t *testing.T) {
 		t.Errorf("%d blocks were answered, but %d ids are gone: a change took effect twice", len(blocks), next)
 	}
 	net.sameState()
-}
-
-// TestMetaChangeOnceOverLostAnswers lets the leader apply a forwarded change while
-// its answers are lost.
-func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		nodes := net.bootstrapped(3)
-		leader := net.leader()
-		var other *testNode
-		for _, n := range nodes {
-			if n != leader {
-				other = n
-			}
-		}
-		from, to := fmt.Sprintf("host%d", leader.id), fmt.Sprintf("host%d", other.id)
-		before := leader.group.View().NextProducerID()
-		answered := make(chan error, 1)
-		net.network.Drop(from, to) // requests arrive, answers do not
-		go func() {
-			_, err := other.change(&metadata.AllocateProducerIDs{Node: other.id, Count: 10})
-			answered <- err
-		}()
-		testutil.Eventually(t, "the change at the leader", func() bool { return leader.group.View().NextProducerID() > before })
-		net.network.Cut(from, to) // the answer is lost for good, the change is sent again
-		net.network.Restore(from, to)
-		if err := <-answered; err != nil {
-			t.Fatal(err)
-		}
-		if got := net.leader().group.View().NextProducerID() - before; got != 10 {
-			t.Errorf("%d ids were taken for one block of 10", got)
-		}
-	})
-}
-
-func TestMetaRefusalIsTyped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		nodes := net.bootstrapped(3)
-		nodes[1].create("a")
-		for _, n := range nodes {
-			_, err := n.change(&metadata.CreateTopic{Name: "a", ID: [16]byte{9}})
-			var refusal *metadata.Refusal
-			if !errors.As(err, &refusal) || refusal.Code != metadata.TopicExists {
-				t.Errorf("node %d: %v", n.id, err)
-			}
-		}
-	})
-}
-
-func TestMetaChangeWithoutQuorum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		nodes := net.bootstrapped(3)
-		nodes[1].stop()
-		nodes[2].stop()
-		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-		defer cancel()
-		_, _, err := nodes[0].group.Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 1})
-		if !errors.Is(err, ErrMetadataUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("change: %v", err)
-		}
-		if err := nodes[0].group.CaughtUp(ctx); !errors.Is(err, ErrMetadataUnavailable) {
-			t.Errorf("caught up: %v", err)
-		}
-	})
-}
-
-// TestMetaSnapshot drives the group over the snapshot threshold; a node that was
-// away then gets the snapshot, and all restart from theirs.
-func TestMetaSnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		nodes := net.bootstrapped(3)
-		nodes[2].stop()
-		for range 100 {
-			if _, err := nodes[0].change(&metadata.AllocateProducerIDs{Node: 1, Count: 1}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		for _, n := range nodes[:2] {
-			if err := n.group.current().raft.Snapshot().Error(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		for range 5 {
-			if _, err := nodes[1].change(&metadata.AllocateProducerIDs{Node: 2, Count: 1}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		nodes[2].start()
-		net.settled()
-		net.sameState()
-		for _, n := range nodes {
-			n.kill()
-		}
-		for _, n := range nodes {
-			n.start()
-		}
-		net.settled()
-		if got := nodes[2].group.View().NextProducerID(); got != 105 {
-			t.Errorf("next producer id %d", got)
-		}
-		net.sameState()
-	})
 }
 
 func TestMetaWatch(t *testing.T) {

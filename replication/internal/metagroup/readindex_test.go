@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,28 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/testutil"
-	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
-
-// newTrio is three founders that have settled, and the one that leads.
-func newTrio(t *testing.T) (net *testCluster, leader *testNode, others []*testNode) {
-	t.Helper()
-	return newTestCluster(t).trio()
-}
-
-func (net *testCluster) trio() (_ *testCluster, leader *testNode, others []*testNode) {
-	net.Helper()
-	nodes := net.bootstrapped(3)
-	leader = net.leader()
-	for _, n := range nodes {
-		if n != leader {
-			others = append(others, n)
-		}
-	}
-	return net, leader, others
-}
 
 // TestMetaLeaderIsReadyOnlyBehindItsBarrier: a new leader that cannot commit anything
 // yet may lack changes that were acknowledged, which commit with its first entry.
@@ -126,57 +106,6 @@ func TestMetaReadIndexOfAReadyLeaderAlone(t *testing.T) {
 		in.readyTerm.Store(term)
 		if err := <-answered; err == nil {
 			t.Error("the index of a view without acknowledged changes was given out")
-		}
-	})
-}
-
-// TestMetaMemberHasItsStores: once node.json says that this disk takes part, a lost
-// DATA/metadata makes it another one. So the stores come first.
-func TestMetaMemberHasItsStores(t *testing.T) {
-	for what, id := range map[string]metadata.NodeID{"founder": 1, "joiner": 3} {
-		t.Run(what, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				net := newTestCluster(t)
-				nodes := net.bootstrapNodes(3)
-				n := nodes[id-1]
-				var cut atomic.Bool
-				n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Do: func() {
-					n.fs.Crash(crashfs.CrashOptions{})
-					cut.Store(true)
-				}})
-				for _, n := range nodes {
-					n.start()
-				}
-				testutil.Eventually(t, "the power cut", cut.Load)
-				before := n.node.Incarnation()
-				n.stop()
-				n.start().serves()
-				if now := n.node.Incarnation(); now != before {
-					t.Errorf("incarnation %s became %s", before, now)
-				}
-				net.settled()
-			})
-		})
-	}
-}
-
-// TestMetaNothingIsAppliedBehindAnUnknownCommand: what a command of a newer version
-// did to the state is not known here.
-func TestMetaNothingIsAppliedBehindAnUnknownCommand(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newTestCluster(t).add(1).start()
-		n.serves()
-		view := n.group.View()
-		known, err := metadata.EncodeCommand(metadata.Origin{}, n.group.registration())
-		testutil.Must(t, err)
-		machine := &fsm{group: n.group, state: metadata.NewState()}
-		for i, data := range [][]byte{[]byte("what a newer version might write"), known} {
-			if a := machine.Apply(&raft.Log{Index: view.Index() + 1 + uint64(i), Data: data}).(applyResponse); a.err == nil {
-				t.Errorf("command %d was applied: %+v", i, a.result)
-			}
-		}
-		if n.group.View() != view || n.fatalError() == nil {
-			t.Errorf("the view moved: %v, the node stops: %v", n.group.View() != view, n.fatalError())
 		}
 	})
 }

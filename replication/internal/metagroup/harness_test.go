@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -17,9 +18,11 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/metamodel"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
@@ -341,4 +344,37 @@ func TestMetadataNetworkCanBeCut(t *testing.T) {
 		n.start()
 	}
 	testutil.CheckCuts(t, net.network, nodes[0].mux, nodes[0].address, nodes[1].address, 2)
+}
+
+func modelStores(fsys vfs.FS, dir string) (datadir.MetaStores, error) {
+	return metamodel.Open(fsys, dir)
+}
+
+// newTrio is three founders that have settled, and the one that leads.
+func newTrio(t *testing.T) (net *testCluster, leader *testNode, others []*testNode) {
+	t.Helper()
+	return newTestCluster(t).trio()
+}
+
+func (net *testCluster) trio() (_ *testCluster, leader *testNode, others []*testNode) {
+	net.Helper()
+	nodes := net.bootstrapped(3)
+	leader = net.leader()
+	for _, n := range nodes {
+		if n != leader {
+			others = append(others, n)
+		}
+	}
+	return net, leader, others
+}
+
+// ranAs reports whether raft ran as this server, as far as the log goes back.
+func (n *testNode) ranAs(id raft.ServerID) bool {
+	return n.logs.Has(fmt.Sprintf("%q server=%s", "metadata replica runs", id))
+}
+
+// waits requires that the node waits for a reason that has this text.
+func (n *testNode) waits(text string) {
+	n.net.Helper()
+	testutil.Eventually(n.net.T, "node to wait for: "+text, func() bool { return strings.Contains(n.group.Waiting(), text) })
 }

@@ -91,7 +91,7 @@ func TestOldRegistrationLeavesALiveConnection(t *testing.T) {
 		net.settled()
 		net.connected()
 		before, _ := nodes[0].mux.Status(2)
-		testutil.Must(t, nodes[0].group.followBrokers(old, map[metadata.NodeID]uint64{}))
+		testutil.Must(t, newPeerSyncer(nodes[0].group).follow(old))
 		synctest.Wait()
 		if now, _ := nodes[0].mux.Status(2); now.Address != "elsewhere:1" || now.Connection != before.Connection {
 			t.Errorf("the connection was %+v, and is %+v", before, now)
@@ -173,5 +173,29 @@ func TestOwnNameResolvesLate(t *testing.T) {
 		registeredAt(late, late.address, "k")
 		net.names.Store(serviceName(late.id), late.address)
 		registeredAt(late, "m3.svc:1", "km3.svc:1")
+	})
+}
+
+// TestComesBackElsewhere: the address book is what the metadata and the nodes
+// themselves say; the list is only for a beginning.
+func TestComesBackElsewhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		nodes := net.bootstrapped(3)
+		before := nodes[1].node.Incarnation()
+		nodes[0].stop() // so that node 2 is needed for a quorum, though node 3 cannot dial it
+		nodes[1].stop()
+		nodes[1].address, nodes[1].list = "elsewhere:9", nil
+		nodes[1].start()
+		nodes[1].serves()
+		testutil.Eventually(t, "node 3 to learn the address", func() bool {
+			b, _ := nodes[2].group.View().Broker(2)
+			return b.RPCAddress == "elsewhere:9"
+		})
+		if nodes[1].node.Incarnation() != before {
+			t.Error("a move made another incarnation")
+		}
+		nodes[0].start()
+		net.settled()
 	})
 }

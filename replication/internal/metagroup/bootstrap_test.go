@@ -10,9 +10,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/testutil"
@@ -20,6 +17,7 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 func TestDecide(t *testing.T) {
@@ -90,24 +88,6 @@ func TestDecide(t *testing.T) {
 			t.Errorf("%s: waits without a reason", row.name)
 		}
 	}
-}
-
-func TestNormalize(t *testing.T) {
-	got := normalize([]string{" b:1", "a:1", "", "b:1 "})
-	if !slices.Equal(got, []string{"a:1", "b:1"}) {
-		t.Errorf("%q", got)
-	}
-}
-
-// ranAs reports whether raft ran as this server, as far as the log goes back.
-func (n *testNode) ranAs(id raft.ServerID) bool {
-	return n.logs.Has(fmt.Sprintf("%q server=%s", "metadata replica runs", id))
-}
-
-// waits requires that the node waits for a reason that has this text.
-func (n *testNode) waits(text string) {
-	n.net.Helper()
-	testutil.Eventually(n.net.T, "node to wait for: "+text, func() bool { return strings.Contains(n.group.Waiting(), text) })
 }
 
 func TestFoundersWaitForAll(t *testing.T) {
@@ -331,215 +311,58 @@ func TestTwoWipedFoundersFoundNothing(t *testing.T) {
 	})
 }
 
-func TestSecondBrokerWithOneID(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		nodes := net.bootstrapped(3)
-		owner := nodes[1].node.Incarnation()
-		twin := &testNode{net: net, id: 2, address: "twin:1", list: nodes[0].list, logs: &testutil.LogBuffer{}}
-		twin.wipe()
-		net.nodes[102] = twin
-		defer delete(net.nodes, 102)
-		defer twin.stop()
-		twin.start()
-		testutil.Eventually(t, "one short line that says so", func() bool {
-			return twin.logs.Has(`msg="waiting: node id 2 belongs to the running broker at host2:1: give this broker another --node-id"`)
-		})
-		nodes[1].create("still-served")
-		if b, _ := nodes[0].group.View().Broker(2); b.Incarnation != owner {
-			t.Error("the newcomer took the id over")
-		}
-		if twin.node.ClusterID() != "" {
-			t.Error("the refused broker wrote the cluster id")
-		}
-		nodes[1].stop() // now the id is free
-		testutil.Eventually(t, "the newcomer to take the id over", func() bool {
-			b, _ := nodes[0].group.View().Broker(2)
-			return b.Incarnation == twin.node.Incarnation()
-		})
-		twin.serves()
-	})
-}
-
-func TestBrokerOfAnotherCluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		alone := net.add(5).start() // a cluster of its own
-		alone.serves()
-		cluster := alone.node.ClusterID()
-		alone.stop()
-		nodes := net.bootstrapped(3)
-		alone.list = nodes[0].list
-		alone.start().serves()
-		if alone.node.ClusterID() != cluster || nodes[0].group.View().BrokerCount() != 3 {
-			t.Error("a broker of another cluster was taken in")
-		}
-		other := nodes[0].node.ClusterID()
-		testutil.Eventually(t, "a line that says so", func() bool {
-			return alone.logs.Has(`level=ERROR msg="a --join address belongs to another cluster`)
-		})
-		if !alone.logs.Has("its_cluster=" + other + " own_cluster=" + cluster) {
-			t.Error("the line does not name both clusters")
-		}
-		_, _, err := alone.mux.CallAddress(context.Background(), "host1:1", transport.MethodFounding, []byte("{}"))
-		if !errors.Is(err, transport.ErrRefusedIdentity) {
-			t.Errorf("the handshake between two clusters: %v", err)
-		}
-	})
-}
-
-// TestAnotherClusterIsSaidOnce: also when its brokers start after the stranger, and
-// once for all of them; a node among its own says nothing.
-func TestAnotherClusterIsSaidOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		alone := net.add(5).start()
-		alone.serves()
-		alone.stop()
-		nodes := net.bootstrapNodes(3)
-		alone.list = nodes[0].list
-		alone.start().serves()
-		for _, n := range nodes {
-			n.start()
-		}
-		for _, n := range nodes {
-			n.serves()
-		}
-		const line = "a --join address belongs to another cluster"
-		testutil.Eventually(t, "a line that says so", func() bool { return alone.logs.Has(line) })
-		alone.group.warnOfForeignClusters() // all addresses answer now
-		nodes[0].group.warnOfForeignClusters()
-		if n := alone.logs.Count(line); n != 2 {
-			t.Errorf("it is said %d times", n)
-		}
-		if nodes[0].logs.Has(line) {
-			t.Error("a member takes its own cluster for another one")
-		}
-	})
-}
-
-// TestComesBackElsewhere: the address book is what the metadata and the nodes
-// themselves say; the list is only for a beginning.
-func TestComesBackElsewhere(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		nodes := net.bootstrapped(3)
-		before := nodes[1].node.Incarnation()
-		nodes[0].stop() // so that node 2 is needed for a quorum, though node 3 cannot dial it
-		nodes[1].stop()
-		nodes[1].address, nodes[1].list = "elsewhere:9", nil
-		nodes[1].start()
-		nodes[1].serves()
-		testutil.Eventually(t, "node 3 to learn the address", func() bool {
-			b, _ := nodes[2].group.View().Broker(2)
-			return b.RPCAddress == "elsewhere:9"
-		})
-		if nodes[1].node.Incarnation() != before {
-			t.Error("a move made another incarnation")
-		}
-		nodes[0].start()
-		net.settled()
-	})
-}
-
-func TestFourthBrokerJoins(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		net.bootstrapped(3)
-		fourth := net.add(4, "host2:1") // its own address need not be in the list
-		fourth.start()
-		net.settled()
-		fourth.create("from-the-fourth")
-		net.sameState()
-		fourth.stop()
-		fourth.list = nil // it knows its cluster now
-		fourth.start().serves()
-	})
-}
-
-func TestUnknownCommandStopsTheNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		n := net.add(1).start()
-		n.serves()
-		future := n.group.current().raft.Apply([]byte("what a newer version might write"), time.Second)
-		if err := future.Error(); err != nil {
-			t.Fatal(err)
-		}
-		testutil.Eventually(t, "the node to stop", func() bool { return n.fatalError() != nil })
-		if !errors.Is(n.fatalError(), metadata.ErrCorrupt) {
-			t.Errorf("stopped for %v", n.fatalError())
-		}
-		if err := n.group.current().raft.Snapshot().Error(); err == nil {
-			t.Error("a state that could not be followed was made a snapshot")
-		}
-	})
-}
-
-func TestNextMember(t *testing.T) {
-	state := metadata.NewState()
-	index := uint64(0)
-	apply := func(cmd metadata.Command) {
-		b, err := metadata.EncodeCommand(metadata.Origin{}, cmd)
-		if err != nil {
-			t.Fatal(err)
-		}
-		index++
-		if r, err := state.Apply(index, b); err != nil || r.Err() != nil {
-			t.Fatal(err, r.Err())
-		}
+// crashing starts the node so that its nth change of the disk is the last one
+// before a power cut, and ends what is left. False: it made fewer changes before
+// it served.
+func (n *testNode) crashing(nth int) bool {
+	cut := make(chan struct{})
+	disk := n.fs
+	fault := disk.Inject(crashfs.Fault{Op: crashfs.OpChange, Nth: nth, Do: func() {
+		disk.Crash(crashfs.CrashOptions{})
+		close(cut)
+	}})
+	defer fault.Remove()
+	if err := n.tryStart(); err != nil {
+		return true // cut within the synchronous part
 	}
-	for n := metadata.NodeID(1); n <= 7; n++ {
-		apply(&metadata.RegisterBroker{Node: n, Incarnation: metadata.Incarnation(n), Start: 1, Session: 1})
+	served := make(chan struct{})
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
+	defer cancel()
+	group := n.group
+	go func() {
+		defer close(served)
+		_ = group.WaitView(ctx, group.registeredIn)
+	}()
+	select {
+	case <-cut:
+		n.stop()
+		<-served
+		return true
+	case <-served:
+		n.stop()
+		return false
 	}
-	apply(&metadata.RegisterBroker{Node: 3, Incarnation: 0x33, Replaces: 3, Start: 1, Session: 2})
-	apply(&metadata.RegisterBroker{Node: 8, Incarnation: 8, Start: 1, Session: 1})
-	apply(&metadata.UnregisterBroker{Node: 8, Incarnation: 8})
-	id := func(n metadata.NodeID, incarnation uint64) raft.ServerID { return transport.ServerID(n, incarnation) }
-	rows := []struct {
-		name             string
-		voters, others   []raft.ServerID
-		caughtUp, silent []raft.ServerID
-		want             string
-	}{
-		{name: "all are there", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 0x33), id(4, 4), id(5, 5)}, others: []raft.ServerID{id(6, 6), id(7, 7)},
-			caughtUp: []raft.ServerID{id(2, 2), id(3, 0x33), id(6, 6)}},
-		{name: "one is registered", voters: []raft.ServerID{id(1, 1)}, silent: []raft.ServerID{id(2, 2), id(3, 0x33), id(5, 5), id(6, 6), id(7, 7)}, want: "taking in 4/0000000000000004"},
-		{name: "nobody new answers", voters: []raft.ServerID{id(1, 1)}, silent: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)}},
-		{name: "two have caught up", voters: []raft.ServerID{id(1, 1)}, others: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
-			caughtUp: []raft.ServerID{id(4, 4), id(6, 6)}, want: "giving a vote to 4/0000000000000004"},
-		{name: "a vote would cost the quorum", voters: []raft.ServerID{id(1, 1), id(2, 2)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)}, caughtUp: nil},
-		{name: "replaced, its successor not caught up", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 3)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
-			caughtUp: []raft.ServerID{id(2, 2)}},
-		{name: "replaced, its successor caught up", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 3)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
-			caughtUp: []raft.ServerID{id(2, 2), id(3, 0x33)}, want: "removing the replaced disk 3/0000000000000003"},
-		{name: "replaced, but the rest is no quorum", voters: []raft.ServerID{id(1, 1), id(2, 2), id(3, 3)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
-			caughtUp: []raft.ServerID{id(3, 0x33)}},
-		{name: "replaced without a vote", voters: []raft.ServerID{id(1, 1), id(2, 2), id(4, 4), id(5, 5), id(6, 6)}, others: []raft.ServerID{id(3, 3), id(3, 0x33), id(7, 7)}, want: "removing the replaced disk 3/0000000000000003"},
-		{name: "unregistered", voters: []raft.ServerID{id(1, 1), id(2, 2), id(8, 8)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)},
-			caughtUp: []raft.ServerID{id(2, 2)}, want: "removing the unregistered broker 8/0000000000000008"},
-		{name: "unregistered, but the rest is no quorum", voters: []raft.ServerID{id(1, 1), id(2, 2), id(8, 8)}, others: []raft.ServerID{id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7)}},
-		{name: "unregistered without a vote", voters: []raft.ServerID{id(1, 1)}, others: []raft.ServerID{id(2, 2), id(3, 0x33), id(4, 4), id(5, 5), id(6, 6), id(7, 7), id(8, 8)}, want: "removing the unregistered broker 8/0000000000000008"},
-	}
-	for _, row := range rows {
-		g := membership{self: id(1, 1), view: state.View(), matches: map[raft.ServerID]transport.Match{}, commit: 10,
-			connected: func(id raft.ServerID) bool { return !slices.Contains(row.silent, id) }, running: func(raft.ServerID) bool { return true },
-			absentTooLong: func(raft.ServerID) bool { return false }}
-		for _, v := range row.voters {
-			g.servers = append(g.servers, raft.Server{Suffrage: raft.Voter, ID: v})
+}
+
+// TestCrashWhileFounding cuts the power at each change that founding makes on the
+// disk. The next start must serve, and an acknowledged change must stay.
+func TestCrashWhileFounding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for nth := 1; ; nth++ {
+			net := newTestCluster(t)
+			n := net.add(1)
+			crashed := n.crashing(nth)
+			n.start().serves()
+			n.create("kept")
+			n.kill().start().serves()
+			if _, ok := n.group.View().TopicNamed("kept"); !ok {
+				t.Fatalf("crash at change %d: a topic was lost", nth)
+			}
+			n.stop()
+			if !crashed {
+				t.Logf("%d changes", nth-1)
+				return
+			}
 		}
-		for _, o := range row.others {
-			g.servers = append(g.servers, raft.Server{Suffrage: raft.Nonvoter, ID: o})
-		}
-		for _, c := range row.caughtUp {
-			g.matches[c] = transport.Match{Index: 10}
-		}
-		got := ""
-		if step := g.next(); step != nil {
-			got = step.what + " " + string(step.id)
-		}
-		if got != row.want {
-			t.Errorf("%s: %q, want %q", row.name, got, row.want)
-		}
-	}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -12,25 +13,28 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftutil"
 )
 
-// failStop are stores whose first failed write is the last: what it left on disk
-// is unknown, so nothing that this node votes or acknowledges in the group may
-// count any more. failed is told once, and has silenced the group's transport when
-// it returns. A write that only lacks space waits for it, like one to a disk that hangs:
-// raft says nothing meanwhile, and a leader gives way (metastuck.go).
+// failStop wraps the stores so that the first failed write is the last. What that write left on
+// disk is unknown, so no later vote or acknowledgment of this node may count. A write that only
+// lacks space waits for it, like a write to a hung disk: Raft is silent meanwhile, and a leader
+// resigns (hungdisk.go).
 type failStop struct {
 	datadir.MetaStores
-	failed  func(error)
-	watch   *raftutil.StoreWatch // notices a call that stores entries and hangs; may be nil
-	applied func() uint64        // the last entry of this log that was applied since the start, 0 for none
-	// awaitSpace is called before each further try of a write that had no space; false gives up.
+	// failed is called once, and has silenced the group's transport when it returns.
+	failed func(error)
+	// watch detects a write of entries that hangs; it may be nil.
+	watch *raftutil.StoreWatch
+	// applied returns the last index of this log that is known to be applied, or 0.
+	applied func() uint64
+	// awaitSpace is called before each retry of a write that lacked space; false gives up.
 	awaitSpace func(tries int, err error) bool
-	poisoned   atomic.Bool
+	// poisoned is set by the first failed write.
+	poisoned atomic.Bool
 }
 
 var (
 	errPoisoned = errors.New("the metadata store has failed before")
-	// ErrLeaderLacksHistory is a leader that knows less than was committed: the state that is made of
-	// the entries would differ from its own for ever, and nobody would notice.
+	// ErrLeaderLacksHistory is passed to Config.Fatal when the leader lacks entries that this node
+	// has applied. Following it would leave the two states different forever, unnoticed.
 	ErrLeaderLacksHistory = errors.New("the leader of the metadata group does not know what this broker has applied: " +
 		"was the cluster's metadata recovered on a broker that knew less than this one, or has this one run alone on an old copy of its disk?")
 )
@@ -71,8 +75,8 @@ func (s *failStop) StoreLogs(entries []*raft.Log) error {
 	return s.write("store metadata entries", func() error { return s.MetaStores.StoreLogs(entries) })
 }
 
-// DeleteRange implements raft.LogStore. It trims the log behind a snapshot, and cuts an end
-// that the leader does not have, which cannot be committed.
+// DeleteRange implements raft.LogStore. Raft calls it to trim the prefix that a snapshot covers,
+// and to truncate a suffix that the leader lacks, which cannot have been committed.
 func (s *failStop) DeleteRange(first, last uint64) error {
 	return s.write("cut the metadata log", func() error {
 		end, err := s.LastIndex()
@@ -86,8 +90,9 @@ func (s *failStop) DeleteRange(first, last uint64) error {
 	})
 }
 
-// checkTruncation is an error if the state was made of an entry from first on. One behind a snapshot
-// of another term is no part of it: the log ended otherwise when a leader sent the snapshot.
+// checkTruncation returns an error if the state includes an entry at or after first. A snapshot
+// counts only if the log has its last entry in the same term. Otherwise a leader sent it while the
+// log had a different suffix, and those entries are no part of the state.
 func (s *failStop) checkTruncation(first uint64) error {
 	known := s.applied()
 	snapshots, err := s.Snapshots().List()
@@ -111,11 +116,12 @@ func (s *failStop) Set(key, value []byte) error {
 	return s.write("store a vote", func() error { return s.MetaStores.Set(key, value) })
 }
 
-// SetUint64 implements raft.StableStore. What is there already is durable and not
-// written again: raft stores its term at every start. Raft panics when its term cannot be
-// stored (raft.go:2167), which would end the process that embeds the broker
-// without a word of why. The transport is silenced by then and every later write
-// fails, so a term that is not on the disk cannot be seen by anybody.
+// SetUint64 implements raft.StableStore. It skips a value that is already stored, and thus durable:
+// Raft stores its term at every start.
+//
+// It returns no error, because Raft panics when its term cannot be stored (raft.go:2167), which
+// would end the process that embeds the broker without an explanation. By then the transport is
+// silenced and every later write fails, so no peer can see a term that is not on the disk.
 func (s *failStop) SetUint64(key []byte, value uint64) error {
 	if present, err := s.MetaStores.GetUint64(key); err == nil && present == value {
 		return nil
@@ -124,13 +130,14 @@ func (s *failStop) SetUint64(key []byte, value uint64) error {
 	return nil
 }
 
-// Snapshots implements MetaStores.
+// Snapshots implements datadir.MetaStores.
 func (s *failStop) Snapshots() raft.SnapshotStore {
 	return failStopSnapshots{s.MetaStores.Snapshots(), s}
 }
 
-// checkSnapshotError judges the error of a snapshot, this node's own or a leader's. Raft tries again
-// after any, which is right where space or descriptors were lacking.
+// checkSnapshotError fails the stores if the error of writing a snapshot, this node's own or a
+// leader's, is fatal. Raft retries after any error, which is right if space or file descriptors
+// were lacking.
 func (s *failStop) checkSnapshotError(err error) error {
 	if diskerr.Fatal(err) {
 		return s.fail("write a snapshot", err)
@@ -138,7 +145,7 @@ func (s *failStop) checkSnapshotError(err error) error {
 	return err
 }
 
-// failStopSnapshots are the snapshots of a failStop.
+// failStopSnapshots is the snapshot store of a failStop.
 type failStopSnapshots struct {
 	raft.SnapshotStore
 	stores *failStop
@@ -153,7 +160,7 @@ func (s failStopSnapshots) Create(version raft.SnapshotVersion, index, term uint
 	return failStopSink{sink, s.stores}, nil
 }
 
-// failStopSink is one of them that is being written.
+// failStopSink is a snapshot of a failStop that is being written.
 type failStopSink struct {
 	raft.SnapshotSink
 	stores *failStop
@@ -167,3 +174,21 @@ func (s failStopSink) Write(p []byte) (int, error) {
 
 // Close implements raft.SnapshotSink.
 func (s failStopSink) Close() error { return s.stores.checkSnapshotError(s.SnapshotSink.Close()) }
+
+// awaitSpace pauses after a write that lacked space, and reports whether the instance still runs.
+func (m *Group) awaitSpace(in *instance, tries int, err error) bool {
+	const pause, quiet = 100 * time.Millisecond, 10
+	if m.config.MakeRoom != nil {
+		m.config.MakeRoom()
+	}
+	if tries == quiet {
+		m.logger.Warn("the cluster's metadata cannot change on this broker until its volume has space", "err", err)
+	}
+	select {
+	case <-time.After(pause):
+		return true
+	case <-in.stopped:
+	case <-m.ctx.Done():
+	}
+	return false
+}

@@ -1,21 +1,15 @@
 package metagroup
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"syscall"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/testutil"
-	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -79,43 +73,33 @@ func TestMetaStoreFailureStopsTheNode(t *testing.T) {
 	})
 }
 
-// TestMetaGroupOnRealFiles runs a single node on raft-boltdb and the machine's own
-// file system, from an empty folder and again.
-func TestMetaGroupOnRealFiles(t *testing.T) {
-	dir := t.TempDir()
-	network := transporttest.New()
-	for start := range 2 {
-		began := time.Now()
-		node, err := datadir.Open(vfs.OS(), dir, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		listener, err := network.Listen("host1:1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		mux := transport.New(transport.Config{Listener: listener, Dial: network.Dialer("host1"), Identity: node.Identity, Logger: testutil.Discard()})
-		router := transport.NewRouter(transport.RouterConfig{Server: mux})
-		group, err := Open(context.Background(), Config{FS: vfs.OS(), Dir: filepath.Join(dir, "metadata"), Node: node, Mux: mux, Router: router,
-			RPCAddress: "host1:1", Logger: testutil.Discard(), Fatal: func(err error) { t.Errorf("fatal: %v", err) }})
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
-		_, _, err = group.Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 10})
-		if err == nil {
-			err = group.CaughtUp(ctx)
-		}
-		cancel()
-		t.Logf("start %d: first change after %v", start, time.Since(began))
-		if err != nil || group.View().NextProducerID() != int64(10*(start+1)) {
-			t.Errorf("start %d: %v, next id %d", start, err, group.View().NextProducerID())
-		}
-		if leader, ok := group.Leader(); !ok || leader != 1 {
-			t.Errorf("leader %d %v", leader, ok)
-		}
-		if err := errors.Join(group.Close(), mux.Close(), router.Close(), node.MarkClean(), node.Close()); err != nil {
-			t.Fatal(err)
+// TestFailedSnapshotOfTheMetadata writes it as raft does one that a leader has sent: past the
+// state machine.
+func TestFailedSnapshotOfTheMetadata(t *testing.T) {
+	for _, tt := range []struct {
+		op    crashfs.Op
+		err   error
+		fatal bool
+	}{
+		{crashfs.OpCreate, syscall.EMFILE, false},
+		{crashfs.OpWrite, vfs.ErrNoSpace, false},
+		{crashfs.OpWrite, syscall.EIO, true},
+		{crashfs.OpSync, vfs.ErrNoSpace, true},
+		{crashfs.OpSyncDir, vfs.ErrNoSpace, true},
+		{crashfs.OpSyncDir, syscall.EIO, true},
+	} {
+		disk := crashfs.New(1)
+		testutil.Must(t, disk.MkdirAll("/m"))
+		stores, err := modelStores(disk, "/m")
+		testutil.Must(t, err)
+		ended := false
+		s := &failStop{MetaStores: stores, failed: func(error) { ended = true }}
+		sink, err := s.Snapshots().Create(1, 5, 1, raft.Configuration{}, 1, nil)
+		testutil.Must(t, err)
+		disk.Inject(crashfs.Fault{Op: tt.op, Err: tt.err})
+		err, later := sink.Close(), s.StoreLog(&raft.Log{Index: 6, Term: 1})
+		if err == nil || ended != tt.fatal || (later != nil) != tt.fatal {
+			t.Errorf("%v: %v; ended: %v; the next entry: %v", tt.op, err, ended, later)
 		}
 	}
 }

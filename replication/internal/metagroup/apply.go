@@ -1,0 +1,108 @@
+package metagroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/rpccode"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// applyLocalChange is applyChange for a command of the leader itself.
+func (m *Group) applyLocalChange(ctx context.Context, command []byte) ([]byte, error) {
+	return m.applyChange(ctx, m.node.Identity(), command)
+}
+
+// applyChange validates and commits a command as the leader, and returns the encoded result. sender
+// is the identity from the handshake.
+func (m *Group) applyChange(ctx context.Context, sender transport.Peer, command []byte) ([]byte, error) {
+	in := m.current()
+	if in == nil || !in.leads() {
+		return nil, m.notLeader()
+	}
+	// A command that cannot be decoded must not enter the log: it would stop every node.
+	origin, cmd, _, err := metadata.DecodeCommand(command)
+	if err == nil {
+		err = checkSender(sender, origin, cmd)
+	}
+	if err != nil {
+		return nil, &transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()}
+	}
+	if registration, ok := cmd.(*metadata.RegisterBroker); ok {
+		return m.admit(ctx, in, registration)
+	}
+	if set, ok := cmd.(*metadata.SetLevel); ok {
+		return m.finalize(ctx, in, set.Level)
+	}
+	result, err := m.apply(ctx, in, command)
+	if err != nil {
+		return nil, err
+	}
+	return metadata.EncodeResult(result), nil
+}
+
+// checkSender rejects a command that a node sends on behalf of another: in the other's session, as
+// the other's registration, or as a statement about the other, such as that it removed its
+// replicas.
+func checkSender(sender transport.Peer, origin metadata.Origin, cmd metadata.Command) error {
+	about := origin.Node
+	switch c := cmd.(type) {
+	case *metadata.Found:
+		return fmt.Errorf("node %d sends the founding of cluster %s, which only its first leader writes", sender.Node, c.ClusterID)
+	case *metadata.RegisterBroker:
+		if c.Node != sender.Node || c.Incarnation != sender.Incarnation {
+			return fmt.Errorf("node %d (incarnation %s) registers node %d (incarnation %s)", sender.Node, sender.Incarnation, c.Node, c.Incarnation)
+		}
+		if origin != (metadata.Origin{}) {
+			return fmt.Errorf("node %d registers in session %d of node %d: a registration belongs to none", sender.Node, origin.Session, origin.Node)
+		}
+		return nil
+	case *metadata.ConfirmDelete:
+		about = c.Node
+	case *metadata.ConfirmLevel:
+		about = c.Node
+	case *metadata.AllocateProducerIDs:
+		about = c.Node
+	case *metadata.ReplicaStopped:
+		about = c.End.Node
+	}
+	switch {
+	case origin.Node != sender.Node:
+		return fmt.Errorf("node %d sends a change (%T) of node %d", sender.Node, cmd, origin.Node)
+	case about != sender.Node:
+		return fmt.Errorf("node %d sends a change (%T) on behalf of node %d", sender.Node, cmd, about)
+	case origin.Session == 0 || origin.Sequence == 0:
+		return fmt.Errorf("node %d sends a change (%T) outside of any session: a second copy could not be told", sender.Node, cmd)
+	}
+	return nil
+}
+
+// apply appends a command to the log and waits until this node has applied it.
+func (m *Group) apply(ctx context.Context, in *instance, command []byte) (metadata.Result, error) {
+	if !m.changes.enter() {
+		return metadata.Result{}, m.notLeader()
+	}
+	defer m.changes.leave()
+	var future raft.ApplyFuture
+	err := in.awaitCall(ctx, func() error {
+		future = in.raft.Apply(command, attemptTimeout)
+		raftutil.EndFutureWith(future, in.abandoned)
+		return future.Error()
+	})
+	switch {
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
+		return metadata.Result{}, m.notLeader()
+	case err != nil:
+		return metadata.Result{}, &transport.RemoteError{Code: rpccode.MetadataOutcomeUnknown, Message: "metadata change: " + err.Error()}
+	}
+	response, ok := future.Response().(applyResponse)
+	if !ok {
+		return metadata.Result{}, fmt.Errorf("metadata change: the state machine answered with a %T", future.Response())
+	}
+	return response.result, response.err
+}

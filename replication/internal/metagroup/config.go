@@ -1,0 +1,89 @@
+package metagroup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// Config configures a Group.
+type Config struct {
+	// FS is the file system of the data directory.
+	FS vfs.FS
+	// Dir is DATA/metadata.
+	Dir string
+	// Node is the identity of the data directory. The group updates it.
+	Node *datadir.Node
+	// Mux connects the nodes. Open starts it; the caller closes it, after the group.
+	Mux *transport.Mux
+	// Router dispatches Raft's requests to the group.
+	Router *transport.Router
+	// Stores opens the storage; BoltStores if nil.
+	Stores datadir.StoreFactory
+	// Join lists the RPC addresses of the cluster's first brokers, this one included. It is empty
+	// for a single node.
+	Join []string
+	// FoundWithout is an address of Join that bootstrap does not wait for; empty for none.
+	FoundWithout string
+	// RPCAddress is the host:port that other brokers dial.
+	RPCAddress string
+	// KafkaAddress is the host:port that clients dial.
+	KafkaAddress string
+	// Advertise, if not nil, chooses both addresses instead. self is the address of Join at which
+	// this node reached itself, or empty if it has not. It may block to resolve names.
+	Advertise func(ctx context.Context, self string) (rpc, kafka string)
+	// Rack is the failure domain, empty for none.
+	Rack string
+	// Version is the program's version.
+	Version string
+	// Timings are Raft's timeouts.
+	Timings raftutil.Timings
+	// SnapshotEntries is how many log entries make Raft write a snapshot, and how many entries it
+	// keeps after that; 8,192 if 0.
+	SnapshotEntries uint64
+	// VoterPatience is how long a voter may be absent before another broker gets its vote; 10
+	// minutes if 0.
+	VoterPatience time.Duration
+	// Logger must not be nil.
+	Logger *slog.Logger
+	// Fatal is called when the node must stop: its disk cannot be trusted, or the log holds a
+	// command of a newer version. No lock is held during the call.
+	Fatal func(error)
+	// MakeRoom, if not nil, is called before a write that failed for lack of space is retried.
+	MakeRoom func()
+}
+
+// complete fills in the defaults and validates the configuration.
+func (c *Config) complete() error {
+	if c.Stores == nil {
+		c.Stores = datadir.BoltStores
+	}
+	if c.SnapshotEntries == 0 {
+		c.SnapshotEntries = 8192
+	}
+	c.VoterPatience = cmp.Or(c.VoterPatience, defaultVoterPatience)
+	c.Timings = raftutil.MetadataTimings(c.Timings)
+	c.Join = normalize(c.Join)
+	c.FoundWithout = strings.TrimSpace(c.FoundWithout)
+	if len(c.Join) > metadata.MaxFounders {
+		return fmt.Errorf("%d --join addresses, at most %d", len(c.Join), metadata.MaxFounders)
+	}
+	if c.FoundWithout != "" && !slices.Contains(c.Join, c.FoundWithout) {
+		return fmt.Errorf("--found-without %s is none of the --join addresses %s", c.FoundWithout, orNone(c.Join))
+	}
+	if len(c.Join) == 0 {
+		c.Advertise = nil // there is no list to find itself in
+	}
+	c.Version = announcedVersion(c.Version)
+	return nil
+}

@@ -1,0 +1,27 @@
+package metagroup
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/transport"
+)
+
+func FuzzDecodeHello(f *testing.F) {
+	f.Add([]byte(`{"address":"a:1","list":["a:1","b:1"],"member":true,"you":{"incarnation":"00000000000000ff","starts":3},"up":{"replica":"1/00000000000000ff","last_term":1,"last_index":2}}`))
+	f.Add([]byte("null"))
+	f.Fuzz(func(t *testing.T, data []byte) { _, _ = decodeHello(data) })
+}
+
+// TestMetaTellsWhoHasIntroducedItself: a newcomer is told of brokers by themselves
+// before its view lists any.
+func TestMetaTellsWhoHasIntroducedItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestCluster(t).add(1).start()
+		n.serves()
+		n.group.peers.Record(transport.GroupUp{Replica: transport.ServerID(9, 1)})
+		if !n.group.otherNodes(nil)[9] {
+			t.Error("a broker that introduced itself is not told that this replica runs")
+		}
+	})
+}

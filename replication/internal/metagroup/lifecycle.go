@@ -1,0 +1,99 @@
+package metagroup
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+)
+
+// startLocal does the part of the start that needs no other node.
+func (m *Group) startLocal() (startState, error) {
+	switch {
+	case m.node.IsMember():
+		return m.openMember()
+	case m.node.ClusterID() == "" && len(m.config.Join) == 0:
+		return startState{}, m.bootstrap(1)
+	}
+	return startState{}, nil
+}
+
+// startState is what startLocal hands to run.
+type startState struct {
+	stores datadir.MetaStores // set if Raft must wait for checkDiskWithPeers
+	lost   error              // set if the stores are gone: this incarnation must not run
+}
+
+func newSession() uint64 {
+	for {
+		if s := rand.Uint64(); s != 0 {
+			return s
+		}
+	}
+}
+
+// run brings this node into the group and keeps it registered, until Close. If the disk turns out
+// to be an old copy, or to have lost its stores, run starts over with a new incarnation.
+func (m *Group) run(first startState) {
+	for m.ctx.Err() == nil {
+		err := m.runIncarnation(first)
+		first = startState{}
+		if m.ctx.Err() != nil {
+			return
+		}
+		if !errors.Is(err, errStaleDisk) {
+			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
+			return
+		}
+		if len(m.knownAddresses()) == 0 { // it would discard the only copy and wait forever
+			m.config.Fatal(datadir.OwnFileError(m.dataDir(), fmt.Errorf("node.json does not fit metadata/, and no other broker is known: %w", err)))
+			return
+		}
+		m.logger.Warn("this disk is no longer the broker it was: it joins again as a new incarnation", "err", err, "incarnation", m.node.Incarnation())
+		if err := m.reincarnate(); err != nil {
+			m.config.Fatal(fmt.Errorf("metadata group: %w", err))
+			return
+		}
+	}
+}
+
+// runIncarnation takes part in the group as the current incarnation, until Close or an error.
+func (m *Group) runIncarnation(first startState) error {
+	if first.lost != nil {
+		return first.lost
+	}
+	if first.stores != nil {
+		if err := m.checkDiskWithPeers(first.stores); err != nil {
+			return errors.Join(err, first.stores.Close())
+		}
+		if err := m.startInstance(first.stores); err != nil {
+			return err
+		}
+	}
+	if m.current() == nil {
+		if err := m.bootstrapOrJoin(); err != nil {
+			return err
+		}
+	}
+	if err := m.register(); err != nil {
+		return err
+	}
+	return m.watchIncarnation()
+}
+
+// openMember opens the stores of a member. It starts Raft at once if this node knows of no other
+// broker. Otherwise checkDiskWithPeers comes first.
+func (m *Group) openMember() (startState, error) {
+	stores, err := m.openStores()
+	if errors.Is(err, errStaleDisk) {
+		return startState{lost: err}, nil
+	}
+	if err != nil {
+		return startState{}, err
+	}
+	if len(m.knownAddresses()) > 0 { // a copy of the disk may be older than the first peer
+		return startState{stores: stores}, nil
+	}
+	return startState{}, m.startInstance(stores)
+}

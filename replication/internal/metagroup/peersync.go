@@ -1,0 +1,108 @@
+package metagroup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// peerSyncer keeps the mux and node.json in step with the brokers that the metadata lists. Only
+// its own goroutine uses it.
+type peerSyncer struct {
+	group *Group
+	seen  map[metadata.NodeID]uint64 // index of each broker's registration that the mux was given
+}
+
+func newPeerSyncer(m *Group) *peerSyncer {
+	return &peerSyncer{group: m, seen: map[metadata.NodeID]uint64{}}
+}
+
+// run follows each new view, until the group closes.
+func (s *peerSyncer) run() {
+	m := s.group
+	changed := make(chan struct{}, 1)
+	defer m.Watch(changed)()
+	failed := false
+	for {
+		var retry <-chan time.Time
+		switch err := s.follow(m.View()); {
+		case err == nil:
+			failed = false
+		case diskerr.Transient(err): // node.json is no older than a crash just now would leave it
+			if !failed {
+				m.logger.Warn("the brokers' addresses are not saved yet", "err", err)
+			}
+			failed, retry = true, time.After(saveRetry)
+		default:
+			m.config.Fatal(fmt.Errorf("metadata group: save the brokers' addresses: %w", err))
+			return
+		}
+		select {
+		case <-changed:
+		case <-retry:
+		case <-m.ctx.Done():
+			return
+		}
+	}
+}
+
+// saveRetry is the pause before a write of node.json that lacked space is retried.
+const saveRetry = time.Second
+
+// follow passes the brokers of a view to the mux, and saves them in node.json.
+func (s *peerSyncer) follow(view *metadata.View) error {
+	m := s.group
+	saved := m.forgetUnregistered(view)
+	peers := m.newerSavedPeers(view, saved)
+	for b := range view.Brokers() {
+		if b.Node == m.node.ID() {
+			m.checkOwnRegistration(b)
+			continue
+		}
+		if slices.ContainsFunc(peers, func(p datadir.Peer) bool { return p.Node == b.Node }) {
+			m.config.Mux.SetIncarnation(b.Node, b.Incarnation, b.Retired...)
+			continue
+		}
+		if s.seen[b.Node] != b.Index {
+			s.seen[b.Node] = b.Index
+			m.dialRegistered(b)
+			m.config.Mux.SetIncarnation(b.Node, b.Incarnation, b.Retired...)
+		}
+		peers = append(peers, datadir.Peer{Node: b.Node, Incarnation: b.Incarnation, Address: b.RPCAddress, Starts: b.Start, Session: b.Session})
+	}
+	if len(peers) == 0 { // the view is still empty; keep what is saved
+		peers = saved
+	}
+	slices.SortFunc(peers, func(a, b datadir.Peer) int { return cmp.Compare(a.Node, b.Node) })
+	return m.node.SetPeers(peers)
+}
+
+// newerSavedPeers returns the saved brokers whose entries are newer than the view's. A view that
+// lacks this process's registration may be an old snapshot, or a prefix of the log.
+func (m *Group) newerSavedPeers(view *metadata.View, saved []datadir.Peer) []datadir.Peer {
+	if m.registeredIn(view) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(saved), func(p datadir.Peer) bool {
+		b, ok := view.Broker(p.Node)
+		return ok && (b.Incarnation == p.Incarnation && b.Start >= p.Starts || slices.Contains(b.Retired, p.Incarnation) || view.Retired(p.Incarnation))
+	})
+}
+
+// forgetUnregistered stops the mux from dialing saved brokers that were unregistered, perhaps while
+// this node was down. It returns the remaining saved brokers.
+func (m *Group) forgetUnregistered(view *metadata.View) []datadir.Peer {
+	return slices.DeleteFunc(slices.Clone(m.node.KnownPeers()), func(p datadir.Peer) bool {
+		_, registered := view.Broker(p.Node)
+		gone := !registered && view.Retired(p.Incarnation)
+		if gone {
+			m.config.Mux.SetAddress(p.Node, "")
+		}
+		return gone
+	})
+}

@@ -1,0 +1,163 @@
+package metagroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/rpccode"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// Waiting describes in one line what keeps this node from taking part, or returns "". The line is
+// logged every 5 s.
+func (m *Group) Waiting() string {
+	if text := m.waitText.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+func (m *Group) setWaiting(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	m.waitText.Store(&text)
+}
+
+func (m *Group) clearWaiting() { m.waitText.Store(nil) }
+
+const (
+	// waitLogInterval is the number of seconds between two log lines of a node that is still
+	// waiting.
+	waitLogInterval = 5
+	// LeaderlessGrace is how many seconds the group or a partition may lack a leader, or a
+	// bootstrap some of its brokers, before that is logged. An ordinary election ends sooner.
+	LeaderlessGrace = 3
+)
+
+// logWaiting logs what the group waits for, until Close.
+func (m *Group) logWaiting() { LogWaiting(m.ctx, m.logger, m.WaitReason) }
+
+// WaitReason returns what the group waits for, or "", and the number of seconds for which such a
+// wait is normal.
+func (m *Group) WaitReason() (text string, grace int) {
+	if text = m.Waiting(); text != "" {
+		return text, 1
+	}
+	if m.leaderless() {
+		text = m.quorumStatus()
+	}
+	if text == "" {
+		text = m.bootstrapStatus()
+	}
+	return text, LeaderlessGrace
+}
+
+// LogWaiting polls reason every second until ctx ends. It logs a wait that has lasted for its grace
+// period, and again every 5 s.
+func LogWaiting(ctx context.Context, logger *slog.Logger, reason func() (text string, grace int)) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	waited := 0 // seconds
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		text, grace := reason()
+		if text == "" {
+			waited = 0
+			continue
+		}
+		waited++
+		if waited >= grace && (waited-grace)%waitLogInterval == 0 {
+			logger.Warn("waiting: " + text)
+		}
+	}
+}
+
+// leaderless reports whether this node is a member and knows no connected leader.
+func (m *Group) leaderless() bool {
+	if m.current() == nil {
+		return false
+	}
+	_, known := m.liveLeader()
+	return !known
+}
+
+// quorumStatus describes which voters are up.
+func (m *Group) quorumStatus() string {
+	var voters []raft.ServerID
+	if in := m.current(); in != nil {
+		voters = raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers)
+		if m.hasResigned() {
+			return fmt.Sprintf("%v (cluster %s)", ErrControllerResigned, m.node.ClusterID())
+		}
+	} else if stored := m.diskVoters.Load(); stored != nil {
+		voters = *stored
+	}
+	if len(voters) == 0 {
+		return fmt.Sprintf("node %d is not yet a member of the metadata group of cluster %s", m.node.ID(), m.node.ClusterID())
+	}
+	var missing []string
+	for _, id := range voters {
+		if !m.connected(id) {
+			missing = append(missing, m.describeVoter(id))
+		}
+	}
+	up := len(voters) - len(missing)
+	state := "no quorum"
+	if up > len(voters)/2 {
+		state = "no leader yet"
+	}
+	text := fmt.Sprintf("the metadata group of cluster %s has %s: %d of %d voters are up", m.node.ClusterID(), state, up, len(voters))
+	if len(missing) > 0 {
+		text += ", missing: " + strings.Join(missing, ", ")
+	}
+	return text
+}
+
+// describeVoter names a missing voter for an operator.
+func (m *Group) describeVoter(id raft.ServerID) string {
+	node, _, err := transport.ParseServerID(id)
+	if err != nil {
+		return string(id)
+	}
+	if status, ok := m.config.Mux.Status(node); ok {
+		if status.Up {
+			return fmt.Sprintf("node %d as %s (%s has another disk)", node, id, status.Address)
+		}
+		if errors.As(status.Err, new(*net.DNSError)) {
+			return fmt.Sprintf("node %d at %s (the name does not resolve)", node, status.Address)
+		}
+		return fmt.Sprintf("node %d at %s", node, status.Address)
+	}
+	return fmt.Sprintf("node %d", node)
+}
+
+// bootstrapStatus describes which brokers have joined while the cluster is bootstrapping.
+// Afterwards it returns "".
+func (m *Group) bootstrapStatus() string {
+	view := m.View()
+	progress, founding := view.Founding()
+	if !founding {
+		return ""
+	}
+	var there []string
+	for b := range view.Brokers() {
+		there = append(there, fmt.Sprintf("node %d at %s", b.Node, b.RPCAddress))
+		if status, _ := m.config.Mux.Status(b.Node); status.Err != nil {
+			return fmt.Sprintf("cluster %s is being founded: node %d has joined, but does not answer at %s (%s): start it, or correct its --rpc-advertise",
+				view.ClusterID(), b.Node, status.Address, rpccode.Reason(status.Err))
+		}
+	}
+	return fmt.Sprintf("cluster %s is being founded: %s (%s): start the others, or restart a broker with --found-without and the address of one that will never come",
+		view.ClusterID(), progress, strings.Join(there, ", "))
+}

@@ -1,0 +1,253 @@
+package metagroup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/metadb"
+	"github.com/millrace/millrace/replication/metamodel"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/transport/transporttest"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
+)
+
+// badIdentity are stores that answer otherwise when asked whose they are.
+type badIdentity struct {
+	datadir.MetaStores
+	text []byte
+	err  error
+}
+
+func (b badIdentity) Get(key []byte) ([]byte, error) {
+	if string(key) != metadb.IdentityKey {
+		return b.MetaStores.Get(key)
+	}
+	return b.text, b.err
+}
+
+// TestMetaDiskThatCannotBeReadStaysWhoItIs: becoming another broker cannot be undone,
+// and loses every replica of the disk. One failed read is no reason for it, nor are
+// bytes that nobody can make sense of; the node does not start.
+func TestMetaDiskThatCannotBeReadStaysWhoItIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestCluster(t).add(1).start()
+		n.serves()
+		before := n.node.Incarnation()
+		n.stop()
+		refuses := func(what string, stores datadir.StoreFactory) {
+			t.Helper()
+			n.stores = stores
+			if err := n.tryStart(); err == nil || errors.Is(err, errStaleDisk) {
+				t.Fatalf("%s: started with %v", what, err)
+			}
+			if _, err := n.fs.Mount().Stat("/data/quarantine"); !errors.Is(err, fs.ErrNotExist) {
+				t.Fatalf("%s: something was set aside (%v)", what, err)
+			}
+		}
+		for _, cause := range []error{syscall.EIO, syscall.EACCES} {
+			fault := n.fs.Inject(crashfs.Fault{Op: crashfs.OpStat, PathContains: "/data/metadata", Err: cause})
+			refuses(cause.Error(), nil)
+			if fault.Fired() == 0 {
+				t.Fatal("the fault did not happen: the test proves nothing")
+			}
+		}
+		for what, bad := range map[string]badIdentity{
+			"a failed read":   {err: syscall.EIO},
+			"a closed store":  {err: errors.New("database not open")},
+			"a rotten record": {text: []byte(`{"cluster":"`)},
+		} {
+			refuses(what, func(fsys vfs.FS, dir string) (datadir.MetaStores, error) {
+				stores, err := metamodel.Open(fsys, dir)
+				return badIdentity{stores, bad.text, bad.err}, err
+			})
+		}
+		n.stores = nil
+		n.start().serves()
+		if now := n.node.Incarnation(); now != before {
+			t.Errorf("incarnation %s became %s", before, now)
+		}
+	})
+}
+
+// TestMetaDiskOfAnotherBecomesAnother: what is missing for certain, or names another
+// owner, makes the disk another one.
+func TestMetaDiskOfAnotherBecomesAnother(t *testing.T) {
+	for what, spoil := range map[string]func(t *testing.T, n *testNode){
+		"no folder": func(t *testing.T, n *testNode) { testutil.Must(t, n.fs.RemoveAll("/data/metadata")) },
+		"empty": func(t *testing.T, n *testNode) {
+			testutil.Must(t, errors.Join(n.fs.RemoveAll("/data/metadata"), n.fs.MkdirAll("/data/metadata")))
+		},
+		"another's": func(t *testing.T, n *testNode) {
+			stores, err := metamodel.Open(n.fs, "/data/metadata")
+			testutil.Must(t, err)
+			text, err := stores.Get([]byte(metadb.IdentityKey))
+			testutil.Must(t, err)
+			other := strings.Replace(string(text), `"node":2`, `"node":3`, 1)
+			testutil.Must(t, errors.Join(stores.Set([]byte(metadb.IdentityKey), []byte(other)), stores.Close()))
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				net := newTestCluster(t)
+				nodes := net.bootstrapped(3)
+				n := nodes[1]
+				before := n.node.Incarnation()
+				n.stop()
+				spoil(t, n)
+				n.start().serves()
+				if n.node.Incarnation() == before {
+					t.Error("it speaks as who it was")
+				}
+			})
+		})
+	}
+}
+
+// TestMetadataOutlivesAFailedSync: the process that ended because a sync failed
+// leaves an entry in the page cache alone. The next one counts it as stored, and
+// says so to others; it must not be gone after a power cut. The entry is larger than
+// a sector, or the next one would bring it onto the disk by chance.
+func TestMetadataOutlivesAFailedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		n := net.bootstrapNodes(1)[0].start()
+		net.settled()
+		own := metadata.Replica{Node: n.id, Incarnation: 7, NodeIncarnation: n.node.Incarnation()}
+		topic := &metadata.CreateTopic{Name: "t", ID: segment.NewTopicID(), Configs: map[string]string{"long": strings.Repeat("x", 20_000)},
+			Partitions: []metadata.Partition{{Replicas: []metadata.Replica{own}}}}
+		n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model"})
+		ctx, cancel := context.WithCancel(t.Context())
+		created := make(chan error, 1)
+		go func() {
+			_, _, err := n.group.Change(ctx, topic)
+			created <- err
+		}()
+		testutil.Eventually(t, "the node to stop", func() bool { return n.fatalError() != nil })
+		if cancel(); <-created == nil {
+			t.Fatal("the topic was created though the sync of its entry failed")
+		}
+		n.stop().start()
+		n.serves()
+		if _, ok := n.group.View().TopicNamed("t"); !ok {
+			t.Fatal("the entry was not counted, and this test shows nothing")
+		}
+		n.kill().start()
+		n.serves()
+		if _, ok := n.group.View().TopicNamed("t"); !ok {
+			t.Error("a topic that clients could see is gone")
+		}
+	})
+}
+
+// TestRewrittenStoresAreDurable: at once, since a follower may vouch for what it finds, or grant
+// a vote again, before it writes anything.
+func TestRewrittenStoresAreDurable(t *testing.T) {
+	disk := crashfs.New(1)
+	file, err := disk.Create("/store")
+	testutil.Must(t, err, disk.SyncDir("/"))
+	_, err = file.WriteAt([]byte("a vote"), 0)
+	testutil.Must(t, err, file.Close(), rewriteFiles(disk, "/"))
+	disk.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+	if data, err := vfs.ReadFile(disk, "/store", 100); string(data) != "a vote" {
+		t.Errorf("%q, %v", data, err)
+	}
+}
+
+// TestVotersAreReadFromAFullDisk: nothing is written for that.
+func TestVotersAreReadFromAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newTestCluster(t).add(1).start()
+		defer n.stop()
+		n.serves()
+		synctest.Wait()
+		defer n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, Err: vfs.ErrNoSpace, Repeat: true}).Remove()
+		bare := n.group.current().stores.(*failStop).MetaStores // as at a start: failStop skips the write
+		if voters, err := n.group.storedVoters(bare); err != nil || len(voters) != 1 {
+			t.Errorf("voters %v: %v", voters, err)
+		}
+	})
+}
+
+// TestMetaGroupOnRealFiles runs a single node on raft-boltdb and the machine's own
+// file system, from an empty folder and again.
+func TestMetaGroupOnRealFiles(t *testing.T) {
+	dir := t.TempDir()
+	network := transporttest.New()
+	for start := range 2 {
+		began := time.Now()
+		node, err := datadir.Open(vfs.OS(), dir, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		listener, err := network.Listen("host1:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		mux := transport.New(transport.Config{Listener: listener, Dial: network.Dialer("host1"), Identity: node.Identity, Logger: testutil.Discard()})
+		router := transport.NewRouter(transport.RouterConfig{Server: mux})
+		group, err := Open(context.Background(), Config{FS: vfs.OS(), Dir: filepath.Join(dir, "metadata"), Node: node, Mux: mux, Router: router,
+			RPCAddress: "host1:1", Logger: testutil.Discard(), Fatal: func(err error) { t.Errorf("fatal: %v", err) }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
+		_, _, err = group.Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 10})
+		if err == nil {
+			err = group.CaughtUp(ctx)
+		}
+		cancel()
+		t.Logf("start %d: first change after %v", start, time.Since(began))
+		if err != nil || group.View().NextProducerID() != int64(10*(start+1)) {
+			t.Errorf("start %d: %v, next id %d", start, err, group.View().NextProducerID())
+		}
+		if leader, ok := group.Leader(); !ok || leader != 1 {
+			t.Errorf("leader %d %v", leader, ok)
+		}
+		if err := errors.Join(group.Close(), mux.Close(), router.Close(), node.MarkClean(), node.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestMetaMemberHasItsStores: once node.json says that this disk takes part, a lost
+// DATA/metadata makes it another one. So the stores come first.
+func TestMetaMemberHasItsStores(t *testing.T) {
+	for what, id := range map[string]metadata.NodeID{"founder": 1, "joiner": 3} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				net := newTestCluster(t)
+				nodes := net.bootstrapNodes(3)
+				n := nodes[id-1]
+				var cut atomic.Bool
+				n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Do: func() {
+					n.fs.Crash(crashfs.CrashOptions{})
+					cut.Store(true)
+				}})
+				for _, n := range nodes {
+					n.start()
+				}
+				testutil.Eventually(t, "the power cut", cut.Load)
+				before := n.node.Incarnation()
+				n.stop()
+				n.start().serves()
+				if now := n.node.Incarnation(); now != before {
+					t.Errorf("incarnation %s became %s", before, now)
+				}
+				net.settled()
+			})
+		})
+	}
+}
