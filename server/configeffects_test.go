@@ -259,7 +259,7 @@ func appendAtOnce(t *testing.T, addrs []string) {
 // brokerKeyOf maps a topic key to the strongest broker key that sets its default.
 var brokerKeyOf = func() map[string]string {
 	keys := map[string]string{}
-	s := new(configs.Broker).With(map[string]string{"log.retention.ms": "1", "log.roll.ms": "1"}, nil) // these have no default
+	s := new(configs.Broker).Overlay(map[string]string{"log.retention.ms": "1", "log.roll.ms": "1"}, nil) // these have no default
 	for _, d := range s.DescribeTopic(&metadata.Topic{}) {
 		keys[d.Name] = d.ConfigSynonyms[0].Name
 	}

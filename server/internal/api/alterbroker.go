@@ -37,10 +37,10 @@ func (h *configHandlers) planBrokerConfigs(view *metadata.View, c *client, a alt
 	if id != metadata.EveryBroker {
 		below = view.BrokerConfigs(metadata.EveryBroker)
 	}
-	if err := h.configs.Static().With(seen, below).EditBroker(values, a.edits); err != nil {
+	if err := h.configs.Static().Overlay(seen, below).EditBroker(values, a.edits); err != nil {
 		return nil, apierror.New(kerr.InvalidConfig, err.Error())
 	}
-	after := h.configs.Static().With(values, below)
+	after := h.configs.Static().Overlay(values, below)
 	for _, e := range a.edits {
 		if e.Op == kmsg.IncrementalAlterConfigOpDelete && e.Name != configs.OverridesKey {
 			continue

@@ -80,7 +80,7 @@ func DescribeClusterWide(view *metadata.View) (all []Description) {
 // Describe lists the keys of the broker with that id, whose static configuration is s. For a key
 // that stands for a flag and is not set, startup gives the value.
 func (s *Broker) Describe(view *metadata.View, id metadata.NodeID, startup Startup) (all []Description) {
-	settings := s.With(PerBroker(view, id), view.BrokerConfigs(metadata.EveryBroker))
+	settings := s.Overlay(PerBroker(view, id), view.BrokerConfigs(metadata.EveryBroker))
 	for i := range brokerKeys {
 		key := &brokerKeys[i]
 		resolved := settings.resolve(key)

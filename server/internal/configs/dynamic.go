@@ -36,14 +36,14 @@ func (d *Dynamic) At(view *metadata.View) *Broker {
 	if last := d.last.Load(); last != nil && last.version == version {
 		return last.settings
 	}
-	settings := d.static.With(view.BrokerConfigs(d.node), view.BrokerConfigs(metadata.EveryBroker))
+	settings := d.static.Overlay(view.BrokerConfigs(d.node), view.BrokerConfigs(metadata.EveryBroker))
 	d.last.Store(&versionedSettings{version, settings})
 	return settings
 }
 
-// With returns the static configuration of s overlaid with dynamic configs for one broker and for
+// Overlay returns the static configuration of s overlaid with dynamic configs for one broker and for
 // all.
-func (s *Broker) With(own, all map[string]string) *Broker {
+func (s *Broker) Overlay(own, all map[string]string) *Broker {
 	if len(own)+len(all) == 0 {
 		return s
 	}
