@@ -52,6 +52,11 @@ type Config struct {
 	// Version is the program's version, as /version and the metadata show it.
 	Version string
 
+	// FinalizeUpgrades makes this broker raise the cluster level as soon as all brokers are up and
+	// support a higher one, as "millrace cluster upgrade finalize" does. After that, no earlier
+	// version can open the data directories. A new cluster starts at the newest level without it.
+	FinalizeUpgrades bool
+
 	// FS is the file system of the data directory. Default vfs.OS().
 	FS vfs.FS
 	// Listen opens the broker's listeners. The default is like net.Listen, but refuses client

@@ -68,6 +68,9 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.workers.Go(func() { b.router.Run(b.context) })
 	b.workers.Go(func() { b.api.Run(b.context) })
 	b.workers.Go(b.begin)
+	if b.config.FinalizeUpgrades {
+		b.workers.Go(func() { b.finalizeUpgrades(b.stopping) })
+	}
 	go b.watchFatal()
 }
 

@@ -92,6 +92,7 @@ func (c *Cluster) start(ctx context.Context, config Config) (err error) {
 		broker, err := server.Open(ctx, server.Config{
 			DataDir: c.dir.of(n.ID), NodeID: int32(n.ID), KafkaAddr: n.Kafka, HTTPAddr: n.HTTP, RPCAddr: n.RPC,
 			Join: join, Listen: bound.take, Settings: settings, Version: config.Version, Logger: config.Logger,
+			FinalizeUpgrades: true,
 			OnFatal: func(err error) {
 				c.failed <- fmt.Errorf("broker %d has stopped: %w", n.ID, err)
 				cancel() // the others may be waiting for this one

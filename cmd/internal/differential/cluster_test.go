@@ -79,6 +79,10 @@ func TestRandomCluster(t *testing.T) {
 		unregister := func() { // never broker 1, which Kafka would let go
 			s.do(s.anyVersion(&kmsg.UnregisterBrokerRequest{BrokerID: pick[int32](s, 0, 2, -1, math.MaxInt32)}))
 		}
-		return []func(){describeCluster, describeQuorum, describeQuorum, unregister}
+		updateFeatures := func() { // the two brokers have no feature in common
+			s.do(s.anyVersion(&kmsg.UpdateFeaturesRequest{TimeoutMillis: 5000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
+				{Feature: "unknown.version", MaxVersionLevel: pick[int16](s, 1, 2), UpgradeType: 1}}}))
+		}
+		return []func(){describeCluster, describeQuorum, describeQuorum, unregister, updateFeatures}
 	})
 }

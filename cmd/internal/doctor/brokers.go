@@ -56,7 +56,7 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 		}
 	}
 	versions := versionsOf(told)
-	checks = slices.Concat(checks, checkLimits(told), checkClocks(told), checkVersions(versions, ownVersion))
+	checks = slices.Concat(checks, checkLimits(told), checkClocks(told), checkVersions(versions, ownVersion), checkLevel(told))
 	for _, area := range []string{areaLimits, areaDisk, areaClocks, areaVersions} {
 		unknown := func(nodes []int32) []int32 {
 			return slices.DeleteFunc(slices.Clone(nodes), func(node int32) bool {
@@ -236,6 +236,20 @@ func versionsOf(members []member) map[int32]string {
 		versions[m.id] = cmp.Or(m.status.Version, noVersion)
 	}
 	return versions
+}
+
+// checkLevel reports an upgrade that was not finalized.
+func checkLevel(members []member) []Check {
+	var level, newest int
+	for _, m := range members {
+		level, newest = max(level, m.status.Level), max(newest, m.status.MaxLevel)
+	}
+	if level == newest {
+		return nil
+	}
+	return []Check{newCheck(areaVersions, "cluster_level").
+		is(Warning, "the upgrade is not finalized: the cluster is at level %d, and level %d is available", level, newest).
+		hint("see the next step: millrace cluster upgrade status")}
 }
 
 // noVersion stands for the version of a broker that a program has embedded without naming one.

@@ -13,6 +13,9 @@ type brokerStatus struct {
 	Node     int32  `json:"node"`
 	Version  string `json:"version"`
 	Platform string `json:"platform"`
+	// Level is the cluster level in force, and MaxLevel the highest that the broker supports.
+	Level    int `json:"level"`
+	MaxLevel int `json:"max_level"`
 
 	HTTP string `json:"http"` // the address to listen on; empty for none
 	// Local and Remote are the ends of our connection as the broker sees them.

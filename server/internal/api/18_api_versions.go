@@ -30,7 +30,11 @@ type versionsHandler struct {
 
 func (h *versionsHandler) apiVersions(_ context.Context, r *request) (kmsg.Response, error) {
 	resp := kmsg.NewPtrApiVersionsResponse()
+	view := h.meta.View()
 	for _, row := range h.table {
+		if row.level > view.Level() {
+			continue
+		}
 		k := kmsg.NewApiVersionsResponseApiKey()
 		k.ApiKey, k.MinVersion, k.MaxVersion = row.key, row.min, row.max
 		resp.ApiKeys = append(resp.ApiKeys, k)
@@ -49,6 +53,7 @@ func (h *versionsHandler) apiVersions(_ context.Context, r *request) (kmsg.Respo
 		resp.ErrorCode = kerr.RebootstrapRequired.Code
 		resp.ApiKeys = nil
 	default:
+		addFeatures(resp, view)
 		r.client.software = strings.Clone(body.ClientSoftwareName[:min(len(body.ClientSoftwareName), maxSoftwareName)])
 	}
 	return resp, nil

@@ -49,6 +49,9 @@ func (h *configHandlers) planBrokerConfigs(view *metadata.View, c *client, a alt
 			return nil, failure
 		}
 	}
+	if err := configs.CheckBrokerLevel(view, seen, values); err != nil {
+		return nil, apierror.FromLevel(err, kerr.InvalidConfig)
+	}
 	drain, failure := h.planDrain(view, id, a, values)
 	if failure != nil {
 		return nil, failure

@@ -188,6 +188,9 @@ func (h *configHandlers) planTopicConfigs(view *metadata.View, a alteration) ([]
 	if err != nil {
 		return nil, apierror.New(kerr.InvalidConfig, err.Error())
 	}
+	if err := configs.CheckTopicLevel(view, t.Configs, edited); err != nil {
+		return nil, apierror.FromLevel(err, kerr.InvalidConfig)
+	}
 	if maps.Equal(edited, t.Configs) {
 		return nil, nil
 	}

@@ -116,6 +116,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		versions:    &versionsHandler{meta: meta},
 	}
 	d.table = newTable(h)
+	d.table.requireLevels(meta)
 	h.versions.table = d.table
 	return d, h
 }

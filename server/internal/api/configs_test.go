@@ -233,6 +233,7 @@ func TestDescriptionsAreBounded(t *testing.T) {
 func TestConnectionLimitsAreAltered(t *testing.T) {
 	for _, key := range []string{"max.connections", "max.connections.per.ip", "listener.name.plaintext.max.connections"} {
 		n := newTestNode(t, 1, nil)
+		n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.NewestLevel})
 		first, second := apitest.Dial(t, n.Addr), apitest.Dial(t, n.Addr)
 		second.MustEdit(t, "", key+"=2")
 		apitest.Dial(t, n.Addr).ExpectClosed(t)

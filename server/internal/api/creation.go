@@ -92,7 +92,7 @@ func (c *topicCreator) checkNewConfigs(view *metadata.View, values map[string]st
 	if err := c.configs.At(view).CheckNewTopic(values); err != nil {
 		return apierror.New(kerr.InvalidConfig, err.Error())
 	}
-	return nil
+	return apierror.FromLevel(configs.CheckTopicLevel(view, nil, values), kerr.InvalidConfig)
 }
 
 // newPartitions places the replicas of new partitions and gives each an incarnation.

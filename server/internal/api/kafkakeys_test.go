@@ -38,6 +38,7 @@ func (n *testNode) described(t *testing.T, kind kmsg.ConfigResourceType, name st
 // A tool that sends back all it has read succeeds, whichever way it sends it.
 func TestDescribedValuesAreAccepted(t *testing.T) {
 	n := newTestNode(t, 1, nil)
+	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.NewestLevel})
 	n.Topic(t, "t", 1, nil)
 	var pairs, edits []string
 	for name, c := range n.described(t, kmsg.ConfigResourceTypeTopic, "t") {
@@ -71,6 +72,7 @@ func TestDescribedValuesAreAccepted(t *testing.T) {
 
 func TestValuesReadBackAsInKafka(t *testing.T) {
 	n := newTestNode(t, 1, map[string]string{"auto.create.topics.enable": " False ", "num.io.threads": "+016"})
+	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.NewestLevel})
 	n.Topic(t, "t", 1, nil)
 	n.Topic(t, offsetsTopic, 1, map[string]string{"cleanup.policy": "compact"})
 	w := apitest.Dial(t, n.Addr)

@@ -42,6 +42,7 @@ var apiPurposes = map[string]string{
 	"ListPartitionReassignments":  "List the moves in progress.",
 	"OffsetDelete":                "Delete some committed offsets of a group.",
 	"DescribeQuorum":              "Show the Raft state of the cluster's metadata.",
+	"UpdateFeatures":              "Finalize an [upgrade](../operations/upgrades.md): raise the feature `millrace.version`.",
 	"DescribeCluster":             "Show the cluster's id, controller and brokers.",
 	"UnregisterBroker":            "Remove a broker that is down and holds no replica.",
 	"ListConfigResources":         "List the topics, brokers and loggers that have a configuration.",
@@ -62,7 +63,6 @@ var missingAPIs = []struct {
 	{"Streams groups", []int16{88, 89}},
 	{"Client metrics", []int16{71, 72}},
 	{"Several data folders", []int16{34}},
-	{"Feature versions", []int16{57}},
 	{"Inspecting producers", []int16{61}},
 	{"Choosing the voters of the metadata quorum", []int16{80, 81}},
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -194,6 +195,18 @@ func (s *scene) act(line string) error {
 	defer s.settle()
 	topic, _ := s.fake.View().TopicNamed("t")
 	switch verb, argument, _ := strings.Cut(line, " "); verb {
+	case "all-up":
+		s.fake.Mu.Lock()
+		defer s.fake.Mu.Unlock()
+		s.fake.Up[4], s.fake.Up[5] = true, true
+	case "unconfirmed", "confirmed": // a broker, with the next level
+		node, _ := strconv.Atoi(argument)
+		s.fake.Mu.Lock()
+		s.fake.Unconfirmed = metadata.NodeID(node)
+		s.fake.Mu.Unlock()
+		if verb == "confirmed" {
+			s.fake.MustChange(&metadata.ConfirmLevel{Node: metadata.NodeID(node), Incarnation: metadata.Incarnation(node), Level: 2})
+		}
 	case "took": // the last response
 		if s.took.String() != argument {
 			return fmt.Errorf("it took %v", s.took)
@@ -254,7 +267,8 @@ func newSceneCluster(t *testing.T) *sceneCluster {
 	c := apitest.NewCluster(t, 0)
 	for id := metadata.NodeID(1); id <= 5; id++ {
 		c.MustChange(&metadata.RegisterBroker{Node: id, Incarnation: metadata.Incarnation(id), Session: 1, Start: 1,
-			RPCAddress: fmt.Sprintf("host%d:33145", id), KafkaAddress: fmt.Sprintf("host%d:9092", id), Rack: fmt.Sprint("rack", id)})
+			RPCAddress: fmt.Sprintf("host%d:33145", id), KafkaAddress: fmt.Sprintf("host%d:9092", id), Rack: fmt.Sprint("rack", id),
+			Version: metadata.JoinVersion("", metadata.NewestLevel)})
 		c.Up[id] = id < 4
 	}
 	c.QuorumState = replication.Quorum{Leader: 1, Term: 7, Commit: 40, Members: []replication.QuorumMember{

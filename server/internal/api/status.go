@@ -8,15 +8,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
-// "millrace doctor" gets what the Kafka protocol has no fields for from tagged fields of
-// DescribeCluster. The response has such a field only if the request has one with the same tag.
-// Brokers and CLIs of different versions meet, so neither the tags nor the JSON names may change.
+// "millrace doctor" and "millrace cluster upgrade" get what the Kafka protocol has no fields for
+// from tagged fields of DescribeCluster. The response has such a field only if the request has one
+// with the same tag. Brokers and CLIs of different versions meet, so neither the tags nor the JSON
+// names may change.
 const (
 	// statusTag asks for a brokerStatus, as JSON.
 	statusTag uint32 = 10_000
@@ -33,6 +35,12 @@ type brokerStatus struct {
 	Platform string    `json:"platform"`
 	CPUs     int       `json:"cpus"`
 	Started  time.Time `json:"started"`
+
+	// Level is the cluster level in force, TargetLevel the one that was last set, and MaxLevel the
+	// highest that this broker supports.
+	Level       metadata.Level `json:"level"`
+	TargetLevel metadata.Level `json:"target_level"`
+	MaxLevel    metadata.Level `json:"max_level"`
 
 	HTTP string `json:"http"` // the address to listen on; empty for none
 	// Local and Remote are the ends of the asking connection as the broker sees them. They tell
@@ -66,6 +74,10 @@ type statusPeer struct {
 	Version string `json:"version"` // with which it last registered
 	RPC     string `json:"rpc"`
 	Reached bool   `json:"reached"` // by the broker that was asked
+	// MaxLevel is the highest level of that version. Confirmed is false while the target level
+	// waits for the broker.
+	MaxLevel  metadata.Level `json:"max_level"`
+	Confirmed bool           `json:"confirmed"`
 }
 
 // Process is what a status reports about the broker beyond the handlers' own state.
@@ -107,10 +119,12 @@ func (r *statusReporter) status(c *client) brokerStatus {
 		Node: int32(own), Version: process.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 		CPUs: runtime.GOMAXPROCS(0), Started: process.Started.UTC(), HTTP: process.HTTP, Local: c.LocalAddr, Remote: c.RemoteAddr,
 		FileLimit: files, OpenSegments: network.MaxOpenSegments(files), HungDisks: append([]string{}, process.HungDisks...),
+		Level: view.Level(), TargetLevel: view.TargetLevel(), MaxLevel: metadata.NewestLevel,
 	}
 	for other := range view.Brokers() {
-		s.Brokers = append(s.Brokers, statusPeer{
-			Node: int32(other.Node), Version: other.Version, RPC: other.RPCAddress, Reached: r.router.Alive(other.Node)})
+		release, highest := metadata.SplitVersion(other.Version)
+		s.Brokers = append(s.Brokers, statusPeer{Node: int32(other.Node), Version: release, RPC: other.RPCAddress,
+			Reached: r.router.Alive(other.Node), MaxLevel: highest, Confirmed: view.Confirmed(other)})
 	}
 	counts := r.counted.get(r.count)
 	s.Replicas = counts.replicas

@@ -18,7 +18,7 @@ type row struct {
 	min, max int16
 	// served is the lowest version that is served, if that is above min.
 	served int16
-	// level is the lowest cluster level at which the API is advertised; 0 means every level.
+	// level is the lowest cluster level at which the API is advertised and served; 0 means every level.
 	level metadata.Level
 
 	// acl is what a principal needs for the request. Every row must declare it.
@@ -110,6 +110,8 @@ func newTable(h handlers) table {
 			acl: acl{{opDelete, onGroup}, {opRead, onTopic}}},
 		{key: 55, name: "DescribeQuorum", min: 0, max: 2, handle: encoded(h.cluster.describeQuorum),
 			acl: acl{{opDescribe, onCluster}}, idempotent: true},
+		{key: 57, name: "UpdateFeatures", min: 0, max: 2, handle: encoded(h.cluster.updateFeatures),
+			acl: acl{{opAlter, onCluster}}},
 		{key: 60, name: "DescribeCluster", min: 0, max: 2, handle: encoded(h.cluster.describeCluster),
 			acl: anyone, idempotent: true},
 		{key: 64, name: "UnregisterBroker", min: 0, max: 0, handle: encoded(h.cluster.unregisterBroker),

@@ -14,5 +14,5 @@
 // were deleted.
 //
 // The key tables drive validation, DescribeConfigs and docs/reference/configuration.md, so a new
-// key needs one row and make docs.
+// key needs one row and make docs. If it can be stored in the metadata, the row names its level.
 package configs

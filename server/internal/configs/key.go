@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 // configKey defines one key of a topic or a broker.
@@ -48,6 +50,9 @@ type configKey struct {
 	shared bool
 	// dynamic marks a broker key that is read from Live.Broker at each use.
 	dynamic bool
+	// level is the cluster level that is needed to store the key in the metadata; 0 for none. A
+	// static value needs no level.
+	level metadata.Level
 }
 
 // The types of keys.

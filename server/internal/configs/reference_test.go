@@ -110,6 +110,9 @@ func TestReferenceConfiguration(t *testing.T) {
 		} else if k.alterable() {
 			when = "any time"
 		}
+		if k.level > 0 {
+			when += fmt.Sprintf(" from [level %d](../operations/upgrades.md#cluster-levels)", k.level)
+		}
 		p.Row(quoted(k.name), strings.ToLower(k.kind.String()), defaultText(&k), valuesText(&k), when, prose(k.doc))
 	}
 	writeCaps(p)

@@ -3,6 +3,8 @@ package httpapi
 import (
 	"context"
 	"runtime"
+
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 // The other packages keep plain numbers, which a scrape reads. Metrics named cluster_ describe the
@@ -78,6 +80,8 @@ func (b brokerMetrics) clusterMetrics(s *sample) {
 	s.gauge("cluster_brokers", brokers, up, "state", "up")
 	s.gauge("cluster_brokers", brokers, int64(view.BrokerCount())-up, "state", "down")
 	s.gauge("cluster_controller", "1 if this broker leads the metadata group.", oneIf(controllerID(b.Cluster) == int32(own)))
+	s.gauge("cluster_level", "The cluster level in force.", int64(view.Level()))
+	s.gauge("cluster_level_supported", "The highest cluster level that this broker supports; above the level in force until an upgrade is finalized.", int64(metadata.NewestLevel))
 	s.gauge("cluster_topics", "Topics of the cluster, internal ones included.", int64(view.TopicCount()))
 	s.gauge("cluster_partitions", "Partitions of the cluster.", partitions)
 	s.gauge("cluster_offline_partitions", "Partitions of the cluster of which this broker knows no leader.", offline)

@@ -72,6 +72,7 @@ var requestSchemas = [...]requestSchema{
 	kmsg.ListPartitionReassignments: {num(4), array(text, plain(num(4)))},
 	kmsg.OffsetDelete:               {text, array(text, array(num(4)))},
 	kmsg.DescribeQuorum:             {array(text, array(num(4)))},
+	kmsg.UpdateFeatures:             {num(4), array(text, num(2), num(1)), since(1, num(1))},
 	kmsg.DescribeCluster:            {num(1), since(1, num(1)), since(2, num(1))},
 	kmsg.UnregisterBroker:           {num(4)},
 	kmsg.ListConfigResources:        {since(1, plain(num(1)))},

@@ -148,6 +148,22 @@ var rejectionCodes = map[metadata.Code]*kerr.Error{
 	metadata.HoldsReplicas:     kerr.InvalidRequest,
 	metadata.AssignmentChanged: kerr.RequestTimedOut,
 	metadata.BeingRecovered:    kerr.ReassignmentInProgress,
+	metadata.LevelTooLow:       kerr.UnsupportedVersion,
+	metadata.LevelPending:      kerr.RequestTimedOut,
+	metadata.InvalidLevel:      kerr.InvalidUpdateVersion,
+	metadata.BrokerAway:        kerr.FeatureUpdateFailed,
+}
+
+// FromLevel maps the error of [metadata.View.Require], and nil to nil. The code is retriable if the
+// level is about to come into force, and tooLow otherwise.
+func FromLevel(err error, tooLow *kerr.Error) *Error {
+	if err == nil {
+		return nil
+	}
+	if rejected, ok := errors.AsType[*metadata.Refusal](err); ok && rejected.Code == metadata.LevelTooLow {
+		return New(tooLow, rejected.Detail)
+	}
+	return FromChange(err)
 }
 
 // FromChange maps the error of a metadata change.

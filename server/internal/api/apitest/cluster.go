@@ -38,6 +38,7 @@ type Cluster struct {
 	QuorumState   replication.Quorum
 	QuorumErr     error
 	Up            map[metadata.NodeID]bool
+	Unconfirmed   metadata.NodeID // a broker that does not confirm a level
 	Leaders       map[string]replication.LeaderInfo
 	partitions    map[string]*Partition
 	watchers      map[chan<- struct{}]struct{}
@@ -50,7 +51,8 @@ func NewCluster(t testing.TB, brokers int) *Cluster {
 	c.MustChange(&metadata.Found{ClusterID: "test-cluster"})
 	for i := 1; i <= brokers; i++ {
 		c.MustChange(&metadata.RegisterBroker{Node: metadata.NodeID(i), Incarnation: metadata.Incarnation(i), Session: uint64(i), Start: 1,
-			RPCAddress: fmt.Sprintf("host%d:33145", i), KafkaAddress: fmt.Sprintf("host%d:9092", i)})
+			RPCAddress: fmt.Sprintf("host%d:33145", i), KafkaAddress: fmt.Sprintf("host%d:9092", i),
+			Version: metadata.JoinVersion("", metadata.NewestLevel)})
 		c.Up[metadata.NodeID(i)] = true
 	}
 	return c
@@ -144,6 +146,9 @@ func (c *Cluster) Change(ctx context.Context, cmd metadata.Command) (metadata.Re
 	if deleted, ok := cmd.(*metadata.DeleteTopic); ok {
 		c.confirmLocked(deleted.ID)
 	}
+	if set, ok := cmd.(*metadata.SetLevel); ok {
+		c.confirmLevelLocked(set.Level)
+	}
 	c.notifyLocked()
 	return r, r.Err()
 }
@@ -154,6 +159,17 @@ func (c *Cluster) confirmLocked(id segment.TopicID) {
 		encoded, _ := metadata.EncodeCommand(metadata.Origin{Node: 1}, &metadata.ConfirmDelete{Node: broker.Node, IDs: []segment.TopicID{id}})
 		c.index++
 		_, _ = c.state.Apply(c.index, encoded)
+	}
+}
+
+// confirmLevelLocked has the brokers that are up confirm a level, except for Unconfirmed.
+func (c *Cluster) confirmLevelLocked(level metadata.Level) {
+	for b := range c.state.View().Brokers() {
+		if c.Up[b.Node] && b.Node != c.Unconfirmed {
+			encoded, _ := metadata.EncodeCommand(metadata.Origin{Node: 1}, &metadata.ConfirmLevel{Node: b.Node, Incarnation: b.Incarnation, Level: level})
+			c.index++
+			_, _ = c.state.Apply(c.index, encoded)
+		}
 	}
 }
 

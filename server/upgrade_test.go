@@ -1,0 +1,42 @@
+package server
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+func TestFinalizeUpgrades(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t)
+	open := func(version string, finalize bool) *Broker {
+		config.Version, config.FinalizeUpgrades = version, finalize
+		b := openBroker(t, config)
+		awaitReady(t, b)
+		return b
+	}
+	// This version stands in for a release of level 1.
+	if err := open(metadata.JoinVersion("old", 1), true).Close(); err != nil {
+		t.Fatal(err)
+	}
+	b := open("new", false)
+	level := b.host.Meta().View().TargetLevel()
+	if err := b.Close(); err != nil || level != 1 {
+		t.Fatalf("level %d without the option (%v)", level, err)
+	}
+
+	meta := open("new", true).host.Meta()
+	changed := make(chan struct{}, 1)
+	defer meta.Watch(changed)()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for meta.View().Level() != metadata.NewestLevel {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			t.Fatal("the upgrade was not finalized")
+		}
+	}
+}
