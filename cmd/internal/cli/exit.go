@@ -183,6 +183,8 @@ func (a *app) hintFor(err error) string {
 		return usage.hint
 	case errors.As(err, &usage):
 		return "see: " + a.command + " --help"
+	case strings.Contains(err.Error(), " needs cluster level "): // whichever command met it
+		return "see where the upgrade stands: " + seeUpgrade
 	case errors.As(err, &advised) && advised.hint != "":
 		return advised.hint
 	case errors.Is(err, errDeclined):
