@@ -116,7 +116,7 @@ schemas: ## compare all APIs with the definitions in Kafka's client jar (needs M
 
 ##@ Long tests
 
-.PHONY: test-long simulate planted soak chaos rolling slow-clients storage-torture proof strace-proof fuzz shaken
+.PHONY: test-long simulate planted soak chaos rolling upgrade slow-clients storage-torture proof strace-proof fuzz shaken
 
 test-long: export MILLRACE_TEST_LONG = 1
 test-long: ## run the tests with every campaign in full
@@ -140,6 +140,9 @@ chaos: build lab ## network, disk and process faults, about 20 minutes (Linux, r
 
 rolling: build lab ## ten rolling restarts under load: no client error, no gap above 1 s
 	@bin/lab stress -millrace bin/millrace rolling
+
+upgrade: ## roll 0.1.0 forward, back and forward under load, with kills; finalize with crashes
+	$(GO) test -count=1 -tags compat -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./cmd/internal/compat -full
 
 slow-clients: build lab ## 5,000 clients that trickle or never read; too few descriptors (Linux)
 	@bin/lab stress -millrace bin/millrace $(if $(ONLY),-only '$(ONLY)') crowds descriptors

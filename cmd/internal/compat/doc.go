@@ -10,4 +10,8 @@
 //     text, and every line of the release must be among those of the working tree.
 //   - upgrade_test.go lets the release write data directories and the working tree take them over.
 //     ledger_test.go holds what was written and compares it with what a broker serves.
+//   - rolling_test.go rolls a cluster forward, back and forward again under the load of package
+//     durability, and finalizes it. levels_test.go has the commands and the bad input of that.
+//     With -full (make upgrade), it rolls once more with the builds of instrumented_test.go, which
+//     take metadata snapshots all the time and crash between the steps of finalizing.
 package compat

@@ -30,7 +30,10 @@ const (
 )
 
 // build is a source tree and the binary built from it.
-type build struct{ source, binary string }
+type build struct {
+	source, binary string
+	environ        []string // for a broker, as KEY=VALUE
+}
 
 // released and current are set before the tests run.
 var released, current build
@@ -51,8 +54,8 @@ func TestMain(m *testing.M) {
 }
 
 func buildBoth(dir string) error {
-	released = build{filepath.Join(dir, "source"), filepath.Join(dir, "released", "millrace")}
-	current = build{"../../..", filepath.Join(dir, "current", "millrace")}
+	released = build{source: filepath.Join(dir, "source"), binary: filepath.Join(dir, "released", "millrace")}
+	current = build{source: "../../..", binary: filepath.Join(dir, "current", "millrace")}
 	if _, err := output(current.source, "git", "cat-file", "-e", releaseCommit+"^{commit}"); err != nil {
 		return fmt.Errorf("these tests build release 0.1.0 from commit %.7s, which this checkout lacks: "+
 			"use a full clone, or run \"git fetch --unshallow\" in a shallow one\n%w", releaseCommit, err)
@@ -133,10 +136,16 @@ type cluster struct {
 	builds map[int]build // by node id
 }
 
-// startCluster starts brokers that compact within a fraction of a second.
+// startCluster starts brokers of one build.
 func startCluster(t *testing.T, b build, brokers int) *cluster {
 	t.Helper()
-	ports, err := localcluster.FreePorts(brokers)
+	return startMixed(t, slices.Repeat([]build{b}, brokers)...)
+}
+
+// startMixed starts one broker of each build. They compact within a fraction of a second.
+func startMixed(t *testing.T, builds ...build) *cluster {
+	t.Helper()
+	ports, err := localcluster.FreePorts(len(builds))
 	must(t, err)
 	c := &cluster{t: t, builds: map[int]build{}}
 	c.Cluster, err = localcluster.New(localcluster.Config{
@@ -144,11 +153,13 @@ func startCluster(t *testing.T, b build, brokers int) *cluster {
 		Args: []string{"--rack", "a", "-c", "group.initial.rebalance.delay.ms=0",
 			"-c", "offsets.topic.num.partitions=2", "-c", "log.cleaner.backoff.ms=50",
 			"-c", "millrace.cleaner.horizon.interval.ms=50", "-c", "log.retention.check.interval.ms=100"},
-		Wrap: func(n int, line []string) []string { return append([]string{c.builds[n].binary}, line[1:]...) },
+		Wrap: func(n int, line []string) []string {
+			return slices.Concat([]string{"env"}, c.builds[n].environ, []string{c.builds[n].binary}, line[1:])
+		},
 	})
 	must(t, err)
-	for n := 1; n <= brokers; n++ {
-		c.builds[n] = b
+	for n := 1; n <= len(builds); n++ {
+		c.builds[n] = builds[n-1]
 		t.Cleanup(func() { must(t, c.Kill(n)) })
 	}
 	must(t, c.Start(t.Context()))

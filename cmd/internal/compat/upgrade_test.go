@@ -5,6 +5,7 @@ package compat
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,16 +20,15 @@ func TestUpgradeAfterCleanStop(t *testing.T) {
 	t.Parallel()
 	l := populate(startCluster(t, released, 1))
 	must(t, l.Stop(l.context(), 1))
-	format := l.format()
-	l.startWith(1, current)
-	l.checkAndContinue()
-	l.stopAndVerify()
-
-	// The release refuses a later format. Until there is one, an upgrade can be rolled back.
-	if l.format() == format {
-		l.startWith(1, released)
-		l.check()
+	for _, b := range []build{current, released, current} {
+		l.startWith(1, b)
+		l.checkAndContinue()
+		l.stopAndVerify(released, current)
 	}
+	l.startWith(1, current)
+	l.finalize()
+	l.checkAndContinue()
+	l.stopAndVerify(current)
 }
 
 func TestUpgradeAfterKill(t *testing.T) {
@@ -39,26 +39,7 @@ func TestUpgradeAfterKill(t *testing.T) {
 	l.startWith(1, current)
 	l.resolve(p, inDoubt)
 	l.checkAndContinue()
-	l.stopAndVerify()
-}
-
-// The second broker is killed and the others are stopped. Between the restarts, brokers of both
-// builds replicate to each other.
-func TestRollingUpgrade(t *testing.T) {
-	t.Parallel()
-	l := populate(startCluster(t, released, 3))
-	for n := 1; n <= l.Nodes(); n++ {
-		if n == 2 {
-			must(t, l.Kill(n))
-		} else {
-			must(t, l.Stop(l.context(), n))
-		}
-		l.startWith(n, current)
-		run(t, "", current.binary, "cluster", "health", "--exit-when-healthy",
-			"--brokers", strings.Join(l.Addrs(), ","), "--timeout", patience.String())
-		l.checkAndContinue()
-	}
-	l.stopAndVerify()
+	l.stopAndVerify(released, current)
 }
 
 // populate makes the brokers store every kind of state, and checks it before any upgrade.
@@ -92,19 +73,29 @@ func populate(c *cluster) *ledger {
 	}
 	l.commit()
 
-	eventually(l.t, func() error {
-		l.checkPartition(accounts)
-		if h := l.logs[accounts]; int64(len(h.entries)) == h.end {
-			return errors.New("the release did not compact accounts")
-		}
-		return nil
-	})
+	l.awaitCompaction(0)
 	l.ids, l.configs = l.describe()
 	if !slices.Contains(l.configs, "events retention.ms=2592000000 DYNAMIC_TOPIC_CONFIG") {
 		l.t.Fatalf("the altered configuration is not among %q", l.configs)
 	}
 	l.check()
 	return l
+}
+
+// awaitCompaction waits until compaction has removed a record of accounts at or above an offset.
+func (l *ledger) awaitCompaction(from int64) {
+	l.t.Helper()
+	accounts := partition{"accounts", 0}
+	eventually(l.t, func() error {
+		l.checkPartition(accounts)
+		h := l.logs[accounts]
+		for offset := from; offset < h.end; offset++ {
+			if _, kept := h.entries[offset]; !kept {
+				return nil
+			}
+		}
+		return fmt.Errorf("accounts was not compacted above offset %d", from)
+	})
 }
 
 // killDuringWrites kills the only broker while a producer has requests in flight. It returns the
@@ -160,21 +151,23 @@ func (l *ledger) checkAndContinue() {
 	l.check()
 }
 
-// stopAndVerify stops the brokers and checks every byte of their data directories. Nothing may be
-// in quarantine, where a broker puts the files that it cannot read.
-func (l *ledger) stopAndVerify() {
-	l.t.Helper()
-	must(l.t, l.Close(l.context()))
-	for n := 1; n <= l.Nodes(); n++ {
-		run(l.t, "", current.binary, "debug", "verify", l.DataDir(n))
-		if files, _ := os.ReadDir(filepath.Join(l.DataDir(n), "quarantine")); len(files) > 0 {
-			l.t.Errorf("broker %d has quarantined %v", n, files)
-		}
+// stopAndVerify stops the brokers and verifies their data directories with each build.
+func (c *cluster) stopAndVerify(builds ...build) {
+	c.t.Helper()
+	must(c.t, c.Close(c.context()))
+	for n := 1; n <= c.Nodes(); n++ {
+		c.verify(n, builds...)
 	}
 }
 
-func (l *ledger) format() string {
-	text, err := os.ReadFile(filepath.Join(l.DataDir(1), "FORMAT"))
-	must(l.t, err)
-	return string(text)
+// verify checks every byte of a data directory. Nothing may be in quarantine, where a broker puts
+// the files that it cannot read or has given up.
+func (c *cluster) verify(n int, builds ...build) {
+	c.t.Helper()
+	for _, b := range builds {
+		run(c.t, "", b.binary, "debug", "verify", c.DataDir(n))
+	}
+	if files, _ := os.ReadDir(filepath.Join(c.DataDir(n), "quarantine")); len(files) > 0 {
+		c.t.Errorf("broker %d has quarantined %v", n, files)
+	}
 }
