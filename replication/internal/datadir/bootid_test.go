@@ -39,8 +39,8 @@ func TestPageCacheSurvivesOnlyTheSameBootAndMounts(t *testing.T) {
 	}
 }
 
-// TestStorageFolders: each may be on a volume of its own.
-func TestStorageFolders(t *testing.T) {
+// TestStorageDirs checks that every directory that may be on its own volume is listed.
+func TestStorageDirs(t *testing.T) {
 	root := t.TempDir()
 	data := filepath.Join(root, "a", "data")
 	if got := storageDirs(vfs.OS(), data); !slices.Equal(got, []string{root}) {

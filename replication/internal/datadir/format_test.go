@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestFormatIsRaisedFirst: no crash leaves a file of a later format than FORMAT says.
+// TestFormatIsRaisedFirst checks that no crash leaves a file of a later format than FORMAT says.
 func TestFormatIsRaisedFirst(t *testing.T) {
 	for seed := range int64(200) {
 		disk := crashfs.New(seed)

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
 
-// TestSuperblockID: the same device, mounted anew, has another directory in sysfs.
+// TestSuperblockID checks that remounting a device gives it another id.
 func TestSuperblockID(t *testing.T) {
 	sysfs, device := t.TempDir(), unix.Mkdev(7, 3)
 	mounted := filepath.Join(sysfs, "fs", "xfs", "loop3")

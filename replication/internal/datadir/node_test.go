@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// onBoot opens the folder as a process of one boot of the machine would.
+// onBoot opens the directory as a process of one boot of the machine would.
 func onBoot(t *testing.T, fs *crashfs.FS, boot string) *Node {
 	t.Helper()
 	n, err := OpenInBoot(fs.Mount(), "/var/lib/data", 3, boot)
@@ -49,8 +49,8 @@ func TestNodeKeepsItsIdentity(t *testing.T) {
 	}
 }
 
-// TestBootCountsOnceRecovered: a process that is killed while it recovers what a
-// power cut left must not make the next start believe that there was none.
+// TestBootCountsOnceRecovered kills a process while it recovers from a power cut. The next start
+// must still assume the power cut.
 func TestBootCountsOnceRecovered(t *testing.T) {
 	fs := crashfs.New(1)
 	testutil.Must(t, onBoot(t, fs, "boot-1").RecordBoot())
@@ -70,8 +70,7 @@ func TestBootCountsOnceRecovered(t *testing.T) {
 	}
 }
 
-// TestCleanStopMark: the mark counts once. It is gone, durably, as soon as a
-// process uses the folder.
+// TestCleanStopMark checks that the mark counts once: opening the directory durably removes it.
 func TestCleanStopMark(t *testing.T) {
 	fs := crashfs.New(1)
 	n := onBoot(t, fs, "boot-1")
@@ -108,8 +107,8 @@ func TestReincarnate(t *testing.T) {
 	}
 }
 
-// TestUnmadeTopicsAreKept: what may still be made is known after a crash, and another
-// disk begins without.
+// TestUnmadeTopicsAreKept checks that the list of uncreated topics survives a crash, and that a new
+// incarnation starts without it.
 func TestUnmadeTopicsAreKept(t *testing.T) {
 	fs := crashfs.New(1)
 	n := onBoot(t, fs, "boot-1")
@@ -130,7 +129,8 @@ func TestUnmadeTopicsAreKept(t *testing.T) {
 		t.Errorf("after topic 3 was made: %+v", n.State())
 	}
 	testutil.Must(t, n.Reincarnate())
-	if n.MetadataIndex() != 0 || len(n.State().Unmade) > 0 { // what was given to the one before names its incarnation
+	// earlier assignments name the old incarnation
+	if n.MetadataIndex() != 0 || len(n.State().Unmade) > 0 {
 		t.Errorf("another disk begins with %+v", n.State())
 	}
 	for _, wrong := range [][]uint64{{7, 3}, make([]uint64, MaxUnmade+1)} {
@@ -143,8 +143,8 @@ func TestUnmadeTopicsAreKept(t *testing.T) {
 	testutil.Must(t, n.Close())
 }
 
-// TestIdentityDoesNotWaitForTheDisk: the transport asks for it between two pings. If it
-// waited for a sync that hangs, the whole node would fall silent with its disk.
+// TestIdentityDoesNotWaitForTheDisk checks that a hung sync does not block Identity. The transport
+// calls it between pings, so the whole node would fall silent.
 func TestIdentityDoesNotWaitForTheDisk(t *testing.T) {
 	fs := crashfs.New(1)
 	n := onBoot(t, fs, "boot-1")
@@ -170,7 +170,8 @@ func TestIdentityDoesNotWaitForTheDisk(t *testing.T) {
 	}
 }
 
-// TestStartThatWasUsedIsNotUsedAgain: the cluster would take an honest disk for a copy.
+// TestStartThatWasUsedIsNotUsedAgain checks that a used start counter rises, or the cluster would
+// take an intact disk for a copy.
 func TestStartThatWasUsedIsNotUsedAgain(t *testing.T) {
 	disk := crashfs.New(1)
 	n := onBoot(t, disk, "boot")

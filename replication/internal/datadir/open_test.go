@@ -14,9 +14,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestOpenNodeRefuses: each folder that must not be used, and that nothing in it
-// was touched.
-func TestOpenNodeRefuses(t *testing.T) {
+// TestOpenRejects checks that each unusable directory is rejected and left untouched.
+func TestOpenRejects(t *testing.T) {
 	good, err := NodeFile{Node: 3, Incarnation: 0x1234, Cluster: "C1", Starts: 7}.encode()
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +72,7 @@ func TestOpenNodeRefuses(t *testing.T) {
 	}
 }
 
-func TestFolderInUse(t *testing.T) {
+func TestDirectoryInUse(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	n, err := Open(vfs.OS(), dir, 1)
 	if err != nil {
@@ -100,9 +99,8 @@ func TestFolderInUse(t *testing.T) {
 	}
 }
 
-// TestCrashWhileOpening cuts the power at each change that opening a folder makes;
-// the next opening must find the folder usable, and the start counter above any
-// that a caller has seen.
+// TestCrashWhileOpening cuts the power at each change that Open makes. The next Open must find the
+// directory usable, and the start counter above any value that a caller has seen.
 func TestCrashWhileOpening(t *testing.T) {
 	for nth := 1; ; nth++ {
 		fs := crashfs.New(int64(nth))

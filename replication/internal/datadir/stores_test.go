@@ -35,8 +35,8 @@ func bothStores(t *testing.T) []storeUnderTest {
 	}
 }
 
-// TestStoresAgree runs the same calls against raft-boltdb and its model, over a
-// reopening, and compares what they answer.
+// TestStoresAgree runs the same calls against raft-boltdb and its model, across a reopening, and
+// compares the results.
 func TestStoresAgree(t *testing.T) {
 	var transcripts []string
 	for _, s := range bothStores(t) {
@@ -133,7 +133,7 @@ func describeSnapshots(t *testing.T, s MetaStores) (text string) {
 	return text
 }
 
-func TestBoltStoresRefuseDamage(t *testing.T) {
+func TestBoltStoresRejectCorruption(t *testing.T) {
 	dir := t.TempDir()
 	stores, err := BoltStores(vfs.OS(), dir)
 	if err != nil {
@@ -156,8 +156,8 @@ func TestBoltStoresRefuseDamage(t *testing.T) {
 
 func modelStores(fsys vfs.FS, dir string) (MetaStores, error) { return metamodel.Open(fsys, dir) }
 
-// TestNamesOfTheRealStores: the library writes to the machine's own disk, so a file of the same
-// name stands for its file on the one that can crash.
+// TestNamesOfTheRealStores checks that BoltStores makes its files' names durable. The library
+// writes to the machine's own disk, so a file of the same name stands in on the crashing one.
 func TestNamesOfTheRealStores(t *testing.T) {
 	disk, name := crashfs.New(1), filepath.Join(t.TempDir(), "raft.db")
 	testutil.Must(t, MakeDir(disk, filepath.Dir(name)), vfs.PlaceFile(disk, name, nil))

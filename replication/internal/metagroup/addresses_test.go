@@ -31,9 +31,9 @@ func (n *testCluster) dialer(from string) func(context.Context, string) (net.Con
 
 func serviceName(id metadata.NodeID) string { return fmt.Sprintf("m%d.svc:1", id) }
 
-// namedFounders are three nodes whose --join list has names. They advertise their addresses, as
+// namedNodes returns three nodes whose --join list has names. They advertise their addresses, as
 // version 0.1.0 does.
-func (n *testCluster) namedFounders() (nodes []*testNode) {
+func (n *testCluster) namedNodes() (nodes []*testNode) {
 	for id := metadata.NodeID(1); id <= 3; id++ {
 		nodes = append(nodes, n.add(id, serviceName(1), serviceName(2), serviceName(3)))
 		n.names.Store(serviceName(id), nodeAddress(id))
@@ -53,12 +53,12 @@ func (n *testCluster) connected() {
 	}
 }
 
-// TestAllAddressesChange: all brokers come back elsewhere, or at each other's addresses, with
-// registrations that hold the old ones.
+// TestAllAddressesChange restarts all brokers at new addresses, or at each other's, while their
+// registrations hold the old ones.
 func TestAllAddressesChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
-		nodes := net.namedFounders()
+		nodes := net.namedNodes()
 		for round := range 7 {
 			for i, n := range nodes {
 				n.address = fmt.Sprintf("host%d-%d:1", round/3, (i+round)%3)
@@ -99,11 +99,12 @@ func TestOldRegistrationLeavesALiveConnection(t *testing.T) {
 	})
 }
 
-// TestJoinIsAskedAgain: every broker has wrong addresses for all others, and only the list helps.
-func TestJoinIsAskedAgain(t *testing.T) {
+// TestJoinListIsProbedAgain gives every broker wrong addresses for all others, so that only the
+// --join list helps.
+func TestJoinListIsProbedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
-		nodes := net.namedFounders()
+		nodes := net.namedNodes()
 		for _, n := range nodes {
 			n.start()
 		}
@@ -120,8 +121,8 @@ func TestJoinIsAskedAgain(t *testing.T) {
 	})
 }
 
-// TestAdvertisedNameResolvesNowhere: a single node advertises the name of its container, and a
-// second one joins it by an address that works.
+// TestAdvertisedNameResolvesNowhere has a single node advertise the name of its container, and a
+// second one join it through an address that works.
 func TestAdvertisedNameResolvesNowhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
@@ -139,12 +140,13 @@ func TestAdvertisedNameResolvesNowhere(t *testing.T) {
 	})
 }
 
-// TestOwnNameResolvesLate: founders wait for a name and say so, and each advertises the address
-// at which it has reached itself, also if that resolves only after it has registered.
+// TestOwnNameResolvesLate checks that bootstrap waits for a name and logs that. Each node
+// advertises the address at which it reached itself, even if that resolves only after it has
+// registered.
 func TestOwnNameResolvesLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
-		nodes := net.namedFounders()
+		nodes := net.namedNodes()
 		late := nodes[2]
 		net.names.Delete(serviceName(late.id))
 		for _, n := range nodes {
@@ -176,8 +178,8 @@ func TestOwnNameResolvesLate(t *testing.T) {
 	})
 }
 
-// TestComesBackElsewhere: the address book is what the metadata and the nodes
-// themselves say; the list is only for a beginning.
+// TestComesBackElsewhere checks that addresses come from the metadata and from hellos; the --join
+// list is only a starting point.
 func TestComesBackElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)

@@ -45,7 +45,7 @@ func TestDecide(t *testing.T) {
 		found   bool
 		cluster string
 		via     []string
-		trouble string // part of it
+		trouble string // a substring of the reasons
 	}{
 		{name: "the lowest id founds", self: id(1, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, found: true},
 		{name: "another waits for it", self: id(2, ""), answers: []probeResult{empty("a:1", 1), empty("b:1", 2), empty("c:1", 3)}, trouble: "node 1 at a:1 founds"},
@@ -90,7 +90,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestFoundersWaitForAll(t *testing.T) {
+func TestBootstrapWaitsForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapNodes(3)
@@ -103,7 +103,7 @@ func TestFoundersWaitForAll(t *testing.T) {
 		nodes[2].start()
 		nodes[0].waits("node 3 at host3:1 was started with --join host1:1,host3:1")
 		nodes[2].stop()
-		nodes[2].list = []string{"host3:1", "host2:1", "host1:1"} // the order says nothing
+		nodes[2].list = []string{"host3:1", "host2:1", "host1:1"} // the order has no meaning
 		nodes[2].start()
 		net.settled()
 		if !nodes[0].logs.Has("founded a cluster") || nodes[1].logs.Has("founded a cluster") || nodes[2].logs.Has("founded a cluster") {
@@ -134,8 +134,7 @@ func TestFoundWithout(t *testing.T) {
 	})
 }
 
-// emptyBroker answers introductions like a broker with an empty disk, and asks
-// nobody.
+// emptyBroker responds to hellos like a broker with an empty disk, and sends none.
 func (n *testNode) emptyBroker() (stop func()) {
 	n.net.Helper()
 	listener, err := n.net.network.Listen(n.address)
@@ -150,8 +149,8 @@ func (n *testNode) emptyBroker() (stop func()) {
 	return func() { _ = mux.Close() }
 }
 
-// twoOfThreeJoined founds a cluster whose third broker has an empty disk and never
-// joins; stop ends it.
+// twoOfThreeJoined bootstraps a cluster whose third broker has an empty disk and never joins; stop
+// ends that broker.
 func twoOfThreeJoined(t *testing.T) (net *testCluster, nodes []*testNode, stop func()) {
 	t.Helper()
 	net = newTestCluster(t)
@@ -163,8 +162,8 @@ func twoOfThreeJoined(t *testing.T) (net *testCluster, nodes []*testNode, stop f
 	return net, nodes, stop
 }
 
-// wantBootstrapProgress requires that a node comes to see the founding as far as that; an empty
-// text stands for its end, when all registered brokers have a vote.
+// wantBootstrapProgress waits until a node sees this progress of the bootstrap. An empty text
+// stands for its end, when all registered brokers vote.
 func (n *testNode) wantBootstrapProgress(want string) {
 	n.net.Helper()
 	testutil.Eventually(n.net.T, fmt.Sprintf("node %d to see the founding: %q", n.id, want), func() bool {
@@ -176,9 +175,9 @@ func (n *testNode) wantBootstrapProgress(want string) {
 	}
 }
 
-// TestFoundingLastsUntilAllHaveJoined: also when the founders that have joined are
-// all started again before the third comes.
-func TestFoundingLastsUntilAllHaveJoined(t *testing.T) {
+// TestBootstrapLastsUntilAllHaveJoined checks that bootstrap waits for the third broker, even if
+// the other two restart meanwhile.
+func TestBootstrapLastsUntilAllHaveJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, nodes, stop := twoOfThreeJoined(t)
 		for _, n := range nodes[:2] {
@@ -216,9 +215,9 @@ func TestFoundingLastsUntilAllHaveJoined(t *testing.T) {
 	})
 }
 
-// TestFounderWipedDuringTheFounding: the second founder loses its disk before the third
-// is there. It comes back as another incarnation, and the cluster is founded.
-func TestFounderWipedDuringTheFounding(t *testing.T) {
+// TestBrokerWipedDuringBootstrap wipes the second broker before the third has joined. It comes
+// back as a new incarnation, and the bootstrap completes.
+func TestBrokerWipedDuringBootstrap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes, stop := twoOfThreeJoined(t)
 		nodes[1].kill().wipe()
@@ -233,9 +232,9 @@ func TestFounderWipedDuringTheFounding(t *testing.T) {
 	})
 }
 
-// TestDoWithoutAFounderThatNeverJoined: any broker may be told, also one that is a
-// member already.
-func TestDoWithoutAFounderThatNeverJoined(t *testing.T) {
+// TestBootstrapWithoutABrokerThatNeverJoined checks that any broker may be given --found-without,
+// even one that is a member already.
+func TestBootstrapWithoutABrokerThatNeverJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes, stop := twoOfThreeJoined(t)
 		stop()
@@ -250,9 +249,9 @@ func TestDoWithoutAFounderThatNeverJoined(t *testing.T) {
 	})
 }
 
-// TestOneWipedFounderJoinsAgain: a node that lost its disk, the founder itself
-// included, is taken in as another incarnation, and its former self is gone.
-func TestOneWipedFounderJoinsAgain(t *testing.T) {
+// TestOneWipedBrokerJoinsAgain checks that a node that lost its disk, even the one that
+// bootstrapped, joins as a new incarnation, and that the old one is removed.
+func TestOneWipedBrokerJoinsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, victim := range []int{0, 2} {
 			net := newTestCluster(t)
@@ -278,9 +277,9 @@ func TestOneWipedFounderJoinsAgain(t *testing.T) {
 	})
 }
 
-// TestTwoWipedFoundersFoundNothing: two of three founders on empty disks, with the
-// flags they had, must not found a second cluster beside the third one's.
-func TestTwoWipedFoundersFoundNothing(t *testing.T) {
+// TestTwoWipedBrokersDoNotBootstrap restarts two of three initial brokers on empty disks with the
+// same flags. They must not bootstrap a second cluster beside the third one's.
+func TestTwoWipedBrokersDoNotBootstrap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -311,9 +310,8 @@ func TestTwoWipedFoundersFoundNothing(t *testing.T) {
 	})
 }
 
-// crashing starts the node so that its nth change of the disk is the last one
-// before a power cut, and ends what is left. False: it made fewer changes before
-// it served.
+// crashing starts the node so that its nth change of the disk is the last before a power cut, and
+// then stops it. It returns false if the node served after fewer changes.
 func (n *testNode) crashing(nth int) bool {
 	cut := make(chan struct{})
 	disk := n.fs
@@ -323,7 +321,7 @@ func (n *testNode) crashing(nth int) bool {
 	}})
 	defer fault.Remove()
 	if err := n.tryStart(); err != nil {
-		return true // cut within the synchronous part
+		return true // the power cut came during Open
 	}
 	served := make(chan struct{})
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -344,9 +342,9 @@ func (n *testNode) crashing(nth int) bool {
 	}
 }
 
-// TestCrashWhileFounding cuts the power at each change that founding makes on the
-// disk. The next start must serve, and an acknowledged change must stay.
-func TestCrashWhileFounding(t *testing.T) {
+// TestCrashWhileBootstrapping cuts the power at each change that bootstrap makes on the disk. The
+// next start must serve, and an acknowledged change must survive.
+func TestCrashWhileBootstrapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for nth := 1; ; nth++ {
 			net := newTestCluster(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestFailStop: after the first failed write nothing is written any more, and
-// raft's term, whose failure would be a panic, fails in silence.
+// TestFailStop checks that no write follows the first failed one, and that a failed write of the
+// term returns no error, on which Raft would panic.
 func TestFailStop(t *testing.T) {
 	fs := crashfs.New(1)
 	if err := fs.MkdirAll("/m"); err != nil {
@@ -52,9 +52,9 @@ func TestFailStop(t *testing.T) {
 	}
 }
 
-// TestMetaStoreFailureStopsTheNode: the node stops, without a panic, and its
-// voice in the group is silenced.
-func TestMetaStoreFailureStopsTheNode(t *testing.T) {
+// TestStoreFailureStopsTheNode checks that the node stops without a panic, and that its
+// transport is silenced.
+func TestStoreFailureStopsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -73,7 +73,7 @@ func TestMetaStoreFailureStopsTheNode(t *testing.T) {
 	})
 }
 
-// TestFailedSnapshotOfTheMetadata writes it as raft does one that a leader has sent: past the
+// TestFailedSnapshotOfTheMetadata writes a snapshot as Raft writes one from a leader: bypassing the
 // state machine.
 func TestFailedSnapshotOfTheMetadata(t *testing.T) {
 	for _, tt := range []struct {

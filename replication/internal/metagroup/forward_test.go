@@ -15,12 +15,12 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TestMetaChangeIsOfItsSender: the leader takes a forwarded change only of the node
-// that it is from, as its handshake says; else one node could end another's session
-// or have its replicas forgotten.
-func TestMetaChangeIsOfItsSender(t *testing.T) { synctest.Test(t, testMetaChangeIsOfItsSender) }
+// TestChangeMustComeFromItsOrigin checks that the leader accepts a forwarded change only from its
+// origin, as the handshake identifies it. Otherwise one node could end another's session, or have
+// its replicas forgotten.
+func TestChangeMustComeFromItsOrigin(t *testing.T) { synctest.Test(t, testChangeMustComeFromItsOrigin) }
 
-func testMetaChangeIsOfItsSender(t *testing.T) {
+func testChangeMustComeFromItsOrigin(t *testing.T) {
 	net := newTestCluster(t)
 	net.timings.Heartbeat = testutil.LongTimings.Heartbeat // the leader stays
 	net.bootstrapped(3)
@@ -45,7 +45,7 @@ func testMetaChangeIsOfItsSender(t *testing.T) {
 		name   string
 		origin metadata.Origin
 		cmd    metadata.Command
-		want   string // of the refusal, empty: it is taken
+		want   string // of the rejection; empty if the change is accepted
 	}{
 		{"its own", own, change, ""},
 		{"of another node's session", others, change, "sends a change"},
@@ -77,9 +77,9 @@ func testMetaChangeIsOfItsSender(t *testing.T) {
 	}
 }
 
-// TestMetaChangeOnceOverLostAnswers lets the leader apply a forwarded change while
-// its answers are lost.
-func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
+// TestChangeAppliesOnceDespiteLostResponses lets the leader apply a forwarded change while its
+// responses are lost.
+func TestChangeAppliesOnceDespiteLostResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -93,13 +93,13 @@ func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
 		from, to := fmt.Sprintf("host%d", leader.id), fmt.Sprintf("host%d", other.id)
 		before := leader.group.View().NextProducerID()
 		answered := make(chan error, 1)
-		net.network.Drop(from, to) // requests arrive, answers do not
+		net.network.Drop(from, to) // requests arrive, responses do not
 		go func() {
 			_, err := other.change(&metadata.AllocateProducerIDs{Node: other.id, Count: 10})
 			answered <- err
 		}()
 		testutil.Eventually(t, "the change at the leader", func() bool { return leader.group.View().NextProducerID() > before })
-		net.network.Cut(from, to) // the answer is lost for good, the change is sent again
+		net.network.Cut(from, to) // the response is lost for good, so the change is retried
 		net.network.Restore(from, to)
 		if err := <-answered; err != nil {
 			t.Fatal(err)
@@ -110,7 +110,7 @@ func TestMetaChangeOnceOverLostAnswers(t *testing.T) {
 	})
 }
 
-func TestMetaRefusalIsTyped(t *testing.T) {
+func TestRefusalIsTyped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -125,7 +125,7 @@ func TestMetaRefusalIsTyped(t *testing.T) {
 	})
 }
 
-func TestMetaChangeWithoutQuorum(t *testing.T) {
+func TestChangeWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)

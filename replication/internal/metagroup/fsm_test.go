@@ -21,9 +21,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// TestMetaSnapshotDuringAChange (M10): a snapshot has the committed members, which count again
-// when the change behind it is cut.
-func TestMetaSnapshotDuringAChange(t *testing.T) {
+// TestSnapshotDuringAChange (M10) checks that a snapshot has the committed configuration, which
+// applies again when a later membership change is truncated.
+func TestSnapshotDuringAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -70,9 +70,9 @@ func (s halfReadSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, e
 	return meta, io.NopCloser(io.MultiReader(io.LimitReader(content, meta.Size/2), iotest.ErrReader(syscall.EIO))), nil
 }
 
-// TestMetaRestoreFails (M12): the node ends and shows nothing of half a snapshot, its own or its
-// leader's, and the next start has the state of the others.
-func TestMetaRestoreFails(t *testing.T) {
+// TestRestoreFails (M12) checks that the node stops without publishing a partial snapshot, its
+// own or its leader's, and that it has the others' state after a restart.
+func TestRestoreFails(t *testing.T) {
 	for name, own := range map[string]bool{"its own": true, "its leader's": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -83,14 +83,14 @@ func TestMetaRestoreFails(t *testing.T) {
 					n.stop()
 					nodes = nodes[:2]
 				}
-				for i := range 100 { // more than are kept behind a snapshot
+				for i := range 100 { // more than a snapshot leaves in the log
 					nodes[0].create(fmt.Sprint("topic", i))
 				}
 				net.sameState()
 				for _, n := range nodes {
 					testutil.Must(t, n.group.current().raft.Snapshot().Error())
 				}
-				for _, other := range nodes[:2] { // a leader holds entries for who is away
+				for _, other := range nodes[:2] { // a leader holds entries for a peer that is down
 					other.stop().start().serves()
 				}
 				n.stop().stores = func(fsys vfs.FS, dir string) (datadir.MetaStores, error) {
@@ -133,9 +133,9 @@ func TestUnknownCommandStopsTheNode(t *testing.T) {
 	})
 }
 
-// TestMetaNothingIsAppliedBehindAnUnknownCommand: what a command of a newer version
-// did to the state is not known here.
-func TestMetaNothingIsAppliedBehindAnUnknownCommand(t *testing.T) {
+// TestNothingIsAppliedAfterAnUnknownCommand checks that the state machine stops at a command
+// of a newer version, whose effect on the state it cannot know.
+func TestNothingIsAppliedAfterAnUnknownCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestCluster(t).add(1).start()
 		n.serves()
@@ -154,9 +154,9 @@ func TestMetaNothingIsAppliedBehindAnUnknownCommand(t *testing.T) {
 	})
 }
 
-// TestMetaSnapshot drives the group over the snapshot threshold; a node that was
-// away then gets the snapshot, and all restart from theirs.
-func TestMetaSnapshot(t *testing.T) {
+// TestSnapshot drives the group over the snapshot threshold. A node that was down then receives
+// the snapshot, and all nodes restart from theirs.
+func TestSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)

@@ -43,7 +43,8 @@ type Group struct {
 	// replaced tells run that this disk needs a new incarnation. Its capacity is 1.
 	replaced chan replacement
 
-	// session identifies this process in its registration. run draws a new one for each incarnation.
+	// session identifies this process in its registration. run draws a new one for each
+	// incarnation.
 	session atomic.Uint64
 	// waitText is what Waiting returns, or nil. Any goroutine that has to wait sets it.
 	waitText atomic.Pointer[string]

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-func TestMetaSingleNode(t *testing.T) {
+func TestSingleNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		began := time.Now()
@@ -39,7 +39,7 @@ func TestMetaSingleNode(t *testing.T) {
 	})
 }
 
-func TestMetaTrioFoundsAndRestarts(t *testing.T) {
+func TestTrioBootstrapsAndRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapNodes(3)
@@ -68,7 +68,7 @@ func TestMetaTrioFoundsAndRestarts(t *testing.T) {
 	})
 }
 
-func TestMetaFiveVotersOthersFollow(t *testing.T) {
+func TestFiveVotersOthersFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(7)
@@ -83,9 +83,9 @@ func TestMetaFiveVotersOthersFollow(t *testing.T) {
 	})
 }
 
-// TestMetaLeaderKills changes the metadata through all nodes while leaders die
-// under them: each change takes effect once, and what was acknowledged stays.
-func TestMetaLeaderKills(t *testing.T) {
+// TestLeaderKills changes the metadata through all nodes while leaders are killed. Each change
+// must take effect once, and acknowledged ones must survive.
+func TestLeaderKills(t *testing.T) {
 	net := newTestCluster(t)
 	nodes := net.bootstrapped(3)
 	var mu sync.Mutex
@@ -127,7 +127,7 @@ func TestMetaLeaderKills(t *testing.T) {
 	net.sameState()
 }
 
-func TestMetaWatch(t *testing.T) {
+func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		n := net.add(1).start()
@@ -150,9 +150,9 @@ func TestMetaWatch(t *testing.T) {
 	})
 }
 
-// TestMetaSaysThatTheLeaderIsGone: a member that has registered long ago must not
-// be silent when the group loses its quorum.
-func TestMetaSaysThatTheLeaderIsGone(t *testing.T) {
+// TestLostQuorumIsLogged checks that a member which registered long ago logs the loss of
+// the quorum.
+func TestLostQuorumIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)

@@ -14,11 +14,11 @@ import (
 	"github.com/millrace/millrace/replication/transport/transporttest"
 )
 
-// TestMetaStoppingNodeStandsForNoElection: a leader that stops has just handed its
-// leadership over, and for a moment nobody knows a leader. The term of an election
-// that it began then would stay on its disk, above its successor's, and depose that
-// when the node comes back (seen in the soak: three seconds without a leader).
-func TestMetaStoppingNodeStandsForNoElection(t *testing.T) {
+// TestStoppingNodeDoesNotCampaign covers the moment after a stopping leader's handover,
+// when no node knows a leader. If it campaigned then, the term would stay on its disk, above its
+// successor's, and depose the successor at the next start. In the soak test that cost three seconds
+// without a leader.
+func TestStoppingNodeDoesNotCampaign(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -56,12 +56,12 @@ func TestMetaStoppingNodeStandsForNoElection(t *testing.T) {
 	})
 }
 
-// TestMetaMembersAreHeldToo: the same in the metadata group, whose leader would give a
-// follower that has lost its vote another one at once.
-func TestMetaMembersAreHeldToo(t *testing.T) {
+// TestHandoverPausesMembershipChanges checks that a handover pauses membership changes too. The
+// leader would otherwise promote a demoted follower again at once.
+func TestHandoverPausesMembershipChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
-		net.timings.Heartbeat = testutil.LongTimings.Heartbeat // another leader would not be held
+		net.timings.Heartbeat = testutil.LongTimings.Heartbeat // another leader would not be paused
 		nodes := net.bootstrapped(3)
 		var m *Group
 		testutil.Eventually(t, "a leader", func() bool {
@@ -93,9 +93,9 @@ func TestMetaMembersAreHeldToo(t *testing.T) {
 	})
 }
 
-// TestMetaHoldsChanges: while a leader hands over, no change enters its log, or the
-// successor would miss it and lose the election; it is made by whoever leads after that.
-func TestMetaHoldsChanges(t *testing.T) {
+// TestHandoverPausesChanges checks that no change enters the log during a handover, or the
+// successor would lack it and lose the election. The next leader commits it.
+func TestHandoverPausesChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestCluster(t).add(1).start()
 		n.serves()

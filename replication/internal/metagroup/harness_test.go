@@ -26,8 +26,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// testCluster is a number of nodes with nothing but their part of the metadata group,
-// in one process, over a network in memory and on crashing file systems.
+// testCluster runs nodes that have only their member of the metadata group, in one process, over an
+// in-memory network and on crashing file systems.
 type testCluster struct {
 	*testing.T
 	network *transporttest.Network
@@ -39,7 +39,7 @@ type testCluster struct {
 	names sync.Map
 }
 
-// testNode is one of them: its disk, and the process that runs on it, if any.
+// testNode is one node of a testCluster: its disk, and the process that runs on it, if any.
 type testNode struct {
 	net     *testCluster
 	id      metadata.NodeID
@@ -47,11 +47,11 @@ type testNode struct {
 	fs      *crashfs.FS
 	list    []string             // --join
 	without string               // --found-without
-	stores  datadir.StoreFactory // modelStores without
+	stores  datadir.StoreFactory // modelStores if nil
 	logs    *testutil.LogBuffer
 
-	version    string // "test" without
-	advertised string // --rpc-advertise; address without
+	version    string // "test" if empty
+	advertised string // --rpc-advertise; address if empty
 	advertise  func(context.Context, string) (rpc, kafka string)
 
 	mu     sync.Mutex
@@ -125,7 +125,7 @@ func (n *testNode) start() *testNode {
 
 func (n *testNode) tryStart() (err error) {
 	logger := slog.New(slog.NewTextHandler(n.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	fsys := n.fs.Mount() // of this boot: what a crash leaves behind of this process touches no later one
+	fsys := n.fs.Mount() // of this boot: a crashed process cannot write into a later one
 	node, err := datadir.OpenInBoot(fsys, "/data", n.id, "boot")
 	if err != nil {
 		return err
@@ -184,8 +184,8 @@ func (n *testNode) stop() *testNode {
 	return n
 }
 
-// kill ends the process without a word: first its connections break, so that it
-// cannot hand anything over, and what its disk has not synced is lost.
+// kill crashes the process. Its connections break first, so that it cannot hand anything over, and
+// unsynced writes are lost.
 func (n *testNode) kill() *testNode {
 	for _, other := range n.net.nodes {
 		n.net.network.Cut(transporttest.Host(n.address), transporttest.Host(other.address))
@@ -265,9 +265,8 @@ func (net *testCluster) leader() *testNode {
 	return found
 }
 
-// settled waits until all running nodes are members, as many as possible with a
-// vote, and nobody else is, and all know it: what only the leader knows may yet be
-// undone.
+// settled waits until the members are exactly the running nodes, as many as possible vote, and
+// every node knows it. A change that only the leader knows may still be undone.
 func (net *testCluster) settled() {
 	net.Helper()
 	running := 0
@@ -298,7 +297,7 @@ func (net *testCluster) settled() {
 	}
 }
 
-// grows: the cluster was founded by a single node.
+// grows reports whether a single node bootstrapped the cluster.
 func (net *testCluster) grows() bool {
 	for _, n := range net.nodes {
 		if len(n.list) == 0 {
@@ -350,7 +349,7 @@ func modelStores(fsys vfs.FS, dir string) (datadir.MetaStores, error) {
 	return metamodel.Open(fsys, dir)
 }
 
-// newTrio is three founders that have settled, and the one that leads.
+// newTrio returns a settled cluster of three, with its leader and the other two nodes.
 func newTrio(t *testing.T) (net *testCluster, leader *testNode, others []*testNode) {
 	t.Helper()
 	return newTestCluster(t).trio()

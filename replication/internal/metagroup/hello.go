@@ -20,8 +20,8 @@ import (
 type peerHello struct {
 	// Address is the sender's RPC address; empty while the sender does not know it.
 	Address string `json:"address"`
-	// Version is the sender's release and the levels that it supports, as it registers them. Release
-	// 0.1.0 sends none.
+	// Version is the sender's release and the levels that it supports, as it registers them.
+	// Release 0.1.0 sends none.
 	Version string `json:"version,omitempty"`
 	// List is the sender's --join list, sorted; empty for none.
 	List []string `json:"list,omitempty"`

@@ -13,9 +13,9 @@ func FuzzDecodeHello(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) { _, _ = decodeHello(data) })
 }
 
-// TestMetaTellsWhoHasIntroducedItself: a newcomer is told of brokers by themselves
-// before its view lists any.
-func TestMetaTellsWhoHasIntroducedItself(t *testing.T) {
+// TestHelloMakesItsSenderKnown checks that a new node knows the brokers that sent it a
+// hello, before its view lists any.
+func TestHelloMakesItsSenderKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestCluster(t).add(1).start()
 		n.serves()

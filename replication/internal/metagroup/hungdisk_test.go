@@ -24,14 +24,14 @@ func (n *testNode) hang() (release func()) {
 	return testutil.Stall(n.net.T, n.fs, "raft.model")
 }
 
-// newSlowTrio is newTrio with clocks that leave elections to those who are asked to.
+// newSlowTrio is newTrio with timeouts so long that only requested elections take place.
 func newSlowTrio(t *testing.T) (net *testCluster, leader *testNode, others []*testNode) {
 	net = newTestCluster(t)
 	net.timings.Heartbeat = testutil.LongTimings.Heartbeat
 	return net.trio()
 }
 
-// createSoon starts to make a topic through the node, and says how that ends.
+// createSoon starts to create a topic through the node, and delivers the result on the channel.
 func (n *testNode) createSoon(ctx context.Context, name string) <-chan error {
 	done := make(chan error, 1)
 	replica := metadata.Replica{Node: n.id, Incarnation: 7, NodeIncarnation: n.node.Incarnation()}
@@ -42,7 +42,7 @@ func (n *testNode) createSoon(ctx context.Context, name string) <-chan error {
 	return done
 }
 
-// replacedIn waits for another leader and says how long that took.
+// replacedIn waits for another leader, and returns it with the time that took.
 func (net *testCluster) replacedIn(old *testNode) (next *testNode, took time.Duration) {
 	began := time.Now()
 	testutil.Eventually(net.T, "the next metadata leader", func() bool {
@@ -56,9 +56,9 @@ func (net *testCluster) replacedIn(old *testNode) (next *testNode, took time.Dur
 	return next, time.Since(began)
 }
 
-// TestMetaLeaderWithHungDiskIsReplaced (D15): by heartbeats alone it would lead for
-// ever, and no change of the metadata would be made in the whole cluster.
-func TestMetaLeaderWithHungDiskIsReplaced(t *testing.T) {
+// TestLeaderWithHungDiskIsReplaced (D15) checks that such a leader resigns. Its heartbeats
+// would otherwise keep it leader forever, and block all metadata changes in the cluster.
+func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, old, others := newSlowTrio(t)
 		term := old.group.current().raft.CurrentTerm()
@@ -109,9 +109,9 @@ func TestMetaLeaderWithHungDiskIsReplaced(t *testing.T) {
 	})
 }
 
-// TestHungMetaLeaderWaitsForVoters: while no majority of the others is there, nobody
-// could lead instead. It gives up when they are.
-func TestHungMetaLeaderWaitsForVoters(t *testing.T) {
+// TestHungLeaderWaitsForVoters checks that the leader resigns only once enough other voters are
+// up to elect a successor.
+func TestHungLeaderWaitsForVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, old, others := newSlowTrio(t)
 		host := func(n *testNode) string { return transporttest.Host(n.address) }
@@ -134,8 +134,8 @@ func TestHungMetaLeaderWaitsForVoters(t *testing.T) {
 	})
 }
 
-// TestMetaSuccessors: when the first voter that is asked fails, the next one is.
-func TestMetaSuccessors(t *testing.T) {
+// TestSuccessors checks that the next voter is asked to campaign if the first one fails.
+func TestSuccessors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, old, others := newSlowTrio(t)
 		in := old.group.current()
@@ -166,8 +166,8 @@ func TestMetaSuccessors(t *testing.T) {
 	})
 }
 
-// TestHungMetaStore: both calls that store entries are watched, whatever the files.
-func TestHungMetaStore(t *testing.T) {
+// TestHungStore checks that both calls that store entries are watched, for any stores.
+func TestHungStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := 0
 		s := &failStop{MetaStores: slowStores{}, watch: raftutil.NewStoreWatch(nil, func() uint64 { return 0 }, func() { hung++ })}

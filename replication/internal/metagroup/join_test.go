@@ -12,22 +12,22 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestMetaJoinThroughAFollower: the leader hears of a newcomer by its registration,
-// which a follower has passed on, and introduces itself while the newcomer's replica
-// does not run yet. The newcomer knows only the follower.
-func TestMetaJoinThroughAFollower(t *testing.T) {
+// TestJoinThroughAFollower has a follower relay a new node's registration. The leader sends its
+// hello before the new replica runs, and the new node knows only the follower.
+func TestJoinThroughAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
 		leader := net.leader()
 		follower := nodes[int(leader.id)%3]
 		newcomer := net.add(4, follower.address)
-		var early atomic.Bool                                                                                 // the leader was there before the newcomer's replica
-		newcomer.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Nth: 2, Do: func() { // raft starts
+		var early atomic.Bool // the leader's hello came before the new replica ran
+		// Raft starts
+		newcomer.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "raft.model", Nth: 2, Do: func() {
 			ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 			defer cancel()
 			met := syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return leader.mux.Up(newcomer.id) }) == nil
-			for range 50 { // it introduces itself, and is answered
+			for range 50 { // hellos are exchanged
 				testutil.Pause()
 			}
 			early.Store(met)
@@ -40,8 +40,8 @@ func TestMetaJoinThroughAFollower(t *testing.T) {
 	})
 }
 
-// TestCrashWhileJoining cuts the power at changes that a joining node makes on its
-// disk; it must come to serve in the cluster that it joined, as one voter.
+// TestCrashWhileJoining cuts the power at changes that a joining node makes on its disk. The node
+// must end up serving in the cluster that it joined, as one voter.
 func TestCrashWhileJoining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for nth, crashed := 1, true; crashed; nth += 2 {

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestUnregisteredBroker: it leaves the metadata group, with a vote and while it is
-// down; its disk joins again as a new broker, and never runs as the old one.
+// TestUnregisteredBroker checks that a voter that is unregistered while down leaves the group. Its
+// disk joins again as a new broker, and never runs as the old one.
 func TestUnregisteredBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)

@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
 
-// TestSavedPeersOutliveAnOlderSnapshot: the brokers have moved, one after the other, since the
-// last snapshot. That is all that a start shows until there is a leader, and node.json must
-// keep the later addresses and start counters.
+// TestSavedPeersOutliveAnOlderSnapshot moves the brokers, one at a time, after the last snapshot. A
+// restarted node sees only that snapshot until there is a leader, and node.json must keep the newer
+// addresses and start counters.
 func TestSavedPeersOutliveAnOlderSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)

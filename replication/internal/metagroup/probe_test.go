@@ -45,9 +45,9 @@ func TestBrokerOfAnotherCluster(t *testing.T) {
 	})
 }
 
-// TestAnotherClusterIsSaidOnce: also when its brokers start after the stranger, and
-// once for all of them; a node among its own says nothing.
-func TestAnotherClusterIsSaidOnce(t *testing.T) {
+// TestForeignClusterIsLoggedOnce checks that a foreign cluster is logged once for all its brokers,
+// even if they start later. A node that lists only its own cluster logs nothing.
+func TestForeignClusterIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		alone := net.add(5).start()
@@ -64,7 +64,7 @@ func TestAnotherClusterIsSaidOnce(t *testing.T) {
 		}
 		const line = "a --join address belongs to another cluster"
 		testutil.Eventually(t, "a line that says so", func() bool { return alone.logs.Has(line) })
-		alone.group.warnOfForeignClusters() // all addresses answer now
+		alone.group.warnOfForeignClusters() // all addresses respond now
 		nodes[0].group.warnOfForeignClusters()
 		if n := alone.logs.Count(line); n != 2 {
 			t.Errorf("it is said %d times", n)

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
 
-// TestQuorum: every node tells the same of the metadata group, also of a member that
-// has stopped.
+// TestQuorum checks that every node reports the same state of the group, including a stopped
+// member.
 func TestQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)

@@ -17,9 +17,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestMetaLeaderIsReadyOnlyBehindItsBarrier: a new leader that cannot commit anything
-// yet may lack changes that were acknowledged, which commit with its first entry.
-func TestMetaLeaderIsReadyOnlyBehindItsBarrier(t *testing.T) {
+// TestLeaderIsReadyOnlyAfterItsBarrier covers a new leader that cannot commit yet. Its view
+// may lack acknowledged changes, which commit with its first entry.
+func TestLeaderIsReadyOnlyAfterItsBarrier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, old, others := newTrio(t)
 		next := others[0]
@@ -53,15 +53,15 @@ func TestMetaLeaderIsReadyOnlyBehindItsBarrier(t *testing.T) {
 	})
 }
 
-// TestMetaReadIndexNeedsAMajority: a leader that was deposed and does not know it yet
-// would let a node believe that it has caught up.
-func TestMetaReadIndexNeedsAMajority(t *testing.T) {
+// TestReadIndexNeedsAMajority covers a leader that does not know yet that it was deposed. Its
+// read index would let a node believe that it has caught up.
+func TestReadIndexNeedsAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, leader, others := newTrio(t)
 		in := leader.group.current()
 		host := func(n *testNode) string { return transporttest.Host(n.address) }
 		net.network.Isolate(host(leader), host(others[0]), host(others[1]))
-		for range 5 { // what was under way arrives
+		for range 5 { // what was in flight arrives
 			testutil.Pause()
 		}
 		led := in.leads()
@@ -78,9 +78,9 @@ func TestMetaReadIndexNeedsAMajority(t *testing.T) {
 	})
 }
 
-// TestMetaReadIndexOfAReadyLeaderAlone: a leader that becomes ready while a majority
-// confirms it has taken the index of its view before.
-func TestMetaReadIndexOfAReadyLeaderAlone(t *testing.T) {
+// TestReadIndexNeedsAReadyLeader covers a leader that becomes ready while a majority confirms
+// it. The index that it read before is too old to return.
+func TestReadIndexNeedsAReadyLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, leader, others := newTrio(t)
 		in := leader.group.current()

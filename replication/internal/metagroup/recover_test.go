@@ -12,9 +12,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestRecoverMetadataEnds: what the recovery writes comes whole or not at all, and can be done
-// again.
-func TestRecoverMetadataEnds(t *testing.T) {
+// TestRecoveryIsAtomic checks that a recovery's write is atomic, and can be repeated.
+func TestRecoveryIsAtomic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -59,8 +58,8 @@ func TestRecoverMetadataEnds(t *testing.T) {
 	})
 }
 
-// TestMetadataIsNotForgotten: a leader that lacks what this broker has applied ends it; what
-// was never committed is cut, also below a snapshot of another term.
+// TestMetadataIsNotForgotten checks that a broker stops if its leader lacks what it has applied.
+// Uncommitted entries are truncated, even below a snapshot of another term.
 func TestMetadataIsNotForgotten(t *testing.T) {
 	for name, row := range map[string]struct {
 		applied, snapshot, snapshotTerm, cut uint64
@@ -92,8 +91,8 @@ func TestMetadataIsNotForgotten(t *testing.T) {
 	}
 }
 
-// TestRecoverMetadataWithAnother: of five voters three are gone. Of the other two the one that
-// knows more goes on; the second follows it as the broker that it was.
+// TestRecoverMetadataWithAnother loses three of five voters. The survivor with the longer log is
+// recovered, and the other follows it as the same incarnation.
 func TestRecoverMetadataWithAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestRolledBackDisk: a disk that is an old copy has forgotten votes; it must not
-// come back as the voter it was.
+// TestRolledBackDisk checks that an old copy of a disk, which has forgotten votes, does not come
+// back as the same voter.
 func TestRolledBackDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
@@ -44,9 +44,8 @@ func TestRolledBackDisk(t *testing.T) {
 	})
 }
 
-// TestEveryAnswerIsHeardBeforeTheStart: one of those who are asked may know less than
-// another.
-func TestEveryAnswerIsHeardBeforeTheStart(t *testing.T) {
+// TestEveryProbeIsCheckedBeforeTheStart covers a probed peer that knows less than another.
+func TestEveryProbeIsCheckedBeforeTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -69,7 +68,7 @@ func TestEveryAnswerIsHeardBeforeTheStart(t *testing.T) {
 	})
 }
 
-// TestSavedRegistrationCounts: after a start the view begins with what is old.
+// TestSavedRegistrationCounts covers the stale view just after a start.
 func TestSavedRegistrationCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
@@ -83,10 +82,9 @@ func TestSavedRegistrationCounts(t *testing.T) {
 	})
 }
 
-// TestOldDiskIsRefusedOnce: the folder of a former incarnation is put back. The
-// brokers refuse that one, and what a connection was refused for then is not said
-// of the incarnation that the disk becomes.
-func TestOldDiskIsRefusedOnce(t *testing.T) {
+// TestOldDiskIsRejectedOnce restores the directory of a former incarnation. The brokers reject it,
+// and those rejections must not count against the disk's next incarnation.
+func TestOldDiskIsRejectedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)
@@ -109,9 +107,9 @@ func TestOldDiskIsRefusedOnce(t *testing.T) {
 	})
 }
 
-// TestRefusalOfAFormerIncarnation: what a peer refused, or what was noticed, while
-// this disk was another one is no news of the present one.
-func TestRefusalOfAFormerIncarnation(t *testing.T) {
+// TestRejectionOfAFormerIncarnation checks that a rejection or a replacement of an earlier
+// incarnation does not affect the current one.
+func TestRejectionOfAFormerIncarnation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		n := net.add(1).start()
@@ -138,7 +136,7 @@ func TestRefusalOfAFormerIncarnation(t *testing.T) {
 	})
 }
 
-func TestLostMetadataFolder(t *testing.T) {
+func TestLostMetadataDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.bootstrapped(3)

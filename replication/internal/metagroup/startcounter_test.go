@@ -10,12 +10,12 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestStartCounterRisesHourly: a copy of the disk that is older than an hour must
-// be recognised, also of a process that never restarted.
+// TestStartCounterRisesHourly checks that a copy of the disk that is older than an hour can be
+// detected, even if the process never restarted.
 func TestStartCounterRisesHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
-		net.timings = testutil.LongTimings // an hour of quick ones takes the processor many seconds
+		net.timings = testutil.LongTimings // an hour of short timeouts takes many seconds of CPU
 		n := net.add(1).start()
 		defer n.stop()
 		n.serves()
@@ -31,12 +31,12 @@ func TestStartCounterRisesHourly(t *testing.T) {
 	})
 }
 
-// TestMetaFullDiskKeepsNode: node.json that cannot be written for lack of space is as
-// it was, which is no reason to end the broker: reads and deletions go on.
-func TestMetaFullDiskKeepsNode(t *testing.T) {
+// TestFullDiskKeepsNode checks that a broker keeps running if node.json cannot be written for
+// lack of space. The file is unchanged, and reads and deletions must continue.
+func TestFullDiskKeepsNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
-		net.timings = testutil.LongTimings // an hour of quick ones takes the processor many seconds
+		net.timings = testutil.LongTimings // an hour of short timeouts takes many seconds of CPU
 		n := net.add(1).start()
 		defer n.stop()
 		n.serves()

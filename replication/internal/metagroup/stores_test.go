@@ -24,7 +24,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// badIdentity are stores that answer otherwise when asked whose they are.
+// badIdentity are stores whose identity cannot be read or is wrong.
 type badIdentity struct {
 	datadir.MetaStores
 	text []byte
@@ -38,10 +38,9 @@ func (b badIdentity) Get(key []byte) ([]byte, error) {
 	return b.text, b.err
 }
 
-// TestMetaDiskThatCannotBeReadStaysWhoItIs: becoming another broker cannot be undone,
-// and loses every replica of the disk. One failed read is no reason for it, nor are
-// bytes that nobody can make sense of; the node does not start.
-func TestMetaDiskThatCannotBeReadStaysWhoItIs(t *testing.T) {
+// TestUnreadableStoresKeepTheIncarnation checks that a failed read or an unparsable identity only
+// fails the start. A new incarnation cannot be undone, and loses every replica of the disk.
+func TestUnreadableStoresKeepTheIncarnation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestCluster(t).add(1).start()
 		n.serves()
@@ -82,9 +81,9 @@ func TestMetaDiskThatCannotBeReadStaysWhoItIs(t *testing.T) {
 	})
 }
 
-// TestMetaDiskOfAnotherBecomesAnother: what is missing for certain, or names another
-// owner, makes the disk another one.
-func TestMetaDiskOfAnotherBecomesAnother(t *testing.T) {
+// TestForeignStoresCauseANewIncarnation checks that stores that are certainly missing, or name
+// another owner, cause a new incarnation.
+func TestForeignStoresCauseANewIncarnation(t *testing.T) {
 	for what, spoil := range map[string]func(t *testing.T, n *testNode){
 		"no folder": func(t *testing.T, n *testNode) { testutil.Must(t, n.fs.RemoveAll("/data/metadata")) },
 		"empty": func(t *testing.T, n *testNode) {
@@ -116,10 +115,10 @@ func TestMetaDiskOfAnotherBecomesAnother(t *testing.T) {
 	}
 }
 
-// TestMetadataOutlivesAFailedSync: the process that ended because a sync failed
-// leaves an entry in the page cache alone. The next one counts it as stored, and
-// says so to others; it must not be gone after a power cut. The entry is larger than
-// a sector, or the next one would bring it onto the disk by chance.
+// TestMetadataOutlivesAFailedSync has a process stop after a failed sync, which leaves an entry
+// only in the page cache. The next process counts it as stored and tells its peers so, so it must
+// survive a power cut. The entry is larger than a sector, or the next write would sync it by
+// chance.
 func TestMetadataOutlivesAFailedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
@@ -152,8 +151,8 @@ func TestMetadataOutlivesAFailedSync(t *testing.T) {
 	})
 }
 
-// TestRewrittenStoresAreDurable: at once, since a follower may vouch for what it finds, or grant
-// a vote again, before it writes anything.
+// TestRewrittenStoresAreDurable checks that rewriteFiles syncs at once: a follower may acknowledge
+// what it finds, or grant a vote again, before it writes anything.
 func TestRewrittenStoresAreDurable(t *testing.T) {
 	disk := crashfs.New(1)
 	file, err := disk.Create("/store")
@@ -166,7 +165,7 @@ func TestRewrittenStoresAreDurable(t *testing.T) {
 	}
 }
 
-// TestVotersAreReadFromAFullDisk: nothing is written for that.
+// TestVotersAreReadFromAFullDisk checks that reading the voters writes nothing.
 func TestVotersAreReadFromAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestCluster(t).add(1).start()
@@ -181,9 +180,9 @@ func TestVotersAreReadFromAFullDisk(t *testing.T) {
 	})
 }
 
-// TestMetaGroupOnRealFiles runs a single node on raft-boltdb and the machine's own
-// file system, from an empty folder and again.
-func TestMetaGroupOnRealFiles(t *testing.T) {
+// TestGroupOnRealFiles runs a single node on raft-boltdb and the machine's own file system,
+// from an empty directory and after a restart.
+func TestGroupOnRealFiles(t *testing.T) {
 	dir := t.TempDir()
 	network := transporttest.New()
 	for start := range 2 {
@@ -222,9 +221,9 @@ func TestMetaGroupOnRealFiles(t *testing.T) {
 	}
 }
 
-// TestMetaMemberHasItsStores: once node.json says that this disk takes part, a lost
-// DATA/metadata makes it another one. So the stores come first.
-func TestMetaMemberHasItsStores(t *testing.T) {
+// TestMemberHasItsStores checks that the stores are created before node.json records the
+// membership, after which a missing DATA/metadata causes a new incarnation.
+func TestMemberHasItsStores(t *testing.T) {
 	for what, id := range map[string]metadata.NodeID{"founder": 1, "joiner": 3} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestWhoVotes: the decisions about votes alone. Node 1 leads; all members are registered.
+// TestWhoVotes covers promotion and demotion alone. Node 1 leads; all members are registered.
 func TestWhoVotes(t *testing.T) {
 	type nodes = []metadata.NodeID
 	for _, row := range []struct {
@@ -97,8 +97,8 @@ func TestWhoVotes(t *testing.T) {
 	}
 }
 
-// TestAbsence: only the time that the leader has looked on counts, and only as long as the
-// member does not come back.
+// TestAbsence checks that an absence counts only while the leader is running, and ends when the
+// member comes back.
 func TestAbsence(t *testing.T) {
 	now := time.Now()
 	a := newAbsences(now)
@@ -124,7 +124,7 @@ func (net *testCluster) votes(want ...metadata.NodeID) {
 	net.votesAre(fmt.Sprintf("the voters to be %v", want), func(got []metadata.NodeID) bool { return slices.Equal(got, want) })
 }
 
-// votesAre waits until every running node knows of voters, ascending, that are as wanted.
+// votesAre waits until wanted accepts the ascending voters that each running node knows.
 func (net *testCluster) votesAre(what string, wanted func([]metadata.NodeID) bool) {
 	net.Helper()
 	for _, n := range net.nodes {
@@ -147,10 +147,9 @@ func (net *testCluster) votesAre(what string, wanted func([]metadata.NodeID) boo
 	}
 }
 
-// TestMetaGrowsAndShrinks: from one broker to three and back to another one (M9 of the fault
-// catalogue, its metadata). At two, and before the last but one is stopped, the cluster
-// goes on without the other.
-func TestMetaGrowsAndShrinks(t *testing.T) {
+// TestGrowsAndShrinks (M9) grows from one broker to three, and shrinks to a different one. At
+// two brokers, both on the way up and on the way down, the cluster survives without the other.
+func TestGrowsAndShrinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		first := net.add(1).start()
@@ -196,10 +195,10 @@ func TestMetaGrowsAndShrinks(t *testing.T) {
 	})
 }
 
-// TestMetaVoteOfTheDead: with five voters and a sixth member, one voter dies for good.
-// Its vote goes to the other, so that two more may die. Who is slow on a busy machine may
-// lose its vote too: nothing is said of who the voters are.
-func TestMetaVoteOfTheDead(t *testing.T) {
+// TestDeadVoterIsReplaced kills one of five voters for good. Its vote goes to the sixth member, so
+// that two more may fail. A slow node on a busy machine may lose its vote too, so the test does not
+// check which nodes vote.
+func TestDeadVoterIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		net.patience = time.Second
@@ -230,9 +229,9 @@ func TestMetaVoteOfTheDead(t *testing.T) {
 	})
 }
 
-// TestMetaDrainedLeaderOfTwo: of two voters the one that leads is drained, while the cluster
-// is changed all the time. It gives leadership and vote away all the same.
-func TestMetaDrainedLeaderOfTwo(t *testing.T) {
+// TestDrainedLeaderOfTwo drains the leader of two voters during constant changes. It must still
+// give up its leadership and its vote.
+func TestDrainedLeaderOfTwo(t *testing.T) {
 	net := newTestCluster(t)
 	nodes := net.bootstrapped(2)
 	leader := net.leader()

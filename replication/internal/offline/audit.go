@@ -19,13 +19,13 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// AuditFolder reads every byte of a data folder's node.json, votes, metadata and replicas, or of the
-// folder of one replica, wherever that lies. It changes nothing and takes no lock: a broker may run
-// (see segment.Confirm). What lies in quarantine is not read. progress is told how many replicas
-// are left.
+// AuditFolder verifies every byte of a data directory's node.json, votes, metadata and replicas, or
+// of a single replica's directory at any path. It changes nothing and takes no lock, so a broker
+// may be running (see segment.Confirm). It skips the quarantine. progress receives the number of
+// replicas that are left.
 //
-// What is wrong is among the findings. The error says that the folder cannot be listed, is neither
-// of the two, or of another version (ErrFormat); or it is that of the context.
+// Corruption is reported in the findings. An error means that dir cannot be listed, is neither kind
+// of directory or is of another version (datadir.ErrFormat), or that ctx has ended.
 func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(left int)) (segment.Audit, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -54,12 +54,12 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	return found, err
 }
 
-// AuditNodeAndMetadata reads node.json and the metadata.
+// AuditNodeAndMetadata verifies node.json and the metadata stores, and that they belong together.
 func AuditNodeAndMetadata(fsys vfs.FS, dir string) segment.Audit {
 	found := segment.Audit{Files: 1}
 	node, err := datadir.ReadNodeFile(fsys, dir)
 	db, stored := metadb.Audit(fsys, filepath.Join(dir, datadir.MetadataName))
-	if err != nil || node.Member { // else it is yet to be made
+	if err != nil || node.Member { // else the stores are yet to be created
 		found.Add(stored)
 	}
 	if err == nil && db != nil {
@@ -71,10 +71,11 @@ func AuditNodeAndMetadata(fsys vfs.FS, dir string) segment.Audit {
 	return found
 }
 
-// auditVotes reads votes.log, and looks for the folder of each replica that it and the metadata know.
+// auditVotes verifies votes.log, and checks that each replica that both it and the metadata know
+// has a directory.
 func auditVotes(fsys vfs.FS, dir string) segment.Audit {
 	found, registered := votes.Audit(fsys, filepath.Join(dir, datadir.VotesName))
-	store, view, _ := metagroup.StoredMetadata(fsys, dir) // AuditNodeAndMetadata tells what is wrong with it
+	store, view, _ := metagroup.StoredMetadata(fsys, dir) // AuditNodeAndMetadata reports its errors
 	for _, a := range datadir.ReplicasOf(view, metadata.NodeID(store.Node)) {
 		if _, err := fsys.Stat(a.Dir(dir)); errors.Is(err, fs.ErrNotExist) && registered[a.Group()] == a.Replica.Incarnation {
 			found.Note(a.Dir(dir), -1, segment.FindingMissing, "the whole folder is gone, or has another name; votes.log says that the replica was made")
@@ -83,7 +84,7 @@ func auditVotes(fsys vfs.FS, dir string) segment.Audit {
 	return found
 }
 
-// auditReplica reads one replica, with what its data folder says if it is still in one.
+// auditReplica verifies one replica, and cross-checks it with its data directory if it is in one.
 func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, error) {
 	data := filepath.Join(dir, "..", "..", "..")
 	if _, err := datadir.CheckFormat(fsys, data); errors.Is(err, datadir.ErrFormat) {
@@ -92,8 +93,9 @@ func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, 
 	return auditReplicas(ctx, datadir.LastStop(fsys, data), data, []string{dir}, func(int) {})
 }
 
-// auditReplicas reads folders of replicas, and judges them by the votes of their data folder: a
-// replica gets its record there after it was made, and loses it before its first file is removed.
+// auditReplicas verifies replica directories, and cross-checks them with the votes of their data
+// directory: a replica gets its record there after it was created, and loses it before its first
+// file is removed.
 func auditReplicas(ctx context.Context, o log.Options, data string, dirs []string, progress func(left int)) (found segment.Audit, err error) {
 	path := filepath.Join(data, "votes.log")
 	_, before := votes.Audit(o.FS, path)
@@ -106,8 +108,8 @@ func auditReplicas(ctx context.Context, o log.Options, data string, dirs []strin
 			return segment.Audit{}, ctx.Err()
 		}
 		if gone == nil {
-			identity, unnamed := log.ReadIdentity(o.FS, dir)
-			audits = append(audits, replicaAudit{Audit: one, dir: dir, identity: identity, unnamed: unnamed})
+			identity, identityErr := log.ReadIdentity(o.FS, dir)
+			audits = append(audits, replicaAudit{Audit: one, dir: dir, identity: identity, identityErr: identityErr})
 		}
 	}
 	_, after := votes.Audit(o.FS, path)
@@ -115,24 +117,25 @@ func auditReplicas(ctx context.Context, o log.Options, data string, dirs []strin
 	for _, r := range audits {
 		if partition, id, ok := datadir.ParseReplicaDir(filepath.Base(r.dir)); ok && after != nil {
 			group := transport.GroupID{Topic: id, Partition: partition}
-			r.judge(group, before[group], after[group], o.CleanStop && last.CleanStop)
+			r.crossCheck(group, before[group], after[group], o.CleanStop && last.CleanStop)
 		}
 		found.Add(r.Audit)
 	}
 	return found, nil
 }
 
-// replicaAudit is what was found in the folder of a replica.
+// replicaAudit holds the findings in one replica's directory.
 type replicaAudit struct {
 	segment.Audit
-	dir      string
-	identity log.Identity
-	unnamed  error // why there is no identity
+	dir         string
+	identity    log.Identity
+	identityErr error // why the identity could not be read
 }
 
-// judge corrects the findings by the incarnations that the votes had for the group before and after
-// the folder was read, 0 for none. stopped says that no broker was at work, or was killed at it.
-func (r *replicaAudit) judge(group transport.GroupID, before, after uint64, stopped bool) {
+// crossCheck corrects the findings using the incarnations that votes.log had for the group before
+// and after the directory was read, 0 for none. stopped means that no broker was running, and that
+// the last one stopped cleanly.
+func (r *replicaAudit) crossCheck(group transport.GroupID, before, after uint64, stopped bool) {
 	lacks := func(f segment.Finding) bool {
 		return f.Kind == segment.FindingMissing || f.Kind == segment.FindingIndex
 	}
@@ -140,11 +143,11 @@ func (r *replicaAudit) judge(group transport.GroupID, before, after uint64, stop
 	case incomplete && !stopped && (after == 0 || before != 0 && before != after):
 		r.Findings = slices.DeleteFunc(r.Findings, lacks)
 		r.Note(r.dir, -1, segment.FindingUnfinished, "a replica that is being removed: votes.log has no record of it, and files are gone")
-	case before != after: // it came or went meanwhile
-	case errors.Is(r.unnamed, fs.ErrNotExist) && after != 0 && !incomplete:
-		r.Findings = nil // it looked half made
+	case before != after: // it was created or removed meanwhile
+	case errors.Is(r.identityErr, fs.ErrNotExist) && after != 0 && !incomplete:
+		r.Findings = nil // it looked half created
 		r.Note(r.dir, -1, segment.FindingMissing, "it has no manifest and no records, but votes.log says that the replica was made")
-	case r.unnamed != nil:
+	case r.identityErr != nil:
 	case r.identity.TopicID != group.Topic || r.identity.Partition != group.Partition:
 		r.Note(r.dir, -1, segment.FindingCorrupt,
 			fmt.Sprintf("its files are of %s/%d-%s", r.identity.Topic, r.identity.Partition, r.identity.TopicID))

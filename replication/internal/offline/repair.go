@@ -21,76 +21,78 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// What an operator can have done to the folder of a broker that does not run. Each step copies
-// what it replaces into the quarantine first, and takes effect by one rename: after a crash a new
-// plan has the steps that are left.
+// An operator can repair the directory of a stopped broker. Each step first copies what it replaces
+// into the quarantine, and takes effect by one rename, so after a crash a new plan has the
+// remaining steps.
 //
-//   - A replica's small files and indexes are derived from its others (log.Repair).
-//   - Its frames are given up only where no other replica could give them back: there is none, or
-//     the operator says so. In that case its votes are forgotten before, so that it is lost to its
-//     group (lost.go), and its log goes on only if a recovery puts it in the place of all others.
+//   - A replica's small files and indexes are derived from its other files (log.Repair).
+//   - Its frames are dropped only if no other replica could restore them: there is none, or the
+//     operator says so. In the latter case its votes are forgotten first, so that its group counts
+//     it as lost, and its log is used again only if a forced recovery chooses it over all others.
 //   - A node that is the only broker has promised nothing to any other. Its node.json is derived
 //     from the metadata, and its votes.log from the logs.
 
-// ErrNotHere is a partition of which a data folder is not known to have a replica.
+// ErrNotHere means that the data directory is not known to have a replica of a partition.
 var ErrNotHere = errors.New("the metadata in this folder gives it no replica of the partition")
 
-// RepairStep replaces some files of one folder.
+// RepairStep replaces some files of one directory.
 type RepairStep struct {
-	// Dir is the folder, and Files the names in it.
+	// Dir is the directory, and Files are the names in it.
 	Dir   string
 	Files []string
 	// Partition is TOPIC/PARTITION, empty for the node's own files.
 	Partition string
-	// Lost is what is given up.
+	// Lost is the data that the step drops.
 	Lost []log.Loss
-	// Leaves: the replica is out of its group afterwards.
+	// Leaves is set if the replica is no longer a member of its group afterwards.
 	Leaves bool
 
 	do func(keep func(name string) error) error
 }
 
-// Unrepaired is damage that stays.
+// Unrepaired is corruption that no step repairs.
 type Unrepaired struct {
-	// Path is a file or a folder.
+	// Path is a file or a directory.
 	Path string `json:"path"`
 	// Why is what is wrong, and what else can be done.
 	Why string `json:"why"`
 }
 
-// FolderRepair is what repairing a data folder will do. Its methods must not be called concurrently.
+// FolderRepair is a plan to repair a data directory, which it keeps locked until Close. Its methods
+// must not be called concurrently.
 type FolderRepair struct {
 	stoppedDir
-	// Steps are to be done in their order; any may be left out.
+	// Steps must be done in order; any may be skipped.
 	Steps []RepairStep
 	// Left is what none of them repairs.
 	Left []Unrepaired
-	// Quarantine is the folder for the originals.
+	// Quarantine is the directory that receives the originals.
 	Quarantine string
 
-	mine []datadir.Assignment
-	stop log.Options // how the logs were left
+	// the replicas that the metadata assigns to this node
+	assigned []datadir.Assignment
+	lastStop log.Options // how the last process left the logs
 }
 
-// PlanFolderRepair locks a data folder, which is ErrInUse if its broker runs, reads all of it
-// and changes nothing. hopeless are partitions, as TOPIC/PARTITION, whose other replicas have no
-// good copy either; progress is that of AuditFolder. Close it.
-func PlanFolderRepair(ctx context.Context, fsys vfs.FS, dir string, hopeless []string, progress func(left int)) (*FolderRepair, error) {
-	folder, err := openStoppedDir(fsys, filepath.Clean(dir))
+// PlanFolderRepair locks a data directory, reads all of it and changes nothing. It returns
+// datadir.ErrInUse if the broker runs. noGoodCopy lists partitions, as TOPIC/PARTITION, whose other
+// replicas are corrupt too; progress is as for AuditFolder. The caller must Close the plan.
+func PlanFolderRepair(ctx context.Context, fsys vfs.FS, dir string, noGoodCopy []string, progress func(left int)) (*FolderRepair, error) {
+	stopped, err := openStoppedDir(fsys, filepath.Clean(dir))
 	if err != nil {
 		return nil, err
 	}
-	r := &FolderRepair{stoppedDir: folder, Quarantine: folder.unusedQuarantine("repair"), stop: datadir.LastStop(fsys, dir)}
-	r.mine = datadir.ReplicasOf(r.view, metadata.NodeID(r.store.Node))
-	if err := r.plan(ctx, hopeless, progress); err != nil {
+	r := &FolderRepair{stoppedDir: stopped, Quarantine: stopped.unusedQuarantine("repair"), lastStop: datadir.LastStop(fsys, dir)}
+	r.assigned = datadir.ReplicasOf(r.view, metadata.NodeID(r.store.Node))
+	if err := r.plan(ctx, noGoodCopy, progress); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
 }
 
-func (r *FolderRepair) plan(ctx context.Context, hopeless []string, progress func(left int)) error {
-	for _, name := range hopeless {
-		if !slices.ContainsFunc(r.mine, func(a datadir.Assignment) bool { return a.Name() == name }) {
+func (r *FolderRepair) plan(ctx context.Context, noGoodCopy []string, progress func(left int)) error {
+	for _, name := range noGoodCopy {
+		if !slices.ContainsFunc(r.assigned, func(a datadir.Assignment) bool { return a.Name() == name }) {
 			return fmt.Errorf("%w %s", ErrNotHere, name)
 		}
 	}
@@ -102,11 +104,11 @@ func (r *FolderRepair) plan(ctx context.Context, hopeless []string, progress fun
 	if at := slices.IndexFunc(problems, func(f segment.Finding) bool { return f.Kind == segment.FindingNewer }); at >= 0 {
 		return fmt.Errorf("%s: %w", problems[at].File, segment.ErrNewerFormat)
 	}
-	covered := map[string]bool{} // the files and folders that a step or a reason is about
-	for _, a := range r.mine {
+	covered := map[string]bool{} // the paths that a step or an entry of Left deals with
+	for _, a := range r.assigned {
 		dir := a.Dir(r.own.Dir())
 		if slices.ContainsFunc(problems, func(f segment.Finding) bool { return f.File == dir || filepath.Dir(f.File) == dir }) {
-			covered[dir] = r.planReplica(ctx, a, slices.Contains(hopeless, a.Name()))
+			covered[dir] = r.planReplica(ctx, a, slices.Contains(noGoodCopy, a.Name()))
 		}
 	}
 	if r.alone() {
@@ -121,7 +123,7 @@ func (r *FolderRepair) plan(ctx context.Context, hopeless []string, progress fun
 	return ctx.Err()
 }
 
-// advice is what else can be done about a finding.
+// advice returns what else the operator can do about a finding.
 func (r *FolderRepair) advice(f segment.Finding) string {
 	switch {
 	case f.Kind == segment.FindingUncertain:
@@ -133,34 +135,35 @@ func (r *FolderRepair) advice(f segment.Finding) string {
 }
 
 func (r *FolderRepair) logOptions(a datadir.Assignment) log.Options {
-	o := r.stop
+	o := r.lastStop
 	o.Dir = a.Dir(r.own.Dir())
 	o.Identity = log.Identity{Cluster: r.store.Cluster, Topic: a.Topic.Name, TopicID: a.Topic.ID, Partition: a.Partition, Incarnation: a.Replica.Incarnation}
 	return o
 }
 
-// planReplica adds a step or a reason; false if its files need neither.
-func (r *FolderRepair) planReplica(ctx context.Context, a datadir.Assignment, hopeless bool) bool {
+// planReplica adds a step or an entry of Left for a replica. It returns false if the files need
+// neither.
+func (r *FolderRepair) planReplica(ctx context.Context, a datadir.Assignment, noGoodCopy bool) bool {
 	o := r.logOptions(a)
 	var alone []byte
-	if id := transport.ServerID(a.Replica.Node, a.Replica.Incarnation); a.IsOnlyReplica() || hopeless {
+	if id := transport.ServerID(a.Replica.Node, a.Replica.Incarnation); a.IsOnlyReplica() || noGoodCopy {
 		alone = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}})
 	}
 	repair, err := log.PlanRepair(ctx, o, alone)
-	if err == nil && len(repair.Lost) > 0 && !a.IsOnlyReplica() && !hopeless {
+	if err == nil && len(repair.Lost) > 0 && !a.IsOnlyReplica() && !noGoodCopy {
 		err = errors.New("frames are damaged")
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && len(repair.Files) == 0:
 		return false
-	case err != nil && !a.IsOnlyReplica() && !hopeless:
+	case err != nil && !a.IsOnlyReplica() && !noGoodCopy:
 		err = fmt.Errorf("%w; start the broker, and it heals from the other replicas; if they are damaged too: --no-good-copy %s", err, a.Name())
 		fallthrough
 	case err != nil:
 		r.Left = append(r.Left, Unrepaired{o.Dir, err.Error()})
 		return true
 	}
-	step := RepairStep{Dir: o.Dir, Files: repair.Files, Partition: a.Name(), Lost: repair.Lost, Leaves: hopeless && !a.IsOnlyReplica()}
+	step := RepairStep{Dir: o.Dir, Files: repair.Files, Partition: a.Name(), Lost: repair.Lost, Leaves: noGoodCopy && !a.IsOnlyReplica()}
 	step.do = func(keep func(string) error) error {
 		if step.Leaves {
 			if err := r.forgetVotes(a); err != nil {
@@ -181,9 +184,9 @@ func (r *FolderRepair) forgetVotes(a datadir.Assignment) error {
 	return errors.Join(file.Forget(a.Group()), file.Close())
 }
 
-// alone reports whether the metadata is this folder's, and knows no other broker.
+// alone reports whether the metadata belongs to this directory, and knows no other broker.
 func (r *FolderRepair) alone() bool {
-	if r.view == nil || len(slices.Collect(r.view.Brokers())) != 1 || slices.ContainsFunc(r.mine, func(a datadir.Assignment) bool { return !a.IsOnlyReplica() }) {
+	if r.view == nil || len(slices.Collect(r.view.Brokers())) != 1 || slices.ContainsFunc(r.assigned, func(a datadir.Assignment) bool { return !a.IsOnlyReplica() }) {
 		return false
 	}
 	for _, dir := range datadir.ReplicaDirs(r.own.FS(), r.own.Dir(), new(segment.Audit)) {
@@ -194,7 +197,7 @@ func (r *FolderRepair) alone() bool {
 	return r.own.ClusterID() != r.store.Cluster || len(r.own.KnownPeers()) == 0
 }
 
-// planNodeFile derives a node.json that is lost, another's or old.
+// planNodeFile plans to rebuild a node.json that is missing, another node's or an old copy.
 func (r *FolderRepair) planNodeFile(covered map[string]bool) {
 	broker, registered := r.view.BrokerOf(metadata.Incarnation(r.store.Incarnation))
 	next := r.own.State()
@@ -203,17 +206,17 @@ func (r *FolderRepair) planNodeFile(covered map[string]bool) {
 	}
 	covered[r.own.Path(datadir.NodeFileName)] = true
 	next = datadir.NodeFile{Node: broker.Node, Incarnation: broker.Incarnation, Cluster: r.store.Cluster, Member: true, Starts: broker.Start}
-	for _, a := range r.mine { // none may be made anew, empty
+	for _, a := range r.assigned { // none may be recreated empty
 		next.MetadataIndex = max(next.MetadataIndex, a.Since())
 	}
 	r.replaceOwn(datadir.NodeFileName, func() error { return r.own.Replace(next) })
 }
 
-// planVotes derives a votes.log that is lost, or lacks a replica that was made.
+// planVotes plans to rebuild a votes.log that is missing, or lacks a replica that was created.
 func (r *FolderRepair) planVotes(covered map[string]bool) {
 	_, registered := votes.Audit(r.own.FS(), r.own.Path(datadir.VotesName))
 	lacks := registered == nil
-	for _, a := range r.mine {
+	for _, a := range r.assigned {
 		if of, _ := log.ReadIdentity(r.own.FS(), a.Dir(r.own.Dir())); of.Incarnation == a.Replica.Incarnation &&
 			registered[a.Group()] != of.Incarnation && !r.own.MayMake(a.Since()) {
 			lacks, covered[a.Dir(r.own.Dir())] = true, true
@@ -225,11 +228,11 @@ func (r *FolderRepair) planVotes(covered map[string]bool) {
 	}
 }
 
-// rebuildVotes gives each log a term above any that clients have heard of. One that cannot be opened
-// is left out, until it was repaired.
+// rebuildVotes gives each log a term above any that clients have seen. It skips a log that cannot
+// be opened, until that has been repaired.
 func (r *FolderRepair) rebuildVotes() error {
 	voters := map[transport.GroupID]votes.Voter{}
-	for _, a := range r.mine {
+	for _, a := range r.assigned {
 		l, err := log.Open(r.logOptions(a))
 		if errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*log.CorruptionError)) {
 			continue
@@ -245,6 +248,7 @@ func (r *FolderRepair) rebuildVotes() error {
 	return votes.Rebuild(r.own.FS(), r.own.Path(datadir.VotesName), voters)
 }
 
+// replaceOwn adds a step that keeps a copy of one of the node's own files and then rewrites it.
 func (r *FolderRepair) replaceOwn(name string, write func() error) {
 	r.Steps = append(r.Steps, RepairStep{Dir: r.own.Dir(), Files: []string{name}, do: func(keep func(string) error) error {
 		if err := keep(name); err != nil {
@@ -254,7 +258,7 @@ func (r *FolderRepair) replaceOwn(name string, write func() error) {
 	}})
 }
 
-// Do takes a step, durably. After an error the repair can only be closed.
+// Do performs a step, durably. After an error the repair can only be closed.
 func (r *FolderRepair) Do(step RepairStep) error {
 	within, err := filepath.Rel(r.own.Dir(), step.Dir)
 	if err == nil {

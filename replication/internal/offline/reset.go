@@ -18,49 +18,52 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// The way out of ErrOwnFile: the folder becomes another disk, as one does by itself that has lost
-// its metadata (join.go). Each step is durable before the next:
+// A reset is the remedy for datadir.ErrOwnFile. It gives the directory a new incarnation, as
+// package metagroup does by itself for a node that has lost its metadata. Each step is durable
+// before the next:
 //
-//  1. node.json is copied into the quarantine;
-//  2. node.json names a new incarnation, and says that it is a member. From here nothing speaks for
-//     the old one. A start is refused while metadata/ is there, which is not this one's;
-//  3. votes.log, metadata/ and their witnesses are moved into the quarantine;
-//  4. node.json says that it has yet to join.
+//  1. node.json is copied into the quarantine.
+//  2. node.json names a new incarnation, and says that it is a member. From here on nothing can
+//     act as the old one. A start fails while metadata/ exists, which is not this incarnation's.
+//  3. votes.log, metadata/ and their witnesses are moved into the quarantine.
+//  4. node.json says that the node has yet to join.
 //
-// After a crash it is done again. The replicas stay where they are: they are lost to their groups,
-// and each is set aside only when the others have a leader (lost.go).
+// After a crash the operator repeats the reset. The replicas stay in place. Their groups count them
+// as lost, and each is quarantined only when the other replicas have a leader.
 
-// ErrWhichNode is a data folder that does not say for certain which node it belongs to.
+// ErrWhichNode means that the data directory does not say for certain which node it belongs to.
 var ErrWhichNode = errors.New("it is not known which node the data folder belongs to")
 
-// NodeReset is what resetting a data folder will do. Its methods must not be called concurrently.
+// NodeReset is a plan to reset a data directory, which it keeps locked until Close. Its methods
+// must not be called concurrently.
 type NodeReset struct {
 	stoppedDir
-	// Node is the broker, and Cluster its cluster; empty if nothing tells.
+	// Node is the broker, and Cluster its cluster; empty if no file names one.
 	Node    metadata.NodeID
 	Cluster string
-	// Alone: it is the only broker. It will found a new, empty cluster.
+	// Alone is set if the node is the only broker. It will bootstrap a new, empty cluster.
 	Alone bool
 	// Peers are the addresses at which it will look for its cluster.
 	Peers []string
-	// OnlyCopies are the partitions without another replica, as TOPIC/PARTITION; nil if the metadata
-	// cannot be read.
+	// OnlyCopies are the partitions without another replica, as TOPIC/PARTITION; nil if the
+	// metadata cannot be read.
 	OnlyCopies []string
-	// Files are the names that go into the folder Quarantine.
+	// Files are the names that are moved into the directory Quarantine.
 	Files      []string
 	Quarantine string
 
 	peers []datadir.Peer
 }
 
-// PlanNodeReset locks a data folder, which is ErrInUse if its broker runs, and changes
-// nothing. node is the broker's id, or negative if the folder is to tell. Close it.
+// PlanNodeReset locks a data directory and changes nothing. It returns datadir.ErrInUse if the
+// broker runs. node is the broker's id, or negative to take it from the directory. The caller must
+// Close the plan.
 func PlanNodeReset(fsys vfs.FS, dir string, node metadata.NodeID) (*NodeReset, error) {
-	folder, err := openStoppedDir(fsys, dir)
+	stopped, err := openStoppedDir(fsys, dir)
 	if err != nil {
 		return nil, err
 	}
-	r := &NodeReset{stoppedDir: folder, Quarantine: folder.unusedQuarantine("node")}
+	r := &NodeReset{stoppedDir: stopped, Quarantine: stopped.unusedQuarantine("node")}
 	if err := r.identify(node); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
@@ -81,24 +84,25 @@ func PlanNodeReset(fsys vfs.FS, dir string, node metadata.NodeID) (*NodeReset, e
 	return r, nil
 }
 
-// identify finds node and cluster. Either of node.json and metadata/ may be another node's.
+// identify determines the node and its cluster. Either node.json or metadata/ may be another
+// node's.
 func (r *NodeReset) identify(node metadata.NodeID) error {
-	var said []metadata.NodeID
+	var ids []metadata.NodeID
 	if r.nodeErr == nil {
-		said = append(said, r.own.ID())
+		ids = append(ids, r.own.ID())
 	}
 	if r.store.Cluster != "" {
-		said = slices.Compact(append(said, metadata.NodeID(r.store.Node)))
+		ids = slices.Compact(append(ids, metadata.NodeID(r.store.Node)))
 	}
 	switch {
-	case node < 0 && len(said) == 0:
+	case node < 0 && len(ids) == 0:
 		return fmt.Errorf("%w: neither node.json nor metadata/ can be read", ErrWhichNode)
-	case len(said) == 2 && !slices.Contains(said, node):
-		return fmt.Errorf("%w: node.json says node %d, and metadata/ node %d", ErrWhichNode, said[0], said[1])
+	case len(ids) == 2 && !slices.Contains(ids, node):
+		return fmt.Errorf("%w: node.json says node %d, and metadata/ node %d", ErrWhichNode, ids[0], ids[1])
 	case node < 0:
-		node = said[0]
-	case len(said) == 1 && said[0] != node:
-		return fmt.Errorf("%w: its files say node %d, not %d", ErrWhichNode, said[0], node)
+		node = ids[0]
+	case len(ids) == 1 && ids[0] != node:
+		return fmt.Errorf("%w: its files say node %d, not %d", ErrWhichNode, ids[0], node)
 	}
 	r.Node, r.Cluster = node, cmp.Or(r.own.ClusterID(), r.store.Cluster)
 	if r.own.ClusterID() != r.store.Cluster || r.Cluster == "" { // the replicas decide
@@ -114,7 +118,8 @@ func (r *NodeReset) identify(node metadata.NodeID) error {
 	return nil
 }
 
-// findPeers collects the other brokers: one that was started without --join has no other way back.
+// findPeers collects the other brokers' addresses. A broker that was started without --join has no
+// other way to find its cluster again.
 func (r *NodeReset) findPeers() {
 	known := map[metadata.NodeID]datadir.Peer{}
 	file := r.own.State()
@@ -138,7 +143,7 @@ func (r *NodeReset) findPeers() {
 	r.Alone = len(known) == 0 && (r.view != nil || file.Member || again)
 }
 
-// Do resets the folder, durably. Afterwards the reset can only be closed.
+// Do resets the directory, durably. Afterwards the reset can only be closed.
 func (r *NodeReset) Do() error {
 	n := r.own
 	if err := n.RaiseFormat(); err != nil {

@@ -16,17 +16,17 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// stoppedDir is the data folder of a broker that does not run, locked, and what can still be
-// read of whose it is. The tools that change one begin with it.
+// stoppedDir is the locked data directory of a stopped broker, with what can still be read of its
+// identity. Repair and reset both start from it.
 type stoppedDir struct {
 	own     *datadir.Node
-	nodeErr error                 // why node.json says nothing
-	store   datadir.StoreIdentity // whose metadata/ is; zero if that cannot be read
+	nodeErr error                 // why node.json could not be read
+	store   datadir.StoreIdentity // the owner of metadata/; zero if that cannot be read
 	view    *metadata.View        // nil if it cannot be read
 }
 
-// openStoppedDir changes nothing. It fails for what is no damage: a broker that runs, a newer
-// format, a file that the user may not read.
+// openStoppedDir locks and reads a directory, and changes nothing. It tolerates corruption, but
+// fails for a running broker, a newer format, or a file that the user may not read.
 func openStoppedDir(fsys vfs.FS, dir string) (stoppedDir, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -54,21 +54,21 @@ func openStoppedDir(fsys vfs.FS, dir string) (stoppedDir, error) {
 	return s, nil
 }
 
-// Close gives the folder free.
+// Close unlocks the directory.
 func (s *stoppedDir) Close() error { return s.own.Close() }
 
-// unusedQuarantine names a folder in the quarantine that is not there yet.
+// unusedQuarantine returns the path of a directory in the quarantine that does not exist yet.
 func (s *stoppedDir) unusedQuarantine(what string) string {
 	for n := 1; ; n++ {
 		dir := filepath.Join(s.own.Path(datadir.QuarantineName), fmt.Sprintf("%s-%d", what, n))
-		if _, err := s.own.FS().Stat(dir); err != nil { // who makes it tells any other error
+		if _, err := s.own.FS().Stat(dir); err != nil { // creating it will report any other error
 			return dir
 		}
 	}
 }
 
-// keepCopy copies a file into a folder, which it makes, durably. One that is missing is no error,
-// and blocks that the disk cannot read become zeros.
+// keepCopy durably copies a file into dir, which it creates. A missing file is no error, and blocks
+// that the disk cannot read become zeros.
 func keepCopy(fsys vfs.FS, path, dir string) error {
 	if err := datadir.MakeDir(fsys, dir); err != nil {
 		return err
