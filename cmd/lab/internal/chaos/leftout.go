@@ -17,8 +17,8 @@ var leftOut = []struct{ numbers, why string }{
 	{"N9", "replayed frames: make simulate, and TestDuplicatedAndReordered of replication/transport"},
 	{"N10 M1-M3", "copies of segments cut at every byte: tests of log and replication/seeding"},
 	{"T1 T4", "a process cannot be given a wall clock of its own; tests of retention with fake clocks"},
-	{"M10", "snapshots during a change of the members: TestUncommittedConfiguration and TestSegmentHeaders of log, TestMetaSnapshotDuringAChange of replication; " +
-		"there also TestNoChangeBeforeTheFirstCommit for the rest of M5, and TestMetaRestoreFails for that of M12"},
+	{"M10", "snapshots during a change of the members: TestUncommittedConfiguration and TestSegmentHeaders of log, TestSnapshotDuringAChange of replication; " +
+		"there also TestNoChangeBeforeTheFirstCommit for the rest of M5, and TestRestoreFails for that of M12"},
 	{"M8", "a paused target: TestMoveLeaderRefused of replication; C5 and T2 pause brokers here"},
 }
 

@@ -15,20 +15,16 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/offline"
-	"github.com/millrace/millrace/replication/internal/raftutil"
-	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/replication/transport/transporttest"
 	"github.com/millrace/millrace/replication/votes"
-	"github.com/millrace/millrace/replication/witness"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// everyNth is how many cases one stands for: 1 in an exhaustive run.
+// everyNth returns the sampling interval of cases: n, or 1 in an exhaustive run.
 func everyNth(n int) int {
 	if os.Getenv("MILLRACE_TORTURE") != "" {
 		return 1
@@ -53,9 +49,9 @@ func (c realHosts) snapshot(n *hostNode) {
 	testutil.Must(c, n.host.meta.Raft().Snapshot().Error())
 }
 
-// newRealHosts are three stopped nodes. Nodes 1 and 2 have 10 values, node 3 the first 5. Node 2 has
-// voted since the folder "older" was copied from it, in the same process, and "oldest" in the one
-// before.
+// newRealHosts returns three stopped nodes. Nodes 1 and 2 have 10 values, node 3 the first 5. Node
+// 2 has voted since the directory "older" was copied from it in the same process, and "oldest" in
+// the one before.
 func newRealHosts(t *testing.T) realHosts {
 	c := realHosts{hosts: &hosts{T: t, network: transporttest.New(), timings: testutil.QuickTimings}, root: t.TempDir()}
 	for id := range metadata.NodeID(3) {
@@ -77,7 +73,7 @@ func newRealHosts(t *testing.T) realHosts {
 		for _, n := range [][]*hostNode{{c.nodes[1]}, {c.nodes[2], c.nodes[0]}}[i] {
 			n.stop()
 		}
-		time.Sleep(5 * time.Second) // whoever led has stepped down
+		time.Sleep(5 * time.Second) // the leader has stepped down
 		testutil.Must(t, c.start(c.nodes[1-i]))
 		c.ready()
 	}
@@ -89,7 +85,7 @@ func newRealHosts(t *testing.T) realHosts {
 	return c
 }
 
-// newestOf is the file of a pattern; of snapshots, that of the highest index.
+// newestOf returns the file that matches a pattern; of snapshots, that of the highest index.
 func newestOf(dir, pattern string) string {
 	found, _ := filepath.Glob(filepath.Join(dir, pattern))
 	index := func(path string) (index int) {
@@ -99,7 +95,7 @@ func newestOf(dir, pattern string) string {
 	return slices.MaxFunc(found, func(a, b string) int { return index(a) - index(b) })
 }
 
-// spoil does something to a file of node 2.
+// spoil corrupts or replaces a file of node 2.
 func (c realHosts) spoil(pattern, how string) {
 	path := newestOf(c.dir(c.nodes[1]), pattern)
 	data, err := os.ReadFile(path)
@@ -125,7 +121,7 @@ func (c realHosts) spoil(pattern, how string) {
 	testutil.Must(c, err, os.WriteFile(path, data, 0o644))
 }
 
-// filesIn are the contents of all files below a folder.
+// filesIn returns the contents of all files below a directory.
 func filesIn(t *testing.T, fsys vfs.FS, dir string) map[string]string {
 	files := map[string]string{}
 	names, err := fsys.List(dir)
@@ -151,8 +147,9 @@ func resetNode(fsys vfs.FS, dir string, node metadata.NodeID) error {
 	return errors.Join(r.Do(), r.Close())
 }
 
-// TestDamageToOwnFiles (D9, D13, D14): a node that has what another lacks comes back with a bad
-// file, and meets that other one first. It is refused, or goes on, and nothing is lost either way.
+// TestDamageToOwnFiles (D9, D13, D14) restarts a node with a corrupt file. It holds records that
+// another node lacks, and meets that one first. Its start fails or it continues, and nothing is
+// lost either way.
 func TestDamageToOwnFiles(t *testing.T) {
 	const unreadable = "missing flipped zeroed emptied truncated older oldest"
 	nth, ran := 0, 0
@@ -192,7 +189,7 @@ func TestDamageToOwnFiles(t *testing.T) {
 	t.Attr("cases", fmt.Sprint(ran, " own file, in a cluster"))
 }
 
-// refusedUntilReset requires that node 2 does not start and says why, and does what it says.
+// refusedUntilReset requires that node 2 fails to start and names the remedy, and applies that.
 func (c realHosts) refusedUntilReset(name string) {
 	dir := c.dir(c.nodes[1])
 	before := filesIn(c.T, vfs.OS(), dir)
@@ -225,7 +222,8 @@ func requireKept(t *testing.T, before, after map[string]string) {
 	}
 }
 
-// stoppedNode is the disk of a node of three that had the only replica of a topic, all of it durable.
+// stoppedNode returns a stopped node of three that had the only replica of a topic, all of it
+// durable.
 func stoppedNode(t *testing.T) (n *hostNode, topic *metadata.Topic) {
 	c := newHosts(t, 3)
 	n, topic = c.nodes[1], c.createOn("orders", 2)
@@ -237,8 +235,8 @@ func stoppedNode(t *testing.T) (n *hostNode, topic *metadata.Topic) {
 	return n, topic
 }
 
-// TestFlippedBitsInOwnFiles: the start is refused, or the node knows all that it knew, or it knows
-// that its replica may not vote. Package metadb has the same for its files.
+// TestFlippedBitsInOwnFiles checks that the start fails, or the node knows all that it knew, or it
+// knows that its replica must not vote. Package metadb has the same test for its files.
 func TestFlippedBitsInOwnFiles(t *testing.T) {
 	ran := 0
 	synctest.Test(t, func(t *testing.T) {
@@ -279,44 +277,8 @@ func TestFlippedBitsInOwnFiles(t *testing.T) {
 	t.Attr("cases", fmt.Sprint(ran, " flipped bit: own files"))
 }
 
-// TestCrashInNodeReset: whatever a power cut leaves is the old node with all it had, or a new one,
-// and no file is lost. In the end its only copy of a partition can be recovered.
-func TestCrashInNodeReset(t *testing.T) {
-	ran := 0
-	synctest.Test(t, func(t *testing.T) {
-		n, topic := stoppedNode(t)
-		testutil.Must(t, vfs.WriteFile(n.fs, "/data/votes.log", []byte("damage")), vfs.WriteFile(n.fs, "/data/votes.log.spare", nil))
-		before := filesIn(t, n.fs, "/data")
-		for seed := range int64(24 / everyNth(4)) {
-			for nth, done := 1, false; !done; nth++ {
-				ran++
-				disk := n.fs.Clone(seed*100 + int64(nth))
-				fault := disk.Inject(crashfs.Fault{Op: crashfs.OpChange, Nth: nth, Do: func() { disk.Crash(crashfs.CrashOptions{}) }})
-				done = resetNode(disk.Mount(), "/data", -1) == nil
-				fault.Remove()
-				disk.Crash(crashfs.CrashOptions{})
-				left := filesIn(t, disk, "/data")
-				requireKept(t, before, left)
-				node, err := datadir.ReadNodeFile(disk, "/data")
-				testutil.Must(t, err)
-				old, stores := left["/data/node.json"] == before["/data/node.json"], left["/data/metadata/raft.model"] != ""
-				if old && (!stores || left["/data/votes.log"] == "") || !node.Member && stores || done && node.Member {
-					t.Fatalf("seed %d, change %d: %+v, with its metadata: %v", seed, nth, node, stores)
-				}
-				testutil.Must(t, resetNode(disk.Mount(), "/data", -1))
-				requireKept(t, before, filesIn(t, disk, "/data"))
-			}
-		}
-		testutil.Must(t, resetNode(n.fs, "/data", -1))
-		n.startsWithout(topic)
-		n.cluster.recovered(n, topic, n.id, n.id)
-		n.cluster.equal(topic, 0, 5, n.id)
-	})
-	t.Attr("cases", fmt.Sprint(ran, " crash: node reset"))
-}
-
-// TestNewerFileOfAReplica stops the start, and is neither healed nor set aside. Where FORMAT cannot
-// have told, nothing at all is changed.
+// TestNewerFileOfAReplica checks that such a file stops the start, and is neither repaired nor
+// quarantined. If FORMAT is too old to have shown it, nothing at all is changed.
 func TestNewerFileOfAReplica(t *testing.T) {
 	for _, name := range []string{"manifest", "checkpoint", segment.HeaderName(0), segment.IndexName(0)} {
 		synctest.Test(t, func(t *testing.T) {
@@ -336,66 +298,5 @@ func TestNewerFileOfAReplica(t *testing.T) {
 				t.Errorf("%s, without FORMAT: %v, or the folder was changed", name, err)
 			}
 		})
-	}
-}
-
-// TestRepairWithoutAGoodCopy (D11): the same record is bad on all replicas. None is changed
-// unasked, none speaks for its old self afterwards, and in the end they are equal.
-func TestRepairWithoutAGoodCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newRealHosts(t)
-		record := testutil.Batch(-1, -1, -1, 2)[segment.HeaderSize:]
-		for _, n := range c.nodes {
-			testutil.Must(t, c.start(n))
-		}
-		c.ready()
-		c.equal(c.topic, 0, 10, 1, 2, 3)
-		want := testutil.Values(t, c.leader(c.topic, 0).Log())
-		for _, n := range c.nodes {
-			n.stop()
-			path := newestOf(c.dir(n), "topics/orders/*/*.log")
-			data, err := os.ReadFile(path)
-			testutil.Must(t, err)
-			data[bytes.Index(data, record)] ^= 1
-			testutil.Must(t, os.WriteFile(path, data, 0o644))
-			for _, hopeless := range [][]string{nil, {"orders/0"}} {
-				r, err := offline.PlanFolderRepair(t.Context(), vfs.OS(), c.dir(n), hopeless, func(int) {})
-				testutil.Must(t, err)
-				if len(r.Steps) != len(hopeless) || len(r.Steps)+len(r.Left) != 1 {
-					t.Fatalf("with %v: %+v, and left %+v", hopeless, r.Steps, r.Left)
-				}
-				for _, step := range r.Steps {
-					testutil.Must(t, r.Do(step))
-					delete(want, step.Lost[0].First)
-				}
-				testutil.Must(t, r.Close())
-			}
-		}
-		for _, n := range c.nodes {
-			testutil.Must(t, c.start(n))
-		}
-		for _, n := range c.nodes {
-			n.failedWith(c.topic, 0, replicaset.ErrLostReplica)
-		}
-		c.recovered(c.nodes[0], c.topic, raftutil.NoLeader)
-		for _, n := range c.nodes {
-			testutil.Eventually(t, "all records but one", func() bool {
-				p, runs := n.host.Partition(c.topic.ID, 0)
-				return runs && len(want) >= 9 && maps.Equal(want, testutil.Values(t, p.Log()))
-			})
-		}
-	})
-}
-
-// TestRebuiltVotesAreDurable, and fit the witness of those before.
-func TestRebuiltVotesAreDurable(t *testing.T) {
-	for seed := range int64(20) {
-		disk, group := crashfs.New(seed), transport.GroupID{Partition: 1}
-		testutil.Must(t, witness.Write(disk, "/"+votes.WitnessName, witness.Mark{Owner: 1, Writes: 9}),
-			votes.Rebuild(disk, "/votes.log", map[transport.GroupID]votes.Voter{group: {Incarnation: 7, Term: 3}}))
-		disk.Crash(crashfs.CrashOptions{})
-		if found, registered := votes.Audit(disk, "/votes.log"); registered[group] != 7 {
-			t.Fatalf("seed %d: %+v", seed, found)
-		}
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// survivor opens the metadata of a node that does not run.
+// survivor opens the metadata of a stopped node.
 func (n *hostNode) survivor() (*metagroup.MetadataSurvivor, error) {
 	return metagroup.OpenMetadataSurvivor(n.fs.Mount(), "/data", modelStores)
 }
 
-// recoverMetadata makes a node that does not run the only voter.
+// recoverMetadata makes a stopped node the only voter.
 func (n *hostNode) recoverMetadata(gone ...metadata.NodeID) error {
 	n.cluster.Helper()
 	s, err := n.survivor()
@@ -26,9 +26,9 @@ func (n *hostNode) recoverMetadata(gone ...metadata.NodeID) error {
 	return s.Recover(gone)
 }
 
-// TestRecoverMetadata: of three brokers two have lost their disks. The third goes on with all
-// that it has, and the others join it: one with an empty disk, and one whose old disk turned
-// up after it was given up.
+// TestRecoverMetadata loses the disks of two of three brokers. The third continues with all that it
+// has, and the others join it: one with an empty disk, and one whose old disk turned up after it
+// was given up.
 func TestRecoverMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -92,7 +92,7 @@ func TestRecoverMetadata(t *testing.T) {
 	})
 }
 
-// incarnation is that of a disk on which nothing runs.
+// incarnation reads the incarnation of a stopped node.
 func (n *hostNode) incarnation() metadata.Incarnation {
 	n.cluster.Helper()
 	own, err := datadir.Inspect(n.fs.Mount(), "/data")

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestCopyDoesNotCountUpAlone (D14): a restored machine is started again and again, or waits for
-// hours, before it reaches its cluster. It is an old copy still.
+// TestCopyDoesNotCountUpAlone (D14) restarts a restored machine repeatedly, or lets it wait for
+// hours, before it reaches its cluster. It must still be detected as an old copy.
 func TestCopyDoesNotCountUpAlone(t *testing.T) {
 	ways := map[string]func(*hostNode){"restarts": func(n *hostNode) { n.stop(); n.start() }}
 	// A virtual hour takes many seconds; TestStartThatIsNotRegisteredDoesNotRise always spends one.
@@ -55,4 +55,24 @@ func TestCopyDoesNotCountUpAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestStartThatIsNotRegisteredDoesNotRise covers an old copy of a disk that passes the first check,
+// because a peer knows too little, and then waits for hours. Its counter must stay below the true
+// disk's.
+func TestStartThatIsNotRegisteredDoesNotRise(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, testutil.LongTimings)
+		for _, n := range c.nodes {
+			n.stop()
+		}
+		c.nodes[0].start()
+		alone := c.nodes[0].host.node
+		testutil.Must(t, alone.UseStart())
+		before := alone.Starts()
+		<-time.After(time.Hour + time.Second) // virtual
+		if now := alone.Starts(); now != before {
+			t.Errorf("the counter rose from %d to %d", before, now)
+		}
+	})
 }
