@@ -153,7 +153,7 @@ func TestCutOrder(t *testing.T) {
 	trace := disk.Trace()
 	must(t, l.TruncateSuffix(2))
 	if got := calls(trace.Events()); len(got) != 0 {
-		t.Errorf("CutFrom changed the disk: %v", got)
+		t.Errorf("TruncateSuffix changed the disk: %v", got)
 	}
 	mustAppend(t, l, batchOfRecords(2, 1, 200, 4, 0))
 	want := []string{"truncate 0.idx", "sync 0.idx", "truncate 0.log", "sync 0.log", "write 0.log", "sync 0.log"}

@@ -18,7 +18,7 @@ import (
 // The failure detector (docs/internals/failover.md#failure-detection). Raft's followers wait for
 // their leader, each group for itself, until a time-out that must be long, because it is paid for
 // with heartbeats. A node that has died is one fact about all groups it led, and the mux knows it
-// within milliseconds (transport/verdict.go). But that is one node's view: a link may be broken and
+// within milliseconds (transport/liveness.go). But that is one node's view: a link may be broken and
 // the leader be well. So peers are asked, which stands for the pre-vote that a campaign at will
 // leaves out:
 //

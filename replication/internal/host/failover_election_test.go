@@ -80,7 +80,7 @@ func TestLostElectionIsRepeated(t *testing.T) {
 		for range 3 { // one may be seen to by what replicas say when they start
 			led, candidate := c.leader(topic, 0), (*replica.Replica)(nil)
 			term := led.Leadership().Term
-			var others []*transport.Facade
+			var others []*transport.GroupTransport
 			for _, n := range c.nodes {
 				p, ok := n.host.Partition(topic.ID, 0)
 				if !ok {

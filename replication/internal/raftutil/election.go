@@ -23,7 +23,7 @@ func LongestFirst(ids []raft.ServerID, matches map[raft.ServerID]transport.Match
 // later than the one that was given up refuses the request, so that it deposes nobody.
 // The disk may come back meanwhile, and this replica follow the next leader: its own
 // term says nothing then.
-func ElectOneOf(facade *transport.Facade, stop <-chan struct{}, term segment.Term, successors []raft.ServerID, failed func(raft.ServerID, error)) {
+func ElectOneOf(facade *transport.GroupTransport, stop <-chan struct{}, term segment.Term, successors []raft.ServerID, failed func(raft.ServerID, error)) {
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), stuckCampaign)

@@ -24,7 +24,7 @@ func (i Inspector) Raft() *raft.Raft {
 }
 
 // Transport returns the transport of the running raft instance.
-func (i Inspector) Transport() *transport.Facade { return i.p.current().transport }
+func (i Inspector) Transport() *transport.GroupTransport { return i.p.current().transport }
 
 // OnProbation reports whether the end of the log is in doubt.
 func (i Inspector) OnProbation() bool { return i.p.probation.doubtTerm() != 0 }

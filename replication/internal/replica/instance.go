@@ -51,7 +51,7 @@ func raftConfig(id raft.ServerID, t raftutil.Timings, logger hclog.Logger) *raft
 type instance struct {
 	partition *Replica
 	raft      *raft.Raft
-	transport *transport.Facade
+	transport *transport.GroupTransport
 	store     *logStore
 
 	gate    sync.Mutex // guards closing and inside, and the closing of left and quiet
@@ -322,8 +322,8 @@ func (in *instance) completeAll() {
 }
 
 // newTransport makes the transport of one raft instance on a log of the partition.
-func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.Facade, error) {
-	return transport.NewFacade(transport.FacadeConfig{
+func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.GroupTransport, error) {
+	return transport.NewGroupTransport(transport.GroupConfig{
 		Group: p.config.Group, LocalID: p.config.Local, Network: p.config.Network, Source: frames{l}, LastKnownCommitted: l.Applied,
 		Base: l.ReplayBase, TermOf: l.TermOf, OnCommitted: l.NoteCommitted, Catchup: p.config.Copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.seed,
 		Heartbeats: p.config.Heartbeats, OnInSync: func() { p.config.Announce(p) }, OnLoss: p.proposeBarrier, OnRole: roleChanged, Logger: p.config.Logger,

@@ -226,7 +226,7 @@ func TestCommittedAndNotYetAppliedIsNotCut(t *testing.T) {
 		testutil.Eventually(t, "a commit index above what is applied", func() bool { return in.raft.CommitIndex() > uint64(applied) })
 		append300K() // the request after the one that brought the commit index
 		testutil.Eventually(t, "the next request", func() bool { return l.LastIndex() == leader.partition.Log().LastIndex() })
-		if err := l.CutFrom(applied + 1); !errors.Is(err, log.ErrCommitted) {
+		if err := l.TruncateSuffix(applied + 1); !errors.Is(err, log.ErrCommitted) {
 			t.Errorf("cutting entry %d of %d committed ones: %v", applied+1, in.raft.CommitIndex(), err)
 		}
 		goOn()
@@ -276,7 +276,7 @@ func TestDamageAtTheNextInstanceStopsTheReplica(t *testing.T) {
 		g := newTrio(t)
 		n := g.leader()
 		p := n.partition
-		p.config.Register = func(*transport.Facade) error {
+		p.config.Register = func(*transport.GroupTransport) error {
 			return fmt.Errorf("read its log: %w", &log.CorruptionError{File: "00000000000000000000.log"})
 		}
 		p.replaceInstance(log.ErrNoSpace)
@@ -365,7 +365,7 @@ func TestNewInstanceIsTriedAgain(t *testing.T) {
 		g := newTrio(t)
 		p := g.leader().partition
 		register, tries := p.config.Register, 0
-		p.config.Register = func(f *transport.Facade) error {
+		p.config.Register = func(f *transport.GroupTransport) error {
 			if tries++; tries == 1 {
 				return syscall.EMFILE
 			}

@@ -155,7 +155,7 @@ func (b *probation) withholds() bool {
 }
 
 // applyTo tells a facade what votes it may carry.
-func (b *probation) applyTo(f *transport.Facade) {
+func (b *probation) applyTo(f *transport.GroupTransport) {
 	end := b.longest.Load()
 	switch {
 	case b.since.Load() == 0 || b.waived.Load():

@@ -47,16 +47,16 @@ type Config struct {
 	Internal   bool                 // its records may use the reserve
 	Observer   Observer             // may be nil
 	Logger     *slog.Logger
-	Network    transport.Network             // to the other nodes
-	Heartbeats *transport.Heartbeats         // of all groups; may be nil
-	Copying    *Throttle                     // limits of what this node copies
-	Patience   time.Duration                 // how long files are kept for a member that is away
-	Register   func(*transport.Facade) error // lets it take part
-	Up         func(metadata.NodeID) bool    // whether a node is connected
-	Fatal      func(error)                   // the disk can no longer be trusted
-	Announce   func(*Replica)                // leadership or in-sync set may have changed
-	Restarted  func(*Replica)                // a new instance runs: the peers should hear "group up"
-	Tidy       func(*Replica)                // space may be freed, by a trim or of a copy that is not needed; must not wait
+	Network    transport.Network                     // to the other nodes
+	Heartbeats *transport.Heartbeats                 // of all groups; may be nil
+	Copying    *Throttle                             // limits of what this node copies
+	Patience   time.Duration                         // how long files are kept for a member that is away
+	Register   func(*transport.GroupTransport) error // lets it take part
+	Up         func(metadata.NodeID) bool            // whether a node is connected
+	Fatal      func(error)                           // the disk can no longer be trusted
+	Announce   func(*Replica)                        // leadership or in-sync set may have changed
+	Restarted  func(*Replica)                        // a new instance runs: the peers should hear "group up"
+	Tidy       func(*Replica)                        // space may be freed, by a trim or of a copy that is not needed; must not wait
 
 	SaidLost func(transport.GroupID, raft.ServerID) bool // see Host.config.SaidLost
 }

@@ -79,7 +79,7 @@ func (p *Replica) lowVoters() (low []metadata.NodeID) {
 	return low
 }
 
-// admitEntries is a follower's decision about entries; see transport.FacadeConfig.Admit. In a group that
+// admitEntries is a follower's decision about entries; see transport.GroupConfig.Admit. In a group that
 // is cramped the leader accepts no more, and the few records that it has not committed yet
 // stand before the trim that would help: those are taken by a follower that is full, too.
 func (p *Replica) admitEntries(entries []*raft.Log, committed bool) (stored func(), ok bool) {
