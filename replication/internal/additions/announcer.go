@@ -2,7 +2,7 @@
 //
 // An Announcer runs on every node, and acts on the one that leads the metadata group:
 //
-//	announcer := additions.New(additions.Config{Node: id, Metadata: meta, Leaders: leaders, Logger: logger})
+//	announcer := additions.New(config)
 //	go announcer.Run(ctx)
 //
 // It announces the new partitions of a topic when all of them have leaders. It announces them

@@ -69,7 +69,8 @@ func (r *Reconciler) clearFailures(view *metadata.View) (failed error) {
 			}
 			continue
 		}
-		// The rest of the directory goes with the topic, or the next start finds it (trackIfRemoved).
+		// The rest of the directory goes with the topic, or the next start finds it
+		// (trackIfRemoved).
 		if err := r.config.Votes.Forget(group); err != nil {
 			failed = errors.Join(failed, err)
 			continue

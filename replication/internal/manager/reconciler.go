@@ -118,7 +118,8 @@ func NewReconciler(config Config) *Reconciler {
 	return r
 }
 
-// Wake requests a pass over all topics, for example because disk space was freed. It does not block.
+// Wake requests a pass over all topics, for example because disk space was freed. It does not
+// block.
 func (r *Reconciler) Wake() { syncutil.Signal(r.wake) }
 
 // Loaded returns a channel that is closed once this start has caught up with the metadata, opened

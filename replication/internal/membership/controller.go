@@ -247,7 +247,8 @@ func (c *Controller) apply(ctx context.Context, p *replica.Replica, target metad
 	return nil
 }
 
-// transfer moves the leadership to the preferred replica, or failing that to another target replica.
+// transfer moves the leadership to the preferred replica, or failing that to another target
+// replica.
 func (c *Controller) transfer(ctx context.Context, p *replica.Replica, target metadata.Partition, preferred raft.ServerID) error {
 	node, _, err := transport.ParseServerID(preferred)
 	if err != nil {

@@ -9,8 +9,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// TestRecoverFromLostReplica: who names the wrong broker is told which one has a log, and not
-// to delete the topic.
+// An operator who names the wrong broker is told which one has a log, and not to delete the topic.
 func TestRecoverFromLostReplica(t *testing.T) {
 	s := &Candidates{Leader: raftutil.NoLeader, Replicas: []ReplicaState{
 		{Node: 1, Up: true, Known: true, LastIndex: 40}, {Node: 2, Up: true, Missing: true}, {Node: 3},

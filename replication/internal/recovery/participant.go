@@ -151,7 +151,8 @@ func (r *Participant) readStopped(a datadir.Assignment) (*metadata.ReplicaStoppe
 	return report, nil
 }
 
-// handleReadError returns nil if a log is merely corrupt, so that the recovery continues without it.
+// handleReadError returns nil if a log is merely corrupt, so that the recovery continues without
+// it.
 func (r *Participant) handleReadError(a datadir.Assignment, err error) error {
 	switch {
 	case errors.As(err, new(*log.FatalError)):

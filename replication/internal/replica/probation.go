@@ -44,10 +44,10 @@ import (
 //     Who then votes or leads logs it as a possible loss. A voter in whose place the
 //     metadata has put another replica is not waited for: it never speaks again.
 //     Nor, on soft probation, is one whose broker says that it is lost with its log: it is
-//     replaced only under a leader (lost.go), so that each would wait for the other. One
+//     replaced only under a leader (package manager), so that each would wait for the other. One
 //     that has only lost its votes or its manifest may hold the last copy of an entry,
 //     which an operator can save. So may a voter that the others could outvote.
-//  3. An operator who knows what is not coming back recovers the partition (recover.go).
+//  3. An operator who knows what is not coming back recovers the partition (package recovery).
 //
 // What 2 can lose on hard probation is what no voter has any more. Let an entry have been
 // committed, and a candidate without it be elected. Of the majority that had acknowledged

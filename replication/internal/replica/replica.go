@@ -93,7 +93,7 @@ type Replica struct {
 	trimming        atomic.Pointer[Proposal] // the last trim that retention proposed
 	retentionWaited atomic.Bool              // the last ApplyRetention had to wait for a member
 
-	settings atomic.Pointer[logSettings] // see configureLogs
+	settings atomic.Pointer[logSettings] // see SetPolicy
 
 	starved atomic.Bool // it has refused entries for lack of space, and its leader waits
 

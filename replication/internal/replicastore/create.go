@@ -119,7 +119,8 @@ func splitCreated(known uint64, assignments []datadir.Assignment, errs []error) 
 }
 
 const (
-	// voteConcurrency is how many replicas are written to the vote file at once, to share its syncs.
+	// voteConcurrency is how many replicas are written to the vote file at once, to share its
+	// syncs.
 	voteConcurrency = 1024
 	// MinBatch is the smallest number of replicas that are made durable by a sync of the whole
 	// volume, which also waits for the writes of other programs.

@@ -11,7 +11,9 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-func (s *Store) quarantineDir() string { return filepath.Join(s.config.DataDir, datadir.QuarantineName) }
+func (s *Store) quarantineDir() string {
+	return filepath.Join(s.config.DataDir, datadir.QuarantineName)
+}
 
 // Quarantine moves the directory topics/TOPIC/NAME to the quarantine, where the broker never
 // deletes it. LogQuarantined reports the move later.

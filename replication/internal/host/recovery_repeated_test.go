@@ -15,9 +15,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestHeirThatWasNeverReady: it is elected, and cannot write its first entry. The others keep
-// their logs in place, from which the partition is recovered again.
-func TestHeirThatWasNeverReady(t *testing.T) {
+// The recovery replica is elected, but cannot write its first entry. The others keep their logs in
+// place, and the partition is recovered again from those.
+func TestRecoveryReplicaThatWasNeverReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
 		topic := c.createOn("orders", 1, 2, 3)
@@ -45,8 +45,8 @@ func TestHeirThatWasNeverReady(t *testing.T) {
 	})
 }
 
-// TestSecondRecoveryHasLaterTerms: no broker that is left remembers the terms of the first heir.
-// Clients do, and its log must never be taken for the longer one.
+// No remaining broker remembers the terms of the first recovery replica. Clients do, and its log
+// must never be taken for the longer one.
 func TestSecondRecoveryHasLaterTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -67,8 +67,9 @@ func TestSecondRecoveryHasLaterTerms(t *testing.T) {
 	})
 }
 
-// holdReconciler keeps a node busy with the folder of another topic. Its replicas run on whatever
-// the metadata says, and afterwards it sees the last view alone, as one that was cut off may.
+// holdReconciler keeps a node's reconciler busy with the directory of another topic. Its replicas
+// keep running whatever the metadata says, and afterwards it sees only the last view, like a node
+// that was partitioned away.
 func (n *hostNode) holdReconciler() (release func()) {
 	n.cluster.Helper()
 	back := make(chan struct{})
@@ -80,8 +81,8 @@ func (n *hostNode) holdReconciler() (release func()) {
 	return release
 }
 
-// TestLeavingReplicaMissesARecovery: it has no successor, and its broker finds that out during a
-// second recovery. No group has released it, and it has records that the heir lacks.
+// A leaving replica has no successor, and its broker finds that out during a second recovery. No
+// group has committed its removal, and it has records that the recovery replica lacks.
 func TestLeavingReplicaMissesARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -108,10 +109,9 @@ func TestLeavingReplicaMissesARecovery(t *testing.T) {
 	})
 }
 
-// TestReplacedLeaderTakesNobodyIn: a leader that was taken for gone hears of a move of the
-// recovered partition before its broker has stopped it. A replica that learned from it would have
-// another history than the heir.
-func TestReplacedLeaderTakesNobodyIn(t *testing.T) {
+// A leader that was declared gone learns of a move of the recovered partition before its broker has
+// stopped it. A replica that copied from it would diverge from the recovery replica.
+func TestReplacedLeaderAddsNoMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
 		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group

@@ -30,7 +30,7 @@ func (c *hosts) recover(at *hostNode, topic *metadata.Topic, from metadata.NodeI
 	return at.host.Recover(ctx, topic.ID, 0, from, gone)
 }
 
-// recovered asks until it is done.
+// recovered repeats the request until the recovery has ended.
 func (c *hosts) recovered(at *hostNode, topic *metadata.Topic, from metadata.NodeID, gone ...metadata.NodeID) LeaderInfo {
 	c.Helper()
 	var info LeaderInfo
@@ -44,7 +44,7 @@ func (c *hosts) recovered(at *hostNode, topic *metadata.Topic, from metadata.Nod
 	return info
 }
 
-// leaderless waits until nobody leads the partition, as far as a node knows.
+// leaderless waits until a node knows of no leader of the partition.
 func (c *hosts) leaderless(at *hostNode, topic *metadata.Topic) {
 	c.Helper()
 	testutil.Eventually(c.T, "the partition to be without a leader", func() bool {
@@ -54,7 +54,7 @@ func (c *hosts) leaderless(at *hostNode, topic *metadata.Topic) {
 	})
 }
 
-// SetAside counts the folders of a topic that a node has set aside.
+// setAside counts the directories of a topic in a node's quarantine.
 func (n *hostNode) setAside(topic *metadata.Topic) (count int) {
 	names, err := n.fs.List("/data/quarantine")
 	if err != nil {
@@ -68,7 +68,7 @@ func (n *hostNode) setAside(topic *metadata.Topic) (count int) {
 	return count
 }
 
-// wipe gives a node that does not run an empty disk.
+// wipe gives a stopped node an empty disk.
 func (n *hostNode) wipe() { n.fs = crashfs.New(int64(n.id) + 100) }
 
 // extends fails unless every value of before is in after, at its offset.
@@ -81,8 +81,8 @@ func extends(t *testing.T, before, after map[segment.Offset]uint64) {
 	}
 }
 
-// TestRecoverPartition: two of three replicas are gone, and the third goes on with all it
-// has. Their brokers come back with their old disks, and learn from it.
+// Two of three replicas are gone, and the third continues with all it has. Their brokers return
+// with their old disks, and copy from it.
 func TestRecoverPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -150,9 +150,9 @@ func partitionOn(t *testing.T, n *hostNode, topic *metadata.Topic) *replica.Repl
 	return p
 }
 
-// TestRecoverFromLostFolders: two brokers of three have lost what they had of a partition,
-// and run. They say so themselves, so that nobody has to vouch for them.
-func TestRecoverFromLostFolders(t *testing.T) {
+// Two of three brokers run, but have lost their replicas of a partition. They report that
+// themselves, so the operator need not declare them gone.
+func TestRecoverFromLostDirectories(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
 		topic := c.create("orders", 1)
@@ -187,8 +187,8 @@ func TestRecoverFromLostFolders(t *testing.T) {
 	})
 }
 
-// TestRecoverWithNewDisks: the brokers of the lost replicas run already, with empty disks.
-// Nobody but the operator can know that no process has the old ones.
+// The brokers of the lost replicas already run, with empty disks. Only the operator can know that
+// no process uses the old disks.
 func TestRecoverWithNewDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -214,8 +214,8 @@ func TestRecoverWithNewDisks(t *testing.T) {
 	})
 }
 
-// TestRecoveryTakesTheLongestLog: while a recovery waits for a broker that is down, that
-// comes back, with what the only one that was up did not have. Nothing is lost then.
+// While a recovery waits for a broker that is down, that broker returns with records that the only
+// running replica lacks. Nothing is lost then.
 func TestRecoveryTakesTheLongestLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -246,8 +246,8 @@ func TestRecoveryTakesTheLongestLog(t *testing.T) {
 	})
 }
 
-// recoverCommand is what Recover sends, without its checks. gone are the nodes whose
-// replicas are vouched for.
+// recoverCommand returns what Recover sends, without its checks. gone are the nodes that the
+// operator declares gone.
 func recoverCommand(h *Host, topic *metadata.Topic, gone ...metadata.NodeID) *metadata.RecoverPartition {
 	now, _ := h.Meta().View().Topic(topic.ID)
 	change := &metadata.RecoverPartition{Topic: topic.ID, Seen: now.Partitions[0].Changed, View: h.Meta().View().Index(), From: raftutil.NoLeader}
@@ -260,10 +260,10 @@ func recoverCommand(h *Host, topic *metadata.Topic, gone ...metadata.NodeID) *me
 	return change
 }
 
-// TestRecoverAgainstBetterKnowledge: the brokers that the operator takes for gone are only
-// cut off, and go on as the majority that they are. When they are back, their records are
-// set aside, and the recovered log has never changed.
-func TestRecoverAgainstBetterKnowledge(t *testing.T) {
+// The brokers that the operator declares gone are only partitioned away, and continue as a
+// majority. When they return, their records are quarantined, and the recovered log has never
+// changed.
+func TestRecoverWhileTheMajorityIsPartitioned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
 		topic := c.createOn("orders", 1, 2, 3)
@@ -322,8 +322,8 @@ func TestRecoverAgainstBetterKnowledge(t *testing.T) {
 	})
 }
 
-// TestRecoveryCrashes crashes the survivor at each change of its disk, from the word of
-// the operator until it leads again. Whatever a crash leaves, the next start goes on.
+// The survivor crashes at each disk write between the operator's command and its election. Whatever
+// a crash leaves, the next start continues.
 func TestRecoveryCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
@@ -376,9 +376,9 @@ func TestRecoveryCrashes(t *testing.T) {
 	})
 }
 
-// TestHeirIsLate: the broker whose log is to go on is down before it leads. The others give
-// nothing up until it does, so that the partition can be recovered again if it never comes.
-func TestHeirIsLate(t *testing.T) {
+// The broker whose log was chosen goes down before it leads. The others give up nothing until it
+// does, so that the partition can be recovered again if it never returns.
+func TestRecoveryReplicaIsLate(t *testing.T) {
 	for _, comes := range []bool{true, false} {
 		t.Run(fmt.Sprintf("it comes back: %t", comes), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -401,7 +401,8 @@ func TestHeirIsLate(t *testing.T) {
 				c.nodes[1].start()
 				testutil.Eventually(t, "a log to be chosen", func() bool { return state().Ended > 0 })
 				c.nodes[1].failedWith(topic, 0, recovery.ErrBeingRecovered)
-				// One that comes later in the metadata is made, and the first not forgotten.
+				// A replica of a later metadata record is created, and the waiting one is not
+				// forgotten.
 				c.produce(c.createOn("later", 2, 4, 5), 0, 1)
 				c.nodes[1].stop()
 				c.nodes[1].start()
@@ -430,9 +431,9 @@ func TestHeirIsLate(t *testing.T) {
 	}
 }
 
-// TestRecoverWhileOthersReturn: the two brokers of the lost replicas crash and come back with
-// their old disks, each before the operator's word, right after it, or when the survivor
-// leads again. Whatever was on all three is there after it, and goes on as one history.
+// The two brokers of the lost replicas crash and return with their old disks, each before the
+// operator's command, right after it, or when the survivor leads again. Everything that was on all
+// three survives, in a single history.
 func TestRecoverWhileOthersReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -494,8 +495,8 @@ func TestRecoverWhileOthersReturn(t *testing.T) {
 	})
 }
 
-// TestRecoveredGroupGetsNewDisks: the brokers of the lost replicas come back with empty disks
-// after the recovery. What they were to have on the old ones is replaced as any lost replica.
+// The brokers of the lost replicas return with empty disks after the recovery. The replicas
+// assigned to their old disks are replaced like any lost replica.
 func TestRecoveredGroupGetsNewDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -519,8 +520,8 @@ func TestRecoveredGroupGetsNewDisks(t *testing.T) {
 	})
 }
 
-// TestRecoverOnProbation: the power of all brokers was cut, and one does not come back. The
-// others wait for it until an operator says so.
+// All brokers lose power, and one does not return. The others wait for it until an operator forces
+// a recovery.
 func TestRecoverOnProbation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)

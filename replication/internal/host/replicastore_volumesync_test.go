@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// sharedDisk has another program on it whose files cannot be written.
+// sharedDisk is a volume on which another program's writes fail.
 type sharedDisk struct {
 	vfs.FS
 	syncs atomic.Int32
@@ -29,8 +29,8 @@ func (v sharedVolume) Sync() error {
 	return syscall.EIO
 }
 
-// TestWriteErrorOfAnotherProgram: the broker goes on, and the replicas that were to become
-// durable by the sync of the volume survive a power cut.
+// The broker keeps running, and the replicas that the failed volume sync was to make durable
+// survive a power cut.
 func TestWriteErrorOfAnotherProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)

@@ -22,8 +22,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestLeftReplicaThatCannotBeRemoved: it is tried again.
-func TestLeftReplicaThatCannotBeRemoved(t *testing.T) {
+// The deletion of a removed replica is retried after it fails.
+func TestRemovedReplicaThatCannotBeDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
 		topic := c.createOn("orders", 1, 2, 3)
@@ -40,9 +40,9 @@ func TestLeftReplicaThatCannotBeRemoved(t *testing.T) {
 	})
 }
 
-// TestReplicaLeftWhileItsBrokerWasDown: its folder is deleted when the group says that it is no
-// member, and not before.
-func TestReplicaLeftWhileItsBrokerWasDown(t *testing.T) {
+// The directory is deleted when the group confirms that the replica is no longer a member, and not
+// before.
+func TestReplicaRemovedWhileItsBrokerWasDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 4)
 		topic := c.createOn("orders", 1, 2, 3)
@@ -69,8 +69,7 @@ func TestReplicaLeftWhileItsBrokerWasDown(t *testing.T) {
 	})
 }
 
-// TestMemberThatTheMetadataForgotIsKept: the group still counts a replica that the metadata does
-// not know. It may be all that a majority rests on.
+// The group still counts a replica that the metadata does not know. A majority may depend on it.
 func TestMemberThatTheMetadataForgotIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -98,9 +97,9 @@ func TestMemberThatTheMetadataForgotIsKept(t *testing.T) {
 	})
 }
 
-// TestLeftReplicaOfARecoveredPartitionIsKept: the partition is recovered while a folder waits for
-// the word of a leader. It may have what the log that goes on lacks.
-func TestLeftReplicaOfARecoveredPartitionIsKept(t *testing.T) {
+// The partition is recovered while a directory waits for a leader to confirm its removal. It may
+// hold records that the surviving log lacks.
+func TestRemovedReplicaOfARecoveredPartitionIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
 		topic := c.createOn("orders", 1, 2, 3)
@@ -122,8 +121,8 @@ func TestLeftReplicaOfARecoveredPartitionIsKept(t *testing.T) {
 	})
 }
 
-// TestReplicaOfAForgottenMoveIsKept: the metadata is recovered on a broker that has not heard of a
-// move. The one with the only replica was cut off, runs on, and is sent a snapshot without it.
+// The metadata is recovered on a broker that has not heard of a move. The broker with the only
+// replica was partitioned away, keeps running, and receives a snapshot that does not list it.
 func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -153,9 +152,8 @@ func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 	})
 }
 
-// TestForgottenReplicaOutlivesARecovery: as above, and the partition is recovered too, from an old
-// log. Recovered metadata uses indexes again: by them the forgotten replica came after that
-// recovery, and has left since.
+// As above, but the partition is recovered too, from an old log. Recovered metadata reuses indexes,
+// by which the forgotten replica appears to have joined after that recovery and left since.
 func TestForgottenReplicaOutlivesARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -199,7 +197,7 @@ func (n *hostNode) lengthenMetadata(entries int) {
 	}
 }
 
-// snapshotMetadata leaves a snapshot for those that are behind this node, and no entries.
+// snapshotMetadata compacts the metadata log, so that lagging nodes get a snapshot and no entries.
 func (n *hostNode) snapshotMetadata() {
 	n.cluster.Helper()
 	group := n.host.Meta().Raft()
@@ -207,4 +205,82 @@ func (n *hostNode) snapshotMetadata() {
 	config.TrailingLogs = 1
 	testutil.Must(n.cluster, group.ReloadConfig(config))
 	testutil.Must(n.cluster, group.Snapshot().Error())
+}
+
+// The leader has written the removal of a replica, and the other remaining replica cannot. Until a
+// majority has that entry, the next leader may not know it and may count on the replica, so it must
+// not be deleted (docs/internals/raft.md#deleting-a-replica).
+func TestReplicaStaysUntilItsRemovalIsCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, testutil.LongTimings)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		for node := metadata.NodeID(1); node <= 3; node++ {
+			c.holds(topic, node, 10)
+		}
+		leader := c.leader(topic, 0)
+		var nodes []metadata.NodeID // leader, one that stays, one that leaves
+		for _, r := range append([]metadata.Replica{{Node: nodeOf(leader)}}, topic.Partitions[0].Replicas...) {
+			if len(nodes) == 0 || r.Node != nodes[0] {
+				nodes = append(nodes, r.Node)
+			}
+		}
+		stays, leaves := c.nodes[nodes[1]-1], c.nodes[nodes[2]-1]
+		release := testutil.Stall(t, stays.fs, "/topics/")
+		c.reassign(topic, nodes[:2]...)
+		testutil.Eventually(t, "the leader to have written it", func() bool {
+			return len(replica.Inspect(leader).Raft().GetConfiguration().Configuration().Servers) == 2
+		})
+		<-time.After(10 * membership.StepInterval) // as often has the leader looked whether it is done
+		now, _ := c.running().host.Meta().View().Topic(topic.ID)
+		if _, err := leaves.fs.Stat(leaves.folder(topic, 0)); err != nil || now.Partitions[0].IsSettled() {
+			t.Errorf("it has left (%t) and its folder is gone (%v), and a majority does not know it", now.Partitions[0].IsSettled(), err)
+		}
+		release()
+		c.settledOn(topic, nodes[:2]...)
+		c.produceMany(topic, 10, 15)
+	})
+}
+
+// nodeOf returns the node of a replica.
+func nodeOf(p *replica.Replica) metadata.NodeID {
+	for _, r := range p.Assignment() {
+		if raftutil.ServerIDs([]metadata.Replica{r})[0] == p.ServerID() {
+			return r.Node
+		}
+	}
+	return raftutil.NoLeader
+}
+
+// The part of the metadata that a starting broker has seen says that its replica was removed. The
+// replica is deleted only once this start has caught up with the metadata leader
+// (docs/internals/raft.md#deleting-a-replica).
+func TestRemovedReplicaStaysUntilTheNodeCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHostsWith(t, 3, testutil.PatientTimings)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 5)
+		n := c.nodes[2]
+		n.hasReplica(topic, 0)
+		n.stop()
+		var hear []func()
+		for _, peer := range c.nodes[:2] {
+			hear = append(hear, peer.deaf(transport.MethodReadIndex))
+		}
+		n.start()
+		n.hasReplica(topic, 0)
+		c.reassign(topic, 1, 2)
+		testutil.Eventually(t, "the node to hear that its replica has left", func() bool {
+			now, ok := n.host.Meta().View().Topic(topic.ID)
+			return ok && now.Partitions[0].IsSettled() && len(now.Partitions[0].Replicas) == 2
+		})
+		n.reconciled()
+		if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil {
+			t.Errorf("its folder is gone before the node caught up: %v", err)
+		}
+		for _, h := range hear {
+			h()
+		}
+		c.settledOn(topic, 1, 2)
+	})
 }

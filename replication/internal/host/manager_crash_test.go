@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// wrecksOf are what crashes leave of an operation, which prepare returns, on a single node.
+// wrecksOf returns the disks that crashes leave, on a single node, of the operation that prepare
+// returns.
 func wrecksOf(t *testing.T, class string, prepare func(*hostNode) (run func())) (wrecks []crashfs.Wreck) {
 	draws := 24
 	if os.Getenv("MILLRACE_TORTURE") != "" {
@@ -30,8 +31,8 @@ func wrecksOf(t *testing.T, class string, prepare func(*hostNode) (run func())) 
 	return wrecks
 }
 
-// startOnEach checks a node that has become ready on each wreck; for make test, on those at the
-// end and a sample of the others.
+// startOnEach starts a node on each wreck and checks it once it is ready. Under make test it uses
+// the final wrecks and a sample of the others.
 func startOnEach(t *testing.T, wrecks []crashfs.Wreck, check func(n *hostNode, done bool)) {
 	for i, w := range wrecks {
 		if !w.Done && i%8 != 0 && os.Getenv("MILLRACE_TORTURE") == "" {
@@ -50,7 +51,7 @@ func startOnEach(t *testing.T, wrecks []crashfs.Wreck, check func(n *hostNode, d
 	}
 }
 
-// written makes a topic with a record in each partition, and starts the node for that.
+// written starts the node and creates a topic with one record in each partition.
 func (n *hostNode) written(name string, partitions int) *metadata.Topic {
 	if n.host == nil {
 		n.start()
@@ -71,7 +72,7 @@ func (n *hostNode) hasWritten(topic *metadata.Topic) {
 	}
 }
 
-// TestCrashInTopicDelete: the topic is whole, or goes with all its folders and votes.
+// After a crash, the topic is either intact, or goes with all its directories and vote records.
 func TestCrashInTopicDelete(t *testing.T) {
 	var topic, other *metadata.Topic
 	confirmed := func(n *hostNode) {
@@ -95,7 +96,7 @@ func TestCrashInTopicDelete(t *testing.T) {
 	})
 }
 
-// TestCrashInFirstStart: from an empty disk to the first acknowledgement.
+// The node crashes at each point between an empty disk and the first acknowledgement.
 func TestCrashInFirstStart(t *testing.T) {
 	var topic *metadata.Topic
 	wrecks := wrecksOf(t, "first start", func(n *hostNode) func() {
@@ -116,7 +117,7 @@ func TestCrashInFirstStart(t *testing.T) {
 	})
 }
 
-// TestCrashInReplicaRemoval: a folder that came back would be in the way of the next replica.
+// A directory that reappeared after its removal would be in the way of the next replica.
 func TestCrashInReplicaRemoval(t *testing.T) {
 	var folder string
 	for _, w := range wrecksOf(t, "folders", func(n *hostNode) func() {
@@ -130,8 +131,9 @@ func TestCrashInReplicaRemoval(t *testing.T) {
 	}
 }
 
-// TestCrashInSettingAside: a folder is in its place or in the quarantine, and in the end only there.
-func TestCrashInSettingAside(t *testing.T) {
+// After a crash, a directory is in its place or in the quarantine. Once the move has returned, it
+// is only in the quarantine.
+func TestCrashInQuarantine(t *testing.T) {
 	for folder, move := range map[string]func(*Host) error{
 		"/data/topics/events/stray": func(h *Host) error { return h.store.Quarantine("events", "stray", "") },
 	} {

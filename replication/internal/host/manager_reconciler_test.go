@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
-	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/replicastore"
@@ -19,9 +18,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestReplicaThatCannotBeMadeHoldsUpNothing: a full disk must not keep the broker
-// from opening what it has, nor from deleting, which makes room.
-func TestReplicaThatCannotBeMadeHoldsUpNothing(t *testing.T) {
+// A full disk must not keep the broker from opening existing replicas, nor from deleting, which
+// frees space.
+func TestReplicaThatCannotBeCreatedBlocksNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		n := c.nodes[0]
@@ -47,8 +46,7 @@ func TestReplicaThatCannotBeMadeHoldsUpNothing(t *testing.T) {
 	})
 }
 
-// TestReplicaWithoutSpaceToOpenIsTriedAgain: lack of space is not the loss of a
-// replica.
+// Lack of space does not make a replica lost.
 func TestReplicaWithoutSpaceToOpenIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
@@ -69,9 +67,8 @@ func TestReplicaWithoutSpaceToOpenIsTriedAgain(t *testing.T) {
 	})
 }
 
-// TestReplicaWithoutDescriptorsIsTriedAgain: that the process has too many files open
-// says nothing about a replica, neither while it is made nor when it is opened; and
-// topics can be deleted meanwhile, which gives descriptors back.
+// Running out of file descriptors says nothing about a replica, whether it is being created or
+// opened. Topics can be deleted meanwhile, which frees descriptors.
 func TestReplicaWithoutDescriptorsIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
@@ -110,9 +107,9 @@ func TestReplicaWithoutDescriptorsIsTriedAgain(t *testing.T) {
 	})
 }
 
-// TestStrangeThingsInTheTopicsFolder: what an operator or a tool left there is
-// left alone, and does not keep the broker from being ready.
-func TestStrangeThingsInTheTopicsFolder(t *testing.T) {
+// What an operator or a tool left in the topics directory is left alone, and does not keep the
+// broker from becoming ready.
+func TestForeignFilesInTheTopicsDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		n := c.nodes[0]
@@ -129,9 +126,8 @@ func TestStrangeThingsInTheTopicsFolder(t *testing.T) {
 	})
 }
 
-// TestStopBeforeRecoveryIsNotClean: a node that was stopped before it had looked at
-// its replicas knows nothing about how they end. With a clean-stop mark the next
-// start would take what a crash before left torn for rotten.
+// A node that stops before it has opened its replicas knows nothing about their tails. With a
+// clean-stop mark, the next start would mistake a write torn by an earlier crash for corruption.
 func TestStopBeforeRecoveryIsNotClean(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -169,10 +165,9 @@ func TestStopBeforeRecoveryIsNotClean(t *testing.T) {
 	})
 }
 
-// TestUncertainEndIsMadeGood: what was cut may have been acknowledged, so the replica
-// does not vote with what is left until another leader has brought it up; then it is
-// like any other, also at later starts.
-func TestUncertainEndIsMadeGood(t *testing.T) {
+// What was truncated may have been acknowledged, so the replica does not vote until another leader
+// has caught it up. After that it is like any other, also at later starts.
+func TestUncertainTailIsRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
 		topic := c.create("orders", 1)
@@ -195,9 +190,8 @@ func TestUncertainEndIsMadeGood(t *testing.T) {
 	})
 }
 
-// TestVoteInDoubtIsLost: the operator is told that it is the file of votes that is damaged,
-// not missing, and where the rest of it is; the replica is replaced, and stays what it is
-// then.
+// The operator learns that the vote file is corrupt rather than missing, and where the truncated
+// part is kept. The replica is replaced once, and the new one stays.
 func TestVoteInDoubtIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -233,10 +227,9 @@ func TestVoteInDoubtIsLost(t *testing.T) {
 	})
 }
 
-// TestIndexThatCannotBeRaisedEndsTheBroker: tried again after a failed sync, it
-// might seem to be on the disk, and a replica that has acknowledged would be made
-// anew.
-func TestIndexThatCannotBeRaisedEndsTheBroker(t *testing.T) {
+// A retry after a failed sync could make the index seem durable when it is not. A replica that has
+// acknowledged records would then be created again.
+func TestIndexThatCannotBeRaisedStopsTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		n := c.nodes[0]
@@ -246,9 +239,9 @@ func TestIndexThatCannotBeRaisedEndsTheBroker(t *testing.T) {
 	})
 }
 
-// TestTopicThatCannotBeMadeHoldsUpNoOther: its folder cannot be made (a file of that
-// name, say). Later topics are served; it is neither lost meanwhile nor made twice.
-func TestTopicThatCannotBeMadeHoldsUpNoOther(t *testing.T) {
+// A topic's directory cannot be created, for example because a file has its name. Later topics are
+// served, and the topic is neither taken for lost nor created twice.
+func TestTopicThatCannotBeCreatedBlocksNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		n := c.nodes[0]
@@ -285,8 +278,8 @@ func TestTopicThatCannotBeMadeHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// TestTopicThatCannotBeRemovedHoldsUpNoOther: nor does one that is deleted.
-func TestTopicThatCannotBeRemovedHoldsUpNoOther(t *testing.T) {
+// A deleted topic that cannot be removed does not block others.
+func TestTopicThatCannotBeRemovedBlocksNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		n := c.nodes[0]
@@ -311,8 +304,8 @@ func TestTopicThatCannotBeRemovedHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// TestQuarantineThatCannotBeReadIsTriedAgain: a name that nobody can look at is not
-// taken, and no reason to look for others for ever.
+// A quarantine name that cannot be checked is not used, and does not cause an endless search for
+// another.
 func TestQuarantineThatCannotBeReadIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
@@ -338,8 +331,7 @@ func TestQuarantineThatCannotBeReadIsTriedAgain(t *testing.T) {
 	})
 }
 
-// TestVotesOfADeletedReplicaAreForgotten: else votes.log grows with each topic that
-// ever was.
+// Otherwise votes.log would grow with every topic that ever existed.
 func TestVotesOfADeletedReplicaAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
@@ -363,88 +355,6 @@ func TestVotesOfADeletedReplicaAreForgotten(t *testing.T) {
 			t.Errorf("votes of %v are left", left)
 		}
 	})
-}
-
-// TestOlderNodeFile: somebody restores node.json from a backup.
-// By that file the replicas of later topics were never made; they are there, and have
-// acknowledged records.
-func TestOlderNodeFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newHosts(t, 3)
-		c.create("first", 1)
-		saved := map[*hostNode][]byte{}
-		for _, n := range c.nodes[:2] {
-			data, err := vfs.ReadFile(n.fs, "/data/node.json", 1<<20)
-			testutil.Must(t, err)
-			saved[n] = data
-		}
-		topic := c.createOn("later", 1, 2, 3)
-		c.produceMany(topic, 0, 20)
-		for _, n := range c.nodes {
-			c.holds(topic, n.id, 20)
-		}
-		for _, n := range c.nodes {
-			n.stop()
-		}
-		for n, data := range saved {
-			testutil.Must(t, vfs.WriteFile(n.fs, "/data/node.json", data))
-		}
-		for _, n := range c.nodes {
-			n.start()
-		}
-		c.ready()
-		c.produceMany(topic, 20, 25)
-		c.equal(topic, 0, 25, 1, 2, 3)
-	})
-}
-
-// TestOlderNodeFileAfterAMove: by the older file a replica that came to its node by a move was
-// never made either. It may be the only one.
-func TestOlderNodeFileAfterAMove(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newHosts(t, 3)
-		topic, n := c.createOn("moved", 1), c.nodes[2]
-		c.produceMany(topic, 0, 20)
-		saved, err := vfs.ReadFile(n.fs, "/data/node.json", 1<<20)
-		testutil.Must(t, err)
-		c.reassign(topic, 3)
-		c.settledOn(topic, 3)
-		n.stop()
-		testutil.Must(t, vfs.WriteFile(n.fs, "/data/node.json", saved))
-		n.start()
-		c.ready()
-		c.produceMany(topic, 20, 25)
-		c.equal(topic, 0, 25, 3)
-	})
-}
-
-// TestOlderNodeFileWithoutVotes: the file of votes is lost as well, so that only the log tells
-// that its replica has run. It is a lost one, from which the partition can be recovered.
-func TestOlderNodeFileWithoutVotes(t *testing.T) {
-	for name, first := range map[string]metadata.NodeID{"created here": 3, "moved here": 1} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newHosts(t, 3)
-				n := c.nodes[2]
-				saved, err := vfs.ReadFile(n.fs, "/data/node.json", 1<<20)
-				testutil.Must(t, err)
-				topic := c.createOn("orders", first)
-				c.produceMany(topic, 0, 20)
-				c.reassign(topic, n.id)
-				c.settledOn(topic, n.id)
-				n.stop()
-				testutil.Must(t, vfs.WriteFile(n.fs, "/data/node.json", saved))
-				testutil.Must(t, n.fs.Remove("/data/votes.log"))
-				n.start()
-				testutil.Eventually(t, "the replica to be looked at", func() bool { return n.host.replicas.Has(datadir.Assignment{Topic: topic}.Group()) })
-				if p, runs := n.host.Partition(topic.ID, 0); runs {
-					t.Fatalf("it runs, with %d records of 20", p.Log().NextOffset())
-				}
-				c.recovered(n, topic, raftutil.NoLeader)
-				c.equal(topic, 0, 20, n.id)
-			})
-		})
-	}
 }
 
 // isBeingDeleted reports whether the view has a delete record for a topic.

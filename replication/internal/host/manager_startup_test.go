@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -9,21 +10,22 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/manager"
 	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// deaf makes a node refuse one of the metadata group's methods until hear is called.
+// deaf makes a node reject one of the metadata group's methods until hear is called.
 func (n *hostNode) deaf(method transport.Method) (hear func()) {
 	n.host.mux.Handle(method, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
 	handler := n.host.meta.Handlers()[method]
 	return sync.OnceFunc(func() { n.host.mux.Handle(method, handler) })
 }
 
-// reconciled returns after the node has looked at its replicas at least once more:
-// the poke has room for one, so the third is taken only when the loop is back from
-// the look that the first one asked for.
+// reconciled returns after the reconciler has made at least one more pass. Its channel holds one
+// request, so the third is accepted only when the pass for the first has ended.
 func (n *hostNode) reconciled() {
 	n.cluster.Helper()
 	for range 3 {
@@ -35,9 +37,8 @@ func (n *hostNode) reconciled() {
 	}
 }
 
-// TestReplicaIsSilentBeforeThisStartIsRegistered: the disk may be an old copy that
-// has forgotten votes and acknowledgements. Only the registered start counter tells,
-// so a view that knows the replica is not enough to let it speak.
+// The disk may be an old copy that has forgotten votes and acknowledgements. Only the registered
+// start counter reveals that, so a view that lists the replica is not enough to let it run.
 func TestReplicaIsSilentBeforeThisStartIsRegistered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 3, testutil.PatientTimings)
@@ -71,9 +72,8 @@ func TestReplicaIsSilentBeforeThisStartIsRegistered(t *testing.T) {
 	})
 }
 
-// TestReplicaIsSilentOnACopyOfTheDisk: the copy was made before the last start, so that
-// its own start has the number of one that is registered, of another process. What that
-// one acknowledged the copy does not hold.
+// The copy was taken before the last start, so its own start has the same counter as a registered
+// start of another process. The copy lacks what that process acknowledged.
 func TestReplicaIsSilentOnACopyOfTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 3, testutil.PatientTimings)
@@ -105,9 +105,8 @@ func TestReplicaIsSilentOnACopyOfTheDisk(t *testing.T) {
 	})
 }
 
-// TestDiskThatBecomesAnotherEndsTheBroker: its replicas have spoken for the disk it
-// was, and would go on doing so.
-func TestDiskThatBecomesAnotherEndsTheBroker(t *testing.T) {
+// The broker's replicas have acted under the disk's old incarnation, and would continue to.
+func TestNewIncarnationStopsTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		n := c.nodes[0]
@@ -120,9 +119,9 @@ func TestDiskThatBecomesAnotherEndsTheBroker(t *testing.T) {
 	})
 }
 
-// TestNothingIsRemovedBeforeTheNodeCaughtUp: of its metadata a node that starts has
-// a part. What it does not know there is not garbage, and a delete record acts only
-// once this start has heard the leader's commit index.
+// A starting node has only part of the metadata. A directory that this part does not know is not
+// garbage, and a delete record takes effect only once this start has reached the leader's commit
+// index.
 func TestNothingIsRemovedBeforeTheNodeCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 3, testutil.PatientTimings)
@@ -164,9 +163,8 @@ func TestNothingIsRemovedBeforeTheNodeCaughtUp(t *testing.T) {
 	})
 }
 
-// TestReplicaOfAFormerIncarnationIsReplaced: a node that lost its part of the metadata
-// group is another one, whose replicas, complete as they are with folder and vote, may
-// be as old as what it lost.
+// A node that lost its copy of the metadata group is a new incarnation. Its replicas, although they
+// have directory and votes, may be as old as what it lost.
 func TestReplicaOfAFormerIncarnationIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -189,5 +187,99 @@ func TestReplicaOfAFormerIncarnationIsReplaced(t *testing.T) {
 		if n.quarantined() != 1 {
 			t.Errorf("%d folders are kept", n.quarantined())
 		}
+	})
+}
+
+// grown returns a cluster that began with one broker, and a copy of that broker's disk from then.
+func grown(t *testing.T) (c *hosts, topic *metadata.Topic, copied *crashfs.FS) {
+	c = newHosts(t, 1)
+	topic = c.createOn("orders", 1)
+	c.produceMany(topic, 0, 5)
+	first := c.nodes[0]
+	first.stop()
+	copied = crashfs.New(99)
+	copyDisk(t, copied, first.fs, "/data")
+	first.start()
+	c.ready()
+	c.join()
+	c.join()
+	c.reassign(topic, 1, 2, 3)
+	c.settledOn(topic, 1, 2, 3)
+	c.produceMany(topic, 5, 10)
+	first.stop()
+	c.produceMany(topic, 10, 15)
+	return c, topic, copied
+}
+
+// D14: a broker that was once alone returns with a copy of its disk from that time. On the copy it
+// is the only voter of all groups, and knows no peers. It asks the brokers on its join list before
+// it runs a replica, and learns that its disk is stale.
+func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, topic, copied := grown(t)
+		first := c.nodes[0]
+		first.fs = copied
+		first.start()
+		before := first.host.Incarnation()
+		for range 1000 {
+			if p, runs := first.host.Partition(topic.ID, 0); runs && p.Leadership().Leader && first.host.Incarnation() == before {
+				t.Fatal("a replica leads on an old copy of the disk")
+			}
+			time.Sleep(time.Millisecond)
+		}
+		c.ready()
+		c.produceMany(topic, 15, 20)
+		c.settledOn(topic, 1, 2, 3)
+		c.equal(topic, 0, 20, 1, 2, 3)
+	})
+}
+
+// Without a join list, the stale broker learns of the others when they connect, and stops. The next
+// start joins them.
+func TestCopyWithoutAJoinList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, topic, copied := grown(t)
+		first := c.nodes[0]
+		first.fs = copied
+		alone := func() {
+			all := c.nodes
+			c.nodes = all[:1]
+			first.start()
+			c.nodes = all
+		}
+		alone()
+		testutil.Eventually(t, "the broker to stop", func() bool { return first.logs.Has(manager.ErrReplacedDisk.Error()) })
+		first.stop()
+		alone()
+		c.ready()
+		c.produceMany(topic, 15, 20)
+		c.settledOn(topic, 1, 2, 3)
+		c.equal(topic, 0, 20, 1, 2, 3)
+	})
+}
+
+// The peer that tells the broker that its disk is stale has no majority to admit it.
+func TestCopyStopsThoughItCannotJoin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, topic, copied := grown(t)
+		all, first := c.nodes, c.nodes[0]
+		all[1].stop()
+		all[2].stop()
+		first.fs, c.nodes = copied, all[:1]
+		first.start()
+		c.nodes = all
+		c.leader(topic, 0)
+		before := first.host.Incarnation()
+		// A sync lets all other goroutines settle before the new incarnation. It must not sleep:
+		// another writer of node.json would wait for a mutex, and the virtual clock for that
+		// writer.
+		first.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "node.json", Repeat: true, Do: func() {
+			for range 1000 {
+				runtime.Gosched()
+			}
+		}})
+		all[1].start()
+		testutil.Eventually(t, "the copy to be noticed", func() bool { return first.host.Incarnation() != before })
+		testutil.Eventually(t, "the broker to stop", first.host.unsound.Load)
 	})
 }

@@ -12,14 +12,16 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// newQuickHosts is newHosts that look often whether their folders are there.
+// newQuickHosts is newHosts with frequent scans for missing directories.
 func newQuickHosts(t *testing.T, count int) *hosts {
 	t.Helper()
 	c := newHosts(t, count)
@@ -32,8 +34,8 @@ func newQuickHosts(t *testing.T, count int) *hosts {
 	return c
 }
 
-// equal waits until these nodes have all the values [0, count) and no others, committed. Some
-// may be there twice: what was not acknowledged in time was produced again.
+// equal waits until these nodes have committed all the values [0, count) and no others. A value may
+// occur twice, because what was not acknowledged in time was produced again.
 func (c *hosts) equal(topic *metadata.Topic, partition int32, count uint64, nodes ...metadata.NodeID) {
 	c.Helper()
 	for _, node := range nodes {
@@ -54,7 +56,7 @@ func (c *hosts) equal(topic *metadata.Topic, partition int32, count uint64, node
 	}
 }
 
-// incarnation is the replica that the metadata gives a node.
+// incarnation returns that of the replica that the metadata gives a node.
 func (c *hosts) incarnation(topic *metadata.Topic, node metadata.NodeID) uint64 {
 	c.Helper()
 	now, ok := c.running().host.Meta().View().Topic(topic.ID)
@@ -65,7 +67,7 @@ func (c *hosts) incarnation(topic *metadata.Topic, node metadata.NodeID) uint64 
 	return r.Incarnation
 }
 
-// quarantined counts the replicas' folders that a node has set aside.
+// quarantined counts the directories in a node's quarantine.
 func (n *hostNode) quarantined() int {
 	n.cluster.Helper()
 	names, err := n.fs.List("/data/quarantine")
@@ -75,7 +77,7 @@ func (n *hostNode) quarantined() int {
 	return len(slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, "metadata") }))
 }
 
-// takeAway removes the folder of a topic's partition, the votes, or both.
+// takeAway removes the directory of a topic's partition, the votes, or both.
 func (n *hostNode) takeAway(topic *metadata.Topic, what string) {
 	n.cluster.Helper()
 	if strings.Contains(what, "folder") {
@@ -86,10 +88,9 @@ func (n *hostNode) takeAway(topic *metadata.Topic, what string) {
 	}
 }
 
-// TestLostReplicaIsReplaced (M1, M6): while one node is away, another loses its folder, its
-// votes or both. It does not speak for its old self, and nothing is touched before the
-// others have a leader; then another replica takes its place, learns everything, and the
-// group has three voters again.
+// M1, M6: while one node is down, another loses its directory, its votes or both. It does not act
+// under its old identity, and nothing is touched before the others have a leader. Then a new
+// replica replaces it and catches up, and the group has three voters again.
 func TestLostReplicaIsReplaced(t *testing.T) {
 	for _, what := range []string{"folder", "votes", "folder and votes"} {
 		t.Run(what, func(t *testing.T) {
@@ -133,8 +134,8 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 	}
 }
 
-// TestReplicaLostWhileItRuns: the same under the running process. Of votes.log alone nothing
-// is lost: it is written anew.
+// The same happens under the running process. Losing only votes.log loses nothing, because it is
+// rewritten.
 func TestReplicaLostWhileItRuns(t *testing.T) {
 	for _, what := range []string{"folder", "votes", "folder and votes"} {
 		t.Run(what, func(t *testing.T) {
@@ -178,9 +179,8 @@ func TestReplicaLostWhileItRuns(t *testing.T) {
 	}
 }
 
-// TestReplacedDiskTakesItsReplicasBack (D13, D14): a node comes back with an empty disk, or
-// with an older copy of its own. It is another incarnation, and gets a new replica of
-// everything that it had, over several topics.
+// D13, D14: a node returns with an empty disk, or with an older copy of its own. It is a new
+// incarnation, and gets a new replica for each that it had, across several topics.
 func TestReplacedDiskTakesItsReplicasBack(t *testing.T) {
 	for _, what := range []string{"an empty disk", "an older copy"} {
 		t.Run(what, func(t *testing.T) {
@@ -238,7 +238,7 @@ func TestReplacedDiskTakesItsReplicasBack(t *testing.T) {
 	}
 }
 
-// copyDisk copies a folder with all that is in it, durably.
+// copyDisk durably copies a directory tree.
 func copyDisk(t *testing.T, to, from *crashfs.FS, dir string) {
 	t.Helper()
 	testutil.Must(t, to.MkdirAll(dir))
@@ -258,8 +258,8 @@ func copyDisk(t *testing.T, to, from *crashfs.FS, dir string) {
 	testutil.Must(t, to.SyncDir(filepath.Dir(dir)))
 }
 
-// TestOnlyReplicaIsLost: there is nobody to learn from. What is left is not touched, and it
-// is said what that means, once.
+// There is no other replica to copy from. What is left is not touched, and the log explains the
+// consequence once.
 func TestOnlyReplicaIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -286,8 +286,8 @@ func TestOnlyReplicaIsLost(t *testing.T) {
 	})
 }
 
-// TestReplacementSurvivesCrashes: the power of the node goes at each step of being given a
-// new replica; the last one is the rise of the metadata index.
+// The node loses power at each step of getting a new replica. The last step is raising the metadata
+// index.
 func TestReplacementSurvivesCrashes(t *testing.T) {
 	for name, at := range map[string]crashfs.Fault{
 		"the old folder is set aside":   {Op: crashfs.OpRename, PathContains: "/topics/orders/0-"},
@@ -334,4 +334,177 @@ func TestReplacementSurvivesCrashes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A leader's directory is removed under load. The next segment cannot be created, which is not the
+// disk's fault: only that replica stops, another one leads, and it is replaced.
+func TestLostWhileItLeads(t *testing.T) {
+	c := newHosts(t, 3)
+	c.policy = func(*metadata.Topic) replica.Policy { return replica.Policy{SegmentBytes: 4 << 10} }
+	for _, n := range c.nodes {
+		n.stop()
+		n.start()
+	}
+	c.ready()
+	topic := c.createOn("orders", 1, 2, 3)
+	c.produceMany(topic, 0, 10)
+	leader := c.leader(topic, 0)
+	node, _, err := transport.ParseServerID(leader.ServerID())
+	testutil.Must(t, err)
+	n := c.nodes[node-1]
+	old := c.incarnation(topic, node)
+	testutil.Must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+	next := uint64(10)
+	for c.incarnation(topic, node) == old {
+		c.produceMany(topic, next, next+10)
+		next += 10
+	}
+	c.produceMany(topic, next, next+10)
+	c.settledOn(topic, 1, 2, 3)
+	c.equal(topic, 0, next+10, 1, 2, 3)
+	if n.logs.Has("storage failed") {
+		t.Error("the broker ended for it")
+	}
+}
+
+// Neither the lost replica, whatever it acknowledged a moment ago, nor the new one, which cannot be
+// created yet, is in sync. The group keeps its voters meanwhile.
+func TestNewReplicaCountsForNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newQuickHosts(t, 3)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		var n *hostNode
+		for _, follower := range c.nodes {
+			follower.hasReplica(topic, 0)
+			if p, _ := follower.host.Partition(topic.ID, 0); !p.Leadership().Leader {
+				n = follower
+			}
+		}
+		old := c.incarnation(topic, n.id)
+		full := n.fs.Inject(crashfs.Fault{Op: crashfs.OpCreate, PathContains: "/topics/orders", Err: vfs.ErrNoSpace, Repeat: true})
+		testutil.Must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+		testutil.Eventually(t, "another replica", func() bool { return c.incarnation(topic, n.id) != old })
+		testutil.Eventually(t, "the leader to know of it", func() bool {
+			p := c.leader(topic, 0)
+			on, _ := p.ReplicaOn(n.id)
+			return on.Incarnation == c.incarnation(topic, n.id)
+		})
+		p := c.leader(topic, 0)
+		if in := p.InSyncNodes(func(metadata.NodeID) bool { return true }); slices.Contains(in, n.id) {
+			t.Errorf("in sync: %v, node %d lost its replica", in, n.id)
+		}
+		c.produceMany(topic, 10, 20)
+		if servers := replica.Inspect(c.leader(topic, 0)).Raft().GetConfiguration().Configuration().Servers; len(raftutil.VoterIDs(servers)) != 3 {
+			t.Errorf("the group is %v before the new replica holds anything", servers)
+		}
+		full.Remove()
+		c.settledOn(topic, 1, 2, 3)
+		c.equal(topic, 0, 20, 1, 2, 3)
+	})
+}
+
+// M6: while the new replica catches up, one of the two complete replicas dies. Later the other one
+// does.
+func TestAnotherDiesWhileOneIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1, 2, 3)
+		next := uint64(0)
+		produce := func() { c.produceMany(topic, next, next+10); next += 10 }
+		produce()
+		for _, victim := range []int{0, 2} {
+			n := c.nodes[1]
+			n.hasReplica(topic, 0)
+			old := c.incarnation(topic, 2)
+			n.stop()
+			testutil.Must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+			n.start()
+			testutil.Eventually(t, "another replica", func() bool { return c.incarnation(topic, 2) != old })
+			c.nodes[victim].fs.Crash(crashfs.CrashOptions{})
+			c.nodes[victim].stop()
+			c.nodes[victim].start()
+			produce()
+			c.settledOn(topic, 1, 2, 3)
+			c.equal(topic, 0, next, 1, 2, 3)
+		}
+	})
+}
+
+// During a move, one replica that stays and one that leaves are lost.
+func TestLostWhileMoved(t *testing.T) {
+	for _, lost := range []metadata.NodeID{1, 2} {
+		t.Run(fmt.Sprintf("node %d", lost), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 4)
+				topic := c.createOn("orders", 1, 2, 3)
+				c.produceMany(topic, 0, 10)
+				n := c.nodes[lost-1]
+				n.hasReplica(topic, 0)
+				c.nodes[3].stop() // it is to get a replica, so that nobody leaves yet
+				c.reassign(topic, 4, 2, 3)
+				n.stop()
+				testutil.Must(t, n.fs.RemoveAll(n.folder(topic, 0)))
+				n.start()
+				c.produceMany(topic, 10, 20)
+				c.nodes[3].start()
+				c.ready()
+				c.settledOn(topic, 4, 2, 3)
+				c.produceMany(topic, 20, 30)
+				c.equal(topic, 0, 30, 2, 3, 4)
+				testutil.Eventually(t, "nothing to be out of its group", func() bool { return len(n.host.replicas.Failures()) == 0 })
+			})
+		})
+	}
+}
+
+// The remains of a lost replica go with its topic, votes included, and the node then stops cleanly.
+func TestLostReplicaOfADeletedTopic(t *testing.T) {
+	for _, what := range []string{"folder", "votes"} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newHosts(t, 3)
+				topic := c.createOn("orders", 2) // never replaced
+				c.produceMany(topic, 0, 5)
+				n := c.nodes[1]
+				n.stop()
+				n.takeAway(topic, what)
+				n.start()
+				n.failedWith(topic, 0, replicaset.ErrLostReplica)
+				c.remove(topic)
+				testutil.Eventually(t, "the delete record to go", func() bool {
+					_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
+					return !there
+				})
+				testutil.Eventually(t, "the replica to be forgotten", func() bool {
+					return len(n.host.replicas.Failures()) == 0 && len(n.host.votes.Groups()) == 0
+				})
+				again := c.createOn("orders", 1, 2, 3)
+				c.produceMany(again, 0, 5)
+				c.equal(again, 0, 5, 1, 2, 3)
+				if _, err := n.fs.Stat(n.folder(topic, 0)); err == nil {
+					t.Error("its folder is there")
+				}
+			})
+		})
+	}
+}
+
+// The metadata decides: a healthy, running replica stops when another one replaces it.
+func TestReplacedThoughItRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHosts(t, 3)
+		topic := c.createOn("orders", 1, 2, 3)
+		c.produceMany(topic, 0, 10)
+		n := c.nodes[1]
+		n.hasReplica(topic, 0)
+		c.change(&metadata.ReplaceReplicas{Node: 2, NodeIncarnation: n.host.Incarnation(), Lost: []metadata.LostReplica{
+			{Topic: topic.ID, Incarnation: c.incarnation(topic, 2), Successor: 0x77}}})
+		c.produceMany(topic, 10, 20)
+		c.settledOn(topic, 1, 2, 3)
+		c.equal(topic, 0, 20, 1, 2, 3)
+		if c.incarnation(topic, 2) != 0x77 || n.quarantined() != 1 {
+			t.Errorf("node 2 has %x, and %d folders are kept", c.incarnation(topic, 2), n.quarantined())
+		}
+	})
 }

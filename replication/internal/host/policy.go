@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// policy is that of a topic. Who removes records takes the topic from the same view: an old topic
-// under new defaults is a policy that nobody has asked for.
+// policy returns the policy of a topic. A caller that removes records must take the topic from the
+// same view: an old topic under new defaults gives a policy that was never configured.
 func (h *Host) policy(view *metadata.View, topic *metadata.Topic) replica.Policy {
 	if h.config.Policy == nil {
 		return replica.Policy{SegmentBytes: segmentBytes(topic)}
@@ -16,7 +16,7 @@ func (h *Host) policy(view *metadata.View, topic *metadata.Topic) replica.Policy
 	return h.config.Policy(view, topic)
 }
 
-// segmentBytes is the topic's segment.bytes, Kafka's default if unset.
+// segmentBytes returns the topic's segment.bytes, or Kafka's default if it is not set.
 func segmentBytes(topic *metadata.Topic) int64 {
 	n, err := strconv.ParseInt(topic.Configs["segment.bytes"], 10, 64)
 	if err != nil || n <= 0 {

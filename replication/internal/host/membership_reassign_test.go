@@ -23,7 +23,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// createOn makes a topic of one partition with replicas on these nodes.
+// createOn creates a topic of one partition with replicas on these nodes.
 func (c *hosts) createOn(name string, nodes ...metadata.NodeID) *metadata.Topic {
 	c.Helper()
 	var p metadata.Partition
@@ -39,8 +39,8 @@ func (c *hosts) createOn(name string, nodes ...metadata.NodeID) *metadata.Topic 
 	return topic
 }
 
-// reassign gives the topic's partition replicas on these nodes; without any it takes the
-// last move back.
+// reassign gives the topic's partition replicas on these nodes. Without any, it cancels the last
+// move.
 func (c *hosts) reassign(topic *metadata.Topic, nodes ...metadata.NodeID) {
 	c.Helper()
 	testutil.Eventually(c.T, "the change of the replicas", func() bool {
@@ -57,8 +57,8 @@ func (c *hosts) reassign(topic *metadata.Topic, nodes ...metadata.NodeID) {
 	})
 }
 
-// settledOn waits until the metadata says that the partition is on these nodes, its group
-// has these voters and nobody else, and no other node that runs has a replica or folder.
+// settledOn waits until the metadata places the partition on these nodes, its group has exactly
+// these voters, and no other running node has a replica or directory.
 func (c *hosts) settledOn(topic *metadata.Topic, nodes ...metadata.NodeID) {
 	c.Helper()
 	testutil.Eventually(c.T, fmt.Sprintf("the replicas to be on %v", nodes), func() bool {
@@ -99,7 +99,7 @@ func (n *hostNode) settledOn(topic *metadata.Topic, nodes []metadata.NodeID) boo
 	})
 }
 
-// holds waits until a node has as many records as were acknowledged, committed.
+// holds waits until a node has committed as many records as were acknowledged.
 func (c *hosts) holds(topic *metadata.Topic, node metadata.NodeID, count uint64) {
 	c.Helper()
 	testutil.Eventually(c.T, fmt.Sprintf("node %d to hold %d records", node, count), func() bool {
@@ -108,9 +108,8 @@ func (c *hosts) holds(topic *metadata.Topic, node metadata.NodeID, count uint64)
 	})
 }
 
-// TestMovePartition: under load a partition moves to other nodes, its leader among those
-// that leave. Everything acknowledged is on the new ones, and nothing on the old ones; it
-// goes on after all of them have started again.
+// Under load, a partition moves to other nodes, and its leader is among those that leave. The new
+// nodes have everything acknowledged and the old ones nothing, also after all have restarted.
 func TestMovePartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
@@ -154,8 +153,7 @@ func (c *hosts) produceMany(topic *metadata.Topic, from, to uint64) {
 	}
 }
 
-// TestRaiseReplicationFactor: a partition of one replica gets three, and outlives its
-// first broker.
+// A partition with one replica gets three, and outlives its first broker.
 func TestRaiseReplicationFactor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -176,8 +174,7 @@ func TestRaiseReplicationFactor(t *testing.T) {
 	})
 }
 
-// TestMoveWaitsAndIsCancelled: while the new replica's node is down nobody leaves, and the
-// move can be taken back.
+// While the new replica's node is down no replica leaves, and the move can be canceled.
 func TestMoveWaitsAndIsCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 4)
@@ -201,8 +198,8 @@ func TestMoveWaitsAndIsCancelled(t *testing.T) {
 	})
 }
 
-// TestMoveSurvivesCrashes: every node crashes once while partitions move, the last thing
-// it wrote without a sync lost; nothing acknowledged is.
+// Every node crashes once while partitions move, and loses its unsynced writes. No acknowledged
+// record is lost.
 func TestMoveSurvivesCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 4)
@@ -230,7 +227,7 @@ func TestMoveSurvivesCrashes(t *testing.T) {
 	})
 }
 
-// TestMoveOfATrimmedLog: a new replica of a log of which the beginning is gone is seeded.
+// A new replica of a trimmed log is filled by a snapshot transfer.
 func TestMoveOfATrimmedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 4)
@@ -260,8 +257,8 @@ func TestMoveOfATrimmedLog(t *testing.T) {
 	})
 }
 
-// TestMovedAwayIsStillKnown: a node that has removed its replica still tells who leads the
-// partition. Its leader may have said so before the removal, and does not say it again.
+// A node that has removed its replica still knows who leads the partition. The leader may have
+// reported that before the removal, and does not repeat it.
 func TestMovedAwayIsStillKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 2)
@@ -282,8 +279,8 @@ func TestMovedAwayIsStillKnown(t *testing.T) {
 	})
 }
 
-// TestVoteForANewcomer: a replica that was away while another took a place in its group does not
-// know that one, and must vote for it all the same when the third is gone.
+// A replica that was down while another joined its group does not know the new one. It must still
+// vote for it when the third is gone.
 func TestVoteForANewcomer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 4)

@@ -12,9 +12,9 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// TestRecoverOnlyReplica: the only replica of a partition has its log, and has lost its vote.
-// The other brokers still take its broker for the leader, since they heard of no other; that
-// broker knows better, and the partition can go on.
+// The only replica of a partition has its log, but has lost its votes. The other brokers still take
+// its broker for the leader, since they have heard of no other. That broker reports the failure,
+// and the partition can be recovered.
 func TestRecoverOnlyReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
@@ -37,8 +37,8 @@ func TestRecoverOnlyReplica(t *testing.T) {
 	})
 }
 
-// TestNothingToRecover: the only replica has lost its folder. That is said at once, whoever is
-// asked, and no recovery begins that could not end.
+// The only replica has lost its directory. Every broker says so at once, and no recovery begins
+// that could not end.
 func TestNothingToRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 3)
