@@ -25,57 +25,57 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 // Backlogs returns how many records follow each committed offset, asking the partitions' leaders.
 // With dated it also looks up the timestamp of the first of them.
 func (h *Host) Backlogs(ctx context.Context, positions []Position, dated bool) map[Position]Backlog {
-	return h.inner.Backlogs(ctx, positions, dated)
+	return h.inner.Backlogs.Lookup(ctx, positions, dated)
 }
 
 // Close stops the node at once, as a crash would, but closes its files.
 func (h *Host) Close() error { return h.inner.Close() }
 
 // ClusterID returns the cluster's id, empty until this node belongs to one.
-func (h *Host) ClusterID() string { return h.inner.ClusterID() }
+func (h *Host) ClusterID() string { return h.inner.Node.ClusterID() }
 
 // DiskSpace measures the volume of this node's partitions.
-func (h *Host) DiskSpace() DiskSpace { return h.inner.DiskSpace() }
+func (h *Host) DiskSpace() DiskSpace { return h.inner.Space.Refresh() }
 
 // HandOver transfers the leadership of a partition that this node leads to another broker.
 func (h *Host) HandOver(ctx context.Context, p *Partition) error {
-	return h.inner.HandOver(ctx, p.inner())
+	return h.inner.Mover.HandOver(ctx, p.inner())
 }
 
 // HandOverAll begins a shutdown: it transfers every leadership, as far as that works until ctx
 // ends, and from then on the node accepts none and starts no election in a partition.
-func (h *Host) HandOverAll(ctx context.Context) { h.inner.HandOverAll(ctx) }
+func (h *Host) HandOverAll(ctx context.Context) { h.inner.Mover.HandOverAll(ctx) }
 
 // Healing returns the counters of repairs from other replicas.
-func (h *Host) Healing() Healing { return h.inner.Healing() }
+func (h *Host) Healing() Healing { return h.inner.Repair.Stats() }
 
 // Holdings returns totals over the local replicas. It asks neither the disk nor a peer.
-func (h *Host) Holdings() Holdings { return h.inner.Holdings() }
+func (h *Host) Holdings() Holdings { return h.inner.ReplicaStats() }
 
 // HungDisks returns the directories whose disk does not complete a write or sync.
 func (h *Host) HungDisks() []HungDisk { return h.inner.HungDisks() }
 
 // Incarnation identifies this node's disk.
-func (h *Host) Incarnation() metadata.Incarnation { return h.inner.Incarnation() }
+func (h *Host) Incarnation() metadata.Incarnation { return h.inner.Node.Incarnation() }
 
 // LastTerm returns the highest leader epoch known of a partition.
 func (h *Host) LastTerm(id segment.TopicID, p int32) segment.Term {
-	return h.inner.LastTerm(id, p)
+	return h.inner.Leaders.LastTerm(id, p)
 }
 
 // Leader returns a partition's leader; false if none is known to be ready and connected.
 func (h *Host) Leader(id segment.TopicID, p int32) (LeaderInfo, bool) {
-	return h.inner.Leader(id, p)
+	return h.inner.Leaders.Leader(id, p)
 }
 
 // LowOnSpace reports whether a broker is known to reject records for lack of space.
-func (h *Host) LowOnSpace(node metadata.NodeID) bool { return h.inner.LowOnSpace(node) }
+func (h *Host) LowOnSpace(node metadata.NodeID) bool { return h.inner.Space.Low(node) }
 
 // Meta returns the metadata group.
-func (h *Host) Meta() *MetaGroup { return (*MetaGroup)(h.inner.Meta()) }
+func (h *Host) Meta() *MetaGroup { return (*MetaGroup)(h.inner.Meta) }
 
 // Missed reports whether a broker is known to be down, as opposed to not connected yet.
-func (h *Host) Missed(node metadata.NodeID) bool { return h.inner.Missed(node) }
+func (h *Host) Missed(node metadata.NodeID) bool { return h.inner.Leaders.Missed(node) }
 
 // MoveLeader transfers a partition's leadership to the replica on a node. Any node may call it.
 func (h *Host) MoveLeader(ctx context.Context, topic segment.TopicID, partition int32, to metadata.NodeID) error {
@@ -83,7 +83,7 @@ func (h *Host) MoveLeader(ctx context.Context, topic segment.TopicID, partition 
 }
 
 // Node returns this broker's id.
-func (h *Host) Node() metadata.NodeID { return h.inner.Node() }
+func (h *Host) Node() metadata.NodeID { return h.inner.Node.ID() }
 
 // Partition returns this node's replica of a partition, if it runs.
 func (h *Host) Partition(id segment.TopicID, p int32) (*Partition, bool) {
@@ -92,12 +92,12 @@ func (h *Host) Partition(id segment.TopicID, p int32) (*Partition, bool) {
 }
 
 // Reachable reports whether clients should be told about a broker.
-func (h *Host) Reachable(node metadata.NodeID) bool { return h.inner.Reachable(node) }
+func (h *Host) Reachable(node metadata.NodeID) bool { return h.inner.Leaders.Reachable(node) }
 
 // Recover forces a partition that has lost its majority to continue with the log of one replica.
 // Records that only the others held are lost.
 func (h *Host) Recover(ctx context.Context, topic segment.TopicID, partition int32, from metadata.NodeID, gone []metadata.NodeID) (LeaderInfo, error) {
-	return h.inner.Recover(ctx, topic, partition, from, gone)
+	return h.inner.Recovery.Recover(ctx, topic, partition, from, gone)
 }
 
 // ReplicaFailed returns why this node's replica is out of its group, nil if it is not.
@@ -110,21 +110,21 @@ func (h *Host) Shutdown(ctx context.Context) error { return h.inner.Shutdown(ctx
 
 // Survivors asks the brokers of a partition what is left of its replicas.
 func (h *Host) Survivors(ctx context.Context, topic segment.TopicID, partition int32) (*Survivors, error) {
-	return h.inner.RecoveryCandidates(ctx, topic, partition)
+	return h.inner.Recovery.Candidates(ctx, topic, partition)
 }
 
 // TornTails counts the logs whose incomplete last write was truncated when they were opened.
-func (h *Host) TornTails() int64 { return h.inner.TornTails() }
+func (h *Host) TornTails() int64 { return h.inner.Store.TornTails() }
 
 // Unhealed lists the corrupt ranges for which no replica has an intact copy.
-func (h *Host) Unhealed() []Unhealed { return h.inner.Unhealed() }
+func (h *Host) Unhealed() []Unhealed { return h.inner.Repair.Unrepaired() }
 
 // Up reports whether a broker is connected; this one always is.
-func (h *Host) Up(node metadata.NodeID) bool { return h.inner.Up(node) }
+func (h *Host) Up(node metadata.NodeID) bool { return h.inner.Leaders.Up(node) }
 
 // WaitReady returns when the metadata is caught up, the cluster's bootstrap is complete, and every
 // local replica has a known leader or is out of its group.
 func (h *Host) WaitReady(ctx context.Context) error { return h.inner.WaitReady(ctx) }
 
 // WatchLeaders makes a non-blocking send on ch whenever a leadership changes.
-func (h *Host) WatchLeaders(ch chan<- struct{}) (cancel func()) { return h.inner.WatchLeaders(ch) }
+func (h *Host) WatchLeaders(ch chan<- struct{}) (cancel func()) { return h.inner.Leaders.Watch(ch) }

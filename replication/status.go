@@ -30,7 +30,7 @@ type DiskSpace = diskspace.Usage
 type HungDisk = raftutil.HungDisk
 
 // Holdings are totals over the replicas of a node.
-type Holdings = host.Holdings
+type Holdings = host.ReplicaStats
 
 // Healing counts repairs from other replicas.
 type Healing = repair.Stats

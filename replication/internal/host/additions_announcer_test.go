@@ -24,17 +24,17 @@ func (c *hosts) addOn(topic *metadata.Topic, nodes ...metadata.NodeID) {
 	c.Helper()
 	var p metadata.Partition
 	for _, n := range nodes {
-		b, _ := c.running().host.Meta().View().Broker(n)
+		b, _ := c.running().host.Meta.View().Broker(n)
 		p.Replicas = append(p.Replicas, metadata.Replica{Node: n, Incarnation: uint64(datadir.NewIncarnation()), NodeIncarnation: b.Incarnation})
 	}
 	cmd := &metadata.AddPartitions{Topic: topic.ID, First: int32(len(c.latest(topic).Partitions)), Partitions: []metadata.Partition{p}}
-	_, _, err := c.running().host.Meta().Change(c.patience(), cmd)
+	_, _, err := c.running().host.Meta.Change(c.patience(), cmd)
 	testutil.Must(c, err)
 }
 
 // latest returns a topic as the first running node sees it now.
 func (c *hosts) latest(topic *metadata.Topic) *metadata.Topic {
-	now, _ := c.running().host.Meta().View().Topic(topic.ID)
+	now, _ := c.running().host.Meta.View().Topic(topic.ID)
 	return now
 }
 
@@ -110,7 +110,7 @@ func TestAddedPartitionsWaitForLeaders(t *testing.T) {
 		c.addOn(topic, late.id)
 		for _, n := range c.nodes[:2] { // one of them leads the metadata group
 			h := n.host
-			h.start(additions.New(additions.Config{Node: n.id, Metadata: h.meta, Leaders: h.leaders, Logger: h.logger, MaxWait: time.Second}).Run)
+			h.start(additions.New(additions.Config{Node: n.id, Metadata: h.Meta, Leaders: h.Leaders, Logger: h.logger, MaxWait: time.Second}).Run)
 		}
 		c.announces(topic, 4)
 	})
@@ -179,7 +179,7 @@ func TestForgottenPartitionIsKept(t *testing.T) {
 // moveAdded gives partition 1 replicas on these nodes, and waits until it has no others.
 func (c *hosts) moveAdded(topic *metadata.Topic, nodes ...metadata.NodeID) {
 	c.Helper()
-	meta := c.running().host.Meta()
+	meta := c.running().host.Meta
 	_, _, err := meta.Change(c.patience(), meta.View().Reassign(c.latest(topic), 1, nodes, func() uint64 { return uint64(datadir.NewIncarnation()) }))
 	testutil.Must(c, err)
 	testutil.Eventually(c.T, "the move", func() bool { return c.latest(topic).Partitions[1].IsSettled() })
@@ -225,7 +225,7 @@ func TestAddedPartitionMoves(t *testing.T) {
 func TestDecommissionAfterAnAddition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 4)
-		topic, gone, meta := c.createOn("orders", 1), c.nodes[3], c.nodes[0].host.Meta()
+		topic, gone, meta := c.createOn("orders", 1), c.nodes[3], c.nodes[0].host.Meta
 		broker, _ := meta.View().Broker(gone.id)
 		forget := &metadata.UnregisterBroker{Node: gone.id, Incarnation: broker.Incarnation}
 		gone.stop()
@@ -259,7 +259,7 @@ func TestAddedPartitionsAreRebalanced(t *testing.T) {
 		}
 		c.join()
 		testutil.Eventually(t, "the new broker to have its share", func() bool {
-			view := c.running().host.Meta().View()
+			view := c.running().host.Meta.View()
 			b, ok := view.Broker(2)
 			return ok && b.Filled && view.ReplicaCounts()[2] == 2 && countUnsettled(view) == 0
 		})
@@ -275,12 +275,12 @@ func TestViewFromBeforeAnAddition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 1)
 		topic, h := c.createOn("orders", 1), c.nodes[0].host
-		before := h.Meta().View()
+		before := h.Meta.View()
 		c.addOn(topic, 1)
 		c.produce(topic, 1, 0)
 		h.start(membership.New(membership.Config{
-			Replicas: h.replicas, Metadata: staleMetadata{h.meta, before}, Logger: h.logger,
-			Leaders: publishSpy{h.leaders, func() { t.Error("a partition has drifted from a view that does not know it") }},
+			Replicas: h.Replicas, Metadata: staleMetadata{h.Meta, before}, Logger: h.logger,
+			Leaders: publishSpy{h.Leaders, func() { t.Error("a partition has drifted from a view that does not know it") }},
 		}).Run)
 		time.Sleep(2 * membership.DriftInterval) // virtual
 	})

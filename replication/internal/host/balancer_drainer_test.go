@@ -15,11 +15,11 @@ func (c *hosts) change(cmd metadata.Command) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), testutil.Timeout)
 	defer cancel()
-	_, index, err := c.running().host.Meta().Change(ctx, cmd)
+	_, index, err := c.running().host.Meta.Change(ctx, cmd)
 	testutil.Must(c, err)
 	for _, n := range c.nodes {
 		if n.host != nil {
-			testutil.Must(c, n.host.Meta().WaitView(ctx, func(v *metadata.View) bool { return v.Index() >= index }))
+			testutil.Must(c, n.host.Meta.WaitView(ctx, func(v *metadata.View) bool { return v.Index() >= index }))
 		}
 	}
 }
@@ -34,7 +34,7 @@ func (c *hosts) leadsNothing(topic *metadata.Topic, node metadata.NodeID) {
 		}
 		for p := range topic.Partitions {
 			testutil.Eventually(c.T, "another leader", func() bool {
-				info, known := n.host.Leader(topic.ID, int32(p))
+				info, known := n.host.Leaders.Leader(topic.ID, int32(p))
 				return known && info.Node != node && info.Node != raftutil.NoLeader
 			})
 		}
@@ -51,11 +51,11 @@ func TestDrain(t *testing.T) {
 		c.inSync(topic, p)
 		testutil.Eventually(t, "the preferred leader", func() bool { return c.nodes[1].move(topic, p, metadata.NodeID(1+p%3)) == nil })
 	}
-	before, _ := c.nodes[1].host.Leader(topic.ID, 0)
+	before, _ := c.nodes[1].host.Leaders.Leader(topic.ID, 0)
 	stop := c.load(topic, 0)
 	c.change(&metadata.DrainBroker{Node: 1, Drained: true})
 	c.leadsNothing(topic, 1)
-	after, _ := c.nodes[1].host.Leader(topic.ID, 0)
+	after, _ := c.nodes[1].host.Leaders.Leader(topic.ID, 0)
 	n, unknown := stop()
 	if n == 0 {
 		t.Error("nothing was acknowledged")
@@ -68,7 +68,7 @@ func TestDrain(t *testing.T) {
 		c.inSync(topic, p)
 	}
 	for _, n := range c.nodes[1:] {
-		for _, to := range n.host.preferred.Due(n.host.meta.View()) {
+		for _, to := range n.host.Preferred.Due(n.host.Meta.View()) {
 			if to == 1 {
 				t.Errorf("the balance gives the drained broker %v", to)
 			}
@@ -86,7 +86,7 @@ func TestDrain(t *testing.T) {
 	for p := range int32(6) {
 		testutil.Eventually(t, "the balance to give back what it should lead", func() bool {
 			for _, n := range c.nodes {
-				n.host.preferred.Round(t.Context())
+				n.host.Preferred.Round(t.Context())
 			}
 			return c.ledBy(topic, p) == metadata.NodeID(1+p%3)
 		})
@@ -102,7 +102,7 @@ func (c *hosts) leadsOnly(topic *metadata.Topic, node metadata.NodeID) {
 		}
 		for p := range topic.Partitions {
 			testutil.Eventually(c.T, "the only leader", func() bool {
-				info, known := n.host.Leader(topic.ID, int32(p))
+				info, known := n.host.Leaders.Leader(topic.ID, int32(p))
 				return known && info.Node == node
 			})
 		}
@@ -121,20 +121,20 @@ func TestStopHandsOverToWhoIsNotDrained(t *testing.T) {
 			t.Helper()
 			c.inSync(topic, 0)
 			p, _ := from.host.Partition(topic.ID, 0)
-			testutil.Eventually(t, "the hand-over", func() bool { return from.host.HandOver(t.Context(), p) == nil })
+			testutil.Eventually(t, "the hand-over", func() bool { return from.host.Mover.HandOver(t.Context(), p) == nil })
 			testutil.Eventually(t, "the next leader", func() bool {
-				info, known := from.host.Leader(topic.ID, 0)
+				info, known := from.host.Leaders.Leader(topic.ID, 0)
 				return known && info.Node == to
 			})
 		}
 		hand(c.nodes[0], 3)
 		c.nodes[0].stop()
-		testutil.Eventually(t, "the first to be down", func() bool { return !c.nodes[2].host.Up(1) })
+		testutil.Eventually(t, "the first to be down", func() bool { return !c.nodes[2].host.Leaders.Up(1) })
 		p, _ := c.nodes[2].host.Partition(topic.ID, 0)
 		term := p.Leadership().Term
-		testutil.Eventually(t, "the hand-over to the drained broker", func() bool { return c.nodes[2].host.HandOver(t.Context(), p) == nil })
+		testutil.Eventually(t, "the hand-over to the drained broker", func() bool { return c.nodes[2].host.Mover.HandOver(t.Context(), p) == nil })
 		testutil.Eventually(t, "another term", func() bool {
-			info, known := c.nodes[1].host.Leader(topic.ID, 0)
+			info, known := c.nodes[1].host.Leaders.Leader(topic.ID, 0)
 			return known && info.Term > term
 		})
 	})
@@ -146,15 +146,15 @@ func TestUnregisteredBrokerIsNotMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
 		gone, away := c.nodes[4], c.nodes[3]
-		incarnation := gone.host.Incarnation()
+		incarnation := gone.host.Node.Incarnation()
 		gone.stop()
 		away.stop()
 		c.change(&metadata.UnregisterBroker{Node: gone.id, Incarnation: incarnation})
 		away.start()
 		for _, n := range c.nodes[:4] {
 			testutil.Eventually(t, "the broker to be forgotten", func() bool {
-				_, dialled := n.host.mux.Status(gone.id)
-				return !dialled && !n.host.Missed(gone.id)
+				_, dialled := n.host.Mux.Status(gone.id)
+				return !dialled && !n.host.Leaders.Missed(gone.id)
 			})
 		}
 	})

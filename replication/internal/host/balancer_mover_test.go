@@ -24,7 +24,7 @@ func (c *hosts) inSync(topic *metadata.Topic, p int32) {
 	c.Helper()
 	for _, n := range c.nodes {
 		testutil.Eventually(c.T, "all replicas to be in sync", func() bool {
-			info, known := n.host.Leader(topic.ID, p)
+			info, known := n.host.Leaders.Leader(topic.ID, p)
 			return known && len(info.InSync) == len(c.nodes)
 		})
 	}
@@ -91,7 +91,7 @@ func TestMoveLeader(t *testing.T) {
 	c := newHostsWith(t, 3, testutil.PatientTimings)
 	topic := c.create("orders", 1)
 	c.inSync(topic, 0)
-	before, _ := c.nodes[0].host.Leader(topic.ID, 0)
+	before, _ := c.nodes[0].host.Leaders.Leader(topic.ID, 0)
 	stop := c.load(topic, 0)
 	term, moved := before.Term, segment.Term(0)
 	for i := range 12 {
@@ -101,7 +101,7 @@ func TestMoveLeader(t *testing.T) {
 				t.Log(err)
 				return false
 			}
-			info, known := asked.host.Leader(topic.ID, 0)
+			info, known := asked.host.Leaders.Leader(topic.ID, 0)
 			led := known && info.Node == to
 			if led && info.Term > term {
 				moved++
@@ -161,7 +161,7 @@ func TestMoveLeaderRefused(t *testing.T) {
 		c.nodes[2].deaf(transport.MethodRaftHandOver) // never hears it again
 		refused("a replica that does not campaign")
 		c.nodes[2].stop()
-		testutil.Eventually(t, "the third to be gone", func() bool { return !c.nodes[0].host.Up(3) && !c.nodes[1].host.Up(3) })
+		testutil.Eventually(t, "the third to be gone", func() bool { return !c.nodes[0].host.Leaders.Up(3) && !c.nodes[1].host.Leaders.Up(3) })
 		refused("a node that is down", replica.ErrNotInSync)
 		for _, n := range c.nodes[:2] {
 			if err := n.host.MoveLeader(t.Context(), segment.NewTopicID(), 0, 1); !errors.Is(err, balancer.ErrNoLeader) {
@@ -181,13 +181,13 @@ func TestMoveOneAtATime(t *testing.T) {
 			testutil.Eventually(t, "an attempt without an election of its own", func() bool {
 				testutil.Eventually(t, "the first to lead", func() bool { return c.nodes[1].move(topic, 0, 1) == nil })
 				c.inSync(topic, 0)
-				before := asked.host.LastTerm(topic.ID, 0)
-				release := c.nodes[0].host.mover.Occupy() // another one is on its way
+				before := asked.host.Leaders.LastTerm(topic.ID, 0)
+				release := c.nodes[0].host.Mover.Occupy() // another one is on its way
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				err := asked.host.MoveLeader(ctx, topic.ID, 0, 2)
 				cancel()
 				release()
-				if asked.host.LastTerm(topic.ID, 0) != before {
+				if asked.host.Leaders.LastTerm(topic.ID, 0) != before {
 					return false // on a busy machine: the move may have been of another leader
 				}
 				if !errors.Is(err, context.DeadlineExceeded) {

@@ -17,7 +17,7 @@ func (c *hosts) everywhereLedBy(topic *metadata.Topic, p int32, node metadata.No
 	c.Helper()
 	for _, n := range c.nodes {
 		testutil.Eventually(c.T, "the preferred leader", func() bool {
-			info, known := n.host.Leader(topic.ID, p)
+			info, known := n.host.Leaders.Leader(topic.ID, p)
 			return known && info.Node == node
 		})
 	}
@@ -36,20 +36,20 @@ func TestBalanceAfterRestart(t *testing.T) {
 	for _, n := range c.nodes[1:] {
 		for _, p := range []int32{0, 3} {
 			testutil.Eventually(t, "another leader", func() bool {
-				info, known := n.host.Leader(topic.ID, p)
+				info, known := n.host.Leaders.Leader(topic.ID, p)
 				return known && info.Node != 1
 			})
 		}
 	}
 	c.nodes[0].start()
-	before, _ := c.nodes[1].host.Leader(topic.ID, 0)
+	before, _ := c.nodes[1].host.Leaders.Leader(topic.ID, 0)
 	stop := c.load(topic, 0)
 	c.ready()
 	for p := range int32(6) {
 		c.everywhereLedBy(topic, p, metadata.NodeID(1+p%3))
 	}
 	n, unknown := stop()
-	after, _ := c.nodes[1].host.Leader(topic.ID, 0)
+	after, _ := c.nodes[1].host.Leaders.Leader(topic.ID, 0)
 	if n == 0 && unknown == nil {
 		t.Error("nothing was acknowledged")
 	}
@@ -69,7 +69,7 @@ func TestAstray(t *testing.T) {
 			testutil.Eventually(t, "the preferred leader", func() bool { return c.nodes[0].move(topic, p, metadata.NodeID(1+p%3)) == nil })
 		}
 		second := c.nodes[1].host
-		astray := func() int { return len(second.preferred.Due(second.meta.View())) }
+		astray := func() int { return len(second.Preferred.Due(second.Meta.View())) }
 		none := func() bool { return astray() == 0 }
 		testutil.Eventually(t, "every partition to be led by its preferred replica", none)
 		testutil.Eventually(t, "the second to lead", func() bool { return c.nodes[1].move(topic, 0, 2) == nil })
@@ -79,17 +79,17 @@ func TestAstray(t *testing.T) {
 			testutil.Eventually(t, fmt.Sprintf("%d to be moved with %d%% allowed", want, percentage), func() bool { return astray() == want })
 		}
 		second.config.Balance.Percentage = 0
-		testutil.Eventually(t, "the third to leave alone what is not its own", func() bool { return len(c.nodes[2].host.preferred.Due(second.meta.View())) == 0 })
+		testutil.Eventually(t, "the third to leave alone what is not its own", func() bool { return len(c.nodes[2].host.Preferred.Due(second.Meta.View())) == 0 })
 		c.nodes[0].deaf(transport.MethodRaftHandOver) // takes nothing over
 		testutil.Eventually(t, "the second to lead another", func() bool { return c.nodes[1].move(topic, 3, 2) == nil })
 		c.inSync(topic, 3)
 		testutil.Eventually(t, "two to be moved", func() bool { return astray() == 2 })
-		second.preferred.Round(t.Context())
+		second.Preferred.Round(t.Context())
 		if count := c.nodes[1].logs.Count("leadership does not go back"); count > 1 {
 			t.Errorf("%d leaderships were offered to a broker that takes none", count)
 		}
 		c.nodes[0].stop()
-		testutil.Eventually(t, "the first to be down", func() bool { return !second.Up(1) })
+		testutil.Eventually(t, "the first to be down", func() bool { return !second.Leaders.Up(1) })
 		if !none() {
 			t.Error("partitions are to be led by a broker that is down")
 		}

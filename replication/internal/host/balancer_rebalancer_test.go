@@ -52,12 +52,12 @@ func TestGrowFromOne(t *testing.T) {
 		}
 		testutil.Eventually(t, "the internal topic to have three replicas, and all brokers their share", func() bool {
 			produce()
-			view := c.nodes[0].host.Meta().View()
+			view := c.nodes[0].host.Meta.View()
 			now, _ := view.Topic(internal.ID)
 			filled := !slices.ContainsFunc(slices.Collect(view.Brokers()), func(b *metadata.Broker) bool { return !b.Filled })
 			return len(now.Partitions[0].Replicas) == 3 && now.Partitions[0].IsSettled() && filled
 		})
-		view := c.nodes[0].host.Meta().View()
+		view := c.nodes[0].host.Meta.View()
 		for node, count := range view.ReplicaCounts() {
 			if count < 2 || count > 4 { // 11 replicas
 				t.Errorf("broker %d has %d replicas", node, count)
@@ -87,10 +87,10 @@ func TestSizeOfALog(t *testing.T) {
 		want := c.leader(topic, 0).Log().Size()
 		for _, n := range c.nodes {
 			testutil.Eventually(t, "the size", func() bool {
-				return n.host.rebalancer.LogSize(t.Context(), transport.GroupID{Topic: topic.ID}, 77) == want
+				return n.host.Rebalancer.LogSize(t.Context(), transport.GroupID{Topic: topic.ID}, 77) == want
 			})
 		}
-		if got := c.nodes[0].host.rebalancer.LogSize(t.Context(), transport.GroupID{Topic: segment.NewTopicID()}, 77); got != 77 {
+		if got := c.nodes[0].host.Rebalancer.LogSize(t.Context(), transport.GroupID{Topic: segment.NewTopicID()}, 77); got != 77 {
 			t.Errorf("the log of a topic that is not there has %d bytes", got)
 		}
 		if _, err := raftutil.DecodeGroup(make([]byte, raftutil.GroupSize-1)); err == nil {

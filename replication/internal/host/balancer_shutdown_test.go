@@ -19,7 +19,7 @@ func (n *hostNode) handOver(topic *metadata.Topic) {
 	testutil.Eventually(n.cluster.T, "the node to lead nothing", func() bool { // the machine may be too busy for the hand-over's clocks
 		ctx, cancel := context.WithTimeout(n.cluster.Context(), testutil.Timeout)
 		defer cancel()
-		n.host.HandOverAll(ctx)
+		n.host.Mover.HandOverAll(ctx)
 		for p := range topic.Partitions {
 			by := n.cluster.ledBy(topic, int32(p))
 			if by == n.id || by == raftutil.NoLeader {

@@ -197,7 +197,7 @@ func TestCompactionRestsAfterClockJump(t *testing.T) {
 		c := newCompacted(t, 3, time.Second)
 		p, wall, since := c.leader(c.topic, 0), time.Now(), time.Duration(0)
 		host := c.nodes[slices.IndexFunc(c.nodes, func(n *hostNode) bool { return c.replica(int(n.id)) == p })].host
-		cleaner := host.cleaner.WithClock(func() (time.Time, time.Duration) { return wall.Add(since), since })
+		cleaner := host.Cleaner.WithClock(func() (time.Time, time.Duration) { return wall.Add(since), since })
 		for _, step := range []struct {
 			passes, jumps time.Duration
 			horizons      segment.Index
@@ -223,7 +223,7 @@ func TestCleanerKeepsItsRateAndSparesSeeds(t *testing.T) {
 		if c.replica(node).Leadership().Leader { // that would hold the horizon as well
 			node = 2
 		}
-		l, cleaner, begun := c.replica(node).Log(), c.nodes[node-1].host.cleaner.WithClock(nil), time.Now()
+		l, cleaner, begun := c.replica(node).Log(), c.nodes[node-1].host.Cleaner.WithClock(nil), time.Now()
 		testutil.Must(t, cleaner.Pace(t.Context(), l, cleanup.DefaultCleanerRate))
 		if took := time.Since(begun); took.Round(10*time.Millisecond) != time.Second {
 			t.Errorf("the bytes of a second took %v", took)

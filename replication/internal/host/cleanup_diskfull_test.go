@@ -100,7 +100,7 @@ func (c *hosts) trimBut(topic *metadata.Topic, keep segment.Offset) {
 
 func (n *hostNode) keepsFree(least int64) {
 	n.cluster.Helper()
-	if d := n.host.DiskSpace(); d.Free < least {
+	if d := n.host.Space.Refresh(); d.Free < least {
 		n.cluster.Errorf("node %d: %v", n.id, d)
 	}
 }
@@ -111,7 +111,7 @@ func TestReserveIsNotTouched(t *testing.T) {
 		n, wide := c.nodes[0], c.create("wide", 8)
 		c.ready()
 		n.fs.SetFree(testReserve + 8<<20)
-		n.host.DiskSpace()
+		n.host.Space.Refresh()
 		var writers sync.WaitGroup
 		acknowledged := make([]int, 32)
 		for i := range acknowledged {
@@ -146,7 +146,7 @@ func TestReserveIsNotTouched(t *testing.T) {
 func TestLowLeaderHandsOver(t *testing.T) {
 	withReserve(t, 3, 1<<30, func(c *hosts, topic *metadata.Topic) {
 		c.nodes[0].fs.SetFree(testReserve)
-		c.nodes[0].host.DiskSpace()
+		c.nodes[0].host.Space.Refresh()
 		c.produce(topic, 0, 1)
 		p := c.leader(topic, 0)
 		role := p.Leadership()
@@ -175,11 +175,11 @@ func TestLowFollower(t *testing.T) {
 			withReserve(t, 3, tt.segmentBytes, func(c *hosts, topic *metadata.Topic) {
 				n := c.nodes[2]
 				n.fs.SetFree(testReserve + 4<<20 + 512<<10)
-				n.host.DiskSpace()
+				n.host.Space.Refresh()
 				c.mustPour(topic, 88+tt.behind)
 				<-time.After(3 * diskspace.Interval) // virtual
 				n.keepsFree(testReserve/2 - diskspace.LeastMargin)
-				if info, _ := n.host.Leader(topic.ID, 0); slices.Contains(info.InSync, n.id) {
+				if info, _ := n.host.Leaders.Leader(topic.ID, 0); slices.Contains(info.InSync, n.id) {
 					c.Errorf("in sync: %v", info.InSync)
 				}
 				if tt.keep < 0 {
@@ -204,7 +204,7 @@ func TestLowMajority(t *testing.T) {
 		c.mustPour(topic, 60)
 		for _, n := range c.nodes {
 			n.fs.SetFree(diskspace.SpareNear)
-			n.host.keepSpare()
+			n.host.Space.KeepSpare(n.host.Replicas.Len())
 		}
 		synctest.Wait()
 		p := c.leader(topic, 0)
@@ -213,7 +213,7 @@ func TestLowMajority(t *testing.T) {
 		underWay := p.Propose(c.Context(), paddedBatch(1, 64<<10), replica.Guard{})
 		for _, n := range c.nodes[1:] {
 			n.fs.SetFree(0)
-			n.host.DiskSpace()
+			n.host.Space.Refresh()
 		}
 		close(gate)
 		_, err := testutil.Await(c.patience(), underWay)
@@ -259,7 +259,7 @@ func TestVolumeThatOthersFill(t *testing.T) {
 				}
 				free(c, topic)
 				c.produce(other, 0, 2)
-				testutil.Eventually(c.T, "new spare space", func() bool { return c.nodes[0].host.space.SpareBytes() >= diskspace.SpareLeast })
+				testutil.Eventually(c.T, "new spare space", func() bool { return c.nodes[0].host.Space.SpareBytes() >= diskspace.SpareLeast })
 			})
 		})
 	}

@@ -54,7 +54,7 @@ func TestNothingIsRemovedByAnOldPolicy(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, start := removing(t, policy, func(v *metadata.View) bool { return v.BrokerConfigs(metadata.EveryBroker)["keep"] == "yes" })
 				keep := func(value string) {
-					_, _, err := c.nodes[0].host.Meta().Change(t.Context(),
+					_, _, err := c.nodes[0].host.Meta.Change(t.Context(),
 						&metadata.AlterBrokerConfigs{Node: metadata.EveryBroker, Set: map[string]string{"keep": value}})
 					testutil.Must(t, err)
 				}

@@ -111,7 +111,7 @@ func TestQuestionsAboutTrims(t *testing.T) {
 		c := newHosts(t, 2)
 		unknown := append(raftutil.EncodeGroup(transport.GroupID{Topic: segment.TopicID{1}}), make([]byte, 8)...)
 		for size := range len(unknown) + 1 {
-			answer, err := c.nodes[0].host.mux.Call(t.Context(), 2, transport.Control, transport.MethodReclaimed, unknown[:size])
+			answer, err := c.nodes[0].host.Mux.Call(t.Context(), 2, transport.Control, transport.MethodReclaimed, unknown[:size])
 			var refused *transport.RemoteError
 			if whole := size == len(unknown); whole && string(answer) != "\x01" || !whole && !errors.As(err, &refused) {
 				t.Errorf("%d bytes: %x, %v", size, answer, err)
@@ -127,10 +127,10 @@ func TestTrimAsksAgainWhoDoesNotAnswer(t *testing.T) {
 		c := newTrimmable(t)
 		n := c.nodes[2]
 		c.slowToRemove(n, 8*time.Second)
-		n.host.mux.Handle(transport.MethodReclaimed, func(*transport.Request) {
-			n.host.mux.Handle(transport.MethodReclaimed, n.host.retention.HandleReclaimed)
+		n.host.Mux.Handle(transport.MethodReclaimed, func(*transport.Request) {
+			n.host.Mux.Handle(transport.MethodReclaimed, n.host.Retention.HandleReclaimed)
 		})
-		c.nodes[1].host.mux.Handle(transport.MethodReclaimed, nil)
+		c.nodes[1].host.Mux.Handle(transport.MethodReclaimed, nil)
 		testutil.Must(t, c.trim(testutil.Timeout))
 		if c.holds(n) {
 			t.Error("the trim is done, and a follower in sync has the file")

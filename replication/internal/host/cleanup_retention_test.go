@@ -36,7 +36,7 @@ func TestRetentionRestsAfterAJump(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host, p := keptForADay(t)
 		wall, since := time.Now(), time.Duration(0)
-		r := host.retention.WithClock(func() (time.Time, time.Duration) { return wall, since }, time.Time{})
+		r := host.Retention.WithClock(func() (time.Time, time.Duration) { return wall, since }, time.Time{})
 		r.Check(t.Context())
 		wall = wall.Add(1000 * time.Hour)
 		r.Check(t.Context())
@@ -58,11 +58,11 @@ func TestRetentionRestsAfterALongAbsence(t *testing.T) {
 		host, p := keptForADay(t)
 		wall, since := time.Now().Add(1000*time.Hour), time.Duration(0)
 		clock := func() (time.Time, time.Duration) { return wall, since }
-		r := host.retention.WithClock(clock, time.Now())
+		r := host.Retention.WithClock(clock, time.Now())
 		r.Check(t.Context())
 		wall, since = wall.Add(30*time.Minute), since+30*time.Minute
-		r = r.WithClock(clock, host.node.Clock()) // started again: that proves nothing
-		if !host.node.Clock().IsZero() {
+		r = r.WithClock(clock, host.Node.Clock()) // started again: that proves nothing
+		if !host.Node.Clock().IsZero() {
 			t.Error("a clock is believed that jumped")
 		}
 		r = r.WithClock(clock, time.Now())

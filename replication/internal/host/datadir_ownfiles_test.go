@@ -46,7 +46,7 @@ func (c realHosts) start(n *hostNode) error {
 }
 
 func (c realHosts) snapshot(n *hostNode) {
-	testutil.Must(c, n.host.meta.Raft().Snapshot().Error())
+	testutil.Must(c, n.host.Meta.Raft().Snapshot().Error())
 }
 
 // newRealHosts returns three stopped nodes. Nodes 1 and 2 have 10 values, node 3 the first 5. Node
@@ -78,7 +78,7 @@ func newRealHosts(t *testing.T) realHosts {
 		c.ready()
 	}
 	c.produceMany(c.topic, 5, 10)
-	testutil.Must(t, c.nodes[1].host.meta.CaughtUp(t.Context()))
+	testutil.Must(t, c.nodes[1].host.Meta.CaughtUp(t.Context()))
 	c.snapshot(c.nodes[1])
 	c.nodes[1].stop()
 	c.nodes[0].stop()

@@ -87,7 +87,7 @@ func liveThrough(t *testing.T, fault crashfs.Fault) (fired bool) {
 	acknowledged := map[segment.Offset]uint64{}
 	if err := n.tryStart(); err == nil {
 		n.touchEveryFile(topic, acknowledged)
-		if want := injected.Fired() > 0 && !diskerr.NoSpace(fault.Err); n.host.unsound.Load() != want {
+		if want := injected.Fired() > 0 && !diskerr.NoSpace(fault.Err); n.host.Failed() != want {
 			t.Errorf("the node should have ended: %v", want)
 		}
 	} else if diskerr.NoSpace(fault.Err) && !strings.Contains(err.Error(), "is full") {
@@ -121,7 +121,7 @@ func (n *hostNode) touchEveryFile(topic *metadata.Topic, acknowledged map[segmen
 		testutil.Eventually(c.T, what, func() bool {
 			ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
 			defer cancel()
-			return h.unsound.Load() || done(ctx)
+			return h.failed.Load() || done(ctx)
 		})
 	}
 	until("the start", func(ctx context.Context) bool { return h.WaitReady(ctx) == nil })
@@ -143,13 +143,13 @@ func (n *hostNode) touchEveryFile(topic *metadata.Topic, acknowledged map[segmen
 	other := &metadata.CreateTopic{Name: "other", ID: segment.NewTopicID(), Partitions: []metadata.Partition{{Replicas: topic.Partitions[0].Replicas}}}
 	change := func(cmd metadata.Command) {
 		until("a change", func(ctx context.Context) bool {
-			_, _, err := h.meta.Change(ctx, cmd)
+			_, _, err := h.Meta.Change(ctx, cmd)
 			return err == nil
 		})
 	}
 	change(other)
-	until("a new replica", func(ctx context.Context) bool { _, led := h.Leader(other.ID, 0); return led })
+	until("a new replica", func(ctx context.Context) bool { _, led := h.Leaders.Leader(other.ID, 0); return led })
 	change(&metadata.DeleteTopic{ID: other.ID})
-	until("its removal", func(context.Context) bool { return !isBeingDeleted(h.meta.View(), other.ID) })
+	until("its removal", func(context.Context) bool { return !isBeingDeleted(h.Meta.View(), other.ID) })
 	synctest.Wait()
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
@@ -31,7 +32,7 @@ func TestDetectorReplacesADeadBroker(t *testing.T) {
 		c := newHostsWith(t, 3, testutil.PatientTimings)
 		topic := c.create("events", 6)
 		c.ready()
-		controller, ok := c.nodes[0].host.Meta().Leader()
+		controller, ok := c.nodes[0].host.Meta.Leader()
 		if !ok {
 			t.Fatal("no metadata leader")
 		}
@@ -50,7 +51,7 @@ func TestDetectorReplacesADeadBroker(t *testing.T) {
 		for _, n := range c.nodes {
 			if n != dead {
 				testutil.Eventually(t, "another metadata leader", func() bool {
-					leader, ok := n.host.Meta().Leader()
+					leader, ok := n.host.Meta.Leader()
 					return ok && leader != dead.id
 				})
 			}
@@ -61,9 +62,9 @@ func TestDetectorReplacesADeadBroker(t *testing.T) {
 // ledBy is the leader of a partition in the eyes of all running nodes but itself, of
 // the latest term.
 func (c *hosts) ledBy(topic *metadata.Topic, p int32) metadata.NodeID {
-	latest := LeaderInfo{Node: raftutil.NoLeader}
+	latest := leaders.Info{Node: raftutil.NoLeader}
 	for _, n := range c.nodes {
-		if info, ok := n.host.Leader(topic.ID, p); ok && info.Term > latest.Term {
+		if info, ok := n.host.Leaders.Leader(topic.ID, p); ok && info.Term > latest.Term {
 			latest = info
 		}
 	}
@@ -101,7 +102,7 @@ func TestLostElectionIsRepeated(t *testing.T) {
 				f.WithholdVotes(false)
 			}
 			testutil.Eventually(t, "another leader", func() bool {
-				info, ok := c.nodes[0].host.Leader(topic.ID, 0)
+				info, ok := c.nodes[0].host.Leaders.Leader(topic.ID, 0)
 				return ok && info.Node != raftutil.NoLeader && info.Term > term
 			})
 		}
@@ -135,7 +136,7 @@ func TestLeaderIsBackAtOnce(t *testing.T) {
 			c.ready()
 			for p := range int32(3) {
 				testutil.Eventually(t, "a leader of a later term", func() bool {
-					info, ok := c.nodes[0].host.Leader(topic.ID, p)
+					info, ok := c.nodes[0].host.Leaders.Leader(topic.ID, p)
 					return ok && info.Node != raftutil.NoLeader && info.Term > terms[p]
 				})
 			}
@@ -153,7 +154,7 @@ func TestLeaderThatWasNeverReady(t *testing.T) {
 		before := c.leader(topic, 0).Leadership().Term
 		next := c.nodes[c.ledBy(topic, 0)%3]
 		for _, n := range c.nodes {
-			n.host.mux.Handle(transport.MethodRaftHandOver, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
+			n.host.Mux.Handle(transport.MethodRaftHandOver, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
 		}
 		release := testutil.Stall(t, next.fs, "/topics/")
 		p := partitionOn(t, next, topic)

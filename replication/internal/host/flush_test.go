@@ -111,7 +111,7 @@ func TestDurabilityOfATopic(t *testing.T) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 			defer cancel()
-			_, _, err := n.host.Meta().Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": value}})
+			_, _, err := n.host.Meta.Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": value}})
 			testutil.Must(t, err)
 		}
 		restart := func() map[segment.Offset]uint64 {
@@ -170,7 +170,7 @@ func TestFlushOfALostReplica(t *testing.T) {
 		testutil.Must(t, n.fs.RemoveAll(n.folder(topic, 0)))
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()
-		_, _, err := n.host.Meta().Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": "fsync"}})
+		_, _, err := n.host.Meta.Change(ctx, &metadata.AlterTopicConfigs{ID: topic.ID, Set: map[string]string{"millrace.durability": "fsync"}})
 		testutil.Must(t, err)
 		testutil.Eventually(t, "the end of the replica", func() bool { return n.host.ReplicaFailed(topic.ID, 0) != nil })
 		if n.logs.Has("storage failed") {

@@ -148,7 +148,7 @@ func (c *hosts) ready() {
 		err := n.host.WaitReady(ctx)
 		cancel()
 		if err != nil {
-			c.Fatalf("node %d is not ready: %v (%s)", n.id, err, n.host.Meta().Waiting())
+			c.Fatalf("node %d is not ready: %v (%s)", n.id, err, n.host.Meta.Waiting())
 		}
 	}
 }
@@ -161,7 +161,7 @@ func (c *hosts) create(name string, partitions int) *metadata.Topic {
 	for p := range partitions {
 		var replicas []metadata.Replica
 		for i := range c.nodes {
-			broker, ok := host.Meta().View().Broker(c.nodes[(p+i)%len(c.nodes)].id)
+			broker, ok := host.Meta.View().Broker(c.nodes[(p+i)%len(c.nodes)].id)
 			if !ok {
 				c.Fatalf("broker %d is not registered", c.nodes[(p+i)%len(c.nodes)].id)
 			}
@@ -171,9 +171,9 @@ func (c *hosts) create(name string, partitions int) *metadata.Topic {
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), testutil.Timeout)
 	defer cancel()
-	_, _, err := host.Meta().Change(ctx, cmd)
+	_, _, err := host.Meta.Change(ctx, cmd)
 	testutil.Must(c, err)
-	topic, ok := host.Meta().View().TopicNamed(name)
+	topic, ok := host.Meta.View().TopicNamed(name)
 	if !ok {
 		c.Fatalf("topic %s is not there after its creation", name)
 	}
@@ -185,7 +185,7 @@ func (c *hosts) remove(topic *metadata.Topic) {
 	host := c.running().host
 	ctx, cancel := context.WithTimeout(c.Context(), testutil.Timeout)
 	defer cancel()
-	_, _, err := host.Meta().Change(ctx, &metadata.DeleteTopic{ID: topic.ID, LastTerm: uint64(host.LastTerm(topic.ID, 0))})
+	_, _, err := host.Meta.Change(ctx, &metadata.DeleteTopic{ID: topic.ID, LastTerm: uint64(host.Leaders.LastTerm(topic.ID, 0))})
 	testutil.Must(c, err)
 }
 
@@ -292,7 +292,7 @@ func TestTopicIsServedByAllItsReplicas(t *testing.T) {
 		for _, n := range c.nodes {
 			testutil.Eventually(t, "gossip of all leaders", func() bool {
 				for p := range int32(3) {
-					info, ok := n.host.Leader(topic.ID, p)
+					info, ok := n.host.Leaders.Leader(topic.ID, p)
 					if !ok || len(info.InSync) != 3 {
 						return false
 					}
@@ -443,7 +443,7 @@ func TestDeletedTopicLeavesNothing(t *testing.T) {
 			})
 		}
 		testutil.Eventually(t, "the delete record to go", func() bool {
-			_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
+			_, there := c.nodes[0].host.Meta.View().Deletion(topic.ID)
 			return !there
 		})
 		if got := testutil.Values(t, c.leader(again, 0).Log()); len(got) != 1 || got[0] != 2 {
@@ -465,9 +465,9 @@ func TestNoCleanStopAfterAFailure(t *testing.T) {
 		changed := make(chan struct{})
 		go func() {
 			defer close(changed)
-			_, _, _ = n.host.Meta().Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 10})
+			_, _, _ = n.host.Meta.Change(ctx, &metadata.AllocateProducerIDs{Node: 1, Count: 10})
 		}()
-		testutil.Eventually(t, "the failure to be told", func() bool { return n.host.unsound.Load() })
+		testutil.Eventually(t, "the failure to be told", func() bool { return n.host.Failed() })
 		cancel()
 		<-changed
 		_ = n.host.Shutdown(t.Context())
@@ -494,7 +494,7 @@ func TestCleanStopMarkComesLast(t *testing.T) {
 		var leader *hostNode
 		testutil.Eventually(t, "a leader of the metadata group", func() bool {
 			for _, n := range c.nodes {
-				if id, ok := n.host.Meta().Leader(); ok {
+				if id, ok := n.host.Meta.Leader(); ok {
 					leader = c.nodes[id-1]
 				}
 			}

@@ -19,7 +19,7 @@ func TestRestartedBrokerHearsOfAllLeaders(t *testing.T) {
 		c.produce(topic, 0, 1)
 		n := c.nodes[2]
 		knows := func() bool {
-			info, known := n.host.Leader(topic.ID, 0)
+			info, known := n.host.Leaders.Leader(topic.ID, 0)
 			return known && info.Node == 1
 		}
 		testutil.Eventually(t, "the third broker to know the leader", knows)
@@ -43,7 +43,7 @@ func TestRecreatedTopicGoesOnInLaterTerms(t *testing.T) {
 			n.start()
 		}
 		last := c.leader(topic, 0).Leadership().Term
-		testutil.Eventually(t, "the term to be announced", func() bool { return n.host.LastTerm(topic.ID, 0) == last })
+		testutil.Eventually(t, "the term to be announced", func() bool { return n.host.Leaders.LastTerm(topic.ID, 0) == last })
 		c.remove(topic)
 		again := c.create("orders", 1)
 		if term := c.leader(again, 0).Leadership().Term; term <= last {
@@ -60,7 +60,7 @@ func TestLeadersOfDeletedTopicsAreForgotten(t *testing.T) {
 		topic := c.createOn("orders", 1, 2)
 		c.produce(topic, 0, 1)
 		from, to := c.nodes[0].host, c.nodes[2].host
-		knows := func() bool { return to.LastTerm(topic.ID, 0) != 0 }
+		knows := func() bool { return to.Leaders.LastTerm(topic.ID, 0) != 0 }
 		testutil.Eventually(t, "the leader to be known everywhere", knows)
 		c.nodes[1].stop() // so that the deletion goes on
 		c.remove(topic)
@@ -74,7 +74,7 @@ func TestLeadersOfDeletedTopicsAreForgotten(t *testing.T) {
 			InSync          uint16
 		}{0, -1, 99, 1, 0})
 		testutil.Must(t, err)
-		if _, err := from.mux.Call(ctx, 3, transport.Control, transport.MethodGossip, late); err != nil {
+		if _, err := from.Mux.Call(ctx, 3, transport.Control, transport.MethodGossip, late); err != nil {
 			t.Fatal(err)
 		}
 		if knows() {

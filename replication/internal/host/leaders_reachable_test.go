@@ -20,10 +20,10 @@ func TestNewNodeMeetsItsPeersBeforeItIsReady(t *testing.T) {
 			n.fs = crashfs.New(99)
 			c.network.Cut(transporttest.Host(hostAddress(3)), transporttest.Host(hostAddress(2)))
 			n.start()
-			testutil.Eventually(t, "all else to be ready", func() bool { return n.host.reconciler.OpenedAll() && n.host.ready() })
+			testutil.Eventually(t, "all else to be ready", func() bool { return n.host.Reconciler.OpenedAll() && n.host.ready() })
 			defer time.AfterFunc(cut, c.network.RestoreAll).Stop()
 			testutil.Must(t, n.host.WaitReady(t.Context()))
-			if got := n.host.Reachable(2); got != want {
+			if got := n.host.Leaders.Reachable(2); got != want {
 				t.Errorf("cut off for %v: reachable when ready: %v", cut, got)
 			}
 		})
@@ -37,8 +37,8 @@ func TestReadyFoundersStayConnected(t *testing.T) {
 			c := newHosts(t, 3)
 			for range 50 {
 				for _, n := range c.nodes {
-					if !n.host.Reachable(1) || !n.host.Reachable(2) || !n.host.Reachable(3) {
-						t.Fatalf("node %d misses another", n.host.Node())
+					if !n.host.Leaders.Reachable(1) || !n.host.Leaders.Reachable(2) || !n.host.Leaders.Reachable(3) {
+						t.Fatalf("node %d misses another", n.host.Node.ID())
 					}
 				}
 				<-time.After(5 * time.Millisecond) // virtual

@@ -76,7 +76,7 @@ func (n *hostNode) hasWritten(topic *metadata.Topic) {
 func TestCrashInTopicDelete(t *testing.T) {
 	var topic, other *metadata.Topic
 	confirmed := func(n *hostNode) {
-		testutil.Eventually(n.cluster.T, "the end of the deletion", func() bool { return !isBeingDeleted(n.host.meta.View(), topic.ID) })
+		testutil.Eventually(n.cluster.T, "the end of the deletion", func() bool { return !isBeingDeleted(n.host.Meta.View(), topic.ID) })
 	}
 	wrecks := wrecksOf(t, "topic delete", func(n *hostNode) func() {
 		topic, other = n.written("events", 2), n.written("other", 1)
@@ -84,13 +84,13 @@ func TestCrashInTopicDelete(t *testing.T) {
 	})
 	startOnEach(t, wrecks, func(n *hostNode, done bool) {
 		n.hasWritten(other)
-		if _, there := n.host.meta.View().Topic(topic.ID); there && !done {
+		if _, there := n.host.Meta.View().Topic(topic.ID); there && !done {
 			n.hasWritten(topic)
 			return
 		}
 		confirmed(n)
-		if folders, _ := n.fs.List("/data/topics/events"); len(folders) > 0 || len(n.host.votes.Groups()) != 1 {
-			n.cluster.Errorf("left are the folders %v, and the votes of %v", folders, n.host.votes.Groups())
+		if folders, _ := n.fs.List("/data/topics/events"); len(folders) > 0 || len(n.host.Votes.Groups()) != 1 {
+			n.cluster.Errorf("left are the folders %v, and the votes of %v", folders, n.host.Votes.Groups())
 		}
 		n.hasWritten(n.written("events", 1))
 	})
@@ -111,7 +111,7 @@ func TestCrashInFirstStart(t *testing.T) {
 	startOnEach(t, wrecks, func(n *hostNode, done bool) {
 		if done {
 			n.hasWritten(topic)
-		} else if _, there := n.host.meta.View().Topic(topic.ID); there {
+		} else if _, there := n.host.Meta.View().Topic(topic.ID); there {
 			n.cluster.produce(topic, 0, 8)
 		}
 	})
@@ -123,7 +123,7 @@ func TestCrashInReplicaRemoval(t *testing.T) {
 	for _, w := range wrecksOf(t, "folders", func(n *hostNode) func() {
 		topic := n.written("events", 1)
 		folder = n.folder(topic, 0)
-		return func() { testutil.Must(t, n.host.store.Remove(datadir.Assignment{Topic: topic})) }
+		return func() { testutil.Must(t, n.host.Store.Remove(datadir.Assignment{Topic: topic})) }
 	}) {
 		if w.Done && testutil.IsOnDisk(w.Disk, folder) {
 			t.Errorf("%s: it is back", w.Where)
@@ -135,7 +135,7 @@ func TestCrashInReplicaRemoval(t *testing.T) {
 // is only in the quarantine.
 func TestCrashInQuarantine(t *testing.T) {
 	for folder, move := range map[string]func(*Host) error{
-		"/data/topics/events/stray": func(h *Host) error { return h.store.Quarantine("events", "stray", "") },
+		"/data/topics/events/stray": func(h *Host) error { return h.Store.Quarantine("events", "stray", "") },
 	} {
 		wrecks := wrecksOf(t, "folders", func(n *hostNode) func() {
 			n.written("events", 1)

@@ -59,7 +59,7 @@ func TestFirstReplicaIsCreatedAfterAMove(t *testing.T) {
 		c.produceMany(topic, 0, 10)
 		c.reassign(topic, 1, 3, 4)
 		testutil.Eventually(t, "the move to end", func() bool {
-			now, _ := c.running().host.Meta().View().Topic(topic.ID)
+			now, _ := c.running().host.Meta.View().Topic(topic.ID)
 			return now.Partitions[0].IsSettled()
 		})
 		late.start()
@@ -138,11 +138,11 @@ func TestReplicaIsSilentBeforeItIsRecorded(t *testing.T) {
 		testutil.Eventually(t, "the index on its way", func() bool { return stall.Fired() > 0 })
 		c.produce(topic, 0, 1) // the others go on
 		group := transport.GroupID{Topic: topic.ID}
-		testutil.Eventually(t, "folder and votes of the replica", func() bool { _, made := n.host.votes.Incarnation(group); return made })
+		testutil.Eventually(t, "folder and votes of the replica", func() bool { _, made := n.host.Votes.Incarnation(group); return made })
 		if _, runs := n.host.Partition(topic.ID, 0); runs {
 			t.Error("the replica runs before it is recorded that it exists")
 		}
-		if candidate, err := n.host.votes.Group(group).Get([]byte("LastVoteCand")); err == nil {
+		if candidate, err := n.host.Votes.Group(group).Get([]byte("LastVoteCand")); err == nil {
 			t.Errorf("it has voted for %s", candidate)
 		}
 		stall.Remove()

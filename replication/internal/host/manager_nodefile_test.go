@@ -42,7 +42,7 @@ func forgottenLog(t *testing.T) (n *hostNode, topic *metadata.Topic) {
 func (n *hostNode) startsWithout(topic *metadata.Topic) {
 	n.cluster.Helper()
 	n.start()
-	testutil.Eventually(n.cluster.T, "the replica to be looked at", func() bool { return n.host.replicas.Has(datadir.Assignment{Topic: topic}.Group()) })
+	testutil.Eventually(n.cluster.T, "the replica to be looked at", func() bool { return n.host.Replicas.Has(datadir.Assignment{Topic: topic}.Group()) })
 	if p, runs := n.host.Partition(topic.ID, 0); runs {
 		n.cluster.Fatalf("the replica runs without its votes, with %d records", p.Log().NextOffset())
 	}
@@ -187,7 +187,7 @@ func TestOlderNodeFileWithoutVotes(t *testing.T) {
 				testutil.Must(t, vfs.WriteFile(n.fs, "/data/node.json", saved))
 				testutil.Must(t, n.fs.Remove("/data/votes.log"))
 				n.start()
-				testutil.Eventually(t, "the replica to be looked at", func() bool { return n.host.replicas.Has(datadir.Assignment{Topic: topic}.Group()) })
+				testutil.Eventually(t, "the replica to be looked at", func() bool { return n.host.Replicas.Has(datadir.Assignment{Topic: topic}.Group()) })
 				if p, runs := n.host.Partition(topic.ID, 0); runs {
 					t.Fatalf("it runs, with %d records of 20", p.Log().NextOffset())
 				}

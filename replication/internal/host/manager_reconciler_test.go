@@ -249,8 +249,8 @@ func TestTopicThatCannotBeCreatedBlocksNoOther(t *testing.T) {
 		bad := c.create("bad", 2)
 		good := c.create("good", 1)
 		c.produce(good, 0, 1)
-		if n.host.node.MetadataIndex() < good.Index || !n.host.node.MayMake(bad.Index) || n.host.node.MayMake(good.Index) {
-			t.Errorf("after topics %d, which failed, and %d: %+v", bad.Index, good.Index, n.host.node.State())
+		if n.host.Node.MetadataIndex() < good.Index || !n.host.Node.MayMake(bad.Index) || n.host.Node.MayMake(good.Index) {
+			t.Errorf("after topics %d, which failed, and %d: %+v", bad.Index, good.Index, n.host.Node.State())
 		}
 		for range 2 {
 			n.fs.Crash(crashfs.CrashOptions{})
@@ -265,8 +265,8 @@ func TestTopicThatCannotBeCreatedBlocksNoOther(t *testing.T) {
 		fault.Remove()
 		c.produce(bad, 0, 1)
 		c.produce(bad, 1, 1)
-		if n.host.node.MayMake(bad.Index) || n.host.node.MetadataIndex() < late.Index {
-			t.Errorf("after topic %d was made: %+v", bad.Index, n.host.node.State())
+		if n.host.Node.MayMake(bad.Index) || n.host.Node.MetadataIndex() < late.Index {
+			t.Errorf("after topic %d was made: %+v", bad.Index, n.host.Node.State())
 		}
 		n.fs.Crash(crashfs.CrashOptions{})
 		n.stop()
@@ -339,7 +339,7 @@ func TestVotesOfADeletedReplicaAreForgotten(t *testing.T) {
 		topic := c.create("orders", 2)
 		c.produce(topic, 0, 1)
 		c.produce(topic, 1, 1)
-		if got := len(n.host.votes.Groups()); got != 2 {
+		if got := len(n.host.Votes.Groups()); got != 2 {
 			t.Fatalf("%d groups have votes, want 2", got)
 		}
 		c.remove(topic)
@@ -348,10 +348,10 @@ func TestVotesOfADeletedReplicaAreForgotten(t *testing.T) {
 			return err != nil
 		})
 		testutil.Eventually(t, "the confirmation", func() bool {
-			_, there := n.host.Meta().View().Deletion(topic.ID)
+			_, there := n.host.Meta.View().Deletion(topic.ID)
 			return !there
 		})
-		if left := n.host.votes.Groups(); len(left) != 0 {
+		if left := n.host.Votes.Groups(); len(left) != 0 {
 			t.Errorf("votes of %v are left", left)
 		}
 	})

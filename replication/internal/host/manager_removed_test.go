@@ -53,14 +53,14 @@ func TestReplicaRemovedWhileItsBrokerWasDown(t *testing.T) {
 		c.reassign(topic, 1, 2, 4)
 		c.settledOn(topic, 1, 2, 4)
 		leader := c.nodes[0].host
-		leader.mux.Handle(transport.MethodReplicaState, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
+		leader.Mux.Handle(transport.MethodReplicaState, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
 		n.start()
 		c.ready()
 		time.Sleep(2 * manager.AskInterval)
 		if _, err := n.fs.Stat(n.folder(topic, 0)); err != nil {
 			t.Errorf("its folder is gone before the group was asked: %v", err)
 		}
-		leader.mux.Handle(transport.MethodReplicaState, leader.states.Handler(leader.context))
+		leader.Mux.Handle(transport.MethodReplicaState, leader.States.Handler(leader.context))
 		c.settledOn(topic, 1, 2, 4)
 		if kept := n.quarantined(); kept != 0 {
 			t.Errorf("%d folders are set aside", kept)
@@ -78,7 +78,7 @@ func TestMemberThatTheMetadataForgotIsKept(t *testing.T) {
 		c.ledHere(topic, 1)
 		n := c.nodes[2]
 		n.stop()
-		l, err := log.Create(log.Options{FS: n.fs.Mount(), Dir: n.folder(topic, 0), Identity: log.Identity{Cluster: c.nodes[0].host.ClusterID(),
+		l, err := log.Create(log.Options{FS: n.fs.Mount(), Dir: n.folder(topic, 0), Identity: log.Identity{Cluster: c.nodes[0].host.Node.ClusterID(),
 			Topic: topic.Name, TopicID: topic.ID, Incarnation: 7}})
 		testutil.Must(t, err)
 		testutil.Must(t, l.Close())
@@ -112,9 +112,9 @@ func TestRemovedReplicaOfARecoveredPartitionIsKept(t *testing.T) {
 		c.nodes[1].stop()
 		c.leaderless(c.nodes[0], topic)
 		n.start()
-		testutil.Eventually(t, "the folder to be found", func() bool { return manager.Inspect(n.host.reconciler).RemovedReplicas() == 1 })
+		testutil.Eventually(t, "the folder to be found", func() bool { return manager.Inspect(n.host.Reconciler).RemovedReplicas() == 1 })
 		c.recovered(c.nodes[0], topic, raftutil.NoLeader, 2)
-		testutil.Eventually(t, "the folder to be dealt with", func() bool { return manager.Inspect(n.host.reconciler).RemovedReplicas() == 0 })
+		testutil.Eventually(t, "the folder to be dealt with", func() bool { return manager.Inspect(n.host.Reconciler).RemovedReplicas() == 0 })
 		if kept := n.setAside(topic); kept != 1 {
 			t.Errorf("%d folders are set aside, want 1", kept)
 		}
@@ -143,7 +143,7 @@ func TestReplicaOfAForgottenMoveIsKept(t *testing.T) {
 		survivor.snapshotMetadata()
 		c.network.RestoreAll()
 		testutil.Eventually(t, "the move to be forgotten", func() bool {
-			return !datadir.IsAssigned(only.host.Meta().View(), only.id, transport.GroupID{Topic: topic.ID})
+			return !datadir.IsAssigned(only.host.Meta.View(), only.id, transport.GroupID{Topic: topic.ID})
 		})
 		time.Sleep(2 * manager.AskInterval)
 		if _, err := only.fs.Stat(only.folder(topic, 0)); err != nil {
@@ -180,7 +180,7 @@ func TestForgottenReplicaOutlivesARecovery(t *testing.T) {
 		testutil.Eventually(t, "the heir to be alone", func() bool { return survivor.settledOn(topic, []metadata.NodeID{survivor.id}) })
 		survivor.snapshotMetadata()
 		c.network.RestoreAll()
-		testutil.Eventually(t, "the replica to be stopped", func() bool { return len(only.host.replicas.OfTopic(topic.ID)) == 0 })
+		testutil.Eventually(t, "the replica to be stopped", func() bool { return len(only.host.Replicas.OfTopic(topic.ID)) == 0 })
 		time.Sleep(2 * manager.AskInterval)
 		if _, err := only.fs.Stat(only.folder(topic, 0)); err != nil && only.setAside(topic) == 0 {
 			t.Errorf("the only copy of ten records is gone: %v", err)
@@ -192,7 +192,7 @@ func TestForgottenReplicaOutlivesARecovery(t *testing.T) {
 func (n *hostNode) lengthenMetadata(entries int) {
 	n.cluster.Helper()
 	for range entries {
-		_, _, err := n.host.Meta().Change(n.cluster.Context(), &metadata.AllocateProducerIDs{Node: n.id, Count: 1})
+		_, _, err := n.host.Meta.Change(n.cluster.Context(), &metadata.AllocateProducerIDs{Node: n.id, Count: 1})
 		testutil.Must(n.cluster, err)
 	}
 }
@@ -200,7 +200,7 @@ func (n *hostNode) lengthenMetadata(entries int) {
 // snapshotMetadata compacts the metadata log, so that lagging nodes get a snapshot and no entries.
 func (n *hostNode) snapshotMetadata() {
 	n.cluster.Helper()
-	group := n.host.Meta().Raft()
+	group := n.host.Meta.Raft()
 	config := group.ReloadableConfig()
 	config.TrailingLogs = 1
 	testutil.Must(n.cluster, group.ReloadConfig(config))
@@ -232,7 +232,7 @@ func TestReplicaStaysUntilItsRemovalIsCommitted(t *testing.T) {
 			return len(replica.Inspect(leader).Raft().GetConfiguration().Configuration().Servers) == 2
 		})
 		<-time.After(10 * membership.StepInterval) // as often has the leader looked whether it is done
-		now, _ := c.running().host.Meta().View().Topic(topic.ID)
+		now, _ := c.running().host.Meta.View().Topic(topic.ID)
 		if _, err := leaves.fs.Stat(leaves.folder(topic, 0)); err != nil || now.Partitions[0].IsSettled() {
 			t.Errorf("it has left (%t) and its folder is gone (%v), and a majority does not know it", now.Partitions[0].IsSettled(), err)
 		}
@@ -271,7 +271,7 @@ func TestRemovedReplicaStaysUntilTheNodeCaughtUp(t *testing.T) {
 		n.hasReplica(topic, 0)
 		c.reassign(topic, 1, 2)
 		testutil.Eventually(t, "the node to hear that its replica has left", func() bool {
-			now, ok := n.host.Meta().View().Topic(topic.ID)
+			now, ok := n.host.Meta.View().Topic(topic.ID)
 			return ok && now.Partitions[0].IsSettled() && len(now.Partitions[0].Replicas) == 2
 		})
 		n.reconciled()

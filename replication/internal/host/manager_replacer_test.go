@@ -59,7 +59,7 @@ func (c *hosts) equal(topic *metadata.Topic, partition int32, count uint64, node
 // incarnation returns that of the replica that the metadata gives a node.
 func (c *hosts) incarnation(topic *metadata.Topic, node metadata.NodeID) uint64 {
 	c.Helper()
-	now, ok := c.running().host.Meta().View().Topic(topic.ID)
+	now, ok := c.running().host.Meta.View().Topic(topic.ID)
 	if !ok {
 		c.Fatalf("no topic %s", topic.Name)
 	}
@@ -203,7 +203,7 @@ func TestReplacedDiskTakesItsReplicasBack(t *testing.T) {
 						n.hasReplica(topic, int32(p))
 					}
 				}
-				before, replica := n.host.Incarnation(), c.incarnation(topics[0], n.id)
+				before, replica := n.host.Node.Incarnation(), c.incarnation(topics[0], n.id)
 				n.stop()
 				disk := crashfs.New(99)
 				if what == "an older copy" {
@@ -216,7 +216,7 @@ func TestReplacedDiskTakesItsReplicasBack(t *testing.T) {
 				n.fs = disk
 				n.start()
 				c.ready()
-				if n.host.Incarnation() == before {
+				if n.host.Node.Incarnation() == before {
 					t.Fatal("it kept its incarnation")
 				}
 				testutil.Eventually(t, "another replica", func() bool { return c.incarnation(topics[0], n.id) != replica })
@@ -230,7 +230,7 @@ func TestReplacedDiskTakesItsReplicasBack(t *testing.T) {
 				if kept := n.quarantined(); (kept == 5) != (what == "an older copy") {
 					t.Errorf("%d folders are kept", kept)
 				}
-				if failed := n.host.replicas.Failures(); len(failed) != 0 {
+				if failed := n.host.Replicas.Failures(); len(failed) != 0 {
 					t.Errorf("still out of their groups: %v", failed)
 				}
 			})
@@ -452,7 +452,7 @@ func TestLostWhileMoved(t *testing.T) {
 				c.settledOn(topic, 4, 2, 3)
 				c.produceMany(topic, 20, 30)
 				c.equal(topic, 0, 30, 2, 3, 4)
-				testutil.Eventually(t, "nothing to be out of its group", func() bool { return len(n.host.replicas.Failures()) == 0 })
+				testutil.Eventually(t, "nothing to be out of its group", func() bool { return len(n.host.Replicas.Failures()) == 0 })
 			})
 		})
 	}
@@ -473,11 +473,11 @@ func TestLostReplicaOfADeletedTopic(t *testing.T) {
 				n.failedWith(topic, 0, replicaset.ErrLostReplica)
 				c.remove(topic)
 				testutil.Eventually(t, "the delete record to go", func() bool {
-					_, there := c.nodes[0].host.Meta().View().Deletion(topic.ID)
+					_, there := c.nodes[0].host.Meta.View().Deletion(topic.ID)
 					return !there
 				})
 				testutil.Eventually(t, "the replica to be forgotten", func() bool {
-					return len(n.host.replicas.Failures()) == 0 && len(n.host.votes.Groups()) == 0
+					return len(n.host.Replicas.Failures()) == 0 && len(n.host.Votes.Groups()) == 0
 				})
 				again := c.createOn("orders", 1, 2, 3)
 				c.produceMany(again, 0, 5)
@@ -498,7 +498,7 @@ func TestReplacedThoughItRuns(t *testing.T) {
 		c.produceMany(topic, 0, 10)
 		n := c.nodes[1]
 		n.hasReplica(topic, 0)
-		c.change(&metadata.ReplaceReplicas{Node: 2, NodeIncarnation: n.host.Incarnation(), Lost: []metadata.LostReplica{
+		c.change(&metadata.ReplaceReplicas{Node: 2, NodeIncarnation: n.host.Node.Incarnation(), Lost: []metadata.LostReplica{
 			{Topic: topic.ID, Incarnation: c.incarnation(topic, 2), Successor: 0x77}}})
 		c.produceMany(topic, 10, 20)
 		c.settledOn(topic, 1, 2, 3)

@@ -19,9 +19,9 @@ import (
 
 // deaf makes a node reject one of the metadata group's methods until hear is called.
 func (n *hostNode) deaf(method transport.Method) (hear func()) {
-	n.host.mux.Handle(method, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
-	handler := n.host.meta.Handlers()[method]
-	return sync.OnceFunc(func() { n.host.mux.Handle(method, handler) })
+	n.host.Mux.Handle(method, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
+	handler := n.host.Meta.Handlers()[method]
+	return sync.OnceFunc(func() { n.host.Mux.Handle(method, handler) })
 }
 
 // reconciled returns after the reconciler has made at least one more pass. Its channel holds one
@@ -30,7 +30,7 @@ func (n *hostNode) reconciled() {
 	n.cluster.Helper()
 	for range 3 {
 		select {
-		case manager.Inspect(n.host.reconciler).Wake() <- struct{}{}:
+		case manager.Inspect(n.host.Reconciler).Wake() <- struct{}{}:
 		case <-time.After(testutil.Timeout):
 			n.cluster.Fatal("the node does not look at its replicas")
 		}
@@ -53,13 +53,13 @@ func TestReplicaIsSilentBeforeThisStartIsRegistered(t *testing.T) {
 		}
 		n.start()
 		testutil.Eventually(t, "the metadata at the restarted node", func() bool {
-			view := n.host.Meta().View()
+			view := n.host.Meta.View()
 			_, topicKnown := view.Topic(topic.ID)
 			_, known := view.Broker(n.id)
 			return topicKnown && known
 		})
-		if broker, _ := n.host.Meta().View().Broker(n.id); broker.Start >= n.host.node.Starts() {
-			t.Fatalf("start %d is registered already: the test proves nothing", n.host.node.Starts())
+		if broker, _ := n.host.Meta.View().Broker(n.id); broker.Start >= n.host.Node.Starts() {
+			t.Fatalf("start %d is registered already: the test proves nothing", n.host.Node.Starts())
 		}
 		n.reconciled()
 		if _, runs := n.host.Partition(topic.ID, 0); runs {
@@ -88,15 +88,15 @@ func TestReplicaIsSilentOnACopyOfTheDisk(t *testing.T) {
 		n.stop()
 		n.fs = old
 		for _, peer := range c.nodes[:2] {
-			testutil.Forgetful(peer.host.mux, peer.host.config.RPCAddress)
+			testutil.Forgetful(peer.host.Mux, peer.host.config.RPCAddress)
 			peer.deaf(transport.MethodMetaChange)
 		}
 		n.start()
 		testutil.Eventually(t, "the registration of the other process at the copy", func() bool {
-			view := n.host.Meta().View()
+			view := n.host.Meta.View()
 			_, topicKnown := view.Topic(topic.ID)
 			broker, ok := view.Broker(n.id)
-			return topicKnown && ok && broker.Start >= n.host.node.Starts()
+			return topicKnown && ok && broker.Start >= n.host.Node.Starts()
 		})
 		n.reconciled()
 		if _, runs := n.host.Partition(topic.ID, 0); runs {
@@ -111,7 +111,7 @@ func TestNewIncarnationStopsTheBroker(t *testing.T) {
 		c := newHosts(t, 1)
 		n := c.nodes[0]
 		c.produce(c.create("orders", 1), 0, 1)
-		testutil.Must(t, n.host.node.Reincarnate())
+		testutil.Must(t, n.host.Node.Reincarnate())
 		n.reconciled()
 		if !n.logs.Has("storage failed") || !n.logs.Has(manager.ErrReplacedDisk.Error()) {
 			t.Error("the replicas of a disk that is another one now go on")
@@ -140,10 +140,10 @@ func TestNothingIsRemovedBeforeTheNodeCaughtUp(t *testing.T) {
 		}
 		n.start()
 		testutil.Eventually(t, "the delete record at a registered node", func() bool {
-			view := n.host.Meta().View()
+			view := n.host.Meta.View()
 			_, deleted := view.Deletion(topic.ID)
 			broker, ok := view.Broker(n.id)
-			return deleted && ok && broker.Start >= n.host.node.Starts()
+			return deleted && ok && broker.Start >= n.host.Node.Starts()
 		})
 		n.reconciled()
 		for _, folder := range []string{n.folder(topic, 0), stranger} {
@@ -172,12 +172,12 @@ func TestReplicaOfAFormerIncarnationIsReplaced(t *testing.T) {
 		c.produceMany(topic, 0, 5)
 		n := c.nodes[1]
 		n.hasReplica(topic, 0)
-		before, replica := n.host.Incarnation(), c.incarnation(topic, 2)
+		before, replica := n.host.Node.Incarnation(), c.incarnation(topic, 2)
 		n.stop()
 		testutil.Must(t, n.fs.RemoveAll("/data/metadata"))
 		n.start()
 		c.ready()
-		if n.host.Incarnation() == before {
+		if n.host.Node.Incarnation() == before {
 			t.Fatal("the node is who it was: the test proves nothing")
 		}
 		testutil.Eventually(t, "another replica", func() bool { return c.incarnation(topic, 2) != replica })
@@ -220,9 +220,9 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 		first := c.nodes[0]
 		first.fs = copied
 		first.start()
-		before := first.host.Incarnation()
+		before := first.host.Node.Incarnation()
 		for range 1000 {
-			if p, runs := first.host.Partition(topic.ID, 0); runs && p.Leadership().Leader && first.host.Incarnation() == before {
+			if p, runs := first.host.Partition(topic.ID, 0); runs && p.Leadership().Leader && first.host.Node.Incarnation() == before {
 				t.Fatal("a replica leads on an old copy of the disk")
 			}
 			time.Sleep(time.Millisecond)
@@ -269,7 +269,7 @@ func TestCopyStopsThoughItCannotJoin(t *testing.T) {
 		first.start()
 		c.nodes = all
 		c.leader(topic, 0)
-		before := first.host.Incarnation()
+		before := first.host.Node.Incarnation()
 		// A sync lets all other goroutines settle before the new incarnation. It must not sleep:
 		// another writer of node.json would wait for a mutex, and the virtual clock for that
 		// writer.
@@ -279,7 +279,7 @@ func TestCopyStopsThoughItCannotJoin(t *testing.T) {
 			}
 		}})
 		all[1].start()
-		testutil.Eventually(t, "the copy to be noticed", func() bool { return first.host.Incarnation() != before })
+		testutil.Eventually(t, "the copy to be noticed", func() bool { return first.host.Node.Incarnation() != before })
 		testutil.Eventually(t, "the broker to stop", first.host.unsound.Load)
 	})
 }

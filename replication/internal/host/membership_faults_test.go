@@ -105,7 +105,7 @@ func TestLeaderIsBackWithoutItsReplica(t *testing.T) {
 		c.nodes[2].start()
 		time.Sleep(time.Minute)
 		for _, n := range c.nodes {
-			if info, known := n.host.Leader(topic.ID, 0); known {
+			if info, known := n.host.Leaders.Leader(topic.ID, 0); known {
 				t.Errorf("node %d takes %d for the leader", n.id, info.Node)
 			}
 		}
@@ -135,7 +135,7 @@ func TestLastCopyIsNotReplaced(t *testing.T) {
 		voteless.start()
 		voteless.failedWith(topic, 0, replicaset.ErrLostReplica)
 		testutil.Eventually(t, "it to know the leader", func() bool {
-			info, known := voteless.host.Leader(topic.ID, 0)
+			info, known := voteless.host.Leaders.Leader(topic.ID, 0)
 			return known && info.Node == leader.id
 		})
 		leader.die()
@@ -145,7 +145,7 @@ func TestLastCopyIsNotReplaced(t *testing.T) {
 		leader.start()
 		leader.deaf(transport.MethodGossip)
 		time.Sleep(time.Minute)
-		if _, known := voteless.host.Leader(topic.ID, 0); !known {
+		if _, known := voteless.host.Leaders.Leader(topic.ID, 0); !known {
 			t.Error("it has heard that nobody leads")
 		}
 		if c.incarnation(topic, voteless.id) != old || voteless.quarantined() > 0 {
@@ -241,7 +241,7 @@ func TestLeaderThatMissedACancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHosts(t, 5)
 		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
-		id, _ := c.nodes[0].host.Meta().Leader()
+		id, _ := c.nodes[0].host.Meta.Leader()
 		controller, first, behind, target := c.nodes[id-1], c.nodes[id%5], c.nodes[(id+1)%5], c.nodes[(id+2)%5]
 		topic := c.createOn("orders", first.id, behind.id)
 		c.produceMany(topic, 0, 10)
@@ -249,9 +249,9 @@ func TestLeaderThatMissedACancellation(t *testing.T) {
 		target.between(c.network.Cut, first, behind)
 		c.reassign(topic, target.id)
 		target.hasReplica(topic, 0)
-		testutil.Eventually(t, "the move to be known", func() bool { return countUnsettled(behind.host.Meta().View()) == 1 })
+		testutil.Eventually(t, "the move to be known", func() bool { return countUnsettled(behind.host.Meta.View()) == 1 })
 		controller.between(c.network.Cut, behind, target)
-		meta := controller.host.Meta()
+		meta := controller.host.Meta
 		now, _ := meta.View().Topic(topic.ID)
 		back, _ := meta.View().CancelReassignment(now, 0)
 		_, _, err := meta.Change(t.Context(), back)
@@ -274,7 +274,7 @@ func TestDeposedLeaderReportsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newHostsWith(t, 5, testutil.LongTimings)
 		time.Sleep(membership.DriftInterval) // virtual: all vote in the metadata group
-		id, _ := c.nodes[0].host.Meta().Leader()
+		id, _ := c.nodes[0].host.Meta.Leader()
 		old, next, third, target := c.nodes[id%5], c.nodes[(id+1)%5], c.nodes[(id+2)%5], c.nodes[(id+3)%5]
 		topic := c.createOn("orders", old.id, next.id, third.id)
 		c.produceMany(topic, 0, 10)

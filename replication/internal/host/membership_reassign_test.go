@@ -28,11 +28,11 @@ func (c *hosts) createOn(name string, nodes ...metadata.NodeID) *metadata.Topic 
 	c.Helper()
 	var p metadata.Partition
 	for _, n := range nodes {
-		b, _ := c.running().host.Meta().View().Broker(n)
+		b, _ := c.running().host.Meta.View().Broker(n)
 		p.Replicas = append(p.Replicas, metadata.Replica{Node: n, Incarnation: uint64(datadir.NewIncarnation()), NodeIncarnation: b.Incarnation})
 	}
 	c.change(&metadata.CreateTopic{Name: name, ID: segment.NewTopicID(), Partitions: []metadata.Partition{p}, Internal: strings.HasPrefix(name, "__")})
-	topic, ok := c.running().host.Meta().View().TopicNamed(name)
+	topic, ok := c.running().host.Meta.View().TopicNamed(name)
 	if !ok {
 		c.Fatalf("topic %s is not there after its creation", name)
 	}
@@ -44,7 +44,7 @@ func (c *hosts) createOn(name string, nodes ...metadata.NodeID) *metadata.Topic 
 func (c *hosts) reassign(topic *metadata.Topic, nodes ...metadata.NodeID) {
 	c.Helper()
 	testutil.Eventually(c.T, "the change of the replicas", func() bool {
-		view := c.running().host.Meta().View()
+		view := c.running().host.Meta.View()
 		now, _ := view.Topic(topic.ID)
 		change := view.Reassign(now, 0, nodes, func() uint64 { return uint64(datadir.NewIncarnation()) })
 		if len(nodes) == 0 {
@@ -52,7 +52,7 @@ func (c *hosts) reassign(topic *metadata.Topic, nodes ...metadata.NodeID) {
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), testutil.Timeout)
 		defer cancel()
-		_, _, err := c.running().host.Meta().Change(ctx, change)
+		_, _, err := c.running().host.Meta.Change(ctx, change)
 		return err == nil
 	})
 }
@@ -72,7 +72,7 @@ func (c *hosts) settledOn(topic *metadata.Topic, nodes ...metadata.NodeID) {
 }
 
 func (n *hostNode) settledOn(topic *metadata.Topic, nodes []metadata.NodeID) bool {
-	now, ok := n.host.Meta().View().Topic(topic.ID)
+	now, ok := n.host.Meta.View().Topic(topic.ID)
 	if !ok || !now.Partitions[0].IsSettled() {
 		return false
 	}
@@ -268,11 +268,11 @@ func TestMovedAwayIsStillKnown(t *testing.T) {
 		c.settledOn(topic, 2)
 		first := c.nodes[0].host
 		knows := func() bool {
-			info, known := first.Leader(topic.ID, 0)
+			info, known := first.Leaders.Leader(topic.ID, 0)
 			return known && info.Node == 2
 		}
 		testutil.Eventually(t, "the first to know the leader", knows)
-		manager.Inspect(first.reconciler).Forget(transport.GroupID{Topic: topic.ID}) // as the removal of the folder does
+		manager.Inspect(first.Reconciler).Forget(transport.GroupID{Topic: topic.ID}) // as the removal of the folder does
 		if !knows() {
 			t.Error("it has forgotten the leader")
 		}

@@ -68,7 +68,7 @@ func TestRecoverMetadata(t *testing.T) {
 		c.leaderless(survivor, orders)
 		c.recovered(survivor, orders, raftutil.NoLeader, 2, 3)
 		c.ready()
-		if now := found.host.Incarnation(); now == old {
+		if now := found.host.Node.Incarnation(); now == old {
 			t.Errorf("a disk that was given up takes part as %s", now)
 		}
 		c.produceMany(orders, 30, 35)
@@ -78,7 +78,7 @@ func TestRecoverMetadata(t *testing.T) {
 			extends(t, before, testutil.Values(t, partitionOn(t, n, orders).Log()))
 		}
 		testutil.Eventually(t, "all brokers to vote", func() bool {
-			q, err := survivor.host.Meta().Quorum(t.Context())
+			q, err := survivor.host.Meta.Quorum(t.Context())
 			voters := 0
 			for _, m := range q.Members {
 				if m.Voter {

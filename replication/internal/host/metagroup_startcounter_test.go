@@ -26,7 +26,7 @@ func TestCopyDoesNotCountUpAlone(t *testing.T) {
 				c := newHosts(t, 3)
 				topic := c.createOn("orders", 1, 2, 3)
 				restored, copied := c.nodes[2], crashfs.New(99)
-				before := restored.host.Incarnation()
+				before := restored.host.Node.Incarnation()
 				restored.stop()
 				copyDisk(t, copied, restored.fs, "/data")
 				restored.start()
@@ -34,7 +34,7 @@ func TestCopyDoesNotCountUpAlone(t *testing.T) {
 				c.produceMany(topic, 0, 10)
 				for _, n := range c.nodes[:2] {
 					testutil.Eventually(t, "the last start to be saved", func() bool {
-						return slices.ContainsFunc(n.host.node.KnownPeers(), func(p datadir.Peer) bool { return p.Starts == 2 })
+						return slices.ContainsFunc(n.host.Node.KnownPeers(), func(p datadir.Peer) bool { return p.Starts == 2 })
 					})
 				}
 				for _, n := range c.nodes {
@@ -47,7 +47,7 @@ func TestCopyDoesNotCountUpAlone(t *testing.T) {
 				c.nodes[0].start()
 				c.nodes[1].start()
 				c.ready()
-				if restored.host.Incarnation() == before {
+				if restored.host.Node.Incarnation() == before {
 					t.Fatal("the copy speaks for the disk that acknowledged the records")
 				}
 				c.settledOn(topic, 1, 2, 3)
@@ -67,7 +67,7 @@ func TestStartThatIsNotRegisteredDoesNotRise(t *testing.T) {
 			n.stop()
 		}
 		c.nodes[0].start()
-		alone := c.nodes[0].host.node
+		alone := c.nodes[0].host.Node
 		testutil.Must(t, alone.UseStart())
 		before := alone.Starts()
 		<-time.After(time.Hour + time.Second) // virtual

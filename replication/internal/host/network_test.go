@@ -10,5 +10,5 @@ import (
 // that has none.
 func TestClusterNetworkCanBeCut(t *testing.T) {
 	c := newHosts(t, 2)
-	testutil.CheckCuts(t, c.network, c.nodes[0].host.mux, hostAddress(1), hostAddress(2), 2)
+	testutil.CheckCuts(t, c.network, c.nodes[0].host.Mux, hostAddress(1), hostAddress(2), 2)
 }

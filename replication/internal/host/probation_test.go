@@ -90,7 +90,7 @@ func TestProbationBesideALostManifest(t *testing.T) {
 		loser.failedWith(topic, 0, replicaset.ErrLostReplica)
 		doubtful.hasReplica(topic, 0)
 		testutil.KeepsFor(t, 3*replica.LeaderlessLimit, "segments that are left are not passed over", replica.Inspect(partitionOn(t, doubtful, topic)).WithholdsVotes)
-		if said := loser.host.states.Local(partitionOn(t, doubtful, topic).ID()); !strings.Contains(said.Failure, "debug repair") {
+		if said := loser.host.States.Local(partitionOn(t, doubtful, topic).ID()); !strings.Contains(said.Failure, "debug repair") {
 			t.Errorf("an operator is told: %s", said.Failure)
 		}
 		loser.stop()

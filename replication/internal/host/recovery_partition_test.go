@@ -27,7 +27,7 @@ import (
 func (c *hosts) recover(at *hostNode, topic *metadata.Topic, from metadata.NodeID, gone ...metadata.NodeID) (LeaderInfo, error) {
 	ctx, cancel := context.WithTimeout(c.Context(), testutil.Timeout)
 	defer cancel()
-	return at.host.Recover(ctx, topic.ID, 0, from, gone)
+	return at.host.Recovery.Recover(ctx, topic.ID, 0, from, gone)
 }
 
 // recovered repeats the request until the recovery has ended.
@@ -48,7 +48,7 @@ func (c *hosts) recovered(at *hostNode, topic *metadata.Topic, from metadata.Nod
 func (c *hosts) leaderless(at *hostNode, topic *metadata.Topic) {
 	c.Helper()
 	testutil.Eventually(c.T, "the partition to be without a leader", func() bool {
-		_, known := at.host.Leader(topic.ID, 0)
+		_, known := at.host.Leaders.Leader(topic.ID, 0)
 		p, runs := at.host.Partition(topic.ID, 0)
 		return !known && (!runs || !p.Leadership().Leader)
 	})
@@ -139,7 +139,7 @@ func TestRecoverPartition(t *testing.T) {
 }
 
 func (c *hosts) leaderTerm(at *hostNode, topic *metadata.Topic) segment.Term {
-	return at.host.LastTerm(topic.ID, 0)
+	return at.host.Leaders.LastTerm(topic.ID, 0)
 }
 
 // partitionOn waits for the replica of a node.
@@ -230,7 +230,7 @@ func TestRecoveryTakesTheLongestLog(t *testing.T) {
 		c.change(change)
 		c.nodes[0].failedWith(topic, 0, recovery.ErrBeingRecovered)
 		testutil.Eventually(t, "the replica that is up to be stopped", func() bool {
-			now, _ := c.nodes[4].host.Meta().View().Topic(topic.ID)
+			now, _ := c.nodes[4].host.Meta.View().Topic(topic.ID)
 			return len(now.Partitions[0].Recovery.Ends) == 1
 		})
 		c.nodes[0].stop() // it does not forget
@@ -249,8 +249,8 @@ func TestRecoveryTakesTheLongestLog(t *testing.T) {
 // recoverCommand returns what Recover sends, without its checks. gone are the nodes that the
 // operator declares gone.
 func recoverCommand(h *Host, topic *metadata.Topic, gone ...metadata.NodeID) *metadata.RecoverPartition {
-	now, _ := h.Meta().View().Topic(topic.ID)
-	change := &metadata.RecoverPartition{Topic: topic.ID, Seen: now.Partitions[0].Changed, View: h.Meta().View().Index(), From: raftutil.NoLeader}
+	now, _ := h.Meta.View().Topic(topic.ID)
+	change := &metadata.RecoverPartition{Topic: topic.ID, Seen: now.Partitions[0].Changed, View: h.Meta.View().Index(), From: raftutil.NoLeader}
 	for _, r := range now.Partitions[0].Members() {
 		change.Successors = append(change.Successors, metadata.Successor{Node: r.Node, Incarnation: uint64(datadir.NewIncarnation())})
 		if slices.Contains(gone, r.Node) {
@@ -342,10 +342,10 @@ func TestRecoveryCrashes(t *testing.T) {
 			done := make(chan struct{})
 			go func() { // it does not return when the disk is gone
 				defer close(done)
-				_, _, _ = n.host.Meta().Change(ctx, change)
+				_, _, _ = n.host.Meta.Change(ctx, change)
 			}()
 			recovered := func() bool {
-				now, _ := n.host.Meta().View().Topic(topic.ID)
+				now, _ := n.host.Meta.View().Topic(topic.ID)
 				p, ok := n.host.Partition(topic.ID, 0)
 				return now.Partitions[0].Recovery != nil && now.Partitions[0].Recovery.Ended > 0 && ok && p.Leadership().Ready && p.ServerID() == raftutil.ServerIDs(now.Partitions[0].Replicas)[0]
 			}
@@ -358,7 +358,7 @@ func TestRecoveryCrashes(t *testing.T) {
 				n.stop()
 				n.start()
 				c.ready()
-				if now, _ := n.host.Meta().View().Topic(topic.ID); now.Partitions[0].Recovery == nil {
+				if now, _ := n.host.Meta.View().Topic(topic.ID); now.Partitions[0].Recovery == nil {
 					n.stop() // nobody has heard of it
 					continue
 				}
@@ -393,7 +393,7 @@ func TestRecoveryReplicaIsLate(t *testing.T) {
 				change.From = 1
 				c.change(change)
 				state := func() *metadata.Recovery {
-					now, _ := c.nodes[4].host.Meta().View().Topic(topic.ID)
+					now, _ := c.nodes[4].host.Meta.View().Topic(topic.ID)
 					return now.Partitions[0].Recovery
 				}
 				testutil.Eventually(t, "the first replica to be stopped", func() bool { return len(state().Ends) == 1 })
@@ -478,13 +478,13 @@ func TestRecoverWhileOthersReturn(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 				defer cancel()
-				_, _, err := c.nodes[4].host.Meta().Change(ctx, recoverCommand(c.nodes[4].host, topic, gone...))
+				_, _, err := c.nodes[4].host.Meta.Change(ctx, recoverCommand(c.nodes[4].host, topic, gone...))
 				return err == nil
 			})
 			returnAt(1)
 			testutil.Eventually(t, "the new group to lead", func() bool {
-				now, _ := c.nodes[4].host.Meta().View().Topic(topic.ID)
-				return now.Partitions[0].Recovery.Ended > 0 && uint64(c.nodes[4].host.LastTerm(topic.ID, 0)) > now.Partitions[0].Recovery.Term
+				now, _ := c.nodes[4].host.Meta.View().Topic(topic.ID)
+				return now.Partitions[0].Recovery.Ended > 0 && uint64(c.nodes[4].host.Leaders.LastTerm(topic.ID, 0)) > now.Partitions[0].Recovery.Term
 			})
 			produce()
 			returnAt(2)

@@ -25,16 +25,16 @@ func TestRecoveryReplicaThatWasNeverReady(t *testing.T) {
 		c.equal(topic, 0, 10, 1, 2, 3)
 		heir, other := c.nodes[0], c.nodes[1]
 		c.nodes[2].stop()
-		disk, host, before := heir.fs, heir.host, other.host.LastTerm(topic.ID, 0)
+		disk, host, before := heir.fs, heir.host, other.host.Leaders.LastTerm(topic.ID, 0)
 		disk.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "votes.log", Repeat: true, Do: func() {
-			if now, _ := host.Meta().View().Topic(topic.ID); now.Partitions[0].Recovery != nil && host.node.MetadataIndex() > topic.Index {
+			if now, _ := host.Meta.View().Topic(topic.ID); now.Partitions[0].Recovery != nil && host.Node.MetadataIndex() > topic.Index {
 				disk.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Repeat: true, Err: vfs.ErrNoSpace, Do: func() { time.Sleep(time.Millisecond) }})
 			}
 		}})
 		change := recoverCommand(host, topic, 3)
 		change.From = 1
 		c.change(change)
-		testutil.Eventually(t, "word of the heir's election", func() bool { return other.host.LastTerm(topic.ID, 0) > before+1000 })
+		testutil.Eventually(t, "word of the heir's election", func() bool { return other.host.Leaders.LastTerm(topic.ID, 0) > before+1000 })
 		time.Sleep(time.Second) // virtual
 		if other.setAside(topic) > 0 {
 			t.Fatal("a log was given up for an heir that never served")
@@ -61,7 +61,7 @@ func TestSecondRecoveryHasLaterTerms(t *testing.T) {
 			t.Errorf("the second heir leads in term %d, the first led in %d", second.Term, first.Term)
 		}
 		testutil.Eventually(t, "all to know who leads", func() bool {
-			info, led := c.nodes[4].host.Leader(topic.ID, 0)
+			info, led := c.nodes[4].host.Leaders.Leader(topic.ID, 0)
 			return led && info.Node == 2
 		})
 	})

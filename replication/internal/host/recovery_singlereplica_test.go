@@ -22,7 +22,7 @@ func TestRecoverOnlyReplica(t *testing.T) {
 		c.produceMany(topic, 0, 20)
 		only, other := c.nodes[1], c.nodes[0]
 		testutil.Eventually(t, "another broker to know the leader", func() bool {
-			info, known := other.host.Leader(topic.ID, 0)
+			info, known := other.host.Leaders.Leader(topic.ID, 0)
 			return known && info.Node == 2
 		})
 		only.stop()
@@ -55,7 +55,7 @@ func TestNothingToRecover(t *testing.T) {
 				return errors.Is(err, recovery.ErrNoSurvivor)
 			})
 		}
-		if now, _ := only.host.Meta().View().Topic(topic.ID); now.Partitions[0].IsRecovering() {
+		if now, _ := only.host.Meta.View().Topic(topic.ID); now.Partitions[0].IsRecovering() {
 			t.Error("a recovery has begun")
 		}
 	})

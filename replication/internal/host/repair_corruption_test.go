@@ -113,13 +113,13 @@ func (w *ward) survives(n *hostNode, while, kind, how string) {
 	if strings.HasSuffix(kind, ".idx") || kind == "sealed .log" || kind == "last .log" && how != "swapped" || while == "running" && kind != "manifest" {
 		w.sameVoters()
 	}
-	if strings.HasSuffix(kind, ".log") && (n.host.Healing().Found == 0 || how != "missing" && n.quarantined() == 0) {
+	if strings.HasSuffix(kind, ".log") && (n.host.Repair.Stats().Found == 0 || how != "missing" && n.quarantined() == 0) {
 		w.Error("it was not reported, or not kept")
 	}
 	w.write(1)
 	w.restart("killed", func() {}, n)
 	w.whole()
-	if h := n.host.Healing(); h.Found > 0 {
+	if h := n.host.Repair.Stats(); h.Found > 0 {
 		w.Errorf("the next start finds more: %+v", h)
 	}
 }
@@ -160,13 +160,13 @@ type fileByte struct {
 }
 
 func (w *ward) survivesFlip(n *hostNode, while string, b fileByte) {
-	found := n.host.Healing().Found
+	found := n.host.Repair.Stats().Found
 	w.restart(while, func() {
 		path := w.file(n, b.kind) // of another size, if the replica is another by now
 		testutil.Must(w, n.fs.FlipBit(path, int64(b.at%len(w.read(n.fs, path))*8+b.at%8)))
 	}, n)
 	w.whole()
-	if while == "running" && n.host.Healing().Found != found+1 {
+	if while == "running" && n.host.Repair.Stats().Found != found+1 {
 		w.Fatalf("%v was not reported once", b)
 	}
 }
@@ -226,7 +226,7 @@ func TestOlderFolderDoesNotVote(t *testing.T) {
 				}, n)
 				w.nodes[2].start()
 				time.Sleep(40 * time.Second)
-				if _, led := n.host.Leader(w.topic.ID, 0); led {
+				if _, led := n.host.Leaders.Leader(w.topic.ID, 0); led {
 					w.Fatal("they have elected a leader")
 				}
 				w.nodes[0].start()

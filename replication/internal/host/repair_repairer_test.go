@@ -34,7 +34,7 @@ func (w *ward) onlyRefuses(offset segment.Offset) {
 	if now := w.leader(w.topic, 0).Leadership().Term; now != term {
 		w.Errorf("leadership has gone from term %d to %d", term, now)
 	}
-	if h := w.nodes[0].host.Healing(); h.Found != 1 || h.UnhealedRanges != 1 || h.FetchedBytes != 0 {
+	if h := w.nodes[0].host.Repair.Stats(); h.Found != 1 || h.UnhealedRanges != 1 || h.FetchedBytes != 0 {
 		w.Errorf("%+v", h)
 	}
 	w.sameVoters()
@@ -116,7 +116,7 @@ func TestCopyingFindsDamage(t *testing.T) {
 			}
 			behind.start()
 			testutil.Eventually(w.T, "it to catch up", func() bool { return w.log(behind) != nil && w.log(behind).HighWatermark() == 61 })
-			if h := w.nodes[0].host.Healing(); h.Found != 1 || h.FetchedBytes != 1000 || by == "seed" && !behind.logs.Has("was seeded") {
+			if h := w.nodes[0].host.Repair.Stats(); h.Found != 1 || h.FetchedBytes != 1000 || by == "seed" && !behind.logs.Has("was seeded") {
 				w.Errorf("%+v", h)
 			}
 		})
@@ -180,12 +180,12 @@ func TestLastCopyIsNotSetAside(t *testing.T) {
 func TestReplicasThatGetNoFramesAreReplaced(t *testing.T) {
 	inWard(t, "two", 3, func(w *ward) {
 		w.write(10)
-		w.nodes[0].host.mux.Handle(transport.MethodFrames, func(r *transport.Request) { r.Reply() })
+		w.nodes[0].host.Mux.Handle(transport.MethodFrames, func(r *transport.Request) { r.Reply() })
 		for _, n := range w.nodes[1:] {
 			w.rot(n, 5, false)
 		}
 		w.whole()
-		if n := w.nodes[1].host.Healing().Replaced + w.nodes[2].host.Healing().Replaced; n != 1 { // the other heals from that
+		if n := w.nodes[1].host.Repair.Stats().Replaced + w.nodes[2].host.Repair.Stats().Replaced; n != 1 { // the other heals from that
 			w.Errorf("%d were replaced", n)
 		}
 	})
@@ -215,7 +215,7 @@ func TestScrubber(t *testing.T) {
 		runs := func(d time.Duration) int64 {
 			w.restart("killed", func() {}, n)
 			time.Sleep(d)
-			return n.host.Healing().ScrubbedBytes
+			return n.host.Repair.Stats().ScrubbedBytes
 		}
 		for range 12 {
 			if read := runs(18 * time.Second); read > 18*w.scrub.Rate {
@@ -234,7 +234,7 @@ func TestScrubber(t *testing.T) {
 func TestScrubberReadsTheVotes(t *testing.T) {
 	inWard(t, "running", 1, func(w *ward) {
 		n := w.nodes[0]
-		if n.host.repair.ScrubOnce(w.Context()); n.host.Healing().Found != 0 {
+		if n.host.Repair.ScrubOnce(w.Context()); n.host.Repair.Stats().Found != 0 {
 			w.Fatal("sound files were reported")
 		}
 		file, err := n.fs.Open("/data/" + datadir.VotesName)
@@ -242,7 +242,7 @@ func TestScrubberReadsTheVotes(t *testing.T) {
 		defer file.Close()
 		_, err = file.WriteAt([]byte("rot"), 1)
 		testutil.Must(w, err)
-		if n.host.repair.ScrubOnce(w.Context()); n.host.Healing().Found != 1 || !n.logs.Has("file=/data/votes.log") {
+		if n.host.Repair.ScrubOnce(w.Context()); n.host.Repair.Stats().Found != 1 || !n.logs.Has("file=/data/votes.log") {
 			w.Error("the damage was not reported")
 		}
 	})

@@ -95,7 +95,7 @@ func TestClosedReplicaLeavesTheStagingFolder(t *testing.T) {
 		folder := n.folder(topic, 0) + "/seed"
 		testutil.Must(t, n.fs.MkdirAll(folder))
 		replica.Inspect(closed).MarkStaging()
-		n.host.retention.Reclaim(closed)
+		n.host.Retention.Reclaim(closed)
 		closed.RemoveStaging()
 		if _, err := n.fs.Stat(folder); err != nil {
 			t.Errorf("a closed replica has removed what its successor copies: %v", err)

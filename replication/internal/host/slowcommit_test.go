@@ -86,7 +86,7 @@ func TestFollowerReturnsAfterAMinute(t *testing.T) {
 
 // countInSync is how many replicas of the first partition are in sync, as all brokers say.
 func (c *hosts) countInSync(topic *metadata.Topic) int {
-	info, _ := c.running().host.Leader(topic.ID, 0)
+	info, _ := c.running().host.Leaders.Leader(topic.ID, 0)
 	return len(info.InSync)
 }
 

@@ -57,7 +57,7 @@ func (c *hosts) terms(topic *metadata.Topic) (terms []uint64) {
 	for p := range topic.Partitions {
 		latest := uint64(0)
 		for _, n := range c.nodes {
-			info, _ := n.host.Leader(topic.ID, int32(p))
+			info, _ := n.host.Leaders.Leader(topic.ID, int32(p))
 			latest = max(latest, uint64(info.Term))
 		}
 		terms = append(terms, latest)

@@ -118,7 +118,7 @@ func (w *ward) whole() {
 		for _, n := range w.nodes {
 			l := w.log(n)
 			whole = l != nil && l.Scrub(0, func(segment.Offset, int64) error { return nil }) == nil && len(w.refused(l)) == 0 &&
-				l.Health().Files == 0 && n.host.Healing().UnhealedRanges == 0 && whole
+				l.Health().Files == 0 && n.host.Repair.Stats().UnhealedRanges == 0 && whole
 		}
 		if !whole {
 			time.Sleep(500 * time.Millisecond)
@@ -127,7 +127,7 @@ func (w *ward) whole() {
 	})
 	w.settledOn(w.topic, raftutil.NodesOf(w.topic.Partitions[0].Replicas)...)
 	for _, n := range w.nodes {
-		if h := n.host.Healing(); h.FetchedBytes > 2*h.DamagedBytes || n.host.unsound.Load() {
+		if h := n.host.Repair.Stats(); h.FetchedBytes > 2*h.DamagedBytes || n.host.Failed() {
 			w.Fatalf("node %d has fetched too much, or has ended: %+v", n.id, h)
 		}
 	}

@@ -1,0 +1,76 @@
+package host
+
+import (
+	"context"
+	"errors"
+
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/syncutil"
+)
+
+// Shutdown transfers the node's leaderships, as far as that works until ctx ends, then closes the
+// node and marks the stop as clean.
+func (h *Host) Shutdown(ctx context.Context) error {
+	h.Mover.HandOverAll(ctx)
+	return h.close(true)
+}
+
+// Close stops the node at once, as a crash would, but closes its files.
+func (h *Host) Close() error { return h.close(false) }
+
+func (h *Host) close(clean bool) (err error) {
+	h.closeOnce.Do(func() {
+		h.cancel()
+		h.workers.Wait()
+		h.Space.MakeRoom(0)
+		partitions := h.Replicas.All()
+		errs := syncutil.Parallel(partitions, func(p *replica.Replica) error { return p.Close() })
+		if clean && len(partitions) > 0 {
+			h.Repair.SaveEnds()
+		}
+		err = errors.Join(errors.Join(errs...), h.closeParts())
+		// The mark is the last durable write, because anything written or failed after it would
+		// count as stopped cleanly. A stop that overtook a storage failure is not clean either: the
+		// next start must not trust the page cache.
+		if clean && err == nil && !h.failed.Load() && (h.Reconciler.OpenedAll() || h.Node.CleanStop()) {
+			err = h.Node.MarkClean()
+		}
+		err = errors.Join(err, h.closeNode())
+	})
+	return err
+}
+
+// closeParts closes everything but the lock on the data directory.
+func (h *Host) closeParts() error {
+	var errs []error
+	if h.heartbeats != nil {
+		h.heartbeats.Close()
+	}
+	if h.Meta != nil {
+		errs = append(errs, h.Meta.Close())
+	}
+	if h.Router != nil {
+		errs = append(errs, h.Router.Close())
+	}
+	switch {
+	case h.Mux != nil:
+		errs = append(errs, h.Mux.Close())
+	case h.config.Listener != nil:
+		errs = append(errs, h.config.Listener.Close())
+	}
+	if h.Votes != nil {
+		errs = append(errs, h.Votes.Close())
+	}
+	if h.logs != nil {
+		errs = append(errs, h.logs.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// closeNode unlocks the data directory.
+func (h *Host) closeNode() error {
+	if h.Node == nil {
+		return nil
+	}
+	return h.Node.Close()
+}

@@ -1,0 +1,116 @@
+package host
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/millrace/millrace/replication/internal/balancer"
+	"github.com/millrace/millrace/replication/internal/cleanup"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/repair"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// Config says where a node is, who it is and whom it joins.
+type Config struct {
+	// FS is the file system of the data directory; vfs.OS() if nil.
+	FS vfs.FS
+	// DataDir is the data directory, which is created if absent.
+	DataDir string
+	// Node is the broker's id.
+	Node metadata.NodeID
+	// Listener accepts the other brokers. The host closes it.
+	Listener net.Listener
+	// Dial connects to a broker's RPC address; TCP if nil.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// RPCAddress is what other brokers dial to reach this one, host:port.
+	RPCAddress string
+	// KafkaAddress is what clients of other brokers are told, host:port.
+	KafkaAddress string
+	// Advertise, if set, chooses the addresses of a node that listens on every interface, in place
+	// of RPCAddress and KafkaAddress. self is the address of Join at which the node has reached
+	// itself; while it is empty, Advertise is called after each round of hellos.
+	Advertise func(ctx context.Context, self string) (rpc, kafka string)
+	// Rack is the failure domain, empty for none.
+	Rack string
+	// Version is the program's version.
+	Version string
+	// Join are the RPC addresses of the cluster's brokers, this one included;
+	// none for a single node.
+	Join []string
+	// FoundWithout is an address of Join that bootstrap does not wait for.
+	FoundWithout string
+	// MetaStores opens the metadata group's storage; raft-boltdb if nil.
+	MetaStores datadir.StoreFactory
+	// Timings are raft's time-outs; zero values are the defaults.
+	Timings raftutil.Timings
+	// Policy says when a topic's logs roll and what they keep; the view has the defaults. If nil,
+	// segments have the topic's segment.bytes and everything is kept.
+	Policy func(*metadata.View, *metadata.Topic) replica.Policy
+	// RetentionInterval is how often retention checks for expired records; 5 minutes if 0.
+	RetentionInterval time.Duration
+	// RetentionWait is how long trims keep files for a member that acknowledges nothing; it then
+	// needs a snapshot when it returns. An hour if 0.
+	RetentionWait time.Duration
+	// Cleaner says how logs are compacted. It is called often and must not block; may be nil.
+	Cleaner func(*metadata.View) cleanup.CleanerSettings
+	// CopyRates bounds, in bytes a second, what this node sends to replicas that are new or lag
+	// far, and what it receives as snapshots. It is called whenever the metadata changes and must
+	// not block; 64 MiB each if nil.
+	CopyRates func(*metadata.View) (give, take int64)
+	// DiskReserve is how many bytes of the volume records leave free: 1 MiB at least, or
+	// DefaultReserve. If 0, records are accepted until a write fails.
+	DiskReserve int64
+	// CacheBytes bounds the node's tail cache; 64 MiB if 0.
+	CacheBytes int64
+	// OpenFiles bounds the open segments, of two files each: so many sealed ones, and as many
+	// active ones. 1,024 if 0.
+	OpenFiles int
+	// LookInterval is how often the node checks that the directories of its replicas still exist; 5
+	// seconds if 0.
+	LookInterval time.Duration
+	// Scrub says how often all replicas are verified; never with the zero value.
+	Scrub repair.Scrub
+	// Balance says when leadership returns to preferred replicas; never with the zero value.
+	Balance balancer.Balance
+	// Rebalance says which replicas move without a command; none with the zero value.
+	Rebalance balancer.Rebalance
+	// Observer is told what the partitions do; may be nil.
+	Observer replica.Observer
+	// Logger is required.
+	Logger *slog.Logger
+	// Fatal is called once, from any goroutine, when the disk can no longer be trusted: the process
+	// must end without using it again. Fatal must not wait for the host, because Close waits for
+	// the goroutines that call it.
+	Fatal func(error)
+}
+
+const (
+	defaultCacheBytes    = 64 << 20
+	defaultOpenFiles     = 1024
+	defaultCopyRate      = 64 << 20
+	defaultRetentionWait = time.Hour
+)
+
+// policy returns the policy of a topic, which must come from the view.
+func (h *Host) policy(view *metadata.View, topic *metadata.Topic) replica.Policy {
+	if h.config.Policy == nil {
+		return replica.Policy{SegmentBytes: segmentBytes(topic)}
+	}
+	return h.config.Policy(view, topic)
+}
+
+// segmentBytes returns the topic's segment.bytes, Kafka's default if unset.
+func segmentBytes(topic *metadata.Topic) int64 {
+	n, err := strconv.ParseInt(topic.Configs["segment.bytes"], 10, 64)
+	if err != nil || n <= 0 {
+		return 1 << 30
+	}
+	return n
+}

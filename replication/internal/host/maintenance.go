@@ -1,0 +1,111 @@
+package host
+
+import (
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/backlog"
+	"github.com/millrace/millrace/replication/internal/balancer"
+	"github.com/millrace/millrace/replication/internal/cleanup"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/manager"
+	"github.com/millrace/millrace/replication/internal/offline"
+	"github.com/millrace/millrace/replication/internal/repair"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicaset"
+	"github.com/millrace/millrace/replication/internal/replicastore"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/segment"
+)
+
+// Maintenance repairs, balances, cleans up and measures the replicas that run.
+type Maintenance struct {
+	Repair       *repair.Service
+	Mover        *balancer.Mover
+	Preferred    *balancer.PreferredLeaders
+	Drainer      *balancer.Drainer
+	Rebalancer   *balancer.Rebalancer
+	Retention    *cleanup.Retention
+	Cleaner      *cleanup.Cleaner
+	SpaceMonitor *cleanup.SpaceMonitor
+	Backlogs     *backlog.Service
+}
+
+// wireMaintenance builds the components of Maintenance, and registers their RPCs.
+func (h *Host) wireMaintenance() {
+	c, id := &h.config, h.Node.ID()
+	moves := balancer.Config{
+		Node: id, Replicas: h.Replicas, Leaders: h.Leaders, Peers: h.Mux, Metadata: h.Meta, Low: h.Space.Low,
+		Logger: h.logger, Closed: h.context.Done(),
+	}
+	h.Mover = balancer.NewMover(moves)
+	h.Repair = repair.New(repair.Config{
+		Node: h.Node, Votes: h.Votes, Replicas: h.Replicas, Manager: repairManager{h.Replicas, h.Store, h.Replacer}, Peers: h.Mux, Throttle: h.Throttle,
+		Scrub: c.Scrub, View: h.Meta.View, Leader: h.leaderOf, Transfer: h.Mover.Transfer,
+		AuditOwnFiles: h.auditOwnFiles, Opened: h.Reconciler.Loaded(), Logger: h.logger, Fatal: h.fatal, Failed: h.Failed,
+	})
+	h.Preferred = balancer.NewPreferredLeaders(moves, c.Balance, h.Mover, h.Repair.CorruptOn)
+	h.Drainer = balancer.NewDrainer(moves, h.Mover)
+	h.Rebalancer = balancer.NewRebalancer(moves, c.Rebalance)
+
+	policies := cleanup.NewPolicies(h.Meta, h.policy, h.logger)
+	h.Retention = cleanup.NewRetention(cleanup.RetentionConfig{
+		Replicas: h.Replicas, Policies: policies, Node: h.Node, Space: h.Space, Interval: c.RetentionInterval,
+		Logger: h.logger, Fatal: h.fatal,
+	})
+	h.Cleaner = cleanup.NewCleaner(cleanup.CleanerConfig{
+		Replicas: h.Replicas, Policies: policies, Node: h.Node, Settings: c.Cleaner, Logger: h.logger, Fatal: h.fatal,
+	})
+	h.SpaceMonitor = cleanup.NewSpaceMonitor(cleanup.SpaceConfig{
+		Replicas: h.Replicas, Space: h.Space, Retention: h.Retention, DataDir: c.DataDir, Leader: h.leaderOf,
+		Announce: h.Leaders.TellPeers, SendLevel: h.Leaders.TellSpaceLevel, OnLow: h.Drainer.Wake,
+		OnRoom: h.Reconciler.Wake, Logger: h.logger,
+	})
+	h.Backlogs = backlog.New(backlog.Config{Node: id, Replicas: h.Replicas, Peers: h.Mux, Leader: h.leaderOf, Logger: h.logger})
+
+	h.Mux.Handle(transport.MethodMoveLeader, h.Mover.Handle)
+	h.Mux.Handle(transport.MethodLogSize, h.Rebalancer.HandleLogSize)
+	h.Mux.Handle(transport.MethodFrames, h.Repair.HandleFrames)
+	h.Mux.Handle(transport.MethodVouch, h.Repair.HandleVerify)
+	h.Mux.Handle(transport.MethodReclaimed, h.Retention.HandleReclaimed)
+	h.Mux.Handle(transport.MethodLogStart, h.SpaceMonitor.HandleLogStart)
+	h.Mux.Handle(transport.MethodBacklogs, h.Backlogs.Handle)
+}
+
+// leaderOf returns the node that leads a group, if it is ready and connected.
+func (h *Host) leaderOf(group transport.GroupID) (metadata.NodeID, bool) {
+	info, known := h.Leaders.Leader(group.Topic, group.Partition)
+	return info.Node, known
+}
+
+// auditOwnFiles verifies the votes, node.json and the metadata.
+func (h *Host) auditOwnFiles() segment.Audit {
+	found, _ := votes.Audit(h.Node.FS(), h.Node.Path(datadir.VotesName))
+	if h.config.MetaStores == nil { // other stores have files of another kind
+		found.Add(segment.Confirm(func() segment.Audit { return offline.AuditNodeAndMetadata(h.Node.FS(), h.Node.Dir()) }))
+	}
+	return found
+}
+
+// repairManager implements repair.Manager.
+type repairManager struct {
+	replicas *replicaset.Set
+	store    *replicastore.Store
+	replacer *manager.Replacer
+}
+
+func (m repairManager) Failure(group transport.GroupID) error { return m.replicas.Err(group) }
+
+func (m repairManager) LogOptions(a datadir.Assignment) log.Options { return m.store.LogOptions(a) }
+
+func (m repairManager) StorageFailed(dir string, err error) { m.replacer.FatalFor(dir)(err) }
+
+func (m repairManager) Reopen(group transport.GroupID, cause *log.CorruptionError) {
+	m.replicas.RetryCorrupt(group, cause)
+}
+
+func (m repairManager) MarkLost(group transport.GroupID, cause *log.CorruptionError) bool {
+	return m.replicas.MarkCorruptLost(group, cause)
+}
+
+func (m repairManager) Abandon(p *replica.Replica) bool { return m.replicas.MarkLost(p) > 0 }

@@ -1,0 +1,97 @@
+package host
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/additions"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/manager"
+	"github.com/millrace/millrace/replication/internal/membership"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/recovery"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/replicastore"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// Management makes the node's replicas follow the metadata.
+type Management struct {
+	Store      *replicastore.Store
+	Reconciler *manager.Reconciler
+	Replacer   *manager.Replacer
+	Membership *membership.Controller
+	Additions  *additions.Announcer
+	States     *recovery.StateService
+	Recovery   *recovery.Coordinator
+
+	startup manager.StartupBarrier
+}
+
+// wireManagement builds the components of Management. They need repair and retention, which are
+// built later and need them in turn, so they reach those through closures.
+func (h *Host) wireManagement() {
+	c, id := &h.config, h.Node.ID()
+	reportCorrupt := func(replica log.Identity) { h.Repair.Report(replica) }
+	h.Store = replicastore.New(replicastore.Config{
+		FS: c.FS, DataDir: c.DataDir, Node: h.Node, Votes: h.Votes, Space: h.Space, LogFS: h.logs,
+		LogOptions: log.Options{
+			Flusher: h.flusher, Checkpointer: h.checkpointer, Cache: h.cache, Files: h.files,
+			Damaged: reportCorrupt, Logger: h.logger,
+		},
+		Policy:   func(topic *metadata.Topic) replica.Policy { return h.policy(h.Meta.View(), topic) },
+		CheckEnd: func(a datadir.Assignment, l *log.Log) error { return h.Repair.CheckEnd(a, l) },
+		Logger:   h.logger, Fatal: h.fatal,
+	})
+	h.States = recovery.NewStateService(recovery.StateConfig{
+		Node: id, Replicas: h.Replicas, Store: h.Store, Metadata: h.Meta, Leaders: h.Leaders, Peers: h.Mux,
+	})
+	h.Recovery = recovery.NewCoordinator(recovery.CoordinatorConfig{
+		Metadata: h.Meta, Leaders: h.Leaders, States: h.States, Logger: h.logger, Closed: h.context.Done(),
+	})
+	h.Replacer = manager.NewReplacer(manager.ReplacerConfig{
+		Node: h.Node, Votes: h.Votes, Replicas: h.Replicas, Store: h.Store, Metadata: h.Meta, Leaders: h.Leaders,
+		Members: h.States.ConfirmedMembers, ScanInterval: c.LookInterval, Logger: h.logger, Fatal: h.fatal,
+		Dispensable: func(ctx context.Context, group transport.GroupID) bool { return h.Repair.MayQuarantine(ctx, group) },
+	})
+	h.Reconciler = manager.NewReconciler(manager.Config{
+		Node: h.Node, Votes: h.Votes, Replicas: h.Replicas, Store: h.Store, Metadata: h.Meta, Leaders: h.Leaders,
+		Members: h.States.ConfirmedMembers, Startup: &h.startup, Policy: h.policy, Replica: h.replicaConfig(),
+		ReplicaFatal: h.Replacer.FatalFor, Corrupt: reportCorrupt, Logger: h.logger, Fatal: h.fatal,
+		Recoveries: recovery.NewParticipant(recovery.ParticipantConfig{
+			Node: h.Node, Votes: h.Votes, Replicas: h.Replicas, Store: h.Store, Metadata: h.Meta, Leaders: h.Leaders,
+			Logger: h.logger, Fatal: h.fatal,
+		}),
+	})
+	h.Membership = membership.New(membership.Config{
+		Replicas: h.Replicas, Metadata: h.Meta, Leaders: h.Leaders, MoveLeader: h.MoveLeader, Logger: h.logger,
+	})
+	h.Additions = additions.New(additions.Config{Node: id, Metadata: h.Meta, Leaders: h.Leaders, Logger: h.logger})
+}
+
+// replicaConfig returns the settings that all replicas of this node share.
+func (h *Host) replicaConfig() replica.Config {
+	return replica.Config{
+		Timings:    raftutil.PartitionTimings(h.config.Timings),
+		Space:      h.Space,
+		Disk:       h.disk,
+		Observer:   h.config.Observer,
+		Logger:     h.logger,
+		Announce:   h.Leaders.Publish,
+		Network:    h.Mux,
+		Heartbeats: h.heartbeats,
+		Copying:    h.Throttle,
+		Patience:   cmp.Or(h.config.RetentionWait, defaultRetentionWait),
+		Register:   h.Router.Register,
+		Up:         h.Mux.Up,
+		Restarted:  h.Leaders.TellPeers,
+		Tidy:       func(p *replica.Replica) { h.Retention.Reclaim(p) },
+		SaidLost: func(group transport.GroupID, id raft.ServerID) bool {
+			return h.States.ReportsLost(h.context, group, id)
+		},
+	}
+}

@@ -1,0 +1,103 @@
+package host
+
+import (
+	"context"
+
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/failover"
+	"github.com/millrace/millrace/replication/internal/leaders"
+	"github.com/millrace/millrace/replication/internal/metagroup"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// Network is the connections to the other brokers, and what this node learns through them.
+type Network struct {
+	Mux    *transport.Mux
+	Router *transport.Router
+	// Throttle bounds what replicas copy from and to this node.
+	Throttle *replica.Throttle
+	Detector *failover.Detector
+	Leaders  *leaders.Tracker
+	Meta     *metagroup.Group
+
+	heartbeats *transport.Heartbeats // of the partitions
+}
+
+// openNetwork opens the metadata group, which starts the mux. From then on peers can call the
+// handlers that are registered here, so none of them may need Meta before the start-up barrier.
+func (h *Host) openNetwork(ctx context.Context) (err error) {
+	c := &h.config
+	h.Mux = transport.New(transport.Config{Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.Node.Identity})
+	h.Router = transport.NewRouter(transport.RouterConfig{Server: h.Mux, OnGroupUp: func(from metadata.NodeID, up transport.GroupUp) {
+		h.Leaders.HandleGroupUp(from, up) // Leaders is set below, before the mux starts
+	}})
+	timings := raftutil.PartitionTimings(c.Timings)
+	h.heartbeats = transport.NewHeartbeats(h.Mux, timings.Heartbeat, timings.Beat)
+	h.Detector = failover.New(failover.Config{Peers: h.Mux, Candidates: h.candidates, VoteLatency: h.Votes.Pace, Logger: h.logger})
+	h.Leaders = leaders.New(leaders.Config{
+		Node: h.Node.ID(), Peers: h.Mux, Router: h.Router, Replicas: h.Replicas, Logger: h.logger,
+		Deleted: h.isDeleted, NotLeader: h.Detector.NotLeader,
+		SpaceLevel: func() byte { return byte(h.Space.Level()) },
+	})
+	h.Mux.Handle(transport.MethodSpaceLevel, h.Space.HandleLevel)
+	h.Throttle = replica.NewThrottle(defaultCopyRate)
+	replica.ServeSnapshots(h.Mux.Handle, h.Throttle.Out, func(group transport.GroupID) *replica.Replica {
+		p, _ := h.Replicas.Get(group)
+		return p
+	})
+	h.Meta, err = metagroup.Open(ctx, metagroup.Config{
+		FS: c.FS, Dir: h.Node.Path(datadir.MetadataName), Node: h.Node, Mux: h.Mux, Router: h.Router,
+		Stores: c.MetaStores, Join: c.Join, FoundWithout: c.FoundWithout, RPCAddress: c.RPCAddress,
+		KafkaAddress: c.KafkaAddress, Advertise: c.Advertise, Rack: c.Rack, Version: c.Version, Timings: c.Timings,
+		Logger: h.logger, Fatal: h.fatal, MakeRoom: h.Space.ReleaseSpare,
+	})
+	return err
+}
+
+// isDeleted reports whether a topic is being deleted. It is false until the metadata has caught
+// up: the metadata may not even be open before that, and no topic has been forgotten yet.
+func (h *Host) isDeleted(topic segment.TopicID) bool {
+	if !h.startup.Passed() {
+		return false
+	}
+	_, deleted := h.Meta.View().Deletion(topic)
+	return deleted
+}
+
+// followCopyRates applies Config.CopyRates whenever the metadata changes.
+func (h *Host) followCopyRates(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	defer h.Meta.Watch(changed)()
+	for {
+		h.Throttle.Limit(h.config.CopyRates(h.Meta.View()))
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
+
+// candidates returns this node's member of one raft group, or of all groups if group is nil. The
+// zero GroupID names the metadata group.
+func (h *Host) candidates(group *transport.GroupID) []failover.Candidate {
+	switch {
+	case group == nil:
+		replicas := h.Replicas.All()
+		all := make([]failover.Candidate, 0, len(replicas)+1)
+		for _, p := range replicas {
+			all = append(all, p)
+		}
+		return append(all, h.Meta)
+	case *group == transport.GroupID{}:
+		return []failover.Candidate{h.Meta}
+	}
+	if p, ok := h.Replicas.Get(*group); ok {
+		return []failover.Candidate{p}
+	}
+	return nil
+}

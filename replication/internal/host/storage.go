@@ -1,0 +1,88 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replicaset"
+	"github.com/millrace/millrace/replication/internal/replicastore"
+	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/votes"
+	"github.com/millrace/millrace/segment/vfs"
+)
+
+// closeIdleInterval is how often segments are closed that were not used since the last time.
+const closeIdleInterval = 5 * time.Second
+
+// Storage is the data directory, and what all logs in it share.
+type Storage struct {
+	Node  *datadir.Node
+	Votes *votes.File
+	Space *diskspace.Tracker
+	// Replicas are those that run, or have failed to.
+	Replicas *replicaset.Set
+
+	disk         *raftutil.DiskHealth // of the topics directory
+	logs         *vfs.Scheduled       // the file system as the partitions' logs use it
+	cache        *log.TailCache
+	files        *log.FileCache
+	flusher      *log.Flusher
+	checkpointer *log.Checkpointer
+}
+
+// openStorage locks the data directory and opens the votes.
+func (h *Host) openStorage() (err error) {
+	c := &h.config
+	h.Replicas = replicaset.New()
+	h.Space = diskspace.NewTracker(c.FS, c.DataDir, c.Node, c.DiskReserve)
+	if err := h.Space.OpenDataDir(func() (err error) {
+		h.Node, err = datadir.OpenChecked(c.FS, c.DataDir, c.Node, c.MetaStores)
+		return err
+	}); err != nil {
+		return err
+	}
+	// The directory's name is durable before a replica is created in it, because node.json beside
+	// it is replaced before any start is registered.
+	topics := replicastore.TopicsDir(c.DataDir)
+	if err := c.FS.MkdirAll(topics); err != nil {
+		return fmt.Errorf("make the topics folder: %w", err)
+	}
+	h.disk = raftutil.NewDiskHealth(topics, h.logger)
+	if h.logs, err = vfs.Schedule(c.FS, topics); err != nil {
+		return fmt.Errorf("open the volume of the topics folder: %w", err)
+	}
+	if h.Votes, err = votes.Open(c.FS, h.Node.Path(datadir.VotesName)); err != nil {
+		return err
+	}
+	h.logs.FS = h.Space.LimitFS(h.logs.FS)
+	h.Space.KeepSpare(0)
+	h.cache = log.NewTailCache(cmp.Or(c.CacheBytes, defaultCacheBytes))
+	h.flusher, h.checkpointer = log.NewFlusher(), log.NewCheckpointer()
+	h.files = log.NewFileCache(cmp.Or(c.OpenFiles, defaultOpenFiles))
+	if c.Observer != nil {
+		h.files.Synced = c.Observer.Synced
+	}
+	return nil
+}
+
+// closeIdleFiles keeps idle partitions from holding a file open.
+func (h *Host) closeIdleFiles(ctx context.Context) {
+	for syncutil.Sleep(ctx, closeIdleInterval) {
+		h.files.CloseIdle()
+	}
+}
+
+// explainFull adds what to do to the error of a start that had no space.
+func (h *Host) explainFull(err error) error {
+	if !diskerr.NoSpace(err) {
+		return err
+	}
+	return fmt.Errorf("the volume of %s is full: free a few megabytes outside of that folder, or enlarge it, and start again: %w", h.config.DataDir, err)
+}
