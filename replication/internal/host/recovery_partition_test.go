@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/leaders"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/recovery"
 	"github.com/millrace/millrace/replication/internal/replica"
@@ -24,16 +25,16 @@ import (
 )
 
 // recover asks a node once to recover partition 0.
-func (c *hosts) recover(at *hostNode, topic *metadata.Topic, from metadata.NodeID, gone ...metadata.NodeID) (LeaderInfo, error) {
+func (c *hosts) recover(at *hostNode, topic *metadata.Topic, from metadata.NodeID, gone ...metadata.NodeID) (leaders.Info, error) {
 	ctx, cancel := context.WithTimeout(c.Context(), testutil.Timeout)
 	defer cancel()
 	return at.host.Recovery.Recover(ctx, topic.ID, 0, from, gone)
 }
 
 // recovered repeats the request until the recovery has ended.
-func (c *hosts) recovered(at *hostNode, topic *metadata.Topic, from metadata.NodeID, gone ...metadata.NodeID) LeaderInfo {
+func (c *hosts) recovered(at *hostNode, topic *metadata.Topic, from metadata.NodeID, gone ...metadata.NodeID) leaders.Info {
 	c.Helper()
-	var info LeaderInfo
+	var info leaders.Info
 	testutil.Eventually(c.T, "the partition to be recovered", func() bool {
 		var err error
 		if info, err = c.recover(at, topic, from, gone...); err != nil {
