@@ -280,6 +280,6 @@ func TestCopyStopsThoughItCannotJoin(t *testing.T) {
 		}})
 		all[1].start()
 		testutil.Eventually(t, "the copy to be noticed", func() bool { return first.host.Node.Incarnation() != before })
-		testutil.Eventually(t, "the broker to stop", first.host.Failed.Load)
+		testutil.Eventually(t, "the broker to stop", first.host.Failed)
 	})
 }
