@@ -1,3 +1,12 @@
+// Package diskerr classifies storage errors by what a node must do about them:
+//
+//	switch {
+//	case diskerr.Fatal(err): // the disk is untrustworthy: acknowledge nothing more, and stop
+//	case diskerr.Transient(err): // retry later
+//	case diskerr.Corruption(err) != nil: // have the replica repaired
+//	}
+//
+// Check Fatal first. A sync that failed for lack of space is both NoSpace and Fatal.
 package diskerr
 
 import (
@@ -13,20 +22,21 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// NoSpace recognises a lack of space, also in the errors of libraries that know no vfs.
+// NoSpace reports whether err is a lack of space, also from libraries that do not use vfs.
 func NoSpace(err error) bool {
 	return errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// Unwritten reports a write, and no sync, that had no space. A transaction of the metadata's
-// store that ends so was rolled back before anything named its pages, and may be made again.
+// Unwritten reports whether err is a write, not a sync, that failed for lack of space. A
+// transaction of the metadata store that fails this way was rolled back before anything referred to
+// its pages, and may be retried.
 func Unwritten(err error) bool {
 	var call *fs.PathError
 	return errors.As(err, &call) && call.Op == "write" && NoSpace(call)
 }
 
-// Fatal reports whether among the causes of an error is a sync that failed, or a write that
-// did for another reason than space. Who would try again after other errors ends the process.
+// Fatal reports whether any cause of err is a failed sync, or a write that failed for a reason
+// other than space. A caller that retries other errors must end the process after these.
 func Fatal(err error) bool {
 	switch e := err.(type) {
 	case *log.FatalError:
@@ -44,17 +54,17 @@ func Fatal(err error) bool {
 	return errors.Is(err, segment.ErrSync) || errors.Is(err, votes.ErrFailed)
 }
 
-// writingCalls are as fs.PathError names them.
+// writingCalls are the values of fs.PathError.Op for calls that write.
 var writingCalls = []string{"write", "pwritev", "truncate", "fallocate", "preallocate"}
 
-// Transient reports a failure that says nothing about the replica and may be over by
-// the next try: the disk is full, or the process or the machine has as many files
-// open as it may. A replica is not out of its group for it.
+// Transient reports whether err says nothing about the replica and may be gone on the next attempt:
+// the disk is full, or the process or machine is out of file descriptors. Such an error does not
+// take a replica out of its group.
 func Transient(err error) bool {
 	return errors.Is(err, log.ErrNoSpace) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// Corruption is the damage that an error is about, or nil.
+// Corruption returns the corruption that caused err, or nil.
 func Corruption(err error) *log.CorruptionError {
 	cause, _ := errors.AsType[*log.CorruptionError](err)
 	return cause

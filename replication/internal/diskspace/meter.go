@@ -10,88 +10,75 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A volume that fills up (docs/internals/repair.md#full-disks, faults D3 to D5). Whatever frees
-// space needs some first: a trim is an entry, a checkpoint and a manifest, and the deletion of a
-// topic is an entry of the metadata. So writers are stopped one kind after the other, by what is
-// free:
-//
-//	reserve + 2 margins  copies (seeds, compaction, repairs) and preallocation end here
-//	reserve + 1 margin   low: records of producers are refused, leaderships are handed over
-//	reserve / 2          full: followers take no more records (lowspace.go)
-//	Floor           no positions of groups, no new replicas
-//	0                    trims, votes and metadata go on in the spare space (spare.go)
-//
-// The margin is for what comes with records and is not counted: headers, manifests,
-// checkpoints. Low and full end together, at the first line.
-
-// DefaultReserve as Config.DiskReserve is 5 GiB or 5% of the volume, whichever is smaller.
+// DefaultReserve selects a reserve of 5 GiB or 5% of the volume, whichever is smaller.
 const DefaultReserve = -1
 
 // Sizes in bytes.
 const (
-	defaultReserveMost = 5 << 30
-	LeastMargin        = 128 << 10
-	mostMargin         = 64 << 20
-	Floor              = 512 << 10
-	diskBlock          = 4 << 10
+	maxDefaultReserve = 5 << 30
+	LeastMargin       = 128 << 10
+	maxMargin         = 64 << 20
+	Floor             = 512 << 10
+	diskBlock         = 4 << 10
 )
 
-// wantedFor is how long a batch that did not fit keeps the volume low. It may never fit, and
-// never come again.
+// wantedFor is how long a batch that did not fit keeps the level raised. It is bounded because the
+// batch may never fit and never be resent.
 const wantedFor = 30 * time.Second
 
-// Level is how short of space a node is. It travels between nodes: never change.
+// Level says how short of space a node is. Its values are sent between nodes and must not change.
 type Level = uint32
 
+// The levels; the package comment has their thresholds.
 const (
 	Enough Level = iota
 	Low
 	Full
 )
 
-// Usage is the volume of a node's partitions.
+// Usage describes the volume that holds a node's partitions.
 type Usage struct {
-	// Space is its size in bytes, the reserve included; -1 where it cannot be measured.
+	// Space is its total and free bytes, including the reserve, or -1 if it cannot be measured.
 	vfs.Space
 	// Reserve is how many bytes are kept free of producers' records.
 	Reserve int64
-	// Low says that records are refused.
+	// Low is true while records are rejected.
 	Low bool
 }
 
-// String is for people.
+// String formats the usage for an error or log message.
 func (d Usage) String() string {
 	const mib = 1 << 20
 	return fmt.Sprintf("%.1f MiB of %.1f are free, and millrace.disk.reserve keeps %.1f", float64(d.Free)/mib, float64(d.Total)/mib, float64(d.Reserve)/mib)
 }
 
-// Advice ends what is said of a lack of space.
+// Advice ends every message about a lack of space.
 const Advice = "delete records or topics, shorten retention, or enlarge the volume; writes go on by themselves then"
 
-// meter knows what is free on the volume without asking for each batch. All methods may
-// be called concurrently. Lock order: looking, then mu, which is a leaf.
+// meter estimates the volume's free space without a system call for each batch. It is safe for
+// concurrent use. Lock order: refreshMu, then mu, which is a leaf.
 type meter struct {
 	fs      vfs.FS
 	dir     string
-	setting int64         // Config.DiskReserve
-	changed chan struct{} // capacity 1: the level is another, here or on a peer
-	level   atomic.Uint32 // changed under mu
+	setting int64         // the configured reserve
+	changed chan struct{} // capacity 1; signaled when the level changes here or on a peer
+	level   atomic.Uint32 // written under mu
 
-	looking sync.Mutex // held while the volume is measured
+	refreshMu sync.Mutex // held while the volume is measured
 
 	mu       sync.Mutex
-	seen     Usage     // at the last look
-	promised int64     // to batches on their way into a log
-	spent    int64     // by batches since the last look
-	wanted   int64     // by the batch that made it low, which will come again
-	wantedAt time.Time // when that was
+	seen     Usage     // the last measurement
+	reserved int64     // bytes reserved for batches on their way into a log
+	spent    int64     // bytes used by batches since the last measurement
+	wanted   int64     // size of the batch that raised the level and will be resent
+	wantedAt time.Time // when that batch was rejected
 }
 
-// Refresh measures the volume. That can hang with it, as on NFS, so batches pass meanwhile: they
-// must come as far as StoreLogs for their leader to be relieved (stuck.go).
+// Refresh measures the volume. The call can hang with the volume, as on NFS, so it does not block
+// batches meanwhile: they must reach StoreLogs for their leader to detect the hang and resign.
 func (m *meter) Refresh() Usage {
-	m.looking.Lock()
-	defer m.looking.Unlock()
+	m.refreshMu.Lock()
+	defer m.refreshMu.Unlock()
 	m.mu.Lock()
 	measured := m.spent
 	m.mu.Unlock()
@@ -103,10 +90,10 @@ func (m *meter) Refresh() Usage {
 	case err != nil:
 		space, reserve = vfs.Space{Total: -1, Free: -1}, 0
 	case reserve < 0:
-		reserve = min(defaultReserveMost, space.Total/20)
+		reserve = min(maxDefaultReserve, space.Total/20)
 	}
 	if reserve > 0 {
-		reserve = max(reserve, 2*Floor) // or the lines would change their order
+		reserve = max(reserve, 2*Floor) // keeps the thresholds in order
 	}
 	m.seen.Space, m.seen.Reserve, m.spent = space, reserve, m.spent-measured
 	if time.Since(m.wantedAt) > wantedFor {
@@ -125,10 +112,10 @@ func (m *meter) Refresh() Usage {
 }
 
 func (m *meter) marginLocked() int64 {
-	return min(max(m.seen.Reserve/16, LeastMargin), mostMargin)
+	return min(max(m.seen.Reserve/16, LeastMargin), maxMargin)
 }
 
-// aboveLocked is how many bytes were left, at the last look, until a level begins.
+// aboveLocked returns how many bytes were left above a level's threshold at the last measurement.
 func (m *meter) aboveLocked(level Level) int64 {
 	if level == Full {
 		return m.seen.Free - m.seen.Reserve/2
@@ -143,15 +130,16 @@ func (m *meter) setLocked(level Level) {
 	}
 }
 
-// Cost is what so many bytes of frames may take, with their index entries.
+// Cost returns the disk space that so many bytes of frames may take, with their index entries.
 func Cost(frames int) int64 { return int64(frames + frames/64 + diskBlock) }
 
-// Reserve sets bytes aside until keep, unless that would bring the volume to a level. It looks
-// again whenever a quarter of what was left is used, and so ever more often toward the end.
+// Reserve sets cost bytes aside until Settle, unless that would bring the volume to the level
+// before. It measures again whenever a quarter of the remaining space is used, and so more often as
+// the volume fills.
 func (m *meter) Reserve(cost int64, before Level) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.seen.Reserve > 0 && (m.level.Load() >= before || m.spent+m.promised+cost > m.aboveLocked(before)/4) {
+	if m.seen.Reserve > 0 && (m.level.Load() >= before || m.spent+m.reserved+cost > m.aboveLocked(before)/4) {
 		m.mu.Unlock()
 		m.Refresh()
 		m.mu.Lock()
@@ -164,18 +152,19 @@ func (m *meter) Reserve(cost int64, before Level) bool {
 		m.wanted, m.wantedAt = cost, time.Now()
 		m.setLocked(before)
 		return false
-	case m.spent+m.promised+cost > left: // they may take less than they were promised: the next try shows
+	// batches may use less than they reserved; a retry will tell
+	case m.spent+m.reserved+cost > left:
 		return false
 	}
-	m.promised += cost
+	m.reserved += cost
 	return true
 }
 
-// Settle ends a promise: its bytes are written, or never will be.
+// Settle ends a reservation whose bytes are written or never will be.
 func (m *meter) Settle(cost int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.promised -= cost
+	m.reserved -= cost
 	m.spent += cost
 }
 
@@ -185,7 +174,7 @@ type reservedFS struct {
 	meter *meter
 }
 
-// Space leaves out the reserve, both margins, and what is promised; see vfs.FS.
+// Space implements vfs.FS. It excludes the reserve, both margins and all reservations.
 func (r reservedFS) Space(dir string) (vfs.Space, error) {
 	m := r.meter
 	if m.Refresh().Reserve == 0 {
@@ -193,5 +182,5 @@ func (r reservedFS) Space(dir string) (vfs.Space, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return vfs.Space{Total: m.seen.Total, Free: max(0, m.aboveLocked(Low)-m.marginLocked()-m.spent-m.promised-m.wanted)}, nil
+	return vfs.Space{Total: m.seen.Total, Free: max(0, m.aboveLocked(Low)-m.marginLocked()-m.spent-m.reserved-m.wanted)}, nil
 }

@@ -10,25 +10,25 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// The reserve binds only this broker. For the day when somebody else fills the volume to the
-// last byte it holds a little space in a file, and gives it up a piece at a time, in the moment
-// when it is needed: whoever has filled the volume may still be writing.
+// The reserve restrains only this broker. In case another process fills the volume to the last
+// byte, the broker holds a little space in a spare file. It releases the space one piece at a time,
+// just when it is needed, because the other process may still be writing.
 //
-// The file is allocated and never written, read or synced. Whatever a crash leaves of it, or
-// nothing, is right; and its errors say nothing about any data, so they are not reported.
+// The file is allocated but never written, read or synced. Whatever a crash leaves of it, even
+// nothing, is valid. Its errors say nothing about any data, so they are not reported.
 
 const (
 	spareName = "spare.space"
-	// SpareLeast is its size in bytes on a node that holds nothing.
+	// MinSpare is the file's size in bytes on a node without replicas.
 	SpareLeast = 256 << 10
-	// spareMore is added once the volume has come within SpareNear of its reserve, for the
-	// positions of groups and for records that are under way.
+	// spareMore is added once the volume is within NearReserve of its reserve, for committed
+	// offsets and for records in flight.
 	spareMore, SpareNear = 768 << 10, 1 << 30
-	// sparePiece is how many bytes are given up at a time: enough for a trim.
+	// sparePiece is how many bytes are released at a time: enough for a trim.
 	sparePiece = 128 << 10
 )
 
-// spareSpace is that file. All methods may be called concurrently.
+// spareSpace is the spare file. It is safe for concurrent use.
 type spareSpace struct {
 	fs   vfs.FS
 	path string
@@ -37,11 +37,11 @@ type spareSpace struct {
 	size atomic.Int64 // in bytes
 }
 
-// grow makes the file so large, if that leaves most of what is free.
+// grow extends the file to size, if that leaves most of the free space.
 func (s *spareSpace) grow(size, free int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if info, err := s.fs.Stat(s.path); err == nil { // somebody in need of space may have taken it
+	if info, err := s.fs.Stat(s.path); err == nil { // an operator may have deleted it
 		s.size.Store(info.Size())
 	} else if errors.Is(err, fs.ErrNotExist) {
 		s.size.Store(0)
@@ -63,8 +63,8 @@ func (s *spareSpace) grow(size, free int64) {
 	}
 }
 
-// giveUp frees n bytes, or what is left.
-func (s *spareSpace) giveUp(n int64) {
+// shrink frees n bytes, or all that is left.
+func (s *spareSpace) shrink(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.size.Load() == 0 {
@@ -80,8 +80,8 @@ func (s *spareSpace) giveUp(n int64) {
 	}
 }
 
-// spareWanted is what a start on a full volume needs: a block a replica for the entry of its
-// election, and the holes of the metadata's database, half of it at most (see package metagroup).
+// spareWanted returns what a start on a full volume needs: one block for each replica's election
+// entry, and the holes of the metadata database, at most half its size (see package metagroup).
 func (s *Tracker) spareWanted(d Usage, replicas int) int64 {
 	size := SpareLeast + diskBlock*int64(replicas)
 	if d.Free-d.Reserve < SpareNear {
@@ -103,7 +103,7 @@ func (s *Tracker) KeepSpare(replicas int) {
 }
 
 // ReleaseSpare frees a piece of the spare file, after a small write failed for lack of space.
-func (s *Tracker) ReleaseSpare() { s.spare.giveUp(sparePiece) }
+func (s *Tracker) ReleaseSpare() { s.spare.shrink(sparePiece) }
 
 // OpenDataDir calls open, which locks the data directory. If that fails for lack of space, it
 // removes the spare file and calls open again.
@@ -119,7 +119,7 @@ func (s *Tracker) OpenDataDir(open func() error) error {
 	if info, err := s.fs.Stat(s.spare.path); err == nil {
 		s.spare.size.Store(info.Size())
 		if s.setting == 0 || vfs.Room(s.fs, s.dataDir(), info.Size()) != nil {
-			s.spare.giveUp(info.Size())
+			s.spare.shrink(info.Size())
 		}
 	}
 	return nil

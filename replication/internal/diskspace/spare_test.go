@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestSpareThatWasRemovedComesBack: it is the first thing that somebody removes who needs space.
+// The spare file is the first thing that an operator who needs space removes.
 func TestSpareThatWasRemovedComesBack(t *testing.T) {
 	s := &spareSpace{fs: crashfs.New(1), path: "/" + spareName}
 	s.grow(SpareLeast, SpareNear)

@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	// Interval is how often the volume is measured at least, and how often a node says that
-	// it is low.
+	// Interval is the longest time between two measurements, and between two reports of a node that
+	// is low on space.
 	Interval = time.Second
-	// SpaceBelieved is how long that holds without being said again.
+	// LevelTTL is how long a peer's report is valid.
 	SpaceBelieved = 5 * Interval
 )
 
-// Tracker is what the replicas of a node know of space, here and on its peers. All methods
-// may be called concurrently.
+// Tracker tracks the free space of this node and the levels of its peers. It is safe for concurrent
+// use.
 type Tracker struct {
 	meter
 	spare spareSpace
 	node  metadata.NodeID
 
-	hearing sync.Mutex                                   // held while short is replaced
-	short   atomic.Pointer[map[metadata.NodeID]shortage] // the peers that are; a map never changes
+	shortMu sync.Mutex                                   // held while short is replaced
+	short   atomic.Pointer[map[metadata.NodeID]shortage] // peers short of space; copy on write
 }
 
-// shortage is what a peer has said last.
+// shortage is a peer's last report.
 type shortage struct {
 	level Level
 	at    time.Time
@@ -52,7 +52,7 @@ func NewTracker(fsys vfs.FS, dataDir string, node metadata.NodeID, reserve int64
 	return s
 }
 
-// LevelOf is that of any node, as far as it is known here.
+// LevelOf returns the level of any node, as far as this node knows.
 func (s *Tracker) LevelOf(node metadata.NodeID) Level {
 	if node == s.node {
 		return s.level.Load()
@@ -63,23 +63,24 @@ func (s *Tracker) LevelOf(node metadata.NodeID) Level {
 	return Enough
 }
 
+// Low reports whether a node is low on space or full.
 func (s *Tracker) Low(node metadata.NodeID) bool { return s.LevelOf(node) != Enough }
 
-// Full reports a member of a group that takes no records.
+// Full reports whether a group member's node is too full to accept records.
 func (s *Tracker) Full(id raft.ServerID) bool {
 	node, _, err := transport.ParseServerID(id)
 	return err == nil && s.LevelOf(node) == Full
 }
 
-// HandleLevel takes a peer's level, which is one byte.
+// HandleLevel handles a peer's report of its level, which is one byte.
 func (s *Tracker) HandleLevel(r *transport.Request) {
 	if len(r.Body) != 1 || Level(r.Body[0]) > Full {
 		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: "no level of space"})
 		return
 	}
 	defer r.Reply()
-	s.hearing.Lock()
-	defer s.hearing.Unlock()
+	s.shortMu.Lock()
+	defer s.shortMu.Unlock()
 	level, before := Level(r.Body[0]), s.LevelOf(r.Peer.Node)
 	short := maps.Clone(*s.short.Load())
 	if short[r.Peer.Node] = (shortage{level, time.Now()}); level == Enough {
@@ -90,17 +91,17 @@ func (s *Tracker) HandleLevel(r *transport.Request) {
 	}
 }
 
-// MakeRoom gives up spare space if the volume lacks room for n bytes and a few small files.
+// MakeRoom releases spare space if the volume lacks room for n bytes and a few small files.
 func (s *Tracker) MakeRoom(n int64) {
 	if s.spare.size.Load() == 0 {
 		return
 	}
 	if d := s.Refresh(); d.Low && d.Free < n+sparePiece/2 {
-		s.spare.giveUp(n + sparePiece)
+		s.spare.shrink(n + sparePiece)
 	}
 }
 
-// AboveFloor reports whether bytes that may use the reserve leave what trims need.
+// AboveFloor reports whether a write that may use the reserve leaves enough space for trims.
 func (s *Tracker) AboveFloor(cost int64) bool {
 	if !s.Low(s.node) {
 		return true
@@ -108,7 +109,7 @@ func (s *Tracker) AboveFloor(cost int64) bool {
 	return s.Refresh().Free+s.spare.size.Load()-cost >= Floor
 }
 
-// NoSpaceError is the error for what this node has no room for.
+// NoSpaceError returns the error for a write that this node has no room for.
 func (s *Tracker) NoSpaceError() error {
 	return fmt.Errorf("%w: on broker %d %v: %s", vfs.ErrNoSpace, s.node, s.Refresh(), Advice)
 }

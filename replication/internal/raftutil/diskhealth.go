@@ -6,34 +6,33 @@ import (
 	"time"
 )
 
-// HungDisk is a folder of this node whose disk does not answer: a write or a sync in
-// it has made no progress for 1.5 s and more.
+// HungDisk describes a directory of this node whose disk does not respond: a write or sync in it
+// has made no progress for at least 1.5 s.
 type HungDisk struct {
-	// Folder is the path of the folder.
+	// Folder is the path of the directory.
 	Folder string
-	// Since is when the first of the calls that hang now was begun, or made its last
-	// progress.
+	// Since is when the first of the hanging calls began or last made progress.
 	Since time.Time
 }
 
-// DiskHealth is what the watches over one folder have found. Many groups hang with a
-// disk; the log says so once, and once that it is over. The nil pointer keeps
+// DiskHealth aggregates the findings of all StoreWatches on one directory. Many groups hang with
+// one disk, so it logs once when the hang begins and once when it ends. A nil pointer records
 // nothing.
 type DiskHealth struct {
-	folder string
+	dir    string
 	logger *slog.Logger
 
 	mu    sync.Mutex
-	calls int       // that hang
-	since time.Time // of the first of them
+	calls int       // number of calls that hang
+	since time.Time // when the first of them began to
 }
 
 // NewDiskHealth returns the state of the disk that holds dir.
 func NewDiskHealth(dir string, logger *slog.Logger) *DiskHealth {
-	return &DiskHealth{folder: dir, logger: logger}
+	return &DiskHealth{dir: dir, logger: logger}
 }
 
-// hangs counts a call that hangs.
+// hangs records a call that hangs.
 func (d *DiskHealth) hangs(since time.Time) {
 	if d == nil {
 		return
@@ -46,10 +45,10 @@ func (d *DiskHealth) hangs(since time.Time) {
 	}
 	d.since = since
 	d.logger.Warn("the disk hangs: a write does not return, and other brokers are asked to lead what is stored there",
-		"dir", d.folder, "since", since.UTC().Format(time.RFC3339Nano))
+		"dir", d.dir, "since", since.UTC().Format(time.RFC3339Nano))
 }
 
-// recovers ends what hangs has begun.
+// recovers records that a hanging call has made progress.
 func (d *DiskHealth) recovers() {
 	if d == nil {
 		return
@@ -58,13 +57,13 @@ func (d *DiskHealth) recovers() {
 	defer d.mu.Unlock()
 	d.calls--
 	if d.calls == 0 {
-		d.logger.Warn("the disk answers again", "dir", d.folder, "after", time.Since(d.since).Round(time.Millisecond))
+		d.logger.Warn("the disk answers again", "dir", d.dir, "after", time.Since(d.since).Round(time.Millisecond))
 	}
 }
 
-// Hung is what can be told now.
+// Hung reports whether any call hangs now, and since when.
 func (d *DiskHealth) Hung() (HungDisk, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return HungDisk{Folder: d.folder, Since: d.since}, d.calls > 0
+	return HungDisk{Folder: d.dir, Since: d.since}, d.calls > 0
 }

@@ -7,27 +7,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft, when it is shut down, never answers what is still in its channels, and Future.Error
-// is the only way to wait: who sits in it stays for ever, with the batch and the replica that
-// it refers to. Each future has a field for that, ShutdownCh, which raft v1.8.0 sets for
-// snapshots and not for entries. The field is exported and its type is not, so that it takes
-// reflection. TestFutureEnds fails with a raft that has it no more.
+// After a shutdown, raft never resolves the futures that are still in its channels. Future.Error is
+// the only way to wait, so a goroutine that calls it would leak, along with its batch and replica.
+// Each future has a ShutdownCh field for this purpose, which raft v1.8.0 sets for snapshots but not
+// for entries. The field is exported and its struct is not, so setting it takes reflection.
+// TestFutureEnds fails if a raft version drops the field.
 
-// shutdownField is where a type of future has its ShutdownCh.
+// shutdownField locates ShutdownCh in one type of future.
 type shutdownField struct {
 	of    reflect.Type
 	index []int
 }
 
-// lastShutdownField spares each proposal the search by name.
+// lastShutdownField caches the lookup by name, which would otherwise run for each proposal.
 var lastShutdownField atomic.Pointer[shutdownField]
 
-// EndFutureWith makes a future answer raft.ErrRaftShutdown once a channel is closed. It is
-// called by who is going to wait: nothing but Error reads the field.
+// EndFutureWith makes a future return raft.ErrRaftShutdown once ended is closed. The goroutine that
+// will wait must call it, because only Error reads the field.
 func EndFutureWith(future raft.Future, ended chan struct{}) {
 	v := reflect.Indirect(reflect.ValueOf(future))
 	if !v.CanAddr() {
-		return // a refusal, which has its answer already
+		return // a rejection, which is already resolved
 	}
 	field := lastShutdownField.Load()
 	if field == nil || field.of != v.Type() {

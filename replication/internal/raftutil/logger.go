@@ -9,10 +9,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Logger passes raft's own messages on at debug level. Raft repeats itself
-// for every group and heartbeat while a peer is away; what an operator must see
-// (lost leadership, a replica that stopped, a peer that is gone) is logged once,
-// by the code that handles it.
+// Logger returns a logger that forwards raft's own messages at debug level. Raft repeats them for
+// every group and heartbeat while a peer is down. What an operator must see (lost leadership, a
+// stopped replica, a dead peer) is logged once, by the code that handles it.
 func Logger(logger *slog.Logger, topic string, partition int32) hclog.Logger {
 	if !logger.Enabled(context.Background(), slog.LevelDebug) {
 		return hclog.NewNullLogger()

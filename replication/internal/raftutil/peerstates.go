@@ -12,25 +12,26 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// PeerStates is what a partition's peers last said of themselves, for as long as
-// they are connected. It is a list because it is short, and there is one for each
-// partition: a map takes several times the memory.
+// PeerStates holds the last group-up message of each connected peer of a replica. It is safe for
+// concurrent use. It uses a slice because there are few peers and one PeerStates for each
+// partition; a map takes several times the memory.
 type PeerStates struct {
 	mu    sync.Mutex
 	peers []peerState
-	// campaigned is when this replica campaigned on their word; zero once one has taken it back.
+	// campaigned is when this replica last campaigned based on these reports. It is reset when a
+	// peer changes its report or disconnects.
 	campaigned time.Time
 }
 
-// peerState is one of them.
+// peerState is the last report of one peer.
 type peerState struct {
 	status    transport.GroupUp
-	connected bool // what it said still counts
+	connected bool // the report is still valid
 	heardAt   time.Time
-	answered  time.Time // when heard last said that it is to be answered
+	repliedAt time.Time // when Record last asked for a reply
 }
 
-// findLocked is the place of a peer, nil for one that never spoke.
+// findLocked returns a peer's entry, or nil if it has never reported.
 func (u *PeerStates) findLocked(id raft.ServerID) *peerState {
 	for i := range u.peers {
 		if u.peers[i].status.Replica == id {
@@ -40,10 +41,10 @@ func (u *PeerStates) findLocked(id raft.ServerID) *peerState {
 	return nil
 }
 
-// placeLocked is the place of a peer that speaks. A node has one replica of a group at a time,
-// so that a new one takes the place of that before: else the list would grow with each disk that
-// is replaced, and with each name that a peer makes up.
-func (u *PeerStates) placeLocked(id raft.ServerID) *peerState {
+// entryLocked returns a peer's entry, creating it if necessary. A node has one replica of a group
+// at a time, so a new replica takes over its predecessor's entry. Otherwise the list would grow
+// with each replaced disk, and with each id that a peer invents.
+func (u *PeerStates) entryLocked(id raft.ServerID) *peerState {
 	if p := u.findLocked(id); p != nil {
 		return p
 	}
@@ -58,7 +59,7 @@ func (u *PeerStates) placeLocked(id raft.ServerID) *peerState {
 	return &u.peers[len(u.peers)-1]
 }
 
-// statusLocked is what a peer last said, if it is connected.
+// statusLocked returns a peer's last report, if the peer is connected.
 func (u *PeerStates) statusLocked(id raft.ServerID) (status transport.GroupUp, known bool) {
 	if p := u.findLocked(id); p != nil && p.connected {
 		return p.status, true
@@ -66,39 +67,39 @@ func (u *PeerStates) statusLocked(id raft.ServerID) (status transport.GroupUp, k
 	return transport.GroupUp{}, false
 }
 
-// AnswerPause is the least time between two answers to a peer that says nothing new.
+// ReplyInterval is the minimum time between two replies to a peer that reports nothing new.
 const AnswerPause = time.Second
 
-// Record records a peer's status and says whether the peer is to hear of this replica, too:
-// that is when it was news. How far the log of a replica goes that follows a leader is
-// none: under load it is another each time, and two replicas would tell each other without
-// end. Nor is a term alone. Each election has another one, and two replicas that answer
-// each other would begin one with each answer.
+// Record stores a peer's status and reports whether the peer should get this replica's status in
+// reply, which it should if the status is new. A changed log end of a replica that follows a leader
+// does not count as new: under load it differs every time, and two replicas would reply to each
+// other forever. Nor does a changed term alone: every election has a new term, and two replicas
+// that reply to each other would start an election with each reply.
 //
-// A peer on probation is answered also without news, though not at once again: it repeats
-// itself because it waits for word of all others, which it may have lost with a connection
-// that this node still had.
+// A peer on probation gets a reply even without a change, at most once in ReplyInterval. It repeats
+// its status because it waits for reports from all others, which it may have discarded when it lost
+// a connection that this node still considered up.
 func (u *PeerStates) Record(s transport.GroupUp) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	now, p := time.Now(), u.placeLocked(s.Replica)
+	now, p := time.Now(), u.entryLocked(s.Replica)
 	before, known := p.status, p.connected
 	p.status, p.connected, p.heardAt = s, true, now
 	before.Term = s.Term
 	if known && s.Leader != "" {
 		before.LastTerm, before.LastIndex, before.Leader = s.LastTerm, s.LastIndex, s.Leader
 	}
-	if known && before == s && (s.Probation == 0 || now.Sub(p.answered) < AnswerPause) {
+	if known && before == s && (s.Probation == 0 || now.Sub(p.repliedAt) < AnswerPause) {
 		return false
 	}
 	if known {
 		u.campaigned = time.Time{}
 	}
-	p.answered = now
+	p.repliedAt = now
 	return true
 }
 
-// Forget forgets a peer that is no longer connected.
+// Forget invalidates the report of a peer that is no longer connected.
 func (u *PeerStates) Forget(id raft.ServerID) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -107,10 +108,11 @@ func (u *PeerStates) Forget(id raft.ServerID) {
 	}
 }
 
-// MayCampaign notes a campaign, unless the replica is still the candidate of one that can be won:
-// the majority that it was begun for is there as it was. Where a thousand groups start at once
-// votes take seconds, and a second campaign would throw them away, or depose who got them.
-// Not so where a peer is beyond the replica's term: it may have given its vote of the next.
+// MayCampaign records a campaign and returns true, unless the replica is still the candidate of a
+// campaign that it can win, because the majority that it began with is unchanged. When a thousand
+// groups start at once, votes take seconds, and a second campaign would discard them or depose the
+// winner. A campaign is not protected if a peer is beyond the replica's term, because that peer may
+// already have voted in the next term.
 func (u *PeerStates) MayCampaign(term segment.Term, candidate bool) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -124,17 +126,17 @@ func (u *PeerStates) MayCampaign(term segment.Term, candidate bool) bool {
 	return true
 }
 
-// ShouldCampaign decides for the replica own of a group with these members, in
-// preference order: a majority is up, nobody knows a leader, and no log among
-// them is longer, or equally long and preferred. A member that is expected to
-// speak soon is waited for.
+// ShouldCampaign reports whether the replica own should campaign in a group with these members,
+// given in preference order. It should if a majority is up, none of it knows a leader, and no log
+// among them is longer, or equally long and preferred. It waits for any member that is expected to
+// report soon.
 func (u *PeerStates) ShouldCampaign(own transport.GroupUp, members []raft.ServerID, expected func(raft.ServerID) bool) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if own.Leader != "" {
 		return false
 	}
-	up, before := 0, true // before: members ahead of own in the order
+	up, before := 0, true // before is true for members that precede own
 	for _, id := range members {
 		if id == own.Replica {
 			up++
@@ -149,11 +151,11 @@ func (u *PeerStates) ShouldCampaign(own transport.GroupUp, members []raft.Server
 			continue
 		}
 		if peer.Withholds && peer.Leader == "" {
-			continue // it gives no vote, and does not campaign
+			continue // it neither votes nor campaigns
 		}
 		up++
 		if peer.Leader == own.Replica {
-			peer.Leader = "" // it has not missed this one, which started again and does not lead
+			peer.Leader = "" // stale: this replica has restarted and does not lead
 		}
 		if peer.Leader != "" || Longer(peer, own) || before && !Longer(own, peer) {
 			return false
@@ -162,8 +164,7 @@ func (u *PeerStates) ShouldCampaign(own transport.GroupUp, members []raft.Server
 	return !before && up > len(members)/2
 }
 
-// Longer reports that a's log is ahead of b's, as an election would judge it
-// (section 5.4.1 of the Raft paper).
+// Longer reports whether a's log is more up to date than b's (section 5.4.1 of the Raft paper).
 func Longer(a, b transport.GroupUp) bool {
 	if a.LastTerm != b.LastTerm {
 		return a.LastTerm > b.LastTerm
@@ -171,7 +172,7 @@ func Longer(a, b transport.GroupUp) bool {
 	return a.LastIndex > b.LastIndex
 }
 
-// Has reports whether the replica was heard of since it was last gone.
+// Has reports whether the replica has reported since it was last disconnected.
 func (u *PeerStates) Has(id raft.ServerID) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -179,7 +180,7 @@ func (u *PeerStates) Has(id raft.ServerID) bool {
 	return ok
 }
 
-// All are the replicas that were heard of.
+// All returns the connected replicas that have reported.
 func (u *PeerStates) All() (ids []raft.ServerID) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -197,9 +198,9 @@ type LogEnd struct {
 	Index segment.Index
 }
 
-// FollowsLeader reports whether a replica follows a leader that may be one. One that is in a later
-// term, and knows of no leader itself, is none any more. Raft finds that out after its
-// time-out, which is long, and gives no vote until then.
+// FollowsLeader reports whether a replica follows a leader that may still be one. A leader that has
+// reported a later term and no leader of its own is not. Raft finds that out only after its long
+// timeout, and grants no vote until then.
 func (u *PeerStates) FollowsLeader(s transport.GroupUp) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -211,9 +212,10 @@ func (u *PeerStates) followsLeaderLocked(s transport.GroupUp) bool {
 	return s.Leader != "" && !(known && s.Leader != s.Replica && leader.Leader == "" && leader.Term > s.Term)
 }
 
-// Longest is the end of the longest log of all voters, of which own is one; nil unless
-// all have spoken since a time and follow no leader, but for those that are silent for ever,
-// and those that are in no doubt are no majority.
+// Longest returns the end of the longest log of all voters, which must include own. It returns nil
+// unless every voter has reported since the given time and follows no leader, and the voters that
+// are not in doubt are no majority. Voters for which silent is true never report again and are not
+// waited for.
 func (u *PeerStates) Longest(own transport.GroupUp, voters []raft.ServerID, silent func(raft.ServerID) bool, since time.Time) *LogEnd {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -228,7 +230,7 @@ func (u *PeerStates) Longest(own transport.GroupUp, voters []raft.ServerID, sile
 		if id == own.Replica {
 			status, present, votes = own, true, true
 		} else if silent(id) {
-			doubtful++ // it gives no vote
+			doubtful++ // it grants no vote
 			continue
 		}
 		if !present {
@@ -247,8 +249,8 @@ func (u *PeerStates) Longest(own transport.GroupUp, voters []raft.ServerID, sile
 	return &LogEnd{Term: longest.LastTerm, Index: longest.LastIndex}
 }
 
-// Present counts the other members that have spoken and are connected, and those of
-// all others whose logs are in doubt, or that are silent for ever.
+// Present counts the other members that are connected and have reported. It also counts the other
+// members that are on probation, or for which silent says that they never report again.
 func (u *PeerStates) Present(members []raft.ServerID, local raft.ServerID, silent func(raft.ServerID) bool) (present, doubtful int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

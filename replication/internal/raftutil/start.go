@@ -1,14 +1,14 @@
 package raftutil
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/hashicorp/raft"
 )
 
-// NewRaft turns a panic of raft's start into an error: it panics on an entry
-// that cannot be read (api.go:617), and one bad replica must not take the
-// broker with it.
+// NewRaft calls raft.NewRaft and turns its panics into errors. Raft panics on an unreadable entry
+// (hashicorp/raft, api.go:617), and one bad replica must not kill the broker.
 func NewRaft(config *raft.Config, machine raft.FSM, logs raft.LogStore, stable raft.StableStore, snapshots raft.SnapshotStore, trans raft.Transport) (r *raft.Raft, err error) {
 	defer func() {
 		switch cause := recover().(type) {
@@ -21,3 +21,6 @@ func NewRaft(config *raft.Config, machine raft.FSM, logs raft.LogStore, stable r
 	}()
 	return raft.NewRaft(config, machine, logs, stable, snapshots, trans)
 }
+
+// ErrClosed means that the group's local member was closed before it appended the entry.
+var ErrClosed = errors.New("the partition is closed")

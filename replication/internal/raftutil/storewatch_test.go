@@ -17,14 +17,14 @@ func TestStoppedProcessDoesNotTakeItsDiskForHung(t *testing.T) {
 		now := time.Now()
 		for _, pause := range []time.Duration{StuckInterval, time.Minute, StuckInterval} {
 			now = now.Add(pause)
-			w.look(now)
+			w.check(now)
 		}
 		if stuck > 0 {
 			t.Error("the disk counts as hung after the process was stopped")
 		}
 		for range StuckLimit / StuckInterval {
 			now = now.Add(StuckInterval)
-			w.look(now)
+			w.check(now)
 		}
 		if stuck == 0 {
 			t.Error("a disk that hangs is not noticed after the process was stopped")

@@ -5,39 +5,39 @@ import (
 	"time"
 )
 
-// Timings are the clocks of the raft groups. Each group pays for them all the time, so
-// those of partitions are long, and no failover waits for them: a node that is down is
-// found by the failure detector, and a group that has no leader otherwise by orphans.go.
+// Timings are the timeouts of the raft groups. Short timeouts cost heartbeats in every group all
+// the time, so those of partitions are long, and no failover waits for them: the failure detector
+// finds dead nodes, and groups that lack a leader for other reasons.
 type Timings struct {
-	// Heartbeat and Election are raft's time-outs: how long a follower waits for
-	// its leader, and a candidate for votes. Default 16 s, 1 s in the metadata group.
+	// Heartbeat is how long a follower waits for its leader, and Election how long a candidate
+	// waits for votes. The default is 16 s, or 1 s in the metadata group.
 	Heartbeat, Election time.Duration
-	// Lease is how long a leader goes on without an answer from a majority; at
-	// most Heartbeat, which is its default if that is set. Else 10 s; one whose followers
-	// are known to be gone steps down sooner. 1 s in the metadata group.
+	// Lease is how long a leader continues without a response from a majority, at most Heartbeat.
+	// The default is Heartbeat if that is set, else 10 s, or 1 s in the metadata group. A leader
+	// whose followers are known to be down steps down sooner.
 	Lease time.Duration
-	// Beat is the time between two heartbeats to a follower, if it is longer than raft's
-	// own, which are a tenth to a fifth of Heartbeat. Two must fit into Heartbeat, and one
-	// into Lease, with time for the answer. Default a hundredth of Heartbeat if that is set,
-	// so that they only wait for each other; else 4 s. Not used in the metadata group.
+	// Beat is the interval between heartbeats to a follower, if longer than raft's own, which is a
+	// tenth to a fifth of Heartbeat. Two must fit into Heartbeat and one into Lease, with time for
+	// the response. If Heartbeat is set, the default is a hundredth of it, so that heartbeats wait
+	// only to be batched; otherwise it is 4 s. The metadata group does not use it.
 	Beat time.Duration
-	// Commit is how often a leader asks its followers whether they still agree with it, and
-	// tries again what has failed; where nothing has happened that costs no message. Default
-	// 10 s, 250 ms in the metadata group.
+	// Commit is how often a leader checks that its followers still match its log, and retries what
+	// has failed. In an idle group that costs no message. The default is 10 s, or 250 ms in the
+	// metadata group.
 	Commit time.Duration
 }
 
-// PartitionTimings fills in what is zero with the defaults of a partition.
+// PartitionTimings replaces zero fields with the defaults of a partition.
 func PartitionTimings(t Timings) Timings {
 	return t.or(Timings{Heartbeat: 16 * time.Second, Lease: 10 * time.Second, Beat: 4 * time.Second, Commit: 10 * time.Second})
 }
 
-// MetadataTimings fills in what is zero with the defaults of the metadata group.
+// MetadataTimings replaces zero fields with the defaults of the metadata group.
 func MetadataTimings(t Timings) Timings {
 	return t.or(Timings{Heartbeat: time.Second, Lease: time.Second, Commit: 250 * time.Millisecond})
 }
 
-// or fills in what is zero.
+// or replaces zero fields with defaults derived from d.
 func (t Timings) or(d Timings) Timings {
 	if t.Heartbeat == 0 {
 		t.Heartbeat, t.Lease, t.Beat = d.Heartbeat, cmp.Or(t.Lease, d.Lease), cmp.Or(t.Beat, d.Beat)
@@ -48,3 +48,7 @@ func (t Timings) or(d Timings) Timings {
 	t.Commit = cmp.Or(t.Commit, d.Commit)
 	return t
 }
+
+// TransferPoll is how often a leader checks raft's state while it waits for a leadership transfer
+// or a configuration change, neither of which raft reports.
+const TransferPoll = 2 * time.Millisecond

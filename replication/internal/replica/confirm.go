@@ -7,13 +7,13 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Confirm returns nil if an answer that only the leader of term may give, and that was
-// taken from this replica after the client asked and before the call, may be given now:
-// a majority of the group has said so in answer to a question that was sent after the
-// call. It waits for that until ctx ends; the error is ErrNotLeader otherwise, and the
-// client must ask again. Calls at one time share their questions.
+// Confirm returns nil if the caller may send a response that only the leader of term may give. The
+// caller must have read the response from this replica after the client's request arrived and
+// before this call. Confirm waits, until ctx ends, for a majority of the group to accept a
+// heartbeat sent after the call. Otherwise it returns ErrNotLeader, and the client must retry.
+// Concurrent calls share heartbeats.
 //
-// The package comment says why no clock would do.
+// The package comment explains why a lease would not work.
 func (p *Replica) Confirm(ctx context.Context, term segment.Term) error {
 	in := p.current()
 	if in == nil || !p.leadsReady(term) {
@@ -25,8 +25,7 @@ func (p *Replica) Confirm(ctx context.Context, term segment.Term) error {
 	return nil
 }
 
-// leadsReady reports whether this replica is the ready leader of term, as far as it
-// knows.
+// leadsReady reports whether this replica is the ready leader of term, as far as it knows.
 func (p *Replica) leadsReady(term segment.Term) bool {
 	l := p.Leadership()
 	return l.Ready && l.Term == term

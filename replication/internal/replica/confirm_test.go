@@ -12,7 +12,7 @@ import (
 )
 
 // confirm asks whether the node leads in a term, for at most so long.
-func (n *trioNode) confirm(l Leadership, limit time.Duration) error {
+func (n *testNode) confirm(l Leadership, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	return n.partition.Confirm(ctx, l.Term)
@@ -20,23 +20,23 @@ func (n *trioNode) confirm(l Leadership, limit time.Duration) error {
 
 // away takes a node off the network: silently, or with connections that are reset and
 // refused, as those of a process that died.
-func (n *trioNode) away(reset bool) {
-	for _, peer := range n.trio.others(n) {
+func (n *testNode) away(reset bool) {
+	for _, peer := range n.group.others(n) {
 		a, b := transporttest.Host(n.address), transporttest.Host(peer.address)
 		if reset {
-			n.trio.network.Cut(a, b)
+			n.group.network.Cut(a, b)
 			continue
 		}
-		n.trio.network.Drop(a, b)
-		n.trio.network.Drop(b, a)
+		n.group.network.Drop(a, b)
+		n.group.network.Drop(b, a)
 	}
 }
 
 // electAnother makes one of the other nodes the leader, as the failure detector does:
 // at once. It must hold all that was acknowledged, or it would lose the election.
-func (n *trioNode) electAnother(t *testing.T) (next *trioNode) {
+func (n *testNode) electAnother(t *testing.T) (next *testNode) {
 	t.Helper()
-	next = n.trio.others(n)[0]
+	next = n.group.others(n)[0]
 	testutil.Must(t, next.partition.current().transport.Campaign(t.Context()))
 	testutil.Eventually(t, "the next leader", func() bool { return next.role().Ready })
 	return next
@@ -46,7 +46,7 @@ func (n *trioNode) electAnother(t *testing.T) (next *trioNode) {
 // away, and not replaced, as soon as it is back.
 func TestLeaderConfirms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		n := g.leader()
 		for range 10 {
 			testutil.Must(t, n.confirm(n.role(), testutil.Timeout))
@@ -58,7 +58,7 @@ func TestLeaderConfirms(t *testing.T) {
 		}
 		g.network.RestoreAll()
 		testutil.Eventually(t, "the leader is confirmed", func() bool { return n.confirm(n.role(), time.Second) == nil })
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
@@ -70,10 +70,10 @@ func TestReplacedLeaderIsNotConfirmed(t *testing.T) {
 	for name, reset := range map[string]bool{"silent": false, "reset": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newTimedTrio(t, testutil.LongTimings)
+				g := newTimedTestGroup(t, testutil.LongTimings)
 				old := g.leader()
 				testutil.Must(t, old.append(1))
-				g.inStep()
+				g.awaitInSync()
 				term := old.role()
 				testutil.Must(t, old.confirm(term, testutil.Timeout)) // as late as can be
 				old.away(reset)
@@ -103,7 +103,7 @@ func TestReplacedLeaderIsNotConfirmed(t *testing.T) {
 					t.Errorf("when it is back it is confirmed: %v", err)
 				}
 				testutil.Must(t, next.confirm(next.role(), testutil.Timeout))
-				g.inStep()
+				g.awaitInSync()
 			})
 		})
 	}
@@ -114,10 +114,10 @@ func TestReplacedLeaderIsNotConfirmed(t *testing.T) {
 // vouch for a leadership that has ended since. Here they are late in the network instead.
 func TestPausedLeaderIsNotConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		old := g.leader()
 		testutil.Must(t, old.append(1))
-		g.inStep()
+		g.awaitInSync()
 		term := old.role()
 		const late = time.Second
 		for _, peer := range g.others(old) {
@@ -136,7 +136,7 @@ func TestPausedLeaderIsNotConfirmed(t *testing.T) {
 		}
 		<-asked // either is right: it led when it was asked
 		g.network.RestoreAll()
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
@@ -144,7 +144,7 @@ func TestPausedLeaderIsNotConfirmed(t *testing.T) {
 // and whose log may not show yet what its predecessor acknowledged.
 func TestConfirmAsksForReadyLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		n := g.leader()
 		ready := n.role()
 		testutil.Must(t, n.confirm(ready, testutil.Timeout))

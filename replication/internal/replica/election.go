@@ -5,8 +5,15 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// VoterState implements elector. The replica of a node that stops votes and agrees, and does not
-// stand: with the end of its log it could be the first choice, for which all others wait.
+// electionState is a replica's own part in elections. Replica.mu guards it.
+type electionState struct {
+	campaigning bool // a goroutine is asking raft for an election
+	retired     bool // the node is shutting down, so the replica does not campaign
+}
+
+// VoterState returns what the failure detector needs to choose a candidate, or false if the replica
+// cannot vote. A retired replica votes but does not campaign, so it reports an empty log: with its
+// real log end it could be the first choice, and all others would wait for it.
 func (p *Replica) VoterState() (raftutil.VoterState, bool) {
 	in := p.current()
 	up, running := p.Status()
@@ -21,7 +28,7 @@ func (p *Replica) VoterState() (raftutil.VoterState, bool) {
 	return raftutil.VoterState{GroupUp: up, Voters: voters, LastLeader: in.transport.LastLeader()}, true
 }
 
-// Leaderless implements elector.
+// Leaderless returns the replica's group, and whether raft is running and knows no leader.
 func (p *Replica) Leaderless() (group transport.GroupID, alone bool) {
 	in := p.current()
 	if in == nil {
@@ -31,22 +38,23 @@ func (p *Replica) Leaderless() (group transport.GroupID, alone bool) {
 	return p.config.Group, leader == ""
 }
 
-// StartElection implements elector.
+// StartElection asks raft to campaign, without blocking. It calls begun once the election has begun
+// or is known not to begin.
 func (p *Replica) StartElection(begun func()) {
 	if in := p.current(); in == nil || !p.startCampaign(in, begun) {
 		begun()
 	}
 }
 
-// Retire keeps the replica from standing for election.
+// Retire keeps the replica from campaigning, because its node is shutting down.
 func (p *Replica) Retire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.retired = true
+	p.election.retired = true
 }
 
 func (p *Replica) isRetired() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.retired
+	return p.election.retired
 }

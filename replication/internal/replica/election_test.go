@@ -7,11 +7,11 @@ import (
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
 
-// TestOnlyVotersStand: a replica on probation, or without a vote, neither campaigns
+// TestOnlyVotersCampaign: a replica on probation, or without a vote, neither campaigns
 // nor agrees.
-func TestOnlyVotersStand(t *testing.T) {
+func TestOnlyVotersCampaign(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		replica := g.leader()
 		stands := func() bool {
 			_, ok := replica.partition.VoterState()
@@ -42,9 +42,9 @@ func TestOnlyVotersStand(t *testing.T) {
 	})
 }
 
-// TestRetiredReplicaStandsForNoElection: the term would stay on its disk, above that of
+// TestRetiredReplicaDoesNotCampaign: the term would stay on its disk, above that of
 // who leads by then.
-func TestRetiredReplicaStandsForNoElection(t *testing.T) {
+func TestRetiredReplicaDoesNotCampaign(t *testing.T) {
 	p := &Replica{}
 	p.Retire()
 	if p.startCampaign(nil, func() {}) {

@@ -16,18 +16,18 @@ import (
 // that does not come back.
 func TestFollowerAfterFailedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		l := g.leader()
 		failing, away := g.nodes[int(l.id)%3], g.nodes[(int(l.id)+1)%3]
 		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
 		_, err := testutil.Await(ctx, l.partition.Propose(ctx, testutil.LongBatch(0, 1), Guard{}))
 		testutil.Must(t, err)
-		g.inStep()
+		g.awaitInSync()
 		away.stop()
 		failing.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: ".log"})
 		l.partition.Propose(ctx, testutil.LongBatch(1, 2), Guard{})
-		testutil.Eventually(t, "the end of the follower's process", func() bool { return failing.died() != nil })
+		testutil.Eventually(t, "the end of the follower's process", func() bool { return failing.fatalError() != nil })
 		failing.stop()
 		failing.start()
 		var result Result

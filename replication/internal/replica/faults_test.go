@@ -15,7 +15,7 @@ import (
 // itself out of its group.
 func TestFaultsUnderLoad(t *testing.T) {
 	const longest = 600 // milliseconds that a fault lasts: longer than an election takes
-	g := newTrio(t)
+	g := newTestGroup(t)
 	g.leader()
 	w := startWorkload(g, 4, 2)
 	random := rand.New(rand.NewPCG(3, 4))
@@ -51,8 +51,8 @@ func TestFaultsUnderLoad(t *testing.T) {
 		}
 		w.progress(50)
 		for _, n := range g.nodes {
-			if n.partition.Failed() != nil || n.died() != nil {
-				t.Fatalf("round %d: node %d is out of its group (%v), or ended (%v)", round, n.id, n.partition.Failed(), n.died())
+			if n.partition.Failed() != nil || n.fatalError() != nil {
+				t.Fatalf("round %d: node %d is out of its group (%v), or ended (%v)", round, n.id, n.partition.Failed(), n.fatalError())
 			}
 		}
 	}

@@ -8,8 +8,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// frames lets the transport read a partition's stored frames, which raft itself
-// never carries.
+// frames lets the transport read a partition's stored frames, which raft itself never carries.
 type frames struct{ log *log.Log }
 
 var _ transport.Source = frames{}

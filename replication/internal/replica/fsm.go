@@ -12,18 +12,17 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// fsm is a partition's state machine: applying an entry moves the high
-// watermark and the producers' sequences, which the log keeps. It is idempotent
-// by index. On an entry it does not know it stops the replica, and applies
-// nothing after it: a replica that guesses diverges.
+// fsm is a partition's state machine. Applying an entry advances the high watermark and the
+// producers' sequences, both of which the log keeps; it is idempotent by index. On an unknown entry
+// fsm stops the replica and applies nothing further, because a replica that guesses diverges.
 type fsm struct {
 	log  *log.Log
-	disk *diskCalls // counts the calls that may wait for the disk; may be nil
-	// moved is called after a batch was applied.
-	moved func()
+	disk *diskCalls // counts calls that may block on the disk; may be nil
+	// onApplied is called after each Apply or ApplyBatch.
+	onApplied func()
 	// trimmed is called after a trim was applied; may be nil.
 	trimmed func()
-	// stop is told once why nothing more is applied.
+	// stop is called once, with the reason why nothing more is applied.
 	stop    func(error)
 	stopped atomic.Bool
 }
@@ -35,19 +34,19 @@ var (
 
 // Apply implements raft.FSM.
 func (f *fsm) Apply(entry *raft.Log) any {
-	answer := f.apply(entry)
-	f.moved()
-	return answer
+	result := f.apply(entry)
+	f.onApplied()
+	return result
 }
 
 // ApplyBatch implements raft.BatchingFSM.
 func (f *fsm) ApplyBatch(entries []*raft.Log) []any {
-	answers := make([]any, len(entries))
+	results := make([]any, len(entries))
 	for i, entry := range entries {
-		answers[i] = f.apply(entry)
+		results[i] = f.apply(entry)
 	}
-	f.moved()
-	return answers
+	f.onApplied()
+	return results
 }
 
 func (f *fsm) apply(entry *raft.Log) applied {
@@ -68,10 +67,10 @@ func (f *fsm) apply(entry *raft.Log) applied {
 	return applied{base: info.Base, void: info.Void}
 }
 
-// Snapshot implements raft.FSM; the settings rule it out.
+// Snapshot implements raft.FSM. raftConfig ensures that raft never calls it.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return nil, errNoSnapshots }
 
-// Restore implements raft.FSM; nothing is ever installed.
+// Restore implements raft.FSM. Raft never installs a snapshot.
 func (f *fsm) Restore(content io.ReadCloser) error {
 	return errors.Join(errNoSnapshots, content.Close())
 }

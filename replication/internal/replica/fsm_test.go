@@ -12,16 +12,16 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestNothingIsAppliedBehindAnUnknownEntry: what an entry of a newer version did to
+// TestNothingIsAppliedAfterAnUnknownEntry: what an entry of a newer version did to
 // the state is not known here, so nothing behind it may be applied either, and no
 // client be told that it was.
-func TestNothingIsAppliedBehindAnUnknownEntry(t *testing.T) {
+func TestNothingIsAppliedAfterAnUnknownEntry(t *testing.T) {
 	store := storeOf(t, crashfs.New(1))
 	unknown := segment.EncodeInternal(segment.Kind(99), 1, make([]byte, 8))
 	segment.Stamp(unknown, 1, 1)
 	testutil.Must(t, store.StoreLogs([]*raft.Log{command(2, 1, 0, 10), {Index: 3, Term: 1, Type: raft.LogCommand, Data: unknown}, command(4, 1, 1, 11)}))
 	var stops []error
-	f := &fsm{log: store.log, moved: func() {}, stop: func(err error) { stops = append(stops, err) }}
+	f := &fsm{log: store.log, onApplied: func() {}, stop: func(err error) { stops = append(stops, err) }}
 	if a := f.Apply(&raft.Log{Index: 2}).(applied); a.err != nil {
 		t.Fatal(a.err)
 	}

@@ -12,13 +12,14 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// "Group up" (docs/internals/failover.md#group-up). After each start of its instance a replica
-// tells its peers that it is there, how far its log goes, and whether it knows a leader. Two things
-// follow: calls that a leader's transport held for it go on at once, and when a majority is up and
-// nobody knows a leader (a new group, a restarted cluster) the longest log campaigns, ties in
-// replica order, without waiting for raft's election time-out.
+// Group-up messages (docs/internals/failover.md#group-up). After each start of an instance, a
+// replica tells its peers that it is running, where its log ends, and whether it knows a leader.
+// This has two effects. Calls that a leader's transport held for the replica resume at once. And
+// when a majority is up and none of it knows a leader (a new group, a restarted cluster), the
+// replica with the longest log campaigns without waiting for raft's election timeout. Preference
+// order breaks ties.
 
-// Status is this replica's own line, absent while it has no instance.
+// Status returns this replica's group-up message, or false while it has no instance.
 func (p *Replica) Status() (transport.GroupUp, bool) {
 	in := p.current()
 	if in == nil {
@@ -26,7 +27,7 @@ func (p *Replica) Status() (transport.GroupUp, bool) {
 	}
 	_, leader := in.raft.LeaderWithID()
 	if leader == p.config.Local && in.hasResigned() {
-		leader = "" // raft does not hear of another while it waits for the disk
+		leader = "" // raft learns of no other leader while it waits for the disk
 	}
 	return transport.GroupUp{
 		Group:     p.config.Group,
@@ -40,18 +41,18 @@ func (p *Replica) Status() (transport.GroupUp, bool) {
 	}, true
 }
 
-// PeerUp takes a peer's status and campaigns if it is this replica's turn. True
-// says that the peer should hear of this replica too.
+// PeerUp records a peer's status and campaigns if it is this replica's turn. It reports whether the
+// caller should send this replica's status back to the peer.
 func (p *Replica) PeerUp(s transport.GroupUp) bool {
-	answer := p.peers.Record(s)
+	reply := p.peers.Record(s)
 	p.probation.observe(s)
 	p.transferForProbation(s)
 	p.campaignIfFirst(p.Connected)
-	return answer
+	return reply
 }
 
-// StandForElection campaigns now if it is this replica's turn, and looks once
-// more when connected peers had their time to speak.
+// StandForElection campaigns now if it is this replica's turn, and checks again after connected
+// peers have had peerGrace to report.
 func (p *Replica) StandForElection() {
 	p.campaignIfFirst(p.Connected)
 	p.mu.Lock()
@@ -68,9 +69,10 @@ func (p *Replica) StandForElection() {
 	})
 }
 
-// peerGrace is how long connected peers have. Brokers that make a thousand replicas are
-// a second apart; whoever stood in for the preferred one would meet its campaign, and one of the
-// two could depose the other without being elected.
+// peerGrace returns how long to wait for connected peers to report. A new group waits longer for
+// its preferred replica, because brokers that create a thousand replicas can be a second apart. A
+// substitute's campaign would collide with the preferred replica's, and one of them could depose
+// the other without being elected.
 func (p *Replica) peerGrace() time.Duration {
 	if members := p.members(); p.Log().LastIndex() == 1 && len(members) > 0 && members[0] != p.config.Local {
 		return raftutil.FirstChoice
@@ -78,23 +80,23 @@ func (p *Replica) peerGrace() time.Duration {
 	return raftutil.SecondChoice
 }
 
-// Connected reports whether a replica's node is there, so that the replica will
-// say "group up" as soon as it runs.
+// Connected reports whether a replica's node is connected, so that the replica will send a group-up
+// message as soon as it runs.
 func (p *Replica) Connected(id raft.ServerID) bool {
 	node, _, err := transport.ParseServerID(id)
 	return err == nil && p.config.Up(node) && !p.isReplaced(id)
 }
 
-// isReplaced reports whether a replica is lost, so that it never says anything again.
+// isReplaced reports whether a replica has been replaced, and so will never report again.
 func (p *Replica) isReplaced(id raft.ServerID) bool {
 	node, incarnation, err := transport.ParseServerID(id)
 	return err == nil && p.isLost(metadata.Replica{Node: node, Incarnation: incarnation})
 }
 
-// campaignIfFirst starts an election at once if this replica is the one to win
-// it. A single voter is always the one. It does not wait for raft, whose main
-// goroutine may sit in a slow sync for as long as CampaignTimeout: the callers go
-// through many groups, of which one must not hold up the others.
+// campaignIfFirst starts an election at once if this replica is the one to win it, as a single
+// voter always is. It does not wait for raft, whose main goroutine may be in a slow sync for as
+// long as CampaignTimeout: callers iterate over many groups, and one group must not delay the
+// others.
 func (p *Replica) campaignIfFirst(expected func(raft.ServerID) bool) {
 	own, running := p.Status()
 	in := p.current()
@@ -106,16 +108,15 @@ func (p *Replica) campaignIfFirst(expected func(raft.ServerID) bool) {
 	}
 }
 
-// startCampaign asks raft for an election, unless it has been asked and has not
-// begun, and returns at once. ended is called when raft has begun, or will not; it is
-// not called where false is returned.
+// startCampaign asks raft for an election without blocking, unless an earlier request is still
+// pending. If it returns true, ended is called once raft has begun the election or is known not to.
 func (p *Replica) startCampaign(in *instance, ended func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || p.retired || p.campaigning {
-		return false // raft has been asked, or nobody is there to ask
+	if p.closed || p.election.retired || p.election.campaigning {
+		return false // closed, retired, or already asked
 	}
-	p.campaigning = true
+	p.election.campaigning = true
 	p.background.Go(func() {
 		defer ended()
 		p.campaign(in)
@@ -123,12 +124,12 @@ func (p *Replica) startCampaign(in *instance, ended func()) bool {
 	return true
 }
 
-// campaign asks raft for an election. One at a time runs for each replica; Close
-// ends it with the instance's facade, and joins it.
+// campaign asks raft for an election. At most one runs for each replica. Close ends it by closing
+// the instance's transport, and joins it.
 func (p *Replica) campaign(in *instance) {
 	defer func() {
 		p.mu.Lock()
-		p.campaigning = false
+		p.election.campaigning = false
 		p.mu.Unlock()
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), raftutil.CampaignTimeout)
@@ -138,7 +139,7 @@ func (p *Replica) campaign(in *instance) {
 	}
 }
 
-// members are the raft ids of all replicas that vote, in preference order.
+// members returns the raft ids of all voters, in preference order.
 func (p *Replica) members() []raft.ServerID {
 	return raftutil.ServerIDs(p.Voters())
 }

@@ -21,7 +21,7 @@ import (
 // up while the peers say more, or outlive the replica.
 func TestStuckGroupHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		n := g.leader()
 		for _, peer := range g.nodes {
 			if peer != n {
@@ -39,7 +39,7 @@ func TestStuckGroupHoldsUpNoOther(t *testing.T) {
 		for index := range segment.Index(5) {
 			for _, peer := range g.nodes {
 				if peer != n {
-					p.PeerUp(transport.GroupUp{Group: g.group, Replica: g.replicaID(peer), LastIndex: index})
+					p.PeerUp(transport.GroupUp{Group: g.id, Replica: g.replicaID(peer), LastIndex: index})
 				}
 			}
 		}
@@ -57,7 +57,7 @@ func TestStuckGroupHoldsUpNoOther(t *testing.T) {
 			t.Errorf("%d campaigns of one replica at a time", running)
 		}
 		n.stop()
-		if p.campaigning {
+		if p.election.campaigning {
 			t.Error("the campaign goes on behind the replica's end")
 		}
 	})

@@ -26,26 +26,26 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// trio is one partition group of three replicas in this process: real adapters,
-// a network that can be cut, and a crashing file system under each.
-type trio struct {
+// testGroup is one partition's group of three replicas in this process, with the real adapters, a
+// network that can be partitioned, and a crashable file system under each replica.
+type testGroup struct {
 	t       *testing.T
 	network *transporttest.Network
-	group   transport.GroupID
+	id      transport.GroupID
 	topic   *metadata.Topic
-	nodes   []*trioNode
+	nodes   []*testNode
 	// segmentBytes is the size of a segment.
 	segmentBytes int64
 	timings      raftutil.Timings
-	// patience is how long trims wait for a member; an hour without.
-	patience time.Duration
+	// retentionWait is how long trims wait for a member; 0 means an hour.
+	retentionWait time.Duration
 	// flushInterval is how long after an append it is synced; 0: before it is acknowledged.
 	flushInterval time.Duration
 }
 
-// trioNode is one of the three.
-type trioNode struct {
-	trio    *trio
+// testNode is one node of a testGroup.
+type testNode struct {
+	group   *testGroup
 	id      metadata.NodeID
 	address string
 	fs      *crashfs.FS
@@ -59,55 +59,55 @@ type trioNode struct {
 	fatal     error
 	flusher   *log.Flusher
 	endFlush  func()              // stops and joins it
-	sameBoot  bool                // its process may end, its machine does not go down
-	logs      *testutil.LogBuffer // of the partition, if set before the start
-	// announce is called for each change of role, if set before the start.
-	announce func(*Replica)
+	sameBoot  bool                // restarts keep the page cache
+	logs      *testutil.LogBuffer // receives the replica's log, if set before start
+	// onRoleChange is called for each change of role, if set before the start.
+	onRoleChange func(*Replica)
 }
 
-// announced does what a host does: it looks at the partition.
-func (n *trioNode) announced(p *Replica) {
+// roleChanged calls back into the replica, as a node does.
+func (n *testNode) roleChanged(p *Replica) {
 	_ = p.current()
-	if n.announce != nil {
-		n.announce(p)
+	if n.onRoleChange != nil {
+		n.onRoleChange(p)
 	}
 }
 
-// died is the error that would have ended this node's process.
-func (n *trioNode) died() error {
+// fatalError is the error that would have ended this node's process.
+func (n *testNode) fatalError() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.fatal
 }
 
-func newTrio(t *testing.T) *trio {
+func newTestGroup(t *testing.T) *testGroup {
 	t.Helper()
-	return newTrioWith(t, 1<<20, testutil.QuickTimings)
+	return newTestGroupWith(t, 1<<20, testutil.QuickTimings)
 }
 
-// newTrioOf is newTrio with segments of a size.
-func newTrioOf(t *testing.T, segmentBytes int64) *trio {
+// newTestGroupOf is newTestGroup with a segment size.
+func newTestGroupOf(t *testing.T, segmentBytes int64) *testGroup {
 	t.Helper()
-	return newTrioWith(t, segmentBytes, testutil.QuickTimings)
+	return newTestGroupWith(t, segmentBytes, testutil.QuickTimings)
 }
 
-// newTimedTrio is newTrio with other clocks.
-func newTimedTrio(t *testing.T, timings raftutil.Timings) *trio {
+// newTimedTestGroup is newTestGroup with other raft timeouts.
+func newTimedTestGroup(t *testing.T, timings raftutil.Timings) *testGroup {
 	t.Helper()
-	return newTrioWith(t, 1<<20, timings)
+	return newTestGroupWith(t, 1<<20, timings)
 }
 
-func newTrioWith(t *testing.T, segmentBytes int64, timings raftutil.Timings) *trio {
+func newTestGroupWith(t *testing.T, segmentBytes int64, timings raftutil.Timings) *testGroup {
 	t.Helper()
-	g := &trio{t: t, segmentBytes: segmentBytes, timings: timings, network: transporttest.New(), topic: &metadata.Topic{Name: "events", ID: segment.NewTopicID(), StartTerm: 1}}
-	g.group = transport.GroupID{Topic: g.topic.ID}
+	g := &testGroup{t: t, segmentBytes: segmentBytes, timings: timings, network: transporttest.New(), topic: &metadata.Topic{Name: "events", ID: segment.NewTopicID(), StartTerm: 1}}
+	g.id = transport.GroupID{Topic: g.topic.ID}
 	var replicas []metadata.Replica
 	for id := metadata.NodeID(1); id <= 3; id++ {
 		replicas = append(replicas, metadata.Replica{Node: id, Incarnation: uint64(id) * 0x1111, NodeIncarnation: metadata.Incarnation(id)})
 	}
 	g.topic.Partitions = []metadata.Partition{{Replicas: replicas}}
 	for i, r := range replicas {
-		n := &trioNode{trio: g, id: r.Node, address: fmt.Sprintf("node%d:1", r.Node), fs: crashfs.New(int64(i + 1)), replica: r}
+		n := &testNode{group: g, id: r.Node, address: fmt.Sprintf("node%d:1", r.Node), fs: crashfs.New(int64(i + 1)), replica: r}
 		g.nodes = append(g.nodes, n)
 		n.create()
 	}
@@ -118,25 +118,25 @@ func newTrioWith(t *testing.T, segmentBytes int64, timings raftutil.Timings) *tr
 	return g
 }
 
-func (g *trio) stop() {
+func (g *testGroup) stop() {
 	for _, n := range g.nodes {
 		n.stop()
 	}
 }
 
-func (n *trioNode) assignment() datadir.Assignment {
-	return datadir.Assignment{Topic: n.trio.topic, Replica: n.replica}
+func (n *testNode) assignment() datadir.Assignment {
+	return datadir.Assignment{Topic: n.group.topic, Replica: n.replica}
 }
 
-func (n *trioNode) logOptions(disk vfs.FS) log.Options {
-	return log.Options{FS: disk, Dir: "/data/topics/events/0", SegmentBytes: n.trio.segmentBytes, SameBoot: n.sameBoot,
-		FlushInterval: n.trio.flushInterval, Flusher: n.flusher,
-		Identity: log.Identity{Cluster: "c", Topic: "events", TopicID: n.trio.topic.ID, Incarnation: n.replica.Incarnation}}
+func (n *testNode) logOptions(disk vfs.FS) log.Options {
+	return log.Options{FS: disk, Dir: "/data/topics/events/0", SegmentBytes: n.group.segmentBytes, SameBoot: n.sameBoot,
+		FlushInterval: n.group.flushInterval, Flusher: n.flusher,
+		Identity: log.Identity{Cluster: "c", Topic: "events", TopicID: n.group.topic.ID, Incarnation: n.replica.Incarnation}}
 }
 
 // create makes the replica as a host does.
-func (n *trioNode) create() {
-	t := n.trio.t
+func (n *testNode) create() {
+	t := n.group.t
 	t.Helper()
 	testutil.Must(t, n.fs.MkdirAll("/data/topics/events"))
 	for _, dir := range []string{"/", "/data", "/data/topics"} {
@@ -146,28 +146,28 @@ func (n *trioNode) create() {
 	testutil.Must(t, err)
 	stored, err := votes.Open(n.fs, "/data/votes.log")
 	testutil.Must(t, err)
-	testutil.Must(t, stored.Register(n.trio.group, n.replica.Incarnation))
-	testutil.Must(t, stored.Group(n.trio.group).SetUint64(votes.KeyCurrentTerm, 1))
+	testutil.Must(t, stored.Register(n.group.id, n.replica.Incarnation))
+	testutil.Must(t, stored.Group(n.group.id).SetUint64(votes.KeyCurrentTerm, 1))
 	testutil.Must(t, BootstrapLog(l, n.assignment()))
 	testutil.Must(t, errors.Join(l.Close(), stored.Close()))
 }
 
 // start runs the replica on what its disk holds.
-func (n *trioNode) start() {
-	t := n.trio.t
+func (n *testNode) start() {
+	t := n.group.t
 	t.Helper()
-	listener, err := n.trio.network.Listen(n.address)
+	listener, err := n.group.network.Listen(n.address)
 	testutil.Must(t, err)
 	n.startFlusher()
-	disk := n.fs.Mount() // dead once the power was cut, whoever still holds it
+	disk := n.fs.Mount() // a power cut invalidates this mount for all its users
 	stored, err := votes.Open(disk, "/data/votes.log")
 	testutil.Must(t, err)
 	l, err := log.Open(n.logOptions(disk))
 	testutil.Must(t, err)
 	identity := transport.Identity{Cluster: "c", Node: n.id, Incarnation: n.replica.NodeIncarnation}
-	mux := transport.New(transport.Config{Listener: listener, Dial: n.trio.network.Dialer(transporttest.Host(n.address)),
+	mux := transport.New(transport.Config{Listener: listener, Dial: n.group.network.Dialer(transporttest.Host(n.address)),
 		Identity: func() transport.Identity { return identity }, Logger: slog.New(slog.DiscardHandler)})
-	router := transport.NewRouter(transport.RouterConfig{Server: mux, OnGroupUp: n.heard})
+	router := transport.NewRouter(transport.RouterConfig{Server: mux, OnGroupUp: n.onGroupUp})
 	copying := NewThrottle(1 << 30)
 	ServeSnapshots(mux.Handle, copying.Out, func(transport.GroupID) *Replica {
 		n.mu.Lock()
@@ -179,36 +179,36 @@ func (n *trioNode) start() {
 		logger = slog.New(slog.NewTextHandler(n.logs, nil))
 	}
 	p, err := Start(Config{
-		Group: n.trio.group, Topic: "events", Local: transport.ServerID(n.id, n.replica.Incarnation),
-		Replicas: n.trio.topic.Partitions[0].Replicas, Opened: l, Options: n.logOptions(disk), Stable: stored.Group(n.trio.group),
-		Timings: raftutil.PartitionTimings(n.trio.timings), Logger: logger, Network: mux, Patience: cmp.Or(n.trio.patience, time.Hour), Copying: copying,
+		Group: n.group.id, Topic: "events", Local: transport.ServerID(n.id, n.replica.Incarnation),
+		Replicas: n.group.topic.Partitions[0].Replicas, Opened: l, Options: n.logOptions(disk), Stable: stored.Group(n.group.id),
+		Timings: raftutil.PartitionTimings(n.group.timings), Logger: logger, Network: mux, Patience: cmp.Or(n.group.retentionWait, time.Hour), Copying: copying,
 		Register: router.Register, Space: diskspace.NewTracker(disk, "", n.id, 0),
 		Fatal: func(err error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.fatal = err
 		},
-		Announce:  n.announced,
+		Announce:  n.roleChanged,
 		Up:        mux.Up,
 		SaidLost:  func(transport.GroupID, raft.ServerID) bool { return false },
-		Restarted: func(*Replica) { n.tellAll() },
+		Restarted: func(*Replica) { n.broadcastStatus() },
 	})
 	testutil.Must(t, err)
 	n.mu.Lock()
 	n.mux, n.router, n.votes, n.partition, n.fatal = mux, router, stored, p, nil
 	n.mu.Unlock()
-	for _, peer := range n.trio.nodes {
+	for _, peer := range n.group.nodes {
 		if peer != n {
 			mux.SetAddress(peer.id, peer.address)
 		}
 	}
 	mux.Start()
-	n.tellAll()
+	n.broadcastStatus()
 }
 
 // startFlusher runs the syncs of a log that does not sync each append.
-func (n *trioNode) startFlusher() {
-	if n.trio.flushInterval == 0 {
+func (n *testNode) startFlusher() {
+	if n.group.flushInterval == 0 {
 		return
 	}
 	stop, stopped := make(chan struct{}), make(chan struct{})
@@ -220,15 +220,15 @@ func (n *trioNode) startFlusher() {
 	}()
 }
 
-// tellAll announces this node's replica to both peers.
-func (n *trioNode) tellAll() {
-	for _, peer := range n.trio.nodes {
-		n.tell(peer)
+// broadcastStatus announces this node's replica to both peers.
+func (n *testNode) broadcastStatus() {
+	for _, peer := range n.group.nodes {
+		n.sendStatus(peer)
 	}
 }
 
-// tell announces this node's replica to a peer, which may not be there.
-func (n *trioNode) tell(peer *trioNode) {
+// sendStatus announces this node's replica to a peer, which may not be there.
+func (n *testNode) sendStatus(peer *testNode) {
 	n.mu.Lock()
 	p, router := n.partition, n.router
 	n.mu.Unlock()
@@ -242,18 +242,18 @@ func (n *trioNode) tell(peer *trioNode) {
 	}
 }
 
-// heard is what a host does with an announcement.
-func (n *trioNode) heard(from metadata.NodeID, up transport.GroupUp) {
+// onGroupUp handles a peer's group-up message as a node does.
+func (n *testNode) onGroupUp(from metadata.NodeID, up transport.GroupUp) {
 	n.mu.Lock()
 	p := n.partition
 	n.mu.Unlock()
 	if p != nil && p.PeerUp(up) {
-		n.tell(n.trio.nodes[from-1])
+		n.sendStatus(n.group.nodes[from-1])
 	}
 }
 
 // stop closes the replica; its disk stays.
-func (n *trioNode) stop() {
+func (n *testNode) stop() {
 	n.mu.Lock()
 	p, mux, router, stored := n.partition, n.mux, n.router, n.votes
 	n.partition, n.mux, n.votes = nil, nil, nil
@@ -271,12 +271,12 @@ func (n *trioNode) stop() {
 }
 
 // powerCut drops or tears what this node has not synced, and stops it.
-func (n *trioNode) powerCut() {
+func (n *testNode) powerCut() {
 	n.fs.Crash(crashfs.CrashOptions{})
 	n.stop()
 }
 
-func (n *trioNode) role() Leadership {
+func (n *testNode) role() Leadership {
 	n.mu.Lock()
 	p := n.partition
 	n.mu.Unlock()
@@ -286,10 +286,10 @@ func (n *trioNode) role() Leadership {
 	return p.Leadership()
 }
 
-// leader waits for a ready one.
-func (g *trio) leader() *trioNode {
+// leader waits for a ready leader.
+func (g *testGroup) leader() *testNode {
 	g.t.Helper()
-	var found *trioNode
+	var found *testNode
 	testutil.Eventually(g.t, "a ready leader", func() bool {
 		found = g.ready()
 		return found != nil
@@ -298,8 +298,8 @@ func (g *trio) leader() *trioNode {
 }
 
 // ready is the ready leader of the highest term, nil if there is none.
-func (g *trio) ready() *trioNode {
-	var found *trioNode
+func (g *testGroup) ready() *testNode {
+	var found *testNode
 	for _, n := range g.nodes {
 		if l := n.role(); l.Ready && (found == nil || l.Term > found.role().Term) {
 			found = n
@@ -308,8 +308,8 @@ func (g *trio) ready() *trioNode {
 	return found
 }
 
-// caughtUpVoter waits until all running replicas have applied the same entries.
-func (g *trio) inStep() {
+// awaitInSync waits until all running replicas have applied the same entries.
+func (g *testGroup) awaitInSync() {
 	g.t.Helper()
 	testutil.Eventually(g.t, "all replicas to be in step", func() bool {
 		var index segment.Index
@@ -334,6 +334,6 @@ func (g *trio) inStep() {
 }
 
 func TestGroupNetworkCanBeCut(t *testing.T) {
-	g := newTrio(t)
+	g := newTestGroup(t)
 	testutil.CheckCuts(t, g.network, g.nodes[0].mux, g.nodes[0].address, g.nodes[1].address, 2)
 }

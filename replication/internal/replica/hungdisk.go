@@ -11,38 +11,39 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A disk that hangs (docs/internals/failover.md#hung-disks, faults D15). Raft stores entries on its
-// main goroutine, so a leader whose disk hangs in there neither commits nor steps down; its
-// heartbeats go on from other goroutines, and without what is in this file nobody else would ever
-// be elected. A follower needs none of it: heartbeats reach raft through the
-// goroutine that waits for the disk, so it is silent, votes for nobody, and takes what it was sent
-// when the disk is back (D16).
+// Hung disks (docs/internals/failover.md#hung-disks, fault D15). Raft stores entries on its main
+// goroutine, so a leader whose disk hangs there neither commits nor steps down. Other goroutines
+// keep sending its heartbeats, so no other replica would be elected unless the leader resigned.
+//
+// A follower needs no such handling. Heartbeats reach raft through the goroutine that waits for the
+// disk, so the follower is silent, grants no votes, and stores what it was sent when the disk
+// recovers (D16).
 
-// hasResigned reports whether the instance has given up the term it is in.
+// hasResigned reports whether the instance has resigned its current term.
 func (in *instance) hasResigned() bool {
 	resigned := in.resigned.Load()
 	return resigned > 0 && resigned >= in.raft.CurrentTerm()
 }
 
-// diskHangs gives the leadership up, if this instance has it and the others can
-// elect another without it. It is called again while the disk hangs: until they can,
-// and then for proposals that came past the look at the role.
+// diskHangs resigns if this instance leads and the others can elect a leader without it. It is
+// called repeatedly while the disk hangs: first until they can, and then to fail proposals that
+// passed the role check just before the resignation.
 func (in *instance) diskHangs() {
-	p := in.partition
+	p := in.replica
 	term, leads := in.transport.Leading()
 	if !leads {
 		return
 	}
 	if in.resigned.Load() < uint64(term) {
 		if !p.electable() {
-			return // nobody could lead instead, and the disk may come back
+			return // no other replica could lead, and the disk may recover
 		}
 		in.resign(term)
 	}
-	// Never appended: raft did not get them.
+	// Raft never got these, so they are definitely not appended.
 	p.reject(p.queue.takeAll())
-	// Raft has these, or is being given them. It answers when the disk does; the
-	// clients should ask the next leader before that.
+	// Raft has these or is being handed them, and responds only when the disk does. The clients
+	// should retry at the next leader before that.
 	for _, proposal := range in.inflight.all() {
 		if !proposal.barrier {
 			proposal.resolve(Result{}, ErrUnknownOutcome)
@@ -50,10 +51,10 @@ func (in *instance) diskHangs() {
 	}
 }
 
-// resign makes this replica no leader for clients and peers, and has another elected.
+// resign ends this replica's leadership for clients and peers, and has another replica elected.
 func (in *instance) resign(term segment.Term) {
-	p := in.partition
-	successors := p.successors(in.transport.Matches(term)) // before they are forgotten
+	p := in.replica
+	successors := p.successors(in.transport.Matches(term)) // before Resign discards the matches
 	in.resigned.Store(uint64(term))
 	in.transport.Resign(term)
 	p.setLeadership(Leadership{})
@@ -66,22 +67,21 @@ func (in *instance) resign(term segment.Term) {
 	}
 }
 
-// findSuccessor is how another replica comes to lead in the place of an instance that leads, and
-// ends because it cannot append: where a disk is full, say. The others would miss it only after
-// a while, and might elect its successor on the same disk, whose log is as long as theirs. It
-// is nil if this instance does not lead, or nobody could instead.
+// findSuccessor returns a function that has another replica elected, for a leader that stops
+// because it cannot append, for example on a full disk. Without it the followers would notice only
+// after a timeout, and might elect the next instance on the same disk, whose log is as long as
+// theirs. It returns nil if this instance does not lead or no other replica could.
 func (in *instance) findSuccessor() (elect func()) {
-	p := in.partition
+	p := in.replica
 	term, leads := in.transport.Leading()
 	if !leads || !p.electable() {
 		return nil
 	}
-	successors := p.successors(in.transport.Matches(term)) // before they are forgotten
+	successors := p.successors(in.transport.Matches(term)) // before the matches are discarded
 	return func() { p.elect(in, term, successors) }
 }
 
-// electable reports whether the other replicas that are connected are a majority of
-// the group.
+// electable reports whether the other connected voters are a majority of the group.
 func (p *Replica) electable() bool {
 	up, voters := 0, p.Voters()
 	for _, r := range voters {
@@ -92,8 +92,7 @@ func (p *Replica) electable() bool {
 	return up > len(voters)/2
 }
 
-// successors are the other replicas, those first that have acknowledged most; ties
-// in order of preference.
+// successors returns the other voters by descending match index, ties in preference order.
 func (p *Replica) successors(matches map[raft.ServerID]transport.Match) []raft.ServerID {
 	others := slices.DeleteFunc(p.members(), func(id raft.ServerID) bool { return id == p.config.Local })
 	raftutil.LongestFirst(others, matches)
@@ -107,16 +106,16 @@ func (p *Replica) elect(in *instance, term segment.Term, successors []raft.Serve
 	})
 }
 
-// StepAsideIfCorrupt has a leader step aside that cannot commit an entry, because it is damaged and nobody
-// else has it. To Raft that is a crash: if the others are a majority, they go on without the
-// entry, which nobody was promised, and it is cut here.
-// A replica that has led for less than grace keeps its leadership.
+// StepDownIfCorrupt makes a leader step down that cannot commit an entry, because the entry is
+// corrupt and no follower has it. To Raft this is a crash: if the others are a majority, they
+// continue without the entry, which was never acknowledged, and this replica truncates it. A
+// replica that has led for less than grace keeps its leadership.
 func (p *Replica) StepAsideIfCorrupt(cause error, grace time.Duration) {
 	in := p.current()
 	if in == nil || p.Log().Health().Last <= max(segment.Index(in.raft.CommitIndex()), p.Log().Applied()) {
 		return
 	}
-	if since := p.ledSince.Load(); since == nil || time.Since(*since) < grace {
+	if since := p.leaderSince.Load(); since == nil || time.Since(*since) < grace {
 		return
 	}
 	if elect := in.findSuccessor(); elect != nil {

@@ -17,16 +17,16 @@ import (
 )
 
 // hang makes every write and sync of a node's partitions hang until release.
-func (n *trioNode) hang() (release func()) { return testutil.Stall(n.trio.t, n.fs, "/topics/") }
+func (n *testNode) hang() (release func()) { return testutil.Stall(n.group.t, n.fs, "/topics/") }
 
 // others are the nodes but one.
-func (g *trio) others(one *trioNode) []*trioNode {
+func (g *testGroup) others(one *testNode) []*testNode {
 	first := int(one.id) % len(g.nodes)
-	return []*trioNode{g.nodes[first], g.nodes[(first+1)%len(g.nodes)]}
+	return []*testNode{g.nodes[first], g.nodes[(first+1)%len(g.nodes)]}
 }
 
 // append proposes one value and waits for what comes of it.
-func (n *trioNode) append(v uint64) error {
+func (n *testNode) append(v uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	_, err := testutil.Await(ctx, n.partition.Propose(ctx, testutil.Batch(-1, -1, -1, v), Guard{}))
@@ -37,7 +37,7 @@ func (n *trioNode) append(v uint64) error {
 // answer pings, and raft's heartbeats would go on for ever.
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		old := g.leader()
 		testutil.Must(t, old.append(1))
 		term := old.role().Term
@@ -80,13 +80,13 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 			t.Errorf("while one disk hangs there was more than one election: %+v after term %d", l, term)
 		}
 		release()
-		g.inStep()
+		g.awaitInSync()
 		for _, n := range g.nodes {
 			if read := testutil.Values(t, n.partition.Log()); len(read) != 2 || read[0] != 1 || read[1] != 3 {
 				t.Errorf("node %d has %v, want what was acknowledged", n.id, read)
 			}
-			if err := n.partition.Failed(); err != nil || n.died() != nil {
-				t.Errorf("node %d is out of its group: %v, %v", n.id, err, n.died())
+			if err := n.partition.Failed(); err != nil || n.fatalError() != nil {
+				t.Errorf("node %d is out of its group: %v, %v", n.id, err, n.fatalError())
 			}
 		}
 		testutil.Must(t, next.append(4))
@@ -97,7 +97,7 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 // followers find out by themselves.
 func TestHeartbeatsOfHungLeaderAreWithheld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		old := g.leader()
 		for _, n := range g.others(old) {
 			n.mux.Handle(transport.MethodRaftHandOver, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
@@ -110,14 +110,14 @@ func TestHeartbeatsOfHungLeaderAreWithheld(t *testing.T) {
 			t.Errorf("the leader with the hung disk was replaced after %v", took)
 		}
 		release()
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
 // TestFirstSuccessorFails: the follower that holds most cannot be made to campaign.
 func TestFirstSuccessorFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		old := g.leader()
 		testutil.Must(t, old.append(1))
 		var first raft.ServerID
@@ -140,15 +140,15 @@ func TestFirstSuccessorFails(t *testing.T) {
 			t.Errorf("the leader with the hung disk was replaced after %v", took)
 		}
 		release()
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
-// TestHungDiskComesBackBeforeTheElection: nobody was elected meanwhile. The term that
+// TestHungDiskRecoversBeforeTheElection: nobody was elected meanwhile. The term that
 // was given up is over all the same, and the group goes on in a later one.
-func TestHungDiskComesBackBeforeTheElection(t *testing.T) {
+func TestHungDiskRecoversBeforeTheElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		old := g.leader()
 		term := old.role().Term
 		for _, n := range g.others(old) {
@@ -170,15 +170,15 @@ func TestHungDiskComesBackBeforeTheElection(t *testing.T) {
 		if next := g.leader(); next.role().Term <= term {
 			t.Errorf("term %d leads again, it was given up", next.role().Term)
 		}
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
-// TestHungDiskComesBackBehindTheElection: by the time the second follower is asked to
+// TestHungDiskRecoversAfterTheElection: by the time the second follower is asked to
 // campaign, the first leads, and this replica follows it.
-func TestHungDiskComesBackBehindTheElection(t *testing.T) {
+func TestHungDiskRecoversAfterTheElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		old := g.leader()
 		testutil.Must(t, old.append(1))
 		term := old.role().Term
@@ -200,14 +200,14 @@ func TestHungDiskComesBackBehindTheElection(t *testing.T) {
 		if _, err := hung.Result(); !errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("the batch that waited for the disk: %v", err)
 		}
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
-// TestNobodyElseToLead: giving up would leave the group without any leader.
-func TestNobodyElseToLead(t *testing.T) {
+// TestHungLeaderWithoutSuccessor: giving up would leave the group without any leader.
+func TestHungLeaderWithoutSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		old := g.leader()
 		testutil.Must(t, old.append(1))
 		away := g.others(old)[0]
@@ -229,7 +229,7 @@ func TestNobodyElseToLead(t *testing.T) {
 			t.Errorf("the batch that waited for the disk: %v", err)
 		}
 		g.network.RestoreAll()
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
@@ -237,7 +237,7 @@ func TestNobodyElseToLead(t *testing.T) {
 // is back, with the same leader.
 func TestFollowerWithHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		leader := g.leader()
 		term := leader.role().Term
 		hung := g.others(leader)[0]
@@ -252,7 +252,7 @@ func TestFollowerWithHungDisk(t *testing.T) {
 		}
 		release()
 		began := time.Now()
-		g.inStep()
+		g.awaitInSync()
 		if took := time.Since(began); took > 200*time.Millisecond {
 			t.Errorf("the follower was in step %v after its disk came back", took)
 		}

@@ -6,40 +6,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxInflight is how many proposals raft may have and not have answered before
-// the next one waits.
+// maxInflight is how many unresolved proposals raft may hold before the next one waits.
 const maxInflight = 4 * maxAppendEntries
 
-// inflightProposal is a proposal that raft has.
+// inflightProposal is a proposal that was handed to raft, with its future.
 type inflightProposal struct {
 	proposal *Proposal
 	future   raft.Future
 }
 
-// inflightProposals holds the proposals that raft has, in the order in which it got them.
-// One goroutine answers them while there are any: a partition without traffic
-// costs neither its stack nor a buffer.
+// inflightProposals holds the proposals handed to raft, in that order. One goroutine resolves them
+// and runs only while there are any, so an idle partition costs neither a stack nor a buffer.
 type inflightProposals struct {
 	complete func(inflightProposal) // waits for the future and resolves the proposal
 
 	mu       sync.Mutex
 	queued   []inflightProposal
-	first    *Proposal     // the one that is being answered, nil if none is
-	applying *Proposal     // the one that raft is being given, nil if none is
-	released bool          // nobody waits for room any more
-	room     chan struct{} // closed and made anew when a proposal was answered, nil if nobody waits
-	idle     chan struct{} // closed when the goroutine ends, nil while none runs
+	first    *Proposal     // the proposal being resolved, or nil
+	applying *Proposal     // the proposal being handed to raft, or nil
+	released bool          // add no longer waits for room
+	room     chan struct{} // closed when a proposal was resolved; nil unless add waits
+	idle     chan struct{} // closed when the goroutine ends; nil while none runs
 }
 
-// beginApply notes which proposal raft is about to be given. While its main goroutine
-// waits for the disk it takes none, and the call that gives it this one hangs.
+// beginApply records the proposal that is about to be handed to raft. While raft's main goroutine
+// waits for the disk it accepts none, so that call can hang.
 func (u *inflightProposals) beginApply(p *Proposal) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.applying = p
 }
 
-// all are the proposals that raft has, or is being given.
+// all returns the proposals that raft has or is being handed.
 func (u *inflightProposals) all() []*Proposal {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -56,8 +54,8 @@ func (u *inflightProposals) all() []*Proposal {
 	return all
 }
 
-// add takes a proposal, once fewer than maxInflight are there. One caller at a
-// time: the order of the calls is the order of the answers.
+// add appends a proposal, waiting until fewer than maxInflight are queued. Only one goroutine may
+// call it at a time, because proposals are resolved in call order.
 func (u *inflightProposals) add(p inflightProposal) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -77,7 +75,7 @@ func (u *inflightProposals) add(p inflightProposal) {
 	}
 }
 
-// run answers proposals until there are none.
+// run resolves proposals until none is left.
 func (u *inflightProposals) run() {
 	for {
 		next, ok := u.next()
@@ -88,14 +86,14 @@ func (u *inflightProposals) run() {
 	}
 }
 
-// next takes the first proposal, or ends the goroutine.
+// next takes the first proposal. It returns false when the goroutine must end.
 func (u *inflightProposals) next() (inflightProposal, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.first = nil
 	u.makeRoomLocked()
 	if len(u.queued) == 0 {
-		u.queued = nil // a burst's memory goes back
+		u.queued = nil // free the memory of a burst
 		close(u.idle)
 		u.idle = nil
 		return inflightProposal{}, false
@@ -114,8 +112,8 @@ func (u *inflightProposals) makeRoomLocked() {
 	}
 }
 
-// release lets whoever waits for room go on, now and later. Raft was shut down: what
-// it has it may never answer.
+// release unblocks current and future calls of add. It is called after raft was shut down, which
+// may never resolve the futures that it holds.
 func (u *inflightProposals) release() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -123,7 +121,7 @@ func (u *inflightProposals) release() {
 	u.makeRoomLocked()
 }
 
-// done is closed when everything was answered; nil if it is so now.
+// done returns a channel that is closed when all proposals are resolved, or nil if they are.
 func (u *inflightProposals) done() <-chan struct{} {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -5,19 +5,19 @@ import (
 	"testing/synctest"
 )
 
-// answerer is an answerer that records what it is given once it may go on.
-func answerer(release <-chan struct{}, answered *[]*Proposal) func(inflightProposal) {
+// completer is an answerer that records what it is given once it may go on.
+func completer(release <-chan struct{}, answered *[]*Proposal) func(inflightProposal) {
 	return func(p inflightProposal) {
 		<-release
 		*answered = append(*answered, p.proposal)
 	}
 }
 
-func TestUnansweredKeepsOrderAndBounds(t *testing.T) {
+func TestInflightKeepsOrderAndBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var answered, want []*Proposal
-		u := inflightProposals{complete: answerer(release, &answered)}
+		u := inflightProposals{complete: completer(release, &answered)}
 		added := 0
 		go func() {
 			for range 2 * maxInflight {
@@ -46,11 +46,11 @@ func TestUnansweredKeepsOrderAndBounds(t *testing.T) {
 
 // Raft was shut down and answers nothing: whoever waits for room goes on, and all
 // that is left comes out, each once.
-func TestUnansweredIsReleased(t *testing.T) {
+func TestInflightIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var answered []*Proposal
-		u := inflightProposals{complete: answerer(release, &answered)}
+		u := inflightProposals{complete: completer(release, &answered)}
 		const count = maxInflight + 10
 		added := make(chan struct{})
 		go func() {

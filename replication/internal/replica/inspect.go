@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// An Inspector shows a replica's internals to tests of whole nodes. The product does not use it.
+// An Inspector exposes a replica's internals to tests of whole nodes. The product does not use it.
 type Inspector struct{ p *Replica }
 
 // Inspect returns the inspector of a replica.
@@ -33,17 +33,17 @@ func (i Inspector) OnProbation() bool { return i.p.probation.doubtTerm() != 0 }
 func (i Inspector) WithholdsVotes() bool { return i.p.probation.withholds() }
 
 // TrimProposed reports whether retention has ever proposed a trim.
-func (i Inspector) TrimProposed() bool { return i.p.trimming.Load() != nil }
+func (i Inspector) TrimProposed() bool { return i.p.retention.lastTrim.Load() != nil }
 
 // SeededUpTo returns the last index of the latest snapshot transfer that succeeded, 0 for none.
 func (i Inspector) SeededUpTo() uint64 {
 	p := i.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.seeding == nil || !p.seeding.finished || p.seeding.err != nil {
+	if p.snapshot.job == nil || !p.snapshot.job.finished || p.snapshot.job.err != nil {
 		return 0
 	}
-	return uint64(p.seeding.request.Index)
+	return uint64(p.snapshot.job.request.Index)
 }
 
 // Acknowledged returns the last entry that every member holds, and the member that holds least.
@@ -57,7 +57,7 @@ func (i Inspector) Propose(ctx context.Context, term segment.Term, frame []byte)
 }
 
 // MarkStaging makes the replica believe that a snapshot transfer has left files.
-func (i Inspector) MarkStaging() { i.p.stagingExists.Store(true) }
+func (i Inspector) MarkStaging() { i.p.snapshot.dirExists.Store(true) }
 
 // Poisoned returns a function that reports whether an append has failed in the raft instance that
 // runs now, and whether that instance then asked another replica to campaign.

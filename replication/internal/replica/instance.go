@@ -21,11 +21,11 @@ import (
 	"github.com/millrace/millrace/segment/planted"
 )
 
-// maxAppendEntries is how many entries one AppendEntries, and nearly one
-// StoreLogs, holds at most; the transport bounds them by bytes too.
+// maxAppendEntries is the most entries in one AppendEntries, and roughly in one StoreLogs. The
+// transport also limits their bytes.
 const maxAppendEntries = 256
 
-// raftConfig are the settings that the adapters rely on (docs/internals/raft.md#adapters): raft
+// raftConfig returns the settings that the adapters rely on (docs/internals/raft.md#adapters): raft
 // never takes a snapshot, never trims, and starts from the checkpoint.
 func raftConfig(id raft.ServerID, t raftutil.Timings, logger hclog.Logger) *raft.Config {
 	config := raft.DefaultConfig()
@@ -46,43 +46,43 @@ func raftConfig(id raft.ServerID, t raftutil.Timings, logger hclog.Logger) *raft
 	return config
 }
 
-// instance is one run of raft for a replica. It is never used again once
-// closed; the partition starts another on the same log.
+// instance is one run of raft for a replica. A closed instance is never reused; the replica starts
+// another on the same log.
 type instance struct {
-	partition *Replica
+	replica   *Replica
 	raft      *raft.Raft
 	transport *transport.GroupTransport
 	store     *logStore
 
 	gate    sync.Mutex // guards closing and inside, and the closing of left and quiet
 	closing bool
-	inside  int           // callers of apply
-	left    chan struct{} // closed when it is closing and inside is 0
-	quiet   chan struct{} // closed when it is closing, and inside and pending are 0
+	inside  int           // number of callers in apply
+	left    chan struct{} // closed once closing is set and inside is 0
+	quiet   chan struct{} // closed once closing is set and inside and pending are 0
 
-	abandoned chan struct{} // closed when raft is not going to answer any more
+	abandoned chan struct{} // closed when raft will resolve no more futures
 
-	resigned       atomic.Uint64 // the last term that it gave up because the disk hung
+	resigned       atomic.Uint64 // last term in which it resigned because the disk hung
 	disk           diskCalls
-	inflight       inflightProposals     // what raft was handed
-	pending        atomic.Int64          // proposals handed over and not answered
-	failure        atomic.Pointer[error] // why StoreLogs poisoned it
-	electSuccessor func()                // has another replica elected, if it was poisoned as a leader; else nil
+	inflight       inflightProposals     // proposals handed to raft, in order
+	pending        atomic.Int64          // number of those that are unresolved
+	failure        atomic.Pointer[error] // the storage error that poisoned the instance
+	electSuccessor func()                // starts an election elsewhere; set if poisoned as leader
 	role           roleWatch
-	workers        sync.WaitGroup // followRole
+	workers        sync.WaitGroup // joins followRole
 	once           sync.Once
 }
 
-// newInstance starts raft on the partition's log as it is.
+// newInstance starts raft on the replica's current log.
 func (p *Replica) newInstance() (in *instance, err error) {
 	in = &instance{
-		partition: p,
+		replica:   p,
 		left:      make(chan struct{}),
 		quiet:     make(chan struct{}),
 		abandoned: make(chan struct{}),
 	}
 	in.inflight.complete = in.complete
-	l := p.Log() // for the life of the instance
+	l := p.Log() // fixed for the life of the instance
 	p.configure(l)
 	if in.transport, err = p.newTransport(l, in.roleChanged); err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (p *Replica) newInstance() (in *instance, err error) {
 		watch:    raftutil.NewStoreWatch(p.config.Disk, l.Steps, in.diskHangs),
 		appended: func(done *Proposal) { p.queue.release(len(done.frame)) }}
 	snapshots := &snapshotStore{log: l, checkpoint: l.AppliedState()}
-	machine := &fsm{log: l, disk: &in.disk, moved: in.moved, stop: p.poisoned}
+	machine := &fsm{log: l, disk: &in.disk, onApplied: in.onApplied, stop: p.poisoned}
 	if p.config.Tidy != nil {
 		machine.trimmed = func() { p.config.Tidy(p) }
 	}
@@ -108,10 +108,10 @@ func (p *Replica) newInstance() (in *instance, err error) {
 	if err := p.config.Register(in.transport); err != nil {
 		return nil, errors.Join(err, in.raft.Shutdown().Error())
 	}
-	return in, nil // its role is followed once it is the current one
+	return in, nil // run starts to follow its role
 }
 
-// enter registers a caller of apply; false once the instance is closing.
+// enter registers a caller of apply. It returns false once the instance is closing.
 func (in *instance) enter() bool {
 	in.gate.Lock()
 	defer in.gate.Unlock()
@@ -126,12 +126,12 @@ func (in *instance) leave() {
 	in.gate.Lock()
 	defer in.gate.Unlock()
 	in.inside--
-	in.emptiedLocked()
+	in.signalIdleLocked()
 }
 
-// emptiedLocked tells a closing instance who has gone. It is called after each
-// change of what it looks at.
-func (in *instance) emptiedLocked() {
+// signalIdleLocked closes left and quiet when their conditions hold. It must be called after every
+// change to closing, inside or pending.
+func (in *instance) signalIdleLocked() {
 	if !in.closing || in.inside > 0 {
 		return
 	}
@@ -141,7 +141,7 @@ func (in *instance) emptiedLocked() {
 	}
 }
 
-// closeOnce closes a channel that only the caller's lock guards.
+// closeOnce closes ch unless it is closed. The caller holds the lock that guards ch.
 func closeOnce(ch chan struct{}) {
 	select {
 	case <-ch:
@@ -150,7 +150,7 @@ func closeOnce(ch chan struct{}) {
 	}
 }
 
-// apply hands a proposal to raft, in order; the answer comes through the future.
+// apply hands a proposal to raft, in order. complete resolves it from raft's future.
 func (in *instance) apply(proposal *Proposal) {
 	if planted.CheckBeforeApply && in.checkedEarly(proposal) {
 		return
@@ -160,7 +160,7 @@ func (in *instance) apply(proposal *Proposal) {
 	if proposal.barrier {
 		future = in.raft.Barrier(0)
 	} else {
-		handle := binary.BigEndian.AppendUint64(nil, in.partition.proposals.add(proposal))
+		handle := binary.BigEndian.AppendUint64(nil, in.replica.proposals.add(proposal))
 		future = in.raft.ApplyLog(raft.Log{Data: proposal.frame, Extensions: handle}, 0)
 	}
 	in.pending.Add(1)
@@ -174,17 +174,16 @@ func (in *instance) complete(p inflightProposal) {
 		in.barrierPassed(p.future)
 	} else {
 		result, err := outcome(p.future.(raft.ApplyFuture))
-		in.partition.settle(p.proposal, result, err)
+		in.replica.settle(p.proposal, result, err)
 	}
 	in.pending.Add(-1)
 	in.gate.Lock()
 	defer in.gate.Unlock()
-	in.emptiedLocked()
+	in.signalIdleLocked()
 }
 
-// barrierPassed makes the leader ready in the term in which the barrier was
-// appended, if that is still its term: a barrier queued in one term may commit
-// in a later one.
+// barrierPassed marks the leader ready in the term in which the barrier was appended, if that is
+// still its term. A barrier queued in one term may commit in a later one.
 func (in *instance) barrierPassed(future raft.Future) {
 	if future.Error() != nil {
 		return
@@ -195,56 +194,57 @@ func (in *instance) barrierPassed(future raft.Future) {
 	if !ok {
 		return
 	}
-	seen := in.partition.leadership.Load() // before raft's state: see ready
-	info, err := in.partition.Log().Info(segment.Index(indexed.Index()))
+	seen := in.replica.leadership.Load() // load before raft's state: see markReady
+	info, err := in.replica.Log().Info(segment.Index(indexed.Index()))
 	if err != nil || in.raft.State() != raft.Leader || in.raft.CurrentTerm() != uint64(info.Term) {
 		return
 	}
 	if seen.Leader && !seen.Ready && seen.Term == info.Term {
-		in.partition.markReady(seen)
+		in.replica.markReady(seen)
 	}
 }
 
-// moved follows the state machine: what was applied was committed, which the
-// followers should hear of soon. A replica that applies something needs no seed.
-func (in *instance) moved() {
+// onApplied is called after the state machine has applied entries. They are committed, which the
+// followers should learn soon. A replica that applies entries needs no snapshot, so its staging
+// directory can be removed.
+func (in *instance) onApplied() {
 	in.transport.CommitMoved()
-	if p := in.partition; p.stagingExists.Load() && p.config.Tidy != nil {
+	if p := in.replica; p.snapshot.dirExists.Load() && p.config.Tidy != nil {
 		p.config.Tidy(p)
 	}
 }
 
-// termFailed ends the broker: a term that cannot be stored is a disk that cannot
-// be trusted. Where it only had no space nothing was stored, and the replica starts again.
+// termFailed handles a failure to store the term or vote. That means an untrustworthy disk and
+// stops the broker, unless the disk was only full: then nothing was stored, and the replica
+// restarts.
 func (in *instance) termFailed(err error) {
 	in.transport.Silence()
 	if diskerr.NoSpace(err) && !diskerr.Fatal(err) {
-		in.partition.config.Space.ReleaseSpare()
+		in.replica.config.Space.ReleaseSpare()
 		in.failure.Store(&err)
-		in.partition.replaceInstance(err)
+		in.replica.replaceInstance(err)
 		return
 	}
-	in.partition.config.Fatal(err)
-	in.partition.replaceInstance(nil)
+	in.replica.config.Fatal(err)
+	in.replica.replaceInstance(nil)
 }
 
-// poisoned keeps the instance from acting any further.
+// poisoned silences the instance after a failed write to the log.
 func (in *instance) poisoned(err error) {
 	if errors.Is(err, log.ErrNoSpace) {
-		in.electSuccessor = in.findSuccessor() // while it still knows what the others have
+		in.electSuccessor = in.findSuccessor() // before Silence discards the match indexes
 	}
 	in.failure.Store(&err)
 	in.transport.Silence()
-	in.partition.poisoned(err)
+	in.replica.poisoned(err)
 }
 
-// closeGrace bounds how long close waits for raft to answer what it has, unless
-// raft waits for the disk; it is also when close says that it waits.
+// closeGrace bounds how long close waits for raft to resolve its futures, unless raft is waiting
+// for the disk. After the same time close logs that it is waiting.
 const closeGrace = 2 * time.Second
 
-// close stops raft and joins everything the instance started. It waits for a disk
-// that does not answer as long as it takes, and says so: raft's goroutines cannot
-// be joined before.
+// close stops raft and joins every goroutine of the instance. If the disk hangs, it logs that and
+// waits indefinitely, because raft's goroutines cannot be joined sooner.
 func (in *instance) close() {
 	in.once.Do(in.shutdown)
 }
@@ -254,13 +254,13 @@ func (in *instance) shutdown() {
 	defer report.Stop()
 	in.gate.Lock()
 	in.closing = true
-	in.emptiedLocked()
+	in.signalIdleLocked()
 	in.gate.Unlock()
 	in.awaitQuiet()
 	done := in.raft.Shutdown()
 	in.transport.Close()
 	if err := done.Error(); err != nil {
-		in.partition.config.Logger.Warn("raft did not stop cleanly", "topic", in.partition.config.Topic, "err", err)
+		in.replica.config.Logger.Warn("raft did not stop cleanly", "topic", in.replica.config.Topic, "err", err)
 	}
 	in.inflight.release()
 	<-in.left
@@ -268,10 +268,10 @@ func (in *instance) shutdown() {
 	in.completeAll()
 }
 
-// awaitQuiet lets raft answer what it was handed: shut down with entries in its
-// channels it leaves their futures without an answer (measured), and their clients
-// never learn what became of them. While raft is in a call to the disk it can
-// answer nothing, and could not be stopped either.
+// awaitQuiet lets raft resolve the proposals that it was handed. If raft is shut down with entries
+// in its channels, it never resolves their futures (measured), and the clients never learn the
+// outcome. While raft is in a disk call it can neither resolve anything nor be stopped, so the wait
+// continues.
 func (in *instance) awaitQuiet() {
 	for {
 		select {
@@ -285,14 +285,14 @@ func (in *instance) awaitQuiet() {
 	}
 }
 
-// reportStuck names the replica that keeps the broker from stopping.
+// reportStuck logs the replica that keeps the broker from stopping.
 func (in *instance) reportStuck() {
-	in.partition.config.Logger.Warn("replica is slow to stop", "topic", in.partition.config.Topic, "partition", in.partition.config.Group.Partition,
+	in.replica.config.Logger.Warn("replica is slow to stop", "topic", in.replica.config.Topic, "partition", in.replica.config.Group.Partition,
 		"waits_for_disk", in.disk.inFlight(), "unanswered", in.pending.Load(), "after", closeGrace)
 }
 
-// diskCalls counts what raft's goroutines have under way with the disk. The nil
-// pointer counts nothing.
+// diskCalls counts the disk calls that raft's goroutines have in flight. A nil pointer counts
+// nothing.
 type diskCalls struct{ count atomic.Int32 }
 
 // begin counts a call until the returned function is called.
@@ -306,8 +306,8 @@ func (d *diskCalls) begin() (end func()) {
 
 func (d *diskCalls) inFlight() bool { return d.count.Load() > 0 }
 
-// completeAll waits for the answers that a stopped raft gave to what it was handed, for closeGrace.
-// What it has left in its channels is unknown then, see EndFutureWith.
+// completeAll waits up to closeGrace for the futures of a stopped raft. Proposals that raft left in
+// its channels then get an unknown outcome; see raftutil.EndFutureWith.
 func (in *instance) completeAll() {
 	done := in.inflight.done()
 	if done == nil {
@@ -321,11 +321,11 @@ func (in *instance) completeAll() {
 	}
 }
 
-// newTransport makes the transport of one raft instance on a log of the partition.
+// newTransport creates the transport of one raft instance on l.
 func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.GroupTransport, error) {
 	return transport.NewGroupTransport(transport.GroupConfig{
 		Group: p.config.Group, LocalID: p.config.Local, Network: p.config.Network, Source: frames{l}, LastKnownCommitted: l.Applied,
-		Base: l.ReplayBase, TermOf: l.TermOf, OnCommitted: l.NoteCommitted, Catchup: p.config.Copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.seed,
+		Base: l.ReplayBase, TermOf: l.TermOf, OnCommitted: l.NoteCommitted, Catchup: p.config.Copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.receiveSnapshot,
 		Heartbeats: p.config.Heartbeats, OnInSync: func() { p.config.Announce(p) }, OnLoss: p.proposeBarrier, OnRole: roleChanged, Logger: p.config.Logger,
 		Admit:   p.admitEntries,
 		Belongs: func(id raft.ServerID) bool { return slices.Contains(raftutil.ServerIDs(p.Assignment()), id) },

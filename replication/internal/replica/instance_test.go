@@ -29,7 +29,7 @@ import (
 // one replica.
 func TestFailedCheckpointSyncEndsTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		n := g.leader()
 		n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: "checkpoint", Repeat: true})
 		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -38,9 +38,9 @@ func TestFailedCheckpointSyncEndsTheBroker(t *testing.T) {
 			frame := segment.Build([]segment.Record{{Value: make([]byte, 300<<10)}}, segment.BuildOptions{})
 			_, _ = testutil.Await(ctx, n.partition.Propose(ctx, frame, Guard{}))
 		}
-		testutil.Eventually(t, "the end of the process", func() bool { return n.died() != nil })
+		testutil.Eventually(t, "the end of the process", func() bool { return n.fatalError() != nil })
 		var fatal *log.FatalError
-		if err := n.died(); !errors.As(err, &fatal) {
+		if err := n.fatalError(); !errors.As(err, &fatal) {
 			t.Errorf("ended with %v", err)
 		}
 	})
@@ -51,12 +51,12 @@ func TestFailedCheckpointSyncEndsTheBroker(t *testing.T) {
 // leader with nothing behind it.
 func TestLateRoleOfAStoppedInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		n := g.leader()
 		n.stop()
 		var late atomic.Bool
 		stopping := make(chan struct{})
-		n.announce = func(p *Replica) {
+		n.onRoleChange = func(p *Replica) {
 			select {
 			case <-stopping:
 			default:
@@ -102,7 +102,7 @@ func TestReadyOnlyInTheRoleThatWasSeen(t *testing.T) {
 // not know while the instance is being replaced for lack of space.
 func TestFailedReplicaDoesNotStartAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		p := g.leader().partition
 		p.replaceInstance(log.ErrNoSpace)
 		p.fail(errors.New("made up"))
@@ -113,11 +113,11 @@ func TestFailedReplicaDoesNotStartAgain(t *testing.T) {
 	})
 }
 
-// TestFrameThatIsNotABatchIsRefused: StoreLogs would take it for another history
+// TestFrameThatIsNotABatchIsRejected: StoreLogs would take it for another history
 // and stop the replica, on one broker after the other.
-func TestFrameThatIsNotABatchIsRefused(t *testing.T) {
+func TestFrameThatIsNotABatchIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		n := g.leader()
 		good := testutil.Batch(-1, -1, -1, 1)
 		for name, frame := range map[string][]byte{
@@ -143,7 +143,7 @@ func TestFrameThatIsNotABatchIsRefused(t *testing.T) {
 // what it was handed meanwhile without an answer, for ever, and whoever waits for that.
 func TestStuckDiskIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		n := g.leader()
 		n.stop()
 		n.logs = &testutil.LogBuffer{}
@@ -178,7 +178,7 @@ func TestStuckDiskIsWaitedFor(t *testing.T) {
 		for _, proposal := range proposals {
 			select {
 			case <-proposal.Done():
-				// The leader may have given up by now, see stuck.go.
+				// The leader may have given up by now, see diskHangs.
 				if _, err := proposal.Result(); !errors.Is(err, ErrUnknownOutcome) {
 					t.Errorf("a proposal was answered %v though nobody knows what came of it", err)
 				}
@@ -197,11 +197,11 @@ func TestStuckDiskIsWaitedFor(t *testing.T) {
 	})
 }
 
-// TestCommittedAndNotYetAppliedIsNotCut: raft applies in a goroutine of its own, which
+// TestCommittedAndNotYetAppliedIsNotTruncated: raft applies in a goroutine of its own, which
 // may wait for the disk. What a follower was told is committed must not be cut then.
-func TestCommittedAndNotYetAppliedIsNotCut(t *testing.T) {
+func TestCommittedAndNotYetAppliedIsNotTruncated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		leader := g.leader()
 		follower := g.nodes[int(leader.id)%3]
 		release := make(chan struct{})
@@ -230,7 +230,7 @@ func TestCommittedAndNotYetAppliedIsNotCut(t *testing.T) {
 			t.Errorf("cutting entry %d of %d committed ones: %v", applied+1, in.raft.CommitIndex(), err)
 		}
 		goOn()
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
@@ -239,7 +239,7 @@ func TestCommittedAndNotYetAppliedIsNotCut(t *testing.T) {
 // of space must not begin at a checkpoint far below what is applied.
 func TestNewInstanceReadsNothingThatWasApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		n := g.leader()
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()
@@ -260,20 +260,20 @@ func TestNewInstanceReadsNothingThatWasApplied(t *testing.T) {
 		}
 		testutil.Eventually(t, "the end of the instance", func() bool { return p.current() != old })
 		n.fs.Inject(crashfs.Fault{Op: crashfs.OpRead, PathContains: "/topics/", Err: errors.New("input/output error"), Repeat: true})
-		testutil.Eventually(t, "a new instance", func() bool { return p.current() != nil || p.Failed() != nil || n.died() != nil })
+		testutil.Eventually(t, "a new instance", func() bool { return p.current() != nil || p.Failed() != nil || n.fatalError() != nil })
 		g.leader()
-		g.inStep()
-		if p.Failed() != nil || n.died() != nil {
-			t.Errorf("out because of %v, ended by %v", p.Failed(), n.died())
+		g.awaitInSync()
+		if p.Failed() != nil || n.fatalError() != nil {
+			t.Errorf("out because of %v, ended by %v", p.Failed(), n.fatalError())
 		}
 	})
 }
 
-// TestDamageAtTheNextInstanceStopsTheReplica: one that can never start again must say
+// TestCorruptionAtTheNextInstanceStopsTheReplica: one that can never start again must say
 // so, not try each second for ever.
-func TestDamageAtTheNextInstanceStopsTheReplica(t *testing.T) {
+func TestCorruptionAtTheNextInstanceStopsTheReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		n := g.leader()
 		p := n.partition
 		p.config.Register = func(*transport.GroupTransport) error {
@@ -285,8 +285,8 @@ func TestDamageAtTheNextInstanceStopsTheReplica(t *testing.T) {
 		if p.current() != nil || !errors.As(p.Failed(), &corrupt) {
 			t.Errorf("takes part: %v, out because of %v, want the damage", p.current() != nil, p.Failed())
 		}
-		if n.died() != nil {
-			t.Errorf("one bad replica ended the broker: %v", n.died())
+		if n.fatalError() != nil {
+			t.Errorf("one bad replica ended the broker: %v", n.fatalError())
 		}
 	})
 }
@@ -295,7 +295,7 @@ func TestDamageAtTheNextInstanceStopsTheReplica(t *testing.T) {
 // for the other's.
 func TestNewInstanceWaitsForTheOldOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		n := g.leader()
 		release := make(chan struct{})
 		goOn := sync.OnceFunc(func() { close(release) })
@@ -313,7 +313,7 @@ func TestNewInstanceWaitsForTheOldOne(t *testing.T) {
 		goOn()
 		testutil.Eventually(t, "a new instance", func() bool { return p.current() != nil })
 		g.leader()
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
@@ -321,9 +321,9 @@ func TestNewInstanceWaitsForTheOldOne(t *testing.T) {
 // instance would not make it fit.
 func TestEntryThatDoesNotFitStopsTheReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		leader := g.leader()
-		g.inStep()
+		g.awaitInSync()
 		p := g.nodes[int(leader.id)%3].partition
 		in, end := p.current(), p.Log().LastIndex()
 		if err := in.store.StoreLog(command(uint64(end)+2, uint64(leader.role().Term), p.Log().NextOffset(), 1)); !errors.Is(err, log.ErrMismatch) {
@@ -362,7 +362,7 @@ func TestRaftNeverTrimsNorTakesSnapshots(t *testing.T) {
 // group no more than at the start of the broker.
 func TestNewInstanceIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		p := g.leader().partition
 		register, tries := p.config.Register, 0
 		p.config.Register = func(f *transport.GroupTransport) error {

@@ -9,9 +9,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// InSyncNodes lists the nodes of replicas that hold everything acknowledged, as far
-// as this leader knows: itself, and followers that are connected and had all
-// there was a moment ago.
+// InSyncNodes returns the nodes whose replicas hold everything acknowledged, as far as this leader
+// knows: its own, and those of connected followers that were caught up a moment ago.
 func (p *Replica) InSyncNodes(up func(metadata.NodeID) bool) []metadata.NodeID {
 	in := p.current()
 	if in == nil {
@@ -21,7 +20,7 @@ func (p *Replica) InSyncNodes(up func(metadata.NodeID) bool) []metadata.NodeID {
 	matches := in.transport.Matches(p.Leadership().Term)
 	for _, r := range p.Voters() {
 		if p.isLost(r) {
-			continue // what it acknowledged, it has no more
+			continue // it no longer has what it acknowledged
 		}
 		id := transport.ServerID(r.Node, r.Incarnation)
 		if id == p.config.Local {
@@ -37,7 +36,7 @@ func (p *Replica) InSyncNodes(up func(metadata.NodeID) bool) []metadata.NodeID {
 	return nodes
 }
 
-// InSync counts the replicas in sync, zero unless this node leads.
+// InSync returns the number of in-sync replicas, or 0 unless this node leads.
 func (p *Replica) InSync(up func(metadata.NodeID) bool) int {
 	if !p.Leadership().Leader {
 		return 0
@@ -45,8 +44,8 @@ func (p *Replica) InSync(up func(metadata.NodeID) bool) int {
 	return len(p.InSyncNodes(up))
 }
 
-// FollowerLag is the most records that a follower lacks, 0 unless this replica leads. Of one that
-// has acknowledged nothing to this leader, it is only known that it lacks those of this term.
+// FollowerLag returns the most records that any follower lacks, or 0 unless this replica leads. A
+// follower that has acknowledged nothing to this leader is only known to lack this term's records.
 func (p *Replica) FollowerLag() (most int64) {
 	in, role, l := p.current(), p.Leadership(), p.Log()
 	if in == nil || !role.Ready {
@@ -54,7 +53,7 @@ func (p *Replica) FollowerLag() (most int64) {
 	}
 	matches := in.transport.Matches(role.Term)
 	if term, leads := in.leads(); !leads || segment.Term(term) != role.Term {
-		return 0 // the matches are forgotten already
+		return 0 // the matches are already discarded
 	}
 	for _, r := range p.Assignment() {
 		id := transport.ServerID(r.Node, r.Incarnation)

@@ -10,15 +10,16 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// LogStart is where a leader's log begins. MethodLogStart asks with a list of them, and is
-// answered with those that the node leads, filled in. The fields travel in this order,
+// LogStart describes where a leader's log begins. A MethodLogStart request is a list of them, and
+// the response holds those that the node leads, filled in. The fields are encoded in this order,
 // big-endian.
 type LogStart struct {
 	// Group is the partition.
 	Group transport.GroupID
-	// Replica is the incarnation that asks: one that a recovery has left out has another history.
+	// Replica is the requester's incarnation. A replica that a forced recovery left out has a
+	// divergent history.
 	Replica uint64
-	// Start is the log start.
+	// Start is the log start offset.
 	Start segment.Offset
 	// Base is the last entry that was removed.
 	Base segment.Index
@@ -26,14 +27,17 @@ type LogStart struct {
 	BaseTerm segment.Term
 }
 
-// StartsTogether is how many are asked for in one message.
+// MaxLogStarts is the most log starts in one message.
 const StartsTogether = 1024
 
+// EncodeLogStarts encodes a MethodLogStart request or response.
 func EncodeStarts(starts []LogStart) []byte {
-	b, _ := binary.Append(nil, binary.BigEndian, starts) // fails only for types of no fixed size
+	// fails only for types without a fixed size
+	b, _ := binary.Append(nil, binary.BigEndian, starts)
 	return b
 }
 
+// DecodeLogStarts decodes what EncodeLogStarts returned.
 func DecodeStarts(b []byte) ([]LogStart, error) {
 	size := binary.Size(LogStart{})
 	if len(b)%size != 0 || len(b)/size > StartsTogether {
@@ -44,18 +48,19 @@ func DecodeStarts(b []byte) ([]LogStart, error) {
 	return starts, err
 }
 
-// AskStarts asks a node about replicas of this one. Who gets no answer asks again later.
+// FetchLogStarts asks a node where its logs begin, for at least one local replica. After an error
+// it returns nothing, and the caller retries later.
 func AskStarts(ctx context.Context, node metadata.NodeID, of ...*Replica) []LogStart {
-	var asked []LogStart
+	var request []LogStart
 	for _, p := range of {
-		asked = append(asked, LogStart{Group: p.config.Group, Replica: p.config.Options.Identity.Incarnation})
+		request = append(request, LogStart{Group: p.config.Group, Replica: p.config.Options.Identity.Incarnation})
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var known []LogStart
-	answer, err := of[0].config.Network.Call(ctx, node, transport.Control, transport.MethodLogStart, EncodeStarts(asked))
+	response, err := of[0].config.Network.Call(ctx, node, transport.Control, transport.MethodLogStart, EncodeStarts(request))
 	if err == nil {
-		known, err = DecodeStarts(answer)
+		known, err = DecodeStarts(response)
 	}
 	if err != nil {
 		of[0].config.Logger.Debug("a leader did not say where its logs begin", "peer", node, "err", err)
@@ -63,12 +68,13 @@ func AskStarts(ctx context.Context, node metadata.NodeID, of ...*Replica) []LogS
 	return known
 }
 
-// shedAll gives up a log of which the leader that asks for a seed has removed every entry.
-func (p *Replica) shedAll(ctx context.Context, r transport.SeedRequest) error {
+// discardLog frees the space of a log whose entries the leader has all removed, by installing an
+// empty snapshot at the leader's base. It is the fallback when the real snapshot does not fit.
+func (p *Replica) discardLog(ctx context.Context, r transport.SeedRequest) error {
 	for _, s := range AskStarts(ctx, r.Node, p) {
 		if s.Group == p.config.Group && s.Base > p.Log().LastIndex() && s.Base < r.Index {
 			r.Index, r.IndexTerm = s.Base, s.BaseTerm
-			return p.seed(ctx, r)
+			return p.receiveSnapshot(ctx, r)
 		}
 	}
 	return nil

@@ -17,28 +17,28 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// errPoisoned answers everything that an instance asks after one of its
-// StoreLogs failed: raft's idea of its last entry may be wrong from then on
-// (raft.go:1564), so nothing it says may count until it was started anew.
+// errPoisoned is returned for every write of an instance after one of its StoreLogs calls failed.
+// Raft's cached last entry may be wrong from then on (hashicorp/raft, raft.go:1564), so nothing
+// that the instance says may count until a new one is started.
 var errPoisoned = errors.New("the raft instance stopped after a failed append")
 
-// logStore is a partition's log as raft sees it (docs/internals/raft.md#adapters). StoreLogs and
-// DeleteRange are called by raft's main goroutine only; the rest from anywhere.
+// logStore adapts a partition's log to raft (docs/internals/raft.md#adapters). Only raft's main
+// goroutine calls StoreLogs and DeleteRange; any goroutine may call the other methods.
 type logStore struct {
 	log       *log.Log
 	proposals *proposalTable
-	disk      *diskCalls           // counts the calls that may wait for the disk; may be nil
-	watch     *raftutil.StoreWatch // notices a StoreLogs that hangs; may be nil
+	disk      *diskCalls           // counts calls that may block on the disk; may be nil
+	watch     *raftutil.StoreWatch // detects a StoreLogs that hangs; may be nil
 	space     *diskspace.Tracker   // may be nil
 	observer  Observer             // may be nil
-	// appended is told about each fresh entry once it is durable or refused.
+	// appended is called for each new proposal once it is durable or rejected.
 	appended func(*Proposal)
-	// failed is told once about the error that poisoned the instance; it must
-	// not wait for raft, whose main goroutine is the caller.
+	// failed is called once, with the error that poisoned the instance. It runs on raft's main
+	// goroutine and must not wait for raft.
 	failed func(error)
 
 	poisoned      atomic.Bool
-	storingConfig atomic.Bool // a configuration is being stored, of which raft tells nobody yet
+	storingConfig atomic.Bool // a configuration is being stored that raft does not report yet
 }
 
 var _ raft.LogStore = (*logStore)(nil)
@@ -51,22 +51,22 @@ func (s *logStore) FirstIndex() (uint64, error) {
 	return uint64(s.log.FirstIndex()), nil
 }
 
-// LastIndex implements raft.LogStore: the base of an emptied log, not zero, or
-// raft would believe that it holds nothing and start from index 1 again.
+// LastIndex implements raft.LogStore. For an emptied log it returns the base, not zero, or raft
+// would assume that it holds nothing and start again from index 1.
 func (s *logStore) LastIndex() (uint64, error) { return uint64(s.log.LastIndex()), nil }
 
-// GetLog implements raft.LogStore. Entries that carry records come without their
-// bytes: the transport reads those itself, and the state machine needs only the
-// index. Absent is raft.ErrLogNotFound itself, because raft compares identity
-// (replication.go:223); a wrapped one would leave a follower behind for ever.
+// GetLog implements raft.LogStore. Entries with records come without their bytes: the transport
+// reads those itself, and the state machine needs only the index. A missing entry yields
+// raft.ErrLogNotFound unwrapped, because raft compares with == (hashicorp/raft,
+// replication.go:223); a wrapped error would leave a follower lagging forever.
 func (s *logStore) GetLog(index uint64, entry *raft.Log) error {
 	info, err := s.log.Info(segment.Index(index))
 	if errors.Is(err, log.ErrNotFound) {
 		return raft.ErrLogNotFound
 	}
 	if diskerr.Corruption(err) != nil {
-		// It is applied, or it would be in memory. So raft wants its term, to compare logs, or
-		// wants it sent, and then the transport reads it and checks its type.
+		// The entry is applied, or it would be in memory. So raft either wants its term, to compare
+		// logs, or wants it sent, in which case the transport reads it and checks its type.
 		if term, known := s.log.TermOf(segment.Index(index)); known {
 			*entry = raft.Log{Index: index, Term: uint64(term), Type: raft.LogCommand}
 			return nil
@@ -88,12 +88,11 @@ func (s *logStore) GetLog(index uint64, entry *raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (s *logStore) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.LogStore: it judges and stamps fresh entries, checks
-// those of a leader, writes once, syncs once, and is atomic. On return the
-// entries are durable here. After log.ErrNoSpace none of them is there or ever was
-// visible. After a *log.FatalError nothing is known: the index is written behind
-// the sync, so all of them may be durable and visible already. That ends the
-// process; what raft is told here, that they failed, then no longer matters.
+// StoreLogs implements raft.LogStore. It validates and stamps new proposals, checks entries from a
+// leader, writes once, syncs once, and is atomic. On success the entries are durable here. After
+// log.ErrNoSpace none of them is stored or ever was visible. After a *log.FatalError nothing is
+// known: the index is written after the sync, so all of them may already be durable and visible.
+// That error ends the process, so it does not matter that raft is told they failed.
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	if s.poisoned.Load() {
 		return errPoisoned
@@ -101,7 +100,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	defer s.disk.begin()()
 	s.watch.Begin()
 	defer s.watch.End()
-	if entries[0].Type == raft.LogConfiguration { // a leader's comes alone
+	if entries[0].Type == raft.LogConfiguration { // a leader stores a configuration alone
 		s.storingConfig.Store(true)
 		defer s.storingConfig.Store(false)
 	}
@@ -155,7 +154,7 @@ func (s *logStore) stage(batch *log.Append, entry *raft.Log) (*Proposal, error) 
 		if p == nil {
 			return nil, errors.New("a fresh entry has no proposal")
 		}
-		// In place: raft keeps this very entry for the state machine, and the
+		// Modify the entry in place: raft passes this same entry to the state machine, and the
 		// transport reads what the log holds.
 		entry.Extensions = nil
 		entry.Data = checkAtAppend(batch, s.proposals, p, staged.Term)
@@ -176,7 +175,7 @@ func (s *logStore) stage(batch *log.Append, entry *raft.Log) (*Proposal, error) 
 	return p, batch.Stage(staged)
 }
 
-// kindOf is the kind of a whole frame that was checked before.
+// kindOf returns the kind of a complete frame that was already validated.
 func kindOf(frame []byte) segment.Kind {
 	header, err := segment.DecodeHeader(frame)
 	if err != nil || header.Kind() == segment.KindRecords {
@@ -189,9 +188,9 @@ func kindOf(frame []byte) segment.Kind {
 	return kind
 }
 
-// DeleteRange implements raft.LogStore. It always means "cut the suffix from
-// min": raft also calls it to trim old entries, which the snapshot settings of
-// this package rule out. The log refuses to cut what is known to be committed.
+// DeleteRange implements raft.LogStore. It always truncates the suffix from first. Raft would also
+// call it to trim old entries, but raftConfig rules that out. The log rejects truncation of entries
+// that are known to be committed.
 func (s *logStore) DeleteRange(first, last uint64) error {
 	if s.poisoned.Load() {
 		return errPoisoned

@@ -59,7 +59,7 @@ func TestLogStoreSpeaksAsRaftExpects(t *testing.T) {
 	}
 }
 
-func TestDeleteRangeCutsOnlySuffixes(t *testing.T) {
+func TestDeleteRangeTruncatesOnlySuffixes(t *testing.T) {
 	s := storeOf(t, crashfs.New(1))
 	testutil.Must(t, s.StoreLogs([]*raft.Log{command(2, 1, 0, 10), command(3, 1, 1, 11), command(4, 1, 2, 12)}))
 	if _, err := s.log.Apply(2); err != nil {
@@ -83,7 +83,7 @@ func TestDeleteRangeCutsOnlySuffixes(t *testing.T) {
 	}
 }
 
-func TestCutOfEverythingKeepsTheBase(t *testing.T) {
+func TestTruncatingEverythingKeepsTheBase(t *testing.T) {
 	s := storeOf(t, crashfs.New(1))
 	testutil.Must(t, s.DeleteRange(1, 1))
 	testutil.Must(t, s.StoreLogs([]*raft.Log{command(1, 2, 0, 10)}))
@@ -133,9 +133,9 @@ func TestFollowersCheckWhatTheyAreSent(t *testing.T) {
 	}
 }
 
-// TestPoisonedInstanceNeitherCutsNorVotes: raft's idea of its last entry is wrong
+// TestPoisonedInstanceNeitherTruncatesNorVotes: raft's idea of its last entry is wrong
 // after a failed append, and with it whom it would vote for and what it would cut.
-func TestPoisonedInstanceNeitherCutsNorVotes(t *testing.T) {
+func TestPoisonedInstanceNeitherTruncatesNorVotes(t *testing.T) {
 	fs := crashfs.New(1)
 	s := storeOf(t, fs)
 	testutil.Must(t, s.StoreLogs([]*raft.Log{command(2, 1, 0, 10)}))

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// memberEnqueue bounds how long raft's main goroutine may take to accept a change;
-	// it is not waited for longer, since others need their changes too.
+	// memberEnqueue bounds how long raft's main goroutine may take to accept a configuration
+	// change. It is short because other groups wait for their changes too.
 	memberEnqueue = 200 * time.Millisecond
-	// memberLag is how long ago a replica may have come to hold all there was, to count as
-	// one that holds everything. One with a slower disk than the others never holds, at any
-	// moment, what is committed by then, as long as the partition is written to.
+	// memberLag is how recently a follower must have been caught up to count as caught up now.
+	// While a partition is written to, a follower with a slower disk than the others never holds,
+	// at any one moment, everything that is committed at that moment.
 	memberLag = 2 * time.Second
 )
 
@@ -73,7 +73,7 @@ func (m Membership) Remove(id raft.ServerID) error {
 // change holds the proposal queue until the new configuration is in the log. That excludes a
 // leadership transfer, where an entry after the successor's last would cost it the election.
 func (m Membership) change(request func(*raft.Raft)) error {
-	p := m.in.partition
+	p := m.in.replica
 	ctx, cancel := context.WithTimeout(context.Background(), memberEnqueue)
 	defer cancel()
 	if err := p.holdQueue(ctx); err != nil {
@@ -94,7 +94,7 @@ func (p *Replica) Assign(replicas []metadata.Replica) bool {
 	p.assignment.Store(&replicas)
 	for _, r := range replicas {
 		if p.isLost(r) {
-			p.ForgetPeer(r) // it never reports again
+			p.ForgetPeer(r) // it will never report again
 		}
 	}
 	return true
@@ -105,11 +105,11 @@ func (p *Replica) ForgetPeer(r metadata.Replica) {
 	p.peers.Forget(transport.ServerID(r.Node, r.Incarnation))
 }
 
-// ConsistsOf reports whether these replicas vote in the group, and nobody else is in it.
+// ConsistsOf reports whether the group's members are exactly these replicas, all as voters.
 func (p *Replica) ConsistsOf(replicas []metadata.Replica) bool {
 	in := p.current()
 	if in == nil {
-		return true // nobody knows
+		return true // unknown without an instance
 	}
 	servers, wanted := in.raft.GetConfiguration().Configuration().Servers, raftutil.ServerIDs(replicas)
 	return len(servers) == len(wanted) && !slices.ContainsFunc(servers, func(s raft.Server) bool {
@@ -117,11 +117,11 @@ func (p *Replica) ConsistsOf(replicas []metadata.Replica) bool {
 	})
 }
 
-// committedMembers are the members of the group, the entry that says so, and a commit index
-// at or above it; false while the latest configuration is not known to be committed. Raft
-// tells the members alone (GetConfiguration has no index, raft v1.8.0), so the log tells
-// which entry it is: the same before and after, and committed before, it is that of these.
-// One that waits for the disk is in neither yet.
+// committedMembers returns the group's members, the index of their configuration entry, and a
+// commit index at or above it. ok is false while the latest configuration is not known to be
+// committed. Raft reports only the members (GetConfiguration has no index in raft v1.8.0), so the
+// index comes from the log: if it is the same before and after the call, and was committed before,
+// it belongs to these members. A configuration that waits for the disk is in neither yet.
 func (p *Replica) committedMembers(in *instance) (servers []raft.Server, index, commit segment.Index, ok bool) {
 	index, commit = p.Log().ConfigurationIndex(), segment.Index(in.raft.CommitIndex())
 	config := in.raft.GetConfiguration()
@@ -131,7 +131,8 @@ func (p *Replica) committedMembers(in *instance) (servers []raft.Server, index, 
 	return config.Configuration().Servers, index, commit, true
 }
 
-// CommittedIDs names the members of the group; none if committedMembers is false.
+// CommittedIDs returns the ids of the group's members, or nil while the latest configuration is not
+// known to be committed.
 func (p *Replica) CommittedIDs() (ids []raft.ServerID) {
 	in := p.current()
 	if in == nil {
@@ -144,19 +145,18 @@ func (p *Replica) CommittedIDs() (ids []raft.ServerID) {
 	return ids
 }
 
-// follows reports whether a follower holds everything that is committed, or is just behind
-// it. One that was not there when it was last asked, or has said nothing for long, does
-// not: its broker may be there without it, and where nothing is written it once
-// acknowledged all there is.
+// follows reports whether a follower holds everything that is committed, or lags only briefly. A
+// follower that was absent at the last request, or has long been silent, does not count: its broker
+// may be running without it, and in an idle partition its old match index still looks current.
 func follows(m transport.Match, commit segment.Index) bool {
 	return !m.Away && time.Since(m.At) < transport.InSyncLag && (m.Index >= commit || time.Since(m.CaughtUpAt) < memberLag)
 }
 
-// Assignment are the replicas that the partition is to have, in order of preference, and
-// behind them those that have not left yet.
+// Assignment returns the replicas that the partition should have, in preference order, followed by
+// those that have not left yet.
 func (p *Replica) Assignment() []metadata.Replica { return *p.assignment.Load() }
 
-// Voters are those of them that vote in the group now.
+// Voters returns the replicas of Assignment that currently vote in the group.
 func (p *Replica) Voters() []metadata.Replica {
 	in := p.current()
 	if in == nil {
@@ -172,7 +172,7 @@ func (p *Replica) Voters() []metadata.Replica {
 	})
 }
 
-// ReplicaOn is the partition's replica on a node, the last one if others were lost.
+// ReplicaOn returns the partition's replica on a node: the newest, if earlier ones were lost.
 func (p *Replica) ReplicaOn(node metadata.NodeID) (on metadata.Replica, ok bool) {
 	for _, r := range p.Assignment() {
 		if r.Node == node && (!ok || r.Index > on.Index) {
@@ -182,20 +182,21 @@ func (p *Replica) ReplicaOn(node metadata.NodeID) (on metadata.Replica, ok bool)
 	return on, ok
 }
 
-// isLost reports whether the replica's node has another one in its place.
+// isLost reports whether the replica's node has another replica in its place.
 func (p *Replica) isLost(r metadata.Replica) bool {
 	now, ok := p.ReplicaOn(r.Node)
 	return ok && now.Incarnation != r.Incarnation
 }
 
-// ReplacedBy reports whether the last recovery has put another replica in the place of
-// this one. One that was given to its node later has left in the ordinary way.
-// Which index is higher does not tell: metadata that was recovered uses them again.
+// ReplacedBy reports whether the last forced recovery put another replica in this one's place. If
+// the node was assigned the other replica later, this one left in the ordinary way. Comparing
+// metadata indexes would not tell the two apart, because recovered metadata reuses them.
 func (p *Replica) ReplacedBy(now metadata.Partition) bool {
 	return LastRecovery(now) != p.config.Recovery && !slices.Contains(raftutil.ServerIDs(now.Members()), p.config.Local)
 }
 
-// LastRecovery is the index at which a partition's recovery ended; 0 without one, or during one.
+// LastRecovery returns the metadata index at which a partition's forced recovery ended, or 0 if
+// there was none or it is still in progress.
 func LastRecovery(p metadata.Partition) uint64 {
 	if p.Recovery == nil {
 		return 0
@@ -203,10 +204,10 @@ func LastRecovery(p metadata.Partition) uint64 {
 	return p.Recovery.Ended
 }
 
-// ReleasedBy reports whether metadata that does not name this replica proves that its group went
-// on without it. A recovery that is under way hides the one before, which may have dropped it.
-// And metadata that was recovered may never have heard of it: by that, the group has reached
-// nothing since the replica came.
+// ReleasedBy reports whether metadata that does not name this replica proves that its group
+// continued without it. There are two cases in which it does not. A recovery in progress hides the
+// previous one, which may have dropped the replica. And recovered metadata may never have known the
+// replica; it then shows no configuration reached since the replica was added.
 func (p *Replica) ReleasedBy(now metadata.Partition) bool {
 	return !now.IsRecovering() && slices.ContainsFunc(p.Assignment(), func(r metadata.Replica) bool {
 		return transport.ServerID(r.Node, r.Incarnation) == p.config.Local && r.Index < now.Reached

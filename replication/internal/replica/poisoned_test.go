@@ -20,7 +20,7 @@ import (
 // not reach a peer, though raft itself goes on answering.
 func TestPoisonedFollowerSaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		leader := g.leader()
 		follower := g.nodes[int(leader.id)%3]
 		in := follower.partition.current()
@@ -59,7 +59,7 @@ func TestPoisonedFollowerSaysNothing(t *testing.T) {
 		}
 		leave()
 		testutil.Must(t, <-acknowledged)
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
@@ -68,7 +68,7 @@ func TestPoisonedFollowerSaysNothing(t *testing.T) {
 // goes nowhere before that, and no other follows: the leader would never be ready.
 func TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		n := g.leader()
 		p := n.partition
 		p.replaceInstance(nil)
@@ -84,6 +84,6 @@ func TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits(t *testing.T) {
 		}
 		p.run(in)
 		testutil.Eventually(t, "a ready leader", func() bool { return n.role().Ready })
-		g.inStep()
+		g.awaitInSync()
 	})
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -9,31 +10,37 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Policy is a topic's configuration as its logs need it.
+// Policy is the part of a topic's configuration that its logs need.
 type Policy struct {
-	// SegmentBytes is the size in bytes at which a segment is closed; segment.bytes.
+	// SegmentBytes is the size in bytes at which a segment is rolled (segment.bytes).
 	SegmentBytes int64
-	// SegmentAge is the age at which a segment is closed; segment.ms. 0: at no age.
+	// SegmentAge is the age at which a segment is rolled (segment.ms), or 0 for never.
 	SegmentAge time.Duration
-	// SegmentJitter is the most that is taken off that age at random; segment.jitter.ms.
+	// SegmentJitter is the most that is randomly subtracted from that age (segment.jitter.ms).
 	SegmentJitter time.Duration
-	// FlushInterval is how long after an acknowledgement a record is synced, at the latest:
-	// millrace.durability=replicated, and flush.ms. 0: it is synced before.
+	// FlushInterval is the longest time from a record's acknowledgement to its sync
+	// (millrace.durability=replicated and flush.ms). With 0 the sync comes first.
 	FlushInterval time.Duration
-	// Delete says that old records are removed as Retention says; cleanup.policy.
+	// Delete enables the removal of old records according to Retention (cleanup.policy).
 	Delete bool
-	// Retention says which records are kept; retention.ms and retention.bytes.
+	// Retention says which records are kept (retention.ms and retention.bytes).
 	Retention log.Retention
-	// Compaction is nil unless the topic is compacted; cleanup.policy.
+	// Compaction is nil unless the topic is compacted (cleanup.policy).
 	Compaction *log.Compaction
 }
 
-// ApplyRetention proposes a trim for what has expired, and for what earlier trims had to leave.
-// It waits for nothing: what does not come about is tried again at the next check.
-// It returns the member that retention has been waiting for since the previous call, if any.
+// retentionState is what ApplyRetention remembers between calls.
+type retentionState struct {
+	lastTrim atomic.Pointer[Proposal] // the last trim that it proposed
+	waited   atomic.Bool              // the last call had to wait for a member
+}
+
+// ApplyRetention proposes a trim for expired records and for segments that earlier trims had to
+// leave. It does not block; the next call retries whatever did not succeed. It returns the member
+// that retention has been waiting for since the previous call, if any.
 func (p *Replica) ApplyRetention(policy Policy, now time.Time) (waitsFor raft.ServerID, waiting bool) {
 	role := p.Leadership()
-	if last := p.trimming.Load(); !role.Ready || last != nil && !last.isDone() {
+	if last := p.retention.lastTrim.Load(); !role.Ready || last != nil && !last.isDone() {
 		return "", false
 	}
 	through, slowest := p.acknowledged(role.Term)
@@ -41,14 +48,14 @@ func (p *Replica) ApplyRetention(policy Policy, now time.Time) (waitsFor raft.Se
 	if policy.Delete {
 		start, waits = p.Log().Expired(policy.Retention, now, through)
 	}
-	waiting = p.retentionWaited.Swap(waits) && waits // for longer than an acknowledgement takes
+	waiting = p.retention.waited.Swap(waits) && waits // twice in a row: longer than an ack takes
 	if start > p.Log().StartOffset() || p.Log().Trimmable(through) {
-		p.trimming.Store(p.tryPropose(role.Term, segment.EncodeTrim(0, segment.Trim{Start: start, Through: through})))
+		p.retention.lastTrim.Store(p.tryPropose(role.Term, segment.EncodeTrim(0, segment.Trim{Start: start, Through: through})))
 	}
 	return slowest, waiting
 }
 
-// logSettings are what a running log follows of its topic's configuration.
+// logSettings are the parts of a Policy that an open log applies itself.
 type logSettings struct {
 	flushInterval time.Duration
 	rolling       log.Rolling
@@ -66,9 +73,9 @@ func (p *Replica) SetPolicy(policy Policy) {
 	}
 }
 
-// configure gives a log the settings in force, if there are any besides its options. Of two that
-// do so at once, the one that is late may have the older ones, so it looks once more: a topic that
-// is to sync must not go on without.
+// configure applies the current settings, if any, to a log. Of two concurrent calls, the later
+// writer may hold the older settings, so it checks again afterwards: a topic that must sync may not
+// continue without syncing.
 func (p *Replica) configure(l *log.Log) {
 	for set := (*logSettings)(nil); set != p.settings.Load(); {
 		set = p.settings.Load()

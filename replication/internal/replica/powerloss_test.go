@@ -17,15 +17,15 @@ import (
 )
 
 // loseUnsynced cuts a node's power and takes all that it had not synced.
-func (n *trioNode) loseUnsynced() {
+func (n *testNode) loseUnsynced() {
 	n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
 	n.stop()
 }
 
 // unsyncedTest runs three replicas that sync each second, on virtual time, leader first.
-func unsyncedTest(t *testing.T, play func(t *testing.T, g *trio, leader, second, third *trioNode)) {
+func unsyncedTest(t *testing.T, play func(t *testing.T, g *testGroup, leader, second, third *testNode)) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		g.stop()
 		g.flushInterval = time.Second
 		for _, n := range g.nodes {
@@ -33,21 +33,21 @@ func unsyncedTest(t *testing.T, play func(t *testing.T, g *trio, leader, second,
 			n.start()
 		}
 		leader := g.leader()
-		var others []*trioNode
+		var others []*testNode
 		for _, n := range g.nodes {
 			if n != leader {
 				others = append(others, n)
 			}
 		}
 		g.store(0, value(2*firstPlain, 0)) // of no producer of a workload
-		g.inStep()
+		g.awaitInSync()
 		play(t, g, leader, others[0], others[1])
 		g.stop() // inside of the bubble
 	})
 }
 
 // hold is the wait for a value on all replicas.
-func (g *trio) hold(value uint64) {
+func (g *testGroup) hold(value uint64) {
 	g.t.Helper()
 	testutil.Eventually(g.t, "a record on all replicas", func() bool {
 		for _, n := range g.nodes {
@@ -62,8 +62,8 @@ func (g *trio) hold(value uint64) {
 // TestPowerLossOfOne: a replica that lost what was not synced gets it again, from a
 // leader that was elected without it, and votes then.
 func TestPowerLossOfOne(t *testing.T) {
-	unsyncedTest(t, func(t *testing.T, g *trio, leader, second, _ *trioNode) {
-		for i, n := range []*trioNode{second, leader, second} {
+	unsyncedTest(t, func(t *testing.T, g *testGroup, leader, second, _ *testNode) {
+		for i, n := range []*testNode{second, leader, second} {
 			value := uint64(200 + i)
 			g.store(int32(1+i), value)
 			n.loseUnsynced()
@@ -82,7 +82,7 @@ func TestPowerLossOfOne(t *testing.T) {
 // replica, which is down for a while. The third must not be elected with the vote of the
 // old leader.
 func TestPowerLossOfTheLeader(t *testing.T) {
-	unsyncedTest(t, func(t *testing.T, g *trio, leader, second, third *trioNode) {
+	unsyncedTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		second.sameBoot, third.sameBoot = true, true
 		third.stop()
 		g.store(1, 200)
@@ -102,7 +102,7 @@ func TestPowerLossOfTheLeader(t *testing.T) {
 // TestPowerLossOfAll: the replicas wait for each other, and then the longest log wins,
 // whoever was there first.
 func TestPowerLossOfAll(t *testing.T) {
-	unsyncedTest(t, func(t *testing.T, g *trio, leader, second, third *trioNode) {
+	unsyncedTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		third.loseUnsynced()
 		g.store(1, 200)
 		leader.loseUnsynced()
@@ -131,14 +131,14 @@ func TestPowerLossOfAll(t *testing.T) {
 // and whose successor is not in the group yet; and it asks for the word of another, which
 // it has lost with a connection that the other one still had.
 func TestLostVoterOnProbation(t *testing.T) {
-	unsyncedTest(t, func(t *testing.T, g *trio, leader, second, third *trioNode) {
+	unsyncedTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		third.stop()
 		g.store(1, 200)
 		leader.loseUnsynced()
 		leader.start()
 		testutil.KeepsFor(t, time.Minute, "the group waits for the third", func() bool { return !leader.role().Leader && !second.role().Leader })
 		successor := metadata.Replica{Node: third.id, Incarnation: 0xabc, Index: 7}
-		for _, n := range []*trioNode{leader, second} {
+		for _, n := range []*testNode{leader, second} {
 			roster := append(slices.Clone(n.partition.Assignment()), successor)
 			n.partition.assignment.Store(&roster)
 		}
@@ -152,10 +152,10 @@ func TestLostVoterOnProbation(t *testing.T) {
 // follow the other without a change of its state, which must not prolong its probation.
 func TestCandidateIsBroughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, raftutil.Timings{})
+		g := newTimedTestGroup(t, raftutil.Timings{})
 		leader := g.leader()
 		g.store(0, 200)
-		g.inStep()
+		g.awaitInSync()
 		var others []*instance
 		for _, n := range g.nodes {
 			if n != leader {
@@ -163,12 +163,12 @@ func TestCandidateIsBroughtUp(t *testing.T) {
 			}
 		}
 		winner, loser := others[0], others[1]
-		loser.partition.probation.since.Store(loser.raft.CurrentTerm())
+		loser.replica.probation.since.Store(loser.raft.CurrentTerm())
 		loser.transport.VoteFrom(99, 1) // so it asks for no votes, and gives none
 		testutil.Must(t, loser.transport.Campaign(t.Context()))
 		testutil.Must(t, winner.transport.Campaign(t.Context()))
 		time.Sleep(time.Second)
-		if _, brought := loser.partition.caughtUpByLeader(loser); !brought && winner.raft.State() == raft.Leader {
+		if _, brought := loser.replica.caughtUpByLeader(loser); !brought && winner.raft.State() == raft.Leader {
 			t.Errorf("a %v of term %d is not brought up by the leader of term %d", loser.raft.State(), loser.raft.CurrentTerm(), winner.raft.CurrentTerm())
 		}
 		g.stop()
@@ -176,7 +176,7 @@ func TestCandidateIsBroughtUp(t *testing.T) {
 }
 
 // ends ends a node's process: with the power of its machine, or alone.
-func (n *trioNode) ends(power bool) {
+func (n *testNode) ends(power bool) {
 	keep := crashfs.KeepEverything
 	if power {
 		keep = crashfs.KeepRandom
@@ -187,7 +187,7 @@ func (n *trioNode) ends(power bool) {
 }
 
 // slow gives every link a delay: without one no time would pass.
-func (g *trio) slow() {
+func (g *testGroup) slow() {
 	g.network.RestoreAll()
 	for _, n := range g.nodes {
 		for _, o := range g.nodes {
@@ -206,7 +206,7 @@ func TestPowerLossAgainAndAgain(t *testing.T) {
 }
 
 func powerLossAgainAndAgain(t *testing.T, seed uint64) {
-	unsyncedTest(t, func(t *testing.T, g *trio, _, _, _ *trioNode) {
+	unsyncedTest(t, func(t *testing.T, g *testGroup, _, _, _ *testNode) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		pause := func(most int) { time.Sleep(time.Duration(rng.IntN(most)) * time.Millisecond) }
 		g.slow()
@@ -215,7 +215,7 @@ func powerLossAgainAndAgain(t *testing.T, seed uint64) {
 			w.progress(10)
 			order := rng.Perm(len(g.nodes))
 			down, killed, behind := g.nodes[order[0]], g.nodes[order[1]], g.nodes[order[2]]
-			for _, n := range []*trioNode{down, killed} {
+			for _, n := range []*testNode{down, killed} {
 				g.network.Drop(transporttest.Host(n.address), transporttest.Host(behind.address))
 				g.network.Drop(transporttest.Host(behind.address), transporttest.Host(n.address))
 			}

@@ -19,107 +19,109 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Probation (docs/internals/repair.md#probation). Entries may be missing at the end of this
-// replica's log that it acknowledged, and that were committed because of it. Its vote could then
-// elect a leader without them. There are two kinds:
+// Probation (docs/internals/repair.md#probation). The end of this replica's log may lack entries
+// that it acknowledged and that were committed because of it. Its vote could then elect a leader
+// without them. There are two kinds of probation:
 //
-//   - soft: the end was cut where a torn write, which nobody was promised, and a rotten
-//     disk cannot be told apart (segment/classify.go). Most likely nothing is missing.
-//   - hard: the machine went down while appends were not synced
-//     (millrace.durability=replicated), or the log is shorter than it is known to have been
-//     (ends.go, log.Unopened). The end is surely lost.
+//   - soft: the end was truncated where a torn write, which was never acknowledged, cannot be told
+//     from disk corruption (segment/classify.go). Most likely nothing is missing.
+//   - hard: the machine went down while appends were not synced (millrace.durability=replicated),
+//     or the log is shorter than it is known to have been (the log end checkpoints of package
+//     repair, log.Unopened). The end is certainly lost.
 //
-// Such a replica takes entries, and acknowledges those that it really holds, but gives
-// no vote and asks for none, until one of these has happened:
+// Such a replica accepts entries and acknowledges those that it really holds, but neither grants
+// nor requests votes until one of the following happens:
 //
-//  1. A leader has brought it up to date. One of a term that began after the damage has
-//     when it has brought it to a commit index of that leader's own term. Such a leader was elected without this replica's
-//     vote, so it holds every committed entry; all of them are below the entry of its
-//     own term, up to which this replica's log now equals the leader's. The doubt is
-//     over.
-//  2. The voters that are not in doubt are no majority: nobody else could ever elect a
-//     leader. On soft probation it votes, in doubt as it is, when a majority of all is
-//     present and 10 s have brought no leader. On hard probation it votes when all
-//     voters are present, and only for a log that is as long as the longest of them.
-//     Who then votes or leads logs it as a possible loss. A voter in whose place the
-//     metadata has put another replica is not waited for: it never speaks again.
-//     Nor, on soft probation, is one whose broker says that it is lost with its log: it is
-//     replaced only under a leader (package manager), so that each would wait for the other. One
-//     that has only lost its votes or its manifest may hold the last copy of an entry,
-//     which an operator can save. So may a voter that the others could outvote.
-//  3. An operator who knows what is not coming back recovers the partition (package recovery).
+//  1. A leader has brought it up to date. A leader whose term began after the loss has done so
+//     when the replica reaches a commit index of that leader's own term. Such a leader was elected
+//     without this replica's vote, so it holds every committed entry. All of them are below the
+//     entry of its own term, up to which this replica's log now equals the leader's. The log is no
+//     longer in doubt.
+//  2. The voters that are not in doubt are no majority, so they could never elect a leader. On soft
+//     probation the replica then votes, although in doubt, when a majority of all voters is present
+//     and 10 s have passed without a leader. On hard probation it votes when all voters are
+//     present, and only for a log that is as long as the longest of theirs. A replica that votes
+//     or leads in this way logs a possible loss. It does not wait for a voter that the metadata has
+//     replaced, which never reports again. On soft probation it also does not wait for a voter
+//     whose broker reports it lost together with its log: package manager replaces such a voter
+//     only under a leader, so each would wait for the other. A voter that has lost only its votes
+//     or its manifest may hold the last copy of an entry, which an operator can save. So may a
+//     voter that the others could outvote.
+//  3. An operator who knows which replicas will not return forces a recovery of the partition.
 //
-// What 2 can lose on hard probation is what no voter has any more. Let an entry have been
-// committed, and a candidate without it be elected. Of the majority that had acknowledged
-// the entry, one has voted for that candidate, so it had lost the entry, and it is on hard
-// probation since the start after. It has heard from every voter how far its log goes,
-// since then and since it knew a leader last: a log grows while there is one. A log that
-// held the entry was at least as long as one that ends with it, and
-// by the log matching property (section 5.3 of the Raft paper) every log that is as long
-// as that holds it, too; so the vote was for such a log, or nobody had the entry.
-// Configurations are always synced, so that it knows who the voters are.
+// On hard probation, rule 2 loses only entries that no voter has any more. Suppose that an entry
+// was committed and a candidate without it is elected. One member of the majority that acknowledged
+// the entry voted for that candidate, so that member had lost the entry, and has been on hard
+// probation since its next start. It has heard from every voter where its log ends, both since that
+// start and since it last knew a leader (logs grow while there is one). A log that held the entry
+// was at least as long as a log that ends with it, and by the log matching property (section 5.3 of
+// the Raft paper) every log that is as long as that one holds the entry too. So either the vote was
+// for such a log, or no voter had the entry. Configurations are always synced, so the member knows
+// who the voters are.
 //
-// Why the term must be a later one: a leader that was in office when the damage
-// happened goes on counting the entries that this replica acknowledged before (raft
-// never lowers what it believes a follower to hold). It might tell a commit index of
-// its own term below them while they are committed by that belief alone, and the vote
-// would come back without them. So such a leader hands its leadership over as soon as
-// a replica on probation says "group up" (relieve): that is a matter of milliseconds,
-// and the next leader believes only what it is told.
+// Why rule 1 needs a later term: a leader that was in office at the time of the loss keeps counting
+// the entries that this replica acknowledged before it, because raft never lowers a follower's
+// match index. That leader might send a commit index of its own term that is below those entries,
+// while they are committed on the strength of the stale match index alone, and the replica would
+// vote again without them. So such a leader transfers its leadership as soon as it gets a group-up
+// message from a replica on probation (transferForProbation). That takes milliseconds, and the next
+// leader counts only what is acknowledged to it.
 //
-// Where nobody can take over, that leader ends the doubt itself, when this replica has
-// everything up to an entry N that was the last of the leader's log at some time after this
-// process began (leaderLogEnd). What it had acknowledged to that leader, in this term, is below
-// N, since a leader's log only grows. So what the leader believes has come true. What leaders
-// of earlier terms had committed is in its log, as in every leader's, and below N too. Until
-// then this replica gives no vote, whatever is committed by that belief, and a commit index
-// of the term says nothing: it may lie anywhere below N.
+// If no other replica can take over, that leader ends the doubt itself, once this replica has
+// everything up to an entry N that was the last of the leader's log at some time after this process
+// started (leaderLogEnd). Whatever the replica acknowledged to that leader in this term is at or
+// below N, since a leader's log only grows. So the leader's match index has become true. What
+// leaders of earlier terms committed is in this leader's log, as in every leader's, and below N
+// too. Until then this replica grants no vote, whatever the stale match index commits, and a commit
+// index of the term proves nothing, because it may lie anywhere below N.
 
 const (
-	// probationInterval is the pause between two looks at whether it may end.
+	// probationInterval is how often a replica checks whether its probation may end.
 	probationInterval = 100 * time.Millisecond
-	// LeaderlessLimit is how long a majority is present without a leader before a
-	// replica on probation votes all the same.
+	// LeaderlessLimit is how long a majority must be present without a leader before a replica on
+	// soft probation votes anyway.
 	LeaderlessLimit = 10 * time.Second
-	// probationReminder is how often the leader is told once more that this replica
-	// waits for another term.
+	// probationReminder is how often the replica reminds the leader that it waits for another term.
 	probationReminder = 5 * time.Second
 )
 
-// probation is what a replica knows of its own doubt.
+// probation is a replica's probation state. The zero value means no probation.
 type probation struct {
-	// since is 0 without doubt, else the last term whose leaders may have been told
-	// more than the log now holds.
+	// since is the last term whose leader may have been acknowledged more than the log now holds,
+	// or 0 if the log is not in doubt.
 	since atomic.Uint64
-	// hard: the end is surely lost. It does not change while there is doubt.
+	// hard is true if the end is certainly lost. It is constant during probation.
 	hard atomic.Bool
-	// waived: it votes all the same, because nobody else can.
+	// waived is true if the replica votes anyway, because the others cannot elect a leader.
 	waived atomic.Bool
-	// longest is the longest log of all voters, while all are present and nobody else can
-	// elect a leader: on hard probation it votes for that one.
+	// longest is the end of the longest log of all voters, set while all are present and the others
+	// cannot elect a leader. On hard probation the replica votes for such a log.
 	longest atomic.Pointer[raftutil.LogEnd]
-	// led is when a leader was known last; runProbation's alone.
+	// led is when a leader was last known. Only runProbation uses it.
 	led time.Time
-	// lost are the voters that were lost when their brokers were asked last; runProbation's alone.
+	// lost holds the voters that their brokers last reported lost. Only runProbation uses it.
 	lost []raft.ServerID
-	// leaderEnd is what the leader in office said of its log.
+	// transferring is true while this replica, as leader, runs transferForProbation for a peer.
+	transferring atomic.Bool
+	// leaderEnd is what the current leader reported about its log.
 	leaderEnd struct {
 		sync.Mutex
 		leaderLogEnd
 	}
 }
 
-// leaderLogEnd is how far a leader's log goes, by what it said in one term since this process
-// began. A single word may have been on its way since before. Of two that follow each other
-// one is younger: a leader says the next when this one was answered, or had its time.
+// leaderLogEnd is the end of a leader's log, as the leader reported it in one term since this
+// process started. A single report may have been in flight since before the start. The second of
+// two is newer than the start, because a leader sends a report only after the previous one got a
+// response or timed out.
 type leaderLogEnd struct {
 	leader  raft.ServerID
 	term    segment.Term
-	last    segment.Index // the highest
+	last    segment.Index // the highest reported
 	reports int
 }
 
-// observe notes what a replica says of itself, if it leads.
+// observe records a replica's report if that replica leads.
 func (w *leaderLogEnd) observe(s transport.GroupUp) {
 	if s.Leader != s.Replica || s.Term < w.term {
 		return
@@ -131,13 +133,13 @@ func (w *leaderLogEnd) observe(s transport.GroupUp) {
 	w.last = max(w.last, s.LastIndex)
 }
 
-// reached reports whether a replica that has everything up to an entry of the leader's log has
-// all that this leader may believe it to have.
+// reached reports whether a replica that holds the leader's log up to commit has everything that
+// this leader may believe it to have.
 func (w *leaderLogEnd) reached(leader raft.ServerID, term segment.Term, commit segment.Index) bool {
 	return w.reports >= 2 && w.leader == leader && w.term == term && commit >= w.last
 }
 
-// observe notes the word of a leader, as long as there is doubt.
+// observe records a leader's report while the log is in doubt.
 func (b *probation) observe(s transport.GroupUp) {
 	if b.doubtTerm() == 0 {
 		return
@@ -149,12 +151,12 @@ func (b *probation) observe(s transport.GroupUp) {
 
 func (b *probation) doubtTerm() segment.Term { return segment.Term(b.since.Load()) }
 
-// withholds reports whether the replica gives no votes.
+// withholds reports whether the replica grants no votes.
 func (b *probation) withholds() bool {
 	return b.since.Load() != 0 && !b.waived.Load() && b.longest.Load() == nil
 }
 
-// applyTo tells a facade what votes it may carry.
+// applyTo tells a transport which votes it may carry.
 func (b *probation) applyTo(f *transport.GroupTransport) {
 	end := b.longest.Load()
 	switch {
@@ -167,9 +169,9 @@ func (b *probation) applyTo(f *transport.GroupTransport) {
 	}
 }
 
-// beginProbation puts a replica whose end is in doubt on probation, before its first
-// instance. The term is durable before anything is acknowledged in it, so no leader
-// of a later one was told anything by the log as it was.
+// beginProbation puts a replica whose log end is in doubt on probation, before its first instance
+// starts. A term is durable before anything is acknowledged in it, so the old log acknowledged
+// nothing to a leader of a later term than the stored one.
 func (p *Replica) beginProbation() error {
 	recovery := p.Log().Recovery()
 	if !recovery.Uncertain && !recovery.Lost {
@@ -190,12 +192,12 @@ func (p *Replica) beginProbation() error {
 	return nil
 }
 
-// runProbation looks after the replica until its probation is over.
+// runProbation checks the conditions for voting periodically, until probation ends.
 func (p *Replica) runProbation() {
 	tick := time.NewTicker(probationInterval)
 	defer tick.Stop()
 	var leaderless, reminded time.Time
-	led := false // a moment ago
+	led := false // a leader was known at the previous tick
 	for {
 		var now time.Time
 		select {
@@ -208,13 +210,13 @@ func (p *Replica) runProbation() {
 		case in == nil:
 			continue
 		case p.endProbation(in):
-			p.config.Restarted(p) // the others count on its vote now
+			p.config.Restarted(p) // tell the peers that it votes again
 			return
 		case p.probation.waived.Load():
 		case p.probation.hard.Load():
 			leads, before := p.noteLeader(), led
 			led = leads
-			if p.followLongest(in) || before && !leads { // what the others said may be too old
+			if p.followLongest(in) || before && !leads { // the peers' reports may be stale
 				reminded = time.Time{}
 			}
 		case !p.cannotElectWithout(in):
@@ -222,7 +224,7 @@ func (p *Replica) runProbation() {
 		case leaderless.IsZero():
 			leaderless = now
 		case now.Sub(leaderless) >= LeaderlessLimit:
-			if p.probation.lost = p.lostVoters(in); p.cannotElectWithout(in) { // not on an old answer
+			if p.probation.lost = p.lostVoters(in); p.cannotElectWithout(in) { // ask again first
 				p.waiveProbation(in)
 			}
 			reminded = time.Time{}
@@ -235,8 +237,8 @@ func (p *Replica) runProbation() {
 	}
 }
 
-// endProbation ends the doubt once the log is certain to be the group's: another leader
-// made it so, or it leads itself, with what it has.
+// endProbation ends probation once the log is certain to be the group's: another leader has brought
+// it up to date, or this replica leads with what it has.
 func (p *Replica) endProbation(in *instance) bool {
 	own := p.Leadership()
 	term, brought := p.caughtUpByLeader(in)
@@ -266,7 +268,7 @@ func (p *Replica) endProbation(in *instance) bool {
 	return true
 }
 
-// waiveProbation lets the replica vote in doubt as it is.
+// waiveProbation lets the replica vote although its log is in doubt.
 func (p *Replica) waiveProbation(in *instance) {
 	p.probation.waived.Store(true)
 	p.config.Logger.Warn("replica votes although the end of its log is in doubt: the others cannot elect a leader without it, and acknowledged records may be lost",
@@ -275,8 +277,8 @@ func (p *Replica) waiveProbation(in *instance) {
 	p.StandForElection()
 }
 
-// followLongest lets a replica on hard probation vote for the longest log while all
-// voters are present and nobody else can elect a leader. True says that this has begun.
+// followLongest lets a replica on hard probation vote for the longest log while all voters are
+// present and the others cannot elect a leader. It returns true when that state begins.
 func (p *Replica) followLongest(in *instance) (begun bool) {
 	longest, before := p.longestOfAll(in), p.probation.longest.Load()
 	if longest == nil && before == nil || longest != nil && before != nil && *longest == *before {
@@ -293,8 +295,8 @@ func (p *Replica) followLongest(in *instance) (begun bool) {
 	return true
 }
 
-// noteLeader reports whether a leader is known here. What was heard of the others until
-// then says nothing of how far their logs go.
+// noteLeader reports whether this replica knows a leader, and records the time if so. Reports from
+// before that time no longer say where the peers' logs end.
 func (p *Replica) noteLeader() bool {
 	own, running := p.Status()
 	led := running && p.peers.FollowsLeader(own)
@@ -304,7 +306,7 @@ func (p *Replica) noteLeader() bool {
 	return led
 }
 
-// longestOfAll is what longest says of the group as it is.
+// longestOfAll computes the current value for probation.longest.
 func (p *Replica) longestOfAll(in *instance) *raftutil.LogEnd {
 	own, running := p.Status()
 	if !running {
@@ -313,21 +315,21 @@ func (p *Replica) longestOfAll(in *instance) *raftutil.LogEnd {
 	return p.peers.Longest(own, raftutil.VoterIDs(in.raft.GetConfiguration().Configuration().Servers), p.isReplaced, p.probation.led)
 }
 
-// caughtUpByLeader reports whether a leader has ended the doubt, and of which term: one of a later
-// term than the damage has brought the replica to a commit index of its own term, or see
-// heldByLeader.
+// caughtUpByLeader reports whether a leader has ended the doubt, and its term. A leader of a term
+// after the loss has done so when the replica has reached a commit index of that term. For the
+// leader of the same term, see heldByLeader.
 func (p *Replica) caughtUpByLeader(in *instance) (segment.Term, bool) {
 	term := in.raft.CurrentTerm()
 	if segment.Term(term) <= p.probation.doubtTerm() {
 		return segment.Term(term), p.heldByLeader(in, segment.Term(term))
 	}
-	// Not only a follower: raft lets a candidate that was told to campaign follow another
-	// one without a change of its state, until its election has timed out.
+	// A candidate counts as well as a follower: raft lets a candidate that was told to campaign
+	// follow another leader without changing its state, until its election times out.
 	if in.raft.State() == raft.Leader {
 		return 0, false
 	}
-	// Learned from a leader of this term or of an earlier one: an entry of this very
-	// term can have been committed by its leader alone.
+	// The commit index came from a leader of this term or an earlier one, and only this term's
+	// leader can have committed an entry of this term.
 	info, err := p.Log().Info(segment.Index(in.raft.CommitIndex()))
 	if err != nil || uint64(info.Term) != term || in.raft.CurrentTerm() != term {
 		return 0, false
@@ -335,10 +337,10 @@ func (p *Replica) caughtUpByLeader(in *instance) (segment.Term, bool) {
 	return info.Term, true
 }
 
-// heldByLeader reports whether the leader in office since before the damage has given this
-// replica everything that it may believe it to have. The commit index of this process is
-// that leader's word, since the term is the one in which it began; and the transport lets
-// none pass that is above what was compared with the leader's log.
+// heldByLeader reports whether the leader that has been in office since before the loss has sent
+// this replica everything that it may believe the replica to have. This process's commit index
+// comes from that leader, since the term has not changed since the start, and the transport passes
+// no commit index above the entries that were matched against the leader's log.
 func (p *Replica) heldByLeader(in *instance, term segment.Term) bool {
 	commit := segment.Index(in.raft.CommitIndex())
 	_, leader := in.raft.LeaderWithID()
@@ -347,8 +349,8 @@ func (p *Replica) heldByLeader(in *instance, term segment.Term) bool {
 	return leader != p.config.Local && p.probation.leaderEnd.reached(leader, term, commit) && segment.Term(in.raft.CurrentTerm()) == term
 }
 
-// cannotElectWithout reports whether a majority of the group is present, knows no leader, and
-// could elect none of those whose logs are in no doubt.
+// cannotElectWithout reports whether a majority of the group is present and knows no leader, and
+// the voters whose logs are not in doubt are too few to elect one.
 func (p *Replica) cannotElectWithout(in *instance) bool {
 	members := p.members()
 	if _, leader := in.raft.LeaderWithID(); leader != "" {
@@ -361,10 +363,10 @@ func (p *Replica) cannotElectWithout(in *instance) bool {
 	return present+1 >= majority && len(members)-(doubtful+1) < majority
 }
 
-// lostVoters asks the other voters' brokers, if this replica is on soft probation and has no
-// leader. No answer is kept for long: a folder may be put back while its broker is down.
-// It names none unless a leader needs the votes of all that are left, so that it has the longest
-// of their logs.
+// lostVoters asks the other voters' brokers which of those voters are lost, if this replica is on
+// soft probation and has no leader. The caller does not keep the result for long, because a
+// directory may be restored while its broker is down. lostVoters returns nil unless a leader needs
+// the votes of all remaining voters, which ensures that it has the longest of their logs.
 func (p *Replica) lostVoters(in *instance) []raft.ServerID {
 	if _, leader := in.raft.LeaderWithID(); leader != "" || p.probation.hard.Load() || p.probation.waived.Load() {
 		return nil
@@ -380,25 +382,25 @@ func (p *Replica) lostVoters(in *instance) []raft.ServerID {
 	return lost
 }
 
-// transferForProbation hands leadership over if a replica on probation says that this leader may
-// believe too much of it. At most one hand-over is under way.
+// transferForProbation transfers leadership if a replica on probation reports that this leader's
+// match index for it may be too high. At most one such transfer is in flight.
 func (p *Replica) transferForProbation(s transport.GroupUp) {
 	role := p.Leadership()
 	if s.Probation == 0 || !role.Leader || s.Probation < role.Term {
 		return
 	}
 	waiting, _, err := transport.ParseServerID(s.Replica)
-	if err != nil || !p.transferring.CompareAndSwap(false, true) {
+	if err != nil || !p.probation.transferring.CompareAndSwap(false, true) {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		p.transferring.Store(false)
+		p.probation.transferring.Store(false)
 		return
 	}
 	p.background.Go(func() {
-		defer p.transferring.Store(false)
+		defer p.probation.transferring.Store(false)
 		ctx, cancel := context.WithTimeout(context.Background(), raftutil.CampaignTimeout)
 		defer cancel()
 		err := p.Transfer(ctx, raftutil.NoLeader, func(n metadata.NodeID) bool { return n != waiting && p.config.Up(n) })

@@ -15,8 +15,8 @@ import (
 
 // loseEnd cuts a node's power and flips a bit in the last frame of its log, which was
 // synced and acknowledged: a next start cuts it, and cannot tell it from a torn one.
-func (n *trioNode) loseEnd() {
-	t := n.trio.t
+func (n *testNode) loseEnd() {
+	t := n.group.t
 	t.Helper()
 	n.mu.Lock()
 	end := n.partition.Log().Size()
@@ -27,14 +27,14 @@ func (n *trioNode) loseEnd() {
 }
 
 // onProbation reports whether the node's replica gives no votes.
-func (n *trioNode) onProbation() bool {
+func (n *testNode) onProbation() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.partition != nil && n.partition.probation.withholds()
 }
 
 // store produces a value and waits until it is acknowledged.
-func (g *trio) store(sequence int32, value uint64) {
+func (g *testGroup) store(sequence int32, value uint64) {
 	g.t.Helper()
 	testutil.Eventually(g.t, "an acknowledgement", func() bool {
 		n := g.ready()
@@ -49,11 +49,11 @@ func (g *trio) store(sequence int32, value uint64) {
 }
 
 // holds reports whether a node's log holds a value.
-func (n *trioNode) holds(value uint64) bool {
+func (n *testNode) holds(value uint64) bool {
 	n.mu.Lock()
 	p := n.partition
 	n.mu.Unlock()
-	for _, v := range testutil.Values(n.trio.t, p.Log()) {
+	for _, v := range testutil.Values(n.group.t, p.Log()) {
 		if v == value {
 			return true
 		}
@@ -62,11 +62,11 @@ func (n *trioNode) holds(value uint64) bool {
 }
 
 // probationTest runs three replicas on virtual time, leader first.
-func probationTest(t *testing.T, play func(t *testing.T, g *trio, leader, second, third *trioNode)) {
+func probationTest(t *testing.T, play func(t *testing.T, g *testGroup, leader, second, third *testNode)) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		leader := g.leader()
-		var others []*trioNode
+		var others []*testNode
 		for _, n := range g.nodes {
 			n.logs = &testutil.LogBuffer{}
 			if n != leader {
@@ -74,7 +74,7 @@ func probationTest(t *testing.T, play func(t *testing.T, g *trio, leader, second
 			}
 		}
 		g.store(0, 100)
-		g.inStep()
+		g.awaitInSync()
 		play(t, g, leader, others[0], others[1])
 		g.stop() // inside of the bubble
 	})
@@ -83,7 +83,7 @@ func probationTest(t *testing.T, play func(t *testing.T, g *trio, leader, second
 // TestProbationEndsWithALaterTerm: a replica that lost what it acknowledged gets it
 // again, from a leader that was elected without it, and then votes.
 func TestProbationEndsWithALaterTerm(t *testing.T) {
-	probationTest(t, func(t *testing.T, g *trio, leader, second, _ *trioNode) {
+	probationTest(t, func(t *testing.T, g *testGroup, leader, second, _ *testNode) {
 		before := leader.role().Term
 		second.loseEnd()
 		second.start()
@@ -109,7 +109,7 @@ func TestProbationEndsWithALaterTerm(t *testing.T) {
 // TestProbationKeepsItsVote: the record is on two replicas, of which one loses it and
 // the other is down. The third must not be elected with the vote of the second.
 func TestProbationKeepsItsVote(t *testing.T) {
-	probationTest(t, func(t *testing.T, g *trio, leader, second, third *trioNode) {
+	probationTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		third.powerCut()
 		g.store(1, 200)
 		second.loseEnd()
@@ -129,7 +129,7 @@ func TestProbationKeepsItsVote(t *testing.T) {
 // replica to hold what it lost. When the replica has everything again it votes, and the
 // leader may die.
 func TestProbationUnderTheLeaderInOffice(t *testing.T) {
-	probationTest(t, func(t *testing.T, g *trio, leader, second, third *trioNode) {
+	probationTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		third.powerCut()
 		g.store(1, 200)
 		term := leader.role().Term
@@ -149,8 +149,8 @@ func TestProbationUnderTheLeaderInOffice(t *testing.T) {
 	})
 }
 
-// TestLeaderWord: when what a leader said of its log is young enough, and how far that goes.
-func TestLeaderWord(t *testing.T) {
+// TestLeaderLogEnd: when what a leader said of its log is young enough, and how far that goes.
+func TestLeaderLogEnd(t *testing.T) {
 	says := func(replica, leader raft.ServerID, term segment.Term, last segment.Index) transport.GroupUp {
 		return transport.GroupUp{Replica: replica, Leader: leader, Term: term, LastIndex: last}
 	}
@@ -182,7 +182,7 @@ func TestLeaderWord(t *testing.T) {
 // TestAllOnProbation: nobody is left who could elect a leader, so after a while they
 // vote all the same, and say what that may have cost.
 func TestAllOnProbation(t *testing.T) {
-	probationTest(t, func(t *testing.T, g *trio, leader, second, third *trioNode) {
+	probationTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		for _, n := range g.nodes {
 			n.loseEnd()
 		}

@@ -13,49 +13,46 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Errors of a proposal. They say what is known about the batch, because what a
-// client may do next depends on nothing else (K1 of the fault catalogue: a
-// definite error means that the record will never be read).
+// Errors of a proposal. They say what is known about the batch, because that alone decides what a
+// client may do next (K1 of the fault catalog: a definite error means that the record will never be
+// read).
 var (
-	// ErrNotLeader: the batch was never appended here and never will be. Kafka:
+	// ErrNotLeader means that the batch was not appended here and never will be. In Kafka it is
 	// NOT_LEADER_OR_FOLLOWER.
 	ErrNotLeader = errors.New("this replica does not lead the partition")
-	// ErrUnknownOutcome: the batch may or may not become part of the log; only a
-	// later leader knows. Kafka: REQUEST_TIMED_OUT or
-	// NOT_ENOUGH_REPLICAS_AFTER_APPEND.
+	// ErrUnknownOutcome means that the batch may or may not become part of the log; only a later
+	// leader knows. In Kafka it is REQUEST_TIMED_OUT or NOT_ENOUGH_REPLICAS_AFTER_APPEND.
 	ErrUnknownOutcome = errors.New("leadership ended before the batch was known to be committed")
 )
 
-// VoidError is a definite refusal decided at the end of the log, where the order is known: a void
-// took the batch's place in the log (docs/internals/raft.md#checks-at-append).
+// VoidError is a definite rejection, decided at the end of the log where the order is known. A void
+// entry took the batch's place in the log (docs/internals/raft.md#checks-at-append).
 type VoidError struct {
-	// Void says why the batch was refused.
+	// Void says why the batch was rejected.
 	Void segment.Void
 }
 
 // Error implements error.
 func (e *VoidError) Error() string { return fmt.Sprintf("batch refused: %v", e.Void.Code) }
 
-// Guard is what must still be true where the batch is appended. Producer id,
-// epoch and sequence are judged from the batch's own header.
+// Guard holds conditions that must still be true when the batch is appended. Producer id, epoch and
+// sequence are checked from the batch's own header.
 type Guard struct {
-	// Term is the leader term in which the caller checked whatever it checked;
-	// in any other term the batch is refused. Zero: any term. Coordinator writes
-	// must set it, or a coordinator that lost and regained its partition could
-	// append what it decided on a state that is gone.
+	// Term is the leader term in which the caller made its checks; in any other term the batch is
+	// rejected. Zero allows any term. Coordinator writes must set it, or a coordinator that lost
+	// and regained its partition could append a decision based on stale state.
 	Term segment.Term
-	// Refused is the earliest batch of the producer that the caller refused
-	// lately, nil without one: where the log knows nothing of the producer, a
-	// batch that continues after it is refused too.
+	// Refused is the producer's earliest batch that the caller recently rejected, or nil. If the
+	// log does not know the producer, a batch that follows that one is rejected too.
 	Refused *Refusal
 }
 
-// Result is where an accepted batch went.
+// Result is the position of an accepted batch.
 type Result struct {
 	// Base is the offset of the batch's first record; for a duplicate, that of
 	// the first copy.
 	Base segment.Offset
-	// Duplicate says that an earlier copy was found, and nothing was appended.
+	// Duplicate is true if an earlier copy was found and nothing was appended.
 	Duplicate bool
 }
 
@@ -66,10 +63,10 @@ type Proposal struct {
 	guard   Guard
 	handle  uint64
 	barrier bool
-	offered time.Time // to Propose; zero for entries of our own
+	offered time.Time // when Propose was called; zero for internal entries
 
-	space    *diskspace.Tracker // that has promised it space
-	reserved atomic.Int64       // in bytes, until it is appended or refused
+	space    *diskspace.Tracker // the tracker that holds its reservation
+	reserved atomic.Int64       // reserved bytes, until it is appended or rejected
 
 	settled atomic.Bool
 	done    chan struct{}
@@ -81,14 +78,14 @@ func newProposal(frame []byte, header segment.Header, guard Guard) *Proposal {
 	return &Proposal{frame: frame, header: header, guard: guard, done: make(chan struct{})}
 }
 
-// failedProposal is one that is refused before it was queued.
+// failedProposal returns a proposal that was rejected before it was queued.
 func failedProposal(err error) *Proposal {
 	p := &Proposal{done: make(chan struct{})}
 	p.resolve(Result{}, err)
 	return p
 }
 
-// Done is closed when the outcome is known.
+// Done returns a channel that is closed when the outcome is known.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
 // isDone reports whether the outcome is known.
@@ -101,11 +98,11 @@ func (p *Proposal) isDone() bool {
 	}
 }
 
-// Result is the outcome; valid once Done is closed.
+// Result returns the outcome. It is valid once Done is closed.
 func (p *Proposal) Result() (Result, error) { return p.result, p.err }
 
-// resolve sets the outcome; only the first call counts, because a closing
-// instance resolves what raft may still answer later, or never.
+// resolve sets the outcome. Only the first call counts, because a closing instance resolves
+// proposals that raft may still resolve later, or never.
 func (p *Proposal) resolve(result Result, err error) {
 	if !p.settled.CompareAndSwap(false, true) {
 		return
@@ -115,24 +112,24 @@ func (p *Proposal) resolve(result Result, err error) {
 	close(p.done)
 }
 
-// proposalTable finds a proposal by the handle that travels in
-// raft.Log.Extensions from Apply to StoreLogs, the only place where its order in
-// the log is known. The handle is never stored and never sent.
+// proposalTable finds a proposal by its handle, which travels in raft.Log.Extensions from Apply to
+// StoreLogs, the only place where the proposal's position in the log is known. The handle is never
+// stored or sent.
 //
-// It also knows which idempotent batches were refused, and which may have been.
+// The table also tracks which idempotent batches were rejected, and which may have been.
 type proposalTable struct {
-	mu        sync.Mutex
-	next      uint64
-	open      map[uint64]*Proposal
-	producers map[int64]producerWindow
-	refusals  refusalTable
+	mu         sync.Mutex
+	next       uint64
+	open       map[uint64]*Proposal
+	producers  map[int64]producerWindow
+	rejections rejectionTable
 }
 
 func newProposalTable() *proposalTable {
-	return &proposalTable{open: map[uint64]*Proposal{}, producers: map[int64]producerWindow{}, refusals: refusalTable{now: time.Now}}
+	return &proposalTable{open: map[uint64]*Proposal{}, producers: map[int64]producerWindow{}, rejections: rejectionTable{now: time.Now}}
 }
 
-// add gives the proposal its handle.
+// add registers a proposal and returns its new handle.
 func (t *proposalTable) add(p *Proposal) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -145,9 +142,9 @@ func (t *proposalTable) add(p *Proposal) uint64 {
 	return p.handle
 }
 
-// settle notes the outcome of a batch. It returns whether the proposal was still
-// open: StoreLogs never saw it. From under way to refused is one step, or a batch
-// judged between the two would find neither.
+// settle records the outcome of a batch. It reports whether the proposal was still open, which
+// means that StoreLogs never saw it. The batch moves from in flight to rejected under one lock, or
+// a batch validated in between would find it in neither state.
 func (t *proposalTable) settle(p *Proposal, err error) (open bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -157,7 +154,7 @@ func (t *proposalTable) settle(p *Proposal, err error) (open bool) {
 		return open
 	}
 	if willRetry(err) {
-		t.refusals.note(p.header)
+		t.rejections.note(p.header)
 	}
 	id := p.header.ProducerID
 	if rest := t.producers[id].without(p); len(rest) > 0 {
@@ -168,15 +165,15 @@ func (t *proposalTable) settle(p *Proposal, err error) (open bool) {
 	return open
 }
 
-// reject notes that a batch was refused before it had a handle.
+// reject records that a batch was rejected before it had a handle.
 func (t *proposalTable) reject(h segment.Header) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.refusals.note(h)
+	t.rejections.note(h)
 }
 
-// overtakes reports whether a batch of a producer of which the log knows nothing
-// would come before one that was refused.
+// overtakes reports whether a batch of a producer that the log does not know would be appended
+// ahead of a rejected one.
 func (t *proposalTable) overtakes(p *Proposal) bool {
 	if p.header.BaseSequence <= 0 {
 		return false
@@ -186,10 +183,10 @@ func (t *proposalTable) overtakes(p *Proposal) bool {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.producers[p.header.ProducerID].precedes(p) || t.refusals.precedes(p.header)
+	return t.producers[p.header.ProducerID].precedes(p) || t.rejections.precedes(p.header)
 }
 
-// take removes and returns the proposal, nil if it is not there.
+// take removes and returns the proposal with a handle, or nil.
 func (t *proposalTable) take(handle uint64) *Proposal {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -198,15 +195,14 @@ func (t *proposalTable) take(handle uint64) *Proposal {
 	return p
 }
 
-// applied is what the FSM answers for an entry, and what raft hands back through
-// the future.
+// applied is the state machine's result for an entry, which raft returns through the future.
 type applied struct {
 	base segment.Offset
 	void *segment.Void
 	err  error
 }
 
-// outcome translates what raft's future said about a proposal.
+// outcome translates raft's future into the result of a proposal.
 func outcome(future raft.ApplyFuture) (Result, error) {
 	switch err := future.Error(); {
 	case err == nil:
@@ -214,22 +210,22 @@ func outcome(future raft.ApplyFuture) (Result, error) {
 		errors.Is(err, raft.ErrEnqueueTimeout):
 		return Result{}, ErrNotLeader
 	default:
-		// Lost leadership, a failed StoreLogs, a shutdown: the entry may be on
-		// this disk or on others, and a later leader may commit it.
+		// Lost leadership, a failed StoreLogs or a shutdown: the entry may be on this disk or on
+		// others, and a later leader may commit it.
 		return Result{}, fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
 	}
-	answer, ok := future.Response().(applied)
+	response, ok := future.Response().(applied)
 	if !ok {
 		return Result{}, fmt.Errorf("%w: the state machine gave no answer", ErrUnknownOutcome)
 	}
 	switch {
-	case answer.err != nil:
-		return Result{}, fmt.Errorf("%w: %v", ErrUnknownOutcome, answer.err)
-	case answer.void == nil:
-		return Result{Base: answer.base}, nil
-	case answer.void.Code == segment.VoidDuplicate:
-		return Result{Base: answer.void.Offset, Duplicate: true}, nil
+	case response.err != nil:
+		return Result{}, fmt.Errorf("%w: %v", ErrUnknownOutcome, response.err)
+	case response.void == nil:
+		return Result{Base: response.base}, nil
+	case response.void.Code == segment.VoidDuplicate:
+		return Result{Base: response.void.Offset, Duplicate: true}, nil
 	default:
-		return Result{}, &VoidError{Void: *answer.void}
+		return Result{}, &VoidError{Void: *response.void}
 	}
 }

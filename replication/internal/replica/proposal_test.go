@@ -13,34 +13,34 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// saidFuture is a future that has been answered.
-type saidFuture struct {
+// fakeFuture is a future that has been answered.
+type fakeFuture struct {
 	raft.ApplyFuture
 	err      error
 	response any
 }
 
-func (f saidFuture) Error() error  { return f.err }
-func (f saidFuture) Response() any { return f.response }
+func (f fakeFuture) Error() error  { return f.err }
+func (f fakeFuture) Response() any { return f.response }
 
-// TestOnlyWhatWasNeverAppendedIsRefusedForGood: a definite error means that the
+// TestOnlyWhatWasNeverAppendedIsDefinitelyRejected: a definite error means that the
 // record will never be read (K1), so it takes one of three errors that raft gives
 // before it appends. Of anything else, and of what raft may come to say in later
 // versions, nobody here knows.
-func TestOnlyWhatWasNeverAppendedIsRefusedForGood(t *testing.T) {
+func TestOnlyWhatWasNeverAppendedIsDefinitelyRejected(t *testing.T) {
 	for name, row := range map[string]struct {
-		future saidFuture
+		future fakeFuture
 		want   error
 	}{
-		"not leader":              {saidFuture{err: raft.ErrNotLeader}, ErrNotLeader},
-		"transfer":                {saidFuture{err: raft.ErrLeadershipTransferInProgress}, ErrNotLeader},
-		"not enqueued":            {saidFuture{err: raft.ErrEnqueueTimeout}, ErrNotLeader},
-		"leadership lost":         {saidFuture{err: raft.ErrLeadershipLost}, ErrUnknownOutcome},
-		"aborted by a restore":    {saidFuture{err: raft.ErrAbortedByRestore}, ErrUnknownOutcome},
-		"shut down":               {saidFuture{err: raft.ErrRaftShutdown}, ErrUnknownOutcome},
-		"failed StoreLogs":        {saidFuture{err: errors.New("disk")}, ErrUnknownOutcome},
-		"state machine failed":    {saidFuture{response: applied{err: errors.New("unknown entry")}}, ErrUnknownOutcome},
-		"state machine is silent": {saidFuture{}, ErrUnknownOutcome},
+		"not leader":              {fakeFuture{err: raft.ErrNotLeader}, ErrNotLeader},
+		"transfer":                {fakeFuture{err: raft.ErrLeadershipTransferInProgress}, ErrNotLeader},
+		"not enqueued":            {fakeFuture{err: raft.ErrEnqueueTimeout}, ErrNotLeader},
+		"leadership lost":         {fakeFuture{err: raft.ErrLeadershipLost}, ErrUnknownOutcome},
+		"aborted by a restore":    {fakeFuture{err: raft.ErrAbortedByRestore}, ErrUnknownOutcome},
+		"shut down":               {fakeFuture{err: raft.ErrRaftShutdown}, ErrUnknownOutcome},
+		"failed StoreLogs":        {fakeFuture{err: errors.New("disk")}, ErrUnknownOutcome},
+		"state machine failed":    {fakeFuture{response: applied{err: errors.New("unknown entry")}}, ErrUnknownOutcome},
+		"state machine is silent": {fakeFuture{}, ErrUnknownOutcome},
 	} {
 		_, err := outcome(row.future)
 		if !errors.Is(err, row.want) || errors.Is(err, ErrNotLeader) != (row.want == ErrNotLeader) {
@@ -48,12 +48,12 @@ func TestOnlyWhatWasNeverAppendedIsRefusedForGood(t *testing.T) {
 		}
 	}
 	var refused *VoidError
-	_, err := outcome(saidFuture{response: applied{void: &segment.Void{Code: segment.VoidStaleTerm}}})
+	_, err := outcome(fakeFuture{response: applied{void: &segment.Void{Code: segment.VoidStaleTerm}}})
 	if !errors.As(err, &refused) || refused.Void.Code != segment.VoidStaleTerm {
 		t.Errorf("void: %v, want one for the stale term", err)
 	}
 	for _, response := range []applied{{base: 7}, {void: &segment.Void{Code: segment.VoidDuplicate, Offset: 7}}} {
-		result, err := outcome(saidFuture{response: response})
+		result, err := outcome(fakeFuture{response: response})
 		if want := (Result{Base: 7, Duplicate: response.void != nil}); err != nil || result != want {
 			t.Errorf("%+v: %+v, %v, want %+v", response, result, err, want)
 		}
@@ -64,11 +64,11 @@ func TestOnlyWhatWasNeverAppendedIsRefusedForGood(t *testing.T) {
 // answers do not reach the leader, and the next leader commits it.
 func TestLostLeadershipIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		testutil.Eventually(t, "an entry that the next leader has", func() bool {
 			read := loseLeadership(g)
 			g.network.RestoreAll()
-			g.inStep()
+			g.awaitInSync()
 			// It has none if the leader still waited for a lost answer to an earlier request: one at
 			// a time is under way, and the entry was never sent.
 			return len(read) == 1 && read[0] == 77
@@ -78,11 +78,11 @@ func TestLostLeadershipIsUnknown(t *testing.T) {
 
 // loseLeadership has a leader lose its place before it hears that its entry is held by others,
 // and returns what the next one has.
-func loseLeadership(g *trio) map[segment.Offset]uint64 {
+func loseLeadership(g *testGroup) map[segment.Offset]uint64 {
 	t := g.t
 	n := g.leader()
 	next, other := g.nodes[int(n.id)%3], g.nodes[(int(n.id)+1)%3]
-	for _, f := range []*trioNode{next, other} {
+	for _, f := range []*testNode{next, other} {
 		g.network.Drop(transporttest.Host(f.address), transporttest.Host(n.address))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)

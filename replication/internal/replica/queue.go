@@ -6,21 +6,20 @@ import (
 	"sync"
 )
 
-// maxQueuedBytes bounds what a partition has accepted and not yet appended. It bounds a StoreLogs
-// too, and with it the last write round of a segment (docs/internals/raft.md#checks-at-append); one
+// maxQueuedBytes bounds what a partition has accepted and not yet appended. It thereby bounds one
+// StoreLogs, and the last write round of a segment (docs/internals/raft.md#checks-at-append). A
 // larger batch is admitted alone.
 const maxQueuedBytes = 8 << 20
 
-// queue holds a partition's proposals in the order in which they were offered:
-// the order of calls is the order of the log. A full queue makes callers wait,
-// in order, so that a connection's reader stops reading (back pressure).
+// queue holds a partition's proposals in call order, which becomes the order of the log. A full
+// queue blocks callers, in order, so that a connection's reader stops reading (backpressure).
 type queue struct {
 	mu      sync.Mutex
 	items   []*Proposal
 	bytes   int64      // admitted and not yet released
-	waiting *list.List // of *admission, first come first served
-	start   func()     // starts the one who drains, who is there while items are
-	drained bool       // nobody drains
+	waiting *list.List // of *admission, first in first out
+	start   func()     // starts the goroutine that drains the queue
+	drained bool       // no such goroutine is running
 	err     error      // set once closed
 }
 
@@ -30,8 +29,8 @@ type admission struct {
 	granted  chan struct{}
 }
 
-// newQueue is an empty queue. start is called under its lock when an item comes and
-// nobody drains; whoever it starts calls next until there is nothing.
+// newQueue returns an empty queue. It calls start, under its lock, when an item arrives and no
+// goroutine is draining. The goroutine that start launches must call next until it returns nil.
 func newQueue(start func()) *queue {
 	return &queue{waiting: list.New(), start: start, drained: true}
 }
@@ -61,7 +60,7 @@ func (q *queue) add(ctx context.Context, p *Proposal) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	select {
-	case <-a.granted: // granted meanwhile: it is in the queue, and stays
+	case <-a.granted: // granted meanwhile: it stays in the queue
 		return nil
 	default:
 	}
@@ -102,7 +101,7 @@ func (q *queue) wakeUpLocked() {
 	}
 }
 
-// addBarrier queues a marker behind everything admitted so far; it takes no room.
+// addBarrier queues a barrier after everything admitted so far. It takes no room.
 func (q *queue) addBarrier(p *Proposal) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,7 +113,7 @@ func (q *queue) addBarrier(p *Proposal) bool {
 	return true
 }
 
-// release gives back the room of a proposal that was appended or refused.
+// release frees the room of a proposal that was appended or rejected.
 func (q *queue) release(size int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -122,13 +121,13 @@ func (q *queue) release(size int) {
 	q.grantLocked()
 }
 
-// next takes the first proposal. Nil, if there is none: whoever drains is done, and
-// another is started for the next item.
+// next takes the first proposal. If there is none it returns nil: the draining goroutine must then
+// end, and the next item starts another.
 func (q *queue) next() *Proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.items) == 0 {
-		q.items, q.drained = nil, true // a burst's memory goes back
+		q.items, q.drained = nil, true // free the memory of a burst
 		return nil
 	}
 	p := q.items[0]
@@ -137,8 +136,7 @@ func (q *queue) next() *Proposal {
 	return p
 }
 
-// takeAll takes everything queued, and lets everybody who waits for room in first, to
-// take that too: all of it is to be refused.
+// takeAll admits all waiting callers and then takes everything queued, for the caller to reject.
 func (q *queue) takeAll() []*Proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -153,8 +151,8 @@ func (q *queue) takeAll() []*Proposal {
 	return items
 }
 
-// close refuses what comes from now on, and everybody who waits. It starts nobody
-// to drain: whoever drains is there while items are.
+// close rejects all waiting and future callers. It need not start a goroutine to drain the
+// remaining items, because one runs whenever there are any.
 func (q *queue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -83,7 +83,7 @@ func TestQueueWaiterThatGivesUpMakesWay(t *testing.T) {
 	})
 }
 
-func TestClosedQueueRefuses(t *testing.T) {
+func TestClosedQueueRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue(func() {})
 		testutil.Must(t, q.add(t.Context(), sized(maxQueuedBytes)))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,100 +12,67 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskerr"
-	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
-// Leadership is what this node knows of its own role in a partition.
+// Leadership is this node's role in a partition, as far as the node knows.
 type Leadership struct {
-	// Leader: raft leads here. Batches may be proposed.
+	// Leader is true while the local raft instance leads. Batches may be proposed then.
 	Leader bool
-	// Ready: the no-op of Term is applied, so the high watermark holds everything
-	// that was ever acknowledged. Only a ready leader may answer reads.
+	// Ready is true once the no-op of Term is applied, so that the high watermark covers everything
+	// that was ever acknowledged. Only a ready leader may serve reads.
 	Ready bool
-	// Term is the term of the leadership; the Kafka leader epoch.
+	// Term is the term of the leadership, which is the Kafka leader epoch.
 	Term segment.Term
 }
 
-// Config is what a partition needs of its node.
-type Config struct {
-	Group      transport.GroupID
-	Topic      string
-	Local      raft.ServerID        // this replica
-	Replicas   []metadata.Replica   // in preference order
-	Recovery   uint64               // LastRecovery of the partition when this replica was opened
-	Opened     *log.Log             // owned by the partition from here on, see Partition.Log
-	Options    log.Options          // with which it was opened
-	Stable     raft.StableStore     // term and vote of this group
-	Timings    raftutil.Timings     // of raft
-	Disk       *raftutil.DiskHealth // of the folder that all partitions are in; may be nil
-	Space      *diskspace.Tracker   // of its volume, and of the peers'
-	Internal   bool                 // its records may use the reserve
-	Observer   Observer             // may be nil
-	Logger     *slog.Logger
-	Network    transport.Network                     // to the other nodes
-	Heartbeats *transport.Heartbeats                 // of all groups; may be nil
-	Copying    *Throttle                             // limits of what this node copies
-	Patience   time.Duration                         // how long files are kept for a member that is away
-	Register   func(*transport.GroupTransport) error // lets it take part
-	Up         func(metadata.NodeID) bool            // whether a node is connected
-	Fatal      func(error)                           // the disk can no longer be trusted
-	Announce   func(*Replica)                        // leadership or in-sync set may have changed
-	Restarted  func(*Replica)                        // a new instance runs: the peers should hear "group up"
-	Tidy       func(*Replica)                        // space may be freed, by a trim or of a copy that is not needed; must not wait
-
-	SaidLost func(transport.GroupID, raft.ServerID) bool // see Host.config.SaidLost
-}
-
-// Replica is this node's replica of one partition. All methods may be called
-// concurrently.
+// Replica is this node's replica of one partition. It is safe for concurrent use.
+//
+// It must have no exported fields, embedded or not: replication.Partition is defined as this type
+// and would publish them.
 type Replica struct {
+	// Set by Start and constant afterwards.
 	config    Config
-	log       atomic.Pointer[log.Log] // replaced by a seed, see seed.go
 	queue     *queue
-	peers     raftutil.PeerStates
 	proposals *proposalTable
+	stop      chan struct{} // closed by Close
 
-	// applyGate has one slot, taken by drain for each proposal, and by a transfer throughout.
-	// It is no mutex: both sides wait for raft with it, which may wait for a hung disk.
+	// applyGate has one slot. drain takes it for each proposal, and a leadership transfer or
+	// configuration change for its duration. It is a channel so that a waiter can give up: the
+	// holder waits for raft, which may wait for a hung disk.
 	applyGate chan struct{}
 
-	mu          sync.Mutex // guards what follows and restarts; never held while raft is called
-	instance    *instance
-	closed      bool
-	campaigning bool     // a goroutine of restarts asks raft for an election
-	retired     bool     // the node stops: it stands for no election
-	seeding     *seedJob // the last one
+	// mu guards the fields below it and snapshot.job. It is never held while raft is called.
+	mu       sync.Mutex
+	instance *instance // nil between two instances
+	closed   bool
+	election electionState
 
-	staging       sync.Mutex  // held while the folder of a seed is used
-	stagingExists atomic.Bool // there may be such a folder that nobody uses
-	copied        atomic.Int64
+	// Atomic, so that readers take no lock.
+	log         atomic.Pointer[log.Log]            // replaced by a snapshot transfer
+	settings    atomic.Pointer[logSettings]        // nil before the first SetPolicy
+	assignment  atomic.Pointer[[]metadata.Replica] // see Assignment
+	leadership  atomic.Pointer[Leadership]         // never nil
+	leaderSince atomic.Pointer[time.Time]          // start of the current or last leadership
+	leaderTerm  atomic.Uint64                      // its term; 0 before the first
+	failure     atomic.Pointer[error]              // see Failed
+	starved     atomic.Bool                        // see Starved
 
-	assignment      atomic.Pointer[[]metadata.Replica] // see assigned
-	leadership      atomic.Pointer[Leadership]
-	ledSince        atomic.Pointer[time.Time] // when the present or last leadership began
-	ledIn           atomic.Uint64             // and its term, 0 before the first
-	failure         atomic.Pointer[error]
-	trimming        atomic.Pointer[Proposal] // the last trim that retention proposed
-	retentionWaited atomic.Bool              // the last ApplyRetention had to wait for a member
+	// These say themselves what guards their fields.
+	peers     raftutil.PeerStates
+	probation probation
+	snapshot  snapshotState
+	retention retentionState
 
-	settings atomic.Pointer[logSettings] // see SetPolicy
-
-	starved atomic.Bool // it has refused entries for lack of space, and its leader waits
-
-	probation    probation
-	transferring atomic.Bool // a goroutine of restarts hands leadership over for a replica on probation
-
-	stop       chan struct{}
-	draining   sync.WaitGroup // drain, while something is queued
-	background sync.WaitGroup // goroutines that replace the instance or campaign
+	// Close joins these goroutines.
+	draining   sync.WaitGroup // drain, which runs while the queue has items
+	background sync.WaitGroup // restarts, campaigns, probation and snapshot transfers
 }
 
-// Start runs the replica whose log is open. On an error the log is
-// closed.
+// Start runs a replica on the open log in config. On an error it closes the log.
 func Start(config Config) (*Replica, error) {
 	p := &Replica{
 		config:    config,
@@ -115,7 +81,7 @@ func Start(config Config) (*Replica, error) {
 		stop:      make(chan struct{}),
 	}
 	p.log.Store(config.Opened)
-	p.stagingExists.Store(true) // of the process before
+	p.snapshot.dirExists.Store(true) // the previous process may have left one
 	p.queue = newQueue(func() { p.draining.Go(p.drain) })
 	p.leadership.Store(&Leadership{})
 	p.assignment.Store(&config.Replicas)
@@ -133,8 +99,8 @@ func Start(config Config) (*Replica, error) {
 	return p, nil
 }
 
-// run makes a new instance the current one, unless the partition was closed
-// meanwhile; an append that failed before now found no instance to replace.
+// run makes a new instance the current one, unless the replica was closed meanwhile. It then
+// handles failures from before this point, which found no instance to replace.
 func (p *Replica) run(in *instance) {
 	p.mu.Lock()
 	if p.closed {
@@ -143,10 +109,10 @@ func (p *Replica) run(in *instance) {
 		return
 	}
 	p.instance = in
-	// Only now: a change of role puts a barrier into the queue, which goes nowhere
-	// while there is no instance.
+	// Watch the role only now: a role change queues a barrier, which would be dropped while there
+	// is no current instance.
 	in.follow()
-	p.probation.applyTo(in.transport) // once more: it may have ended meanwhile
+	p.probation.applyTo(in.transport) // again: probation may have ended meanwhile
 	p.mu.Unlock()
 	if err := in.failure.Load(); err != nil {
 		p.poisoned(*err)
@@ -156,22 +122,21 @@ func (p *Replica) run(in *instance) {
 	}
 }
 
-// Log is the partition's log as it is now. On a replica that is seeded another one
-// takes its place; the old one is closed then, its reads fail with log.ErrClosed, and
-// slices that were read from it stay good. Reading it beyond what Leadership allows is
-// the caller's mistake.
+// Log returns the replica's current log. A snapshot transfer replaces the log and closes the old
+// one: its reads then fail with log.ErrClosed, and slices already read from it stay valid. The
+// caller must not serve more from it than Leadership allows.
 func (p *Replica) Log() *log.Log { return p.log.Load() }
 
-// Topic is the name of the topic, ID its group.
+// Topic returns the name of the topic.
 func (p *Replica) Topic() string { return p.config.Topic }
 
-// ID names the partition in the cluster.
+// ID returns the id of the partition's raft group.
 func (p *Replica) ID() transport.GroupID { return p.config.Group }
 
-// Leadership is this node's role now.
+// Leadership returns this node's current role.
 func (p *Replica) Leadership() Leadership { return *p.leadership.Load() }
 
-// Failed says why the replica is out of its group, nil while it takes part.
+// Failed returns the error that took the replica out of its group, or nil.
 func (p *Replica) Failed() error {
 	if err := p.failure.Load(); err != nil {
 		return *err
@@ -179,11 +144,11 @@ func (p *Replica) Failed() error {
 	return nil
 }
 
-// Propose offers a batch to the log. The partition owns frame from here on; it
-// must have passed segment.Check, or have been built by this process. Propose
-// waits for room in the queue until ctx ends, in the order of the calls; batches
-// enter the log in that order too. It never fails: the proposal says what came
-// of the batch. vfs.ErrNoSpace is a definite refusal that passes (space.go).
+// Propose offers a batch to the log and takes ownership of frame, which must have passed
+// segment.Check or have been built by this process. Propose waits for room in the queue until ctx
+// ends. Callers are admitted in call order, and batches enter the log in that order too. Every
+// error is reported through the returned proposal; vfs.ErrNoSpace is a definite but temporary
+// rejection (see admit).
 func (p *Replica) Propose(ctx context.Context, frame []byte, guard Guard) *Proposal {
 	header, err := segment.DecodeHeader(frame)
 	if err != nil {
@@ -194,7 +159,7 @@ func (p *Replica) Propose(ctx context.Context, frame []byte, guard Guard) *Propo
 		return failedProposal(ErrNotLeader)
 	}
 	if header.FrameSize() != len(frame) || header.Attributes.Internal() {
-		// In StoreLogs it would look like another history, which stops the replica.
+		// StoreLogs would take such a frame for a divergent history and stop the replica.
 		return failedProposal(fmt.Errorf("a frame of %d bytes is no batch of records of %d bytes", len(frame), header.FrameSize()))
 	}
 	proposal := newProposal(frame, header, guard)
@@ -214,11 +179,11 @@ func (p *Replica) enqueue(ctx context.Context, proposal *Proposal) *Proposal {
 	return proposal
 }
 
-// drain hands queued proposals to raft, one after the other: concurrent callers
-// of Apply would lose the order. It ends when there are none.
+// drain hands queued proposals to raft from one goroutine, because concurrent calls of Apply would
+// lose their order. It returns when the queue is empty.
 func (p *Replica) drain() {
-	// One by one: what raft does not take yet must be found in the queue when it has
-	// to be refused (stuck.go).
+	// Take one at a time: a proposal that raft has not accepted yet must still be in the queue when
+	// diskHangs rejects it.
 	for proposal := p.queue.next(); proposal != nil; proposal = p.queue.next() {
 		select {
 		case p.applyGate <- struct{}{}:
@@ -230,7 +195,7 @@ func (p *Replica) drain() {
 	}
 }
 
-// submit gives one proposal to the running instance.
+// submit hands one proposal to the running instance.
 func (p *Replica) submit(proposal *Proposal) {
 	p.mu.Lock()
 	in := p.instance
@@ -248,15 +213,14 @@ func (p *Replica) submit(proposal *Proposal) {
 	in.apply(proposal)
 }
 
-// reject answers proposals that no instance will ever see.
+// reject fails proposals that no instance will ever see.
 func (p *Replica) reject(proposals []*Proposal) {
 	for _, proposal := range proposals {
 		p.settle(proposal, Result{}, ErrNotLeader)
 	}
 }
 
-// settle resolves a proposal and gives its room in the queue back, if StoreLogs
-// has not done that.
+// settle resolves a proposal and releases its room in the queue, unless StoreLogs has done so.
 func (p *Replica) settle(proposal *Proposal, result Result, err error) {
 	if p.proposals.settle(proposal, err) || proposal.handle == 0 {
 		p.queue.release(len(proposal.frame))
@@ -267,22 +231,22 @@ func (p *Replica) settle(proposal *Proposal, result Result, err error) {
 	proposal.resolve(result, err)
 }
 
-// setLeadership records a change of role and tells the node.
+// setLeadership records a role change and notifies the node.
 func (p *Replica) setLeadership(l Leadership) {
 	if *p.leadership.Load() == l {
 		return
 	}
 	if now := time.Now(); l.Leader {
-		p.ledSince.Store(&now)
-		p.ledIn.Store(uint64(l.Term))
+		p.leaderSince.Store(&now)
+		p.leaderTerm.Store(uint64(l.Term))
 	}
 	p.leadership.Store(&l)
 	p.config.Logger.Debug("role changed", "topic", p.config.Topic, "partition", p.config.Group.Partition, "leads", l.Leader, "term", int64(l.Term))
 	p.config.Announce(p)
 }
 
-// markReady makes the leader ready unless its role has changed since it was seen: it
-// was looked at outside of every lock.
+// markReady marks the leader ready, unless its role has changed since the caller loaded seen, which
+// it did without a lock.
 func (p *Replica) markReady(seen *Leadership) {
 	if p.leadership.CompareAndSwap(seen, &Leadership{Leader: true, Ready: true, Term: seen.Term}) {
 		p.config.Logger.Debug("the leader is ready", "topic", p.config.Topic, "partition", p.config.Group.Partition, "term", int64(seen.Term))
@@ -293,7 +257,7 @@ func (p *Replica) markReady(seen *Leadership) {
 	}
 }
 
-// fail takes the replica out of its group for good.
+// fail takes the replica out of its group permanently.
 func (p *Replica) fail(err error) {
 	if p.failure.CompareAndSwap(nil, &err) {
 		p.config.Logger.Error("replica stopped: it is out of its group until an operator looks at it",
@@ -305,13 +269,13 @@ func (p *Replica) fail(err error) {
 	p.replaceInstance(nil)
 }
 
-// restartDelay is how long a replica waits after an append that failed for lack
-// of space before it tries again.
+// restartDelay is how long a replica waits before it restarts after an append that failed for lack
+// of space.
 const restartDelay = time.Second
 
-// replaceInstance stops the running raft instance from a goroutine of its own
-// (raft's own goroutines call this and must not wait for themselves) and starts
-// a new one on the log as it is unless cause is nil.
+// replaceInstance stops the running raft instance and, unless cause is nil, starts a new one on the
+// current log. It does so on a new goroutine, because raft's own goroutines call it and must not
+// wait for themselves.
 func (p *Replica) replaceInstance(cause error) {
 	p.mu.Lock()
 	old := p.instance
@@ -322,23 +286,23 @@ func (p *Replica) replaceInstance(cause error) {
 	p.instance = nil
 	p.background.Add(1)
 	p.mu.Unlock()
-	p.setLeadership(Leadership{}) // not under the lock: whoever hears of it may look at the partition
+	p.setLeadership(Leadership{}) // outside the lock: OnRoleChange may call the replica
 	go func() {
 		defer p.background.Done()
 		if old.electSuccessor != nil {
 			old.electSuccessor()
 		}
 		old.close()
-		p.setLeadership(Leadership{}) // what the old instance may have said since
+		p.setLeadership(Leadership{}) // the old instance may have set a role since
 		if cause != nil && p.Failed() == nil {
-			p.startAgain(cause)
+			p.restart(cause)
 		}
 	}()
 }
 
-// startAgain waits for what may pass, and for nothing else: a log that cannot be
-// read takes the replica out of its group, as at the start of the broker.
-func (p *Replica) startAgain(cause error) {
+// restart starts a new instance and retries transient errors only. An unreadable log takes the
+// replica out of its group, as it does when the broker starts.
+func (p *Replica) restart(cause error) {
 	p.config.Logger.Warn("replica starts again after a failed append",
 		"topic", p.config.Topic, "partition", p.config.Group.Partition, "err", cause)
 	for {
@@ -363,8 +327,8 @@ func (p *Replica) startAgain(cause error) {
 	}
 }
 
-// poisoned is called on raft's goroutines when an append failed, or an entry could
-// not be applied.
+// poisoned handles an append that failed or an entry that could not be applied. It runs on raft's
+// goroutines.
 func (p *Replica) poisoned(err error) {
 	var fatal *log.FatalError
 	switch {
@@ -374,21 +338,21 @@ func (p *Replica) poisoned(err error) {
 	case errors.Is(err, log.ErrNoSpace):
 		p.replaceInstance(err)
 	default:
-		// Entries that do not fit this log: another history, or our own bug.
-		// Guessing would diverge.
+		// The entries do not fit this log: a divergent history, or our own bug. Guessing would make
+		// the replicas diverge.
 		p.fail(err)
 	}
 }
 
-// current is the running instance, nil between two.
+// current returns the running instance, or nil between two instances.
 func (p *Replica) current() *instance {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.instance
 }
 
-// Close stops the replica and closes its log. Proposals that were not answered
-// are unknown.
+// Close stops the replica and closes its log. Proposals that are still in flight end with an
+// unknown outcome.
 func (p *Replica) Close() error {
 	p.mu.Lock()
 	if p.closed {
@@ -397,8 +361,8 @@ func (p *Replica) Close() error {
 	}
 	p.closed = true
 	in := p.instance
-	if p.seeding != nil {
-		p.seeding.cancel()
+	if p.snapshot.job != nil {
+		p.snapshot.job.cancel()
 	}
 	p.mu.Unlock()
 
@@ -407,16 +371,16 @@ func (p *Replica) Close() error {
 	if in != nil {
 		in.close()
 	}
-	p.draining.Wait() // nothing is queued any more, so that it starts no more
+	p.draining.Wait() // the queue is closed, so it starts no further drain
 	p.background.Wait()
-	p.staging.Lock() // whoever removes what was copied ends before the folder has another owner
-	defer p.staging.Unlock()
+	p.snapshot.dirMu.Lock() // RemoveStaging must finish before the directory gets another owner
+	defer p.snapshot.dirMu.Unlock()
 	p.setLeadership(Leadership{})
 	return p.Log().Close()
 }
 
 // LastLedTerm returns the last term in which this replica led, 0 if it has not since it started.
-func (p *Replica) LastLedTerm() segment.Term { return segment.Term(p.ledIn.Load()) }
+func (p *Replica) LastLedTerm() segment.Term { return segment.Term(p.leaderTerm.Load()) }
 
 // ServerID returns the replica's id in its raft group.
 func (p *Replica) ServerID() raft.ServerID { return p.config.Local }
@@ -429,16 +393,3 @@ func (p *Replica) Fatal(err error) { p.config.Fatal(err) }
 
 // callTimeout bounds a request to the broker of another replica.
 const callTimeout = 2 * time.Second
-
-// Observer hears what the partitions of a node do. Its methods are called concurrently, on the
-// way of every batch, and must not wait.
-type Observer interface {
-	// Elected says that a replica here has become a ready leader.
-	Elected()
-	// Committed says how long a batch took from Propose until it was applied.
-	Committed(took time.Duration)
-	// Appended says how long a replica, leader or not, took to store some entries.
-	Appended(took time.Duration)
-	// Synced says how long a sync of appended frames took, with the wait for its turn.
-	Synced(took time.Duration)
-}

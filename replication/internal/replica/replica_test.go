@@ -23,7 +23,7 @@ import (
 // TestProduceReplicates: what is acknowledged is on all replicas, at dense
 // offsets from 0, though raft's own entries are in the same files.
 func TestProduceReplicates(t *testing.T) {
-	g := newTrio(t)
+	g := newTestGroup(t)
 	g.leader()
 	w := startWorkload(g, 2, 1)
 	w.progress(500)
@@ -34,7 +34,7 @@ func TestProduceReplicates(t *testing.T) {
 // to the first replica.
 func TestNewGroupElectsItsPreferredReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		if n := g.leader(); n.id != 1 {
 			t.Errorf("node %d leads a new group; the preferred replica is on node 1", n.id)
 		}
@@ -47,7 +47,7 @@ func TestNewGroupElectsItsPreferredReplica(t *testing.T) {
 // ones of producers that begin in the middle of a transfer.
 func TestTransfersUnderLoad(t *testing.T) {
 	const newcomers = 30
-	g := newTrio(t)
+	g := newTestGroup(t)
 	g.leader()
 	w := startWorkload(g, 3, 2)
 	random := rand.New(rand.NewPCG(1, 2))
@@ -79,13 +79,13 @@ func TestTransfersUnderLoad(t *testing.T) {
 	w.finish()
 }
 
-func (g *trio) replicaID(n *trioNode) raft.ServerID {
+func (g *testGroup) replicaID(n *testNode) raft.ServerID {
 	return transport.ServerID(n.replica.Node, n.replica.Incarnation)
 }
 
 // TestTransferMovesLeadership: the way leadership is moved in production.
 func TestTransferMovesLeadership(t *testing.T) {
-	g := newTrio(t)
+	g := newTestGroup(t)
 	w := startWorkload(g, 2, 0)
 	for range 4 {
 		from := g.leader()
@@ -105,7 +105,7 @@ func TestTransferMovesLeadership(t *testing.T) {
 // another replica campaigns. The poisoned instance says nothing any more, the
 // log is as it was, and a new instance takes part again.
 func TestFailedAppendWithElection(t *testing.T) {
-	g := newTrio(t)
+	g := newTestGroup(t)
 	w := startWorkload(g, 3, 2)
 	for round := range 3 {
 		n := g.leader()
@@ -122,7 +122,7 @@ func TestFailedAppendWithElection(t *testing.T) {
 
 // TestPowerCutOfTheLeader: what was acknowledged is on a majority's disks.
 func TestPowerCutOfTheLeader(t *testing.T) {
-	g := newTrio(t)
+	g := newTestGroup(t)
 	w := startWorkload(g, 3, 2)
 	for range 5 {
 		n := g.leader()
@@ -136,7 +136,7 @@ func TestPowerCutOfTheLeader(t *testing.T) {
 
 // TestPowerCutOfAll: every node at once, torn writes and all.
 func TestPowerCutOfAll(t *testing.T) {
-	g := newTrio(t)
+	g := newTestGroup(t)
 	w := startWorkload(g, 3, 2)
 	for range 5 {
 		g.leader()
@@ -157,7 +157,7 @@ func TestPowerCutOfAll(t *testing.T) {
 // TestFollowerReturns: a follower that was away gets what it missed at once, not
 // after the sleep of up to 10 s that raft's failures earn.
 func TestFollowerReturns(t *testing.T) {
-	g := newTrio(t)
+	g := newTestGroup(t)
 	n := g.leader()
 	follower := g.nodes[int(n.id)%3]
 	follower.stop()
@@ -175,7 +175,7 @@ func TestFollowerReturns(t *testing.T) {
 // TestGuardOfATerm: what a coordinator decided in one term is refused in the next.
 func TestGuardOfATerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		n := g.leader()
 		term := n.role().Term
 		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -194,11 +194,11 @@ func TestGuardOfATerm(t *testing.T) {
 	})
 }
 
-// TestDuplicateIsAnsweredAfterItsOriginal: the duplicate's answer names the first
+// TestDuplicateIsAcknowledgedAfterItsOriginal: the duplicate's answer names the first
 // copy's offset, and comes through a void that commits after it.
-func TestDuplicateIsAnsweredAfterItsOriginal(t *testing.T) {
+func TestDuplicateIsAcknowledgedAfterItsOriginal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		n := g.leader()
 		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
@@ -229,7 +229,7 @@ func TestDuplicateIsAnsweredAfterItsOriginal(t *testing.T) {
 // know what was acknowledged before it, and must not answer reads.
 func TestReadyOnlyAfterTheNoOp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		old := g.leader()
 		next := g.nodes[int(old.id)%3]
 		release := make(chan struct{})

@@ -8,19 +8,19 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// roleWatch has the partition follow the role of an instance. Raft's main goroutine tells of
-// each change and must not wait, so another one acts on it. It runs only while there is
-// something to do: roles change seldom, and there may be thousands of instances.
+// roleWatch propagates an instance's role to its replica. Raft's main goroutine reports each change
+// and must not block, so another goroutine acts on it. That goroutine runs only while there is
+// work, because roles seldom change and there may be thousands of instances.
 type roleWatch struct {
 	mu      sync.Mutex
-	begun   bool // the instance is the partition's current one
-	running bool // followRole
-	changed bool // since it last looked
+	begun   bool // the instance is the replica's current one
+	running bool // followRole is running
+	changed bool // the role has changed since followRole last read it
 
-	led uint64 // the last term in which it was seen to lead; followRole's alone
+	led uint64 // last term in which it was seen to lead; only followRole uses it
 }
 
-// follow begins to follow the role, as it is by now.
+// follow starts to propagate the role, beginning with the current one.
 func (in *instance) follow() {
 	in.role.mu.Lock()
 	in.role.begun = true
@@ -28,7 +28,7 @@ func (in *instance) follow() {
 	in.roleChanged()
 }
 
-// roleChanged is called in raft's main goroutine after each change.
+// roleChanged is called on raft's main goroutine after each role change.
 func (in *instance) roleChanged() {
 	w := &in.role
 	w.mu.Lock()
@@ -40,7 +40,7 @@ func (in *instance) roleChanged() {
 	}
 }
 
-// next reports whether the role has changed since the last look. If not, followRole ends.
+// next reports whether the role has changed since the last call. If not, followRole must end.
 func (w *roleWatch) next() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -48,37 +48,38 @@ func (w *roleWatch) next() bool {
 	return w.running
 }
 
-// followRole tells the partition what the role is now. What it was in between does not
-// matter: an instance leads in a term once.
+// followRole sets the replica's role to the current one. It may skip intermediate roles, because an
+// instance leads at most once in a term.
 func (in *instance) followRole() {
 	for in.role.next() {
 		term, leads := in.leads()
 		if !leads {
-			in.partition.setLeadership(Leadership{})
+			in.replica.setLeadership(Leadership{})
 			continue
 		}
 		if term == in.role.led {
 			continue // it may have resigned since
 		}
 		in.role.led = term
-		in.partition.setLeadership(Leadership{Leader: true, Term: segment.Term(term)})
-		if in.hasResigned() { // before this goroutine heard that it leads
-			in.partition.setLeadership(Leadership{})
+		in.replica.setLeadership(Leadership{Leader: true, Term: segment.Term(term)})
+		if in.hasResigned() { // it resigned before this goroutine saw it lead
+			in.replica.setLeadership(Leadership{})
 			continue
 		}
-		// The no-op is invisible to the state machine; a barrier behind it
-		// returns once everything before was applied.
-		in.partition.proposeBarrier()
+		// The state machine does not see the no-op. A barrier after it completes once everything
+		// before it is applied.
+		in.replica.proposeBarrier()
 	}
 }
 
-// proposeBarrier puts a barrier behind everything that was proposed.
+// proposeBarrier queues a barrier after everything proposed so far.
 func (p *Replica) proposeBarrier() {
 	p.queue.addBarrier(&Proposal{barrier: true, done: make(chan struct{})})
 }
 
-// leads reports whether the instance leads, and in which term. Terms only grow, so it was the
-// leader of one that is the same before and after; a change in between is told.
+// leads reports whether the instance leads, and in which term. Terms only grow, so if the term is
+// the same before and after reading the state, the instance led in that term. A change in between
+// triggers roleChanged.
 func (in *instance) leads() (term uint64, leads bool) {
 	term = in.raft.CurrentTerm()
 	return term, in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term

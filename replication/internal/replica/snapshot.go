@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,87 +19,71 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// Seeding brings a replica back into step that is below its leader's log: the entries that it needs
-// were trimmed or compacted (docs/internals/raft.md#snapshot-transfer). Why nothing is lost and
-// nothing made up, step by step:
+// A snapshot transfer catches up a replica that is below its leader's log, because the entries that
+// it needs were trimmed or compacted (docs/internals/raft.md#snapshot-transfer). The snapshot is
+// the leader's sealed segments up to an entry S; packages log and transport call it a seed. The
+// transfer neither loses nor invents entries:
 //
-//   - S is the end of a sealed segment that is applied at the leader, so committed. A log
-//     that holds entry S with S's term holds what the group committed up to S (the log
-//     matching property, section 5.3 of the Raft paper), and so does one that has applied
-//     or knows to be committed anything at or above S. Such a replica copies nothing and
-//     cuts nothing: what it acknowledged above S may be what a majority rests on.
-//   - In any other log, what is at or above S is no committed entry, because the committed
-//     entry at S is another one. What is below S is in the seed as far as it is committed.
-//     So the seed may take the place of the whole log: nothing goes that may count.
-//   - That is judged once more when the copy is complete and raft has stopped, because in
-//     the meantime another leader may have brought this log up to S, and further.
-//   - The switch is one rename (log.Staging.Switch). A crash before it leaves the old log
-//     with its checkpoint, one after it the new log with the checkpoint S; the next start
-//     opens either, and the leader asks again. Term and vote are in another file and stay.
-//   - Only the raft instance that is started on the new log answers the leader, with a log
-//     that holds S: no acknowledgement is ahead of the disk.
+//   - S is the end of a sealed segment that the leader has applied, so it is committed. A log that
+//     holds entry S with S's term holds what the group committed up to S (the log matching
+//     property, section 5.3 of the Raft paper). So does a log that has applied, or knows to be
+//     committed, any entry at or above S. Such a replica copies nothing and truncates nothing,
+//     because a majority may depend on what it acknowledged above S.
+//   - In any other log, no entry at or above S is committed, because the committed entry at S is a
+//     different one. Every committed entry below S is covered by the snapshot. So the snapshot may
+//     replace the whole log without removing anything that may count.
+//   - The replica checks this again when the copy is complete and raft has stopped, because another
+//     leader may meanwhile have brought this log up to S and beyond.
+//   - The switch is one rename (log.Staging.Switch). A crash before it leaves the old log with its
+//     checkpoint, and a crash after it the new log with the checkpoint S. The next start opens
+//     either, and the leader repeats its request. Term and vote are in another file and are kept.
+//   - Only the raft instance started on the new log responds to the leader, with a log that holds
+//     S, so no acknowledgement is ahead of the disk.
 
-// seedSlots is how many replicas of a node are seeded at once, with up to four open files
-// each. Others wait for their turn; one whose leader does not ask any more gives its
-// place up.
-const seedSlots = 4
-
-// Throttle is what all replicas of a node share that are copied from, or to.
-type Throttle struct {
-	In      *rate.Limiter // what this node takes as files
-	Out     *rate.Limiter // what it gives, as files or entries
-	slots   chan struct{}
-	catchup *transport.Catchup
+// snapshotState is the receiving side of a replica's snapshot transfers.
+type snapshotState struct {
+	job       *snapshotJob // the latest job, or nil; guarded by Replica.mu
+	dirMu     sync.Mutex   // held while the staging directory is in use
+	dirExists atomic.Bool  // an unused staging directory may exist
+	copied    atomic.Int64 // bytes copied by the transfer in flight
 }
 
-func NewThrottle(bytesPerSecond int64) *Throttle {
-	c := &Throttle{In: seeding.NewThrottle(bytesPerSecond), Out: seeding.NewThrottle(bytesPerSecond), slots: make(chan struct{}, seedSlots)}
-	c.catchup = transport.NewCatchup(c.Out)
-	return c
-}
+// errStaleSnapshot rejects a leader's request while a transfer from a later leader is in flight.
+var errStaleSnapshot = errors.New("the replica is seeded by a later leader")
 
-// Limit changes the rates for everything that is copied from now on, in bytes a second.
-func (c *Throttle) Limit(give, take int64) {
-	c.Out.SetLimit(rate.Limit(give))
-	c.In.SetLimit(rate.Limit(take))
-}
+// errNoInstance rejects a leader's request while the replica has no raft instance. The leader
+// retries when there is one.
+var errNoInstance = errors.New("the replica is between two raft instances")
 
-// errSeedOlder answers a leader while the replica is seeded by one of a later term.
-var errSeedOlder = errors.New("the replica is seeded by a later leader")
-
-// errSeedBetween answers a leader while the replica has no raft instance: it is asked
-// again when there is one.
-var errSeedBetween = errors.New("the replica is between two raft instances")
-
-// seedJob is one attempt to be seeded. It ends when nobody asks for it any more; what
-// was copied stays for the next one.
-type seedJob struct {
+// snapshotJob is one attempt to receive a snapshot. It is canceled when no request waits for it any
+// more; the files copied so far are kept for the next attempt.
+type snapshotJob struct {
 	request transport.SeedRequest
 	cancel  context.CancelFunc
 	done    chan struct{}
-	err     error // read after done
+	err     error // valid once done is closed
 
-	// Guarded by Partition.mu, as is the term of request.
-	waiting  int  // calls of seed
-	ending   bool // it was cancelled
-	finished bool // it is done
+	// Replica.mu guards these fields and request.Term.
+	waiting  int  // calls of receiveSnapshot that wait for the job
+	canceled bool // the job was canceled
+	finished bool // the job has ended
 }
 
-// seed makes this replica hold everything up to what a leader asks for. It is called in
-// the leader's request, and again with the next one if ctx ends first.
-func (p *Replica) seed(ctx context.Context, r transport.SeedRequest) error {
+// receiveSnapshot makes this replica hold everything up to the entry that a leader names. It runs
+// in the leader's request. If ctx ends first, the leader's next request calls it again.
+func (p *Replica) receiveSnapshot(ctx context.Context, r transport.SeedRequest) error {
 	if p.holds(r) {
 		return nil
 	}
-	job, err := p.joinSeed(r)
+	job, err := p.joinSnapshotJob(r)
 	if err != nil {
 		return err
 	}
-	defer p.leaveSeed(job)
+	defer p.leaveSnapshotJob(job)
 	select {
 	case <-job.done:
 		if errors.Is(job.err, log.ErrNoSpace) {
-			return errors.Join(job.err, p.shedAll(ctx, r))
+			return errors.Join(job.err, p.discardLog(ctx, r))
 		}
 		return job.err
 	case <-ctx.Done():
@@ -120,51 +105,52 @@ func (p *Replica) holds(r transport.SeedRequest) bool {
 	return err == nil && info.Term == r.IndexTerm
 }
 
-// joinSeed is the job that does what a leader asks for; an older one gives way.
-func (p *Replica) joinSeed(r transport.SeedRequest) (*seedJob, error) {
+// joinSnapshotJob returns the job that serves a leader's request. It starts one if necessary, and
+// cancels a job that the request supersedes.
+func (p *Replica) joinSnapshotJob(r transport.SeedRequest) (*snapshotJob, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	old := p.seeding
+	old := p.snapshot.job
 	if old != nil && old.finished {
 		old = nil
 	}
 	switch {
 	case p.closed:
 		return nil, raftutil.ErrClosed
-	case old == nil || old.ending:
+	case old == nil || old.canceled:
 	case old.request.Index == r.Index && old.request.IndexTerm == r.IndexTerm && old.request.Node == r.Node:
 		old.request.Term = max(old.request.Term, r.Term)
 		old.waiting++
 		return old, nil
 	case old.request.Term > r.Term:
-		return nil, errSeedOlder
+		return nil, errStaleSnapshot
 	default:
-		old.ending = true
+		old.canceled = true
 		old.cancel()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	job := &seedJob{request: r, cancel: cancel, done: make(chan struct{}), waiting: 1}
-	p.seeding = job
-	p.background.Go(func() { p.runSeed(ctx, job) })
+	job := &snapshotJob{request: r, cancel: cancel, done: make(chan struct{}), waiting: 1}
+	p.snapshot.job = job
+	p.background.Go(func() { p.runSnapshotJob(ctx, job) })
 	return job, nil
 }
 
-// leaveSeed ends a job for which nobody waits any more. It does not stop a switch.
-func (p *Replica) leaveSeed(job *seedJob) {
+// leaveSnapshotJob cancels a job when its last waiter leaves. That does not interrupt a switch.
+func (p *Replica) leaveSnapshotJob(job *snapshotJob) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if job.waiting--; job.waiting == 0 {
-		job.ending = true
+		job.canceled = true
 		job.cancel()
 	}
 }
 
-func (p *Replica) runSeed(ctx context.Context, job *seedJob) {
+func (p *Replica) runSnapshotJob(ctx context.Context, job *snapshotJob) {
 	defer job.cancel()
-	p.staging.Lock() // until the job before has ended
-	job.err = p.seedOnce(ctx, job)
-	p.stagingExists.Store(true)
-	p.staging.Unlock()
+	p.snapshot.dirMu.Lock() // waits for the previous job to end
+	job.err = p.fetchSnapshot(ctx, job)
+	p.snapshot.dirExists.Store(true)
+	p.snapshot.dirMu.Unlock()
 	var fatal *log.FatalError
 	switch {
 	case errors.As(job.err, &fatal):
@@ -179,8 +165,8 @@ func (p *Replica) runSeed(ctx context.Context, job *seedJob) {
 	close(job.done)
 }
 
-// seedOnce copies the seed and switches to it.
-func (p *Replica) seedOnce(ctx context.Context, job *seedJob) error {
+// fetchSnapshot copies the snapshot's files and switches to them.
+func (p *Replica) fetchSnapshot(ctx context.Context, job *snapshotJob) error {
 	select {
 	case p.config.Copying.slots <- struct{}{}:
 		defer func() { <-p.config.Copying.slots }()
@@ -206,26 +192,27 @@ func (p *Replica) seedOnce(ctx context.Context, job *seedJob) error {
 				return nil, err
 			}
 			room := func(n int64) error { return vfs.Room(p.config.Options.FS, p.config.Options.Dir, n) }
-			if len(seed.Files) == 1 { // it has no records, and frees all that are here
+			if len(seed.Files) == 1 { // it has no records, and frees the space of all local ones
 				room = func(int64) error { return nil }
 			}
 			if err := room(seed.Bytes() - opened.Kept()); err != nil {
 				return nil, errors.Join(err, opened.Close())
 			}
 			staging = opened
-			p.copied.Store(opened.Kept())
+			p.snapshot.copied.Store(opened.Kept())
 			p.config.Logger.Info("replica is being seeded: it gets the sealed segments of its leader as files", "topic", p.config.Topic,
 				"partition", p.config.Group.Partition, "from", r.Node, "up_to", r.Index, "bytes", seed.Bytes(), "kept", opened.Kept())
-			return countedSink{opened, &p.copied, room}, nil
+			return countedSink{opened, &p.snapshot.copied, room}, nil
 		}}
-	defer p.copied.Store(0)
+	defer p.snapshot.copied.Store(0)
 	if _, err := fetch.Run(ctx); err != nil {
-		if errors.Is(err, log.ErrSeedDamaged) { // the giver does not check what it gives; now it will
+		// the sender does not verify what it sends, so ask it to
+		if errors.Is(err, log.ErrSeedDamaged) {
 			_ = RequestVerification(ctx, p.config.Network, r.Node, p.config.Group, VerifyRead)
 		}
 		return err
 	}
-	switched, err := p.takeSeed(job, staging)
+	switched, err := p.installSnapshot(job, staging)
 	if switched {
 		p.config.Logger.Info("replica was seeded", "topic", p.config.Topic, "partition", p.config.Group.Partition, "from", r.Node, "up_to", r.Index,
 			"took", time.Since(begun).Round(time.Millisecond))
@@ -233,11 +220,10 @@ func (p *Replica) seedOnce(ctx context.Context, job *seedJob) error {
 	return err
 }
 
-// Copied is how many bytes of segments are there already of a copy that will take the place
-// of the log; 0 while none is under way.
-func (p *Replica) Copied() int64 { return p.copied.Load() }
+// SnapshotBytes returns how many bytes the snapshot transfer in flight has copied, or 0.
+func (p *Replica) Copied() int64 { return p.snapshot.copied.Load() }
 
-// countedSink counts what is written, and keeps it out of the reserve.
+// countedSink counts the bytes written and keeps them out of the disk reserve.
 type countedSink struct {
 	*log.Staging
 	copied *atomic.Int64
@@ -255,14 +241,14 @@ func (s countedSink) Write(data []byte) error {
 	return err
 }
 
-// takeSeed stops raft, puts the seed in the place of the log if that still lacks it, and
-// starts raft again.
-func (p *Replica) takeSeed(job *seedJob, staging *log.Staging) (switched bool, err error) {
+// installSnapshot stops raft, replaces the log with the snapshot if the log still lacks it, and
+// restarts raft.
+func (p *Replica) installSnapshot(job *snapshotJob, staging *log.Staging) (switched bool, err error) {
 	p.mu.Lock()
-	in, r := p.instance, job.request // its term may have risen
+	in, r := p.instance, job.request // its term may have increased
 	if p.closed || in == nil {
 		p.mu.Unlock()
-		return false, errors.Join(errSeedBetween, staging.Close())
+		return false, errors.Join(errNoInstance, staging.Close())
 	}
 	p.instance = nil
 	p.mu.Unlock()
@@ -270,7 +256,7 @@ func (p *Replica) takeSeed(job *seedJob, staging *log.Staging) (switched bool, e
 	in.close() // nothing is appended, voted or acknowledged from here on
 	p.setLeadership(Leadership{})
 	if in.failure.Load() == nil && p.Failed() == nil {
-		// A later leader than the one that asked will ask itself, if it has to.
+		// A later leader than the requester sends its own request if it needs to.
 		if later := in.raft.CurrentTerm() > uint64(r.Term); !later && !p.holds(r) {
 			switched, err = p.switchLog(staging)
 		}
@@ -278,14 +264,14 @@ func (p *Replica) takeSeed(job *seedJob, staging *log.Staging) (switched bool, e
 	err = errors.Join(err, staging.Close())
 	var fatal *log.FatalError
 	if errors.As(err, &fatal) || p.Failed() != nil {
-		return switched, err // without an instance: the process ends, or the replica is out
+		return switched, err // no restart: the process ends, or the replica has failed
 	}
 	return switched, errors.Join(err, p.resume())
 }
 
-// switchLog closes the log, switches to the seed and opens what is there then.
+// switchLog closes the log, switches to the snapshot, and opens the resulting log.
 func (p *Replica) switchLog(staging *log.Staging) (switched bool, err error) {
-	// Its checkpoint may lack space, which does not matter to a log that goes.
+	// There may be no space for its checkpoint, which does not matter for a log being replaced.
 	if err := p.Log().Close(); err != nil && !errors.Is(err, log.ErrNoSpace) {
 		return false, err
 	}
@@ -293,7 +279,7 @@ func (p *Replica) switchLog(staging *log.Staging) (switched bool, err error) {
 	if err != nil && !errors.Is(err, log.ErrNoSpace) {
 		return false, err
 	}
-	// After ErrNoSpace this is the old log or the new one, whole.
+	// After ErrNoSpace the directory holds either the old log or the new one, complete.
 	options := p.config.Options
 	options.SameBoot, options.CleanStop = false, false
 	for {
@@ -314,8 +300,8 @@ func (p *Replica) switchLog(staging *log.Staging) (switched bool, err error) {
 	}
 }
 
-// resume starts a raft instance on the log as it is, and tells the peers, of whom the
-// leader waits for it.
+// resume starts a raft instance on the current log and tells the peers, because the leader is
+// waiting for it.
 func (p *Replica) resume() error {
 	for {
 		select {
@@ -341,15 +327,15 @@ func (p *Replica) resume() error {
 	}
 }
 
-// RemoveStaging throws away what a copy left that is not needed any more. It is called
-// after an entry was applied: by then the leader has brought this replica into step
-// without a seed, or the seed was switched to. Once the partition is closed the folder
-// belongs to whoever opens it next, who may be copying into it.
+// RemoveStaging deletes the files that an unneeded snapshot transfer has left. It is called after
+// an entry was applied: by then the leader has caught this replica up without a snapshot, or the
+// snapshot was installed. After Close it does nothing, because the directory belongs to the next
+// replica that opens it, which may be copying into it.
 func (p *Replica) RemoveStaging() {
-	if !p.stagingExists.Load() || !p.staging.TryLock() {
+	if !p.snapshot.dirExists.Load() || !p.snapshot.dirMu.TryLock() {
 		return
 	}
-	defer p.staging.Unlock()
+	defer p.snapshot.dirMu.Unlock()
 	select {
 	case <-p.stop:
 		return
@@ -362,11 +348,11 @@ func (p *Replica) RemoveStaging() {
 		p.config.Logger.Warn("could not remove what was copied for nothing", "topic", p.config.Topic, "partition", p.config.Group.Partition, "err", err)
 		return
 	}
-	p.stagingExists.Store(false)
+	p.snapshot.dirExists.Store(false)
 }
 
-// ServeSnapshots lets other nodes copy from the replicas of this one; find is nil for a group
-// that is not here.
+// ServeSnapshots lets other nodes copy snapshots from this node's replicas. find returns nil for a
+// group that has no replica here.
 func ServeSnapshots(handle func(transport.Method, transport.Handler), throttle *rate.Limiter, find func(transport.GroupID) *Replica) {
 	seeding.NewServer(handle, seeding.ServerConfig{
 		Throttle: throttle,

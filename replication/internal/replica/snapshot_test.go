@@ -17,12 +17,14 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// newForgetfulTrio is a trio whose leader does not wait long for a member with trims.
-func newForgetfulTrio(t *testing.T) *trio { return newForgetfulTrioWith(t, testutil.QuickTimings) }
+// newShortRetentionGroup is a trio whose leader does not wait long for a member with trims.
+func newShortRetentionGroup(t *testing.T) *testGroup {
+	return newShortRetentionGroupWith(t, testutil.QuickTimings)
+}
 
-func newForgetfulTrioWith(t *testing.T, timings raftutil.Timings) *trio {
-	g := newTrioWith(t, 4<<10, timings)
-	g.patience = 50 * time.Millisecond
+func newShortRetentionGroupWith(t *testing.T, timings raftutil.Timings) *testGroup {
+	g := newTestGroupWith(t, 4<<10, timings)
+	g.retentionWait = 50 * time.Millisecond
 	for _, n := range g.nodes {
 		n.stop()
 		n.start()
@@ -31,7 +33,7 @@ func newForgetfulTrioWith(t *testing.T, timings raftutil.Timings) *trio {
 }
 
 // fill proposes records to whoever leads until count are acknowledged.
-func (g *trio) fill(count int) {
+func (g *testGroup) fill(count int) {
 	g.t.Helper()
 	ctx, cancel := context.WithTimeout(g.t.Context(), testutil.Timeout)
 	defer cancel()
@@ -53,7 +55,7 @@ func (g *trio) fill(count int) {
 
 // trimPast writes and trims until the running replicas have no entry left that a
 // replica which ends with last can go on with.
-func (g *trio) trimPast(last segment.Index, keep segment.Offset) {
+func (g *testGroup) trimPast(last segment.Index, keep segment.Offset) {
 	g.t.Helper()
 	g.fill(300)
 	policy := Policy{Delete: true, Retention: log.Retention{Age: -1, Bytes: int64(keep) * 100}}
@@ -75,7 +77,7 @@ func (g *trio) trimPast(last segment.Index, keep segment.Offset) {
 
 // equal waits until all replicas run and are in step, and checks that they hold the
 // same bytes from the last of their first entries on, and the leader's records.
-func (g *trio) equal() {
+func (g *testGroup) equal() {
 	g.t.Helper()
 	g.agree()
 	leader := g.leader().partition
@@ -119,9 +121,9 @@ func TestFollowerBelowTheLogComesBack(t *testing.T) {
 	for name, keep := range map[string]segment.Offset{"sealed segments are left": 60, "none is left": 0} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newForgetfulTrio(t)
+				g := newShortRetentionGroup(t)
 				g.fill(60)
-				g.inStep()
+				g.awaitInSync()
 				away := g.nodes[int(g.leader().id)%3]
 				last := away.partition.Log().LastIndex()
 				old := away.partition.Log()
@@ -132,8 +134,8 @@ func TestFollowerBelowTheLogComesBack(t *testing.T) {
 				if away.partition.Log().FirstIndex() <= last+1 {
 					t.Fatalf("it begins with entry %d and ended with %d: it was not seeded", away.partition.Log().FirstIndex(), last)
 				}
-				if old == away.partition.Log() || away.died() != nil || away.partition.Failed() != nil {
-					t.Errorf("died of %v, out because of %v", away.died(), away.partition.Failed())
+				if old == away.partition.Log() || away.fatalError() != nil || away.partition.Failed() != nil {
+					t.Errorf("died of %v, out because of %v", away.fatalError(), away.partition.Failed())
 				}
 				testutil.Eventually(t, "it to lead", func() bool {
 					if n := g.ready(); n != nil && n != away {
@@ -148,14 +150,14 @@ func TestFollowerBelowTheLogComesBack(t *testing.T) {
 	}
 }
 
-// TestSeededAgainAndAgain (M2): twenty times a follower falls below the log, comes back
+// TestRepeatedSnapshotTransfers (M2): twenty times a follower falls below the log, comes back
 // and loses its power at a random call that changes its disk, while it copies, switches
 // or starts again; and once more from what that left.
-func TestSeededAgainAndAgain(t *testing.T) {
+func TestRepeatedSnapshotTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newForgetfulTrio(t)
+		g := newShortRetentionGroup(t)
 		g.fill(30)
-		g.inStep()
+		g.awaitInSync()
 		away := g.nodes[int(g.leader().id)%3]
 		random := rand.New(rand.NewPCG(7, 8))
 		crashes, switches := 0, 0
@@ -196,13 +198,13 @@ func TestSeededAgainAndAgain(t *testing.T) {
 	})
 }
 
-// TestSeedThatIsNotNeeded: a replica that holds S, or something behind it that is
+// TestUnneededSnapshotIsNotCopied: a replica that holds S, or something behind it that is
 // committed, copies nothing and cuts nothing; one of an earlier term is refused.
-func TestSeedThatIsNotNeeded(t *testing.T) {
+func TestUnneededSnapshotIsNotCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newForgetfulTrio(t)
+		g := newShortRetentionGroup(t)
 		g.fill(200)
-		g.inStep()
+		g.awaitInSync()
 		leader := g.leader()
 		follower := g.nodes[int(leader.id)%3]
 		index, term, found := leader.partition.Log().SeedEnd()
@@ -216,7 +218,7 @@ func TestSeedThatIsNotNeeded(t *testing.T) {
 			{Node: leader.id, Term: leader.role().Term, Index: last, IndexTerm: before.LastTerm()},
 			{Node: leader.id, Term: leader.role().Term, Index: 1, IndexTerm: term + 7}, // committed here, whatever it says
 		} {
-			if err := follower.partition.seed(t.Context(), r); err != nil {
+			if err := follower.partition.receiveSnapshot(t.Context(), r); err != nil {
 				t.Errorf("%+v: %v", r, err)
 			}
 		}
@@ -231,9 +233,9 @@ func TestSeedThatIsNotNeeded(t *testing.T) {
 // what it shares with them.
 func TestDivergentTailIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newForgetfulTrioWith(t, testutil.SteadyTimings) // so long a lease that the tail gets long enough
+		g := newShortRetentionGroupWith(t, testutil.SteadyTimings) // so long a lease that the tail gets long enough
 		g.fill(20)
-		g.inStep()
+		g.awaitInSync()
 		old := g.leader()
 		shared := old.partition.Log().LastIndex()
 		for _, n := range g.nodes {
@@ -276,14 +278,14 @@ func TestDivergentTailIsReplaced(t *testing.T) {
 	})
 }
 
-// TestSeedIsJudgedAgainAfterTheCopy: while it was copied another leader may have brought
+// TestSnapshotIsCheckedAgainAfterTheCopy: while it was copied another leader may have brought
 // the log up to S and further, or a later one may lead: then the log stays, with what it
 // acknowledged, and raft goes on with it.
-func TestSeedIsJudgedAgainAfterTheCopy(t *testing.T) {
+func TestSnapshotIsCheckedAgainAfterTheCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newForgetfulTrio(t)
+		g := newShortRetentionGroup(t)
 		g.fill(200)
-		g.inStep()
+		g.awaitInSync()
 		leader := g.leader()
 		n := g.nodes[int(leader.id)%3]
 		source, err := leader.partition.Log().OpenSeed(0)
@@ -308,7 +310,7 @@ func TestSeedIsJudgedAgainAfterTheCopy(t *testing.T) {
 			r := transport.SeedRequest{Node: leader.id, Term: leader.role().Term, Index: seed.Index, IndexTerm: seed.Term}
 			change(&r)
 			last, old := before.LastIndex(), p.current()
-			switched, err := p.takeSeed(&seedJob{request: r}, staging)
+			switched, err := p.installSnapshot(&snapshotJob{request: r}, staging)
 			if switched || err != nil || p.Log() != before || before.LastIndex() < last {
 				t.Errorf("%s: switched %v, %v, the log ends with %d, not %d", name, switched, err, p.Log().LastIndex(), last)
 			}

@@ -12,22 +12,21 @@ import (
 	"github.com/millrace/millrace/log"
 )
 
-// errNoSnapshots answers every attempt to make a snapshot of a partition: its log is
-// its content.
+// errNoSnapshots rejects every attempt to create a raft snapshot: a partition's log is its state.
 var errNoSnapshots = errors.New("a partition has no raft snapshots")
 
-// snapshotStore is two things to raft (docs/internals/raft.md#adapters).
+// snapshotStore serves two purposes for raft (docs/internals/raft.md#adapters).
 //
-// While NewRaft runs, List is what is applied, the partition's checkpoint in a new
-// process, so that raft starts there instead of reading the whole log. Raft that began
-// below would get entries from GetLog once more to apply them, and panics when one
-// cannot be read (raft.go:1333); above, they are in memory.
+// While NewRaft runs, List returns the applied state, which in a new process is the partition's
+// checkpoint, so that raft starts there instead of reading the whole log. If raft started lower, it
+// would read entries through GetLog to apply them again, and it panics when one cannot be read
+// (hashicorp/raft, raft.go:1333). Entries above the applied index are in memory.
 //
-// Afterwards List is S, the last end of a sealed segment that is applied, with no
-// bytes. A leader asks for it when a follower needs an entry that was trimmed, and
-// sends it as an InstallSnapshot, which the receiving facade keeps from raft: there it
-// says "get everything up to S" (seed.go). When that is answered with success, raft
-// counts the follower as holding S, which is true, and goes on behind it.
+// Afterwards List returns S, the end of the last sealed segment that is applied, with no bytes. A
+// leader asks for it when a follower needs a trimmed entry, and sends it as an InstallSnapshot. The
+// receiving transport keeps that request from raft and treats it as "get everything up to S"
+// (receiveSnapshot). After a successful response raft counts the follower as holding S, which is
+// true, and continues after it.
 type snapshotStore struct {
 	log        *log.Log
 	checkpoint log.Checkpoint
@@ -39,7 +38,7 @@ var _ raft.SnapshotStore = (*snapshotStore)(nil)
 // List implements raft.SnapshotStore.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	if s.started.Load() {
-		return s.seeds()
+		return s.sealedEnd()
 	}
 	if s.checkpoint.Index == 0 || len(s.checkpoint.Configuration) == 0 {
 		return nil, nil
@@ -54,9 +53,9 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	}}, nil
 }
 
-// seeds is S, without raft's configuration: the receiver takes that from the segment
-// header behind S.
-func (s *snapshotStore) seeds() ([]*raft.SnapshotMeta, error) {
+// sealedEnd returns S without raft's configuration, which the receiver takes from the segment
+// header after S.
+func (s *snapshotStore) sealedEnd() ([]*raft.SnapshotMeta, error) {
 	index, term, found := s.log.SeedEnd()
 	if !found {
 		return nil, nil
@@ -66,10 +65,10 @@ func (s *snapshotStore) seeds() ([]*raft.SnapshotMeta, error) {
 	}}, nil
 }
 
-// Open implements raft.SnapshotStore, for what List said last: S may have moved on
-// since, and then the leader asks again.
+// Open implements raft.SnapshotStore for what List last returned. If S has advanced since, it
+// fails, and the leader retries.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	metas, err := s.seeds()
+	metas, err := s.sealedEnd()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -79,7 +78,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return metas[0], io.NopCloser(bytes.NewReader(nil)), nil
 }
 
-// Create implements raft.SnapshotStore; nothing may call it.
+// Create implements raft.SnapshotStore. Raft never calls it.
 func (s *snapshotStore) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
 	return nil, errNoSnapshots
 }

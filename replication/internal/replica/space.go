@@ -11,16 +11,17 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// beforeStore is called with the entries that raft is about to store. What has come so far may
-// use the spare space. The volume may have been filled since the last look, which costs a batch
-// of records another try, and must not fail a trim or an election.
+// beforeStore frees spare space for the entries that raft is about to store; entries that have come
+// this far may use it. The volume may have filled up since it was last measured. That only costs a
+// batch of records a retry, but must not fail a trim or an election.
 func beforeStore(s *diskspace.Tracker, entries []*raft.Log) {
 	if size, others := recordBytes(entries); others || s.Low(s.Node()) {
 		s.MakeRoom(int64(size))
 	}
 }
 
-// recordBytes is the size of the batches of records among entries, and whether there are others.
+// recordBytes returns the size of the record batches among entries, and whether there are entries
+// of other kinds.
 func recordBytes(entries []*raft.Log) (size int, others bool) {
 	for _, e := range entries {
 		if e.Type == raft.LogCommand && kindOf(e.Data) == segment.KindRecords {
@@ -32,7 +33,7 @@ func recordBytes(entries []*raft.Log) (size int, others bool) {
 	return size, others
 }
 
-// admit is a leader's decision about a batch of records; the error is vfs.ErrNoSpace.
+// admit reserves disk space for a batch on the leader. Its error is a vfs.ErrNoSpace.
 func (p *Replica) admit(proposal *Proposal) error {
 	cost := diskspace.Cost(len(proposal.frame))
 	if p.config.Internal {
@@ -53,14 +54,14 @@ func (p *Replica) admit(proposal *Proposal) error {
 	return nil
 }
 
-// settleReservation ends what admit has set aside, once.
+// settleReservation ends the reservation that admit made. Only the first call has an effect.
 func (p *Proposal) settleReservation() {
 	if cost := p.reserved.Swap(0); cost > 0 {
 		p.space.Settle(cost)
 	}
 }
 
-// lowVoters are the voters that are low, if there is no majority without them; else nil.
+// lowVoters returns the voters that are low on space if there is no majority without them.
 func (p *Replica) lowVoters() (low []metadata.NodeID) {
 	if !p.config.Space.AnyLow() {
 		return nil
@@ -79,9 +80,9 @@ func (p *Replica) lowVoters() (low []metadata.NodeID) {
 	return low
 }
 
-// admitEntries is a follower's decision about entries; see transport.GroupConfig.Admit. In a group that
-// is cramped the leader accepts no more, and the few records that it has not committed yet
-// stand before the trim that would help: those are taken by a follower that is full, too.
+// admitEntries decides whether a follower has room for entries; see transport.GroupConfig.Admit.
+// When a group has no majority with space, its leader accepts no more batches, but its few
+// uncommitted records precede the trim that would free space. Even a full follower accepts those.
 func (p *Replica) admitEntries(entries []*raft.Log, committed bool) (stored func(), ok bool) {
 	size, _ := recordBytes(entries)
 	cost := diskspace.Cost(size)

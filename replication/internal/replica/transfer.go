@@ -16,22 +16,22 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// ErrNoSuccessor: no other replica holds everything this leader does.
+// ErrNoSuccessor means that no other replica holds everything that this leader does.
 var ErrNoSuccessor = errors.New("no other replica is in step with the leader")
 
 const (
-	// transferCatchUp is how long a leader waits, with its queue held, until the
-	// successor has acknowledged its last entry.
+	// transferCatchUp is how long a leader waits, with its queue held, for the successor to
+	// acknowledge its last entry.
 	transferCatchUp = 200 * time.Millisecond
-	// transferWait is how long it then waits to be deposed before it goes on.
+	// transferWait is how long it then waits to be deposed before it resumes.
 	transferWait = 500 * time.Millisecond
 )
 
-// Transfer moves the leadership to the replica on the given node, or to the one that is furthest if
-// to is NoLeader. It does not use raft's own transfer, which refuses every Apply for up to an
-// election time-out (docs/internals/failover.md#forced-elections): the queue is held, the successor
-// catches up and is told to campaign, and the queue goes on if it did not win. On nil this replica
-// no longer leads.
+// Transfer moves leadership to the replica on node to, or to a caught-up replica if to is
+// raftutil.NoLeader. It holds the queue, lets the successor catch up, tells it to campaign, and
+// releases the queue if the successor did not win. Raft's own transfer would reject every Apply for
+// up to an election timeout (docs/internals/failover.md#forced-elections). If Transfer returns nil,
+// this replica no longer leads.
 func (p *Replica) Transfer(ctx context.Context, to metadata.NodeID, up func(metadata.NodeID) bool) error {
 	in := p.current()
 	if in == nil || !p.Leadership().Leader {
@@ -45,9 +45,9 @@ func (p *Replica) Transfer(ctx context.Context, to metadata.NodeID, up func(meta
 	if !role.Leader {
 		return nil
 	}
-	refused := map[metadata.NodeID]bool{}
+	rejected := map[metadata.NodeID]bool{}
 	for {
-		target, err := p.awaitSuccessor(ctx, in, to, func(node metadata.NodeID) bool { return up(node) && !refused[node] })
+		target, err := p.awaitSuccessor(ctx, in, to, func(node metadata.NodeID) bool { return up(node) && !rejected[node] })
 		if err != nil {
 			return err
 		}
@@ -56,20 +56,20 @@ func (p *Replica) Transfer(ctx context.Context, to metadata.NodeID, up func(meta
 		err = awaitDeposed(ctx, request, func() bool { return in.raft.State() == raft.Leader })
 		p.config.Logger.Debug("leadership was offered", "topic", p.config.Topic, "partition", p.config.Group.Partition, "to", string(target),
 			"waited", found.Sub(began), "took", time.Since(found), "err", err)
-		var refusal *transport.RemoteError
-		if to != raftutil.NoLeader || !errors.As(err, &refusal) {
+		var rejection *transport.RemoteError
+		if to != raftutil.NoLeader || !errors.As(err, &rejection) {
 			return TransferError(err)
 		}
 		node, _, err := transport.ParseServerID(target)
 		if err != nil {
 			return err
 		}
-		refused[node] = true // it stops too, say
+		rejected[node] = true // it may be shutting down too
 	}
 }
 
-// holdQueue lets no proposal reach raft until releaseQueue. Whoever has the queue may
-// wait for a disk that hangs, so that the caller's patience counts, and Close.
+// holdQueue keeps proposals from reaching raft until releaseQueue. The current holder may be
+// waiting for a hung disk, so holdQueue gives up when ctx ends or the replica closes.
 func (p *Replica) holdQueue(ctx context.Context) error {
 	select {
 	case p.applyGate <- struct{}{}:
@@ -83,10 +83,9 @@ func (p *Replica) holdQueue(ctx context.Context) error {
 
 func (p *Replica) releaseQueue() { <-p.applyGate }
 
-// awaitDeposed requests a campaign and waits for its outcome, for transferWait or until
-// the deadline of ctx. A caller that gives up sooner, or an answer that is lost, does
-// not shorten the wait: a successor that got the request may begin until then, and
-// depose a leader that had gone on.
+// awaitDeposed requests a campaign and waits for its outcome, for transferWait or until the
+// deadline of ctx. Neither canceling ctx nor a lost response shortens the wait: a successor that
+// got the request may campaign until then, and would depose a leader that had resumed.
 func awaitDeposed(ctx context.Context, request func(context.Context) error, leads func() bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -98,8 +97,8 @@ func awaitDeposed(ctx context.Context, request func(context.Context) error, lead
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), end)
 	defer cancel()
 	err := request(ctx)
-	var refused *transport.RemoteError
-	if errors.As(err, &refused) || errors.Is(err, transport.ErrPeerDown) {
+	var rejected *transport.RemoteError
+	if errors.As(err, &rejected) || errors.Is(err, transport.ErrPeerDown) {
 		return err
 	}
 	if unmoved := syncutil.Poll(ctx, raftutil.TransferPoll, func() bool { return !leads() }); unmoved != nil {
@@ -108,11 +107,11 @@ func awaitDeposed(ctx context.Context, request func(context.Context) error, lead
 	return nil
 }
 
-// awaitSuccessor waits until a follower holds the last entry, and no other can come
-// in behind it: what raft was handed has its place in the log, and the queue is held.
+// awaitSuccessor waits until a follower holds the last entry and no further entry can follow:
+// everything handed to raft is in the log, and the queue is held.
 func (p *Replica) awaitSuccessor(ctx context.Context, in *instance, to metadata.NodeID, up func(metadata.NodeID) bool) (raft.ServerID, error) {
 	if !p.hasCandidate(to, up) {
-		return "", ErrNoSuccessor // a single node stops without waiting for anybody
+		return "", ErrNoSuccessor // so a single node shuts down without waiting
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferCatchUp)
 	defer cancel()
@@ -140,7 +139,7 @@ func (p *Replica) hasCandidate(to metadata.NodeID, up func(metadata.NodeID) bool
 	return false
 }
 
-// caughtUpVoter is a follower that acknowledged everything, in order of preference.
+// caughtUpVoter returns the most preferred follower that has acknowledged every entry, or "".
 func (p *Replica) caughtUpVoter(in *instance, to metadata.NodeID, up func(metadata.NodeID) bool) raft.ServerID {
 	matches := in.transport.Matches(p.Leadership().Term)
 	for _, r := range p.Voters() {
@@ -153,22 +152,22 @@ func (p *Replica) caughtUpVoter(in *instance, to metadata.NodeID, up func(metada
 	return ""
 }
 
-// ErrNotInSync: the replica that should lead is down, or does not hold what was
-// acknowledged, or there is none on that node.
+// ErrNotInSync means that the replica that should lead is down, lacks acknowledged entries, or does
+// not exist on that node.
 var ErrNotInSync = errors.New("the replica that should lead is not in sync")
 
-// ErrStopping is a leadership that a broker was to take over while it stops.
+// ErrStopping means that the broker that should take over leadership is shutting down.
 var ErrStopping = errors.New("the broker is stopping")
 
-// moveCodes are the errors that keep their meaning on the way to another node.
-var moveCodes = map[transport.Code]error{
+// transferCodes maps RPC error codes to the transfer errors that keep their identity across nodes.
+var transferCodes = map[transport.Code]error{
 	rpccode.NotLeader: ErrNotLeader, rpccode.NotInSync: ErrNotInSync, rpccode.NoSuccessor: ErrNoSuccessor,
 	rpccode.Stopping: ErrStopping,
 }
 
-// TransferRejection is an error of moveHere as it travels.
+// TransferRejection converts the error of a leadership transfer to its wire form.
 func TransferRejection(err error) error {
-	for code, known := range moveCodes {
+	for code, known := range transferCodes {
 		if errors.Is(err, known) {
 			return &transport.RemoteError{Code: code, Message: err.Error()}
 		}
@@ -176,11 +175,11 @@ func TransferRejection(err error) error {
 	return err
 }
 
-// TransferError is what TransferRejection was made of.
+// TransferError reverses TransferRejection.
 func TransferError(err error) error {
 	var remote *transport.RemoteError
-	if errors.As(err, &remote) && moveCodes[remote.Code] != nil {
-		return moveCodes[remote.Code]
+	if errors.As(err, &remote) && transferCodes[remote.Code] != nil {
+		return transferCodes[remote.Code]
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 // Before, the successor would lack it, and lose the election.
 func TestProposalsAreHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		leader := g.leader()
 		testutil.Must(t, leader.append(1))
 		successor, asked, refuse := g.others(leader)[0], make(chan struct{}, 9), make(chan struct{})
@@ -42,7 +42,7 @@ func TestProposalsAreHeld(t *testing.T) {
 		}
 		_, err := testutil.Await(t.Context(), proposal)
 		testutil.Must(t, err)
-		g.inStep()
+		g.awaitInSync()
 	})
 }
 
@@ -51,7 +51,7 @@ func TestProposalsAreHeld(t *testing.T) {
 // lose the election.
 func TestMembersAreHeldToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newTimedTrio(t, testutil.LongTimings).leader().partition
+		p := newTimedTestGroup(t, testutil.LongTimings).leader().partition
 		before := p.Log().ConfigurationIndex()
 		members, _ := p.Membership()
 		add := func() error { return members.AddNonvoter(transport.ServerID(9, 9)) }
@@ -72,10 +72,10 @@ func TestMembersAreHeldToo(t *testing.T) {
 // and not when the leader looks again by itself.
 func TestPeersHearOfTheNextInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.LongTimings)
+		g := newTimedTestGroup(t, testutil.LongTimings)
 		leader := g.leader()
 		testutil.Must(t, leader.append(1))
-		g.inStep()
+		g.awaitInSync()
 		follower := g.others(leader)[0]
 		old := follower.partition.current()
 		fault := follower.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Err: vfs.ErrNoSpace, Nth: 1})
@@ -88,6 +88,6 @@ func TestPeersHearOfTheNextInstance(t *testing.T) {
 		if took := time.Since(began); took > 2*restartDelay {
 			t.Errorf("the follower was in step after %v, its next instance ran after %v", took, restartDelay)
 		}
-		g.inStep()
+		g.awaitInSync()
 	})
 }

@@ -16,7 +16,7 @@ import (
 // (seen in the soak: one SIGTERM in ten).
 func TestTransferAtLoad(t *testing.T) {
 	const syncTime = 2 * time.Millisecond // disks as slow as real ones
-	g := newTrio(t)
+	g := newTestGroup(t)
 	for _, n := range g.nodes {
 		n.fs.Inject(crashfs.Fault{Op: crashfs.OpSync, PathContains: ".log", Repeat: true, Do: func() { <-time.After(syncTime) }})
 	}

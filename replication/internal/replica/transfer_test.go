@@ -89,11 +89,11 @@ func TestTransferBehindAHungDisk(t *testing.T) {
 	})
 }
 
-// TestTransferToNobodyIsRefusedAtOnce: a single node must not take longer to stop
+// TestTransferWithoutSuccessorFailsAtOnce: a single node must not take longer to stop
 // for each partition that it cannot hand over.
-func TestTransferToNobodyIsRefusedAtOnce(t *testing.T) {
+func TestTransferWithoutSuccessorFailsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		p := g.leader().partition
 		down := func(metadata.NodeID) bool { return false }
 		quickest := time.Hour

@@ -11,18 +11,17 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// Trim moves the start of the partition's log to an offset, which must not be above
-// the high watermark, on all replicas. It returns the log start once the trim is
-// committed and applied here: not below start then, and above it if it was already.
+// Trim moves the partition's log start to an offset on all replicas. The offset must not be above
+// the high watermark. Trim returns the log start once the trim is committed and applied here; it is
+// at least start, and higher if it already was.
 //
-// The records below it cannot be read any more from then on. Their bytes go, segment
-// by segment, as far as every member of the group has acknowledged them to this leader
-// in its term, so that no follower that is there ever asks for an entry that is gone;
-// what has to stay for one that is away goes with a later trim (see retainer). The files
-// that may go are gone when it returns, on this node and on the followers in sync whose disks are
-// not full (reclaimed.go).
+// The records below it are unreadable from then on. Their segments are removed only as far as every
+// member of the group has acknowledged them to this leader in its term, so that a live follower
+// never needs a removed entry. Segments kept for an absent member are removed by a later trim (see
+// ApplyRetention). When Trim returns, the removable files are gone from this node and from the
+// in-sync followers whose disks are not full (see awaitReclaimed).
 //
-// The errors are those of a proposal; ctx ending is ErrUnknownOutcome.
+// The errors are those of a proposal. If ctx ends, the error is ErrUnknownOutcome.
 func (p *Replica) Trim(ctx context.Context, start segment.Offset) (segment.Offset, error) {
 	role := p.Leadership()
 	if !role.Ready {
@@ -31,12 +30,12 @@ func (p *Replica) Trim(ctx context.Context, start segment.Offset) (segment.Offse
 	if p.Log().StartOffset() >= start {
 		return p.Log().StartOffset(), p.awaitReclaimed(ctx, role.Term, start)
 	}
-	// A follower that is a moment behind is not to keep the files until retention looks again.
+	// Wait briefly, so that a slight lag does not keep the files until the next retention check.
 	var through segment.Index
 	applied := p.Log().Applied()
-	moment, cancel := context.WithTimeout(ctx, trimPatience)
+	moment, cancel := context.WithTimeout(ctx, trimAckWait)
 	defer cancel()
-	_ = syncutil.Poll(moment, trimPoll, func() bool { // without it, less is freed
+	_ = syncutil.Poll(moment, trimPoll, func() bool { // a timeout only frees less
 		through, _ = p.acknowledged(role.Term)
 		return through >= applied
 	})
@@ -54,20 +53,19 @@ func (p *Replica) Trim(ctx context.Context, start segment.Offset) (segment.Offse
 }
 
 const (
-	// trimPatience is how long Trim waits for all members to hold what it is to remove.
-	trimPatience = 100 * time.Millisecond
-	// trimPoll is the pause between two looks of Trim at what it waits for.
+	// trimAckWait is how long Trim waits for all members to acknowledge what it is to remove.
+	trimAckWait = 100 * time.Millisecond
+	// trimPoll is the interval at which Trim polls while it waits.
 	trimPoll = 5 * time.Millisecond
 )
 
-// proposeTrim puts a trim into the queue, to be appended in this term or not at all: in
-// a later one, what was acknowledged before may be news to nobody and still not be what
-// this leader's log holds.
+// proposeTrim queues a trim that is appended in this term or not at all. In a later term, what the
+// members acknowledged earlier may no longer be what this leader's log holds.
 func (p *Replica) proposeTrim(ctx context.Context, term segment.Term, t segment.Trim) *Proposal {
 	return p.proposeInternal(ctx, term, segment.EncodeTrim(0, t))
 }
 
-// proposeInternal is proposeTrim of any internal frame.
+// proposeInternal queues an internal frame that is appended in this term or not at all.
 func (p *Replica) proposeInternal(ctx context.Context, term segment.Term, frame []byte) *Proposal {
 	header, err := segment.DecodeHeader(frame)
 	if err != nil {
@@ -76,25 +74,26 @@ func (p *Replica) proposeInternal(ctx context.Context, term segment.Term, frame 
 	return p.enqueue(ctx, newProposal(frame, header, Guard{Term: term}))
 }
 
-// acknowledged is the last entry of which this leader knows, in its term, that every
-// member of the group holds it, learners included, and that is committed; and the
-// member that has acknowledged least, none where this replica is alone. What a member
-// acknowledged to an earlier leader says nothing about this one's log, so it is 0 as
-// long as one has acknowledged nothing in this term.
+// acknowledged returns the last committed entry that this leader knows, in its term, to be held by
+// every member of the group, including learners. It also returns the member that has acknowledged
+// least, or "" if this replica is alone. What a member acknowledged to an earlier leader says
+// nothing about this leader's log, so the index is 0 while any member has acknowledged nothing in
+// this term.
 //
-// A member that has acknowledged nothing for longer than patience is not waited for: one
-// broker that is gone must not fill the disks of all others. It is seeded when it is
-// back, with what is committed (seed.go), and counts for nothing that is not there. Nor is
-// one whose volume is full: it is the trim that it waits for (shed.go).
+// It ignores a member that has acknowledged nothing for longer than Config.RetentionWait, because
+// one dead broker must not fill the disks of all others. When that member returns it gets a
+// snapshot of committed entries, and it is never counted for entries that it lacks. It also ignores
+// a member whose volume is full, because that member is waiting for the trim (see package cleanup).
 func (p *Replica) acknowledged(term segment.Term) (through segment.Index, slowest raft.ServerID) {
 	return p.HeldByAll(term, func(member raft.ServerID, silent time.Duration) bool {
 		return silent > p.config.Patience || p.config.Space.Full(member)
 	})
 }
 
-// HeldByAll is acknowledged with any rule for who is not waited for.
+// HeldByAll returns the last committed entry that every member has acknowledged to this leader in
+// term, and the member that has acknowledged least. It ignores members for which excused is true.
 func (p *Replica) HeldByAll(term segment.Term, excused func(member raft.ServerID, silent time.Duration) bool) (through segment.Index, slowest raft.ServerID) {
-	in, since := p.current(), p.ledSince.Load()
+	in, since := p.current(), p.leaderSince.Load()
 	if in == nil || since == nil {
 		return 0, ""
 	}
@@ -102,7 +101,8 @@ func (p *Replica) HeldByAll(term segment.Term, excused func(member raft.ServerID
 	if members.Error() != nil {
 		return 0, ""
 	}
-	// The log hears of the entries of an election only with the next one, which may be this trim.
+	// The log learns that an election's entries are committed only with the next entry, which may
+	// be this trim.
 	through = max(p.Log().Applied(), segment.Index(in.raft.CommitIndex()))
 	matches, now := in.transport.Matches(term), time.Now()
 	for _, member := range members.Configuration().Servers {
@@ -121,7 +121,7 @@ func (p *Replica) HeldByAll(term segment.Term, excused func(member raft.ServerID
 	return through, slowest
 }
 
-// tryPropose is proposeInternal that does not wait for room in the queue.
+// tryPropose is like proposeInternal, but fails instead of waiting for room in the queue.
 func (p *Replica) tryPropose(term segment.Term, frame []byte) *Proposal {
 	full, cancel := context.WithCancel(context.Background())
 	cancel()

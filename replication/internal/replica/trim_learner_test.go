@@ -13,9 +13,9 @@ import (
 // step.
 func TestTrimWaitsForLearners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		testutil.Must(t, g.leader().append(1))
-		g.inStep()
+		g.awaitInSync()
 		learner := transport.ServerID(9, 9)
 		testutil.Eventually(t, "the learner to hold everything back", func() bool {
 			n := g.ready()

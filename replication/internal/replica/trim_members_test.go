@@ -18,13 +18,13 @@ import (
 func TestTrimWaitsForAMemberThatIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, silent := range []int{1, 2} { // never first: the others come before it, with all they hold
-			g := newTrioOf(t, 4<<10)
+			g := newTestGroupOf(t, 4<<10)
 			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 			defer cancel()
 			for v := range uint64(100) {
 				g.write(ctx, v)
 			}
-			g.inStep()
+			g.awaitInSync()
 			away := g.nodes[silent]
 			away.stop()
 			testutil.Eventually(t, "a trim by a leader that never heard of the silent member", func() bool {
@@ -68,7 +68,7 @@ func TestTrimWaitsForAMemberThatIsUnknown(t *testing.T) {
 
 // write appends a value, by whoever leads; again, and so maybe twice, where that is
 // not known to have worked.
-func (g *trio) write(ctx context.Context, v uint64) {
+func (g *testGroup) write(ctx context.Context, v uint64) {
 	g.t.Helper()
 	testutil.Eventually(g.t, "a record to be appended", func() bool {
 		leader := g.ready()
@@ -84,7 +84,7 @@ func (g *trio) write(ctx context.Context, v uint64) {
 // the start of its log, may be those of a leader long before it.
 func TestTrimByALeaderThatIsNotReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()
 		g.write(ctx, 1)
@@ -106,7 +106,7 @@ func TestTrimByALeaderThatIsNotReady(t *testing.T) {
 			}
 		}
 		p.ApplyRetention(Policy{Delete: true, Retention: log.Retention{Age: 0, Bytes: -1}}, time.Now().Add(time.Hour))
-		if p.trimming.Load() != nil || p.Log().StartOffset() != 0 {
+		if p.retention.lastTrim.Load() != nil || p.Log().StartOffset() != 0 {
 			t.Error("a trim was proposed")
 		}
 	})

@@ -15,7 +15,7 @@ import (
 )
 
 // running are the replicas that run.
-func (g *trio) running() []*Replica {
+func (g *testGroup) running() []*Replica {
 	var all []*Replica
 	for _, n := range g.nodes {
 		n.mu.Lock()
@@ -28,7 +28,7 @@ func (g *trio) running() []*Replica {
 }
 
 // reclaim frees what was trimmed on all replicas, and checks what must be true then.
-func (g *trio) reclaim() {
+func (g *testGroup) reclaim() {
 	g.t.Helper()
 	for _, p := range g.running() {
 		if err := p.Log().Reclaim(); err != nil && !errors.Is(err, crashfs.ErrCrashed) {
@@ -88,9 +88,9 @@ func (w *workload) trim(p *Replica, start segment.Offset) {
 }
 
 // agree checks that all replicas have the same log start, and returns it.
-func (g *trio) agree() segment.Offset {
+func (g *testGroup) agree() segment.Offset {
 	g.t.Helper()
-	g.inStep()
+	g.awaitInSync()
 	first := g.running()[0].Log()
 	for _, p := range g.running() {
 		if p.Log().StartOffset() != first.StartOffset() {
@@ -103,7 +103,7 @@ func (g *trio) agree() segment.Offset {
 // TestTrimsUnderLoad: trims, elections and power cuts while producers write: nothing
 // that was not trimmed is lost, and the replicas agree, also after all have restarted.
 func TestTrimsUnderLoad(t *testing.T) {
-	g := newTrioOf(t, 4<<10)
+	g := newTestGroupOf(t, 4<<10)
 	g.leader()
 	w := startWorkload(g, 3, 2)
 	random := rand.New(rand.NewPCG(5, 6))
@@ -148,7 +148,7 @@ func TestTrimsUnderLoad(t *testing.T) {
 // TestTrimPowerCutOfAll cuts the power of all nodes at some change of each disk while
 // they trim: they come back, agree, and a trim goes on where it was.
 func TestTrimPowerCutOfAll(t *testing.T) {
-	g := newTrioOf(t, 4<<10)
+	g := newTestGroupOf(t, 4<<10)
 	w := startWorkload(g, 2, 1)
 	for _, nth := range []int{1, 2, 3, 4, 6, 9, 13} {
 		g.leader()
@@ -190,7 +190,7 @@ func TestTrimPowerCutOfAll(t *testing.T) {
 // the group has acknowledged them to this leader; then a later check lets them go.
 func TestTrimWaitsForMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrioWith(t, 4<<10, testutil.SteadyTimings)
+		g := newTestGroupWith(t, 4<<10, testutil.SteadyTimings)
 		leader := g.leader()
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()
@@ -205,7 +205,7 @@ func TestTrimWaitsForMembers(t *testing.T) {
 		p := leader.partition
 		produce(p)
 		away := g.nodes[int(leader.id)%3]
-		g.inStep()
+		g.awaitInSync()
 		held := segment.Index(0)
 		testutil.Eventually(t, "every member to be known", func() bool {
 			held, _ = p.acknowledged(p.Leadership().Term)
@@ -259,7 +259,7 @@ func TestTrimWaitsForMembers(t *testing.T) {
 // TestTrimOfAnEarlierTerm is refused where it would be appended.
 func TestTrimOfAnEarlierTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTrio(t)
+		g := newTestGroup(t)
 		p := g.leader().partition
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		defer cancel()

@@ -8,21 +8,21 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// VerifyLevel is what a replica is asked to vouch for; each includes those before it. The request
-// is topic id (16), partition (4) and this (1); the answer is empty, or an error.
+// VerifyLevel says what a replica is asked to confirm; each level includes the lower ones. The
+// request is topic id (16), partition (4) and the level (1). The response is empty, or an error.
 type VerifyLevel uint8
 
 const (
-	// VerifyKnown: it knows of no damage to its log.
+	// VerifyKnown confirms that the replica knows of no corruption in its log.
 	VerifyKnown VerifyLevel = 1
-	// VerifyRead: it has just read all of its log. One that has not begins to.
+	// VerifyRead confirms that it has just read its whole log. If it has not, it starts to.
 	VerifyRead VerifyLevel = 2
-	// VerifySpare: it leads, and its group can do without the replica that asks. Two that stopped
-	// at once might leave no majority to replace them.
+	// VerifyRemovable confirms that it leads and that its group can do without the requester. Two
+	// replicas that stopped at once might leave no majority to replace them.
 	VerifySpare VerifyLevel = 3
 )
 
-// RequestVerification is nil if the replica on another node does.
+// RequestVerification returns nil if the group's replica on another node confirms the level.
 func RequestVerification(ctx context.Context, network transport.Network, node metadata.NodeID, group transport.GroupID, asked VerifyLevel) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -33,11 +33,13 @@ func RequestVerification(ctx context.Context, network transport.Network, node me
 	return err
 }
 
+// PutGroup appends a group id to e: topic id (16), partition (4).
 func PutGroup(e *segment.Encoder, group transport.GroupID) {
 	e.Raw(group.Topic[:])
 	e.Uint32(uint32(group.Partition))
 }
 
+// TakeGroup reads what PutGroup wrote.
 func TakeGroup(d *segment.Decoder) (group transport.GroupID) {
 	d.Raw(group.Topic[:])
 	group.Partition = int32(d.Uint32())

@@ -17,7 +17,7 @@ import (
 
 // workload runs producers against a trio and remembers what each was told.
 type workload struct {
-	group *trio
+	group *testGroup
 	stop  chan struct{}
 	wait  sync.WaitGroup
 
@@ -33,7 +33,7 @@ const firstPlain = 1000
 // inFlight is what an idempotent Kafka producer has under way.
 const inFlight = 5
 
-func startWorkload(g *trio, idempotent, plain int) *workload {
+func startWorkload(g *testGroup, idempotent, plain int) *workload {
 	w := &workload{group: g, stop: make(chan struct{}), acked: map[segment.Offset]uint64{}, definite: map[uint64]bool{}}
 	for i := range idempotent {
 		w.wait.Go(func() { w.produce(int64(i) + 1) })
@@ -167,7 +167,7 @@ func (w *workload) finish() {
 	close(w.stop)
 	w.wait.Wait()
 	w.group.leader()
-	w.group.inStep()
+	w.group.awaitInSync()
 	for _, n := range w.group.nodes {
 		n.mu.Lock()
 		p := n.partition
@@ -186,7 +186,7 @@ func (w *workload) finish() {
 
 // idle waits until a partition without producers has given back all the room in
 // its queue, and has no proposal that nobody will answer.
-func idle(t *testing.T, n *trioNode, p *Replica) {
+func idle(t *testing.T, n *testNode, p *Replica) {
 	t.Helper()
 	var bytes int64
 	var open int
@@ -206,7 +206,7 @@ func idle(t *testing.T, n *trioNode, p *Replica) {
 	}
 }
 
-func (w *workload) check(t *testing.T, n *trioNode, found map[segment.Offset]uint64, end segment.Offset) {
+func (w *workload) check(t *testing.T, n *testNode, found map[segment.Offset]uint64, end segment.Offset) {
 	t.Helper()
 	maps.Copy(found, w.trimmed)
 	for offset, v := range w.acked {

@@ -14,24 +14,24 @@ import (
 // StuckReplaced is how soon a leader with a hung disk must be replaced.
 const StuckReplaced = 3 * time.Second
 
-// LongTimings leave elections to those that are asked for (docs/internals/transport.md#heartbeats).
+// LongTimings are long enough that only requested elections happen
+// (docs/internals/transport.md#heartbeats).
 var LongTimings = raftutil.Timings{Heartbeat: 5 * time.Second, Commit: 2 * time.Second}
 
 // QuickTimings make elections quick.
 var QuickTimings = raftutil.Timings{Heartbeat: 250 * time.Millisecond, Commit: 20 * time.Millisecond}
 
-// SteadyTimings keep the leader that there is through the pauses of a busy machine.
+// SteadyTimings keep the current leader through the pauses of a busy machine.
 var SteadyTimings = raftutil.Timings{Heartbeat: LongTimings.Heartbeat, Commit: QuickTimings.Commit}
 
-// PatientTimings are clocks of raft that end no test: an election that comes before
-// them is one that somebody asked for.
+// PatientTimings never expire within a test, so every election is one that was requested.
 var PatientTimings = raftutil.Timings{Heartbeat: 10 * Timeout, Commit: QuickTimings.Commit}
 
-// Pause gives an election the processor; nothing depends on how long it is.
+// Pause yields the processor to an election. No test depends on its length.
 func Pause() { <-time.After(2 * time.Millisecond) }
 
-// Forgetful makes a member of the metadata group answer introductions as one that has
-// just started does: it does not know who is registered.
+// ForgetRegistrations makes a metadata voter respond to a peer's hello as if it had just started
+// and did not know which brokers are registered.
 func Forgetful(mux *transport.Mux, address string) {
 	mux.Handle(transport.MethodFounding, func(r *transport.Request) {
 		own, err := json.Marshal(map[string]any{"address": address, "member": true})

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// slowMeasure does something between the measuring of a volume and the answer.
+// slowMeasure calls meanwhile after it has measured the volume and before it returns.
 type slowMeasure struct {
 	vfs.FS
 	meanwhile func()
@@ -20,8 +20,8 @@ func (s slowMeasure) Space(dir string) (vfs.Space, error) {
 	return s.FS.Space(dir)
 }
 
-// TestBatchesPassALookThatHangs: only in StoreLogs is a disk found to hang, and its leader relieved.
-func TestBatchesPassALookThatHangs(t *testing.T) {
+// A hung disk is detected only in StoreLogs, so batches must get there while a measurement hangs.
+func TestBatchesPassAHungMeasurement(t *testing.T) {
 	s := NewTracker(crashfs.New(1), "", 0, testReserve)
 	s.Refresh()
 	s.fs = slowMeasure{s.fs, func() {
@@ -52,4 +52,16 @@ func TestBatchThatNeverFitsIsForgotten(t *testing.T) {
 			t.Errorf("small batches are still refused: %v", s.Refresh())
 		}
 	})
+}
+
+const testReserve = 2 << 20
+
+func TestDefaultReserve(t *testing.T) {
+	for total, want := range map[int64]int64{1 << 40: 5 << 30, 20 << 30: 1 << 30, 10 << 20: 1 << 20} {
+		disk := crashfs.New(1)
+		disk.SetFree(total)
+		if got := NewTracker(disk, "", 0, DefaultReserve).Refresh(); got.Reserve != want || got.Low {
+			t.Errorf("%+v, want a reserve of %d", got, want)
+		}
+	}
 }

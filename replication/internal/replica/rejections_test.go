@@ -27,9 +27,9 @@ func fresh(t *testing.T, s *logStore, epoch int16, sequence int32) *Proposal {
 	return p
 }
 
-// judged appends a proposal and returns the code of the void that took its place,
+// checkedAtAppend appends a proposal and returns the code of the void that took its place,
 // 0 if it was accepted.
-func judged(t *testing.T, s *logStore, p *Proposal) segment.VoidCode {
+func checkedAtAppend(t *testing.T, s *logStore, p *Proposal) segment.VoidCode {
 	t.Helper()
 	index := s.log.LastIndex() + 1
 	testutil.Must(t, s.StoreLog(&raft.Log{Index: uint64(index), Term: 1, Type: raft.LogCommand, Data: p.frame,
@@ -42,9 +42,9 @@ func judged(t *testing.T, s *logStore, p *Proposal) segment.VoidCode {
 	return info.Void.Code
 }
 
-// TestUnknownProducerNeverOvertakesARefusedBatch: the log takes any first sequence
+// TestUnknownProducerNeverOvertakesARejectedBatch: the log takes any first sequence
 // of a producer it does not know, but not the second batch for the first one.
-func TestUnknownProducerNeverOvertakesARefusedBatch(t *testing.T) {
+func TestUnknownProducerNeverOvertakesARejectedBatch(t *testing.T) {
 	notLeader := segment.VoidNotLeader
 	for _, row := range []struct {
 		name    string
@@ -64,34 +64,34 @@ func TestUnknownProducerNeverOvertakesARefusedBatch(t *testing.T) {
 		{"one of an older epoch was refused", func(t *testing.T, s *logStore) { s.proposals.settle(fresh(t, s, -1, 4), ErrNotLeader) }, 0},
 		{"long ago", func(t *testing.T, s *logStore) {
 			s.proposals.settle(fresh(t, s, 0, 4), ErrNotLeader)
-			later := time.Now().Add(2 * refusalTTL)
-			s.proposals.refusals.now = func() time.Time { return later }
+			later := time.Now().Add(2 * rejectionTTL)
+			s.proposals.rejections.now = func() time.Time { return later }
 		}, 0},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := storeOf(t, crashfs.New(1))
 			row.refused(t, s)
-			if code := judged(t, s, fresh(t, s, 0, 5)); code != row.want {
+			if code := checkedAtAppend(t, s, fresh(t, s, 0, 5)); code != row.want {
 				t.Errorf("void code %v, want %v", code, row.want)
 			}
 		})
 	}
 }
 
-// TestRefusedProducerGoesOn: whatever was refused, what the client sends next, in
+// TestRejectedProducerContinues: whatever was refused, what the client sends next, in
 // order from the first that was not acknowledged, is accepted.
-func TestRefusedProducerGoesOn(t *testing.T) {
+func TestRejectedProducerContinues(t *testing.T) {
 	s := storeOf(t, crashfs.New(1))
 	for _, sequence := range []int32{4, 5, 6} {
 		p := fresh(t, s, 0, sequence)
-		if sequence > 4 && judged(t, s, p) != segment.VoidNotLeader {
+		if sequence > 4 && checkedAtAppend(t, s, p) != segment.VoidNotLeader {
 			t.Errorf("sequence %d was accepted", sequence)
 		}
 		s.proposals.settle(p, ErrNotLeader)
 	}
 	for _, sequence := range []int32{4, 5, 6} {
 		p := fresh(t, s, 0, sequence)
-		if code := judged(t, s, p); code != 0 {
+		if code := checkedAtAppend(t, s, p); code != 0 {
 			t.Errorf("sequence %d was refused: %v", sequence, code)
 		}
 		s.proposals.settle(p, nil)
@@ -106,7 +106,7 @@ func TestCallersRefusalCounts(t *testing.T) {
 	s := storeOf(t, crashfs.New(1))
 	p := fresh(t, s, 0, 1)
 	p.guard.Refused = &Refusal{Sequence: 0}
-	if code := judged(t, s, p); code != segment.VoidNotLeader {
+	if code := checkedAtAppend(t, s, p); code != segment.VoidNotLeader {
 		t.Errorf("void code %v", code)
 	}
 }
@@ -115,7 +115,7 @@ func TestCallersRefusalCounts(t *testing.T) {
 // batches of a new producer must not take the second for the first.
 func TestProposalToAFollowerIsARefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newTimedTrio(t, testutil.SteadyTimings)
+		g := newTimedTestGroup(t, testutil.SteadyTimings)
 		p := g.leader().partition
 		lead := p.leadership.Load()
 		p.leadership.Store(&Leadership{})
@@ -166,13 +166,13 @@ func TestRefusalOrder(t *testing.T) {
 	}
 }
 
-// TestRefusalsAreBounded: what no longer fits counts as refused.
-func TestRefusalsAreBounded(t *testing.T) {
-	table := refusalTable{now: time.Now}
-	for id := range int64(maxRefusals + 5) {
+// TestRejectionsAreBounded: what no longer fits counts as refused.
+func TestRejectionsAreBounded(t *testing.T) {
+	table := rejectionTable{now: time.Now}
+	for id := range int64(maxRejections + 5) {
 		table.note(segment.Header{ProducerID: id})
 	}
-	if n := len(table.young.refused); n != maxRefusals || !table.precedes(segment.Header{ProducerID: -5, BaseSequence: 1}) {
+	if n := len(table.young.rejected); n != maxRejections || !table.precedes(segment.Header{ProducerID: -5, BaseSequence: 1}) {
 		t.Errorf("%d kept", n)
 	}
 }

@@ -6,15 +6,16 @@ import (
 	"github.com/millrace/millrace/segment/planted"
 )
 
-// checkAtAppend decides about a fresh batch at the end of the log, earlier entries of
-// the same append included, and returns the frame to store: the batch stamped
-// with its offset and term, or a void that says why it was refused.
+// checkAtAppend validates a new batch against the end of the log, including earlier entries of the
+// same append. It returns the frame to store: the batch stamped with its offset and term, or a void
+// entry that records why the batch was rejected.
 //
-// Here and nowhere before, because a check before Apply says nothing about the position that the
-// entry gets: raft refuses one Apply during a leadership transfer and accepts a later one of the
-// same term, and commits proposals that were queued in one term in the next
+// The check must happen here, because a check before Apply says nothing about the position that the
+// entry gets. Raft rejects one Apply during a leadership transfer and accepts a later one in the
+// same term, and it commits proposals that were queued in one term in the next
 // (docs/internals/raft.md#checks-at-append). A void is replicated and applied like any entry, so no
-// duplicate is acknowledged, and no error is definite, before its reason is.
+// duplicate is acknowledged, and no error is definite, before the entries that justify it are
+// committed.
 func checkAtAppend(batch *log.Append, table *proposalTable, p *Proposal, term segment.Term) []byte {
 	next := batch.NextOffset()
 	if p.guard.Term != 0 && p.guard.Term != term {

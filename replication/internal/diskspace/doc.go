@@ -1,0 +1,28 @@
+// Package diskspace keeps a node's volume from filling up completely. Its main object is Tracker,
+// which all replicas of a node share. A writer reserves space before it writes:
+//
+//	cost := diskspace.Cost(len(frame))
+//	if !tracker.Reserve(cost, diskspace.Low) {
+//		return tracker.NoSpaceError()
+//	}
+//	defer tracker.Settle(cost) // once the bytes are written, or never will be
+//
+// The node must open its data directory through OpenDataDir, give its logs the file system of
+// LimitFS, call KeepSpare every Interval, and route its peers' reports to HandleLevel. While it is
+// short of space it must report its own Level to them every Interval.
+//
+// # Thresholds
+//
+// Whatever frees space needs some first: a trim takes an entry, a checkpoint and a manifest, and
+// deleting a topic takes a metadata entry (docs/internals/repair.md#full-disks, faults D3 to D5).
+// So writers are stopped one kind at a time, as free space falls below:
+//
+//	reserve + 2 margins  no copies (snapshots, compaction, repairs) and no preallocation
+//	reserve + 1 margin   Low: producers' records are rejected, and leaderships are transferred
+//	reserve / 2          Full: followers accept no more records
+//	Floor                no committed offsets and no new replicas
+//	0                    trims, votes and metadata continue in the space of the spare file
+//
+// The margin covers what is written along with records and not counted: headers, manifests and
+// checkpoints. Low and Full both end at the first threshold.
+package diskspace

@@ -1,0 +1,71 @@
+package replica
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// Config is what a replica needs from its node. Fields are required unless marked optional.
+type Config struct {
+	Group    transport.GroupID
+	Topic    string
+	Internal bool               // the topic's records may use the disk reserve
+	Local    raft.ServerID      // this replica
+	Replicas []metadata.Replica // the initial assignment, in preference order
+	Recovery uint64             // LastRecovery of the partition when this replica was opened
+
+	Opened  *log.Log         // the open log, which the replica owns from now on
+	Options log.Options      // the options that the log was opened with
+	Stable  raft.StableStore // the group's term and vote
+
+	Timings  raftutil.Timings
+	Patience time.Duration // how long trims keep files for a silent member
+
+	// Shared by all replicas of the node.
+	Disk       *raftutil.DiskHealth // optional
+	Space      *diskspace.Tracker
+	Copying    *Throttle
+	Network    transport.Network
+	Heartbeats *transport.Heartbeats // optional
+	Observer   Observer              // optional
+	Logger     *slog.Logger
+
+	// Register routes the group's messages to the transport of a new raft instance.
+	Register func(*transport.GroupTransport) error
+	// Up reports whether a node is connected. It must not call the replica.
+	Up func(metadata.NodeID) bool
+	// SaidLost asks the broker of another replica whether that replica is lost with its log.
+	SaidLost func(transport.GroupID, raft.ServerID) bool
+
+	// Announce is called when leadership or the in-sync set may have changed.
+	Announce func(*Replica)
+	// Restarted is called when the peers should get the replica's Status: after a new raft instance
+	// has started, and during and after probation.
+	Restarted func(*Replica)
+	// Tidy is called when files can be removed, after a trim or an unneeded snapshot
+	// transfer. It is optional and must not block.
+	Tidy func(*Replica)
+	// Fatal is called when the disk can no longer be trusted. It must stop the node.
+	Fatal func(error)
+}
+
+// Observer receives events from the partitions of a node. Its methods are called concurrently, on
+// the path of every batch, and must not block.
+type Observer interface {
+	// Elected reports that a local replica has become a ready leader.
+	Elected()
+	// Committed reports how long a batch took from Propose until it was applied.
+	Committed(took time.Duration)
+	// Appended reports how long a leader or follower took to store some entries.
+	Appended(took time.Duration)
+	// Synced reports how long a sync of appended frames took, including the wait for its turn.
+	Synced(took time.Duration)
+}
