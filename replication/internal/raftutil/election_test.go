@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestLongestFirst: a successor that lacks something is refused by those that have it.
+// TestLongestFirst: a successor that lacks an entry gets no vote from replicas that have it.
 func TestLongestFirst(t *testing.T) {
 	ids := []raft.ServerID{"unknown", "short", "long", "longer", "as long"}
 	LongestFirst(ids, map[raft.ServerID]transport.Match{"short": {Index: 5}, "long": {Index: 7}, "longer": {Index: 9}, "as long": {Index: 7}})

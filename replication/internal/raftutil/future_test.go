@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestFutureEnds: a raft that was shut down refuses an entry, or takes it into a channel that
-// nobody reads, as chance has it. Without EndFutureWith the bubble ends in a deadlock.
+// TestFutureEnds: after a shutdown raft either rejects an entry or puts it into a channel that is
+// never read, at random. Without EndFutureWith the bubble ends in a deadlock.
 func TestFutureEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := raft.DefaultConfig()

@@ -83,7 +83,7 @@ func TestPeerThatWentAwayDoesNotCount(t *testing.T) {
 	}
 }
 
-// TestOnePlaceForEachNode: what a peer says takes no more memory with each name that it uses.
+// TestOnePlaceForEachNode: a peer that uses many replica ids takes no more memory.
 func TestOnePlaceForEachNode(t *testing.T) {
 	var up PeerStates
 	for i := range uint64(100) {

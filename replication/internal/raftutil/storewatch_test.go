@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestStoppedProcessDoesNotTakeItsDiskForHung: what was under way when a process was
-// stopped, or lost the processor to others, could not return meanwhile.
+// TestStoppedProcessDoesNotTakeItsDiskForHung: a call that is in flight while the process is
+// suspended or starved of CPU cannot return in that time.
 func TestStoppedProcessDoesNotTakeItsDiskForHung(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stuck := 0

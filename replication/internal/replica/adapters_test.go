@@ -11,9 +11,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestRaftIsOfferedNothingElse (docs/internals/raft.md#adapters): raft asks a log store what more
-// it can do. Of a monotonic one it removes everything after a snapshot, and from one that keeps the
-// commit index it starts without the configurations before that, or not at all.
+// TestRaftIsOfferedNothingElse (docs/internals/raft.md#adapters): raft probes a log store for
+// optional interfaces. It empties a monotonic store after a snapshot, and with a store that tracks
+// the commit index it starts without the earlier configurations, or not at all.
 func TestRaftIsOfferedNothingElse(t *testing.T) {
 	var store any = &logStore{}
 	if _, monotonic := store.(raft.MonotonicLogStore); monotonic {
@@ -24,8 +24,8 @@ func TestRaftIsOfferedNothingElse(t *testing.T) {
 	}
 }
 
-// TestEmptyLogStandsOnItsBase (docs/internals/raft.md#adapters): with nothing behind the entry
-// before the first, raft must go on from there, and is told the term of that entry and of no other.
+// TestEmptyLogStandsOnItsBase (docs/internals/raft.md#adapters): raft must continue from the base
+// of an empty log, and gets the term of that entry and of no other.
 func TestEmptyLogStandsOnItsBase(t *testing.T) {
 	l, err := log.Create(log.Options{FS: crashfs.New(1), Dir: "/replica", Identity: log.Identity{Cluster: "c", Incarnation: 1},
 		Base: log.Base{Index: 40, Term: 3, Offset: 17}})

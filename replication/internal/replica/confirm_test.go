@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/transport/transporttest"
 )
 
-// confirm asks whether the node leads in a term, for at most so long.
+// confirm calls Confirm for a term, with a timeout.
 func (n *testNode) confirm(l Leadership, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -32,8 +32,8 @@ func (n *testNode) away(reset bool) {
 	}
 }
 
-// electAnother makes one of the other nodes the leader, as the failure detector does:
-// at once. It must hold all that was acknowledged, or it would lose the election.
+// electAnother elects another node at once, as the failure detector does. That node must hold
+// everything acknowledged, or it would lose the election.
 func (n *testNode) electAnother(t *testing.T) (next *testNode) {
 	t.Helper()
 	next = n.group.others(n)[0]
@@ -42,8 +42,8 @@ func (n *testNode) electAnother(t *testing.T) (next *testNode) {
 	return next
 }
 
-// TestLeaderConfirms: one that leads is believed, as often as it is asked; one that was
-// away, and not replaced, as soon as it is back.
+// TestLeaderConfirms: a leader is confirmed every time, and one that was disconnected but not
+// replaced is confirmed as soon as it is back.
 func TestLeaderConfirms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.LongTimings)
@@ -62,10 +62,9 @@ func TestLeaderConfirms(t *testing.T) {
 	})
 }
 
-// TestReplacedLeaderIsNotConfirmed (N1, T2): it believes to lead, before and after its
-// successor has acknowledged a batch that it lacks. At no moment may it say where the
-// log ends: neither while it is away, nor when it is back. The next leader was elected
-// at once, within what any clock of the old one could vouch for.
+// TestReplacedLeaderIsNotConfirmed (N1, T2): the old leader believes that it leads, before and
+// after its successor acknowledges a batch that it lacks. It must never report the log end, whether
+// disconnected or back. The successor was elected at once, within any lease of the old leader.
 func TestReplacedLeaderIsNotConfirmed(t *testing.T) {
 	for name, reset := range map[string]bool{"silent": false, "reset": true} {
 		t.Run(name, func(t *testing.T) {
@@ -109,9 +108,9 @@ func TestReplacedLeaderIsNotConfirmed(t *testing.T) {
 	}
 }
 
-// TestPausedLeaderIsNotConfirmed (T2): a process that was stopped finds what it was
-// sent meanwhile in its buffers when it goes on: answers to heartbeats from before, which
-// vouch for a leadership that has ended since. Here they are late in the network instead.
+// TestPausedLeaderIsNotConfirmed (T2): a process that resumes finds responses to old heartbeats in
+// its buffers, which confirm a leadership that has since ended. Here the network delays them
+// instead.
 func TestPausedLeaderIsNotConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.LongTimings)
@@ -123,7 +122,7 @@ func TestPausedLeaderIsNotConfirmed(t *testing.T) {
 		for _, peer := range g.others(old) {
 			g.network.Delay(transporttest.Host(peer.address), transporttest.Host(old.address), late)
 		}
-		asked := make(chan error, 1) // its answers are true, and come when they are not
+		asked := make(chan error, 1) // the responses are stale when they arrive
 		go func() { asked <- old.confirm(term, testutil.Timeout) }()
 		<-time.After(late / 10)
 		next := old.electAnother(t)
@@ -140,8 +139,8 @@ func TestPausedLeaderIsNotConfirmed(t *testing.T) {
 	})
 }
 
-// TestConfirmAsksForReadyLeaders: others are refused at once, also one that raft elected
-// and whose log may not show yet what its predecessor acknowledged.
+// TestConfirmAsksForReadyLeaders: other replicas are rejected at once, including an elected leader
+// whose log may not yet show what its predecessor acknowledged.
 func TestConfirmAsksForReadyLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.LongTimings)

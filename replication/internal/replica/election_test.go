@@ -42,8 +42,7 @@ func TestOnlyVotersCampaign(t *testing.T) {
 	})
 }
 
-// TestRetiredReplicaDoesNotCampaign: the term would stay on its disk, above that of
-// who leads by then.
+// TestRetiredReplicaDoesNotCampaign: its term would stay on its disk, above the next leader's.
 func TestRetiredReplicaDoesNotCampaign(t *testing.T) {
 	p := &Replica{}
 	p.Retire()

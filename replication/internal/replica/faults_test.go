@@ -10,9 +10,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestFaultsUnderLoad: whatever happens to links, disks and processes, nothing that was
-// acknowledged is lost, nothing that was refused for good is read, and no replica takes
-// itself out of its group.
+// TestFaultsUnderLoad: whatever happens to links, disks and processes, nothing acknowledged is
+// lost, nothing definitely rejected is read, and no replica takes itself out of its group.
 func TestFaultsUnderLoad(t *testing.T) {
 	const longest = 600 // milliseconds that a fault lasts: longer than an election takes
 	g := newTestGroup(t)

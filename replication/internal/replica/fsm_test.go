@@ -12,9 +12,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestNothingIsAppliedAfterAnUnknownEntry: what an entry of a newer version did to
-// the state is not known here, so nothing behind it may be applied either, and no
-// client be told that it was.
+// TestNothingIsAppliedAfterAnUnknownEntry: the effect of a newer version's entry is unknown, so no
+// later entry may be applied or acknowledged either.
 func TestNothingIsAppliedAfterAnUnknownEntry(t *testing.T) {
 	store := storeOf(t, crashfs.New(1))
 	unknown := segment.EncodeInternal(segment.Kind(99), 1, make([]byte, 8))

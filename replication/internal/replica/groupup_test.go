@@ -15,10 +15,9 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TestStuckGroupHoldsUpNoOther: raft's main goroutine of one group does not take the
-// request to campaign (it sits in a sync, say). What hears of peers' replicas goes
-// through all groups of a message, and must not wait for it; nor must goroutines pile
-// up while the peers say more, or outlive the replica.
+// TestStuckGroupHoldsUpNoOther: raft's main goroutine of one group does not accept the request to
+// campaign, as in a slow sync. The handler of group-up messages iterates over all groups and must
+// not wait for it. Goroutines must neither pile up with further messages nor outlive the replica.
 func TestStuckGroupHoldsUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -30,7 +29,7 @@ func TestStuckGroupHoldsUpNoOther(t *testing.T) {
 		}
 		p := n.partition
 		in := p.current()
-		in.raft.Shutdown() // from now on nobody takes what the facade delivers
+		in.raft.Shutdown() // from now on raft reads nothing from the transport
 		testutil.Eventually(t, "raft's end", func() bool {
 			_, leader := in.raft.LeaderWithID()
 			return in.raft.State() == raft.Shutdown && leader == ""

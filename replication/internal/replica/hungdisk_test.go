@@ -19,13 +19,13 @@ import (
 // hang makes every write and sync of a node's partitions hang until release.
 func (n *testNode) hang() (release func()) { return testutil.Stall(n.group.t, n.fs, "/topics/") }
 
-// others are the nodes but one.
+// others returns all nodes but one.
 func (g *testGroup) others(one *testNode) []*testNode {
 	first := int(one.id) % len(g.nodes)
 	return []*testNode{g.nodes[first], g.nodes[(first+1)%len(g.nodes)]}
 }
 
-// append proposes one value and waits for what comes of it.
+// append proposes one value and waits for the outcome.
 func (n *testNode) append(v uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
@@ -33,8 +33,8 @@ func (n *testNode) append(v uint64) error {
 	return err
 }
 
-// TestLeaderWithHungDiskIsReplaced (D15): its process is alive, its connections
-// answer pings, and raft's heartbeats would go on for ever.
+// TestLeaderWithHungDiskIsReplaced (D15): its process is alive, it responds to pings, and raft's
+// heartbeats would continue forever.
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.LongTimings)
@@ -93,8 +93,8 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 	})
 }
 
-// TestHeartbeatsOfHungLeaderAreWithheld: nobody hears the request to campaign, and the
-// followers find out by themselves.
+// TestHeartbeatsOfHungLeaderAreWithheld: the request to campaign is lost, and the followers time
+// out.
 func TestHeartbeatsOfHungLeaderAreWithheld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -144,8 +144,8 @@ func TestFirstSuccessorFails(t *testing.T) {
 	})
 }
 
-// TestHungDiskRecoversBeforeTheElection: nobody was elected meanwhile. The term that
-// was given up is over all the same, and the group goes on in a later one.
+// TestHungDiskRecoversBeforeTheElection: no leader was elected meanwhile. The resigned term is over
+// anyway, and the group continues in a later one.
 func TestHungDiskRecoversBeforeTheElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.LongTimings)
@@ -204,7 +204,7 @@ func TestHungDiskRecoversAfterTheElection(t *testing.T) {
 	})
 }
 
-// TestHungLeaderWithoutSuccessor: giving up would leave the group without any leader.
+// TestHungLeaderWithoutSuccessor: resigning would leave the group without a leader.
 func TestHungLeaderWithoutSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.LongTimings)

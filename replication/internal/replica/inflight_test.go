@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 )
 
-// completer is an answerer that records what it is given once it may go on.
+// completer returns a complete function that waits for release and records its proposal.
 func completer(release <-chan struct{}, answered *[]*Proposal) func(inflightProposal) {
 	return func(p inflightProposal) {
 		<-release
@@ -28,7 +28,7 @@ func TestInflightKeepsOrderAndBounds(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if added != maxInflight+1 { // one is being answered
+		if added != maxInflight+1 { // one is being resolved
 			t.Errorf("%d went in before the first answer", added)
 		}
 		close(release)
@@ -44,8 +44,8 @@ func TestInflightKeepsOrderAndBounds(t *testing.T) {
 	})
 }
 
-// Raft was shut down and answers nothing: whoever waits for room goes on, and all
-// that is left comes out, each once.
+// Raft was shut down and resolves nothing: a waiting add returns, and every remaining proposal is
+// completed once.
 func TestInflightIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})

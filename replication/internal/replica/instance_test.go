@@ -24,9 +24,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestFailedCheckpointSyncEndsTheBroker: the checkpoint is written by raft's state
-// machine, whose errors stop one replica; a disk that cannot sync is no matter of
-// one replica.
+// TestFailedCheckpointSyncEndsTheBroker: raft's state machine writes the checkpoint, and its errors
+// stop only one replica. But a disk that cannot sync affects all of them.
 func TestFailedCheckpointSyncEndsTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.SteadyTimings)
@@ -46,9 +45,8 @@ func TestFailedCheckpointSyncEndsTheBroker(t *testing.T) {
 	})
 }
 
-// TestLateRoleOfAStoppedInstance: the change of role that an instance was told of
-// while it was being stopped must not outlast it, or the replica would answer as
-// leader with nothing behind it.
+// TestLateRoleOfAStoppedInstance: a role change that reaches an instance while it stops must not
+// outlast it, or the replica would act as leader without a running raft.
 func TestLateRoleOfAStoppedInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -79,8 +77,8 @@ func TestLateRoleOfAStoppedInstance(t *testing.T) {
 	})
 }
 
-// TestReadyOnlyInTheRoleThatWasSeen: raft may have lost the leadership between the
-// look at its state and the announcement.
+// TestReadyOnlyInTheRoleThatWasSeen: raft may lose leadership between the read of its state and
+// markReady.
 func TestReadyOnlyInTheRoleThatWasSeen(t *testing.T) {
 	p := &Replica{config: Config{Announce: func(*Replica) {}, Logger: slog.New(slog.DiscardHandler)}}
 	p.leadership.Store(&Leadership{})
@@ -113,8 +111,8 @@ func TestFailedReplicaDoesNotStartAgain(t *testing.T) {
 	})
 }
 
-// TestFrameThatIsNotABatchIsRejected: StoreLogs would take it for another history
-// and stop the replica, on one broker after the other.
+// TestFrameThatIsNotABatchIsRejected: StoreLogs would take it for a divergent history and stop the
+// replica, on one broker after the other.
 func TestFrameThatIsNotABatchIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -139,8 +137,8 @@ func TestFrameThatIsNotABatchIsRejected(t *testing.T) {
 	})
 }
 
-// TestStuckDiskIsWaitedFor: raft that is shut down while it sits in an append leaves
-// what it was handed meanwhile without an answer, for ever, and whoever waits for that.
+// TestStuckDiskIsWaitedFor: if raft is shut down during an append, it never resolves the proposals
+// that it was handed meanwhile, and their callers wait forever.
 func TestStuckDiskIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -178,7 +176,7 @@ func TestStuckDiskIsWaitedFor(t *testing.T) {
 		for _, proposal := range proposals {
 			select {
 			case <-proposal.Done():
-				// The leader may have given up by now, see diskHangs.
+				// The leader may have resigned by now; see diskHangs.
 				if _, err := proposal.Result(); !errors.Is(err, ErrUnknownOutcome) {
 					t.Errorf("a proposal was answered %v though nobody knows what came of it", err)
 				}
@@ -197,8 +195,8 @@ func TestStuckDiskIsWaitedFor(t *testing.T) {
 	})
 }
 
-// TestCommittedAndNotYetAppliedIsNotTruncated: raft applies in a goroutine of its own, which
-// may wait for the disk. What a follower was told is committed must not be cut then.
+// TestCommittedAndNotYetAppliedIsNotTruncated: raft applies on its own goroutine, which may wait
+// for the disk. Entries that a follower knows to be committed must not be truncated meanwhile.
 func TestCommittedAndNotYetAppliedIsNotTruncated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.SteadyTimings)
@@ -269,8 +267,8 @@ func TestNewInstanceReadsNothingThatWasApplied(t *testing.T) {
 	})
 }
 
-// TestCorruptionAtTheNextInstanceStopsTheReplica: one that can never start again must say
-// so, not try each second for ever.
+// TestCorruptionAtTheNextInstanceStopsTheReplica: a replica that can never restart must report
+// that, not retry every second forever.
 func TestCorruptionAtTheNextInstanceStopsTheReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -317,8 +315,8 @@ func TestNewInstanceWaitsForTheOldOne(t *testing.T) {
 	})
 }
 
-// TestEntryThatDoesNotFitStopsTheReplica: another history, or our own bug. A new
-// instance would not make it fit.
+// TestEntryThatDoesNotFitStopsTheReplica: it means a divergent history or our own bug, which a new
+// instance would not fix.
 func TestEntryThatDoesNotFitStopsTheReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -341,9 +339,10 @@ func TestEntryThatDoesNotFitStopsTheReplica(t *testing.T) {
 func TestRaftNeverTrimsNorTakesSnapshots(t *testing.T) {
 	c := raftConfig("1/0000000000000001", raftutil.PartitionTimings(raftutil.Timings{}), nil)
 	for what, ok := range map[string]bool{
-		"TrailingLogs":             c.TrailingLogs == math.MaxUint64,
-		"SnapshotThreshold":        c.SnapshotThreshold == math.MaxUint64,
-		"SnapshotInterval":         c.SnapshotInterval >= 24*time.Hour, // each costs a look at the log's end
+		"TrailingLogs":      c.TrailingLogs == math.MaxUint64,
+		"SnapshotThreshold": c.SnapshotThreshold == math.MaxUint64,
+		// each check reads the log's end
+		"SnapshotInterval":         c.SnapshotInterval >= 24*time.Hour,
 		"NoSnapshotRestoreOnStart": c.NoSnapshotRestoreOnStart,
 		"BatchApplyCh":             c.BatchApplyCh,
 		"ShutdownOnRemove":         !c.ShutdownOnRemove,
@@ -358,8 +357,8 @@ func TestRaftNeverTrimsNorTakesSnapshots(t *testing.T) {
 	testutil.Must(t, raft.ValidateConfig(c))
 }
 
-// TestNewInstanceIsTriedAgain: what says nothing about the replica takes it out of its
-// group no more than at the start of the broker.
+// TestNewInstanceIsTriedAgain: a transient error does not take the replica out of its group, just
+// as when the broker starts.
 func TestNewInstanceIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)

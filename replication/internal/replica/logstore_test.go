@@ -133,8 +133,8 @@ func TestFollowersCheckWhatTheyAreSent(t *testing.T) {
 	}
 }
 
-// TestPoisonedInstanceNeitherTruncatesNorVotes: raft's idea of its last entry is wrong
-// after a failed append, and with it whom it would vote for and what it would cut.
+// TestPoisonedInstanceNeitherTruncatesNorVotes: after a failed append raft's cached last entry is
+// wrong, and so are its votes and truncations.
 func TestPoisonedInstanceNeitherTruncatesNorVotes(t *testing.T) {
 	fs := crashfs.New(1)
 	s := storeOf(t, fs)
@@ -164,9 +164,9 @@ func TestPoisonedInstanceNeitherTruncatesNorVotes(t *testing.T) {
 	}
 }
 
-// TestCheckpointIsASnapshotOnlyAtStart: listed later, raft would send it to a
-// follower that lacks what is before it. Then only the end of a sealed segment is, of
-// the log as it is, without content.
+// TestCheckpointIsASnapshotOnlyAtStart: if it were listed later, raft would send it to a follower
+// that lacks the entries before it. After the start, List returns only the end of a sealed segment
+// of the current log, without content.
 func TestCheckpointIsASnapshotOnlyAtStart(t *testing.T) {
 	configuration := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "1/a", Address: "1/a"}}})
 	l, err := log.Create(log.Options{FS: crashfs.New(1).Mount(), Dir: "/replica", Identity: log.Identity{Cluster: "c", Incarnation: 1}, SegmentBytes: 1 << 10})

@@ -15,16 +15,16 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestPoisonedFollowerSaysNothing: after a failed append raft's idea of its last entry
-// may be wrong, so whatever it acknowledges or votes until it was started anew must
-// not reach a peer, though raft itself goes on answering.
+// TestPoisonedFollowerSaysNothing: after a failed append raft's cached last entry may be wrong.
+// Raft keeps responding, but its acknowledgements and votes must reach no peer until it is
+// restarted.
 func TestPoisonedFollowerSaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
 		leader := g.leader()
 		follower := g.nodes[int(leader.id)%3]
 		in := follower.partition.current()
-		if !in.enter() { // keeps raft running behind the failure, for as long as close waits
+		if !in.enter() { // keeps raft running after the failure, while close waits
 			t.Fatal("the instance is closing")
 		}
 		leave := sync.OnceFunc(in.leave)
@@ -55,7 +55,7 @@ func TestPoisonedFollowerSaysNothing(t *testing.T) {
 		select {
 		case err := <-acknowledged:
 			t.Fatalf("the poisoned follower acknowledged a request (%v)", err)
-		case <-time.After(200 * time.Millisecond): // raft answers within microseconds
+		case <-time.After(200 * time.Millisecond): // raft responds within microseconds
 		}
 		leave()
 		testutil.Must(t, <-acknowledged)
@@ -63,9 +63,9 @@ func TestPoisonedFollowerSaysNothing(t *testing.T) {
 	})
 }
 
-// TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits: raft may win an election before
-// the instance is the replica's current one. The barrier that makes the leader ready
-// goes nowhere before that, and no other follows: the leader would never be ready.
+// TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits: raft may win an election before the instance is
+// the replica's current one. A barrier queued then is dropped and no other follows, so the leader
+// would never be ready.
 func TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.SteadyTimings)
@@ -79,7 +79,7 @@ func TestRoleOfAnInstanceThatIsNotTheCurrentOneWaits(t *testing.T) {
 			_ = in.transport.Campaign(t.Context())
 			return in.raft.State() == raft.Leader
 		})
-		for range 20 { // a watch that has begun too early hears of it, and its barrier goes
+		for range 20 { // a watch that started too early would lose its barrier here
 			testutil.Pause()
 		}
 		p.run(in)

@@ -46,7 +46,7 @@ func unsyncedTest(t *testing.T, play func(t *testing.T, g *testGroup, leader, se
 	})
 }
 
-// hold is the wait for a value on all replicas.
+// hold waits until all replicas hold a value.
 func (g *testGroup) hold(value uint64) {
 	g.t.Helper()
 	testutil.Eventually(g.t, "a record on all replicas", func() bool {
@@ -106,7 +106,8 @@ func TestPowerLossOfAll(t *testing.T) {
 		third.loseUnsynced()
 		g.store(1, 200)
 		leader.loseUnsynced()
-		second.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepEverything}) // but nobody will know
+		// but no replica will know
+		second.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepEverything})
 		second.stop()
 		third.start()
 		leader.start()
@@ -127,9 +128,9 @@ func TestPowerLossOfAll(t *testing.T) {
 	})
 }
 
-// TestLostVoterOnProbation: a replica on probation does not wait for a voter that is lost,
-// and whose successor is not in the group yet; and it asks for the word of another, which
-// it has lost with a connection that the other one still had.
+// TestLostVoterOnProbation: a replica on probation does not wait for a lost voter whose replacement
+// is not in the group yet. It also asks again for a peer's status that it discarded with a
+// connection that the peer still considered up.
 func TestLostVoterOnProbation(t *testing.T) {
 	unsyncedTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		third.stop()
@@ -175,7 +176,7 @@ func TestCandidateIsBroughtUp(t *testing.T) {
 	})
 }
 
-// ends ends a node's process: with the power of its machine, or alone.
+// ends kills a node's process, with or without a power cut.
 func (n *testNode) ends(power bool) {
 	keep := crashfs.KeepEverything
 	if power {

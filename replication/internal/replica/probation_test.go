@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// loseEnd cuts a node's power and flips a bit in the last frame of its log, which was
-// synced and acknowledged: a next start cuts it, and cannot tell it from a torn one.
+// loseEnd cuts a node's power and flips a bit in the last frame of its log, which was synced and
+// acknowledged. The next start cannot tell that from a torn write, and truncates it.
 func (n *testNode) loseEnd() {
 	t := n.group.t
 	t.Helper()
@@ -125,9 +125,9 @@ func TestProbationKeepsItsVote(t *testing.T) {
 	})
 }
 
-// TestProbationUnderTheLeaderInOffice: nobody can take over from the leader that believes a
-// replica to hold what it lost. When the replica has everything again it votes, and the
-// leader may die.
+// TestProbationUnderTheLeaderInOffice: no replica can take over from the leader that believes a
+// replica to hold what it lost. Once the replica has everything again it votes, and the leader may
+// die.
 func TestProbationUnderTheLeaderInOffice(t *testing.T) {
 	probationTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		third.powerCut()
@@ -149,7 +149,7 @@ func TestProbationUnderTheLeaderInOffice(t *testing.T) {
 	})
 }
 
-// TestLeaderLogEnd: when what a leader said of its log is young enough, and how far that goes.
+// TestLeaderLogEnd: when a leader's report of its log end is recent enough, and what it covers.
 func TestLeaderLogEnd(t *testing.T) {
 	says := func(replica, leader raft.ServerID, term segment.Term, last segment.Index) transport.GroupUp {
 		return transport.GroupUp{Replica: replica, Leader: leader, Term: term, LastIndex: last}
@@ -179,8 +179,8 @@ func TestLeaderLogEnd(t *testing.T) {
 	}
 }
 
-// TestAllOnProbation: nobody is left who could elect a leader, so after a while they
-// vote all the same, and say what that may have cost.
+// TestAllOnProbation: no replica is left that could elect a leader, so after a while they vote
+// anyway, and log a possible loss.
 func TestAllOnProbation(t *testing.T) {
 	probationTest(t, func(t *testing.T, g *testGroup, leader, second, third *testNode) {
 		for _, n := range g.nodes {

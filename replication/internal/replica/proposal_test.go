@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// fakeFuture is a future that has been answered.
+// fakeFuture is a resolved future.
 type fakeFuture struct {
 	raft.ApplyFuture
 	err      error
@@ -23,10 +23,9 @@ type fakeFuture struct {
 func (f fakeFuture) Error() error  { return f.err }
 func (f fakeFuture) Response() any { return f.response }
 
-// TestOnlyWhatWasNeverAppendedIsDefinitelyRejected: a definite error means that the
-// record will never be read (K1), so it takes one of three errors that raft gives
-// before it appends. Of anything else, and of what raft may come to say in later
-// versions, nobody here knows.
+// TestOnlyWhatWasNeverAppendedIsDefinitelyRejected: a definite error means that the record will
+// never be read (K1), so it takes one of the three errors that raft returns before it appends. Any
+// other error, including those of later raft versions, is an unknown outcome.
 func TestOnlyWhatWasNeverAppendedIsDefinitelyRejected(t *testing.T) {
 	for name, row := range map[string]struct {
 		future fakeFuture
@@ -60,8 +59,8 @@ func TestOnlyWhatWasNeverAppendedIsDefinitelyRejected(t *testing.T) {
 	}
 }
 
-// TestLostLeadershipIsUnknown: the leader's entry reaches the followers, their
-// answers do not reach the leader, and the next leader commits it.
+// TestLostLeadershipIsUnknown: the leader's entry reaches the followers, their responses are lost,
+// and the next leader commits it.
 func TestLostLeadershipIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)
@@ -69,8 +68,8 @@ func TestLostLeadershipIsUnknown(t *testing.T) {
 			read := loseLeadership(g)
 			g.network.RestoreAll()
 			g.awaitInSync()
-			// It has none if the leader still waited for a lost answer to an earlier request: one at
-			// a time is under way, and the entry was never sent.
+			// It has none if the leader still waited for a lost response to an earlier request:
+			// only one is in flight at a time, so the entry was never sent.
 			return len(read) == 1 && read[0] == 77
 		})
 	})

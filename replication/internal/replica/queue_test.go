@@ -102,7 +102,7 @@ func TestClosedQueueRejects(t *testing.T) {
 	})
 }
 
-// Whoever drains is started for the first item and there until nothing is left.
+// The drainer starts with the first item and runs until the queue is empty.
 func TestQueueStartsOneDrainer(t *testing.T) {
 	started := 0
 	q := newQueue(func() { started++ })

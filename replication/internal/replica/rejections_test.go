@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// fresh is a batch of an idempotent producer of which raft has been given hold.
+// fresh returns a batch of an idempotent producer that was handed to raft.
 func fresh(t *testing.T, s *logStore, epoch int16, sequence int32) *Proposal {
 	t.Helper()
 	frame := testutil.Batch(7, epoch, sequence, value(7, sequence))
@@ -78,8 +78,8 @@ func TestUnknownProducerNeverOvertakesARejectedBatch(t *testing.T) {
 	}
 }
 
-// TestRejectedProducerContinues: whatever was refused, what the client sends next, in
-// order from the first that was not acknowledged, is accepted.
+// TestRejectedProducerContinues: after any rejection, the client's resends are accepted if they
+// start at the first unacknowledged batch and are in order.
 func TestRejectedProducerContinues(t *testing.T) {
 	s := storeOf(t, crashfs.New(1))
 	for _, sequence := range []int32{4, 5, 6} {
@@ -101,7 +101,7 @@ func TestRejectedProducerContinues(t *testing.T) {
 	}
 }
 
-// TestCallersRefusalCounts: what the broker refused before it proposed anything.
+// TestCallersRefusalCounts: a batch that the broker rejected without proposing it counts too.
 func TestCallersRefusalCounts(t *testing.T) {
 	s := storeOf(t, crashfs.New(1))
 	p := fresh(t, s, 0, 1)
@@ -166,7 +166,7 @@ func TestRefusalOrder(t *testing.T) {
 	}
 }
 
-// TestRejectionsAreBounded: what no longer fits counts as refused.
+// TestRejectionsAreBounded: a producer that no longer fits counts as rejected.
 func TestRejectionsAreBounded(t *testing.T) {
 	table := rejectionTable{now: time.Now}
 	for id := range int64(maxRejections + 5) {

@@ -41,10 +41,9 @@ func TestNewGroupElectsItsPreferredReplica(t *testing.T) {
 	})
 }
 
-// TestTransfersUnderLoad: raft refuses one Apply during a transfer and accepts a
-// later one in the same term, and commits proposals queued in one term in the
-// next. Judged at append, no sequence is lost, doubled or reordered; nor the first
-// ones of producers that begin in the middle of a transfer.
+// TestTransfersUnderLoad: raft rejects one Apply during a transfer and accepts a later one in the
+// same term, and commits proposals queued in one term in the next. With the check at append no
+// sequence is lost, duplicated or reordered, even for producers that start during a transfer.
 func TestTransfersUnderLoad(t *testing.T) {
 	const newcomers = 30
 	g := newTestGroup(t)
@@ -172,7 +171,7 @@ func TestFollowerReturns(t *testing.T) {
 	w.finish()
 }
 
-// TestGuardOfATerm: what a coordinator decided in one term is refused in the next.
+// TestGuardOfATerm: a coordinator's decision from one term is rejected in the next.
 func TestGuardOfATerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.SteadyTimings)
@@ -194,8 +193,8 @@ func TestGuardOfATerm(t *testing.T) {
 	})
 }
 
-// TestDuplicateIsAcknowledgedAfterItsOriginal: the duplicate's answer names the first
-// copy's offset, and comes through a void that commits after it.
+// TestDuplicateIsAcknowledgedAfterItsOriginal: the duplicate's result has the first copy's offset,
+// and comes from a void that commits after it.
 func TestDuplicateIsAcknowledgedAfterItsOriginal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.SteadyTimings)
@@ -225,8 +224,8 @@ func TestDuplicateIsAcknowledgedAfterItsOriginal(t *testing.T) {
 	})
 }
 
-// TestReadyOnlyAfterTheNoOp: a new leader that cannot commit its no-op does not
-// know what was acknowledged before it, and must not answer reads.
+// TestReadyOnlyAfterTheNoOp: a new leader that cannot commit its no-op does not know what was
+// acknowledged before it, and must not serve reads.
 func TestReadyOnlyAfterTheNoOp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)

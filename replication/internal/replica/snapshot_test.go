@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// newShortRetentionGroup is a trio whose leader does not wait long for a member with trims.
+// newShortRetentionGroup returns a group whose trims wait only briefly for a member.
 func newShortRetentionGroup(t *testing.T) *testGroup {
 	return newShortRetentionGroupWith(t, testutil.QuickTimings)
 }
@@ -32,7 +32,7 @@ func newShortRetentionGroupWith(t *testing.T, timings raftutil.Timings) *testGro
 	return g
 }
 
-// fill proposes records to whoever leads until count are acknowledged.
+// fill proposes records to the current leader until count are acknowledged.
 func (g *testGroup) fill(count int) {
 	g.t.Helper()
 	ctx, cancel := context.WithTimeout(g.t.Context(), testutil.Timeout)
@@ -114,9 +114,9 @@ func mapsEqual(a, b map[segment.Offset]uint64) bool {
 	return true
 }
 
-// TestFollowerBelowTheLogComesBack (M1, M2): a follower is away while the log is trimmed
-// past its end, or past all sealed segments; it is seeded, is in step and equal, and
-// serves everything from the log start when it leads.
+// TestFollowerBelowTheLogComesBack (M1, M2): a follower is down while the log is trimmed past its
+// end, or past all sealed segments. It gets a snapshot, catches up to an equal log, and serves
+// everything from the log start when it leads.
 func TestFollowerBelowTheLogComesBack(t *testing.T) {
 	for name, keep := range map[string]segment.Offset{"sealed segments are left": 60, "none is left": 0} {
 		t.Run(name, func(t *testing.T) {
@@ -198,8 +198,8 @@ func TestRepeatedSnapshotTransfers(t *testing.T) {
 	})
 }
 
-// TestUnneededSnapshotIsNotCopied: a replica that holds S, or something behind it that is
-// committed, copies nothing and cuts nothing; one of an earlier term is refused.
+// TestUnneededSnapshotIsNotCopied: a replica that holds S, or a committed entry after it, copies
+// and truncates nothing. A request of an earlier term is rejected.
 func TestUnneededSnapshotIsNotCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newShortRetentionGroup(t)
@@ -228,9 +228,8 @@ func TestUnneededSnapshotIsNotCopied(t *testing.T) {
 	})
 }
 
-// TestDivergentTailIsReplaced (M3): an old leader comes back with a tail that nobody
-// else has and that is longer than the log was when it went; the others have trimmed
-// what it shares with them.
+// TestDivergentTailIsReplaced (M3): an old leader returns with a tail that no other replica has and
+// that is longer than the log was when it left. The others have trimmed what it shares with them.
 func TestDivergentTailIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newShortRetentionGroupWith(t, testutil.SteadyTimings) // so long a lease that the tail gets long enough

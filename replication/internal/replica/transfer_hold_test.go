@@ -12,9 +12,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestProposalsAreHeld (docs/internals/failover.md#forced-elections): what comes in while the
-// successor is asked to campaign is appended behind that, by this leader if it still is one.
-// Before, the successor would lack it, and lose the election.
+// TestProposalsAreHeld (docs/internals/failover.md#forced-elections): a proposal that arrives while
+// the successor is asked to campaign is appended afterwards, by this leader if it still leads. If
+// it were appended earlier, the successor would lack it and lose the election.
 func TestProposalsAreHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.LongTimings)

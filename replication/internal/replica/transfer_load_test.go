@@ -10,10 +10,9 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestTransferAtLoad: a transfer waits for what was handed to raft and is not in
-// the log yet. Otherwise the successor lacks the entry that comes in behind the look
-// at the log's end, is refused every vote, and the stop costs an election time-out
-// (seen in the soak: one SIGTERM in ten).
+// TestTransferAtLoad: a transfer waits for proposals that raft has but has not appended. Otherwise
+// the successor lacks an entry appended after the check of the log end and gets no vote, and the
+// shutdown costs an election timeout (seen in the soak test: one SIGTERM in ten).
 func TestTransferAtLoad(t *testing.T) {
 	const syncTime = 2 * time.Millisecond // disks as slow as real ones
 	g := newTestGroup(t)

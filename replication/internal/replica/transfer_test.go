@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestLeaderWaitsForWhoMayCampaign: it goes on once the successor has said no or can
-// begin no more, and not before, whatever becomes of the answer and of who asked.
+// TestLeaderWaitsForWhoMayCampaign: the leader resumes only once the successor has declined or can
+// no longer start, whatever happens to the response or the caller.
 func TestLeaderWaitsForWhoMayCampaign(t *testing.T) {
 	refused := &transport.RemoteError{Code: transport.CodeStaleRequest}
 	for _, c := range []struct {
@@ -54,9 +54,9 @@ func TestLeaderWaitsForWhoMayCampaign(t *testing.T) {
 	}
 }
 
-// TestTransferBehindAHungDisk: a proposal that raft does not take has the queue. A
-// transfer ends with whoever waits for it, or with the replica; the proposal behind was
-// never handed over when that closes, and this is the answer to it.
+// TestTransferBehindAHungDisk: a proposal that raft does not accept holds the queue. A transfer
+// ends with its context or with the replica. The next proposal was never handed to raft when the
+// replica closes, and its error says so.
 func TestTransferBehindAHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &Replica{proposals: newProposalTable(), applyGate: make(chan struct{}, 1), stop: make(chan struct{})}

@@ -8,9 +8,8 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestTrimWaitsForLearners (docs/internals/raft.md#retention): a member without a vote needs every
-// entry as well. If files went without it, it would be copied again and again, and never be in
-// step.
+// TestTrimWaitsForLearners (docs/internals/raft.md#retention): a non-voter needs every entry too.
+// If files were removed without it, it would get one snapshot after another and never catch up.
 func TestTrimWaitsForLearners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTimedTestGroup(t, testutil.SteadyTimings)

@@ -66,8 +66,8 @@ func TestTrimWaitsForAMemberThatIsUnknown(t *testing.T) {
 	})
 }
 
-// write appends a value, by whoever leads; again, and so maybe twice, where that is
-// not known to have worked.
+// write appends a value through the current leader. It retries after an unknown outcome, so the
+// value may be appended twice.
 func (g *testGroup) write(ctx context.Context, v uint64) {
 	g.t.Helper()
 	testutil.Eventually(g.t, "a record to be appended", func() bool {
@@ -80,8 +80,8 @@ func (g *testGroup) write(ctx context.Context, v uint64) {
 	})
 }
 
-// TestTrimByALeaderThatIsNotReady is refused: its high watermark, and what it takes for
-// the start of its log, may be those of a leader long before it.
+// TestTrimByALeaderThatIsNotReady is rejected: its high watermark and log start may be those of a
+// much earlier leader.
 func TestTrimByALeaderThatIsNotReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)

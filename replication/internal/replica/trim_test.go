@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// running are the replicas that run.
+// running returns the replicas that run.
 func (g *testGroup) running() []*Replica {
 	var all []*Replica
 	for _, n := range g.nodes {
@@ -51,8 +51,8 @@ func (w *workload) trimAll(keep segment.Offset) {
 	}
 }
 
-// remember keeps for the check what a trim will remove: by whom, nil without a leader,
-// and the new start.
+// remember saves for the check what a trim will remove. It returns the leader, or nil, and the new
+// start.
 func (w *workload) remember(keep segment.Offset) (p *Replica, start segment.Offset) {
 	t := w.group.t
 	t.Helper()
@@ -256,7 +256,7 @@ func TestTrimWaitsForMembers(t *testing.T) {
 	})
 }
 
-// TestTrimOfAnEarlierTerm is refused where it would be appended.
+// TestTrimOfAnEarlierTerm is rejected at append.
 func TestTrimOfAnEarlierTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newTestGroup(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// workload runs producers against a trio and remembers what each was told.
+// workload runs producers against a testGroup and records each outcome.
 type workload struct {
 	group *testGroup
 	stop  chan struct{}
@@ -30,7 +30,7 @@ type workload struct {
 // firstPlain is the first of the producers without a sequence.
 const firstPlain = 1000
 
-// inFlight is what an idempotent Kafka producer has under way.
+// inFlight is how many batches an idempotent Kafka producer has in flight.
 const inFlight = 5
 
 func startWorkload(g *testGroup, idempotent, plain int) *workload {
@@ -66,8 +66,8 @@ func (w *workload) leading() *Replica {
 	return nil
 }
 
-// produce is an idempotent producer: it keeps up to inFlight batches under way
-// and, after a failure, sends everything unanswered again, in order.
+// produce is an idempotent producer: it keeps up to inFlight batches in flight and, after a
+// failure, resends everything unacknowledged, in order.
 func (w *workload) produce(producer int64) { w.produceSome(producer, math.MaxInt32) }
 
 // produceSome ends after count batches.
@@ -184,8 +184,8 @@ func (w *workload) finish() {
 	}
 }
 
-// idle waits until a partition without producers has given back all the room in
-// its queue, and has no proposal that nobody will answer.
+// idle waits until a partition without producers has released all room in its queue and has no
+// unresolved proposal.
 func idle(t *testing.T, n *testNode, p *Replica) {
 	t.Helper()
 	var bytes int64
