@@ -3,8 +3,6 @@ package metagroup
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -204,14 +202,4 @@ func (m *Group) reincarnate() error {
 	// running replicas still act for the old incarnation, and joining may take long
 	defer m.watchers.Notify()
 	return m.node.Reincarnate()
-}
-
-// quarantineStores moves DATA/metadata to DATA/quarantine; nothing is deleted.
-func (m *Group) quarantineStores() error {
-	fsys := m.config.FS
-	if _, err := fsys.Stat(m.config.Dir); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	name := fmt.Sprintf("metadata-%s-%016x", m.node.Incarnation(), m.session.Load())
-	return datadir.Quarantine(fsys, m.config.Dir, filepath.Join(m.dataDir(), "quarantine", name))
 }

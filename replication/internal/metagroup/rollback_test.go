@@ -3,7 +3,6 @@ package metagroup
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -11,7 +10,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/transport"
-	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
 // TestRolledBackDisk checks that an old copy of a disk, which has forgotten votes, does not come
@@ -159,28 +157,4 @@ func TestLostMetadataDirectory(t *testing.T) {
 		}
 		net.sameState()
 	})
-}
-
-// TestCrashWhileQuarantiningStores checks that the stores are either in place or in the quarantine
-// after a crash, and only there once the move has returned.
-func TestCrashWhileQuarantiningStores(t *testing.T) {
-	draws := 24
-	if os.Getenv("MILLRACE_TORTURE") != "" {
-		draws = 200
-	}
-	var wrecks []crashfs.Wreck
-	synctest.Test(t, func(t *testing.T) {
-		net := newTestCluster(t)
-		n := net.bootstrapped(1)[0]
-		synctest.Wait()
-		wrecks = n.fs.Wrecks(draws, func() { testutil.Must(t, n.group.quarantineStores()) })
-	})
-	t.Attr("cases", fmt.Sprintf("%d crash: folders", len(wrecks)))
-	for _, w := range wrecks {
-		kept, _ := w.Disk.List("/data/quarantine")
-		inPlace := testutil.IsOnDisk(w.Disk, "/data/metadata")
-		if inPlace && w.Done || !inPlace && len(kept) == 0 {
-			t.Fatalf("%s: the stores are lost, or back in place", w.Where)
-		}
-	}
 }

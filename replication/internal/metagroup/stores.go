@@ -130,3 +130,13 @@ func storedConfiguration(config *raft.Config, machine raft.FSM, stores datadir.M
 	// disk.
 	return raft.GetConfiguration(config, machine, stores, raft.NewInmemStore(), stores.Snapshots(), trans)
 }
+
+// quarantineStores moves DATA/metadata to DATA/quarantine; nothing is deleted.
+func (m *Group) quarantineStores() error {
+	fsys := m.config.FS
+	if _, err := fsys.Stat(m.config.Dir); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	name := fmt.Sprintf("metadata-%s-%016x", m.node.Incarnation(), m.session.Load())
+	return datadir.Quarantine(fsys, m.config.Dir, filepath.Join(m.dataDir(), "quarantine", name))
+}

@@ -3,7 +3,9 @@ package metagroup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -248,5 +250,29 @@ func TestMemberHasItsStores(t *testing.T) {
 				net.settled()
 			})
 		})
+	}
+}
+
+// TestCrashWhileQuarantiningStores checks that the stores are either in place or in the quarantine
+// after a crash, and only there once the move has returned.
+func TestCrashWhileQuarantiningStores(t *testing.T) {
+	draws := 24
+	if os.Getenv("MILLRACE_TORTURE") != "" {
+		draws = 200
+	}
+	var wrecks []crashfs.Wreck
+	synctest.Test(t, func(t *testing.T) {
+		net := newTestCluster(t)
+		n := net.bootstrapped(1)[0]
+		synctest.Wait()
+		wrecks = n.fs.Wrecks(draws, func() { testutil.Must(t, n.group.quarantineStores()) })
+	})
+	t.Attr("cases", fmt.Sprintf("%d crash: folders", len(wrecks)))
+	for _, w := range wrecks {
+		kept, _ := w.Disk.List("/data/quarantine")
+		inPlace := testutil.IsOnDisk(w.Disk, "/data/metadata")
+		if inPlace && w.Done || !inPlace && len(kept) == 0 {
+			t.Fatalf("%s: the stores are lost, or back in place", w.Where)
+		}
 	}
 }

@@ -27,7 +27,7 @@ var exempt = map[string]string{
 
 // countingOnly are the packages with syncs whose tests would take too long in full. As in packages
 // without syncs, only the test files that count cases are used.
-var countingOnly = []string{"replication/internal/host"}
+var countingOnly = []string{"replication/internal/host", "replication/internal/metagroup"}
 
 // mountTests is the package of the tests on real file systems.
 const mountTests = "cmd/internal/volumes"
