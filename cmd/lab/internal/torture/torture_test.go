@@ -83,6 +83,8 @@ func TestMinima(t *testing.T) {
 // TestSubpackagesAreMutated: a sync that moves to a new package stays a site, and the tests of that
 // package are used.
 func TestSubpackagesAreMutated(t *testing.T) {
+	defer func(dirs []string) { countingOnly = dirs }(countingOnly)
+	countingOnly = []string{"replication"}
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	test := func(name, body string) *fstest.MapFile {
 		return file("package p\nfunc " + name + "(t *testing.T) {\n" + body + "\n}\n")
