@@ -25,7 +25,7 @@ func (p *Partition) Confirm(ctx context.Context, term segment.Term) error {
 }
 
 // Copied returns the bytes that the snapshot transfer in progress has received.
-func (p *Partition) Copied() int64 { return p.inner().Copied() }
+func (p *Partition) Copied() int64 { return p.inner().SnapshotBytes() }
 
 // Failed returns why the replica is out of its group, nil while it takes part.
 func (p *Partition) Failed() error { return p.inner().Failed() }

@@ -132,8 +132,8 @@ func (m *SpaceMonitor) followLeaders(ctx context.Context) {
 		}
 	}
 	for leader, all := range byLeader {
-		for some := range slices.Chunk(all, replica.StartsTogether) {
-			for _, start := range replica.AskStarts(ctx, leader, some...) {
+		for some := range slices.Chunk(all, replica.MaxLogStarts) {
+			for _, start := range replica.FetchLogStarts(ctx, leader, some...) {
 				m.truncatePrefix(start)
 			}
 		}
@@ -160,7 +160,7 @@ func (m *SpaceMonitor) truncatePrefix(s replica.LogStart) {
 // HandleLogStart serves transport.MethodLogStart: it tells a follower where the logs start that
 // this node leads.
 func (m *SpaceMonitor) HandleLogStart(r *transport.Request) {
-	asked, err := replica.DecodeStarts(r.Body)
+	asked, err := replica.DecodeLogStarts(r.Body)
 	if err != nil {
 		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: err.Error()})
 		return
@@ -178,5 +178,5 @@ func (m *SpaceMonitor) HandleLogStart(r *transport.Request) {
 			known = append(known, s)
 		}
 	}
-	r.Reply(replica.EncodeStarts(known))
+	r.Reply(replica.EncodeLogStarts(known))
 }

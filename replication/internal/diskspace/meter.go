@@ -16,7 +16,7 @@ const DefaultReserve = -1
 // Sizes in bytes.
 const (
 	maxDefaultReserve = 5 << 30
-	LeastMargin       = 128 << 10
+	MinMargin         = 128 << 10
 	maxMargin         = 64 << 20
 	Floor             = 512 << 10
 	diskBlock         = 4 << 10
@@ -112,7 +112,7 @@ func (m *meter) Refresh() Usage {
 }
 
 func (m *meter) marginLocked() int64 {
-	return min(max(m.seen.Reserve/16, LeastMargin), maxMargin)
+	return min(max(m.seen.Reserve/16, MinMargin), maxMargin)
 }
 
 // aboveLocked returns how many bytes were left above a level's threshold at the last measurement.

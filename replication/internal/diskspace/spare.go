@@ -20,10 +20,10 @@ import (
 const (
 	spareName = "spare.space"
 	// MinSpare is the file's size in bytes on a node without replicas.
-	SpareLeast = 256 << 10
+	MinSpare = 256 << 10
 	// spareMore is added once the volume is within NearReserve of its reserve, for committed
 	// offsets and for records in flight.
-	spareMore, SpareNear = 768 << 10, 1 << 30
+	spareMore, NearReserve = 768 << 10, 1 << 30
 	// sparePiece is how many bytes are released at a time: enough for a trim.
 	sparePiece = 128 << 10
 )
@@ -83,8 +83,8 @@ func (s *spareSpace) shrink(n int64) {
 // spareWanted returns what a start on a full volume needs: one block for each replica's election
 // entry, and the holes of the metadata database, at most half its size (see package metagroup).
 func (s *Tracker) spareWanted(d Usage, replicas int) int64 {
-	size := SpareLeast + diskBlock*int64(replicas)
-	if d.Free-d.Reserve < SpareNear {
+	size := MinSpare + diskBlock*int64(replicas)
+	if d.Free-d.Reserve < NearReserve {
 		size += spareMore
 	}
 	if info, err := s.fs.Stat(filepath.Join(s.dataDir(), "metadata", "raft.db")); err == nil {

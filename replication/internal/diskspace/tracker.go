@@ -21,7 +21,7 @@ const (
 	// is low on space.
 	Interval = time.Second
 	// LevelTTL is how long a peer's report is valid.
-	SpaceBelieved = 5 * Interval
+	LevelTTL = 5 * Interval
 )
 
 // Tracker tracks the free space of this node and the levels of its peers. It is safe for concurrent
@@ -57,7 +57,7 @@ func (s *Tracker) LevelOf(node metadata.NodeID) Level {
 	if node == s.node {
 		return s.level.Load()
 	}
-	if said, ok := (*s.short.Load())[node]; ok && time.Since(said.at) < SpaceBelieved {
+	if said, ok := (*s.short.Load())[node]; ok && time.Since(said.at) < LevelTTL {
 		return said.level
 	}
 	return Enough

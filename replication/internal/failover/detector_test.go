@@ -52,7 +52,7 @@ func TestSecondChoiceAfter300ms(t *testing.T) {
 		w.pass(time.Minute)
 		// Three of five agree before the fourth has noticed, so which of the two that
 		// do not win is first is open.
-		if n := len(w.campaigns); n != 3 || w.campaigns[2].node != 2 || w.campaigns[2].after > 2*raftutil.SecondChoice+2*minPollInterval {
+		if n := len(w.campaigns); n != 3 || w.campaigns[2].node != 2 || w.campaigns[2].after > 2*raftutil.PeerGrace+2*minPollInterval {
 			t.Errorf("stood: %+v", w.campaigns)
 		}
 	})
@@ -61,7 +61,7 @@ func TestSecondChoiceAfter300ms(t *testing.T) {
 		w.wins = func(r *fakeReplica) bool { stood++; return stood == 4 }
 		w.fault(func() { w.kill(1) })
 		w.pass(time.Minute)
-		w.wantCampaigns([]metadata.NodeID{2, 3, 2, 3}, 0, raftutil.SecondChoice, campaignRetry, campaignRetry+raftutil.SecondChoice)
+		w.wantCampaigns([]metadata.NodeID{2, 3, 2, 3}, 0, raftutil.PeerGrace, campaignRetry, campaignRetry+raftutil.PeerGrace)
 	})
 }
 
@@ -177,7 +177,7 @@ func TestWhoAgrees(t *testing.T) {
 				w.nodes[2].replicas[0].state.LastIndex-- // it is no first choice
 				w.mu.Unlock()
 				w.fault(func() { w.kill(1) })
-				w.pass(2 * raftutil.SecondChoice)
+				w.pass(2 * raftutil.PeerGrace)
 				if stands := len(w.campaigns) > 0 && w.campaigns[0].node == 2; stands != c.stands {
 					t.Errorf("stood: %+v", w.campaigns)
 				}

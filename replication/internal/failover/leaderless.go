@@ -36,7 +36,7 @@ const (
 	// electionTimeout is how long an election may take. Each that is under way at the
 	// same time adds electionCost, and each that came to nothing doubles it, since the
 	// disks may be slow: who interrupts every election never has a leader.
-	electionTimeout = raftutil.ElectionPatience
+	electionTimeout = raftutil.LeaderlessTimeout
 	// electionSyncs is how many times a disk makes a vote durable in an election, one after
 	// the other: candidate and voters each store a term and a vote, and each of these may
 	// have to wait for what others store. Where a sync takes 200 ms, no election is over
@@ -162,7 +162,7 @@ func (d *Detector) findLeaderless(groups map[transport.GroupID]*leaderlessGroup)
 
 // votingTime is how long the disks need for the votes of an election.
 func (d *Detector) votingTime() time.Duration {
-	return min(electionSyncs*d.voteLatency(), raftutil.MaxVoting)
+	return min(electionSyncs*d.voteLatency(), raftutil.MaxElectionTime)
 }
 
 // timeout is how long an election may take that begins with others.

@@ -112,7 +112,7 @@ func (q *suspicionProbe) round(ctx context.Context, wait time.Duration) time.Dur
 		if _, known := q.turns[group]; !known {
 			q.turns[group] = time.Now()
 		}
-		turn := time.Duration(rank) * (raftutil.SecondChoice + others)
+		turn := time.Duration(rank) * (raftutil.PeerGrace + others)
 		if left := time.Until(q.turns[group].Add(turn)); left > 0 {
 			wait = min(wait, left)
 			continue

@@ -158,7 +158,7 @@ func TestCompactionWaitsForReplicaHalfBehind(t *testing.T) {
 		}
 		c.nodes[0].start()
 		c.until("the deleted records to go", func() bool { return c.have(21, 1, 2, 3) })
-		if replica.Inspect(c.replica(1)).SeededUpTo() > 0 {
+		if replica.Inspect(c.replica(1)).SnapshotIndex() > 0 {
 			t.Error("it was seeded")
 		}
 	})

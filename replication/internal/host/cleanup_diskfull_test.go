@@ -150,7 +150,7 @@ func TestLowLeaderHandsOver(t *testing.T) {
 		c.produce(topic, 0, 1)
 		p := c.leader(topic, 0)
 		role := p.Leadership()
-		<-time.After(2 * diskspace.SpaceBelieved) // virtual
+		<-time.After(2 * diskspace.LevelTTL) // virtual
 		if raftutil.RunsOn(p.ServerID(), 1) || p.Leadership() != role {
 			c.Errorf("%s has led, %+v, then %+v", p.ServerID(), role, p.Leadership())
 		}
@@ -178,7 +178,7 @@ func TestLowFollower(t *testing.T) {
 				n.host.Space.Refresh()
 				c.mustPour(topic, 88+tt.behind)
 				<-time.After(3 * diskspace.Interval) // virtual
-				n.keepsFree(testReserve/2 - diskspace.LeastMargin)
+				n.keepsFree(testReserve/2 - diskspace.MinMargin)
 				if info, _ := n.host.Leaders.Leader(topic.ID, 0); slices.Contains(info.InSync, n.id) {
 					c.Errorf("in sync: %v", info.InSync)
 				}
@@ -203,7 +203,7 @@ func TestLowMajority(t *testing.T) {
 	withReserve(t, 3, 1<<30, func(c *hosts, topic *metadata.Topic) {
 		c.mustPour(topic, 60)
 		for _, n := range c.nodes {
-			n.fs.SetFree(diskspace.SpareNear)
+			n.fs.SetFree(diskspace.NearReserve)
 			n.host.Space.KeepSpare(n.host.Replicas.Len())
 		}
 		synctest.Wait()
@@ -259,7 +259,7 @@ func TestVolumeThatOthersFill(t *testing.T) {
 				}
 				free(c, topic)
 				c.produce(other, 0, 2)
-				testutil.Eventually(c.T, "new spare space", func() bool { return c.nodes[0].host.Space.SpareBytes() >= diskspace.SpareLeast })
+				testutil.Eventually(c.T, "new spare space", func() bool { return c.nodes[0].host.Space.SpareBytes() >= diskspace.MinSpare })
 			})
 		})
 	}

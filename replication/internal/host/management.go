@@ -76,21 +76,21 @@ func (h *Host) wireManagement() {
 // replicaConfig returns the settings that all replicas of this node share.
 func (h *Host) replicaConfig() replica.Config {
 	return replica.Config{
-		Timings:    raftutil.PartitionTimings(h.config.Timings),
-		Space:      h.Space,
-		Disk:       h.disk,
-		Observer:   h.config.Observer,
-		Logger:     h.logger,
-		Announce:   h.Leaders.Publish,
-		Network:    h.Mux,
-		Heartbeats: h.heartbeats,
-		Copying:    h.Throttle,
-		Patience:   cmp.Or(h.config.RetentionWait, defaultRetentionWait),
-		Register:   h.Router.Register,
-		Up:         h.Mux.Up,
-		Restarted:  h.Leaders.TellPeers,
-		Tidy:       func(p *replica.Replica) { h.Retention.Reclaim(p) },
-		SaidLost: func(group transport.GroupID, id raft.ServerID) bool {
+		Timings:       raftutil.PartitionTimings(h.config.Timings),
+		Space:         h.Space,
+		Disk:          h.disk,
+		Observer:      h.config.Observer,
+		Logger:        h.logger,
+		OnRoleChange:  h.Leaders.Publish,
+		Network:       h.Mux,
+		Heartbeats:    h.heartbeats,
+		Throttle:      h.Throttle,
+		RetentionWait: cmp.Or(h.config.RetentionWait, defaultRetentionWait),
+		Register:      h.Router.Register,
+		Up:            h.Mux.Up,
+		OnRestart:     h.Leaders.TellPeers,
+		OnReclaimable: func(p *replica.Replica) { h.Retention.Reclaim(p) },
+		ReportedLost: func(group transport.GroupID, id raft.ServerID) bool {
 			return h.States.ReportsLost(h.context, group, id)
 		},
 	}

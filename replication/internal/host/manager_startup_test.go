@@ -88,7 +88,7 @@ func TestReplicaIsSilentOnACopyOfTheDisk(t *testing.T) {
 		n.stop()
 		n.fs = old
 		for _, peer := range c.nodes[:2] {
-			testutil.Forgetful(peer.host.Mux, peer.host.config.RPCAddress)
+			testutil.ForgetRegistrations(peer.host.Mux, peer.host.config.RPCAddress)
 			peer.deaf(transport.MethodMetaChange)
 		}
 		n.start()

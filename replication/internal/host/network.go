@@ -73,7 +73,7 @@ func (h *Host) followCopyRates(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	defer h.Meta.Watch(changed)()
 	for {
-		h.Throttle.Limit(h.config.CopyRates(h.Meta.View()))
+		h.Throttle.SetLimits(h.config.CopyRates(h.Meta.View()))
 		select {
 		case <-ctx.Done():
 			return

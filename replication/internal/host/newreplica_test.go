@@ -39,7 +39,7 @@ func TestNewReplicaIsSeeded(t *testing.T) {
 			c.settledOn(topic, 4, 2, 3)
 			c.holds(topic, 4, count)
 			p, _ := c.nodes[3].host.Partition(topic.ID, 0)
-			if got := replica.Inspect(p).SeededUpTo(); got != uint64(sealed) || count > 100 && got < 100 {
+			if got := replica.Inspect(p).SnapshotIndex(); got != uint64(sealed) || count > 100 && got < 100 {
 				t.Errorf("%s: copied up to entry %d, sealed was up to %d", name, got, sealed)
 			}
 			if first := p.Log().FirstIndex(); first != 1 {
@@ -122,7 +122,7 @@ func TestNewReplicaOverBrokenConnections(t *testing.T) {
 				for _, n := range c.nodes[:3] {
 					c.network.Reset(transporttest.Host(hostAddress(target.id)), transporttest.Host(hostAddress(n.id)))
 				}
-				if p, ok := target.host.Partition(topic.ID, 0); ok && p.Copied() > 0 && p.Log().LastIndex() > 0 {
+				if p, ok := target.host.Partition(topic.ID, 0); ok && p.SnapshotBytes() > 0 && p.Log().LastIndex() > 0 {
 					t.Errorf("in the copy the log ends with entry %d", p.Log().LastIndex())
 				}
 			}}))
@@ -141,8 +141,8 @@ func TestNewReplicaOverBrokenConnections(t *testing.T) {
 		c.produceMany(topic, 300, 310)
 		c.holds(topic, 4, 310)
 		p, _ := target.host.Partition(topic.ID, 0)
-		if got := testutil.Values(t, p.Log()); uint64(len(got)) < 310 || replica.Inspect(p).SeededUpTo() == 0 {
-			t.Errorf("%d records, copied up to %d", len(got), replica.Inspect(p).SeededUpTo())
+		if got := testutil.Values(t, p.Log()); uint64(len(got)) < 310 || replica.Inspect(p).SnapshotIndex() == 0 {
+			t.Errorf("%d records, copied up to %d", len(got), replica.Inspect(p).SnapshotIndex())
 		}
 	})
 }

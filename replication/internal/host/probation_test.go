@@ -5,14 +5,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -127,32 +124,4 @@ func TestProbationOfTwoBesideALostReplica(t *testing.T) {
 		c.recovered(behind, topic, raftutil.NoLeader)
 		c.equal(topic, 0, 11, 1, 2, 3, 4, 5)
 	})
-}
-
-// TestNobodyElse: who must be there before a replica on probation may give up hope.
-func TestNobodyElse(t *testing.T) {
-	ids := []raft.ServerID{"1/a", "2/b", "3/c", "4/d", "5/e"}
-	for _, test := range []struct {
-		name    string
-		members int
-		peers   map[raft.ServerID]segment.Term // their probation
-		want    [2]int
-		lost    raft.ServerID
-	}{
-		{name: "alone", members: 3},
-		{"one that votes", 3, map[raft.ServerID]segment.Term{"2/b": 0}, [2]int{1, 0}, ""},
-		{"one that does not", 3, map[raft.ServerID]segment.Term{"2/b": 4}, [2]int{1, 1}, ""},
-		{"itself and a stranger", 3, map[raft.ServerID]segment.Term{"1/a": 4, "9/f": 4}, [2]int{0, 0}, ""},
-		{"of five", 5, map[raft.ServerID]segment.Term{"2/b": 4, "3/c": 4, "5/e": 0}, [2]int{3, 2}, ""},
-		{"one that is lost for ever", 3, map[raft.ServerID]segment.Term{"2/b": 0, "3/c": 0}, [2]int{1, 1}, "3/c"},
-	} {
-		var u raftutil.PeerStates
-		for id, probation := range test.peers {
-			u.Record(transport.GroupUp{Replica: id, Probation: probation})
-		}
-		present, doubtful := u.Present(ids[:test.members], "1/a", func(id raft.ServerID) bool { return id == test.lost })
-		if got := [2]int{present, doubtful}; got != test.want {
-			t.Errorf("%s: %v, want %v", test.name, got, test.want)
-		}
-	}
 }

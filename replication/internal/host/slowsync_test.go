@@ -104,7 +104,7 @@ func TestCampaignInASpentTermIsRepeated(t *testing.T) {
 		first.hasReplica(topic, 0)
 		begun := time.Now()
 		c.leader(topic, 0)
-		if took := time.Since(begun); took > 2*raftutil.SecondChoice {
+		if took := time.Since(begun); took > 2*raftutil.PeerGrace {
 			t.Errorf("a leader after %v", took)
 		}
 	})

@@ -73,16 +73,16 @@ func (r *Reconciler) start(a datadir.Assignment) (_ *replica.Replica, err error)
 	config.Group, config.Topic, config.Internal = a.Group(), a.Topic.Name, a.Topic.Internal
 	config.Local = transport.ServerID(a.Replica.Node, a.Replica.Incarnation)
 	config.Replicas, config.Recovery = partition.Members(), replica.LastRecovery(partition)
-	config.Opened, config.Options = l, r.config.Store.LogOptions(a)
+	config.Log, config.Options = l, r.config.Store.LogOptions(a)
 	config.Stable = r.config.Votes.Group(a.Group())
-	config.Fatal = r.config.ReplicaFatal(r.config.Store.Dir(a))
+	config.OnFatal = r.config.ReplicaFatal(r.config.Store.Dir(a))
 	return replica.Start(config)
 }
 
 // publish adds a started replica to the set and tells its peers.
 func (r *Reconciler) publish(p *replica.Replica) {
 	r.config.Replicas.Add(p)
-	r.config.Replica.Tidy(p) // a crash may have left trimmed segments to delete
+	r.config.Replica.OnReclaimable(p) // a crash may have left trimmed segments to delete
 	// Corruption found while the log was opened came too early for the repair to find the replica.
 	if l := p.Log(); l.Health().Files > 0 {
 		r.config.Corrupt(l.Identity())

@@ -29,7 +29,7 @@ func (m *Group) VoterState() (raftutil.VoterState, bool) {
 // no leader. Raft itself is as quick in the metadata group, unless its timeouts were raised.
 func (m *Group) Leaderless() (group transport.GroupID, alone bool) {
 	in := m.current()
-	if in == nil || m.config.Timings.Election <= raftutil.ElectionPatience {
+	if in == nil || m.config.Timings.Election <= raftutil.LeaderlessTimeout {
 		return group, false
 	}
 	_, leader := in.raft.LeaderWithID()

@@ -56,7 +56,7 @@ func TestEveryProbeIsCheckedBeforeTheStart(t *testing.T) {
 			return nodes[1].group.View().HasSession(victim.id, victim.group.session.Load())
 		})
 		victim.stop()
-		testutil.Forgetful(nodes[0].mux, nodes[0].address) // whose address comes first
+		testutil.ForgetRegistrations(nodes[0].mux, nodes[0].address) // whose address comes first
 		victim.fs, victim.logs = old, &testutil.LogBuffer{}
 		victim.start()
 		testutil.Eventually(t, "another incarnation", func() bool { return victim.group.serverID() != before })

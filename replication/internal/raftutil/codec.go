@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
 )
 
 // GroupSize is the size of an encoded group id: topic id (16), big-endian partition (4).
@@ -48,4 +49,17 @@ func DecodeGroupAndNode(b []byte) (group transport.GroupID, to metadata.NodeID, 
 	copy(group.Topic[:], b)
 	group.Partition = int32(binary.BigEndian.Uint32(b[16:]))
 	return group, metadata.NodeID(int32(binary.BigEndian.Uint32(b[20:]))), nil
+}
+
+// PutGroup appends a group id to e: topic id (16), partition (4).
+func PutGroup(e *segment.Encoder, group transport.GroupID) {
+	e.Raw(group.Topic[:])
+	e.Uint32(uint32(group.Partition))
+}
+
+// TakeGroup reads what PutGroup wrote.
+func TakeGroup(d *segment.Decoder) (group transport.GroupID) {
+	d.Raw(group.Topic[:])
+	group.Partition = int32(d.Uint32())
+	return group
 }

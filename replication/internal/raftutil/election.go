@@ -36,7 +36,7 @@ func ElectOneOf(trans *transport.GroupTransport, stop <-chan struct{}, term segm
 		select {
 		case <-stop:
 			return
-		case <-time.After(SecondChoice):
+		case <-time.After(PeerGrace):
 		}
 	}
 }
@@ -46,16 +46,16 @@ const (
 	CampaignTimeout = 5 * time.Second
 	// PeerGrace is how long replicas on connected nodes are waited for before those that have
 	// reported decide without them.
-	SecondChoice = 300 * time.Millisecond
+	PeerGrace = 300 * time.Millisecond
 	// PreferredGrace is how long a group that has never had a leader waits for its preferred
 	// replica.
-	FirstChoice = 2 * time.Second
+	PreferredGrace = 2 * time.Second
 	// LeaderlessTimeout is how long a group may lack a leader before the failure detector starts an
 	// election.
-	ElectionPatience = time.Second
+	LeaderlessTimeout = time.Second
 	// MaxElectionTime bounds the time allowed for an election to finish. A disk that was slow once
 	// may be fast by now, and only the next election can show that.
-	MaxVoting = 3 * time.Second
+	MaxElectionTime = 3 * time.Second
 	// successorTimeout bounds how long a successor may take to begin an election.
 	successorTimeout = 5 * time.Second
 )

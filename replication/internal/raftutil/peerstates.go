@@ -67,8 +67,8 @@ func (u *PeerStates) statusLocked(id raft.ServerID) (status transport.GroupUp, k
 	return transport.GroupUp{}, false
 }
 
-// ReplyInterval is the minimum time between two replies to a peer that reports nothing new.
-const AnswerPause = time.Second
+// replyInterval is the minimum time between two replies to a peer that reports nothing new.
+const replyInterval = time.Second
 
 // Record stores a peer's status and reports whether the peer should get this replica's status in
 // reply, which it should if the status is new. A changed log end of a replica that follows a leader
@@ -76,7 +76,7 @@ const AnswerPause = time.Second
 // other forever. Nor does a changed term alone: every election has a new term, and two replicas
 // that reply to each other would start an election with each reply.
 //
-// A peer on probation gets a reply even without a change, at most once in ReplyInterval. It repeats
+// A peer on probation gets a reply even without a change, at most once in replyInterval. It repeats
 // its status because it waits for reports from all others, which it may have discarded when it lost
 // a connection that this node still considered up.
 func (u *PeerStates) Record(s transport.GroupUp) bool {
@@ -89,7 +89,7 @@ func (u *PeerStates) Record(s transport.GroupUp) bool {
 	if known && s.Leader != "" {
 		before.LastTerm, before.LastIndex, before.Leader = s.LastTerm, s.LastIndex, s.Leader
 	}
-	if known && before == s && (s.Probation == 0 || now.Sub(p.repliedAt) < AnswerPause) {
+	if known && before == s && (s.Probation == 0 || now.Sub(p.repliedAt) < replyInterval) {
 		return false
 	}
 	if known {
@@ -116,7 +116,7 @@ func (u *PeerStates) Forget(id raft.ServerID) {
 func (u *PeerStates) MayCampaign(term segment.Term, candidate bool) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if candidate && time.Since(u.campaigned) < MaxVoting {
+	if candidate && time.Since(u.campaigned) < MaxElectionTime {
 		return false
 	}
 	u.campaigned = time.Now()

@@ -1,7 +1,10 @@
 package raftutil
 
 import (
+	"reflect"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -95,5 +98,105 @@ func TestOnePlaceForEachNode(t *testing.T) {
 	}
 	if len(up.peers) != 2 || !up.Has(transport.ServerID(1, 99)) || up.Has(transport.ServerID(1, 98)) {
 		t.Errorf("of two nodes it remembers %+v", up.peers)
+	}
+}
+
+// TestWhichReportsGetAReply: which reports of a peer get a reply.
+func TestWhichReportsGetAReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var u PeerStates
+		for i, test := range []struct {
+			wait   time.Duration
+			said   transport.GroupUp
+			answer bool
+		}{
+			{0, transport.GroupUp{Replica: "2/b", Term: 1}, true},
+			{time.Hour, transport.GroupUp{Replica: "2/b", Term: 1}, false},
+			{0, transport.GroupUp{Replica: "2/b", Term: 2}, false}, // of an election that an answer may have begun
+			{0, transport.GroupUp{Replica: "2/b", Term: 2, LastIndex: 1}, true},
+			{0, transport.GroupUp{Replica: "2/b", Term: 2, Probation: 1}, true},
+			{0, transport.GroupUp{Replica: "2/b", Term: 3, Probation: 1}, false},
+			{replyInterval, transport.GroupUp{Replica: "2/b", Term: 3, Probation: 1}, true},
+			{0, transport.GroupUp{Replica: "2/b", Term: 3, Probation: 1}, false},
+		} {
+			time.Sleep(test.wait)
+			if u.Record(test.said) != test.answer {
+				t.Errorf("word %d: answered: %t", i, !test.answer)
+			}
+		}
+	})
+}
+
+// TestLongest: for which log a replica on hard probation may vote.
+func TestLongest(t *testing.T) {
+	up := func(id raft.ServerID, probation, term segment.Term, index segment.Index) transport.GroupUp {
+		return transport.GroupUp{Replica: id, Probation: probation, LastTerm: term, LastIndex: index}
+	}
+	follows := func(who transport.GroupUp, leader raft.ServerID, in segment.Term) transport.GroupUp {
+		who.Leader, who.Term = leader, in
+		return who
+	}
+	silent := func(id raft.ServerID) bool { return id == "5/e" }
+	voters := []raft.ServerID{"1/a", "2/b", "3/c"}
+	for _, test := range []struct {
+		name   string
+		own    transport.GroupUp
+		voters []raft.ServerID
+		peers  []transport.GroupUp
+		want   *LogEnd
+	}{
+		{"the only voter", up("1/a", 5, 5, 10), voters[:1], nil, &LogEnd{5, 10}},
+		{"one is missing", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 5, 5, 9)}, nil},
+		{"a stranger instead", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 5, 5, 9), up("4/d", 0, 5, 9)}, nil},
+		{"the others can do it", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 0, 5, 9), up("3/c", 0, 5, 9)}, nil},
+		{"its own", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 5, 5, 9), up("3/c", 0, 4, 90)}, &LogEnd{5, 10}},
+		{"one in no doubt", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 5, 5, 9), up("3/c", 0, 6, 3)}, &LogEnd{6, 3}},
+		{"one in doubt", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 5, 5, 11), up("3/c", 0, 5, 3)}, &LogEnd{5, 11}},
+		{"no voter itself", up("4/d", 5, 5, 10), voters[:1], []transport.GroupUp{up("1/a", 5, 5, 11)}, nil},
+		{"one knows a leader", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 5, 5, 9), follows(up("3/c", 0, 5, 9), "2/b", 6)}, nil},
+		{"one knows this as its leader", up("1/a", 5, 5, 10), voters, []transport.GroupUp{up("2/b", 5, 5, 9), follows(up("3/c", 0, 5, 9), "1/a", 6)}, &LogEnd{5, 10}},
+		{"it knows a leader", follows(up("1/a", 5, 5, 10), "3/c", 6), voters, []transport.GroupUp{up("2/b", 5, 5, 9), follows(up("3/c", 0, 5, 9), "", 6)}, nil},
+		{"it knows one that was", follows(up("1/a", 5, 5, 10), "3/c", 6), voters, []transport.GroupUp{up("2/b", 5, 5, 9), follows(up("3/c", 0, 5, 9), "", 7)}, &LogEnd{5, 10}},
+		{"it leads", follows(up("1/a", 5, 5, 10), "1/a", 6), voters, []transport.GroupUp{up("2/b", 5, 5, 9), up("3/c", 0, 5, 9)}, nil},
+		{"one is lost for ever", up("1/a", 5, 5, 10), []raft.ServerID{"1/a", "2/b", "5/e"}, []transport.GroupUp{up("2/b", 0, 5, 11), up("5/e", 0, 6, 9)}, &LogEnd{5, 11}},
+	} {
+		var u PeerStates
+		for _, peer := range test.peers {
+			u.Record(peer)
+		}
+		if got := u.Longest(test.own, test.voters, silent, time.Time{}); !reflect.DeepEqual(got, test.want) {
+			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
+		if got := u.Longest(test.own, test.voters, silent, time.Now().Add(time.Hour)); len(test.voters) > 1 && got != nil {
+			t.Errorf("%s: %v, by what was said before there was a leader", test.name, got)
+		}
+	}
+}
+
+// TestPresentCountsVotersInDoubt: who must be there before a replica on probation may give up hope.
+func TestPresentCountsVotersInDoubt(t *testing.T) {
+	ids := []raft.ServerID{"1/a", "2/b", "3/c", "4/d", "5/e"}
+	for _, test := range []struct {
+		name    string
+		members int
+		peers   map[raft.ServerID]segment.Term // their probation
+		want    [2]int
+		lost    raft.ServerID
+	}{
+		{name: "alone", members: 3},
+		{"one that votes", 3, map[raft.ServerID]segment.Term{"2/b": 0}, [2]int{1, 0}, ""},
+		{"one that does not", 3, map[raft.ServerID]segment.Term{"2/b": 4}, [2]int{1, 1}, ""},
+		{"itself and a stranger", 3, map[raft.ServerID]segment.Term{"1/a": 4, "9/f": 4}, [2]int{0, 0}, ""},
+		{"of five", 5, map[raft.ServerID]segment.Term{"2/b": 4, "3/c": 4, "5/e": 0}, [2]int{3, 2}, ""},
+		{"one that is lost for ever", 3, map[raft.ServerID]segment.Term{"2/b": 0, "3/c": 0}, [2]int{1, 1}, "3/c"},
+	} {
+		var u PeerStates
+		for id, probation := range test.peers {
+			u.Record(transport.GroupUp{Replica: id, Probation: probation})
+		}
+		present, doubtful := u.Present(ids[:test.members], "1/a", func(id raft.ServerID) bool { return id == test.lost })
+		if got := [2]int{present, doubtful}; got != test.want {
+			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 const (
 	// StuckLimit is how long a StoreLogs may make no progress.
 	StuckLimit = 1500 * time.Millisecond
-	// StuckInterval is how often a slow call is checked. Together with StuckLimit and an election
+	// stuckInterval is how often a slow call is checked. Together with StuckLimit and an election
 	// it stays below the 3 s in which a leader with a hung disk must be replaced.
-	StuckInterval = 250 * time.Millisecond
+	stuckInterval = 250 * time.Millisecond
 )
 
 // StoreWatch detects a StoreLogs that makes no progress. It costs one timer reset and stop for each
@@ -19,12 +19,12 @@ type StoreWatch struct {
 	// steps counts completed disk operations. A long StoreLogs writes and syncs several times, and
 	// only the time since the last of them counts.
 	steps func() uint64
-	// stuck is called every StuckInterval while a call hangs. It must not wait for raft, whose main
+	// stuck is called every stuckInterval while a call hangs. It must not wait for raft, whose main
 	// goroutine may be waiting for it in End.
 	stuck func()
 	disk  *DiskHealth // notified of a call that hangs; may be nil
 
-	Mu    sync.Mutex
+	mu    sync.Mutex
 	timer *time.Timer
 	seen  uint64    // steps at the last check
 	since time.Time // when steps first had that value; zero while no call is in flight
@@ -47,15 +47,15 @@ func (w *StoreWatch) Begin() {
 	if w == nil {
 		return
 	}
-	w.Mu.Lock()
-	defer w.Mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	now := time.Now()
 	w.seen, w.since, w.checked, w.idle = w.steps(), now, now, 0
 	if w.timer == nil {
-		w.timer = time.AfterFunc(StuckInterval, func() { w.check(time.Now()) })
+		w.timer = time.AfterFunc(stuckInterval, func() { w.check(time.Now()) })
 		return
 	}
-	w.timer.Reset(StuckInterval)
+	w.timer.Reset(stuckInterval)
 }
 
 // End stops watching. When it returns, stuck is not running and will not be called again.
@@ -63,8 +63,8 @@ func (w *StoreWatch) End() {
 	if w == nil {
 		return
 	}
-	w.Mu.Lock()
-	defer w.Mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.since = time.Time{}
 	w.timer.Stop()
 	w.progressLocked()
@@ -72,12 +72,12 @@ func (w *StoreWatch) End() {
 
 // check runs on the timer while a call is in flight.
 func (w *StoreWatch) check(now time.Time) {
-	w.Mu.Lock()
-	defer w.Mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if w.since.IsZero() {
 		return // the call returned while check waited for the lock
 	}
-	w.idle += min(now.Sub(w.checked), 2*StuckInterval)
+	w.idle += min(now.Sub(w.checked), 2*stuckInterval)
 	w.checked = now
 	if steps := w.steps(); steps != w.seen {
 		w.seen, w.since, w.idle = steps, now, 0
@@ -90,7 +90,7 @@ func (w *StoreWatch) check(now time.Time) {
 		}
 		w.stuck()
 	}
-	w.timer.Reset(StuckInterval)
+	w.timer.Reset(stuckInterval)
 }
 
 // progressLocked withdraws the report of a hang, if there was one.

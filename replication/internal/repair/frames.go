@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -20,7 +20,7 @@ const framesTimeout = 30 * time.Second
 //	topic id 16 | partition 4 | index 8 | offset 8 | bytes 4 | chain 2 x 4
 func encodeWant(group transport.GroupID, w segment.Want) []byte {
 	var e segment.Encoder
-	replica.PutGroup(&e, group)
+	raftutil.PutGroup(&e, group)
 	e.Uint64(uint64(w.Index))
 	e.Uint64(uint64(w.Offset))
 	e.Uint32(uint32(w.Bytes))
@@ -31,7 +31,7 @@ func encodeWant(group transport.GroupID, w segment.Want) []byte {
 
 func decodeWant(b []byte) (transport.GroupID, segment.Want, error) {
 	d := segment.NewDecoder(b)
-	group := replica.TakeGroup(d)
+	group := raftutil.TakeGroup(d)
 	w := segment.Want{Index: segment.Index(d.Uint64()), Offset: d.Offset(), Bytes: int64(d.Uint32()), Chain: [2]uint32{d.Uint32(), d.Uint32()}}
 	if w.Bytes > segment.MaxWant {
 		d.Fail("%d bytes are wanted", w.Bytes)

@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/raftutil"
-	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -47,7 +46,7 @@ func encodeEnds(ends []logEndCheckpoint) []byte {
 	var e segment.Encoder
 	e.Uint32(uint32(len(ends)))
 	for _, end := range ends {
-		replica.PutGroup(&e, end.group)
+		raftutil.PutGroup(&e, end.group)
 		e.Uint64(end.incarnation)
 		e.Uint64(uint64(end.applied))
 		e.Uint64(uint64(end.last))
@@ -63,7 +62,7 @@ func decodeEnds(data []byte) ([]logEndCheckpoint, error) {
 	d := segment.NewDecoder(body)
 	ends := make([]logEndCheckpoint, d.Count(logEndSize))
 	for i := range ends {
-		ends[i] = logEndCheckpoint{replica.TakeGroup(d), d.Uint64(), segment.Index(d.Uint64()), segment.Index(d.Uint64())}
+		ends[i] = logEndCheckpoint{raftutil.TakeGroup(d), d.Uint64(), segment.Index(d.Uint64()), segment.Index(d.Uint64())}
 	}
 	return ends, d.Finish()
 }

@@ -128,9 +128,9 @@ func (r *repairer) attempt(ctx context.Context, group transport.GroupID, task *r
 	repair := func() error { return r.record(a, task, p.Log().Heal(ctx, r.options(ctx, a, task))) }
 	err := repair()
 	if errors.Is(err, log.ErrNoCopy) && time.Since(task.since) > leadGrace {
-		p.StepAsideIfCorrupt(err, leadGrace)
+		p.StepDownIfCorrupt(err, leadGrace)
 	}
-	if errors.Is(err, log.ErrNoCopy) && time.Since(task.since) > replaceAfter && leaderVerifies(ctx, r.config, group, replica.VerifySpare) {
+	if errors.Is(err, log.ErrNoCopy) && time.Since(task.since) > replaceAfter && leaderVerifies(ctx, r.config, group, replica.VerifyRemovable) {
 		// The leader may have returned, or been repaired, only since the attempt above.
 		if errors.Is(repair(), log.ErrNoCopy) {
 			r.abandon(p)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/log"
-	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/syncutil"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -55,7 +55,7 @@ func (s scrubState) encode() []byte {
 	} else {
 		e.Uint8(0)
 	}
-	replica.PutGroup(&e, s.group)
+	raftutil.PutGroup(&e, s.group)
 	e.Uint64(uint64(s.offset))
 	return segment.Wrap(segment.FormatScrub1, e.Body())
 }
@@ -66,7 +66,7 @@ func decodeScrubState(data []byte) (scrubState, error) {
 		return scrubState{}, err
 	}
 	d := segment.NewDecoder(body)
-	s := scrubState{begun: int64(d.Uint64()), done: d.Uint8() == 1, group: replica.TakeGroup(d), offset: d.Offset()}
+	s := scrubState{begun: int64(d.Uint64()), done: d.Uint8() == 1, group: raftutil.TakeGroup(d), offset: d.Offset()}
 	return s, d.Finish()
 }
 

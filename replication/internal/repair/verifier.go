@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/rpccode"
 	"github.com/millrace/millrace/replication/metadata"
@@ -122,7 +123,7 @@ func (v *logVerifier) verify(ctx context.Context, group transport.GroupID, level
 	if l.Health().Files > 0 {
 		return &transport.RemoteError{Code: rpccode.Corrupt, Message: "the replica is being healed"}
 	}
-	if err == nil && level == replica.VerifySpare {
+	if err == nil && level == replica.VerifyRemovable {
 		return v.release(p)
 	}
 	return err
@@ -131,8 +132,8 @@ func (v *logVerifier) verify(ctx context.Context, group transport.GroupID, level
 // HandleVerify serves transport.MethodVouch; see replica.RequestVerification.
 func (s *Service) HandleVerify(r *transport.Request) {
 	d := segment.NewDecoder(r.Body)
-	group, level := replica.TakeGroup(d), replica.VerifyLevel(d.Uint8())
-	if d.Finish() != nil || level > replica.VerifySpare {
+	group, level := raftutil.TakeGroup(d), replica.VerifyLevel(d.Uint8())
+	if d.Finish() != nil || level > replica.VerifyRemovable {
 		r.ReplyError(&transport.RemoteError{Code: transport.CodeBadRequest, Message: "malformed request to vouch"})
 	} else if err := s.verifier.verify(r.Context(), group, level); err != nil {
 		r.ReplyError(err)

@@ -22,17 +22,17 @@ type Config struct {
 	Replicas []metadata.Replica // the initial assignment, in preference order
 	Recovery uint64             // LastRecovery of the partition when this replica was opened
 
-	Opened  *log.Log         // the open log, which the replica owns from now on
+	Log     *log.Log         // the open log, which the replica owns from now on
 	Options log.Options      // the options that the log was opened with
 	Stable  raft.StableStore // the group's term and vote
 
-	Timings  raftutil.Timings
-	Patience time.Duration // how long trims keep files for a silent member
+	Timings       raftutil.Timings
+	RetentionWait time.Duration // how long trims keep files for a silent member
 
 	// Shared by all replicas of the node.
 	Disk       *raftutil.DiskHealth // optional
 	Space      *diskspace.Tracker
-	Copying    *Throttle
+	Throttle   *Throttle
 	Network    transport.Network
 	Heartbeats *transport.Heartbeats // optional
 	Observer   Observer              // optional
@@ -42,19 +42,19 @@ type Config struct {
 	Register func(*transport.GroupTransport) error
 	// Up reports whether a node is connected. It must not call the replica.
 	Up func(metadata.NodeID) bool
-	// SaidLost asks the broker of another replica whether that replica is lost with its log.
-	SaidLost func(transport.GroupID, raft.ServerID) bool
+	// ReportedLost asks the broker of another replica whether that replica is lost with its log.
+	ReportedLost func(transport.GroupID, raft.ServerID) bool
 
-	// Announce is called when leadership or the in-sync set may have changed.
-	Announce func(*Replica)
-	// Restarted is called when the peers should get the replica's Status: after a new raft instance
+	// OnRoleChange is called when leadership or the in-sync set may have changed.
+	OnRoleChange func(*Replica)
+	// OnRestart is called when the peers should get the replica's Status: after a new raft instance
 	// has started, and during and after probation.
-	Restarted func(*Replica)
-	// Tidy is called when files can be removed, after a trim or an unneeded snapshot
+	OnRestart func(*Replica)
+	// OnReclaimable is called when files can be removed, after a trim or an unneeded snapshot
 	// transfer. It is optional and must not block.
-	Tidy func(*Replica)
-	// Fatal is called when the disk can no longer be trusted. It must stop the node.
-	Fatal func(error)
+	OnReclaimable func(*Replica)
+	// OnFatal is called when the disk can no longer be trusted. It must stop the node.
+	OnFatal func(error)
 }
 
 // Observer receives events from the partitions of a node. Its methods are called concurrently, on

@@ -75,9 +75,9 @@ func (p *Replica) StandForElection() {
 // the other without being elected.
 func (p *Replica) peerGrace() time.Duration {
 	if members := p.members(); p.Log().LastIndex() == 1 && len(members) > 0 && members[0] != p.config.Local {
-		return raftutil.FirstChoice
+		return raftutil.PreferredGrace
 	}
-	return raftutil.SecondChoice
+	return raftutil.PeerGrace
 }
 
 // Connected reports whether a replica's node is connected, so that the replica will send a group-up

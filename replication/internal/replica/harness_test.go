@@ -180,18 +180,18 @@ func (n *testNode) start() {
 	}
 	p, err := Start(Config{
 		Group: n.group.id, Topic: "events", Local: transport.ServerID(n.id, n.replica.Incarnation),
-		Replicas: n.group.topic.Partitions[0].Replicas, Opened: l, Options: n.logOptions(disk), Stable: stored.Group(n.group.id),
-		Timings: raftutil.PartitionTimings(n.group.timings), Logger: logger, Network: mux, Patience: cmp.Or(n.group.retentionWait, time.Hour), Copying: copying,
+		Replicas: n.group.topic.Partitions[0].Replicas, Log: l, Options: n.logOptions(disk), Stable: stored.Group(n.group.id),
+		Timings: raftutil.PartitionTimings(n.group.timings), Logger: logger, Network: mux, RetentionWait: cmp.Or(n.group.retentionWait, time.Hour), Throttle: copying,
 		Register: router.Register, Space: diskspace.NewTracker(disk, "", n.id, 0),
-		Fatal: func(err error) {
+		OnFatal: func(err error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.fatal = err
 		},
-		Announce:  n.roleChanged,
-		Up:        mux.Up,
-		SaidLost:  func(transport.GroupID, raft.ServerID) bool { return false },
-		Restarted: func(*Replica) { n.broadcastStatus() },
+		OnRoleChange: n.roleChanged,
+		Up:           mux.Up,
+		ReportedLost: func(transport.GroupID, raft.ServerID) bool { return false },
+		OnRestart:    func(*Replica) { n.broadcastStatus() },
 	})
 	testutil.Must(t, err)
 	n.mu.Lock()

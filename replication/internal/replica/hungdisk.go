@@ -110,7 +110,7 @@ func (p *Replica) elect(in *instance, term segment.Term, successors []raft.Serve
 // corrupt and no follower has it. To Raft this is a crash: if the others are a majority, they
 // continue without the entry, which was never acknowledged, and this replica truncates it. A
 // replica that has led for less than grace keeps its leadership.
-func (p *Replica) StepAsideIfCorrupt(cause error, grace time.Duration) {
+func (p *Replica) StepDownIfCorrupt(cause error, grace time.Duration) {
 	in := p.current()
 	if in == nil || p.Log().Health().Last <= max(segment.Index(in.raft.CommitIndex()), p.Log().Applied()) {
 		return

@@ -190,7 +190,7 @@ func TestHungDiskRecoversAfterTheElection(t *testing.T) {
 		release()
 		testutil.Must(t, next.append(3))
 		testutil.Eventually(t, "the old leader to follow", func() bool { return old.partition.current().raft.CurrentTerm() == uint64(term)+1 })
-		if time.Since(began) >= raftutil.SecondChoice {
+		if time.Since(began) >= raftutil.PeerGrace {
 			t.Fatal("the second follower was asked before")
 		}
 		<-time.After(time.Minute)

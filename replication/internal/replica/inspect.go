@@ -35,8 +35,8 @@ func (i Inspector) WithholdsVotes() bool { return i.p.probation.withholds() }
 // TrimProposed reports whether retention has ever proposed a trim.
 func (i Inspector) TrimProposed() bool { return i.p.retention.lastTrim.Load() != nil }
 
-// SeededUpTo returns the last index of the latest snapshot transfer that succeeded, 0 for none.
-func (i Inspector) SeededUpTo() uint64 {
+// SnapshotIndex returns the last index of the latest snapshot transfer that succeeded, 0 for none.
+func (i Inspector) SnapshotIndex() uint64 {
 	p := i.p
 	p.mu.Lock()
 	defer p.mu.Unlock()

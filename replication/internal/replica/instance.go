@@ -93,8 +93,8 @@ func (p *Replica) newInstance() (in *instance, err error) {
 		appended: func(done *Proposal) { p.queue.release(len(done.frame)) }}
 	snapshots := &snapshotStore{log: l, checkpoint: l.AppliedState()}
 	machine := &fsm{log: l, disk: &in.disk, onApplied: in.onApplied, stop: p.poisoned}
-	if p.config.Tidy != nil {
-		machine.trimmed = func() { p.config.Tidy(p) }
+	if p.config.OnReclaimable != nil {
+		machine.trimmed = func() { p.config.OnReclaimable(p) }
 	}
 	stable := stableStore{p.config.Stable, &in.disk, &in.store.poisoned, &snapshots.started, in.termFailed}
 	config := raftConfig(p.config.Local, p.config.Timings, raftutil.Logger(p.config.Logger, p.config.Topic, p.config.Group.Partition))
@@ -209,8 +209,8 @@ func (in *instance) barrierPassed(future raft.Future) {
 // directory can be removed.
 func (in *instance) onApplied() {
 	in.transport.CommitMoved()
-	if p := in.replica; p.snapshot.dirExists.Load() && p.config.Tidy != nil {
-		p.config.Tidy(p)
+	if p := in.replica; p.snapshot.dirExists.Load() && p.config.OnReclaimable != nil {
+		p.config.OnReclaimable(p)
 	}
 }
 
@@ -225,7 +225,7 @@ func (in *instance) termFailed(err error) {
 		in.replica.replaceInstance(err)
 		return
 	}
-	in.replica.config.Fatal(err)
+	in.replica.config.OnFatal(err)
 	in.replica.replaceInstance(nil)
 }
 
@@ -324,9 +324,15 @@ func (in *instance) completeAll() {
 // newTransport creates the transport of one raft instance on l.
 func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.GroupTransport, error) {
 	return transport.NewGroupTransport(transport.GroupConfig{
-		Group: p.config.Group, LocalID: p.config.Local, Network: p.config.Network, Source: frames{l}, LastKnownCommitted: l.Applied,
-		Base: l.ReplayBase, TermOf: l.TermOf, OnCommitted: l.NoteCommitted, Catchup: p.config.Copying.catchup, Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.receiveSnapshot,
-		Heartbeats: p.config.Heartbeats, OnInSync: func() { p.config.Announce(p) }, OnLoss: p.proposeBarrier, OnRole: roleChanged, Logger: p.config.Logger,
+		Group: p.config.Group, LocalID: p.config.Local, Logger: p.config.Logger,
+		Network: p.config.Network, Heartbeats: p.config.Heartbeats, Catchup: p.config.Throttle.catchup,
+
+		Source: frames{l}, LastKnownCommitted: l.Applied, Base: l.ReplayBase, TermOf: l.TermOf,
+		Behind: l.Behind, SeedEnd: l.SeedEnd, Seed: p.receiveSnapshot,
+
+		OnCommitted: l.NoteCommitted, OnInSync: func() { p.config.OnRoleChange(p) },
+		OnLoss: p.proposeBarrier, OnRole: roleChanged,
+
 		Admit:   p.admitEntries,
 		Belongs: func(id raft.ServerID) bool { return slices.Contains(raftutil.ServerIDs(p.Assignment()), id) },
 	})

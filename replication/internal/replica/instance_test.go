@@ -80,7 +80,7 @@ func TestLateRoleOfAStoppedInstance(t *testing.T) {
 // TestReadyOnlyInTheRoleThatWasSeen: raft may lose leadership between the read of its state and
 // markReady.
 func TestReadyOnlyInTheRoleThatWasSeen(t *testing.T) {
-	p := &Replica{config: Config{Announce: func(*Replica) {}, Logger: slog.New(slog.DiscardHandler)}}
+	p := &Replica{config: Config{OnRoleChange: func(*Replica) {}, Logger: slog.New(slog.DiscardHandler)}}
 	p.leadership.Store(&Leadership{})
 	p.setLeadership(Leadership{Leader: true, Term: 7})
 	seen := p.leadership.Load()

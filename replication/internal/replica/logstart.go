@@ -28,19 +28,19 @@ type LogStart struct {
 }
 
 // MaxLogStarts is the most log starts in one message.
-const StartsTogether = 1024
+const MaxLogStarts = 1024
 
 // EncodeLogStarts encodes a MethodLogStart request or response.
-func EncodeStarts(starts []LogStart) []byte {
+func EncodeLogStarts(starts []LogStart) []byte {
 	// fails only for types without a fixed size
 	b, _ := binary.Append(nil, binary.BigEndian, starts)
 	return b
 }
 
 // DecodeLogStarts decodes what EncodeLogStarts returned.
-func DecodeStarts(b []byte) ([]LogStart, error) {
+func DecodeLogStarts(b []byte) ([]LogStart, error) {
 	size := binary.Size(LogStart{})
-	if len(b)%size != 0 || len(b)/size > StartsTogether {
+	if len(b)%size != 0 || len(b)/size > MaxLogStarts {
 		return nil, fmt.Errorf("a list of log starts of %d bytes", len(b))
 	}
 	starts := make([]LogStart, len(b)/size)
@@ -50,7 +50,7 @@ func DecodeStarts(b []byte) ([]LogStart, error) {
 
 // FetchLogStarts asks a node where its logs begin, for at least one local replica. After an error
 // it returns nothing, and the caller retries later.
-func AskStarts(ctx context.Context, node metadata.NodeID, of ...*Replica) []LogStart {
+func FetchLogStarts(ctx context.Context, node metadata.NodeID, of ...*Replica) []LogStart {
 	var request []LogStart
 	for _, p := range of {
 		request = append(request, LogStart{Group: p.config.Group, Replica: p.config.Options.Identity.Incarnation})
@@ -58,9 +58,9 @@ func AskStarts(ctx context.Context, node metadata.NodeID, of ...*Replica) []LogS
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var known []LogStart
-	response, err := of[0].config.Network.Call(ctx, node, transport.Control, transport.MethodLogStart, EncodeStarts(request))
+	response, err := of[0].config.Network.Call(ctx, node, transport.Control, transport.MethodLogStart, EncodeLogStarts(request))
 	if err == nil {
-		known, err = DecodeStarts(response)
+		known, err = DecodeLogStarts(response)
 	}
 	if err != nil {
 		of[0].config.Logger.Debug("a leader did not say where its logs begin", "peer", node, "err", err)
@@ -71,7 +71,7 @@ func AskStarts(ctx context.Context, node metadata.NodeID, of ...*Replica) []LogS
 // discardLog frees the space of a log whose entries the leader has all removed, by installing an
 // empty snapshot at the leader's base. It is the fallback when the real snapshot does not fit.
 func (p *Replica) discardLog(ctx context.Context, r transport.SeedRequest) error {
-	for _, s := range AskStarts(ctx, r.Node, p) {
+	for _, s := range FetchLogStarts(ctx, r.Node, p) {
 		if s.Group == p.config.Group && s.Base > p.Log().LastIndex() && s.Base < r.Index {
 			r.Index, r.IndexTerm = s.Base, s.BaseTerm
 			return p.receiveSnapshot(ctx, r)

@@ -210,7 +210,7 @@ func (p *Replica) runProbation() {
 		case in == nil:
 			continue
 		case p.endProbation(in):
-			p.config.Restarted(p) // tell the peers that it votes again
+			p.config.OnRestart(p) // tell the peers that it votes again
 			return
 		case p.probation.waived.Load():
 		case p.probation.hard.Load():
@@ -231,7 +231,7 @@ func (p *Replica) runProbation() {
 		}
 		if now.Sub(reminded) >= probationReminder {
 			reminded = now
-			p.config.Restarted(p)
+			p.config.OnRestart(p)
 			p.probation.lost = p.lostVoters(in)
 		}
 	}
@@ -248,7 +248,7 @@ func (p *Replica) endProbation(in *instance) bool {
 	}
 	if err := p.Log().SettleEnd(); err != nil {
 		if fatal := new(log.FatalError); errors.As(err, &fatal) {
-			p.config.Fatal(err)
+			p.config.OnFatal(err)
 		}
 		p.config.Logger.Warn("replica stays on probation", "topic", p.config.Topic, "partition", p.config.Group.Partition, "err", err)
 		return false
@@ -374,7 +374,7 @@ func (p *Replica) lostVoters(in *instance) []raft.ServerID {
 	members := p.members()
 	left := slices.DeleteFunc(slices.Clone(members), p.isReplaced)
 	lost := slices.DeleteFunc(slices.Clone(left), func(id raft.ServerID) bool {
-		return id == p.config.Local || !p.Connected(id) || !p.config.SaidLost(p.config.Group, id)
+		return id == p.config.Local || !p.Connected(id) || !p.config.ReportedLost(p.config.Group, id)
 	})
 	if len(left)-len(lost) > len(members)/2+1 {
 		return nil

@@ -30,11 +30,11 @@ const reclaimedPoll = 100 * time.Millisecond
 // awaitReclaimed waits until this node and the in-sync followers have removed the files trimmed
 // below start. It knows the in-sync set only while this replica leads in term.
 func (p *Replica) awaitReclaimed(ctx context.Context, term segment.Term, start segment.Offset) error {
-	if p.config.Tidy == nil {
+	if p.config.OnReclaimable == nil {
 		return nil
 	}
 	if !p.Log().Reclaimed() {
-		p.config.Tidy(p) // an earlier attempt may have failed
+		p.config.OnReclaimable(p) // an earlier attempt may have failed
 	}
 	if err := syncutil.Poll(ctx, trimPoll, func() bool { return p.Log().Reclaimed() }); err != nil {
 		return fmt.Errorf("%w: the log start has moved, and the files are not removed yet: %w", ErrUnknownOutcome, err)

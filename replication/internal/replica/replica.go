@@ -80,7 +80,7 @@ func Start(config Config) (*Replica, error) {
 		applyGate: make(chan struct{}, 1),
 		stop:      make(chan struct{}),
 	}
-	p.log.Store(config.Opened)
+	p.log.Store(config.Log)
 	p.snapshot.dirExists.Store(true) // the previous process may have left one
 	p.queue = newQueue(func() { p.draining.Go(p.drain) })
 	p.leadership.Store(&Leadership{})
@@ -242,7 +242,7 @@ func (p *Replica) setLeadership(l Leadership) {
 	}
 	p.leadership.Store(&l)
 	p.config.Logger.Debug("role changed", "topic", p.config.Topic, "partition", p.config.Group.Partition, "leads", l.Leader, "term", int64(l.Term))
-	p.config.Announce(p)
+	p.config.OnRoleChange(p)
 }
 
 // markReady marks the leader ready, unless its role has changed since the caller loaded seen, which
@@ -253,7 +253,7 @@ func (p *Replica) markReady(seen *Leadership) {
 		if p.config.Observer != nil {
 			p.config.Observer.Elected()
 		}
-		p.config.Announce(p)
+		p.config.OnRoleChange(p)
 	}
 }
 
@@ -321,7 +321,7 @@ func (p *Replica) restart(cause error) {
 			return
 		default:
 			p.run(in)
-			p.config.Restarted(p)
+			p.config.OnRestart(p)
 			return
 		}
 	}
@@ -333,7 +333,7 @@ func (p *Replica) poisoned(err error) {
 	var fatal *log.FatalError
 	switch {
 	case errors.As(err, &fatal):
-		p.config.Fatal(err)
+		p.config.OnFatal(err)
 		p.replaceInstance(nil)
 	case errors.Is(err, log.ErrNoSpace):
 		p.replaceInstance(err)
@@ -389,7 +389,7 @@ func (p *Replica) ServerID() raft.ServerID { return p.config.Local }
 func (p *Replica) Options() log.Options { return p.config.Options }
 
 // Fatal reports a storage error after which nothing may be acknowledged.
-func (p *Replica) Fatal(err error) { p.config.Fatal(err) }
+func (p *Replica) Fatal(err error) { p.config.OnFatal(err) }
 
 // callTimeout bounds a request to the broker of another replica.
 const callTimeout = 2 * time.Second

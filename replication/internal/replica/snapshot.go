@@ -154,7 +154,7 @@ func (p *Replica) runSnapshotJob(ctx context.Context, job *snapshotJob) {
 	var fatal *log.FatalError
 	switch {
 	case errors.As(job.err, &fatal):
-		p.config.Fatal(job.err)
+		p.config.OnFatal(job.err)
 	case job.err != nil && ctx.Err() == nil:
 		p.config.Logger.Warn("replica could not be seeded", "topic", p.config.Topic, "partition", p.config.Group.Partition,
 			"from", job.request.Node, "up_to", job.request.Index, "err", job.err)
@@ -168,8 +168,8 @@ func (p *Replica) runSnapshotJob(ctx context.Context, job *snapshotJob) {
 // fetchSnapshot copies the snapshot's files and switches to them.
 func (p *Replica) fetchSnapshot(ctx context.Context, job *snapshotJob) error {
 	select {
-	case p.config.Copying.slots <- struct{}{}:
-		defer func() { <-p.config.Copying.slots }()
+	case p.config.Throttle.slots <- struct{}{}:
+		defer func() { <-p.config.Throttle.slots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -181,7 +181,7 @@ func (p *Replica) fetchSnapshot(ctx context.Context, job *snapshotJob) error {
 	}
 	begun := time.Now()
 	var staging *log.Staging
-	fetch := seeding.Fetch{Network: p.config.Network, Node: r.Node, Group: p.config.Group, At: r.Index, Throttle: p.config.Copying.In,
+	fetch := seeding.Fetch{Network: p.config.Network, Node: r.Node, Group: p.config.Group, At: r.Index, Throttle: p.config.Throttle.In,
 		Open: func(seed log.Seed) (seeding.Sink, error) {
 			if seed.Index != r.Index || seed.Term != r.IndexTerm {
 				return nil, fmt.Errorf("%w: it ends with entry %d of term %d, not with %d of %d", log.ErrSeedDamaged, seed.Index, seed.Term, r.Index, r.IndexTerm)
@@ -221,7 +221,7 @@ func (p *Replica) fetchSnapshot(ctx context.Context, job *snapshotJob) error {
 }
 
 // SnapshotBytes returns how many bytes the snapshot transfer in flight has copied, or 0.
-func (p *Replica) Copied() int64 { return p.snapshot.copied.Load() }
+func (p *Replica) SnapshotBytes() int64 { return p.snapshot.copied.Load() }
 
 // countedSink counts the bytes written and keeps them out of the disk reserve.
 type countedSink struct {
@@ -312,7 +312,7 @@ func (p *Replica) resume() error {
 		in, err := p.newInstance()
 		if err == nil {
 			p.run(in)
-			p.config.Restarted(p)
+			p.config.OnRestart(p)
 			return nil
 		}
 		if !diskerr.Transient(err) {
@@ -343,7 +343,7 @@ func (p *Replica) RemoveStaging() {
 	}
 	if err := log.RemoveStaging(p.config.Options.FS, p.config.Options.Dir); err != nil {
 		if diskerr.Fatal(err) {
-			p.config.Fatal(err)
+			p.config.OnFatal(err)
 		}
 		p.config.Logger.Warn("could not remove what was copied for nothing", "topic", p.config.Topic, "partition", p.config.Group.Partition, "err", err)
 		return

@@ -27,7 +27,7 @@ func NewThrottle(bytesPerSecond int64) *Throttle {
 }
 
 // SetLimits changes the rates for sending and receiving, in bytes per second.
-func (c *Throttle) Limit(give, take int64) {
+func (c *Throttle) SetLimits(give, take int64) {
 	c.Out.SetLimit(rate.Limit(give))
 	c.In.SetLimit(rate.Limit(take))
 }

@@ -86,7 +86,7 @@ func (p *Replica) proposeInternal(ctx context.Context, term segment.Term, frame 
 // a member whose volume is full, because that member is waiting for the trim (see package cleanup).
 func (p *Replica) acknowledged(term segment.Term) (through segment.Index, slowest raft.ServerID) {
 	return p.HeldByAll(term, func(member raft.ServerID, silent time.Duration) bool {
-		return silent > p.config.Patience || p.config.Space.Full(member)
+		return silent > p.config.RetentionWait || p.config.Space.Full(member)
 	})
 }
 

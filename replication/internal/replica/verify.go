@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 
+	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -19,7 +20,7 @@ const (
 	VerifyRead VerifyLevel = 2
 	// VerifyRemovable confirms that it leads and that its group can do without the requester. Two
 	// replicas that stopped at once might leave no majority to replace them.
-	VerifySpare VerifyLevel = 3
+	VerifyRemovable VerifyLevel = 3
 )
 
 // RequestVerification returns nil if the group's replica on another node confirms the level.
@@ -27,21 +28,8 @@ func RequestVerification(ctx context.Context, network transport.Network, node me
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var e segment.Encoder
-	PutGroup(&e, group)
+	raftutil.PutGroup(&e, group)
 	e.Uint8(uint8(asked))
 	_, err := network.Call(ctx, node, transport.Control, transport.MethodVouch, e.Body())
 	return err
-}
-
-// PutGroup appends a group id to e: topic id (16), partition (4).
-func PutGroup(e *segment.Encoder, group transport.GroupID) {
-	e.Raw(group.Topic[:])
-	e.Uint32(uint32(group.Partition))
-}
-
-// TakeGroup reads what PutGroup wrote.
-func TakeGroup(d *segment.Decoder) (group transport.GroupID) {
-	d.Raw(group.Topic[:])
-	group.Partition = int32(d.Uint32())
-	return group
 }

@@ -32,7 +32,7 @@ func Pause() { <-time.After(2 * time.Millisecond) }
 
 // ForgetRegistrations makes a metadata voter respond to a peer's hello as if it had just started
 // and did not know which brokers are registered.
-func Forgetful(mux *transport.Mux, address string) {
+func ForgetRegistrations(mux *transport.Mux, address string) {
 	mux.Handle(transport.MethodFounding, func(r *transport.Request) {
 		own, err := json.Marshal(map[string]any{"address": address, "member": true})
 		if err != nil {

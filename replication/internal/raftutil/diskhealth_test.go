@@ -1,4 +1,4 @@
-package host
+package raftutil_test
 
 import (
 	"log/slog"
@@ -10,42 +10,6 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
-
-// TestSlowDiskDoesNotHang: a StoreLogs that writes and syncs again and again may take
-// as long as it likes.
-func TestSlowDiskDoesNotHang(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var steps uint64
-		var hung []time.Time
-		w := raftutil.NewStoreWatch(nil, func() uint64 { return steps }, func() { hung = append(hung, time.Now()) })
-		for range 3 {
-			w.Begin()
-			for range 10 {
-				<-time.After(raftutil.StuckLimit - 2*raftutil.StuckInterval)
-				w.Mu.Lock()
-				steps++
-				w.Mu.Unlock()
-			}
-			w.End()
-			<-time.After(10 * raftutil.StuckLimit) // nothing is under way
-		}
-		if len(hung) > 0 {
-			t.Fatalf("a slow disk hangs, it is said %d times", len(hung))
-		}
-		w.Begin()
-		began := time.Now()
-		<-time.After(2 * raftutil.StuckLimit)
-		w.End()
-		calls := len(hung)
-		if calls < 2 || hung[0].Sub(began) < raftutil.StuckLimit || hung[0].Sub(began) > raftutil.StuckLimit+raftutil.StuckInterval {
-			t.Errorf("a disk that hangs since %v: %v", began, hung)
-		}
-		<-time.After(10 * raftutil.StuckLimit)
-		if len(hung) != calls {
-			t.Error("a call that is over is said to hang")
-		}
-	})
-}
 
 // TestHungDiskIsNamedOnce: many groups hang with their disk. The log names the folder,
 // since when, and the end, once each.
@@ -63,7 +27,7 @@ func TestHungDiskIsNamedOnce(t *testing.T) {
 			<-time.After(time.Millisecond)
 		}
 		<-time.After(2 * raftutil.StuckLimit)
-		if hung, is := d.Hung(); !is || hung != (raftutil.HungDisk{"/data/topics", began}) {
+		if hung, is := d.Hung(); !is || hung != (raftutil.HungDisk{Folder: "/data/topics", Since: began}) {
 			t.Errorf("hung since %v: %+v, %v", began, hung, is)
 		}
 		for _, w := range watches[1:] {
@@ -73,7 +37,7 @@ func TestHungDiskIsNamedOnce(t *testing.T) {
 			t.Error("one call hangs on, and the disk is said to answer")
 		}
 		steps.Add(1) // it was the first of several
-		<-time.After(2 * raftutil.StuckInterval)
+		<-time.After(raftutil.StuckLimit / 3)
 		if _, is := d.Hung(); is || logs.Count("answers again") != 1 {
 			t.Error("a call that makes progress hangs, it is said")
 		}
