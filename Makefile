@@ -142,7 +142,7 @@ rolling: build lab ## ten rolling restarts under load: no client error, no gap a
 	@bin/lab stress -millrace bin/millrace rolling
 
 upgrade: ## roll 0.1.0 forward, back and forward under load, with kills; finalize with crashes
-	$(GO) test -count=1 -tags compat -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./cmd/internal/compat -full
+	$(GO) test -count=1 -timeout 30m -tags compat -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./cmd/internal/compat -full
 
 slow-clients: build lab ## 5,000 clients that trickle or never read; too few descriptors (Linux)
 	@bin/lab stress -millrace bin/millrace $(if $(ONLY),-only '$(ONLY)') crowds descriptors

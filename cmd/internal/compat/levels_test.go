@@ -178,8 +178,13 @@ func (r *rolling) rejectsRelease(n int, backup string) {
 	before, incarnation := checksums(r.t, dir), r.incarnation(n)
 	r.builds[n] = released
 	must(r.t, r.StartNode(n))
-	if exit := <-r.Exits(); !strings.Contains(exit.Err.Error(), `says "millrace 24": written by a newer version`) {
-		r.t.Fatal(exit.Err)
+	select {
+	case exit := <-r.Exits():
+		if !strings.Contains(exit.Err.Error(), `says "millrace 24": written by a newer version`) {
+			r.t.Fatal(exit.Err)
+		}
+	case <-r.context().Done():
+		r.t.Fatal("the release runs on a finalized data directory")
 	}
 	if !maps.Equal(before, checksums(r.t, dir)) {
 		r.t.Fatal("the release has changed a finalized data directory")
