@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 )
 
 // A snapshot is the whole state:
@@ -150,7 +151,7 @@ func (p *snapshotBody) code(c *coder) {
 
 func (v *View) snapshotBody() snapshotBody {
 	p := snapshotBody{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
-		level: v.Level(), target: v.TargetLevel(), confirmed: v.confirmed}
+		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values())}
 	for b := range v.brokers.values() {
 		p.brokers = append(p.brokers, *b)
 	}
@@ -184,7 +185,7 @@ func (p *snapshotBody) view() (*View, error) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: level %d with target %d", ErrCorrupt, p.level, p.target)
 	}
 	d := draft{View{index: p.index, cluster: p.cluster, founders: p.founders, nextProducerID: p.nextProducerID,
-		level: p.level, targetLevel: p.target, confirmed: p.confirmed}}
+		level: p.level, targetLevel: p.target}}
 	for i := range p.brokers {
 		d.brokers = d.brokers.put(nodeKey(p.brokers[i].Node), &p.brokers[i])
 	}
@@ -208,12 +209,15 @@ func (p *snapshotBody) view() (*View, error) {
 	for _, i := range p.retired {
 		d.retired = d.retired.put(incarnationKey(i), i)
 	}
+	for _, i := range p.confirmed {
+		d.confirmed = d.confirmed.put(incarnationKey(i), i)
+	}
 	for _, b := range p.configs {
 		d.setConfigs(b.node, b.configs)
 	}
 	if d.brokers.size() != len(p.brokers) || d.names.size() != len(p.topics) || d.topics.size() != len(p.topics) ||
 		d.deletions.size() != len(p.deletions) || d.terms.size() != len(p.terms) || d.sessions.size() != len(p.sessions) ||
-		d.retired.size() != len(p.retired) || d.configs.size() != len(p.configs) {
+		d.retired.size() != len(p.retired) || d.configs.size() != len(p.configs) || d.confirmed.size() != len(p.confirmed) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: a key twice", ErrCorrupt)
 	}
 	return &d.View, nil

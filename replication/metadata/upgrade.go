@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -38,7 +37,7 @@ func (s *SetLevel) apply(d *draft) Result {
 		return levelFalls(s.Level, d.TargetLevel())
 	}
 	if s.Level > d.TargetLevel() {
-		d.targetLevel, d.confirmed = s.Level, nil
+		d.targetLevel, d.confirmed = s.Level, table[Incarnation]{}
 		d.settleLevel()
 	}
 	return Result{}
@@ -73,7 +72,7 @@ func (l *ConfirmLevel) fields(c *coder) {
 func (l *ConfirmLevel) apply(d *draft) Result {
 	b, ok := d.Broker(l.Node)
 	if ok && b.Incarnation == l.Incarnation && l.Level == d.TargetLevel() && !d.Confirmed(b) {
-		d.confirmed = append(slices.Clone(d.confirmed), l.Incarnation)
+		d.confirmed = d.confirmed.put(incarnationKey(l.Incarnation), l.Incarnation)
 		d.settleLevel()
 	}
 	return Result{}
@@ -87,12 +86,13 @@ func (d *draft) settleLevel() {
 			return
 		}
 	}
-	d.level, d.confirmed = d.targetLevel, nil
+	d.level, d.confirmed = d.targetLevel, table[Incarnation]{}
 }
 
 // Confirmed reports whether the target level does not wait for a broker.
 func (v *View) Confirmed(b *Broker) bool {
-	return v.Level() == v.TargetLevel() || slices.Contains(v.confirmed, b.Incarnation)
+	_, confirmed := v.confirmed.get(incarnationKey(b.Incarnation))
+	return confirmed || v.Level() == v.TargetLevel()
 }
 
 // CheckUpgrade returns a *[Refusal] unless the cluster can be finalized at a level: [InvalidLevel]

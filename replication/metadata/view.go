@@ -26,9 +26,9 @@ type View struct {
 	// configs are those of brokers, by node, and of EveryBroker.
 	configs table[map[string]string]
 	// level is in force and targetLevel was last set; 0 stands for BaseLevel. While they differ,
-	// confirmed lists the disks that have confirmed the target.
+	// confirmed holds the disks that have confirmed the target.
 	level, targetLevel Level
-	confirmed          []Incarnation
+	confirmed          table[Incarnation]
 }
 
 // draft is the next view while a command builds it.
