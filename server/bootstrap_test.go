@@ -82,7 +82,7 @@ func TestNothingIsCreatedDuringBootstrap(t *testing.T) {
 	}
 	first := nodes[0].broker
 	apitest.Eventually(t, "two brokers register", func() bool { return first.host.Meta().View().BrokerCount() == 2 })
-	progress, founding := first.host.Meta().View().Founding()
+	progress, founding := first.host.Meta().View().Bootstrapping()
 	if !founding || progress != "2 of 3 founding brokers have joined" {
 		t.Fatalf("founding %v: %s", founding, progress)
 	}

@@ -43,7 +43,7 @@ func (b *Broker) waitingFor() string {
 		return "it has not joined a cluster yet"
 	}
 	view := meta.View()
-	if progress, founding := view.Founding(); founding {
+	if progress, founding := view.Bootstrapping(); founding {
 		return fmt.Sprintf("the cluster is being founded: %s", progress)
 	}
 	if leader, known := meta.Leader(); !known || !b.host.Up(leader) {

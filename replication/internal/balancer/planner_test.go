@@ -31,11 +31,11 @@ type shelf struct {
 func newShelf(t *testing.T, brokers int, config Rebalance) *shelf {
 	s := &shelf{T: t, state: metadata.NewState(), now: time.Now(), down: map[metadata.NodeID]bool{}, behind: map[metadata.NodeID]bool{}}
 	s.r = planner{Rebalance: config, up: func(n metadata.NodeID) bool { return !s.down[n] }, leader: s.leader}
-	s.apply(&metadata.Found{ClusterID: "c", Founders: uint32(brokers)})
+	s.apply(&metadata.BootstrapCluster{ClusterID: "c", Founders: uint32(brokers)})
 	for n := range brokers {
 		s.register(metadata.NodeID(n + 1))
 	}
-	s.apply(&metadata.EndFounding{})
+	s.apply(&metadata.EndBootstrap{})
 	return s
 }
 
@@ -90,7 +90,7 @@ func (s *shelf) check(passed time.Duration) (begun []string) {
 	view := s.state.View()
 	moves, filled := s.r.check(view, s.now)
 	for _, b := range filled {
-		s.apply(&metadata.BrokerFilled{Node: b.Node, Incarnation: b.Incarnation})
+		s.apply(&metadata.InitialRebalanceDone{Node: b.Node, Incarnation: b.Incarnation})
 		begun = append(begun, fmt.Sprintf("%d is filled", b.Node))
 	}
 	for _, m := range moves {
@@ -326,7 +326,7 @@ func TestDeadBrokerHoldsNothingUp(t *testing.T) {
 		},
 		"somebody's move": func(s *shelf, id segment.TopicID) {
 			s.register(5)
-			s.apply(&metadata.BrokerFilled{Node: 5, Incarnation: 5})
+			s.apply(&metadata.InitialRebalanceDone{Node: 5, Incarnation: 5})
 			topic, _ := s.state.View().Topic(id)
 			s.apply(s.state.View().Reassign(topic, 0, []metadata.NodeID{1, 5, 3}, func() uint64 { return uint64(datadir.NewIncarnation()) }))
 			s.down[5] = true

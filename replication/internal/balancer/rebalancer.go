@@ -129,7 +129,7 @@ func sortedNodes(replicas []metadata.Replica) []metadata.NodeID {
 func (r *Rebalancer) markFilled(ctx context.Context, b *metadata.Broker) {
 	ctx, cancel := context.WithTimeout(ctx, rebalanceTimeout)
 	defer cancel()
-	if _, _, err := r.config.Metadata.Change(ctx, &metadata.BrokerFilled{Node: b.Node, Incarnation: b.Incarnation}); err == nil {
+	if _, _, err := r.config.Metadata.Change(ctx, &metadata.InitialRebalanceDone{Node: b.Node, Incarnation: b.Incarnation}); err == nil {
 		r.config.Logger.Info("a new broker has its share of the replicas", "peer", b.Node)
 	}
 }

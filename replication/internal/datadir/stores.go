@@ -18,7 +18,7 @@ type StoreIdentity struct {
 	Node        int32     `json:"node"`
 	Incarnation HexNumber `json:"incarnation"`
 	// Founders is the number of initial brokers, in the stores of the node that writes
-	// metadata.Found. It is 0 in all others.
+	// metadata.BootstrapCluster. It is 0 in all others.
 	Founders int `json:"founders,omitempty"`
 }
 

@@ -88,7 +88,7 @@ func (h *Host) localReplicas() iter.Seq2[*metadata.Topic, int32] {
 }
 
 func (h *Host) ready() bool {
-	if _, founding := h.Meta.View().Founding(); founding {
+	if _, founding := h.Meta.View().Bootstrapping(); founding {
 		return false
 	}
 	for topic, partition := range h.localReplicas() {

@@ -52,7 +52,7 @@ func (m *Group) applyChange(ctx context.Context, sender transport.Peer, command 
 func checkSender(sender transport.Peer, origin metadata.Origin, cmd metadata.Command) error {
 	about := origin.Node
 	switch c := cmd.(type) {
-	case *metadata.Found:
+	case *metadata.BootstrapCluster:
 		return fmt.Errorf("node %d sends the founding of cluster %s, which only its first leader writes", sender.Node, c.ClusterID)
 	case *metadata.RegisterBroker:
 		if c.Node != sender.Node || c.Incarnation != sender.Incarnation {

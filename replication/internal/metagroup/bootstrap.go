@@ -37,7 +37,7 @@ import (
 //	      From here on the next start is that of a member: the only voter elects itself and,
 //	      as leader, writes the cluster id as the first command unless the log has it already.
 //	      Only now do handshakes carry the id.
-//	4 Raft runs; metadata.Found is applied; the others are admitted.
+//	4 Raft runs; metadata.BootstrapCluster is applied; the others are admitted.
 //
 // Found also carries the number of initial brokers, which the stores' identity keeps until then.
 // The cluster is bootstrapping (metadata.View.Founding) until that many have registered and vote.
@@ -222,10 +222,10 @@ func (m *Group) bootstrapWithout() {
 	if m.WaitView(m.ctx, m.registeredIn) != nil {
 		return
 	}
-	if _, founding := m.View().Founding(); !founding {
+	if _, founding := m.View().Bootstrapping(); !founding {
 		return
 	}
-	_, _, err := m.Change(m.ctx, &metadata.FoundWithout{Founders: uint32(max(len(m.config.Join)-1, 1))})
+	_, _, err := m.Change(m.ctx, &metadata.BootstrapWithout{Founders: uint32(max(len(m.config.Join)-1, 1))})
 	if err == nil && m.View().Founders() == 0 {
 		// A bootstrap by one broker ends at once, and the leader sets no level. A rejection leaves
 		// that to the operator.

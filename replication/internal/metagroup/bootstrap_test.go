@@ -167,7 +167,7 @@ func twoOfThreeJoined(t *testing.T) (net *testCluster, nodes []*testNode, stop f
 func (n *testNode) wantBootstrapProgress(want string) {
 	n.net.Helper()
 	testutil.Eventually(n.net.T, fmt.Sprintf("node %d to see the founding: %q", n.id, want), func() bool {
-		progress, _ := n.group.View().Founding()
+		progress, _ := n.group.View().Bootstrapping()
 		return n.group.View().ClusterID() != "" && progress == want
 	})
 	if voters, _ := n.voters(); want == "" && len(voters) < n.group.View().BrokerCount() {

@@ -52,7 +52,7 @@ func testChangeMustComeFromItsOrigin(t *testing.T) {
 		{"outside of any session", metadata.Origin{Node: sender.id}, change, "outside of any session"},
 		{"another's deletion", own, &metadata.ConfirmDelete{Node: third.id}, "on behalf of"},
 		{"another's producer ids", own, &metadata.AllocateProducerIDs{Node: third.id, Count: 1}, "on behalf of"},
-		{"the founding", own, &metadata.Found{ClusterID: "other"}, "founding"},
+		{"the founding", own, &metadata.BootstrapCluster{ClusterID: "other"}, "founding"},
 		{"its own registration", metadata.Origin{}, registration, ""},
 		{"its registration in a session", own, registration, "belongs to none"},
 		{"another's registration", metadata.Origin{}, foreign, "registers node"},

@@ -115,7 +115,7 @@ func (m *Group) becomeReady(in *instance) error {
 	if err != nil {
 		return fmt.Errorf("read the number of founders: %w", err)
 	}
-	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.Found{ClusterID: m.node.ClusterID(), Founders: uint32(identity.Founders)})
+	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.BootstrapCluster{ClusterID: m.node.ClusterID(), Founders: uint32(identity.Founders)})
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (m *Group) endBootstrap(ctx context.Context, in *instance, members *members
 	if done, err := m.bootstrapTogether(ctx, in); !done {
 		return err
 	}
-	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.EndFounding{})
+	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.EndBootstrap{})
 	if err != nil {
 		return err
 	}

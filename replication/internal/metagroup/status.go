@@ -146,7 +146,7 @@ func (m *Group) describeVoter(id raft.ServerID) string {
 // Afterwards it returns "".
 func (m *Group) bootstrapStatus() string {
 	view := m.View()
-	progress, founding := view.Founding()
+	progress, founding := view.Bootstrapping()
 	if !founding {
 		return ""
 	}

@@ -61,7 +61,7 @@ func TestWhoVotes(t *testing.T) {
 			testutil.Must(t, r.Err())
 		}
 		if row.founders > 0 {
-			apply(&metadata.Found{ClusterID: "c", Founders: row.founders})
+			apply(&metadata.BootstrapCluster{ClusterID: "c", Founders: row.founders})
 		}
 		id := func(n metadata.NodeID) raft.ServerID { return transport.ServerID(n, uint64(n)) }
 		has := func(list nodes) func(raft.ServerID) bool {

@@ -182,7 +182,7 @@ func (s *Store) createDir(fsys vfs.FS, a *datadir.Assignment, mayCreate func(dat
 	if written, err := s.wasWritten(*a); written || err != nil {
 		return err // Open finds that it has lost its votes
 	}
-	if survivor, term, ok := a.Topic.Partitions[a.Partition].HeirOf(a.Replica); ok {
+	if survivor, term, ok := a.Topic.Partitions[a.Partition].RecoverySource(a.Replica); ok {
 		return s.adopt(*a, survivor, term)
 	}
 	if err := mayCreate(*a); err != nil {
@@ -218,7 +218,7 @@ func (s *Store) createDir(fsys vfs.FS, a *datadir.Assignment, mayCreate func(dat
 // replaced by an older copy. The replica may hold the only copy of acknowledged records.
 func (s *Store) hasRun(a datadir.Assignment) bool {
 	initialTerm := uint64(0) // a replica that joins a group learns the term from the group
-	if _, term, recovers := a.Topic.Partitions[a.Partition].HeirOf(a.Replica); recovers {
+	if _, term, recovers := a.Topic.Partitions[a.Partition].RecoverySource(a.Replica); recovers {
 		initialTerm = uint64(term)
 	} else if a.Replica.Index == 0 {
 		initialTerm = a.FirstTerm()
@@ -242,7 +242,7 @@ func (s *Store) wasWritten(a datadir.Assignment) (bool, error) {
 		return false, nil // the log is absent, another replica's, or partly created
 	}
 	written := l.LastIndex() > 1
-	if _, term, recovers := a.Topic.Partitions[a.Partition].HeirOf(a.Replica); recovers {
+	if _, term, recovers := a.Topic.Partitions[a.Partition].RecoverySource(a.Replica); recovers {
 		written = l.LastTerm() > term
 	}
 	return written, s.checkFatal(l.Close())

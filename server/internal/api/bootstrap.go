@@ -58,7 +58,7 @@ func (m *metadataClient) awaitBrokers(ctx context.Context) {
 
 // bootstrapping returns why topics cannot be placed yet, or nil.
 func bootstrapping(view *metadata.View) *apierror.Error {
-	if progress, founding := view.Founding(); founding {
+	if progress, founding := view.Bootstrapping(); founding {
 		return apierror.New(kerr.LeaderNotAvailable, progress+"; topics can be created after that")
 	}
 	if view.BrokerCount() == 0 {

@@ -32,7 +32,7 @@ func newOneReplica(t *testing.T) (*oneReplica, *TopicStore) {
 	r := &oneReplica{state: metadata.NewState(), role: ready(5), done: make(chan struct{})}
 	close(r.done)
 	for i, cmd := range []metadata.Command{
-		&metadata.Found{ClusterID: "cluster"},
+		&metadata.BootstrapCluster{ClusterID: "cluster"},
 		&metadata.RegisterBroker{Node: 1, Incarnation: 1, Session: 1, Start: 1, RPCAddress: "a:1", KafkaAddress: "a:2"},
 		&metadata.CreateTopic{Name: "t", ID: segment.TopicID{1}, Partitions: []metadata.Partition{{Replicas: []metadata.Replica{{Node: 1, Incarnation: 1, NodeIncarnation: 1}}}}},
 	} {

@@ -48,7 +48,7 @@ type Cluster struct {
 func NewCluster(t testing.TB, brokers int) *Cluster {
 	c := &Cluster{t: t, state: metadata.NewState(), Up: map[metadata.NodeID]bool{},
 		Leaders: map[string]replication.LeaderInfo{}, partitions: map[string]*Partition{}, watchers: map[chan<- struct{}]struct{}{}}
-	c.MustChange(&metadata.Found{ClusterID: "test-cluster"})
+	c.MustChange(&metadata.BootstrapCluster{ClusterID: "test-cluster"})
 	for i := 1; i <= brokers; i++ {
 		c.MustChange(&metadata.RegisterBroker{Node: metadata.NodeID(i), Incarnation: metadata.Incarnation(i), Session: uint64(i), Start: 1,
 			RPCAddress: fmt.Sprintf("host%d:33145", i), KafkaAddress: fmt.Sprintf("host%d:9092", i),
