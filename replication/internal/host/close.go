@@ -12,8 +12,11 @@ import (
 // node and marks the stop as clean.
 func (h *Host) Shutdown(ctx context.Context) error {
 	h.Mover.HandOverAll(ctx)
-	return h.close(true)
+	return h.CloseClean()
 }
+
+// CloseClean closes the node and marks the stop as clean, without transferring leaderships.
+func (h *Host) CloseClean() error { return h.close(true) }
 
 // Close stops the node at once, as a crash would, but closes its files.
 func (h *Host) Close() error { return h.close(false) }

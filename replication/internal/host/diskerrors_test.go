@@ -1,4 +1,4 @@
-package host
+package host_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/diskerr"
+	"github.com/millrace/millrace/replication/internal/hosttest"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
@@ -73,36 +74,36 @@ func liveThrough(t *testing.T, fault crashfs.Fault) (fired bool) {
 			t.Logf("at %v %d", fault.Op, fault.Nth)
 		}
 	}()
-	c := hostsOn(t, 16<<10, crashfs.New(int64(fault.Nth)))
-	n := c.nodes[0]
-	n.start()
-	c.ready()
-	topic := c.create("events", 1)
-	c.leader(topic, 0)
-	n.stop()
+	c := hosttest.NewOnVolumes(t, 16<<10, crashfs.New(int64(fault.Nth)))
+	n := c.Nodes[0]
+	n.Start()
+	c.AwaitReady()
+	topic := c.Create("events", 1)
+	c.Leader(topic, 0)
+	n.Stop()
 
 	var injected *crashfs.Injected
 	fault.Do = sync.OnceFunc(func() { time.AfterFunc(3*time.Second, injected.Remove) })
-	injected = n.fs.Inject(fault)
+	injected = n.FS.Inject(fault)
 	acknowledged := map[segment.Offset]uint64{}
-	if err := n.tryStart(); err == nil {
-		n.touchEveryFile(topic, acknowledged)
-		if want := injected.Fired() > 0 && !diskerr.NoSpace(fault.Err); n.host.Failed() != want {
+	if err := n.TryStart(); err == nil {
+		touchEveryFile(n, topic, acknowledged)
+		if want := injected.Fired() > 0 && !diskerr.NoSpace(fault.Err); n.Host.Failed() != want {
 			t.Errorf("the node should have ended: %v", want)
 		}
 	} else if diskerr.NoSpace(fault.Err) && !strings.Contains(err.Error(), "is full") {
 		t.Errorf("it does not start: %v", err)
 	}
 	injected.Remove()
-	n.stop()
-	n.start()
-	c.ready()
-	acknowledged[c.produce(topic, 0, 99)] = 99
-	n.fs.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
-	n.stop()
-	n.start()
-	c.ready()
-	found := testutil.Values(t, c.leader(topic, 0).Log())
+	n.Stop()
+	n.Start()
+	c.AwaitReady()
+	acknowledged[c.Produce(topic, 0, 99)] = 99
+	n.FS.Crash(crashfs.CrashOptions{Keep: crashfs.KeepNothing})
+	n.Stop()
+	n.Start()
+	c.AwaitReady()
+	found := testutil.Values(t, c.Leader(topic, 0).Log())
 	for offset, value := range acknowledged {
 		if offset >= trimmedRecords && found[offset] != value {
 			t.Errorf("offset %d was acknowledged as %d: %v", offset, value, found)
@@ -115,20 +116,20 @@ func liveThrough(t *testing.T, fault crashfs.Fault) (fired bool) {
 const trimmedRecords = 10
 
 // touchEveryFile writes, rolls, trims, and makes and deletes a topic, unless the node ends.
-func (n *hostNode) touchEveryFile(topic *metadata.Topic, acknowledged map[segment.Offset]uint64) {
-	h, c := n.host, n.cluster
+func touchEveryFile(n *hosttest.Node, topic *metadata.Topic, acknowledged map[segment.Offset]uint64) {
+	h, c := n.Host, n.Cluster
 	until := func(what string, done func(context.Context) bool) {
 		testutil.Eventually(c.T, what, func() bool {
 			ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
 			defer cancel()
-			return h.failed.Load() || done(ctx)
+			return h.Failed() || done(ctx)
 		})
 	}
 	until("the start", func(ctx context.Context) bool { return h.WaitReady(ctx) == nil })
 	p, _ := h.Partition(topic.ID, 0)
 	for value := uint64(1); value <= trimmedRecords+12; value++ {
 		until("an acknowledgement", func(ctx context.Context) bool {
-			result, err := testutil.Await(ctx, p.Propose(ctx, paddedBatch(value, 1500), replica.Guard{}))
+			result, err := testutil.Await(ctx, p.Propose(ctx, hosttest.PaddedBatch(value, 1500), replica.Guard{}))
 			if err == nil {
 				acknowledged[result.Base] = value
 			}
@@ -150,6 +151,6 @@ func (n *hostNode) touchEveryFile(topic *metadata.Topic, acknowledged map[segmen
 	change(other)
 	until("a new replica", func(ctx context.Context) bool { _, led := h.Leaders.Leader(other.ID, 0); return led })
 	change(&metadata.DeleteTopic{ID: other.ID})
-	until("its removal", func(context.Context) bool { return !isBeingDeleted(h.Meta.View(), other.ID) })
+	until("its removal", func(context.Context) bool { return !hosttest.IsBeingDeleted(h.Meta.View(), other.ID) })
 	synctest.Wait()
 }

@@ -59,25 +59,25 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	h.wireMaintenance()
 	h.Mux.Handle(transport.MethodReplicaState, h.States.Handler(h.context))
 
-	h.start(h.Detector.Run, func(ctx context.Context) { h.Leaders.Run(ctx, h.Meta) })
+	h.Start(h.Detector.Run, func(ctx context.Context) { h.Leaders.Run(ctx, h.Meta) })
 	if config.CopyRates != nil {
-		h.start(h.followCopyRates)
+		h.Start(h.followCopyRates)
 	}
-	h.start(h.Reconciler.Run, h.Replacer.Run, h.Membership.Run, h.Additions.Run)
-	h.start(
+	h.Start(h.Reconciler.Run, h.Replacer.Run, h.Membership.Run, h.Additions.Run)
+	h.Start(
 		func(ctx context.Context) { h.flusher.Run(ctx.Done(), h.Replacer.SyncFailed) },
 		func(ctx context.Context) { h.checkpointer.Run(ctx.Done(), h.Replacer.SyncFailed) },
 		h.closeIdleFiles,
 	)
-	h.start(h.Repair.Run, h.Preferred.Run, h.Drainer.Run, h.Rebalancer.Run, h.Retention.Run, h.Cleaner.Run)
+	h.Start(h.Repair.Run, h.Preferred.Run, h.Drainer.Run, h.Rebalancer.Run, h.Retention.Run, h.Cleaner.Run)
 	if config.DiskReserve != 0 {
-		h.start(h.SpaceMonitor.Run)
+		h.Start(h.SpaceMonitor.Run)
 	}
 	return h, nil
 }
 
-// start runs each loop on its own goroutine until the host closes.
-func (h *Host) start(loops ...func(context.Context)) {
+// Start runs each loop on its own goroutine until the host closes.
+func (h *Host) Start(loops ...func(context.Context)) {
 	for _, loop := range loops {
 		h.workers.Go(func() { loop(h.context) })
 	}

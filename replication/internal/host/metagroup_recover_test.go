@@ -1,4 +1,4 @@
-package host
+package host_test
 
 import (
 	"errors"
@@ -6,79 +6,66 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/hosttest"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
-// survivor opens the metadata of a stopped node.
-func (n *hostNode) survivor() (*metagroup.MetadataSurvivor, error) {
-	return metagroup.OpenMetadataSurvivor(n.fs.Mount(), "/data", modelStores)
-}
-
-// recoverMetadata makes a stopped node the only voter.
-func (n *hostNode) recoverMetadata(gone ...metadata.NodeID) error {
-	n.cluster.Helper()
-	s, err := n.survivor()
-	testutil.Must(n.cluster, err)
-	defer func() { testutil.Must(n.cluster, s.Close()) }()
-	return s.Recover(gone)
-}
-
 // TestRecoverMetadata loses the disks of two of three brokers. The third continues with all that it
 // has, and the others join it: one with an empty disk, and one whose old disk turned up after it
 // was given up.
 func TestRecoverMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newHosts(t, 3)
-		orders, own := c.create("orders", 1), c.createOn("own", 1)
-		c.produceMany(orders, 0, 30)
-		c.produceMany(own, 0, 10)
-		c.holds(orders, 1, 30)
-		survivor, wiped, found := c.nodes[0], c.nodes[1], c.nodes[2]
-		before := testutil.Values(t, partitionOn(t, survivor, orders).Log())
-		if _, err := survivor.survivor(); !errors.Is(err, datadir.ErrInUse) {
+		c := hosttest.New(t, 3)
+		orders, own := c.Create("orders", 1), c.CreateOn("own", 1)
+		c.ProduceMany(orders, 0, 30)
+		c.ProduceMany(own, 0, 10)
+		c.AwaitRecords(orders, 1, 30)
+		survivor, wiped, found := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		before := testutil.Values(t, hosttest.PartitionOn(t, survivor, orders).Log())
+		if _, err := survivor.Survivor(); !errors.Is(err, datadir.ErrInUse) {
 			t.Fatalf("the metadata of a running broker was opened: %v", err)
 		}
-		for _, n := range c.nodes {
-			n.stop()
+		for _, n := range c.Nodes {
+			n.Stop()
 		}
-		wiped.wipe()
-		wiped.start() // and waits
-		if _, err := wiped.survivor(); err == nil {
+		wiped.Wipe()
+		wiped.Start() // and waits
+		if _, err := wiped.Survivor(); err == nil {
 			t.Fatal("an empty disk survives")
 		}
 		for _, gone := range [][]metadata.NodeID{nil, {2}, {3}} {
-			if err := survivor.recoverMetadata(gone...); !errors.Is(err, metagroup.ErrHasQuorum) {
+			if err := survivor.RecoverMetadata(gone...); !errors.Is(err, metagroup.ErrHasQuorum) {
 				t.Errorf("gone %v: %v", gone, err)
 			}
 		}
 		for _, gone := range [][]metadata.NodeID{{1, 2}, {2, 9}} {
-			if err := survivor.recoverMetadata(gone...); !errors.As(err, new(*metadata.Refusal)) {
+			if err := survivor.RecoverMetadata(gone...); !errors.As(err, new(*metadata.Refusal)) {
 				t.Errorf("gone %v: %v", gone, err)
 			}
 		}
-		testutil.Must(t, survivor.recoverMetadata(2, 3))
-		survivor.start()
-		old := found.incarnation()
-		found.start()
-		c.leader(own, 0)
-		c.holds(own, 1, 10)
-		c.leaderless(survivor, orders)
-		c.recovered(survivor, orders, raftutil.NoLeader, 2, 3)
-		c.ready()
-		if now := found.host.Node.Incarnation(); now == old {
+		testutil.Must(t, survivor.RecoverMetadata(2, 3))
+		survivor.Start()
+		old := incarnation(found)
+		found.Start()
+		c.Leader(own, 0)
+		c.AwaitRecords(own, 1, 10)
+		c.AwaitLeaderless(survivor, orders)
+		c.MustRecover(survivor, orders, raftutil.NoLeader, 2, 3)
+		c.AwaitReady()
+		if now := found.Host.Node.Incarnation(); now == old {
 			t.Errorf("a disk that was given up takes part as %s", now)
 		}
-		c.produceMany(orders, 30, 35)
-		c.settledOn(orders, 1, 2, 3)
-		for _, n := range c.nodes {
-			c.holds(orders, n.id, 35)
-			extends(t, before, testutil.Values(t, partitionOn(t, n, orders).Log()))
+		c.ProduceMany(orders, 30, 35)
+		c.AwaitAssignment(orders, 1, 2, 3)
+		for _, n := range c.Nodes {
+			c.AwaitRecords(orders, n.ID, 35)
+			hosttest.RequireExtends(t, before, testutil.Values(t, hosttest.PartitionOn(t, n, orders).Log()))
 		}
 		testutil.Eventually(t, "all brokers to vote", func() bool {
-			q, err := survivor.host.Meta.Quorum(t.Context())
+			q, err := survivor.Host.Meta.Quorum(t.Context())
 			voters := 0
 			for _, m := range q.Members {
 				if m.Voter {
@@ -87,16 +74,16 @@ func TestRecoverMetadata(t *testing.T) {
 			}
 			return err == nil && voters == 3 && len(q.Members) == 3
 		})
-		survivor.stop() // the others can do without it
-		c.createOn("later", 2, 3)
+		survivor.Stop() // the others can do without it
+		c.CreateOn("later", 2, 3)
 	})
 }
 
 // incarnation reads the incarnation of a stopped node.
-func (n *hostNode) incarnation() metadata.Incarnation {
-	n.cluster.Helper()
-	own, err := datadir.Inspect(n.fs.Mount(), "/data")
-	testutil.Must(n.cluster, err)
+func incarnation(n *hosttest.Node) metadata.Incarnation {
+	n.Cluster.Helper()
+	own, err := datadir.Inspect(n.FS.Mount(), "/data")
+	testutil.Must(n.Cluster, err)
 	defer own.Close()
 	return own.Incarnation()
 }

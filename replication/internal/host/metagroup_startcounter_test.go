@@ -1,4 +1,4 @@
-package host
+package host_test
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/hosttest"
 	"github.com/millrace/millrace/replication/internal/testutil"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -15,43 +16,43 @@ import (
 // TestCopyDoesNotCountUpAlone (D14) restarts a restored machine repeatedly, or lets it wait for
 // hours, before it reaches its cluster. It must still be detected as an old copy.
 func TestCopyDoesNotCountUpAlone(t *testing.T) {
-	ways := map[string]func(*hostNode){"restarts": func(n *hostNode) { n.stop(); n.start() }}
+	ways := map[string]func(*hosttest.Node){"restarts": func(n *hosttest.Node) { n.Stop(); n.Start() }}
 	// A virtual hour takes many seconds; TestStartThatIsNotRegisteredDoesNotRise always spends one.
 	if os.Getenv("MILLRACE_TEST_LONG") != "" {
-		ways["hours"] = func(*hostNode) { time.Sleep(time.Hour + time.Second) }
+		ways["hours"] = func(*hosttest.Node) { time.Sleep(time.Hour + time.Second) }
 	}
 	for name, alone := range ways {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newHosts(t, 3)
-				topic := c.createOn("orders", 1, 2, 3)
-				restored, copied := c.nodes[2], crashfs.New(99)
-				before := restored.host.Node.Incarnation()
-				restored.stop()
-				copyDisk(t, copied, restored.fs, "/data")
-				restored.start()
-				c.ready()
-				c.produceMany(topic, 0, 10)
-				for _, n := range c.nodes[:2] {
+				c := hosttest.New(t, 3)
+				topic := c.CreateOn("orders", 1, 2, 3)
+				restored, copied := c.Nodes[2], crashfs.New(99)
+				before := restored.Host.Node.Incarnation()
+				restored.Stop()
+				hosttest.CopyDisk(t, copied, restored.FS, "/data")
+				restored.Start()
+				c.AwaitReady()
+				c.ProduceMany(topic, 0, 10)
+				for _, n := range c.Nodes[:2] {
 					testutil.Eventually(t, "the last start to be saved", func() bool {
-						return slices.ContainsFunc(n.host.Node.KnownPeers(), func(p datadir.Peer) bool { return p.Starts == 2 })
+						return slices.ContainsFunc(n.Host.Node.KnownPeers(), func(p datadir.Peer) bool { return p.Starts == 2 })
 					})
 				}
-				for _, n := range c.nodes {
-					n.stop()
+				for _, n := range c.Nodes {
+					n.Stop()
 				}
 
-				restored.fs = copied
-				restored.start()
+				restored.FS = copied
+				restored.Start()
 				alone(restored)
-				c.nodes[0].start()
-				c.nodes[1].start()
-				c.ready()
-				if restored.host.Node.Incarnation() == before {
+				c.Nodes[0].Start()
+				c.Nodes[1].Start()
+				c.AwaitReady()
+				if restored.Host.Node.Incarnation() == before {
 					t.Fatal("the copy speaks for the disk that acknowledged the records")
 				}
-				c.settledOn(topic, 1, 2, 3)
-				c.equal(topic, 0, 10, 1, 2, 3)
+				c.AwaitAssignment(topic, 1, 2, 3)
+				c.AwaitEqualLogs(topic, 0, 10, 1, 2, 3)
 			})
 		})
 	}
@@ -62,12 +63,12 @@ func TestCopyDoesNotCountUpAlone(t *testing.T) {
 // disk's.
 func TestStartThatIsNotRegisteredDoesNotRise(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newHostsWith(t, 3, testutil.LongTimings)
-		for _, n := range c.nodes {
-			n.stop()
+		c := hosttest.NewWithTimings(t, 3, testutil.LongTimings)
+		for _, n := range c.Nodes {
+			n.Stop()
 		}
-		c.nodes[0].start()
-		alone := c.nodes[0].host.Node
+		c.Nodes[0].Start()
+		alone := c.Nodes[0].Host.Node
 		testutil.Must(t, alone.UseStart())
 		before := alone.Starts()
 		<-time.After(time.Hour + time.Second) // virtual

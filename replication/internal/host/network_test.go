@@ -1,14 +1,15 @@
-package host
+package host_test
 
 import (
 	"testing"
 
+	"github.com/millrace/millrace/replication/internal/hosttest"
 	"github.com/millrace/millrace/replication/internal/testutil"
 )
 
 // TestClusterNetworkCanBeCut: tests of faults prove nothing over a network
 // that has none.
 func TestClusterNetworkCanBeCut(t *testing.T) {
-	c := newHosts(t, 2)
-	testutil.CheckCuts(t, c.network, c.nodes[0].host.Mux, hostAddress(1), hostAddress(2), 2)
+	c := hosttest.New(t, 2)
+	testutil.CheckCuts(t, c.Network, c.Nodes[0].Host.Mux, hosttest.Address(1), hosttest.Address(2), 2)
 }

@@ -29,7 +29,7 @@ func (h *Host) WaitReady(ctx context.Context) error {
 	// Nothing signals that a replica has been opened, so the loop also polls.
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for !h.ready() {
+	for !h.Ready() {
 		select {
 		case <-changed:
 		case <-tick.C:
@@ -87,8 +87,9 @@ func (h *Host) localReplicas() iter.Seq2[*metadata.Topic, int32] {
 	}
 }
 
-func (h *Host) ready() bool {
-	if _, founding := h.Meta.View().Bootstrapping(); founding {
+// Ready reports whether bootstrap has ended and every local replica is led or out of its group.
+func (h *Host) Ready() bool {
+	if _, bootstrapping := h.Meta.View().Bootstrapping(); bootstrapping {
 		return false
 	}
 	for topic, partition := range h.localReplicas() {

@@ -1,0 +1,145 @@
+package failover_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/replication/internal/hosttest"
+	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/segment"
+)
+
+// TestDetectorReplacesADeadBroker: the groups that it led, the metadata group among
+// them, go on without it long before raft's own time-outs.
+func TestDetectorReplacesADeadBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := hosttest.NewWithTimings(t, 3, testutil.PatientTimings)
+		topic := c.Create("events", 6)
+		c.AwaitReady()
+		controller, ok := c.Nodes[0].Host.Meta.Leader()
+		if !ok {
+			t.Fatal("no metadata leader")
+		}
+		dead := c.Nodes[controller-1]
+		testutil.Eventually(t, "a partition that it leads too", func() bool {
+			_ = c.Leader(topic, 0).Transfer(t.Context(), dead.ID, func(metadata.NodeID) bool { return true })
+			return c.LedBy(topic, 0) == dead.ID
+		})
+		dead.Kill()
+		for p := range int32(6) {
+			testutil.Eventually(t, "a leader among those that live", func() bool {
+				by := c.LedBy(topic, p)
+				return by != raftutil.NoLeader && by != dead.ID
+			})
+		}
+		for _, n := range c.Nodes {
+			if n != dead {
+				testutil.Eventually(t, "another metadata leader", func() bool {
+					leader, ok := n.Host.Meta.Leader()
+					return ok && leader != dead.ID
+				})
+			}
+		}
+	})
+}
+
+// TestLostElectionIsRepeated: the votes for a candidate were lost, and its term deposed
+// the leader. No node is down, and raft's time-outs are far away.
+func TestLostElectionIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := hosttest.NewWithTimings(t, 3, testutil.PatientTimings)
+		topic := c.Create("events", 1)
+		c.AwaitReady()
+		for range 3 { // one may be seen to by what replicas say when they start
+			led, candidate := c.Leader(topic, 0), (*replica.Replica)(nil)
+			term := led.Leadership().Term
+			var others []*transport.GroupTransport
+			for _, n := range c.Nodes {
+				p, ok := n.Host.Partition(topic.ID, 0)
+				if !ok {
+					t.Fatal("no replica")
+				}
+				if p != led && candidate == nil {
+					candidate = p
+					continue
+				}
+				others = append(others, replica.Inspect(p).Transport())
+			}
+			for _, f := range others {
+				f.WithholdVotes(true)
+			}
+			testutil.Must(t, replica.Inspect(candidate).Transport().Campaign(t.Context()))
+			testutil.Eventually(t, "the leader is deposed", func() bool { return !led.Leadership().Leader })
+			for _, f := range others {
+				f.WithholdVotes(false)
+			}
+			testutil.Eventually(t, "another leader", func() bool {
+				info, ok := c.Nodes[0].Host.Leaders.Leader(topic.ID, 0)
+				return ok && info.Node != raftutil.NoLeader && info.Term > term
+			})
+		}
+	})
+}
+
+// TestLeaderIsBackAtOnce: the process of a broker ended and was started before anybody
+// missed it, or all of them were. What it led has a leader again.
+func TestLeaderIsBackAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, all := range []bool{false, true} {
+			c := hosttest.NewWithTimings(t, 3, testutil.PatientTimings)
+			topic := c.Create("events", 3)
+			c.AwaitReady()
+			terms := map[int32]segment.Term{}
+			for p := range int32(3) {
+				terms[p] = c.Leader(topic, p).Leadership().Term
+			}
+			for _, n := range c.Nodes {
+				if all {
+					n.Stop()
+				}
+			}
+			for _, n := range c.Nodes {
+				n.Stop()
+				n.Start()
+				if !all {
+					c.AwaitReady()
+				}
+			}
+			c.AwaitReady()
+			for p := range int32(3) {
+				testutil.Eventually(t, "a leader of a later term", func() bool {
+					info, ok := c.Nodes[0].Host.Leaders.Leader(topic.ID, p)
+					return ok && info.Node != raftutil.NoLeader && info.Term > terms[p]
+				})
+			}
+		}
+	})
+}
+
+// TestLeaderThatWasNeverReady: its disk hangs from its first entry on, and nobody hears the
+// request to take over. The others learn that it leads no more.
+func TestLeaderThatWasNeverReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := hosttest.NewWithTimings(t, 3, testutil.PatientTimings)
+		topic := c.Create("events", 1)
+		c.AwaitInSync(topic, 0)
+		before := c.Leader(topic, 0).Leadership().Term
+		next := c.Nodes[c.LedBy(topic, 0)%3]
+		for _, n := range c.Nodes {
+			n.Host.Mux.Handle(transport.MethodRaftHandOver, func(r *transport.Request) { r.ReplyError(errors.New("deaf")) })
+		}
+		release := testutil.Stall(t, next.FS, "/topics/")
+		p := hosttest.PartitionOn(t, next, topic)
+		testutil.Must(t, replica.Inspect(p).Transport().Campaign(t.Context()))
+		testutil.Eventually(t, "a leader whose disk does not hang", func() bool {
+			elected := p.LastLedTerm()
+			return elected > before && c.Leader(topic, 0).Leadership().Term > elected
+		})
+		release()
+	})
+}
