@@ -17,13 +17,13 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// founder is a broker to be, with the ports it will listen on.
+// founder is a bootstrap broker, with the ports that it will listen on.
 type founder struct {
 	config Config
 	broker *Broker
 }
 
-// founders are three brokers that know each other's addresses and do not run.
+// founders returns three bootstrap brokers that know each other's addresses and are not started.
 func founders(t *testing.T) []*founder {
 	t.Helper()
 	var all []*founder
@@ -35,7 +35,7 @@ func founders(t *testing.T) []*founder {
 		}
 		f := &founder{config: testConfig(t)}
 		f.config.NodeID, f.config.RPCAddr = id, l.Addr().String()
-		held := l // until the first start nobody can take the port
+		held := l // keeps the port reserved until the first start
 		f.config.Listen = func(network, address string) (net.Listener, error) {
 			if first := held; first != nil && address == f.config.RPCAddr {
 				held = nil
@@ -62,9 +62,9 @@ func (f *founder) open(t *testing.T) *Broker {
 	return b
 }
 
-// A cluster that is being founded has one broker for a moment. Nothing may be
-// decided by that number: no broker is ready, and requests that create topics wait until all three
-// founders have joined. One whose timeout ends before gets a retriable error.
+// During bootstrap a cluster briefly has one broker, and nothing may depend on that number: no
+// broker is ready, and requests that create topics wait until all three have joined. A request that
+// times out first gets a retriable error.
 func TestNothingIsCreatedDuringBootstrap(t *testing.T) {
 	nodes := founders(t)
 	join := make(chan struct{})
@@ -142,8 +142,8 @@ func readyz(t *testing.T, b *Broker) int {
 	return resp.StatusCode
 }
 
-// Whoever is the first to be ready, the topics created then have three replicas;
-// and once the cluster is founded its brokers are ready without the third.
+// Topics get three replicas whichever broker is ready first. After the bootstrap, two brokers
+// become ready without the third.
 func TestTopicsOfANewClusterHaveAllReplicas(t *testing.T) {
 	nodes := founders(t)
 	for _, f := range nodes {

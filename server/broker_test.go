@@ -25,7 +25,7 @@ import (
 	"github.com/millrace/millrace/server/internal/httpapi"
 )
 
-// testConfig is a broker on free ports over a temporary folder.
+// testConfig configures a broker with free ports and a temporary data directory.
 func testConfig(t testing.TB) Config {
 	return Config{NodeID: 1, DataDir: t.TempDir(), KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0",
 		Version: "test", Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))}

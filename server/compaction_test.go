@@ -24,8 +24,8 @@ func bytesOf(config Config, topic string) (total int64) {
 	return total
 }
 
-// TestCommittedOffsetsAreCompacted: what a broker gathered without compacting shrinks to kilobytes, with
-// the default configuration of the topic, and the next coordinator loads it.
+// Commits that a broker has stored without compaction shrink to kilobytes with the topic's default
+// configuration, and the next coordinator loads the result.
 func TestCommittedOffsetsAreCompacted(t *testing.T) {
 	const commits = 100
 	config := testConfig(t)

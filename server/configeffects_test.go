@@ -37,7 +37,7 @@ func (a alteredTopic) edit(resource string, edits ...string) {
 	}
 }
 
-// atLeader asks one broker after the other, until the response is final.
+// atLeader asks one broker after the other until it gets a final response.
 func (a alteredTopic) atLeader(ask func(*apitest.Client) int16) (err error) {
 	next := 0
 	apitest.Eventually(a, "a leader answers", func() bool {

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// listed are the ids of the brokers in a broker's response to Metadata.
+// listed returns the ids of the brokers in a broker's Metadata response.
 func listed(t *testing.T, addr string) []int32 {
 	t.Helper()
 	c := apitest.Dial(t, addr)

@@ -213,7 +213,7 @@ func (s scraper) hungReads() {
 	s.lacks(s.reach(series{`metrics_source_late{source="lag_seconds"}`: 1, lagRecords: 7, `topic_fetched_bytes_total{topic="t"}`: 0}, b), lagSeconds)
 }
 
-// damage is what a broker alone meets: half a write, and a flipped bit.
+// damage checks the metrics of a single broker after a torn write and a flipped bit.
 func (s scraper) damage() {
 	config, batch := s.config(), hourly(time.Now().Add(-100*time.Hour), 10)
 	b := openBroker(s, config)

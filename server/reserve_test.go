@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestWaitingBrokerRefusesClients: a broker that waits for its cluster keeps its address and
-// lets nobody wait with it.
+// A broker that waits for its cluster keeps its address, and refuses connections so that clients
+// try another broker.
 func TestWaitingBrokerRefusesClients(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

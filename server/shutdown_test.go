@@ -13,8 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// TestStoppingBrokerRedirectsClients: a producer on a stopping broker is told, again
-// and again, who leads now, and does not find its connection closed instead.
+// A stopping broker keeps naming the new leader to a producer, instead of closing its connection.
 func TestStoppingBrokerRedirectsClients(t *testing.T) {
 	configs, brokers, addrs := openThree(t)
 	createTopic1(t, apitest.NewClient(t, addrs), "events", 1, 3)

@@ -25,7 +25,8 @@ func (g *gaugedFS) Space(string) (vfs.Space, error) {
 	return vfs.Space{Total: 1e9, Free: g.free.Load()}, nil
 }
 
-// TestDiskSpaceIsReported: by DescribeLogDirs, /healthz and /metrics, of a broker that starts in its reserve.
+// DescribeLogDirs, /healthz and /metrics all report a broker that starts with less free space than
+// its reserve.
 func TestDiskSpaceIsReported(t *testing.T) {
 	config, disk := testConfig(t), &gaugedFS{FS: vfs.OS()}
 	config.FS = disk

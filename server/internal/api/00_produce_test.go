@@ -54,7 +54,7 @@ func TestAcksZero(t *testing.T) {
 	c.ExpectClosed(t)
 }
 
-// A producer that waits for no response is told of a full disk as of every other rejection.
+// With acks=0 a full disk closes the connection, like any other rejection.
 func TestAcksZeroThatThePartitionRejects(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)

@@ -13,9 +13,8 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// TestUnconfirmedLeaderReturnsOnlyErrors: what only a leader may say is not said by one that
-// no majority confirms, though it believes to lead, before and after; and all of it is
-// said by one that is confirmed.
+// A replica that believes it leads returns no leader-only state unless a majority confirms that. A
+// confirmed leader returns all of it.
 func TestUnconfirmedLeaderReturnsOnlyErrors(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, nil)

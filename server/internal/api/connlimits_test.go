@@ -36,14 +36,14 @@ func TestLimitsByAddress(t *testing.T) {
 	}
 }
 
-// A crowd is let in at the rate in force, and no connection is refused for it.
+// A burst of connections is accepted at the configured rate, which rejects none of them.
 func TestConnectionsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipedNode(t, 0, map[string]string{configs.OverridesKey: "::2:0"})
 		for _, pause := range []time.Duration{time.Millisecond, 100 * time.Millisecond} {
 			began := time.Now()
 			for range 1 + apitest.AcceptBurst + 5 {
-				n.DialFrom("::2") // refused, which does not count against the rate
+				n.DialFrom("::2") // rejected, which does not count against the rate
 				n.Dial().Request(t, kmsg.NewPtrApiVersionsRequest())
 			}
 			if took := time.Since(began).Round(time.Microsecond); took != 5*pause {

@@ -41,8 +41,8 @@ func TestStopEndsWaits(t *testing.T) {
 	}
 }
 
-// Requests that no client sends close their connection, without an allocation
-// from what they claim, and disturb no other client.
+// A malformed request closes its connection and disturbs no other client. The broker allocates
+// nothing for the lengths that it claims.
 func TestBadFramesCloseTheConnection(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	other := apitest.Dial(t, n.Addr)
@@ -164,7 +164,7 @@ func TestPanicClosesOneConnection(t *testing.T) {
 	other.Request(t, kmsg.NewPtrApiVersionsRequest())
 }
 
-// A stop responds to what was read and closes.
+// A draining listener responds to the requests that it has read, and then closes the connection.
 func TestDrainCompletesRequestsInFlight(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)

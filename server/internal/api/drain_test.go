@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/server/internal/configs"
 )
 
-// altered is the one response to such a request, as the name of its error.
+// altered sends a request for one resource, and returns the name and message of its error.
 func (n *testNode) altered(t *testing.T, req *kmsg.IncrementalAlterConfigsRequest) (name, message string) {
 	t.Helper()
 	got := n.Call(t, req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
@@ -102,7 +102,7 @@ func (n *testNode) drainedAs(t *testing.T, broker string, keys ...string) (value
 	return value, source, got.ErrorCode
 }
 
-// TestDrainedIsDescribed: of every broker by every broker, and cannot be set at the start.
+// Any broker describes millrace.drained of any other. The key cannot be set at startup.
 func TestDrainedIsDescribed(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	n.Cluster.MustChange(&metadata.DrainBroker{Node: 2, Drained: true})
@@ -131,8 +131,8 @@ func TestDrainedIsDescribed(t *testing.T) {
 	}
 }
 
-// TestNothingIsPlacedOnADrainedBroker: and rather than to have fewer replicas permanently,
-// a topic is rejected.
+// No replica is placed on a drained broker. A topic that would need one there is rejected, instead
+// of getting fewer replicas.
 func TestNothingIsPlacedOnADrainedBroker(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	before := n.Topic(t, "before", 1, nil, 2, 1)

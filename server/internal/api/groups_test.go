@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
-// TestLoadFollowsTheEnd: compaction may remove a committed offset, before a coordinator has come to it,
-// for one that was committed since the load began.
+// During a load, compaction may remove a committed offset that the coordinator has not read yet, in
+// favor of one that was committed after the load began.
 func TestLoadFollowsTheEnd(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, offsetsTopic, 1, nil)
@@ -88,7 +88,7 @@ func TestWaitingJoinKeepsNothingLarge(t *testing.T) {
 	}
 }
 
-// commitRaw commits an offset of a consumer outside of any group on a connection.
+// commitRaw commits an offset on a connection, as a consumer outside any group.
 func commitRaw(t *testing.T, w *apitest.Client, offset int64) int16 {
 	t.Helper()
 	req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
@@ -101,7 +101,7 @@ func commitRaw(t *testing.T, w *apitest.Client, offset int64) int16 {
 	return w.Request(t, req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 }
 
-// committed is the group's committed offset, asked for until its coordinator can tell.
+// committed returns the group's committed offset. It retries until the coordinator has loaded.
 func (n *testNode) committed(t *testing.T) (offset int64) {
 	t.Helper()
 	fetch := kmsg.NewPtrOffsetFetchRequest()
@@ -126,10 +126,10 @@ func (n *testNode) leadAgain(p *apitest.Partition, term segment.Term) {
 	}
 }
 
-// TestLateCommit: a commit that was in flight while its client went elsewhere takes no
-// committed offset back, neither in the term in which it was sent nor when this broker coordinates
-// the group again; its connection ends, and the client can say on a new one that it means
-// it. What goes forward is taken from any connection.
+// A commit that was delayed while its client reconnected does not move the committed offset back,
+// neither in the term in which it was sent nor when this broker coordinates the group again. The
+// broker closes its connection, and accepts a retry on a new one. A commit that moves the offset
+// forward is accepted from any connection.
 func TestLateCommit(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, offsetsTopic, 1, nil)
@@ -168,8 +168,8 @@ func TestLateCommit(t *testing.T) {
 	must("sent again after the change", connect(), 140, 0, 140)
 }
 
-// TestClientMayGoBack: a client that has been connected for long takes its committed offset back
-// behind a change of coordinator, and notices nothing of the rule against late commits.
+// A client with an old connection can move its committed offset back after a change of coordinator:
+// the rule against late commits causes it no error.
 func TestClientMayGoBack(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, offsetsTopic, 1, nil)

@@ -17,8 +17,7 @@ import (
 	"github.com/millrace/millrace/server/internal/network"
 )
 
-// TestResponsesWaitForTheNextLeader: a client that asks while there is none gets the next, and
-// not that there is none.
+// A client that asks while a partition is leaderless gets the next leader, not an error.
 func TestResponsesWaitForTheNextLeader(t *testing.T) {
 	next := replication.LeaderInfo{Node: 2, Term: 6}
 	for _, row := range []struct {
@@ -64,8 +63,8 @@ func TestResponsesWaitForTheNextLeader(t *testing.T) {
 	}
 }
 
-// TestLeaderlessPartitionDelaysNothingElse: an acknowledgement and records are sent at once, whatever
-// else a response has to say, and a rejection when the client's own time is over.
+// A response with an acknowledgment or records is sent at once, even if another of its partitions
+// is leaderless. A rejection waits no longer than the request's timeout.
 func TestLeaderlessPartitionDelaysNothingElse(t *testing.T) {
 	const patience = 300 * time.Millisecond // of the client
 	for name, ask := range map[string]func(t *testing.T, topic *metadata.Topic) kmsg.Request{
@@ -97,7 +96,7 @@ func TestLeaderlessPartitionDelaysNothingElse(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					n := newQuietNode(t)
 					topic := n.Cluster.LeaderlessTopic(led, 2)
-					if leaving { // then naming the next leader matters more
+					if leaving { // redirecting the client then comes first
 						n.Stop()
 					}
 					if led > 0 {
@@ -114,8 +113,7 @@ func TestLeaderlessPartitionDelaysNothingElse(t *testing.T) {
 	}
 }
 
-// TestMetadataDelaysNoOtherRequests: a response of metadata does not wait for a leader while the client
-// has sent more on the same connection.
+// A Metadata response does not wait for a leader while more requests of its connection wait.
 func TestMetadataDelaysNoOtherRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newQuietNode(t)

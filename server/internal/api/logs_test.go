@@ -85,7 +85,7 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	}
 }
 
-// TestDeleteRecords: every response, in every version.
+// TestDeleteRecords checks each outcome in every version.
 func TestDeleteRecords(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	for name, policy := range map[string]string{"t": "delete", "both": "compact,delete", "compacted": "compact", "neither": "", "unready": "delete", "stuck": "delete"} {

@@ -211,7 +211,7 @@ func racked(t *testing.T, racks ...string) *testNode {
 	return n
 }
 
-// TestRacksAreDescribed: clients hear of the racks, of none as null.
+// Clients get each broker's rack, or null if it has none.
 func TestRacksAreDescribed(t *testing.T) {
 	n := racked(t, "eu-1a", "eu-1b", "")
 	want := []string{"eu-1a", "eu-1b", "<nil>"}

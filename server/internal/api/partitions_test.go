@@ -30,7 +30,7 @@ func electRequest(kind int8, topics map[string][]int32) *kmsg.ElectLeadersReques
 	return req
 }
 
-// elected is a response as "topic/partition ERROR".
+// elected formats each partition of a response as "topic/partition ERROR".
 func elected(resp *kmsg.ElectLeadersResponse) (lines []string) {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -44,7 +44,7 @@ func elected(resp *kmsg.ElectLeadersResponse) (lines []string) {
 	return lines
 }
 
-// TestElectLeaders holds the response for each state that a partition can be in.
+// TestElectLeaders checks the response for each state that a partition can be in.
 func TestElectLeaders(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	topic := n.Topic(t, "t", 6, nil, 1, 2, 3)
@@ -125,7 +125,7 @@ func reassignRequest(topic string, partition int32, replicas []int32) *kmsg.Alte
 	return req
 }
 
-// reassigned is the response about the first partition, as the name of its error.
+// reassigned sends a request, and returns the name and message of its first partition's error.
 func (n *testNode) reassigned(t *testing.T, req *kmsg.AlterPartitionAssignmentsRequest) (name, message string) {
 	t.Helper()
 	got := n.Call(t, req).(*kmsg.AlterPartitionAssignmentsResponse)
@@ -163,8 +163,8 @@ func (n *testNode) reach(topic *metadata.Topic, partition int32) {
 	n.Cluster.MustChange(&metadata.ReplicasLeft{Topic: topic.ID, Partition: partition, Changed: now.Partitions[partition].Changed})
 }
 
-// TestAlterPartitionReassignments: each response, what is listed meanwhile, and a cancelled
-// move.
+// TestAlterPartitionReassignments checks each outcome, the listing during a reassignment, and a
+// cancellation.
 func TestAlterPartitionReassignments(t *testing.T) {
 	n := newTestNode(t, 5, nil)
 	topic := n.Topic(t, "t", 2, nil, 1, 2, 3)

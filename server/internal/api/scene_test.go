@@ -170,7 +170,8 @@ func (s *scene) ask(req kmsg.Request, strangeTags bool) error {
 	return nil
 }
 
-// note keeps what the last response has. If the script does not go on to judge it, it has no error.
+// note records the fields of the last response. Unless the script checks that response, it must
+// have no error.
 func (s *scene) note(step scriptStep, judged bool) error {
 	rejections := s.errorsIn(s.response)
 	if len(rejections) > 0 && !judged {

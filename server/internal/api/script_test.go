@@ -29,7 +29,7 @@ import (
 //	= took 2s                          something that is done to the broker or seen of it: scene.act
 //	unused >Rack <Brokers: why         fields of request (>) and response (<) that do nothing
 //
-// A line may begin with the versions that it is for (3, 3-5, 3+); a response is passed over with
+// A line may begin with the versions that it is for (3, 3-5, 3+); a response is skipped with
 // its request. An indented line continues the one before. Fields are YAML, with kmsg's names; those
 // that a version lacks are left out. A list of one needs no brackets. A topic id is written as the
 // topic's name, records as key=value. In responses, "~text" is what contains that text, and $name is

@@ -193,7 +193,7 @@ func TestTrustedClientsThatHang(t *testing.T) {
 	})
 }
 
-// While no other client waits for its memory, a slow client has its time, in both directions.
+// A slow client is not evicted while no other waits for its memory, whether it sends or reads.
 func TestSlowClientHasItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := besieged(t).Dial()
@@ -241,7 +241,8 @@ func TestStopDoesNotWaitForClientsThatNeverRead(t *testing.T) {
 	})
 }
 
-// Requests keep their memory until they are served, and so for as long as a fetch before them waits.
+// Requests hold their memory until their responses are written, so a long poll before them must end
+// when others need that memory.
 func TestLongPollEndsUnderMemoryPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := besieged(t)

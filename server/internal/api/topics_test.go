@@ -27,7 +27,7 @@ func (c *laggingCluster) CaughtUp(context.Context) error {
 	return nil
 }
 
-// The rejection of an addition may come before the news of the one that was faster.
+// The rejection of new partitions may arrive before the concurrent change that caused it.
 func TestAdditionIsPlannedAnew(t *testing.T) {
 	first := newTestNode(t, 1, nil)
 	first.Topic(t, "t", 1, nil)

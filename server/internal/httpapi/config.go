@@ -70,7 +70,7 @@ type Storage interface {
 // Groups is the part of [groups.Coordinator] that describes the groups coordinated here.
 type Groups interface {
 	Summaries() []groups.Summary
-	UnconfirmedOffsets(group string) []groups.Position
+	UnconfirmedOffsets(group string) []groups.CommittedOffset
 }
 
 // Listener is the part of [network.Listener] that describes client connections.

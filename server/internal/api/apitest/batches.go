@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// ProseBatch is one that the codecs make the smaller the longer they search.
+// ProseBatch returns a batch that compresses better at higher compression levels.
 func ProseBatch() []byte {
 	var value []byte
 	words := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), 1.2, 2, 500)
@@ -19,17 +19,17 @@ func ProseBatch() []byte {
 	return segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Key: []byte("k"), Value: value}}, segment.BuildOptions{})
 }
 
-// Batch is a batch of one record that says which it is.
+// Batch returns a batch of one record whose value contains i.
 func Batch(i int) []byte {
 	return segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Key: []byte("k"), Value: fmt.Appendf(nil, "value %d", i)}}, segment.BuildOptions{})
 }
 
-// BigBatch is one that every codec makes smaller.
+// BigBatch returns a batch that every codec makes smaller.
 func BigBatch() []byte {
 	return segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Key: []byte("k"), Value: bytes.Repeat([]byte("abc"), 1000)}}, segment.BuildOptions{})
 }
 
-// Noise is incompressible.
+// Noise returns n incompressible bytes.
 func Noise(n int) []byte {
 	b := make([]byte, n)
 	seed := uint32(1)
@@ -40,7 +40,7 @@ func Noise(n int) []byte {
 	return b
 }
 
-// ZeroBatch is one record with a value of that many zeros.
+// ZeroBatch returns a batch of one record whose value is size zeros.
 func ZeroBatch(size int) []byte {
 	return segment.Build([]segment.Record{{Value: make([]byte, size)}}, segment.BuildOptions{})
 }

@@ -34,7 +34,7 @@ func JoinGroup(t *testing.T, addr string, members int, subscription []byte) *Gro
 	}
 	join.Protocols[0].Metadata = subscription
 	join.MemberID = g.ids[0]
-	g.conns[0].Request(t, join) // generation 1; the next one waits forevery id that was given out
+	g.conns[0].Request(t, join) // generation 1; the next waits for every pending member id
 	join.Protocols = append(join.Protocols, kmsg.JoinGroupRequestProtocol{Name: "other"})
 	for i, c := range g.conns {
 		join.MemberID = g.ids[i]
@@ -50,7 +50,7 @@ func JoinGroup(t *testing.T, addr string, members int, subscription []byte) *Gro
 	return g
 }
 
-// Assign sends the leader's SyncGroup, with the same assignment forevery member.
+// Assign sends the leader's SyncGroup, with the same assignment for every member.
 func (g *Group) Assign(t *testing.T, assignment []byte) error {
 	t.Helper()
 	req := &kmsg.SyncGroupRequest{Version: 3, Group: "big", MemberID: g.ids[0], Generation: g.generation}

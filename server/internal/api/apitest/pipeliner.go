@@ -33,8 +33,8 @@ func NewPipeliner(t *testing.T, n *Node, round time.Duration) *Pipeliner {
 	return p
 }
 
-// Burst sends requests with a gap between them and then reads their responses. It returns for how
-// long the first was held back, and in how many rounds they went.
+// Burst sends requests with a gap between them and then reads their responses. It returns how long
+// the first request lingered, and how many replication rounds they took.
 func (p *Pipeliner) Burst(t *testing.T, requests, size int, gap time.Duration) (held time.Duration, rounds int) {
 	t.Helper()
 	p.queued = nil

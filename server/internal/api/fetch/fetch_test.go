@@ -66,7 +66,7 @@ func TestFetchResponsesDecodeInEveryVersion(t *testing.T) {
 	}
 }
 
-// What a consumer gets where it can get nothing.
+// TestFetchErrors checks the error code for each reason why a partition cannot be read.
 func TestFetchErrors(t *testing.T) {
 	n := newTestNode(t, 3, nil)
 	topic := n.Topic(t, "t", 1, nil)
@@ -289,8 +289,8 @@ func TestFetchPortion(t *testing.T) {
 	}
 }
 
-// TestStoppingBrokerHoldsFetches until it has transferred what it led: clients whose partitions
-// stay would ask again at once, all the time.
+// A stopping broker keeps long polls waiting until it has transferred its leaderships. Otherwise
+// clients whose partitions have not moved would fetch in a busy loop.
 func TestStoppingBrokerHoldsFetches(t *testing.T) {
 	const patience = 300 * time.Millisecond
 	for _, draining := range []bool{false, true} {
@@ -315,7 +315,8 @@ func TestStoppingBrokerHoldsFetches(t *testing.T) {
 	}
 }
 
-// TestStoppingBrokerRedirectsAConsumerOnce: for all its partitions, unless one of them stays.
+// A stopping broker redirects a consumer for all its partitions in one response, unless one of them
+// does not move in time.
 func TestStoppingBrokerRedirectsAConsumerOnce(t *testing.T) {
 	for goes, want := range map[time.Duration]time.Duration{4*transferPoll + 1: 5 * transferPoll, time.Minute: transferWait} {
 		synctest.Test(t, func(t *testing.T) {
@@ -341,7 +342,7 @@ func TestStoppingBrokerRedirectsAConsumerOnce(t *testing.T) {
 	}
 }
 
-// A fetch that wants no bytes at least is served at once.
+// A fetch with a MinBytes of 0 gets its response at once.
 func TestFetchOfNoMinimumDoesNotWait(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	topic := n.Topic(t, "t", 1, nil)

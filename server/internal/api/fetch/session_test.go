@@ -69,7 +69,7 @@ func TestSessionsWithoutRoom(t *testing.T) {
 	}
 }
 
-// A tiny request brings a response as large as its session: unread ones are bounded.
+// A tiny request can cause a response as large as its session, so unread ones are bounded.
 func TestUnreadResponsesOfOneSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 10

@@ -35,8 +35,8 @@ func idempotentBatch(id int64, sequence int32) []byte {
 		segment.BuildOptions{Producer: &segment.Producer{ID: id, Epoch: 0, Sequence: sequence}})
 }
 
-// proposalOutcomes is what a client gets for each end of a proposal. K1: a
-// definite code only where the record will never be read.
+// TestProduceOutcomes checks the error code for each outcome of a proposal. A client gets a
+// definite code only if the record will never be read (fault K1).
 func TestProduceOutcomes(t *testing.T) {
 	void := func(code segment.VoidCode) error {
 		return &replication.VoidError{Void: segment.Void{Code: code}}
@@ -221,8 +221,7 @@ func TestOrderOfAConnectionIsKept(t *testing.T) {
 	}
 }
 
-// Many partitions in one request are prepared in parallel, and each is served
-// in its place.
+// The partitions of a large request are prepared in parallel, and the response keeps their order.
 func TestManyPartitionsInOneRequest(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 40, nil)

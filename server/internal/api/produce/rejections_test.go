@@ -24,7 +24,7 @@ func TestSequenceGapAfterRejection(t *testing.T) {
 		return true
 	}
 	p.Decide(gap)
-	for range 2 { // being told so once is no rejection that could explain the next
+	for range 2 { // this error itself must not count as a rejection that explains the next gap
 		if got := n.ProduceOne(t, apitest.ProduceRequest("t", 0, idempotentBatch(7, 5))); got.ErrorCode != kerr.OutOfOrderSequenceNumber.Code {
 			t.Fatalf("a gap of the client's own: code %d", got.ErrorCode)
 		}
@@ -43,9 +43,9 @@ func TestSequenceGapAfterRejection(t *testing.T) {
 	}
 }
 
-// The next request queues its batches before the response to the one before is
-// made: the partition must know by then what was rejected, because a log that knows
-// nothing of a producer takes any batch for its first.
+// The next request queues its batches before the previous response is built. The partition must
+// know by then what was rejected, because a log that does not know a producer accepts any batch as
+// its first.
 func TestProposalsCarryEarlierRejections(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	n.Topic(t, "t", 1, nil)

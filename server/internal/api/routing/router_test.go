@@ -18,15 +18,15 @@ type countedCluster struct {
 	asked atomic.Int64
 }
 
-// TestManyLeadersAreAwaitedAtOnce: many leaderless partitions hold a response up for as long as one,
-// and who waits for them does not look at all of them whenever one gets its leader.
+// Many leaderless partitions delay a response no longer than one does, and the waiter does not
+// check all of them after each election.
 func TestManyLeadersAreAwaitedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 300
 		counted := &countedCluster{Cluster: apitest.NewCluster(t, 3)}
 		router := routing.New(t.Context(), counted, "", slog.New(slog.DiscardHandler))
 		topic := counted.LeaderlessTopic(0, count)
-		seats := func() map[routing.PartitionID]segment.Term {
+		partitions := func() map[routing.PartitionID]segment.Term {
 			all := map[routing.PartitionID]segment.Term{}
 			for number := range int32(count) {
 				all[routing.PartitionID{Topic: topic.ID, Partition: number}] = 0
@@ -42,12 +42,12 @@ func TestManyLeadersAreAwaitedAtOnce(t *testing.T) {
 		counted.asked.Store(0)
 		for _, want := range []time.Duration{routing.LeaderWait, 0} {
 			begin := time.Now()
-			if waited := router.AwaitLeaders(t.Context(), seats(), time.Minute, nil); waited != (want > 0) || time.Since(begin) != want {
+			if waited := router.AwaitLeaders(t.Context(), partitions(), time.Minute, nil); waited != (want > 0) || time.Since(begin) != want {
 				t.Errorf("waited %t, for %s, not %s", waited, time.Since(begin), want)
 			}
 		}
 		if asked, most := counted.asked.Load(), int64(3*count+routing.LeaderWait/routing.LeaderPoll); asked > most {
-			t.Errorf("looked at %d seats, more than %d", asked, most)
+			t.Errorf("looked at %d partitions, more than %d", asked, most)
 		}
 	})
 }
