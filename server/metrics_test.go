@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/metamodel"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
@@ -33,6 +34,7 @@ func TestEveryMetricMoves(t *testing.T) {
 	for name, scene := range map[string]func(scraper){
 		"traffic": scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names, "limits": scraper.limits,
 		"volume": scraper.volume, "hung reads": scraper.hungReads, "damage": scraper.damage, "healing": scraper.healing,
+		"levels": scraper.levels,
 	} {
 		playing.Go(func() { t.Run(name, func(t *testing.T) { scene(scraper{t, &seen, &moved}) }) })
 	}
@@ -93,6 +95,23 @@ func (s scraper) traffic() {
 	_, err := s.admin(b).DeleteTopic(s.Context(), "t")
 	s.ok(err)
 	s.lacks(s.rose(was, series{"cluster_topics": -1}, b), `topic_size_bytes{topic="t"}`)
+}
+
+// levels upgrades a broker of level 1, and then finalizes the upgrade.
+func (s scraper) levels() {
+	config, newest := s.config(), float64(metadata.NewestLevel)
+	config.Version = metadata.JoinVersion("old", 1)
+	b := openBroker(s, config)
+	awaitReady(s, b)
+	s.ok(b.Close())
+
+	config.Version = "new"
+	b = openBroker(s, config)
+	awaitReady(s, b)
+	was := s.rose(nil, series{"cluster_level": 1, "cluster_level_supported": newest}, b)
+	_, _, err := b.host.Meta().Change(s.Context(), &metadata.SetLevel{Level: metadata.NewestLevel})
+	s.ok(err)
+	s.rose(was, series{"cluster_level": newest - 1}, b)
 }
 
 // limits has one client in the middle of a request, and no room for another.
