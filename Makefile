@@ -51,7 +51,7 @@ cluster-clean: lab ## stop the three brokers and remove their data
 # none of them ends alone. make lint runs go vet.
 test: ## run the tests, with a sample of each campaign (under 4 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -timeout 15m $(GOTESTFLAGS) \
-	  ./replication ./cmd/internal/cli ./cmd/internal/localcluster ./server ./server/internal/api ./log ./client ./...
+	  ./cmd/internal/cli ./cmd/internal/localcluster ./log ./client ./replication/... ./server/... ./...
 	$(GO) -C client/millraceotel test -count=1 -vet=off $(GOTESTFLAGS) .
 
 help: ## show this list
@@ -71,6 +71,7 @@ lint: export GOMEMLIMIT = 4GiB
 lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet -tags $(TEST_TAGS) ./...
+	$(GO) vet -tags nolinkname ./segment/vfs
 	$(GO) -C cmd/internal/interop/drivers/go vet .
 	$(GO) -C client/millraceotel vet .
 	$(GO) -C cmd/internal/crossvet vet .
