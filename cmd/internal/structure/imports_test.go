@@ -1,0 +1,147 @@
+package structure
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers lists the broker's packages, lowest first. A package imports only from the rows above its
+// own, so the components of one row know each other only through interfaces.
+var layers = [][]string{
+	under("segment", "vfs", "planted"),
+	{"segment"},
+	{"log"},
+
+	slices.Concat(under("replication", "metadata", "witness"), under("replication/internal", "syncutil")),
+	under("replication", "transport", "metadb"),
+	under("replication", "votes"),
+	slices.Concat(under("replication", "seeding"), under("replication/internal", "rpccode", "diskerr", "raftutil", "datadir", "diskspace")),
+	under("replication/internal", "replica", "metagroup"),
+	under("replication/internal", "leaders", "replicaset"),
+	under("replication/internal", "replicastore"),
+	under("replication/internal", "manager", "membership", "additions", "recovery", "failover", "repair", "balancer", "cleanup", "backlog", "offline"),
+	under("replication/internal", "host"),
+	{"replication"},
+
+	under("server/internal", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "api/apierror"),
+	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network")),
+	under("server/internal", "api/routing"),
+	under("server/internal", "api/produce", "api/fetch"),
+	under("server/internal", "api", "httpapi"),
+	{"server"},
+}
+
+// testSupport are the broker's packages that only tests and test programs may import.
+var testSupport = []string{
+	"segment/paired", "segment/vfs/crashfs", "replication/metamodel", "replication/transport/transporttest",
+	"replication/internal/testutil", "replication/internal/hosttest", "server/internal/api/apitest", "server/internal/referencetest",
+}
+
+// forbidden are imports that the layers would allow.
+var forbidden = []struct{ from, to, why string }{
+	{"server/internal/wire", "replication", "framing knows nothing of the cluster"},
+	{"server/internal/admission", "replication", "memory budgets know nothing of the cluster"},
+	{"server/internal/network", "replication", "connections know only their Handler"},
+	{"server/internal/network", "server/internal/configs", "connections get their limits as values"},
+	{"server/admin", "replication/transport", "the admin service uses only the Kafka protocol"},
+}
+
+func under(dir string, names ...string) (paths []string) {
+	for _, name := range names {
+		paths = append(paths, dir+"/"+name)
+	}
+	return paths
+}
+
+func layerOf(pkg string) int {
+	return slices.IndexFunc(layers, func(row []string) bool { return slices.Contains(row, pkg) })
+}
+
+func within(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
+
+func isBroker(pkg string) bool {
+	return !within(pkg, "cmd") && !within(pkg, "client") && !within(pkg, "testdata")
+}
+
+// objection returns why one package's source may not import another, or "".
+func objection(from, to string) string {
+	switch {
+	case within(from, "cmd"):
+		return ""
+	case within(to, "cmd"):
+		return "only programs import what is under cmd"
+	case within(from, "client"):
+		if isBroker(to) && !within(from, "client/millracetest") {
+			return "the SDK does not link the broker"
+		}
+		return ""
+	case slices.Contains(testSupport, from):
+		return ""
+	case !isBroker(to):
+		return "the broker does not link the SDK"
+	case slices.Contains(testSupport, to):
+		return "that package is for tests"
+	case layerOf(to) >= layerOf(from):
+		return "a package imports only from lower layers: define an interface, and wire it from above"
+	}
+	for _, rule := range forbidden {
+		if from == rule.from && within(to, rule.to) {
+			return rule.why
+		}
+	}
+	return ""
+}
+
+func TestImportsGoOneWay(t *testing.T) {
+	for _, p := range sourceTree(t) {
+		if isBroker(p.dir) && layerOf(p.dir) < 0 && !slices.Contains(testSupport, p.dir) {
+			t.Errorf("%s is in no layer: add it to layers, and to docs/architecture.md", p.dir)
+			continue
+		}
+		for _, to := range p.imports {
+			if why := objection(p.dir, to); why != "" {
+				t.Errorf("%s imports %s: %s", p.dir, to, why)
+			}
+		}
+	}
+}
+
+func TestImportRulesObject(t *testing.T) {
+	for _, c := range [][2]string{
+		{"segment", "log"},
+		{"replication/internal/repair", "replication/internal/manager"},
+		{"replication/internal/replica", "replication/internal/host"},
+		{"replication/internal/replica", "replication/internal/testutil"},
+		{"server/internal/network", "server/internal/api"},
+		{"server/internal/network", "replication/metadata"},
+		{"server/internal/coordinator", "server/groups"},
+		{"server", "client"},
+		{"client", "segment"},
+		{"client/millracetest", "cmd/internal/cli"},
+	} {
+		if objection(c[0], c[1]) == "" {
+			t.Errorf("%s may import %s", c[0], c[1])
+		}
+	}
+}
+
+// TestLayersAreTheDocumentedPackages keeps the table above and the manual in step with the tree.
+func TestLayersAreTheDocumentedPackages(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	tree := sourceTree(t)
+	for _, pkg := range append(slices.Concat(layers...), testSupport...) {
+		if !slices.ContainsFunc(tree, func(p *sourcePackage) bool { return p.dir == pkg }) {
+			t.Errorf("%s is listed, and does not exist", pkg)
+		}
+		if strings.Contains(pkg, "/internal/") && layerOf(pkg) >= 0 && !strings.Contains(string(page), path.Base(pkg)+"`") {
+			t.Errorf("docs/architecture.md does not describe %s", pkg)
+		}
+	}
+}
