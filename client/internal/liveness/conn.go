@@ -35,21 +35,18 @@ const sizeBytes = 4
 type conn struct {
 	net.Conn
 	monitor *Monitor
-	address string
+	broker  *broker
 	// unwatched is set for good by a Produce or a Fetch. franz-go gives those connections of their
 	// own, so records pass without a lock.
 	unwatched atomic.Bool
 
 	mu       sync.Mutex
-	inFlight []bool      // for each request without a complete response, whether it is read-only
-	size     []byte      // the part of the next response's size that has arrived
-	left     int         // bytes of the current response that have not arrived
-	timer    *time.Timer // runs while a request is in flight; nil before the first
+	inFlight []bool        // for each request without a complete response, whether it is read-only
+	size     []byte        // the part of the next response's size that has arrived
+	left     int           // bytes of the current response that have not arrived
+	timer    *time.Timer   // runs while a request is in flight; nil before the first
+	overdue  time.Duration // the timer's period since it first fired; 0 again when data arrives
 	closed   bool
-}
-
-func newConn(inner net.Conn, monitor *Monitor, address string) *conn {
-	return &conn{Conn: inner, monitor: monitor, address: address}
 }
 
 // Write implements [net.Conn]. It notes the request first, so that abort either sees it or has
@@ -84,6 +81,9 @@ func (c *conn) sending(request []byte) {
 // Read implements [net.Conn].
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if n > 0 && !c.broker.heard.Load() { // connections share it, so do not write it each time
+		c.broker.heard.Store(true)
+	}
 	if n > 0 && !c.unwatched.Load() {
 		c.received(p[:n])
 	}
@@ -93,6 +93,7 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) received(data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.overdue = 0
 	for len(data) > 0 && len(c.inFlight) > 0 {
 		if missing := sizeBytes - len(c.size); missing > 0 {
 			n := min(missing, len(data))
@@ -119,24 +120,25 @@ func (c *conn) abortable() bool {
 	return !c.closed && !c.unwatched.Load() && !slices.Contains(c.inFlight, false)
 }
 
-// silent runs when nothing has arrived for suspectAfter, and again for as long as that lasts.
+// silent runs when nothing has arrived for suspectAfter, and again for as long as that lasts. The
+// period doubles, so that the clients of an overloaded broker do not flood it with probes.
 func (c *conn) silent() {
 	c.mu.Lock()
 	waiting := len(c.inFlight) > 0 && c.abortable()
 	if waiting {
-		c.timer.Reset(suspectAfter)
+		c.overdue = min(2*max(c.overdue, suspectAfter), probeLimit)
+		c.timer.Reset(c.overdue)
 	}
 	c.mu.Unlock()
 	if waiting {
-		c.monitor.suspect(c.address)
+		c.monitor.suspect(c.broker, c)
 	}
 }
 
-// abort closes an idle connection too, so that the next write is not sent to the frozen broker.
 func (c *conn) abort() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.abortable() {
+	if c.overdue > 0 && c.abortable() {
 		c.closed = true
 		c.closeSocket()
 	}
@@ -159,6 +161,6 @@ func (c *conn) Close() error {
 		c.timer.Stop()
 	}
 	c.mu.Unlock()
-	c.monitor.remove(c.address, c)
+	c.monitor.remove(c.broker, c)
 	return c.Conn.Close()
 }

@@ -9,10 +9,14 @@
 //	client, err := kgo.NewClient(kgo.Dialer(monitor.Dial))
 //
 // When a dial or a read-only request has waited for half a second, the Monitor probes that broker
-// on a new connection. The broker is frozen if the probe stays silent while another broker responds
-// to one. So a slow request, a slow network, a stalled client and a cluster of one broker never
-// lead to that verdict. It holds until the probe ends: dials fail, and connections that carry only
-// read-only requests are closed, so that franz-go asks another broker.
+// on a new connection. The broker is frozen if it stays silent on all connections while another
+// broker responds to a probe. So a slow request, a network that is slow to all brokers, a stalled
+// client and a cluster of one broker do not lead to that verdict. It holds until the probe ends:
+// dials fail, and a connection on which read-only requests have waited for half a second is closed,
+// so that franz-go asks another broker.
+//
+// An idle connection stays open. A broker that is out of file descriptors accepts no probe but
+// serves the connections that it has, and a closed one could not be replaced.
 //
 // A connection with a write in flight is never closed, since franz-go would repeat the write. A
 // write that needs a new connection is safe: franz-go sends it only after a response to
@@ -25,6 +29,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,8 +41,9 @@ const (
 	// probeGrace is how long a probe waits before other brokers are probed, and the least that it
 	// waits after one of them has responded.
 	probeGrace = 250 * time.Millisecond
-	// probeLimit bounds a probe, and so a verdict: a connection may be lost without a trace.
-	probeLimit = 5 * time.Second
+	// probeLimit bounds a probe, and so a verdict: a connection may be lost without a trace. It is
+	// franz-go's own limit, so that a probe gets through every accept queue that franz-go would.
+	probeLimit = 10 * time.Second
 	// maxWitnesses bounds how many other brokers are probed for one verdict.
 	maxWitnesses = 3
 )
@@ -63,15 +69,19 @@ type Monitor struct {
 
 // broker is the state of one address.
 type broker struct {
+	address string
+	heard   atomic.Bool // a connection has received data since the last probe began; needs no lock
+
 	probing bool
 	frozen  bool
 	latency time.Duration        // of the last probe that got a response
+	setup   time.Duration        // of the last dial that succeeded
 	users   map[aborter]struct{} // open connections and dials in progress
 }
 
 // aborter is a connection or a dial.
 type aborter interface {
-	// abort makes it fail, unless that could repeat a write.
+	// abort makes it fail if it waits for the broker, unless that could repeat a write.
 	abort()
 }
 
@@ -102,11 +112,13 @@ func (m *Monitor) Dial(ctx context.Context, network, address string) (net.Conn, 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	dialing := &pendingDial{cancel}
-	if !m.add(address, dialing) {
+	b := m.broker(address)
+	if !m.add(b, dialing) {
 		return nil, frozen
 	}
-	defer m.remove(address, dialing)
-	defer time.AfterFunc(suspectAfter, func() { m.suspect(address) }).Stop()
+	defer m.remove(b, dialing)
+	defer time.AfterFunc(suspectAfter, func() { m.suspect(b, dialing) }).Stop()
+	begun := time.Now()
 	inner, err := m.dial(ctx, network, address)
 	if err != nil {
 		if context.Cause(ctx) == ErrFrozen {
@@ -114,8 +126,11 @@ func (m *Monitor) Dial(ctx context.Context, network, address string) (net.Conn, 
 		}
 		return nil, err
 	}
-	c := newConn(inner, m, address)
-	if !m.add(address, c) {
+	m.mu.Lock()
+	b.setup = time.Since(begun)
+	m.mu.Unlock()
+	c := &conn{Conn: inner, monitor: m, broker: b}
+	if !m.add(b, c) {
 		c.closeSocket()
 		return nil, frozen
 	}
@@ -131,39 +146,49 @@ func (hostPort) Network() string { return "tcp" }
 // String implements [net.Addr].
 func (a hostPort) String() string { return string(a) }
 
-// add registers a user of an address, or reports false if the broker is frozen.
-func (m *Monitor) add(address string, user aborter) bool {
+// broker returns the state of an address, which it creates at the first call.
+func (m *Monitor) broker(address string) *broker {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	b := m.brokers[address]
 	if b == nil {
-		b = &broker{users: map[aborter]struct{}{}}
+		b = &broker{address: address, users: map[aborter]struct{}{}}
 		m.brokers[address] = b
 	}
+	return b
+}
+
+// add registers a user of a broker, or reports false if the broker is frozen.
+func (m *Monitor) add(b *broker, user aborter) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if !b.frozen {
 		b.users[user] = struct{}{}
 	}
 	return !b.frozen
 }
 
-func (m *Monitor) remove(address string, user aborter) {
+func (m *Monitor) remove(b *broker, user aborter) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.brokers[address].users, user)
+	delete(b.users, user)
 }
 
-// suspect starts a probe of a broker that keeps a user waiting, unless one is running.
-func (m *Monitor) suspect(address string) {
+// suspect starts a probe of a broker that keeps a user waiting, unless one is running. If the
+// broker is frozen already, it aborts the user.
+func (m *Monitor) suspect(b *broker, user aborter) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	b := m.brokers[address]
+	if b.frozen {
+		user.abort()
+	}
 	if b.probing || m.ctx.Err() != nil {
 		return
 	}
 	b.probing = true
-	usual := b.latency
+	b.heard.Store(false)
 	m.probes.Go(func() {
-		latency, responded := m.examine(address, b, usual)
+		latency, responded := m.examine(b)
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		b.probing = false
@@ -174,17 +199,17 @@ func (m *Monitor) suspect(address string) {
 }
 
 // examine probes a broker, holds the verdict if there is one, and returns the broker's latency.
-func (m *Monitor) examine(address string, b *broker, usual time.Duration) (latency time.Duration, responded bool) {
+func (m *Monitor) examine(b *broker) (latency time.Duration, responded bool) {
 	pending, ended := context.WithCancel(m.ctx)
 	verdict := make(chan bool, 1)
 	go func() {
-		frozen := m.outlasts(pending, address, usual)
+		frozen := m.outlasts(pending, b) && !b.heard.Load()
 		if frozen {
 			m.setFrozen(b, true)
 		}
 		verdict <- frozen
 	}()
-	latency, responded = m.probe(m.ctx, address)
+	latency, responded = m.probe(m.ctx, b.address)
 	ended()
 	if !<-verdict {
 		return latency, responded
@@ -195,12 +220,12 @@ func (m *Monitor) examine(address string, b *broker, usual time.Duration) (laten
 	}
 	// The broker has thawed, or it is always this slow and needs more time from now on. A second
 	// probe tells which.
-	return m.probe(m.ctx, address)
+	return m.probe(m.ctx, b.address)
 }
 
 // outlasts reports whether a probe, which ends pending, takes much longer than that of another
 // broker and than is usual for its own.
-func (m *Monitor) outlasts(pending context.Context, address string, usual time.Duration) bool {
+func (m *Monitor) outlasts(pending context.Context, b *broker) bool {
 	if !sleep(pending, probeGrace) {
 		return false
 	}
@@ -209,7 +234,7 @@ func (m *Monitor) outlasts(pending context.Context, address string, usual time.D
 	defer witnesses.Wait()
 	defer cancel()
 	latencies := make(chan time.Duration, maxWitnesses)
-	for _, other := range m.witnesses(address) {
+	for _, other := range m.witnesses(b.address) {
 		witnesses.Go(func() {
 			if latency, responded := m.probe(ctx, other); responded {
 				latencies <- latency
@@ -218,6 +243,9 @@ func (m *Monitor) outlasts(pending context.Context, address string, usual time.D
 	}
 	select {
 	case latency := <-latencies:
+		m.mu.Lock()
+		usual := max(b.latency, b.setup)
+		m.mu.Unlock()
 		return sleep(pending, max(probeGrace, 2*latency, 2*usual))
 	case <-pending.Done():
 		return false

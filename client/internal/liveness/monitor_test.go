@@ -29,7 +29,9 @@ type network struct {
 	delays  map[string]time.Duration
 	slowKey kmsg.Key
 	changed chan struct{} // closed and replaced by set
-	hanging string        // the address at which a dial does not return
+	// setup holds the time that a dial takes, and queue the time until a broker accepts a connection.
+	setup, queue map[string]time.Duration
+	dials        int
 }
 
 func start(t *testing.T, delays map[string]time.Duration) (*network, *Monitor) {
@@ -49,8 +51,11 @@ func (n *network) set(address string, delay time.Duration) {
 }
 
 func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	if address == n.hanging {
-		<-ctx.Done()
+	n.mu.Lock()
+	n.dials++
+	setup, queue := n.setup[address], n.queue[address]
+	n.mu.Unlock()
+	if !sleep(ctx, setup) {
 		return nil, ctx.Err()
 	}
 	client, server := net.Pipe()
@@ -65,6 +70,7 @@ func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error)
 		}
 	}()
 	go func() {
+		sleep(n.ctx, queue)
 		for key := range keys {
 			n.await(address, key)
 			for _, b := range []byte{0, 0, 0, 2, 'o', 'k'} {
@@ -129,8 +135,8 @@ func TestFrozenBrokerFailsUntilItThaws(t *testing.T) {
 				t.Fatalf("a read ends after %s with %v", took, err)
 			}
 			synctest.Wait()
-			if took, err := exchange(idle, kmsg.CreateTopics); err == nil || took != 0 {
-				t.Errorf("a write on an idle connection ends after %s with %v", took, err)
+			if took, err := exchange(idle, kmsg.Metadata); err == nil || took != suspectAfter {
+				t.Errorf("a read on an idle connection ends after %s with %v", took, err)
 			}
 			_, err := m.Dial(t.Context(), "tcp", "a")
 			if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" || op.Timeout() || !errors.Is(err, ErrFrozen) {
@@ -146,7 +152,7 @@ func TestFrozenBrokerFailsUntilItThaws(t *testing.T) {
 func TestHangingDialIsAborted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, m := start(t, map[string]time.Duration{"a": 0, "b": 0})
-		n.hanging = "a"
+		n.setup = map[string]time.Duration{"a": never}
 		begun := time.Now()
 		if _, err := m.Dial(t.Context(), "tcp", "a"); !errors.Is(err, ErrFrozen) || time.Since(begun) != verdictAfter {
 			t.Errorf("the dial ends after %s with %v", time.Since(begun), err)
@@ -188,6 +194,74 @@ func TestNoVerdictWithoutEvidence(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A broker that is out of descriptors, or paces a flood of clients, serves the connections that it
+// has. One that is closed cannot be replaced.
+func TestWorkingConnectionsOutliveAVerdict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, m := start(t, map[string]time.Duration{"a": 0, "b": 0})
+		old := connect(t, m, "a")
+		n.queue = map[string]time.Duration{"a": never}
+		if _, err := exchange(connect(t, m, "a"), kmsg.ApiVersions); err == nil {
+			t.Fatal("there was no verdict")
+		}
+		synctest.Wait()
+		if _, err := exchange(old, kmsg.Heartbeat, kmsg.Metadata); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestBrokerThatServesRecordsIsNotFrozen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, m := start(t, map[string]time.Duration{"a": suspectAfter + probeGrace, "b": 0})
+		consumer := connect(t, m, "a")
+		n.queue = map[string]time.Duration{"a": 3 * time.Second}
+		go exchange(consumer, kmsg.Fetch)
+		if _, err := exchange(connect(t, m, "a"), kmsg.ApiVersions); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// franz-go alone would wait ten seconds in the broker's queue, and so get its turn.
+func TestLongQueueIsWaitedOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, m := start(t, map[string]time.Duration{"a": 0, "b": 0})
+		n.queue = map[string]time.Duration{"a": 9 * time.Second}
+		for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(100 * time.Millisecond) {
+			if c, err := m.Dial(t.Context(), "tcp", "a"); err == nil {
+				_, err = exchange(c, kmsg.ApiVersions)
+				if c.Close(); err == nil {
+					return
+				}
+			}
+		}
+		t.Error("no connection was ever accepted")
+	})
+}
+
+// With TLS a dial takes two round trips, so that a probe across an ocean takes most of a second.
+func TestDistantBrokerIsNotFrozen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 300 * time.Millisecond
+		n, m := start(t, map[string]time.Duration{"a": roundTrip, "b": 0})
+		n.setup = map[string]time.Duration{"a": 2 * roundTrip}
+		for range 3 {
+			connect(t, m, "a")
+		}
+	})
+}
+
+func TestSlowRequestCausesFewProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, m := start(t, map[string]time.Duration{"a": 0, "b": 0})
+		n.slowKey = kmsg.Metadata
+		if _, err := exchange(connect(t, m, "a"), kmsg.Metadata); err != nil || n.dials > 10 {
+			t.Errorf("%d connections in a minute, error %v", n.dials, err)
+		}
+	})
 }
 
 func TestSlowBrokerGetsMoreTime(t *testing.T) {
