@@ -15,6 +15,9 @@ const (
 	probeTimeout = 2 * time.Second
 	// pollInterval is the pause between two checks of something that takes a moment.
 	pollInterval = 100 * time.Millisecond
+	// abandonAfter is how long franz-go gets, once the context has ended, to return its last error,
+	// which says more than the context's.
+	abandonAfter = 100 * time.Millisecond
 )
 
 // Transport sends Kafka requests for a [Service]. It chooses the version of a request, and returns
@@ -37,13 +40,35 @@ type kgoTransport struct{ client *kgo.Client }
 
 // Request implements [Transport]. The Service passes no request that franz-go would split.
 func (t kgoTransport) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, int32, error) {
-	shard := t.client.RequestSharded(ctx, request)[0]
+	shard := await(ctx, func() kgo.ResponseShard { return t.client.RequestSharded(ctx, request)[0] })
 	return shard.Resp, shard.Meta.NodeID, shard.Err
 }
 
 // RequestBroker implements [Transport].
 func (t kgoTransport) RequestBroker(ctx context.Context, broker int32, request kmsg.Request) (kmsg.Response, error) {
-	return t.client.Broker(int(broker)).Request(ctx, request)
+	shard := await(ctx, func() (shard kgo.ResponseShard) {
+		shard.Resp, shard.Err = t.client.Broker(int(broker)).Request(ctx, request)
+		return shard
+	})
+	return shard.Resp, shard.Err
+}
+
+// await returns the result of send, or ctx's error soon after ctx ends. franz-go ignores the
+// context while it sets up a connection to a broker that accepts and does not respond.
+func await(ctx context.Context, send func() kgo.ResponseShard) kgo.ResponseShard {
+	done := make(chan kgo.ResponseShard, 1)
+	go func() { done <- send() }()
+	select {
+	case shard := <-done:
+		return shard
+	case <-ctx.Done():
+	}
+	select {
+	case shard := <-done:
+		return shard
+	case <-time.After(abandonAfter):
+		return kgo.ResponseShard{Err: ctx.Err()}
+	}
 }
 
 // Service operates one cluster. It is safe for concurrent use and needs no closing.
