@@ -88,7 +88,7 @@ func (a *Admin) Kadm() *kadm.Client { return a.kadm }
 
 // Create makes a topic. One that exists already is an error that matches
 // [ErrTopicExists]. If a response was lost, so that this call may have made the
-// topic, the error matches [ErrOutcomeUnknown] instead.
+// topic, the error also matches [ErrOutcomeUnknown].
 func (a *Admin) Create(ctx context.Context, spec TopicSpec) error {
 	if a.client.isClosed() {
 		return fmt.Errorf("create topic: %w", ErrClosed)
@@ -129,7 +129,7 @@ func (a *Admin) Ensure(ctx context.Context, spec TopicSpec) (created bool, diffe
 	if err == nil {
 		return true, nil, nil
 	}
-	if !errors.Is(err, ErrTopicExists) && !errors.As(err, new(*repeatError)) {
+	if !errors.Is(err, ErrTopicExists) {
 		return false, nil, err
 	}
 	topic, err := a.Describe(ctx, spec.Name)

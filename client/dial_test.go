@@ -73,7 +73,7 @@ func (c *lossyConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// TestRepeatedWriteHasUnknownOutcome: the rejection of a repeat says nothing about the call.
+// TestRepeatedWriteHasUnknownOutcome: the rejection of a repeat tells the state, but not who made it.
 func TestRepeatedWriteHasUnknownOutcome(t *testing.T) {
 	var lose atomic.Int32
 	lose.Store(-1)
@@ -97,7 +97,7 @@ func TestRepeatedWriteHasUnknownOutcome(t *testing.T) {
 		{kmsg.DeleteGroups, func() error { return admin.DeleteGroups(ctx, spec.Name) }, client.ErrUnknownGroup},
 	} {
 		lose.Store(int32(write.key))
-		if err := write.do(); !errors.Is(err, client.ErrOutcomeUnknown) || errors.Is(err, write.rejection) {
+		if err := write.do(); !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, write.rejection) {
 			t.Errorf("%s with a lost response: %v", write.key.Name(), err)
 		}
 		if err := write.do(); errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, write.rejection) {

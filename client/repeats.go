@@ -36,9 +36,9 @@ func (l *lostResponses) count(key kmsg.Key) int {
 	return l.byKey[key]
 }
 
-// guardRepeat is called before a write. The function that it returns replaces the error that a
-// repeat of the write would cause with [ErrOutcomeUnknown], if a response to that kind of request
-// was lost meanwhile. That may have been the response to a concurrent call: unknown is never wrong.
+// guardRepeat is called before a write. The function that it returns adds [ErrOutcomeUnknown] to
+// the error that a repeat of the write would cause, if a response to that kind of request was lost
+// meanwhile. That may have been the response to a concurrent call: unknown is never wrong.
 func (a *Admin) guardRepeat(key kmsg.Key, ofRepeat *kerr.Error) func(error) error {
 	lost := &a.client.config.connections.lost
 	before := lost.count(key)
@@ -50,8 +50,8 @@ func (a *Admin) guardRepeat(key kmsg.Key, ofRepeat *kerr.Error) func(error) erro
 	}
 }
 
-// repeatError is a rejection that the caller's own first attempt may have caused. It does not match
-// the rejection.
+// repeatError is a rejection that the caller's own first attempt may have caused. It still matches
+// the rejection: programs take ErrTopicExists from Create, or ErrUnknownTopic from Delete, as done.
 type repeatError struct{ rejection error }
 
 // Error says why the outcome is unknown.
@@ -59,5 +59,5 @@ func (e *repeatError) Error() string {
 	return fmt.Sprintf("%v: the response was lost, and a second attempt was rejected: %v", ErrOutcomeUnknown, e.rejection)
 }
 
-// Unwrap returns [ErrOutcomeUnknown].
-func (e *repeatError) Unwrap() error { return ErrOutcomeUnknown }
+// Unwrap returns [ErrOutcomeUnknown] and the rejection.
+func (e *repeatError) Unwrap() []error { return []error{ErrOutcomeUnknown, e.rejection} }
