@@ -206,7 +206,7 @@ func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, confi
 	t := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR", ">LOG-START", ">HIGH-WATERMARK")
 	dirs := newTable(">PARTITION", ">NODE", ">BYTES", "PATH")
 	for _, p := range out.Partitions {
-		t.add(p.Partition, p.Leader, p.LeaderEpoch, join(p.Replicas), join(p.ISR), p.LogStartOffset, p.HighWatermark)
+		t.add(p.Partition, p.Leader, p.LeaderEpoch, join(p.Replicas), join(p.ISR), showOffset(p.LogStartOffset), showOffset(p.HighWatermark))
 		for _, d := range p.Dirs {
 			dirs.add(p.Partition, d.Node, d.Bytes, d.Path)
 		}
@@ -225,6 +225,14 @@ func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, confi
 		rest[i].cells = rest[i].cells[:2]
 	}
 	writeConfigs(w, []string{"DEFAULT", "VALUE"}, rest, true)
+}
+
+// showOffset is the cell for an offset, which is -1 if no leader has reported it.
+func showOffset(offset int64) any {
+	if offset < 0 {
+		return "unknown"
+	}
+	return offset
 }
 
 func writeTotals(w io.Writer, out topicDescribeOutput) {

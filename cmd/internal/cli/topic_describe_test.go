@@ -1,6 +1,18 @@
 package cli
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+func TestUnknownOffsetsAreNamed(t *testing.T) {
+	var text strings.Builder
+	partitions := []partitionOutput{{Leader: 2, LogStartOffset: -1, HighWatermark: -1}}
+	new(topicDescribeOptions).write(&text, topicDescribeOutput{Partitions: partitions}, nil)
+	if got := text.String(); strings.Count(got, "unknown") != 2 || strings.Contains(got, "-1") {
+		t.Error(got)
+	}
+}
 
 func TestTotalsOfATopic(t *testing.T) {
 	led := partitionOutput{LogStartOffset: 2, HighWatermark: 7, Dirs: []dirOutput{{Bytes: 90}, {Bytes: 100}}}
