@@ -138,11 +138,12 @@ func (n *testNode) Call(ctx context.Context, node metadata.NodeID, class transpo
 }
 
 func (n *testNode) candidates(group *transport.GroupID) []Candidate {
+	if group != nil {
+		return []Candidate{n.replicas[group.Partition]}
+	}
 	var found []Candidate
 	for _, r := range n.replicas {
-		if group == nil || *group == r.state.Group {
-			found = append(found, r)
-		}
+		found = append(found, r)
 	}
 	return found
 }

@@ -15,48 +15,11 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// The failure detector (docs/internals/failover.md#failure-detection). Raft's followers wait for
-// their leader, each group for itself, until a time-out that must be long, because it is paid for
-// with heartbeats. A node that has died is one fact about all groups it led, and the mux knows it
-// within milliseconds (transport/liveness.go). But that is one node's view: a link may be broken and
-// the leader be well. So peers are asked, which stands for the pre-vote that a campaign at will
-// leaves out:
-//
-//	verdict on node 1 ──> which groups does it lead? ──> ask their other voters:
-//	  "group, leader" of up to 4,096 groups a message <──> "I agree; my log ends at (term, index)"
-//	──> a majority of a group's voters, this one included, agrees: of those that
-//	    agree the longest log campaigns now, ties in the order of the configuration,
-//	    the second 300 ms later (and 2 ms for each group that is asked about, and what
-//	    an election's votes take on this disk) if the first has come to nothing, and so on
-//
-// Nothing is remembered of what peers said: each round asks anew, so that an old
-// opinion of a link that has healed counts for nothing. Rounds go on, less and less
-// often, for as long as the node is not heard and groups have no other leader; a
-// node that comes to the same verdict later asks too, and is the reason to ask it
-// again at once. Should an election be mistaken all the same, it costs a change of
-// leader and no record: who wins it is for raft's votes to say.
+// maxCampaigns bounds the campaigns that this node has requested and raft has not begun. Raft may
+// be blocked in a sync.
+const maxCampaigns = 256
 
-const (
-	// pollTimeout bounds one round of questions: a peer that does not answer has no
-	// opinion.
-	pollTimeout = 250 * time.Millisecond
-	// minPollInterval and maxPollInterval bound the wait between two rounds; it doubles from one to
-	// the other.
-	minPollInterval = 50 * time.Millisecond
-	maxPollInterval = 2 * time.Second
-	// campaignRetry is how long a replica waits for the outcome of its election
-	// before it stands again.
-	campaignRetry = time.Second
-	// electionCost is how much longer an election may take for each other that begins
-	// with it, since their votes and first entries wait for the same disks: so much
-	// later comes the second choice, which would overtake it and begin anew.
-	electionCost = 2 * time.Millisecond
-	// maxCampaigns bounds the campaigns of this node that were asked for and that raft
-	// has not begun: it may sit in a sync.
-	maxCampaigns = 256
-)
-
-// Peers is what the detector needs of the mux; *transport.Mux is one.
+// Peers is the connection to the other brokers. *transport.Mux implements it.
 type Peers interface {
 	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body ...[]byte) ([]byte, error)
 	Handle(method transport.Method, handler transport.Handler)
@@ -66,20 +29,22 @@ type Peers interface {
 	Status(node metadata.NodeID) (status transport.Status, known bool)
 }
 
-// Candidate is a replica of this node, of a partition or of the metadata group.
+// A Candidate is a local replica of a partition or of the metadata group.
 type Candidate interface {
-	// VoterState is what the replica knows; false for one that does not run, or has
-	// no vote, or whose votes are withheld: it neither campaigns nor agrees.
+	// VoterState returns the replica's term, log end and configuration. It returns false if the
+	// replica is not running, is not a voter, or withholds its votes. Such a replica neither
+	// campaigns nor agrees.
 	VoterState() (raftutil.VoterState, bool)
-	// Leaderless names the group, and says whether the replica runs and knows of no
-	// leader. It is cheap.
-	Leaderless() (group transport.GroupID, alone bool)
-	// StartElection has the replica campaign, without waiting for raft, and calls begun once
-	// raft has begun, or will not.
+	// Leaderless returns the group, and whether the replica is running and knows no leader. It must
+	// be cheap.
+	Leaderless() (group transport.GroupID, leaderless bool)
+	// StartElection makes the replica campaign, without waiting for raft. It calls begun once raft
+	// has begun, or will not.
 	StartElection(begun func())
 }
 
-// Candidates finds the replicas of a node: that of a group, or with nil all.
+// Candidates returns the node's replica of one group, if it has one, or all its replicas if group
+// is nil.
 type Candidates func(group *transport.GroupID) []Candidate
 
 // Config holds what a Detector depends on. All fields are required.
@@ -91,21 +56,22 @@ type Config struct {
 	Logger      *slog.Logger
 }
 
-// Detector watches the other nodes, and the groups without a leader (orphans.go). run
-// joins all its goroutines: one for the groups, one for each node that is missed, and
-// those of their questions.
+// A Detector watches the other nodes and the local replicas, and starts elections in groups that
+// have lost their leader.
 type Detector struct {
 	peers       Peers
 	candidates  Candidates
+	voteLatency func() time.Duration
 	logger      *slog.Logger
-	voteLatency func() time.Duration // how long a vote takes to be durable; set before run
 
-	campaigns chan struct{} // one for each that has not begun, at most maxCampaigns
+	campaigns chan struct{} // semaphore: one slot for each campaign that raft has not begun
 
-	mu               sync.Mutex
-	probes           map[metadata.NodeID]*suspicionProbe
-	suspectedLeaders map[transport.GroupID]raft.ServerID // the leaders that this node agreed to miss
-	notLeaders       map[notLeaderReply]segment.Term     // see orphans.go
+	mu     sync.Mutex                          // guards the maps below
+	probes map[metadata.NodeID]*suspicionProbe // one for each suspected node
+	// suspectedLeaders holds the leader that this node has agreed to replace, for each group.
+	suspectedLeaders map[transport.GroupID]raft.ServerID
+	// notLeaders holds the last term in which a peer has reported that it does not lead a group.
+	notLeaders map[notLeaderReply]segment.Term
 }
 
 // New returns a Detector. It accepts NotLeader at once, and does everything else in Run.
@@ -119,7 +85,8 @@ func New(config Config) *Detector {
 	}
 }
 
-// Run works until the context ends.
+// Run responds to peers' polls and starts elections until ctx ends. It joins its goroutines: one
+// for leaderless groups, one for each suspected node, and those of their polls.
 func (d *Detector) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
@@ -142,7 +109,8 @@ func (d *Detector) Run(ctx context.Context) {
 	}
 }
 
-// handleSuspect answers a peer that misses a leader: this node must miss it, too.
+// handleSuspect responds to a peer that suspects leaders. It agrees only where this node suspects
+// the same leader.
 func (d *Detector) handleSuspect(r *transport.Request) {
 	liveness := map[metadata.NodeID]transport.Liveness{}
 	d.respond(r, func(from metadata.NodeID, s transport.Suspicion, st raftutil.VoterState) bool {
@@ -162,17 +130,17 @@ func (d *Detector) handleSuspect(r *transport.Request) {
 	})
 }
 
-// rememberLeader remembers the leader that a group misses. The first choice may campaign before
-// this node's own inquiry has looked at the group, whose replica here then knows of
-// no leader; it is the second choice all the same.
+// rememberLeader records a group's suspected leader, so that this node's probe includes the group
+// although the local replica knows no leader. The first choice may have campaigned before the probe
+// saw the group, or the replica may have restarted and not yet heard from the leader.
 func (d *Detector) rememberLeader(group transport.GroupID, leader raft.ServerID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.suspectedLeaders[group] = leader
 }
 
-// lastLeader is the leader that a replica misses or follows. Raft's own time-out may
-// have come before the verdict on a silent node; the replica then stands in vain for
+// lastLeader returns the leader that a replica follows, or else the one that it has lost. Raft's
+// own timeout may expire before a silent node is suspected. The replica then campaigns in vain for
 // as long as the others follow that leader.
 func (d *Detector) lastLeader(st raftutil.VoterState) raft.ServerID {
 	d.mu.Lock()
@@ -182,4 +150,20 @@ func (d *Detector) lastLeader(st raftutil.VoterState) raft.ServerID {
 		return st.Leader
 	}
 	return cmp.Or(d.suspectedLeaders[st.Group], st.LastLeader)
+}
+
+// campaignIf waits until fewer than maxCampaigns campaigns have yet to begin. It then starts the
+// replica's election if that is still needed, and reports whether it did.
+func (d *Detector) campaignIf(ctx context.Context, c Candidate, needed func(raftutil.VoterState) bool) bool {
+	select {
+	case d.campaigns <- struct{}{}:
+	case <-ctx.Done():
+		return false
+	}
+	if st, ok := c.VoterState(); !ok || !needed(st) {
+		<-d.campaigns
+		return false
+	}
+	c.StartElection(func() { <-d.campaigns })
+	return true
 }

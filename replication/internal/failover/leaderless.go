@@ -11,56 +11,38 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// A group can lose its leader though no node is down: an election was split, or its
-// requests for votes were lost; a leader heard nothing from its majority for a moment,
-// or was deposed by somebody who was not elected; its process ended and was back before
-// anybody missed it. Raft's own time-outs see to all of that, and are long, because
-// every group pays for them all the time. So whoever has a replica that has known of no
-// leader for a second asks the other voters, as the failure detector does about a node
-// that is down:
-//
-//	"no leader of group" of up to 4,096 a message <──> "nor do I know one; my log ends at (term, index)"
-//
-// A majority that agrees lets the longest log stand, and the others after it, in the
-// detector's order. There is less hurry: nobody interrupts an election before it had a
-// second. A replica that hears a leader
-// never agrees, so that nobody is deposed because one link is broken. One that follows
-// a leader may be mistaken, for as long as raft's time-out; it agrees where that is
-// certain: the question comes from the leader's own node, which would not ask, or that
-// node said that the replica no longer leads in this term (a term is led once). Groups
-// whose leader was on a node that is missed are the detector's.
-
 const (
-	// scanInterval is how often replicas are looked at; that costs a few locks each.
+	// scanInterval is how often all replicas are checked for a leader. That costs a few locks each.
 	scanInterval = 250 * time.Millisecond
-	// electionTimeout is how long an election may take. Each that is under way at the
-	// same time adds electionCost, and each that came to nothing doubles it, since the
-	// disks may be slow: who interrupts every election never has a leader.
+	// electionTimeout is how long an election may take. Each concurrent election adds electionCost.
+	// Each failed one doubles it, because the disks may be slow, and a group in which every
+	// election is interrupted never gets a leader.
 	electionTimeout = raftutil.LeaderlessTimeout
-	// electionSyncs is how many times a disk makes a vote durable in an election, one after
-	// the other: candidate and voters each store a term and a vote, and each of these may
-	// have to wait for what others store. Where a sync takes 200 ms, no election is over
-	// within a second, and who stood in its way then would stand in the way of the next.
+	// electionSyncs is how many syncs of votes an election takes in sequence. Candidate and voters
+	// each store a term and a vote, and each of those may wait for other groups' syncs. If a sync
+	// takes 200 ms, no election ends within a second, and a timeout that ignored this would
+	// interrupt every one.
 	electionSyncs = 8
-	// maxBackoff bounds the doubling.
+	// maxBackoff bounds the factor on electionTimeout.
 	maxBackoff = 8
-	// maxLeaderlessPolls bounds the groups that a node asks about at once. Where hundreds have
-	// lost their leaders, the disks or processors cannot keep up, and as many elections
-	// at once would all take too long again.
+	// maxLeaderlessPolls bounds the leaderless groups in one poll. If hundreds have lost their
+	// leaders, the disks or processors are overloaded, and that many concurrent elections would all
+	// time out again.
 	maxLeaderlessPolls = 32
 )
 
-// leaderlessGroup is a group that seems to have no leader.
+// A leaderlessGroup is the retry state of a group whose local replica knows no leader. Only the
+// goroutine of watchLeaderless uses it.
 type leaderlessGroup struct {
 	candidate  Candidate
-	next       time.Time     // when the others are asked
+	next       time.Time     // when to poll next
 	agreed     time.Time     // when a majority first agreed, since the last election
-	backoff    time.Duration // factor of the patience
-	noMajority bool          // no majority agreed when the others were asked last
+	backoff    time.Duration // multiplies electionTimeout
+	noMajority bool          // no majority agreed in the last poll
 }
 
-// watchLeaderless works until the context ends. A network that has changed is a reason to
-// ask again at once.
+// watchLeaderless finds leaderless groups and starts their elections until ctx ends. When a
+// connection changes, it polls again at the next scan about the groups that had no majority.
 func (d *Detector) watchLeaderless(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	defer d.peers.WatchPeers(changed)()
@@ -74,9 +56,9 @@ func (d *Detector) watchLeaderless(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
-			for _, o := range groups {
-				if o.noMajority {
-					o.next = time.Now()
+			for _, g := range groups {
+				if g.noMajority {
+					g.next = time.Now()
 				}
 			}
 		case <-tick.C:
@@ -86,159 +68,148 @@ func (d *Detector) watchLeaderless(ctx context.Context) {
 	}
 }
 
-// notLeaderReply is a node that has said of its own replica of a group that it does not lead, in a
-// term or any before. Each speaks for itself: what another says later takes nothing back.
+// A notLeaderReply identifies a node that has reported that its replica of a group does not lead.
+// Each node reports only on itself, so one node's report never replaces another's.
 type notLeaderReply struct {
 	group transport.GroupID
 	node  metadata.NodeID
 }
 
-// NotLeader notes what a node said.
+// NotLeader records a peer's report that its replica of a group does not lead in term or any
+// earlier one. A local replica that still follows it then counts as leaderless.
 func (d *Detector) NotLeader(group transport.GroupID, by metadata.NodeID, term segment.Term) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	said := notLeaderReply{group, by}
-	d.notLeaders[said] = max(d.notLeaders[said], term)
+	reply := notLeaderReply{group, by}
+	d.notLeaders[reply] = max(d.notLeaders[reply], term)
 }
 
-// hasLeader reports whether a replica knows of a leader that may be one.
+// hasLeader reports whether a replica follows a leader that is not known to have stepped down.
 func (d *Detector) hasLeader(st raftutil.VoterState) bool {
 	node, _, err := transport.ParseServerID(st.Leader)
 	if err != nil {
-		return false // it knows of none
+		return false // it knows no leader
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	term, denied := d.notLeaders[notLeaderReply{st.Group, node}]
-	return !denied || st.Term > term
+	term, reported := d.notLeaders[notLeaderReply{st.Group, node}]
+	return !reported || st.Term > term
 }
 
-// followingNonLeaders are the replicas whose leader was denied; what was said is forgotten once
-// there is another, or a later term.
+// followingNonLeaders returns the replicas whose leader has reported that it does not lead. It
+// forgets a report once the replica has another leader or a later term.
 func (d *Detector) followingNonLeaders() []Candidate {
 	d.mu.Lock()
-	denied := maps.Clone(d.notLeaders)
+	replies := maps.Clone(d.notLeaders)
 	d.mu.Unlock()
-	var alone []Candidate
-	for said, term := range denied {
+	var followers []Candidate
+	for reply, term := range replies {
 		found := false
-		for _, e := range d.candidates(&said.group) {
-			if st, ok := e.VoterState(); ok && raftutil.RunsOn(st.Leader, said.node) && !d.hasLeader(st) {
-				alone, found = append(alone, e), true
+		for _, c := range d.candidates(&reply.group) {
+			if st, ok := c.VoterState(); ok && raftutil.RunsOn(st.Leader, reply.node) && !d.hasLeader(st) {
+				followers, found = append(followers, c), true
 			}
 		}
 		if !found {
 			d.mu.Lock()
-			if d.notLeaders[said] == term { // else it has said more since
-				delete(d.notLeaders, said)
+			if d.notLeaders[reply] == term { // otherwise the peer has reported a later term since
+				delete(d.notLeaders, reply)
 			}
 			d.mu.Unlock()
 		}
 	}
-	return alone
+	return followers
 }
 
-// findLeaderless brings the list in line with what replicas know.
+// findLeaderless adds the groups that have lost their leader, and removes those that have one.
 func (d *Detector) findLeaderless(groups map[transport.GroupID]*leaderlessGroup) {
 	now, found := time.Now(), map[transport.GroupID]Candidate{}
-	for _, e := range d.candidates(nil) {
-		if group, alone := e.Leaderless(); alone {
-			found[group] = e
+	for _, c := range d.candidates(nil) {
+		if group, leaderless := c.Leaderless(); leaderless {
+			found[group] = c
 		}
 	}
-	for _, e := range d.followingNonLeaders() {
-		if st, ok := e.VoterState(); ok {
-			found[st.Group] = e
+	for _, c := range d.followingNonLeaders() {
+		if st, ok := c.VoterState(); ok {
+			found[st.Group] = c
 		}
 	}
 	maps.DeleteFunc(groups, func(group transport.GroupID, _ *leaderlessGroup) bool { return found[group] == nil })
-	for group, e := range found {
+	for group, c := range found {
 		if groups[group] == nil {
 			groups[group] = &leaderlessGroup{backoff: 1, next: now.Add(d.timeout(1, len(found)))}
 		}
-		groups[group].candidate = e
+		groups[group].candidate = c
 	}
 }
 
-// votingTime is how long the disks need for the votes of an election.
+// votingTime returns how long the disks take for the votes of one election.
 func (d *Detector) votingTime() time.Duration {
-	return min(electionSyncs*d.voteLatency(), raftutil.MaxElectionTime)
+	return min(electionSyncs*d.voteLatency(), raftutil.MaxVoting)
 }
 
-// timeout is how long an election may take that begins with others.
-func (d *Detector) timeout(tries time.Duration, elections int) time.Duration {
-	return tries*(electionTimeout+d.votingTime()) + time.Duration(elections-1)*electionCost
+// timeout returns how long each of so many concurrent elections may take.
+func (d *Detector) timeout(backoff time.Duration, elections int) time.Duration {
+	return backoff*(electionTimeout+d.votingTime()) + time.Duration(elections-1)*electionCost
 }
 
-// electLeaderless asks about the groups whose time has come, and has those campaign whose turn
-// it is.
+// electLeaderless polls about the groups that are due, and campaigns where it is this node's turn.
 func (d *Detector) electLeaderless(ctx context.Context, groups map[transport.GroupID]*leaderlessGroup) {
-	now, asked := time.Now(), map[transport.GroupID]*groupPoll{}
-	for group, o := range groups {
-		if now.Before(o.next) || len(asked) == maxLeaderlessPolls {
+	now, polls := time.Now(), map[transport.GroupID]*groupPoll{}
+	for group, g := range groups {
+		if now.Before(g.next) || len(polls) == maxLeaderlessPolls {
 			continue
 		}
-		st, ok := o.candidate.VoterState()
+		st, ok := g.candidate.VoterState()
 		if !ok || d.hasLeader(st) {
-			delete(groups, group) // it has no vote, or a leader by now
+			delete(groups, group) // the replica is not a voter, or has a leader by now
 			continue
 		}
 		if last, _, err := transport.ParseServerID(d.lastLeader(st)); err == nil && d.peers.Liveness(last) != transport.Present {
-			continue // the inquiry about that node asks
+			continue // that node's probe handles the group
 		}
-		own := transport.Agreement{Group: group, Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
-		asked[group] = &groupPoll{candidate: o.candidate, VoterState: st, agreements: []transport.Agreement{own}}
+		polls[group] = newGroupPoll(g.candidate, st, "")
 	}
-	if len(asked) == 0 {
+	if len(polls) == 0 {
 		return
 	}
-	d.poll(ctx, asked, transport.MethodLeaderless)
+	d.poll(ctx, polls, transport.MethodLeaderless, pollTimeout)
 	elections := 0
-	for group, s := range asked {
-		if d.electOne(ctx, groups[group], s, len(asked)) {
+	for group, s := range polls {
+		if d.electOne(ctx, groups[group], s, len(polls)) {
 			elections++
 		}
 	}
 	if elections > 0 {
-		d.logger.Info("groups had no leader", "groups", len(asked), "elections", elections)
+		d.logger.Info("groups had no leader", "groups", len(polls), "elections", elections)
 	}
 }
 
-// electOne has a replica campaign if a majority agrees and it is its turn. Those that
-// agree take turns.
-func (d *Detector) electOne(ctx context.Context, o *leaderlessGroup, s *groupPoll, others int) bool {
+// electOne campaigns if a majority agrees and it is the local replica's turn, and reports whether
+// it did. It also schedules the group's next poll.
+func (d *Detector) electOne(ctx context.Context, g *leaderlessGroup, s *groupPoll, others int) bool {
 	rank, majority := s.rank()
-	if majority && o.noMajority { // the doubling was for questions in vain, not for elections that failed
-		o.backoff = 1
+	if majority && g.noMajority { // the backoff came from failed polls, not from failed elections
+		g.backoff = 1
 	}
-	now, wait := time.Now(), d.timeout(o.backoff, others)
-	o.noMajority = !majority
-	if majority && o.agreed.IsZero() {
-		o.agreed = now
+	now, wait := time.Now(), d.timeout(g.backoff, others)
+	g.noMajority = !majority
+	if majority && g.agreed.IsZero() {
+		g.agreed = now
 	}
-	if turn := o.agreed.Add(time.Duration(rank) * wait); majority && now.Before(turn) {
-		o.next = turn
+	if turn := g.agreed.Add(time.Duration(rank) * wait); majority && now.Before(turn) {
+		g.next = turn
 		return false
 	}
-	o.agreed, o.next, o.backoff = time.Time{}, now.Add(wait), min(2*o.backoff, maxBackoff)
+	g.agreed, g.next, g.backoff = time.Time{}, now.Add(wait), min(2*g.backoff, maxBackoff)
 	if !majority {
 		return false
 	}
-	o.next = now.Add(time.Duration(len(s.agreements)) * wait)
-	select {
-	case d.campaigns <- struct{}{}:
-	case <-ctx.Done():
-		return false
-	}
-	if st, ok := s.candidate.VoterState(); !ok || d.hasLeader(st) {
-		<-d.campaigns
-		return false
-	}
-	s.candidate.StartElection(func() { <-d.campaigns })
-	return true
+	g.next = now.Add(time.Duration(len(s.agreements)) * wait)
+	return d.campaignIf(ctx, s.candidate, func(st raftutil.VoterState) bool { return !d.hasLeader(st) })
 }
 
-// handleLeaderless answers a peer whose replicas know of no leader.
+// handleLeaderless responds to a peer whose replicas know no leader.
 func (d *Detector) handleLeaderless(r *transport.Request) {
 	d.respond(r, func(from metadata.NodeID, _ transport.Suspicion, st raftutil.VoterState) bool {
 		return !d.hasLeader(st) || st.Leader != st.Replica && raftutil.RunsOn(st.Leader, from)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -14,41 +15,63 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// groupPoll is a group in a round of questions.
+const (
+	// pollTimeout is how long a poll waits for a peer after another one has responded. A peer that
+	// does not respond has no opinion.
+	pollTimeout = 250 * time.Millisecond
+	// busyPollTimeout bounds a probe's poll while no peer has responded. Hundreds of elections
+	// delay every message, and nothing can be decided without a response. Giving up sooner would
+	// discard the response, and the next poll would be just as slow.
+	busyPollTimeout = time.Second
+)
+
+// A groupPoll is one group's part of a poll.
 type groupPoll struct {
-	candidate Candidate
-	raftutil.VoterState
-	leader     raft.ServerID         // that is missed
-	agreements []transport.Agreement // this replica, and those that agree
+	candidate           Candidate
+	raftutil.VoterState                       // of the candidate, before the poll
+	leader              raft.ServerID         // the suspected leader; empty for a leaderless group
+	agreements          []transport.Agreement // the local replica first, then the voters that agree
 }
 
-// poll asks the other voters of the groups, each node at the same time, and gathers who
-// agrees. It returns the nodes that did.
-func (d *Detector) poll(ctx context.Context, asked map[transport.GroupID]*groupPoll, method transport.Method) map[metadata.NodeID]bool {
+func newGroupPoll(c Candidate, st raftutil.VoterState, leader raft.ServerID) *groupPoll {
+	return &groupPoll{candidate: c, VoterState: st, leader: leader, agreements: []transport.Agreement{agreement(st)}}
+}
+
+func agreement(st raftutil.VoterState) transport.Agreement {
+	return transport.Agreement{Group: st.Group, Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
+}
+
+// poll asks the other voters of the groups, all nodes concurrently, and adds their agreements to
+// polls. It waits for at most timeout, and returns the nodes that agreed on some group.
+func (d *Detector) poll(ctx context.Context, polls map[transport.GroupID]*groupPoll, method transport.Method, timeout time.Duration) map[metadata.NodeID]bool {
 	questions := map[metadata.NodeID][]transport.Suspicion{}
-	for _, s := range asked {
+	for _, s := range polls {
 		for _, voter := range s.Voters {
 			if node, _, err := transport.ParseServerID(voter); err == nil && voter != s.Replica {
 				questions[node] = append(questions[node], transport.Suspicion{Group: s.Group, Leader: s.leader})
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	var stragglers *time.Timer // started by the first call that returns
 	var mu sync.Mutex
 	var work sync.WaitGroup
 	agreed := map[metadata.NodeID]bool{}
 	for node, suspicions := range questions {
 		if d.peers.Liveness(node) != transport.Present {
-			continue // no answer would come, and the round would wait for it
+			continue // it would not respond, and the poll would wait for it
 		}
 		for part := range slices.Chunk(suspicions, transport.MaxSuspicions) {
 			work.Go(func() {
 				agreements := d.pollNode(ctx, node, method, part)
 				mu.Lock()
 				defer mu.Unlock()
+				if stragglers == nil {
+					stragglers = time.AfterFunc(pollTimeout, cancel)
+				}
 				for _, a := range agreements {
-					if s := asked[a.Group]; s != nil && s.counts(node, a) {
+					if s := polls[a.Group]; s != nil && s.counts(node, a) {
 						s.agreements = append(s.agreements, a)
 						agreed[node] = true
 					}
@@ -57,10 +80,13 @@ func (d *Detector) poll(ctx context.Context, asked map[transport.GroupID]*groupP
 		}
 	}
 	work.Wait()
+	if stragglers != nil {
+		stragglers.Stop()
+	}
 	return agreed
 }
 
-// pollNode asks one peer.
+// pollNode sends one message to one peer. It returns nil if the call fails.
 func (d *Detector) pollNode(ctx context.Context, node metadata.NodeID, method transport.Method, suspicions []transport.Suspicion) []transport.Agreement {
 	reply, err := d.peers.Call(ctx, node, transport.Control, method, transport.EncodeSuspicions(suspicions))
 	if err != nil {
@@ -75,16 +101,16 @@ func (d *Detector) pollNode(ctx context.Context, node metadata.NodeID, method tr
 	return agreements
 }
 
-// counts reports whether an agreement is one voter's own, and its first: a replica
-// that lost its disk does not speak for the voter it was.
+// counts reports whether an agreement is the first from a voter, and comes from that voter's node.
+// A replica that has lost its disk does not count as the voter that it was.
 func (s *groupPoll) counts(from metadata.NodeID, a transport.Agreement) bool {
 	node, _, err := transport.ParseServerID(a.Replica)
-	said := slices.ContainsFunc(s.agreements, func(c transport.Agreement) bool { return c.Replica == a.Replica })
-	return err == nil && node == from && slices.Contains(s.Voters, a.Replica) && !said
+	counted := slices.ContainsFunc(s.agreements, func(c transport.Agreement) bool { return c.Replica == a.Replica })
+	return err == nil && node == from && slices.Contains(s.Voters, a.Replica) && !counted
 }
 
-// rank is this replica's place among those that agree, 0 for the first choice, and
-// whether they are a majority of the voters.
+// rank returns the local replica's place among the voters that agree, 0 for the first choice, and
+// whether they are a majority.
 func (s *groupPoll) rank() (rank int, majority bool) {
 	own := s.agreements[0]
 	place := func(id raft.ServerID) int { return slices.Index(s.Voters, id) }
@@ -96,14 +122,14 @@ func (s *groupPoll) rank() (rank int, majority bool) {
 	return rank, len(s.agreements) > len(s.Voters)/2
 }
 
-// ahead reports whether a's log is longer than b's, as longer does.
+// ahead reports whether a's log is longer than b's, in raft's order.
 func ahead(a, b transport.Agreement) bool {
 	return raftutil.Longer(transport.GroupUp{LastTerm: a.LastTerm, LastIndex: a.LastIndex}, transport.GroupUp{LastTerm: b.LastTerm, LastIndex: b.LastIndex})
 }
 
-// respond gives a peer the agreements of this node's replicas with a vote. One that is
-// no broker of this cluster, as far as is known here, has no replica that could follow
-// anybody; and what is remembered of who asked stays as small as the cluster.
+// respond sends a peer the agreements of the local voters for which agrees is true. It rejects a
+// peer that is not a known broker of this cluster. Such a peer has no replica in any group, and
+// rejecting it bounds the record of who has polled by the size of the cluster.
 func (d *Detector) respond(r *transport.Request, agrees func(from metadata.NodeID, s transport.Suspicion, st raftutil.VoterState) bool) {
 	if _, known := d.peers.Status(r.Peer.Node); !known || r.Peer.Cluster == "" {
 		r.ReplyError(&transport.RemoteError{Code: rpccode.UnknownBroker, Message: fmt.Sprintf("node %d is no broker that is known here", r.Peer.Node)})
@@ -118,7 +144,7 @@ func (d *Detector) respond(r *transport.Request, agrees func(from metadata.NodeI
 	for _, s := range suspicions {
 		for _, e := range d.candidates(&s.Group) {
 			if st, ok := e.VoterState(); ok && agrees(r.Peer.Node, s, st) {
-				agreed = append(agreed, transport.Agreement{Group: s.Group, Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex})
+				agreed = append(agreed, agreement(st))
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"context"
-	"maps"
 	"time"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
@@ -11,20 +10,51 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// startProbe makes the inquiry about a node; nil if it is under way.
+const (
+	// minPollInterval and maxPollInterval bound the backoff between two rounds.
+	minPollInterval = 50 * time.Millisecond
+	maxPollInterval = 2 * time.Second
+	// progressInterval is how often a probe checks between two rounds which elections have ended.
+	// That reads local state only.
+	progressInterval = 50 * time.Millisecond
+)
+
+// A suspicionProbe replaces the leaders on one suspected node. In each round it polls the other
+// voters of the groups that the node led, and campaigns where it is the local replica's turn.
+type suspicionProbe struct {
+	detector *Detector
+	node     metadata.NodeID
+	wake     chan struct{} // capacity 1: start the next round at once
+
+	// Guarded by detector.mu.
+	agreed  map[metadata.NodeID]bool      // peers that agreed on some group in the last round
+	askedAt map[metadata.NodeID]time.Time // when each peer last polled this node about node
+
+	// Used only by the probe's goroutine.
+	rounds int                              // begun so far
+	polls  map[transport.GroupID]*groupPoll // the groups of this round that still lack a leader
+	// turns holds the groups in which a majority agreed in this round, or the replica's own
+	// election may still be in flight.
+	turns       map[transport.GroupID]*turn
+	lastElected time.Time // when a group in turns was last seen to have a new leader
+}
+
+// startProbe registers a probe of a node for the caller to run. It returns nil if one is running.
 func (d *Detector) startProbe(node metadata.NodeID) *suspicionProbe {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.probes[node] != nil {
 		return nil
 	}
-	q := &suspicionProbe{detector: d, node: node, wake: make(chan struct{}, 1), askedAt: map[metadata.NodeID]time.Time{}, turns: map[transport.GroupID]time.Time{}}
+	q := &suspicionProbe{detector: d, node: node, wake: make(chan struct{}, 1),
+		askedAt: map[metadata.NodeID]time.Time{}, turns: map[transport.GroupID]*turn{}}
 	d.probes[node] = q
 	return q
 }
 
-// endProbe drops an inquiry whose node is present, and says whether it is over: a
-// verdict that fell in the meantime found the inquiry here and began no other.
+// endProbe removes a probe whose node is present again, and reports whether it did. It checks the
+// node under the lock: if the node was suspected again meanwhile, Run found this probe still
+// registered and started no other.
 func (d *Detector) endProbe(ctx context.Context, q *suspicionProbe) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -40,10 +70,10 @@ func (d *Detector) endProbe(ctx context.Context, q *suspicionProbe) bool {
 	return true
 }
 
-// wakeProbe has the inquiry about a node ask a peer again that did not agree before and
-// now asks itself, for the first time in a while: of two that never agree, since each
-// misses the leader of a group in which the other has no vote, say, each would answer
-// every question with another, as fast as the network is.
+// wakeProbe starts the next round of the probe of node when a peer that did not agree before polls
+// about node itself. It does so only for the peer's first poll in a while. Two nodes may never
+// agree, for example if each suspects the leader of a group in which the other has no vote. They
+// would otherwise answer every poll with another, as fast as the network allows.
 func (d *Detector) wakeProbe(node, peer metadata.NodeID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,101 +88,127 @@ func (d *Detector) wakeProbe(node, peer metadata.NodeID) {
 	}
 }
 
-// suspicionProbe is what the detector does about one node that it misses.
-type suspicionProbe struct {
-	detector *Detector
-	node     metadata.NodeID
-	wake     chan struct{}                    // capacity 1: ask again at once
-	agreed   map[metadata.NodeID]bool         // peers that agreed to something in the last round; guarded by detector.mu
-	askedAt  map[metadata.NodeID]time.Time    // when peers last asked about the node; guarded by detector.mu
-	turns    map[transport.GroupID]time.Time  // when the first choice campaigns (again), of groups whose majority agreed in the last round or that have stood
-	polls    map[transport.GroupID]*groupPoll // of the round under way
-}
-
-// run asks until the node is heard again.
+// run works in rounds until the node is heard again or ctx ends.
 func (q *suspicionProbe) run(ctx context.Context) {
 	d := q.detector
 	for wait := minPollInterval; ; wait = min(2*wait, maxPollInterval) {
-		next := q.round(ctx, wait)
-		timer := time.NewTimer(next)
-		select {
-		case <-ctx.Done():
-		case <-q.wake:
+		q.round(ctx)
+		if woken := q.pause(ctx, wait); woken {
 			wait = minPollInterval / 2 // doubled right away
-		case <-timer.C:
 		}
-		timer.Stop()
 		if (ctx.Err() != nil || d.peers.Liveness(q.node) == transport.Present) && d.endProbe(ctx, q) {
 			return
 		}
 	}
 }
 
-// round asks about each group once and campaigns where it is this node's turn. It
-// returns how long the next may wait, at most wait.
-func (q *suspicionProbe) round(ctx context.Context, wait time.Duration) time.Duration {
+// round polls about each group once, and campaigns where it is this node's turn.
+func (q *suspicionProbe) round(ctx context.Context) {
+	d := q.detector
+	q.rounds++
 	q.findGroups()
 	if len(q.polls) == 0 {
-		return wait
+		return
 	}
 	first := len(q.turns) == 0
-	agreed := q.detector.poll(ctx, q.polls, transport.MethodSuspect)
-	q.detector.mu.Lock()
+	agreed := d.poll(ctx, q.polls, transport.MethodSuspect, busyPollTimeout)
+	d.mu.Lock()
 	q.agreed = agreed
-	q.detector.mu.Unlock()
-	elections, others := 0, time.Duration(len(q.polls)-1)*electionCost+q.detector.votingTime()
+	d.mu.Unlock()
+	q.dropElected() // a busy peer may have taken long to respond
+	elections, slack := 0, q.slack()
 	for group, s := range q.polls {
+		t := q.turns[group]
 		rank, majority := s.rank()
 		if !majority {
-			if time.Until(q.turns[group]) <= 0 { // else it has stood, and a busy peer did not answer since
+			// Keep the turn while the replica's election is in flight: the peer may just be busy.
+			if t != nil && !(t.campaigned && time.Now().Before(t.due(slack, q.lastElected))) {
 				delete(q.turns, group)
 			}
 			continue
 		}
-		if _, known := q.turns[group]; !known {
-			q.turns[group] = time.Now()
+		if t == nil {
+			t = &turn{since: time.Now()}
+			q.turns[group] = t
 		}
-		turn := time.Duration(rank) * (raftutil.PeerGrace + others)
-		if left := time.Until(q.turns[group].Add(turn)); left > 0 {
-			wait = min(wait, left)
+		t.setRank(rank, len(s.agreements))
+		if time.Now().Before(t.due(slack, q.lastElected)) {
 			continue
 		}
 		if q.campaign(ctx, s) {
 			elections++
 		}
-		q.turns[group] = time.Now().Add(campaignRetry + others - turn)
+		t.since, t.campaigned, t.campaignRank, t.campaignRound = time.Now(), true, rank, q.rounds
 	}
 	if elections > 0 || first && len(q.turns) > 0 {
-		q.detector.logger.Info("a broker that led groups is down", "peer", int32(q.node), "verdict", q.detector.peers.Liveness(q.node).String(),
+		d.logger.Info("a broker that led groups is down", "peer", int32(q.node), "verdict", d.peers.Liveness(q.node).String(),
 			"groups", len(q.polls), "agreed", len(q.turns), "elections", elections)
 	}
-	return wait
 }
 
-// campaign has a replica campaign, if nobody was elected while we asked, and the old leader
-// has not come back. It waits while many others have yet to begin.
+// pause waits for the next round: for at most backoff, and only until the first turn is due. Turns
+// move as other groups get their leaders, so it watches those meanwhile. It reports whether a
+// peer's poll ended the wait.
+//
+// An election that this round began gets the whole backoff. Elections that take longer than
+// campaignRetry would otherwise overtake each other forever.
+func (q *suspicionProbe) pause(ctx context.Context, backoff time.Duration) (woken bool) {
+	for end := time.Now().Add(backoff); ; q.dropElected() {
+		wait, slack := time.Until(end), q.slack()
+		for _, t := range q.turns {
+			if t.campaignRound != q.rounds {
+				wait = min(wait, time.Until(t.due(slack, q.lastElected)))
+			}
+		}
+		if wait <= 0 {
+			return false
+		}
+		if len(q.turns) > 1 {
+			wait = min(wait, progressInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-q.wake:
+			return true
+		case <-time.After(wait):
+		}
+	}
+}
+
+// slack returns how much longer than usual an election may take, given the number of groups that
+// still lack a leader and the speed of the disk.
+func (q *suspicionProbe) slack() time.Duration {
+	return time.Duration(len(q.polls)-1)*electionCost + q.detector.votingTime()
+}
+
+// dropElected forgets the groups with a turn that have a new leader by now.
+func (q *suspicionProbe) dropElected() {
+	for group := range q.turns {
+		s := q.polls[group]
+		if st, ok := s.candidate.VoterState(); ok && !st.FollowsOnly(s.leader) {
+			delete(q.turns, group)
+			delete(q.polls, group)
+			q.lastElected = time.Now()
+		}
+	}
+}
+
+// campaign starts a replica's election, unless a new leader was elected during the poll or the old
+// one is back. It blocks while maxCampaigns others have not begun.
 func (q *suspicionProbe) campaign(ctx context.Context, s *groupPoll) bool {
 	d := q.detector
-	select {
-	case d.campaigns <- struct{}{}:
-	case <-ctx.Done():
-		return false
-	}
-	now, ok := s.candidate.VoterState()
-	if !ok || !now.FollowsOnly(s.leader) || d.peers.Liveness(q.node) == transport.Present {
-		<-d.campaigns
-		return false
-	}
-	s.candidate.StartElection(func() { <-d.campaigns })
-	return true
+	return d.campaignIf(ctx, s.candidate, func(st raftutil.VoterState) bool {
+		return st.FollowsOnly(s.leader) && d.peers.Liveness(q.node) != transport.Present
+	})
 }
 
-// findGroups finds the groups that the node leads, as far as this one knows, and those
-// that have no leader since this node agreed to miss one there.
+// findGroups starts a round with the groups whose local replica follows a leader on the node, or
+// has had no leader since it did.
 func (q *suspicionProbe) findGroups() {
 	q.polls = map[transport.GroupID]*groupPoll{}
-	for _, e := range q.detector.candidates(nil) {
-		st, ok := e.VoterState()
+	for _, c := range q.detector.candidates(nil) {
+		st, ok := c.VoterState()
 		if !ok {
 			continue
 		}
@@ -161,8 +217,12 @@ func (q *suspicionProbe) findGroups() {
 			continue
 		}
 		q.detector.rememberLeader(st.Group, leader)
-		own := transport.Agreement{Group: st.Group, Replica: st.Replica, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
-		q.polls[st.Group] = &groupPoll{candidate: e, VoterState: st, leader: leader, agreements: []transport.Agreement{own}}
+		q.polls[st.Group] = newGroupPoll(c, st, leader)
 	}
-	maps.DeleteFunc(q.turns, func(group transport.GroupID, _ time.Time) bool { return q.polls[group] == nil })
+	for group := range q.turns {
+		if q.polls[group] == nil {
+			delete(q.turns, group)
+			q.lastElected = time.Now()
+		}
+	}
 }
