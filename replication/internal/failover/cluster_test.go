@@ -19,32 +19,31 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// testCluster are nodes with real muxes and detectors over a network in memory, and
-// replicas of which only what the detector looks at is there. Everything happens in
+// A testCluster has real muxes and detectors on a network in memory, and fake replicas. It runs on
 // virtual time.
 type testCluster struct {
 	t       *testing.T
 	network *transporttest.Network
-	nodes   []*testNode // of node 1 and on
-	// wins says whether a replica that stands is elected.
+	nodes   []*testNode // node 1 first
+	// wins decides whether a campaign succeeds at once.
 	wins func(*fakeReplica) bool
-	// hangs, unless nil, gets what is to be called when raft has begun.
+	// hangs, if set, takes over calling begun, as a raft instance that is blocked in a sync.
 	hangs func(begun func())
 
-	mu        sync.Mutex // guards the replicas and what follows
+	mu        sync.Mutex // guards the replicas and the fields below
 	campaigns []campaign
-	messages  int // messages
+	messages  int // polls sent since the fault
 	began     time.Time
 }
 
-// campaign is one replica that stood for election.
+// A campaign records one call of StartElection.
 type campaign struct {
 	node  metadata.NodeID
 	group int32
 	after time.Duration // since the fault
 }
 
-// testNode is a node.
+// A testNode is one node of a testCluster.
 type testNode struct {
 	*transport.Mux
 	cluster  *testCluster
@@ -55,7 +54,7 @@ type testNode struct {
 	ended    chan struct{}
 }
 
-// fakeReplica is a replica on a node.
+// A fakeReplica is a Candidate whose state the test sets.
 type fakeReplica struct {
 	node   *testNode
 	state  raftutil.VoterState
@@ -129,7 +128,7 @@ func (n *testNode) stop() {
 	n.Close()
 }
 
-// Call counts the questions.
+// Call counts the polls.
 func (n *testNode) Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body ...[]byte) ([]byte, error) {
 	n.cluster.mu.Lock()
 	n.cluster.messages++
@@ -188,7 +187,7 @@ func (w *testCluster) pass(d time.Duration) {
 	synctest.Wait()
 }
 
-// fault begins to count.
+// fault resets the counters and runs f.
 func (w *testCluster) fault(f func()) {
 	w.mu.Lock()
 	w.campaigns, w.messages, w.began = nil, 0, time.Now()
@@ -211,7 +210,7 @@ func (w *testCluster) log(id metadata.NodeID, term segment.Term, index segment.I
 	}
 }
 
-// follow has everybody follow a node's replicas.
+// follow makes all replicas follow those of one node.
 func (w *testCluster) follow(id metadata.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -222,8 +221,7 @@ func (w *testCluster) follow(id metadata.NodeID) {
 	}
 }
 
-// stand wants exactly these nodes to have stood for group 0, each within 60 ms of
-// its time.
+// wantCampaigns requires exactly these nodes to have campaigned, each within 60 ms of its time.
 func (w *testCluster) wantCampaigns(nodes []metadata.NodeID, after ...time.Duration) {
 	w.t.Helper()
 	w.mu.Lock()
@@ -234,17 +232,17 @@ func (w *testCluster) wantCampaigns(nodes []metadata.NodeID, after ...time.Durat
 		ok = w.campaigns[i].node == nodes[i] && late >= 0 && late <= 60*time.Millisecond
 	}
 	if !ok {
-		w.t.Errorf("stood: %+v, want %v after %v", w.campaigns, nodes, after)
+		w.t.Errorf("campaigns: %+v, want %v after %v", w.campaigns, nodes, after)
 	}
 }
 
-// inBubble runs a test of watched nodes in virtual time.
+// inBubble runs a test of a new cluster on virtual time.
 func inBubble(t *testing.T, count, groups int, f func(w *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(newTestCluster(t, count, groups)) })
 }
 
-// forget has nodes know of no leader.
+// forget makes the replicas of some nodes know no leader.
 func (w *testCluster) forget(ids ...metadata.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,8 +14,7 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TestDeadLeaderIsReplacedByTheLongestLog: at once, and ties in the order of the
-// configuration.
+// The longest log campaigns at once. Ties follow the order of the configuration.
 func TestDeadLeaderIsReplacedByTheLongestLog(t *testing.T) {
 	type end struct {
 		term  segment.Term
@@ -40,8 +39,8 @@ func TestDeadLeaderIsReplacedByTheLongestLog(t *testing.T) {
 	}
 }
 
-// TestSecondChoiceAfter300ms: who should have won died in that moment, say. And
-// again, since raft's own time-outs may be far away.
+// The first choice fails, for example because it has just died. The replicas keep taking turns,
+// since raft's own timeouts are far away.
 func TestSecondChoiceAfter300ms(t *testing.T) {
 	inBubble(t, 5, 1, func(w *testCluster) {
 		w.log(4, 5, 12)
@@ -50,10 +49,10 @@ func TestSecondChoiceAfter300ms(t *testing.T) {
 		w.wins = func(r *fakeReplica) bool { return r.node.id == 2 }
 		w.fault(func() { w.kill(1) })
 		w.pass(time.Minute)
-		// Three of five agree before the fourth has noticed, so which of the two that
-		// do not win is first is open.
+		// Three of five agree before the fourth suspects the leader, so the order of the two losers
+		// is not defined.
 		if n := len(w.campaigns); n != 3 || w.campaigns[2].node != 2 || w.campaigns[2].after > 2*raftutil.PeerGrace+2*minPollInterval {
-			t.Errorf("stood: %+v", w.campaigns)
+			t.Errorf("campaigns: %+v", w.campaigns)
 		}
 	})
 	inBubble(t, 3, 1, func(w *testCluster) {
@@ -65,9 +64,9 @@ func TestSecondChoiceAfter300ms(t *testing.T) {
 	})
 }
 
-// TestOneNodesOpinionElectsNobody: the leader is well, and one follower has lost its
-// link to it, in one direction or both; nor do messages pile up over it.
-func TestOneNodesOpinionElectsNobody(t *testing.T) {
+// The leader is healthy, and one follower has lost its link to it in one or both directions. No
+// replica campaigns, and the polls back off.
+func TestOneSuspicionStartsNoElection(t *testing.T) {
 	one, two := hostName(1), hostName(2)
 	for name, fault := range map[string]func(*transporttest.Network){
 		"cut":                     func(n *transporttest.Network) { n.Cut(one, two); n.Cut(two, one) },
@@ -92,7 +91,7 @@ func TestOneNodesOpinionElectsNobody(t *testing.T) {
 	}
 }
 
-// TestOneWayLossOfTheLeader: it hears its followers and they do not hear it.
+// The leader hears its followers, but they do not hear it.
 func TestOneWayLossOfTheLeader(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.fault(func() {
@@ -101,17 +100,17 @@ func TestOneWayLossOfTheLeader(t *testing.T) {
 		})
 		w.pass(1500 * time.Millisecond)
 		if len(w.campaigns) != 1 || w.campaigns[0].node != 2 {
-			t.Errorf("stood: %+v", w.campaigns)
+			t.Errorf("campaigns: %+v", w.campaigns)
 		}
 		w.pass(time.Minute)
 		if len(w.campaigns) != 1 {
-			t.Errorf("stood: %+v", w.campaigns)
+			t.Errorf("campaigns: %+v", w.campaigns)
 		}
 	})
 }
 
-// TestMinorityElectsNobody: two of five miss the leader.
-func TestMinorityElectsNobody(t *testing.T) {
+// Two of five voters suspect the leader.
+func TestMinorityStartsNoElection(t *testing.T) {
 	inBubble(t, 5, 1, func(w *testCluster) {
 		w.fault(func() {
 			w.network.Isolate(hostName(1), hostName(2), hostName(3))
@@ -124,9 +123,9 @@ func TestMinorityElectsNobody(t *testing.T) {
 	})
 }
 
-// TestLaterVerdictIsHeardAtOnce: the longest log has long asked in vain when the
-// other follower misses the leader too, each time.
-func TestLaterVerdictIsHeardAtOnce(t *testing.T) {
+// The longest log has long backed off when the other follower also suspects the leader. It must
+// poll at once, each time.
+func TestLaterSuspicionWakesTheProbe(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.log(2, 5, 99)
 		w.network.Cut(hostName(1), hostName(2))
@@ -143,9 +142,8 @@ func TestLaterVerdictIsHeardAtOnce(t *testing.T) {
 	})
 }
 
-// TestOldOpinionsCountForNothing: first the one follower loses its link and gets it
-// back, then the other.
-func TestOldOpinionsCountForNothing(t *testing.T) {
+// One follower loses its link and gets it back. Then the other loses its link.
+func TestAgreementsAreNotRemembered(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.fault(func() { w.network.Cut(hostName(1), hostName(3)) })
 		w.pass(5 * time.Second)
@@ -157,7 +155,7 @@ func TestOldOpinionsCountForNothing(t *testing.T) {
 	})
 }
 
-// TestWhoAgrees: with the leader dead, what the other follower is decides.
+// The leader is dead, and the state of the other follower decides whether it agrees.
 func TestWhoAgrees(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(r *fakeReplica)
@@ -174,21 +172,20 @@ func TestWhoAgrees(t *testing.T) {
 			inBubble(t, 3, 1, func(w *testCluster) {
 				w.mu.Lock()
 				c.change(w.nodes[2].replicas[0])
-				w.nodes[2].replicas[0].state.LastIndex-- // it is no first choice
+				w.nodes[2].replicas[0].state.LastIndex-- // so that it is not the first choice
 				w.mu.Unlock()
 				w.fault(func() { w.kill(1) })
 				w.pass(2 * raftutil.PeerGrace)
 				if stands := len(w.campaigns) > 0 && w.campaigns[0].node == 2; stands != c.stands {
-					t.Errorf("stood: %+v", w.campaigns)
+					t.Errorf("campaigns: %+v", w.campaigns)
 				}
 			})
 		})
 	}
 }
 
-// TestElectedWhileAsking: the leader was replaced between the question and the
-// answers.
-func TestElectedWhileAsking(t *testing.T) {
+// A new leader is elected between the poll and its responses.
+func TestElectedDuringPoll(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.network.Delay(hostName(3), hostName(2), 100*time.Millisecond)
 		w.log(2, 5, 99)
@@ -202,8 +199,8 @@ func TestElectedWhileAsking(t *testing.T) {
 	})
 }
 
-// TestBackWhileAsking: the leader was heard again between the question and the answers.
-func TestBackWhileAsking(t *testing.T) {
+// The leader is heard again between the poll and its responses.
+func TestLeaderReturnsDuringPoll(t *testing.T) {
 	for _, back := range []bool{false, true} {
 		inBubble(t, 3, 1, func(w *testCluster) {
 			w.network.Delay(hostName(3), hostName(2), 200*time.Millisecond)
@@ -211,7 +208,7 @@ func TestBackWhileAsking(t *testing.T) {
 			w.log(2, 5, 99)
 			w.fault(func() {
 				w.network.Cut(hostName(1), hostName(3))
-				synctest.Wait() // node 3 misses it, too, when it is asked
+				synctest.Wait() // so that node 3 suspects the leader when it is polled
 				w.network.Cut(hostName(1), hostName(2))
 			})
 			w.pass(60 * time.Millisecond)
@@ -221,14 +218,14 @@ func TestBackWhileAsking(t *testing.T) {
 			}
 			w.pass(190 * time.Millisecond)
 			if stood := len(w.campaigns) > 0; stood == back {
-				t.Errorf("stood: %+v, and the leader came back: %v", w.campaigns, back)
+				t.Errorf("campaigns: %+v, and the leader came back: %v", w.campaigns, back)
 			}
 		})
 	}
 }
 
-// TestThousandGroupsAreOneQuestion: it is the node that is down.
-func TestThousandGroupsAreOneQuestion(t *testing.T) {
+// The number of messages does not depend on the number of groups.
+func TestThousandGroupsAreOnePoll(t *testing.T) {
 	inBubble(t, 3, 1000, func(w *testCluster) {
 		w.fault(func() { w.kill(1) })
 		w.pass(time.Minute)
@@ -241,7 +238,7 @@ func TestThousandGroupsAreOneQuestion(t *testing.T) {
 	})
 }
 
-// TestMoreGroupsThanAMessageHolds: they are asked about in several.
+// The poll is split into several messages.
 func TestMoreGroupsThanAMessageHolds(t *testing.T) {
 	groups := transport.MaxSuspicions + 1
 	inBubble(t, 3, groups, func(w *testCluster) {
@@ -253,8 +250,7 @@ func TestMoreGroupsThanAMessageHolds(t *testing.T) {
 	})
 }
 
-// TestNodeThatDiesAgain: an inquiry that has ended does not keep the next one from
-// beginning.
+// A probe that has ended does not prevent the next one.
 func TestNodeThatDiesAgain(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		cut := func() {
@@ -272,7 +268,7 @@ func TestNodeThatDiesAgain(t *testing.T) {
 	})
 }
 
-// TestAVoterCountsOnce: a peer that lists its replica twice is no majority.
+// A peer that lists its replica twice does not make a majority.
 func TestAVoterCountsOnce(t *testing.T) {
 	s := &groupPoll{VoterState: raftutil.VoterState{Voters: []raft.ServerID{serverID(2), serverID(3)}}}
 	agreement := transport.Agreement{Replica: serverID(3)}
@@ -285,9 +281,8 @@ func TestAVoterCountsOnce(t *testing.T) {
 	}
 }
 
-// TestTimeOutBeforeTheVerdict: raft's own time-outs ended the leader's term in the
-// eyes of some followers, or of all, before the silence was long enough.
-func TestTimeOutBeforeTheVerdict(t *testing.T) {
+// Raft's own timeout expires on some or all followers before the silent leader is suspected.
+func TestRaftTimeoutBeforeSuspicion(t *testing.T) {
 	for _, followers := range [][]int{{1}, {2}, {1, 2}} {
 		inBubble(t, 3, 1, func(w *testCluster) {
 			w.fault(func() { w.network.Isolate(hostName(1), hostName(2), hostName(3)) })
@@ -299,7 +294,7 @@ func TestTimeOutBeforeTheVerdict(t *testing.T) {
 			w.mu.Unlock()
 			w.pass(600 * time.Millisecond)
 			if len(w.campaigns) != 1 || w.campaigns[0].node != 2 {
-				t.Errorf("stood: %+v, of whom %v knew no leader", w.campaigns, followers)
+				t.Errorf("campaigns: %+v, of whom %v knew no leader", w.campaigns, followers)
 			}
 		})
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// TestDetectorReplacesADeadBroker: the groups that it led, the metadata group among
-// them, go on without it long before raft's own time-outs.
+// The groups that the broker led, the metadata group included, get new leaders long before raft's
+// own timeouts.
 func TestDetectorReplacesADeadBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.NewWithTimings(t, 3, testutil.PatientTimings)
@@ -48,14 +48,14 @@ func TestDetectorReplacesADeadBroker(t *testing.T) {
 	})
 }
 
-// TestLostElectionIsRepeated: the votes for a candidate were lost, and its term deposed
-// the leader. No node is down, and raft's time-outs are far away.
+// The votes for a candidate are lost, and its term deposes the leader. No node is down, and raft's
+// timeouts are far away.
 func TestLostElectionIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.NewWithTimings(t, 3, testutil.PatientTimings)
 		topic := c.Create("events", 1)
 		c.AwaitReady()
-		for range 3 { // one may be seen to by what replicas say when they start
+		for range 3 { // the group-up messages of the start may repair one
 			led, candidate := c.Leader(topic, 0), (*replica.Replica)(nil)
 			term := led.Leadership().Term
 			var others []*transport.GroupTransport
@@ -86,8 +86,7 @@ func TestLostElectionIsRepeated(t *testing.T) {
 	})
 }
 
-// TestLeaderIsBackAtOnce: the process of a broker ended and was started before anybody
-// missed it, or all of them were. What it led has a leader again.
+// One broker, or all, restart before any peer suspects them. Their groups get leaders again.
 func TestLeaderIsBackAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, all := range []bool{false, true} {
@@ -121,8 +120,8 @@ func TestLeaderIsBackAtOnce(t *testing.T) {
 	})
 }
 
-// TestLeaderThatWasNeverReady: its disk hangs from its first entry on, and nobody hears the
-// request to take over. The others learn that it leads no more.
+// The leader's disk hangs from its first entry on, and its request for a successor is lost. The
+// others learn from gossip that it no longer leads.
 func TestLeaderThatWasNeverReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.NewWithTimings(t, 3, testutil.PatientTimings)

@@ -145,7 +145,7 @@ func (d *Detector) findLeaderless(groups map[transport.GroupID]*leaderlessGroup)
 
 // votingTime returns how long the disks take for the votes of one election.
 func (d *Detector) votingTime() time.Duration {
-	return min(electionSyncs*d.voteLatency(), raftutil.MaxVoting)
+	return min(electionSyncs*d.voteLatency(), raftutil.MaxElectionTime)
 }
 
 // timeout returns how long each of so many concurrent elections may take.

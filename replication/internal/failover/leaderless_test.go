@@ -10,20 +10,19 @@ import (
 	"github.com/millrace/millrace/segment"
 )
 
-// wantFirstCampaign wants a node to have stood for group 0 as the first, about a second
-// after the fault.
+// wantFirstCampaign requires a node to have campaigned first, about a second after the fault.
 func (w *testCluster) wantFirstCampaign(id metadata.NodeID) {
 	w.t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.campaigns) == 0 || w.campaigns[0].node != id || w.campaigns[0].after < electionTimeout || w.campaigns[0].after > electionTimeout+2*scanInterval {
-		w.t.Errorf("stood: %+v, want node %d after %v", w.campaigns, id, electionTimeout)
+		w.t.Errorf("campaigns: %+v, want node %d after %v", w.campaigns, id, electionTimeout)
 	}
 }
 
-// TestElectionThatCameToNothing: nobody is down, and nobody leads. The longest log
-// stands first, and then the others, each with time for its election.
-func TestElectionThatCameToNothing(t *testing.T) {
+// No node is down and no replica leads. The longest log campaigns first, then the others, each with
+// time for its election.
+func TestFailedElectionIsRepeated(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.log(3, 5, 99)
 		w.log(2, 5, 98)
@@ -33,7 +32,7 @@ func TestElectionThatCameToNothing(t *testing.T) {
 		w.pass(time.Minute)
 		w.wantFirstCampaign(3)
 		if len(w.campaigns) != 5 {
-			t.Fatalf("stood: %+v", w.campaigns)
+			t.Fatalf("campaigns: %+v", w.campaigns)
 		}
 		for i, next := range []metadata.NodeID{2, 1, 3} {
 			took := w.campaigns[i+1].after - w.campaigns[i].after
@@ -44,8 +43,8 @@ func TestElectionThatCameToNothing(t *testing.T) {
 	})
 }
 
-// TestManyOrphansAreAdoptedInTurn: a thousand elections at once would all fail again.
-func TestManyOrphansAreAdoptedInTurn(t *testing.T) {
+// A thousand concurrent elections would all fail again.
+func TestManyLeaderlessGroupsElectInBatches(t *testing.T) {
 	inBubble(t, 3, 1000, func(w *testCluster) {
 		w.log(3, 5, 99)
 		w.fault(func() { w.forget(1, 2, 3) })
@@ -69,36 +68,34 @@ func TestManyOrphansAreAdoptedInTurn(t *testing.T) {
 	})
 }
 
-// TestWhoHearsNoLeaderDeposesNobody: one link is broken, or a replica has just
-// started. The others have a leader.
-func TestWhoHearsNoLeaderDeposesNobody(t *testing.T) {
+// A minority knows no leader, because a link is broken or a replica has just started.
+func TestLeaderlessMinorityDeposesNoLeader(t *testing.T) {
 	for _, alone := range [][]metadata.NodeID{{2}, {2, 3}} {
 		inBubble(t, 5, 1, func(w *testCluster) {
 			w.fault(func() { w.forget(alone...) })
 			w.pass(time.Minute)
 			w.wantCampaigns(nil)
-			if w.messages > 100 { // 4 a round, and fewer and fewer rounds
+			if w.messages > 100 { // 4 a round, with a backoff
 				t.Errorf("%d questions in a minute", w.messages)
 			}
 		})
 	}
 }
 
-// TestLeaderThatIsNone: the others still follow a replica that leads no more; its
-// process was back before anybody missed it, or it stepped down.
-func TestLeaderThatIsNone(t *testing.T) {
+// The others still follow a former leader, which has stepped down or restarted unnoticed.
+func TestFormerLeaderIsReplaced(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.fault(func() { w.forget(1) })
 		w.pass(time.Minute)
 		w.wantFirstCampaign(1)
 		if len(w.campaigns) != 1 {
-			t.Errorf("stood: %+v", w.campaigns)
+			t.Errorf("campaigns: %+v", w.campaigns)
 		}
 	})
 }
 
-// TestDeniedLeader: it has no vote any more, and its node says that it does not lead.
-func TestDeniedLeader(t *testing.T) {
+// The former leader has no vote any more, and its node reports that it does not lead.
+func TestNotLeaderReply(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		by        metadata.NodeID
@@ -139,9 +136,9 @@ func TestDeniedLeader(t *testing.T) {
 	}
 }
 
-// TestDenialsOfSeveral: the leader's node says that it leads no more, and then another
-// replica starts without a vote and says the same of itself.
-func TestDenialsOfSeveral(t *testing.T) {
+// The leader's node reports that it no longer leads. Then another replica starts without a vote and
+// reports the same of itself.
+func TestNotLeaderRepliesOfSeveralNodes(t *testing.T) {
 	inBubble(t, 5, 1, func(w *testCluster) {
 		w.log(2, 5, 99)
 		w.mu.Lock()
@@ -160,7 +157,7 @@ func TestDenialsOfSeveral(t *testing.T) {
 	})
 }
 
-// TestCandidateLeftAlone stands as soon as there is somebody to elect it.
+// An isolated replica campaigns as soon as a majority is back.
 func TestCandidateLeftAlone(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.log(2, 5, 99)
@@ -172,14 +169,14 @@ func TestCandidateLeftAlone(t *testing.T) {
 		w.pass(5 * time.Second)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if len(w.campaigns) == 0 || w.campaigns[0].after > 3*time.Second { // dialling again takes up to 2 s
-			t.Errorf("stood: %+v", w.campaigns)
+		// dialing again takes up to 2 s
+		if len(w.campaigns) == 0 || w.campaigns[0].after > 3*time.Second {
+			t.Errorf("campaigns: %+v", w.campaigns)
 		}
 	})
 }
 
-// TestSlowDisksHaveTheirTime: who stands in the way of every election that takes longer
-// than usual never has a leader.
+// A group in which every slow election is interrupted never gets a leader.
 func TestSlowDisksHaveTheirTime(t *testing.T) {
 	d := New(Config{VoteLatency: func() time.Duration { return 0 }})
 	if got := d.timeout(2, 1); got != 2*electionTimeout {
@@ -192,8 +189,8 @@ func TestSlowDisksHaveTheirTime(t *testing.T) {
 	}
 }
 
-// TestTurnsAfterLongWithoutAMajority: to have asked in vain says nothing of how long an election
-// takes. The first one with the majority back fails, and the same replica is the only one to win.
+// Failed polls say nothing about how long an election takes. The first election after the majority
+// is back fails, and only the same replica can win the next.
 func TestTurnsAfterLongWithoutAMajority(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.log(3, 5, 99)
@@ -210,7 +207,7 @@ func TestTurnsAfterLongWithoutAMajority(t *testing.T) {
 		w.pass(time.Minute)
 		own := slices.DeleteFunc(w.campaigns, func(c campaign) bool { return c.node != 3 })
 		if len(own) != 2 || own[1].after-own[0].after > 4*electionTimeout {
-			t.Errorf("stood: %+v", own)
+			t.Errorf("campaigns: %+v", own)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package failover
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,10 +11,9 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestTwoThatNeverAgreeAskNoFaster: node 1 led two groups and dies; in one of them
-// node 3 has no vote, in the other node 2. Each asks the other what that cannot agree
-// to, and its question is no reason for the other to ask again at once.
-func TestTwoThatNeverAgreeAskNoFaster(t *testing.T) {
+// Node 1 led two groups and dies. Node 3 has no vote in one of them, and node 2 none in the other,
+// so they never agree. One's poll must not make the other poll again at once.
+func TestTwoThatNeverAgreePollNoFaster(t *testing.T) {
 	inBubble(t, 3, 2, func(w *testCluster) {
 		w.network.Delay(hostName(2), hostName(3), time.Millisecond)
 		w.network.Delay(hostName(3), hostName(2), time.Millisecond)
@@ -32,13 +32,13 @@ func TestTwoThatNeverAgreeAskNoFaster(t *testing.T) {
 	})
 }
 
-// TestStrangersGetNoOpinion: who names no cluster, or a node id that is none of the
-// cluster's, could make this node remember any number of askers.
-func TestStrangersGetNoOpinion(t *testing.T) {
+// Peers without a cluster id or with an unknown node id could otherwise make this node remember any
+// number of them.
+func TestUnknownPeersAreRejected(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.fault(func() { w.kill(1) })
 		w.mu.Lock()
-		w.nodes[2].replicas[0].silent = true // so that the inquiry goes on
+		w.nodes[2].replicas[0].silent = true // so that the probe continues
 		w.mu.Unlock()
 		w.pass(time.Second)
 		question := transport.EncodeSuspicions([]transport.Suspicion{{Leader: serverID(1)}})
@@ -63,9 +63,8 @@ func TestStrangersGetNoOpinion(t *testing.T) {
 	})
 }
 
-// TestSlowElectionsEnd: elections that take d each, since the votes wait for a busy
-// disk; one that is overtaken comes to nothing. They must not overtake each other for
-// ever.
+// Each election takes d, because the votes wait for a busy disk, and fails if it is overtaken. The
+// replicas must not overtake each other forever.
 func TestSlowElectionsEnd(t *testing.T) {
 	for _, d := range []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, 800 * time.Millisecond, 1500 * time.Millisecond} {
 		inBubble(t, 3, 1, func(w *testCluster) {
@@ -94,8 +93,7 @@ func TestSlowElectionsEnd(t *testing.T) {
 	}
 }
 
-// TestManyElectionsAreNotOvertaken: a thousand elections at once take longer than one.
-// The second choice does not begin them anew.
+// A thousand concurrent elections take longer than one. The second choice does not restart them.
 func TestManyElectionsAreNotOvertaken(t *testing.T) {
 	const groups = 1000
 	inBubble(t, 3, groups, func(w *testCluster) {
@@ -119,8 +117,8 @@ func TestManyElectionsAreNotOvertaken(t *testing.T) {
 	})
 }
 
-// TestCampaignsThatDoNotBeginAreBounded: raft sits in a sync in every group. What waits
-// for it does not grow with the number of groups, and the others go on when it ends.
+// Raft is blocked in a sync in every group. The number of waiting campaigns is bounded, and the
+// remaining ones start when the sync ends.
 func TestCampaignsThatDoNotBeginAreBounded(t *testing.T) {
 	const groups = 3 * maxCampaigns
 	inBubble(t, 3, groups, func(w *testCluster) {
@@ -143,9 +141,9 @@ func TestCampaignsThatDoNotBeginAreBounded(t *testing.T) {
 	})
 }
 
-// TestLateAnswerIsNoReasonToStandAgain: a peer is too busy with the elections to answer
-// in one round. What has stood waits for the outcome all the same.
-func TestLateAnswerIsNoReasonToStandAgain(t *testing.T) {
+// A peer is too busy with elections to respond in time. A replica that has campaigned still waits
+// for the outcome.
+func TestLateResponseStartsNoSecondCampaign(t *testing.T) {
 	inBubble(t, 3, 1, func(w *testCluster) {
 		w.wins = func(*fakeReplica) bool { return false }
 		w.fault(func() { w.kill(1) })
@@ -164,6 +162,47 @@ func TestLateAnswerIsNoReasonToStandAgain(t *testing.T) {
 		}
 		if stood != 1 {
 			t.Errorf("the first choice stood %d times: %+v", stood, w.campaigns)
+		}
+	})
+}
+
+// A broker that is unregistered is no longer suspected, so its probe ends.
+func TestProbeOfRemovedNodeEnds(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.kill(1)
+		n := w.nodes[1]
+		probes := func() int {
+			w.pass(2 * maxPollInterval)
+			n.detector.mu.Lock()
+			defer n.detector.mu.Unlock()
+			return len(n.detector.probes)
+		}
+		if got := probes(); got != 1 {
+			t.Fatalf("%d probes of one dead node", got)
+		}
+		n.SetAddress(1, "")
+		if got := probes(); got != 0 {
+			t.Errorf("%d probes after the node was removed", got)
+		}
+	})
+}
+
+// A replica that has campaigned waits for the outcome even if a round has no majority meanwhile.
+func TestRoundWithoutMajorityStartsNoSecondCampaign(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.wins = func(*fakeReplica) bool { return false }
+		w.fault(func() { w.kill(1) })
+		w.pass(20 * time.Millisecond)
+		w.network.Cut(hostName(2), hostName(3))
+		w.pass(200 * time.Millisecond)
+		w.network.Restore(hostName(2), hostName(3))
+		w.network.Restore(hostName(3), hostName(2))
+		w.pass(campaignRetry - 250*time.Millisecond)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		own := slices.DeleteFunc(slices.Clone(w.campaigns), func(c campaign) bool { return c.node != 2 })
+		if len(own) != 1 {
+			t.Errorf("campaigns of the first choice: %+v", own)
 		}
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/replication/transport"
 )
 
-// TestRestartedBrokerHearsOfAllLeaders (docs/internals/metadata.md): also of partitions of which it
-// has no replica, and whose leaders have no news.
+// That includes partitions without a replica on the broker, whose leaders have nothing new to
+// report (docs/internals/metadata.md).
 func TestRestartedBrokerHearsOfAllLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 3)
@@ -30,9 +30,8 @@ func TestRestartedBrokerHearsOfAllLeaders(t *testing.T) {
 	})
 }
 
-// TestRecreatedTopicGoesOnInLaterTerms (docs/internals/metadata.md): a client without topic ids
-// takes a leader epoch below the one that it knows for old news, and stays with a leader that is
-// none.
+// A client without topic ids takes a leader epoch below the one that it knows for stale, and stays
+// with the old leader (docs/internals/metadata.md).
 func TestRecreatedTopicGoesOnInLaterTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 1)
@@ -53,8 +52,7 @@ func TestRecreatedTopicGoesOnInLaterTerms(t *testing.T) {
 	})
 }
 
-// TestLeadersOfDeletedTopicsAreForgotten: by brokers without a replica, too, and what is on
-// its way is not learned once more.
+// Brokers without a replica forget them too, and do not learn them again from a report in flight.
 func TestLeadersOfDeletedTopicsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 3)
@@ -63,7 +61,7 @@ func TestLeadersOfDeletedTopicsAreForgotten(t *testing.T) {
 		from, to := c.Nodes[0].Host, c.Nodes[2].Host
 		knows := func() bool { return to.Leaders.LastTerm(topic.ID, 0) != 0 }
 		testutil.Eventually(t, "the leader to be known everywhere", knows)
-		c.Nodes[1].Stop() // so that the deletion goes on
+		c.Nodes[1].Stop() // so that the deletion does not finish
 		c.Remove(topic)
 		testutil.Eventually(t, "it to be forgotten", func() bool { return !knows() })
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)

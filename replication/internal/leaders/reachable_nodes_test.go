@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// TestNewNodeMeetsItsPeersBeforeItIsReady: its first attempts to reach one of them fail.
+// The new node's first attempts to reach one peer fail.
 func TestNewNodeMeetsItsPeersBeforeItIsReady(t *testing.T) {
 	for cut, want := range map[time.Duration]bool{time.Second / 4: true, time.Hour: false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -31,9 +31,10 @@ func TestNewNodeMeetsItsPeersBeforeItIsReady(t *testing.T) {
 	}
 }
 
-// TestReadyFoundersStayConnected: the connections from before they had joined are gone by then.
+// Bootstrap brokers have replaced their connections from before they joined by the time they are
+// ready.
 func TestReadyFoundersStayConnected(t *testing.T) {
-	for range 20 { // who dials when is up to the scheduler
+	for range 20 { // the order of the dials is up to the scheduler
 		synctest.Test(t, func(t *testing.T) {
 			c := hosttest.New(t, 3)
 			for range 50 {

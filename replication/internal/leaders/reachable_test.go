@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// A peer is reachable until an attempt to reach it has failed: else a broker that
-// has just started would tell clients that it is alone.
+// A peer is reachable until an attempt to reach it has failed. Otherwise a broker that has just
+// started would tell clients that it is alone.
 func TestPeersAreReachableUntilTried(t *testing.T) {
 	node, err := datadir.Open(vfs.OS(), t.TempDir(), 1)
 	if err != nil {

@@ -64,7 +64,7 @@ func TestHighestTermLeads(t *testing.T) {
 	}
 }
 
-// TestOwnReportsAreNumbered: others must tell the newer of two apart.
+// Peers must be able to tell which of two reports is newer.
 func TestOwnReportsAreNumbered(t *testing.T) {
 	table := newTable()
 	group := transport.GroupID{Partition: 1}
@@ -91,8 +91,8 @@ func TestOwnReportsAreNumbered(t *testing.T) {
 	}
 }
 
-// TestClaimOfEarlierProcessIsRetracted: a broker that has lost the only replica hears of two
-// others that it leads. One of them has missed its last report.
+// A broker has lost the only replica, and two peers echo its old claim to lead. One of them has
+// missed its last report.
 func TestClaimOfEarlierProcessIsRetracted(t *testing.T) {
 	group := transport.GroupID{Partition: 1}
 	reports := map[metadata.NodeID]report{}
