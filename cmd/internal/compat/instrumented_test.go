@@ -21,6 +21,11 @@ type patch struct{ statement, replacement string }
 var snapshotOften = patch{`config\.TrailingLogs = .*SnapshotEntries`,
 	`config.TrailingLogs, config.SnapshotThreshold, config.SnapshotInterval = 2, 4, 200e6`}
 
+// logRestore tells when a broker restores a snapshot of the metadata.
+var logRestore = patch{`before := f\.state\.View\(\)`, `println("` + restored + `"); $0`}
+
+const restored = "restored a metadata snapshot"
+
 // The steps of finalizing at which a broker exits if its CRASH_AT names them.
 const (
 	beforeFormat  = "before-format"
@@ -30,6 +35,7 @@ const (
 
 var allPatches = []patch{
 	snapshotOften,
+	logRestore,
 	{`err := .*\.RaiseLevel\(level\)`, `crashAt("` + beforeFormat + `"); $0`},
 	{`_, _, err := .*\.Change\(.*&metadata\.ConfirmLevel\{.*\}\)`,
 		`crashAt("` + beforeConfirm + `"); $0; if err == nil { crashAt("` + afterConfirm + `") }`},
@@ -49,7 +55,7 @@ func crashAt(step string) {
 // TestPatchesApply keeps make upgrade working, which CI does not run in full.
 func TestPatchesApply(t *testing.T) {
 	t.Parallel()
-	applyPatches(t, released, snapshotOften)
+	applyPatches(t, released, snapshotOften, logRestore)
 	applyPatches(t, current, allPatches...)
 }
 

@@ -228,15 +228,20 @@ func (c *cluster) awaitRejection(n int) {
 	c.t.Helper()
 	c.builds[n] = released
 	must(c.t, c.StartNode(n))
-	reason := fmt.Sprintf("the cluster is finalized at level 2, and broker %d runs a version that supports only up to level 1", n)
+	c.awaitLog(n, fmt.Sprintf("the cluster is finalized at level 2, and broker %d runs a version that supports only up to level 1", n))
+	must(c.t, c.Kill(n))
+}
+
+// awaitLog waits until the running process of broker n has logged a text.
+func (c *cluster) awaitLog(n int, text string) {
+	c.t.Helper()
 	eventually(c.t, func() error {
 		c.wantNoExit()
-		if log, _ := os.ReadFile(c.LogFile(n)); !bytes.Contains(log, []byte(reason)) {
-			return fmt.Errorf("the log lacks %q:\n%s", reason, log)
+		if log, _ := os.ReadFile(c.LogFile(n)); !bytes.Contains(log, []byte(text)) {
+			return fmt.Errorf("the log of broker %d lacks %q:\n%s", n, text, log)
 		}
 		return nil
 	})
-	must(c.t, c.Kill(n))
 }
 
 func (c *cluster) incarnation(n int) string {

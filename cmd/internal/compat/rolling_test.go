@@ -25,8 +25,8 @@ func TestRollingUpgrade(t *testing.T) {
 		r.rejectsFinalize("brokers 1, 2, 3 do not support level 2")
 		r.roll(current, r.wipe, r.kill, r.stop)
 		r.rejectsFinalizeWithoutBroker(2)
-		r.roll(released, r.kill, r.wipe, r.stop)
-		r.roll(current, r.stop, r.stop, r.kill)
+		r.roll(released, r.wipe, r.stop, r.kill)
+		r.roll(current, r.kill, r.stop, r.stop)
 		backup := r.backUp(3)
 		r.finalize()
 		r.rejectsOtherLevels()
@@ -38,12 +38,12 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	t.Run("instrumented", func(t *testing.T) {
 		t.Parallel()
-		old, next := instrument(t, released, snapshotOften), instrument(t, current, allPatches...)
+		old, next := instrument(t, released, snapshotOften, logRestore), instrument(t, current, allPatches...)
 		r := startRolling(t, old)
 		r.snapshots = true
 		r.roll(next, r.wipe, r.kill, r.kill)
 		r.roll(old, r.wipe, r.kill, r.kill)
-		r.roll(next, r.kill, r.kill, r.wipe)
+		r.roll(next, r.kill, r.kill, r.kill)
 		r.finalizeWithCrashes(next)
 		r.roll(next, r.wipe, r.kill, r.stop) // with snapshots of level 2
 		r.finish()
@@ -85,8 +85,15 @@ func (r *rolling) roll(to build, ends ...func(n int)) {
 	r.t.Helper()
 	for i, end := range ends {
 		end(i + 1)
+		_, missing := os.Stat(r.DataDir(i + 1))
 		r.startWith(i+1, to)
 		r.awaitHealth()
+		if missing != nil {
+			r.awaitLog(i+1, "replica was seeded")
+		}
+		if missing != nil && r.snapshots {
+			r.awaitLog(i+1, restored)
+		}
 		r.awaitAcknowledgements()
 		r.wantLevel(i + 1)
 	}
@@ -113,7 +120,8 @@ func (r *rolling) kill(n int) {
 }
 
 // wipe kills a broker and replaces its disk, so that it is seeded by the others: the leaders of
-// trimmed and accounts no longer have the entries that it would need.
+// trimmed and accounts no longer have the entries that it would need. As the first broker of a
+// roll, it gets everything from the other build.
 func (r *rolling) wipe(n int) {
 	r.t.Helper()
 	if r.snapshots {

@@ -40,7 +40,7 @@ import (
 //	4 Raft runs; metadata.BootstrapCluster is applied; the others are admitted.
 //
 // Found also carries the number of initial brokers, which the stores' identity keeps until then.
-// The cluster is bootstrapping (metadata.View.Founding) until that many have registered and vote.
+// The cluster is bootstrapping (View.Bootstrapping) until that many have registered and vote.
 // No broker is ready meanwhile, so no topic is left with too few replicas for good because it was
 // created before the second broker joined. The leader then ends the bootstrap with a command of its
 // own (endBootstrap).
