@@ -103,7 +103,7 @@ func (w *testCluster) start(id metadata.NodeID, count, groups int) {
 	}
 	for g := range int32(groups) {
 		up := transport.GroupUp{Group: transport.GroupID{Partition: g}, Replica: serverID(id), Leader: serverID(1), LastTerm: 5, LastIndex: 9}
-		n.replicas = append(n.replicas, &fakeReplica{node: n, state: raftutil.VoterState{up, voters, serverID(1)}})
+		n.replicas = append(n.replicas, &fakeReplica{node: n, state: raftutil.VoterState{GroupUp: up, Voters: voters, LastLeader: serverID(1)}})
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
