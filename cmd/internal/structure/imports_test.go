@@ -2,7 +2,6 @@ package structure
 
 import (
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -42,12 +41,12 @@ var testSupport = []string{
 }
 
 // forbidden are imports that the layers would allow.
-var forbidden = []struct{ from, to, why string }{
-	{"server/internal/wire", "replication", "framing knows nothing of the cluster"},
-	{"server/internal/admission", "replication", "memory budgets know nothing of the cluster"},
-	{"server/internal/network", "replication", "connections know only their Handler"},
-	{"server/internal/network", "server/internal/configs", "connections get their limits as values"},
-	{"server/admin", "replication/transport", "the admin service uses only the Kafka protocol"},
+var forbidden = []struct{ from, to, except, why string }{
+	{from: "server/internal/wire", to: "replication", why: "framing knows nothing of the cluster"},
+	{from: "server/internal/admission", to: "replication", why: "memory budgets know nothing of the cluster"},
+	{from: "server/internal/network", to: "replication", why: "connections know only their Handler"},
+	{from: "server/internal/network", to: "server/internal/configs", why: "connections get their limits as values"},
+	{from: "server/admin", to: "replication", except: "replication/metadata", why: "the admin service uses only the Kafka protocol"},
 }
 
 func under(dir string, names ...string) (paths []string) {
@@ -75,7 +74,9 @@ func objection(from, to string) string {
 	case within(to, "cmd"):
 		return "only programs import what is under cmd"
 	case within(from, "client"):
-		if isBroker(to) && !within(from, "client/millracetest") {
+		// millracetest runs brokers, so importing it links the broker too.
+		forTests := within(from, "client/millracetest") || from == "client/examples/internal/exampletest"
+		if !forTests && (isBroker(to) || within(to, "client/millracetest")) {
 			return "the SDK does not link the broker"
 		}
 		return ""
@@ -89,7 +90,7 @@ func objection(from, to string) string {
 		return "a package imports only from lower layers: define an interface, and wire it from above"
 	}
 	for _, rule := range forbidden {
-		if from == rule.from && within(to, rule.to) {
+		if from == rule.from && within(to, rule.to) && to != rule.except {
 			return rule.why
 		}
 	}
@@ -120,7 +121,9 @@ func TestImportRulesObject(t *testing.T) {
 		{"server/internal/network", "replication/metadata"},
 		{"server/internal/coordinator", "server/groups"},
 		{"server", "client"},
+		{"server/admin", "replication"},
 		{"client", "segment"},
+		{"client/outbox", "client/millracetest"},
 		{"client/millracetest", "cmd/internal/cli"},
 	} {
 		if objection(c[0], c[1]) == "" {
@@ -140,7 +143,8 @@ func TestLayersAreTheDocumentedPackages(t *testing.T) {
 		if !slices.ContainsFunc(tree, func(p *sourcePackage) bool { return p.dir == pkg }) {
 			t.Errorf("%s is listed, and does not exist", pkg)
 		}
-		if strings.Contains(pkg, "/internal/") && layerOf(pkg) >= 0 && !strings.Contains(string(page), path.Base(pkg)+"`") {
+		_, name, internal := strings.Cut(pkg, "/internal/")
+		if internal && layerOf(pkg) >= 0 && !strings.Contains(string(page), "`"+name+"`") {
 			t.Errorf("docs/architecture.md does not describe %s", pkg)
 		}
 	}
