@@ -46,7 +46,7 @@ func TestDrain(t *testing.T) {
 	if n == 0 {
 		t.Error("nothing was acknowledged")
 	}
-	// An election that nobody asked for, on a busy machine, may leave an outcome open.
+	// On a busy machine, a spurious election may leave an outcome unknown.
 	if unknown != nil && after.Term == before.Term+1 {
 		t.Errorf("after one move and no other election: %v", unknown)
 	}
@@ -126,7 +126,7 @@ func TestStopHandsOverToWhoIsNotDrained(t *testing.T) {
 	})
 }
 
-// TestUnregisteredBrokerIsNotMissed: nobody dials it, writes to it or asks about it any more,
+// TestUnregisteredBrokerIsNotMissed: no broker dials it, writes to it or asks about it any more,
 // nor does a broker that was down when it was unregistered.
 func TestUnregisteredBrokerIsNotMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -51,7 +51,7 @@ func TestMoveLeader(t *testing.T) {
 	if n == 0 {
 		t.Error("nothing was acknowledged")
 	}
-	// An election that nobody asked for, on a busy machine, may leave an outcome open.
+	// On a busy machine, a spurious election may leave an outcome unknown.
 	if unknown != nil && term == before.Term+moved {
 		t.Errorf("after %d moves and no other election: %v", moved, unknown)
 	}

@@ -27,7 +27,7 @@ type shelf struct {
 	r      planner
 }
 
-// newShelf is a cluster that was founded by so many brokers.
+// newShelf returns a cluster that was bootstrapped by so many brokers.
 func newShelf(t *testing.T, brokers int, config Rebalance) *shelf {
 	s := &shelf{T: t, state: metadata.NewState(), now: time.Now(), down: map[metadata.NodeID]bool{}, behind: map[metadata.NodeID]bool{}}
 	s.r = planner{Rebalance: config, up: func(n metadata.NodeID) bool { return !s.down[n] }, leader: s.leader}
@@ -82,8 +82,8 @@ func (s *shelf) leader(id segment.TopicID, partition int32) (info leaders.Info, 
 	return info, true
 }
 
-// look lets the rebalancer look after so long, and begins what it wants, as a host would.
-// It tells what was begun.
+// check advances the clock by passed, runs the planner and starts its moves, as a Rebalancer would.
+// It returns the moves that were started.
 func (s *shelf) check(passed time.Duration) (begun []string) {
 	s.Helper()
 	s.now = s.now.Add(passed)
@@ -167,7 +167,7 @@ func TestNewBrokerGetsItsShare(t *testing.T) {
 	s.none(60, "it was emptied by hand")
 }
 
-// TestNothingMovesByItselfWhile something else is under way or wrong.
+// TestNothingMovesByItselfWhile something else is in flight or wrong.
 func TestNothingMovesByItselfWhile(t *testing.T) {
 	s := newShelf(t, 3, fillSoon)
 	id := s.create("t", 12, 1, 2, 3)
@@ -256,7 +256,7 @@ func TestInternalTopicsGrow(t *testing.T) {
 	}
 }
 
-// TestInternalTopicsGrowAtOnce, whatever else is going on, but not what somebody moves.
+// TestInternalTopicsGrowAtOnce, whatever else is going on, but not what a client moves.
 func TestInternalTopicsGrowAtOnce(t *testing.T) {
 	s := newShelf(t, 1, Rebalance{Fill: true, InternalFactor: 3, Quiet: time.Hour, Bytes: 1 << 30})
 	internal, users := s.create("__consumer_offsets", 2, 1), s.create("t", 1, 1)
@@ -311,7 +311,7 @@ func TestDeadBrokerIsReplaced(t *testing.T) {
 }
 
 // TestDeadBrokerHoldsNothingUp: a broker was given replicas and died before it had them, by a
-// move of the rebalancer's own, by somebody else's, or in the place of lost ones. These
+// move of the rebalancer's own, by a client's, or in the place of lost ones. These
 // moves never come to their end. They are no reason to leave everything else as it is.
 func TestDeadBrokerHoldsNothingUp(t *testing.T) {
 	config := fillSoon
@@ -353,7 +353,7 @@ func TestDeadBrokerHoldsNothingUp(t *testing.T) {
 	}
 }
 
-// finish makes the moves come to their end that can: whoever is to have a replica is there.
+// finish completes the moves whose target brokers are all up.
 func (s *shelf) finish() {
 	for topic := range s.state.View().Topics() {
 		for i, p := range topic.Partitions {

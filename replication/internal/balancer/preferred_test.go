@@ -43,7 +43,7 @@ func TestBalanceAfterRestart(t *testing.T) {
 	if n == 0 && unknown == nil {
 		t.Error("nothing was acknowledged")
 	}
-	// An election that nobody asked for, on a busy machine, may leave an outcome open.
+	// On a busy machine, a spurious election may leave an outcome unknown.
 	if unknown != nil && after.Term == before.Term+1 {
 		t.Errorf("after one move and no other election: %v", unknown)
 	}

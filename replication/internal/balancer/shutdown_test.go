@@ -61,7 +61,7 @@ func TestStoppingBrokerTakesNoLeadership(t *testing.T) {
 	})
 }
 
-// TestRetiredReplicaIsTheLastChoice: it agrees that a leader is missed, and nobody waits for
+// TestRetiredReplicaIsTheLastChoice: it agrees that a leader is missed, and no peer waits for
 // it to stand.
 func TestRetiredReplicaIsTheLastChoice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

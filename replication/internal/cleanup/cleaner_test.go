@@ -165,7 +165,7 @@ func TestCompactionWaitsForReplicaHalfBehind(t *testing.T) {
 	})
 }
 
-// TestCompactionSeedsReplicaThatWasAway: it has the keys, and nobody has their tombstones any
+// TestCompactionSeedsReplicaThatWasAway: it has the keys, and no replica has their tombstones any
 // more. Its copy is cut off, more is deleted, and it goes on with another leader's files.
 func TestCompactionSeedsReplicaThatWasAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -268,7 +268,7 @@ func TestLeaderRepeatsWhatFollowerHasCompacted(t *testing.T) {
 			c.Network.Drop("broker3", "broker2")
 		}})
 		follower.Start()
-		c.until("it to compact", func() bool { // by hand: its cleaner reaches nobody who confirms the policy
+		c.until("it to compact", func() bool { // by hand: its cleaner cannot have the policy confirmed
 			return c.have(30, 3) && c.replica(3).Log().Compact(log.Compaction{}, log.Cleaning{Now: time.Now(), MapBytes: 1 << 20}) == nil &&
 				c.replica(3).Log().ReplayBase() > 0
 		})

@@ -74,7 +74,7 @@ func TestTrimWaitsForFollowersToRemove(t *testing.T) {
 	})
 }
 
-// TestTrimWaitsForNobodyWhoIsAway: a broker that is dead or silent holds no answer up for long.
+// TestTrimWaitsForNobodyWhoIsAway: a broker that is dead or silent delays no response for long.
 func TestTrimWaitsForNobodyWhoIsAway(t *testing.T) {
 	for name, leave := range map[string]func(*trimmable){
 		"dead":   func(c *trimmable) { c.Nodes[2].Stop() },
@@ -106,7 +106,7 @@ func TestTrimOfADeposedLeaderPromisesNothing(t *testing.T) {
 	})
 }
 
-// TestQuestionsAboutTrims: a malformed one is refused, and a node without the replica has nothing to remove.
+// TestQuestionsAboutTrims: a malformed one is rejected, and a node without the replica has nothing to remove.
 func TestQuestionsAboutTrims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 2)
@@ -121,8 +121,8 @@ func TestQuestionsAboutTrims(t *testing.T) {
 	})
 }
 
-// TestTrimAsksAgainWhoDoesNotAnswer: a question without an answer says nothing about the files
-// of a follower that stays in sync. A broker of an earlier build will never answer it.
+// TestTrimAsksAgainWhoDoesNotAnswer: a request without a response says nothing about the files
+// of a follower that stays in sync. A broker of an earlier build will never serve it.
 func TestTrimAsksAgainWhoDoesNotAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTrimmable(t)

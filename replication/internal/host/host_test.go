@@ -118,7 +118,7 @@ func TestUnknownFolderIsKept(t *testing.T) {
 	})
 }
 
-// TestHalfMadeReplicaIsMadeAnew: the power goes between the replica's folder and
+// TestHalfMadeReplicaIsMadeAnew: the power goes between the replica's directory and
 // the metadata index that says it exists.
 func TestHalfMadeReplicaIsMadeAnew(t *testing.T) {
 	for _, step := range []string{"votes.log", "node.json", "manifest", "checkpoint"} {

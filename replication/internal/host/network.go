@@ -29,6 +29,8 @@ type Network struct {
 
 // openNetwork opens the metadata group, which starts the mux. From then on peers can call the
 // handlers that are registered here, so none of them may need Meta before the start-up barrier.
+// The handlers that serve replicas are registered later, but before any replica runs. Until then
+// their callers get transport.CodeUnknownMethod.
 func (h *Host) openNetwork(ctx context.Context) (err error) {
 	c := &h.config
 	h.Mux = transport.New(transport.Config{Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.Node.Identity})

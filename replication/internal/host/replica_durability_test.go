@@ -15,7 +15,7 @@ import (
 )
 
 // TestDurabilityOfATopic: each node follows the topic's configuration, both ways; and the
-// only replica of a partition, which nobody can bring up to date, comes back by itself.
+// only replica of a partition, which no peer can bring up to date, comes back by itself.
 func TestDurabilityOfATopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 1)
@@ -73,7 +73,7 @@ func TestDurabilityOfATopic(t *testing.T) {
 	})
 }
 
-// TestFlushOfALostReplica: a flush that fails because somebody removed the folder ends the
+// TestFlushOfALostReplica: a flush that fails because the directory was removed ends the
 // replica, not the broker.
 func TestFlushOfALostReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

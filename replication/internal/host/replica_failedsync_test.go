@@ -12,7 +12,7 @@ import (
 )
 
 // TestRetryAfterFailedSync: a sync fails, the broker ends itself, and its supervisor
-// starts it again in the same boot. It finds the batch in the page cache, and answers
+// starts it again in the same boot. It finds the batch in the page cache, and responds to
 // the producer's retry as a duplicate: an acknowledgement. A power cut must not take
 // the record.
 func TestRetryAfterFailedSync(t *testing.T) {

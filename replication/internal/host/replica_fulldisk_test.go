@@ -22,7 +22,7 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 		c.ProduceMany(topic, 0, 20)
 		node := c.LedBy(topic, 0)
 		n := c.Nodes[node-1]
-		c.AwaitInSync(topic, 0) // and connected: nobody could lead instead
+		c.AwaitInSync(topic, 0) // and connected: no other could lead instead
 		poisoned := replica.Inspect(hosttest.PartitionOn(t, n, topic)).Poisoned()
 		full := n.FS.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "/topics/", Err: vfs.ErrNoSpace, Repeat: true})
 		if _, err := testutil.Await(t.Context(), c.Leader(topic, 0).Propose(t.Context(), testutil.Batch(-1, -1, -1, 20), replica.Guard{})); err == nil {

@@ -91,8 +91,8 @@ func countInSync(c *hosttest.Cluster, topic *metadata.Topic) int {
 	return len(info.InSync)
 }
 
-// TestIdleFollowersAreInSync: those of a partition that nobody writes to stay it, and one
-// that was away is it as soon as it is back, also where raft has nothing to say to it.
+// TestIdleFollowersAreInSync: the followers of an idle partition stay in sync, and one
+// that was away is in sync as soon as it is back, also where raft has nothing to say to it.
 func TestIdleFollowersAreInSync(t *testing.T) {
 	withSlowCommits(t, func(c *hosttest.Cluster, topic *metadata.Topic) {
 		time.Sleep(time.Minute / 2)

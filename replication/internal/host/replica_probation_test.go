@@ -24,7 +24,7 @@ func tear(t *testing.T, n *hosttest.Node, topic *metadata.Topic) {
 	testutil.Must(t, n.FS.FlipBit(n.ReplicaDir(topic, 0)+"/"+segment.LogName(0), (end-10)*8))
 }
 
-// TestProbationBesideALostReplica: one replica is sound, one on probation and one lost. The
+// TestProbationBesideALostReplica: one replica is intact, one on probation and one lost. The
 // last is replaced only under a leader, and there is none without the vote of the second. But
 // where the lost one still has its log, which may be the longest, an operator decides.
 func TestProbationBesideALostReplica(t *testing.T) {

@@ -83,8 +83,8 @@ func TestSeedsOfANode(t *testing.T) {
 	})
 }
 
-// TestClosedReplicaLeavesTheStagingFolder: the retainer may still have a replica on its list
-// that was closed, and whose folder is another one's by now. What that copies must stay.
+// TestClosedReplicaLeavesTheStagingFolder: retention may still have a replica on its list
+// that was closed, and whose directory is another one's by now. What that copies must stay.
 func TestClosedReplicaLeavesTheStagingFolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := hosttest.New(t, 1)

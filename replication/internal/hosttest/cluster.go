@@ -46,7 +46,7 @@ type Node struct {
 	FS      *crashfs.FS
 	Logs    *testutil.LogBuffer
 	Host    *host.Host
-	Address string // where it starts; Address if empty
+	Address string // its RPC address at the next start; Address(ID) if empty
 }
 
 func Address(id metadata.NodeID) string { return fmt.Sprintf("broker%d:1", id) }
@@ -56,7 +56,7 @@ func New(t *testing.T, count int) *Cluster {
 	return NewBalancing(t, count, testutil.QuickTimings, balancer.Balance{})
 }
 
-// NewWithTimings is New with other clocks of raft.
+// NewWithTimings is New with other raft timeouts.
 func NewWithTimings(t *testing.T, count int, timings raftutil.Timings) *Cluster {
 	t.Helper()
 	return NewBalancing(t, count, timings, balancer.Balance{})
@@ -146,7 +146,7 @@ func (c *Cluster) AwaitReady() {
 	}
 }
 
-// Running is the first node that runs.
+// Running returns the first node that runs.
 func (c *Cluster) Running() *Node {
 	for _, n := range c.Nodes {
 		if n.Host != nil {

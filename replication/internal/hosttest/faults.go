@@ -27,8 +27,8 @@ func (n *Node) ReplicaDir(topic *metadata.Topic, p int32) string {
 	return filepath.Join("/data/topics", topic.Name, fmt.Sprintf("%d-%s", p, topic.ID))
 }
 
-// Kill is the end of a node's process for all others; it runs on until the test ends,
-// and nobody hears it.
+// Kill cuts a node off from all others, to which it looks like a process that has ended. The node
+// keeps running until the test ends.
 func (n *Node) Kill() {
 	for _, peer := range n.Cluster.Nodes {
 		if peer != n {

@@ -30,7 +30,7 @@ func (c *Cluster) Produce(topic *metadata.Topic, p int32, v uint64) segment.Offs
 
 // Load produces to a partition, one batch after the other, from when the first is acknowledged
 // until the returned function is called or the outcome of one is unknown, which moving a leadership
-// must not cost. A batch that was refused is produced again.
+// must not cost. A batch that was rejected is produced again.
 func (c *Cluster) Load(topic *metadata.Topic, p int32) (stop func() (acknowledged uint64, unknown error)) {
 	var done sync.WaitGroup
 	quit := make(chan struct{})

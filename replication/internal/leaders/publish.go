@@ -86,7 +86,7 @@ func (t *Tracker) watchInSync(ctx context.Context) {
 }
 
 // TellPeers sends a group-up message to the nodes of the other replicas, and lets the replica
-// campaign if it needs no answer from them.
+// campaign if it needs no response from them.
 func (t *Tracker) TellPeers(p *replica.Replica) {
 	p.StandForElection()
 	for _, r := range p.Assignment() {

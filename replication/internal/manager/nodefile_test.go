@@ -90,7 +90,7 @@ func TestPartlyCreatedLogIsNotKept(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := hosttest.New(t, 3)
 				n := c.Nodes[2]
-				c.Nodes[1].Stop() // so that nobody leads
+				c.Nodes[1].Stop() // so that no replica leads
 				var topic *metadata.Topic
 				forgets(n, func() {
 					topic = c.CreateOn("orders", 2, n.ID)

@@ -88,7 +88,7 @@ type Config struct {
 	// Policy returns the policy of a topic, with the defaults of the view.
 	Policy func(*metadata.View, *metadata.Topic) replica.Policy
 	// Replica holds the settings that all replicas share. The Reconciler adds those of each one.
-	// Replica.Tidy is also called once for each started replica.
+	// Replica.OnReclaimable is also called once for each started replica.
 	Replica replica.Config
 	// ReplicaFatal returns the handler for fatal storage errors of the replica in a directory.
 	ReplicaFatal func(dir string) func(error)

@@ -365,7 +365,7 @@ func TestLostWhileMoved(t *testing.T) {
 				c.ProduceMany(topic, 0, 10)
 				n := c.Nodes[lost-1]
 				n.AwaitReplica(topic, 0)
-				c.Nodes[3].Stop() // it is to get a replica, so that nobody leaves yet
+				c.Nodes[3].Stop() // it is to get a replica, so that no replica leaves yet
 				c.Reassign(topic, 4, 2, 3)
 				n.Stop()
 				testutil.Must(t, n.FS.RemoveAll(n.ReplicaDir(topic, 0)))

@@ -169,7 +169,7 @@ func TestMovedAwayIsStillKnown(t *testing.T) {
 			return known && info.Node == 2
 		}
 		testutil.Eventually(t, "the first to know the leader", knows)
-		manager.Inspect(first.Reconciler).Forget(transport.GroupID{Topic: topic.ID}) // as the removal of the folder does
+		manager.Inspect(first.Reconciler).Forget(transport.GroupID{Topic: topic.ID}) // as the removal of the directory does
 		if !knows() {
 			t.Error("it has forgotten the leader")
 		}

@@ -294,7 +294,7 @@ func TestRecoveryCrashes(t *testing.T) {
 				n.Start()
 				c.AwaitReady()
 				if now, _ := n.Host.Meta.View().Topic(topic.ID); now.Partitions[0].Recovery == nil {
-					n.Stop() // nobody has heard of it
+					n.Stop() // no peer has heard of it
 					continue
 				}
 			}

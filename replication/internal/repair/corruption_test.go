@@ -173,7 +173,7 @@ func (w *corruptCluster) survivesFlip(n *hosttest.Node, while string, b fileByte
 }
 
 // TestHelicalDamage (D10): each replica has lost another third. Once killed, none whose headers
-// are damaged behind its checkpoint can even be opened.
+// are corrupt behind its checkpoint can even be opened.
 func TestHelicalDamage(t *testing.T) {
 	due := sampled(t, "damage: helical", 5)
 	for _, while := range whiles {
@@ -201,7 +201,7 @@ func TestHelicalDamage(t *testing.T) {
 }
 
 // TestOlderFolderDoesNotVote: what nodes 1 and 2 have acknowledged is not overwritten by 3 and a 2
-// that has forgotten it, by a file or by its whole folder.
+// that has forgotten it, by a file or by its whole directory.
 func TestOlderFolderDoesNotVote(t *testing.T) {
 	due := sampled(t, "damage: older, and a vote", 2)
 	for _, while := range whiles[1:] {

@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// corruptCluster is a cluster whose files are damaged, with one topic, which node 1 leads at first. No two
+// corruptCluster is a cluster whose files are corrupt, with one topic, which node 1 leads at first. No two
 // nodes end their segments at the same places.
 type corruptCluster struct {
 	*hosttest.Cluster
@@ -111,7 +111,7 @@ func (w *corruptCluster) unreadable(l *log.Log) (offsets []segment.Offset) {
 	return offsets
 }
 
-// awaitRepaired reads and scrubs until all nodes have everything in sound files, and vote.
+// awaitRepaired reads and scrubs until all nodes have everything in intact files, and vote.
 func (w *corruptCluster) awaitRepaired() {
 	w.Helper()
 	testutil.Eventually(w.T, "all replicas to be whole", func() bool {

@@ -59,7 +59,7 @@ func TestRecordThatIsBadEverywhere(t *testing.T) {
 	}
 }
 
-// TestRecordThatIsBadOnAMajority (D11) is refused while the good copy is away, and no longer.
+// TestRecordThatIsBadOnAMajority (D11) is unreadable while the good copy is away, and no longer.
 func TestRecordThatIsBadOnAMajority(t *testing.T) {
 	for _, good := range []string{"up", "down"} {
 		withCorruptCluster(t, good, 3, func(w *corruptCluster) {
@@ -123,7 +123,7 @@ func TestCopyingFindsDamage(t *testing.T) {
 	}
 }
 
-// TestUncommittedEntryRots: its replica has the longest log, is elected, and can send it to nobody.
+// TestUncommittedEntryRots: its replica has the longest log, is elected, and can send it to no peer.
 func TestUncommittedEntryRots(t *testing.T) {
 	withCorruptCluster(t, "leader", 3, func(w *corruptCluster) {
 		w.write(3)
@@ -159,7 +159,7 @@ func TestTermOfTheLastEntryRots(t *testing.T) {
 }
 
 // TestLastCopyIsNotSetAside: a replica that cannot be opened has the only good copy of a record,
-// which nobody knows yet.
+// which no node knows yet.
 func TestLastCopyIsNotSetAside(t *testing.T) {
 	for _, how := range []string{"flipped", "missing"} {
 		withCorruptCluster(t, "manifest "+how, 3, func(w *corruptCluster) {
@@ -185,7 +185,7 @@ func TestReplicasThatGetNoFramesAreReplaced(t *testing.T) {
 			w.flipRecordBit(n, 5, false)
 		}
 		w.awaitRepaired()
-		if n := w.Nodes[1].Host.Repair.Stats().Replaced + w.Nodes[2].Host.Repair.Stats().Replaced; n != 1 { // the other heals from that
+		if n := w.Nodes[1].Host.Repair.Stats().Replaced + w.Nodes[2].Host.Repair.Stats().Replaced; n != 1 { // the other is repaired from that
 			w.Errorf("%d were replaced", n)
 		}
 	})
