@@ -31,6 +31,8 @@ const (
 	// leadersWait bounds how long a creation waits for the new partitions' leaders,
 	// so that a client that writes at once finds them.
 	leadersWait = 5 * time.Second
+	// servingPoll is how often it checks meanwhile whether their brokers have gone silent.
+	servingPoll = 250 * time.Millisecond
 	// automaticWait bounds an automatic creation.
 	automaticWait = 10 * time.Second
 	// offsetsWarning is the interval between warnings that __consumer_offsets cannot be created:
@@ -241,24 +243,37 @@ func (c *topicCreator) admit(cmd *metadata.CreateTopic) (release func(), f *apie
 	return c.reserve(cmd.ID, len(cmd.Partitions))
 }
 
-// awaitLeaders waits until this broker knows a ready leader of every partition, ctx ends, or the
-// broker begins to stop.
+// awaitLeaders waits until this broker knows a ready leader of every partition that can elect one,
+// ctx ends, or the broker begins to stop.
 func (c *topicCreator) awaitLeaders(ctx context.Context, t *metadata.Topic) {
 	changed := make(chan struct{}, 1)
 	defer c.router.Watch(changed)()
 	for next := 0; next < len(t.Partitions); {
-		if l, ok := c.router.Leader(t.ID, int32(next)); ok && l.Node != replication.NoLeader {
+		if l, ok := c.router.Leader(t.ID, int32(next)); ok && l.Node != replication.NoLeader || !c.canElect(t.Partitions[next]) {
 			next++
 			continue
 		}
 		select {
 		case <-changed:
+		case <-time.After(servingPoll):
 		case <-ctx.Done():
 			return
 		case <-c.meta.stopping.Done():
 			return
 		}
 	}
+}
+
+// canElect reports whether a majority of a partition's replicas is on brokers that respond. A
+// replica may have been placed on a broker that froze a moment before.
+func (c *topicCreator) canElect(p metadata.Partition) bool {
+	serving := 0
+	for _, r := range p.Replicas {
+		if c.router.Serving(r.Node) {
+			serving++
+		}
+	}
+	return serving > len(p.Replicas)/2
 }
 
 // automatic creates a topic with the default configuration because a client named it.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -196,6 +197,37 @@ func TestGroupsWithoutTopicAreLogged(t *testing.T) {
 		}
 		if n.h.topics.creator.warnOffsets(apierror.New(kerr.LeaderNotAvailable, "")); n.Logged("level=WARN") != 3 {
 			t.Errorf("another broker was faster, and that is logged as a warning: %s", n.Log())
+		}
+	})
+}
+
+// A creation waits for a partition's leader only while a majority of its brokers responds.
+func TestCreationDoesNotWaitForSilentBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newQuietNode(t)
+		topic, done := n.Cluster.LeaderlessTopic(0, 1), make(chan struct{})
+		go func() {
+			defer close(done)
+			n.h.topics.creator.awaitLeaders(t.Context(), topic)
+		}()
+		for _, step := range []struct {
+			silent metadata.NodeID
+			waits  bool
+		}{{3, true}, {2, false}} {
+			synctest.Wait()
+			n.Cluster.Mu.Lock()
+			n.Cluster.Up[step.silent] = false
+			n.Cluster.Mu.Unlock()
+			select {
+			case <-done:
+				if step.waits {
+					t.Fatal("it did not wait for two of three brokers")
+				}
+			case <-time.After(time.Second):
+				if !step.waits {
+					t.Fatal("it waits for one of three brokers")
+				}
+			}
 		}
 	})
 }
