@@ -32,7 +32,7 @@ func stopped(m *machine, node NodeID, lastTerm, lastIndex uint64) *ReplicaStoppe
 	return s
 }
 
-// outcome is a partition in short: who is waited for, or the replicas and whose log goes on.
+// outcomeOf is a partition in short: who is waited for, or the replicas and whose log goes on.
 func outcomeOf(m *machine) string {
 	topic, _ := m.View().TopicNamed("orders")
 	p := topic.Partitions[0]

@@ -166,7 +166,7 @@ func filled(t *testing.T, term uint64, n int) *memLog {
 	return l
 }
 
-// entries are a log's entries as raft reads them for replication.
+// raftEntries are a log's entries as raft reads them for replication.
 func (l *memLog) raftEntries(t *testing.T, from, to uint64) (entries []*raft.Log) {
 	t.Helper()
 	for i := from; i <= to; i++ {

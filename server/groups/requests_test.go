@@ -32,7 +32,7 @@ func send[R kmsg.Response](d *driver, request kmsg.Request, version int, show fu
 	})
 }
 
-// metadata is a consumer's subscription.
+// subscribe is a consumer's subscription.
 func subscribe(topics ...string) []byte {
 	b := binary.BigEndian.AppendUint32([]byte{0, 1}, uint32(len(topics)))
 	for _, topic := range topics {
