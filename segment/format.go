@@ -108,8 +108,8 @@ const (
 	// the metadata that holds the level.
 	FormatLevel2 Format = 24
 
-	// NewestFormat is the last of the list, and what this program writes into a data directory's
-	// FORMAT. New ones go above it.
+	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches
+	// it only at the newest cluster level.
 	NewestFormat Format = iota
 )
 
