@@ -26,7 +26,7 @@ func TestFailedLoadStartsOverWithBackoff(t *testing.T) {
 			f.saw("replay partial of producer 7", "drop: read error")
 			f.reads("", loadInProgress)
 			f.expectNoCall(seconds*time.Second - 1)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 		}
 		load := f.expect("replay 0/1")
 		_ = load.deliver("a")
