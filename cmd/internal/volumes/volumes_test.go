@@ -115,9 +115,14 @@ func (b *broker) does(command string) string {
 func (b *broker) pour(most int) (keys []string) {
 	var mu sync.Mutex
 	var producers sync.WaitGroup
-	for range 4 {
-		c, err := client.Open(b.Context(), b.cluster.Addrs())
+	// All clients connect before the first one writes, which may stop the broker.
+	clients := make([]*client.Client, 4)
+	for i := range clients {
+		var err error
+		clients[i], err = client.Open(b.Context(), b.cluster.Addrs())
 		must(b.T, err)
+	}
+	for _, c := range clients {
 		producers.Go(func() {
 			defer c.Kgo().Close()
 			value := make([]byte, 256<<10)
