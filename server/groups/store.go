@@ -39,14 +39,19 @@ var (
 
 // runtimeStore adapts a Store to the runtime, which replays each record with its batch header.
 func runtimeStore(s Store) coordinator.Store {
-	if topic, ok := s.(*coordinator.TopicStore); ok {
-		return topic
+	if full, ok := s.(coordinator.Store); ok {
+		return full
 	}
 	return headerlessStore{s}
 }
 
 // headerlessStore replays a Store, whose Load has no batch headers, as if no batch had a producer.
 type headerlessStore struct{ Store }
+
+// AppendBatch returns the offset -1, because a Store does not tell.
+func (s headerlessStore) AppendBatch(ctx context.Context, partition int32, term segment.Term, b coordinator.Batch) (segment.Offset, error) {
+	return -1, s.Append(ctx, partition, term, b.Records)
+}
 
 func (s headerlessStore) Replay(ctx context.Context, partition int32, term segment.Term, each func(segment.Header, segment.Record) error) error {
 	header := segment.Header{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}

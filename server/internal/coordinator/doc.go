@@ -41,9 +41,13 @@
 // each write's Done in the order of the queue. So writes become visible in the order of the log,
 // and only once they are durable on a majority. No lock is held while the log is read or written.
 //
+// A machine may instead change its state when it queues a write, and mark the write as Applied. It
+// must then hold back every response that shows that state until [Shard.AfterDurable]. If the log
+// rejects such a write, the shard drops the state and loads again.
+//
 // # Unknown outcomes
 //
-// Store.Append may end without saying whether the batch is in the log, or will be. Neither success
+// An append may end without saying whether the batch is in the log, or will be. Neither success
 // nor failure would be a true response, and a later reader of the log could contradict the state in
 // memory, with the batch or without it. There are two ways out: keep the batch pending until a
 // later append of the same term is confirmed, or read the log again. The runtime takes the second,

@@ -24,8 +24,8 @@ type StateMachine interface {
 	// so the machine may queue writes and start timers.
 	Loaded(records int, start time.Time)
 	// Drop discards all state that came from the log, and fails the requests that wait. It follows
-	// a failed load, a write of unknown outcome and the loss of leadership; in the last case err is
-	// ErrNotCoordinator or wraps it. A new load may follow.
+	// a failed load, a write of unknown outcome, any failure of a write that is Applied, and the loss
+	// of leadership; in the last case err is ErrNotCoordinator or wraps it. A new load may follow.
 	Drop(err error)
 }
 
@@ -51,7 +51,8 @@ type Config struct {
 	MaxQueuedBytes int
 	// AppendTimeout is how long an Append may take before its outcome counts as unknown.
 	AppendTimeout time.Duration
-	// RetryDelay is the first backoff after a failed load or barrier. It doubles up to 5 s.
+	// RetryDelay is the first backoff after a failed load or barrier, or after the log rejected a
+	// write that is Applied. It doubles up to 5 s.
 	RetryDelay time.Duration
 }
 
@@ -135,8 +136,13 @@ func (r *Runtime[S]) Lock(key string) (machine S, code int16) {
 	if n < 1 {
 		return machine, kerr.CoordinatorNotAvailable.Code
 	}
+	return r.LockPartition(PartitionFor(key, n))
+}
+
+// LockPartition is Lock for a partition's number.
+func (r *Runtime[S]) LockPartition(partition int32) (machine S, code int16) {
 	r.mu.Lock()
-	s := r.shards[PartitionFor(key, n)]
+	s := r.shards[partition]
 	r.mu.Unlock()
 	if s == nil {
 		return machine, kerr.NotCoordinator.Code

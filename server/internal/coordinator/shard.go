@@ -38,12 +38,16 @@ type Shard struct {
 	ctx       context.Context // canceled by close
 	cancel    context.CancelFunc
 	wake      chan struct{} // capacity 1: the queue is not empty
+	// reloadDelay is the pause before the last load that a rejected write caused, or 0 if an append
+	// has succeeded since. Only the shard's goroutine uses it.
+	reloadDelay time.Duration
 
 	mu     sync.Mutex // guards the fields below and the machine's state
 	status status
 	queue  []*Write
-	queued int // bytes in queue and in the Append in flight
-	drops  int // how often the machine has dropped its state; older timers do not fire
+	last   *Write // the newest write that has not ended, or nil
+	queued int    // bytes in queue and in the append in flight
+	drops  int    // how often the machine has dropped its state; older timers do not fire
 }
 
 // Partition returns the shard's partition.
@@ -58,6 +62,17 @@ func (s *Shard) Logger() *slog.Logger { return s.log }
 // Unlock releases the lock that Runtime.Lock took.
 func (s *Shard) Unlock() { s.mu.Unlock() }
 
+// Relock takes the lock again after Unlock, and reports whether the shard is active. If it is not,
+// the lock is not held. The machine may have dropped and loaded its state in between.
+func (s *Shard) Relock() bool {
+	s.mu.Lock()
+	if s.status != active {
+		s.mu.Unlock()
+		return false
+	}
+	return true
+}
+
 // Active reports whether the machine is loaded and serves requests.
 func (s *Shard) Active() bool { return s.status == active }
 
@@ -66,10 +81,37 @@ func (s *Shard) Active() bool { return s.status == active }
 func (s *Shard) Loading() bool { return s.status == loading }
 
 // run loads the machine and appends its writes. After a write that invalidates the machine's state
-// it appends a barrier and starts over (see the package comment).
+// it starts over (see the package comment).
 func (s *Shard) run() {
 	defer s.close()
-	for s.retry("load", s.load) && s.writeQueue() && s.retry("barrier", s.barrier) {
+	for s.retry("load", s.load) && s.prepareReload(s.writeQueue()) {
+	}
+}
+
+// prepareReload waits until the shard may load again after a write failed with err, and returns
+// false if the shard is closed first. A rejected write is certainly not in the log, so it needs no
+// barrier, which a full disk would reject too. The pause keeps a machine that writes when it is
+// loaded from loading without end.
+func (s *Shard) prepareReload(err error) bool {
+	switch {
+	case s.ctx.Err() != nil:
+		return false
+	case errors.Is(err, ErrRejected):
+		s.reloadDelay = min(max(2*s.reloadDelay, s.cfg.RetryDelay), maxRetryDelay)
+		return s.pause(s.reloadDelay)
+	}
+	return s.retry("barrier", s.barrier)
+}
+
+// pause waits for d, and returns false if the shard is closed first.
+func (s *Shard) pause(d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-s.ctx.Done():
+		return false
 	}
 }
 
@@ -90,11 +132,7 @@ func (s *Shard) retry(what string, step func() error) bool {
 		s.resetLocked(err)
 		s.mu.Unlock()
 		s.log.Warn("coordinator is not available, will try again", "step", what, "err", err, "again_in", delay)
-		backoff := time.NewTimer(delay)
-		select {
-		case <-backoff.C:
-		case <-s.ctx.Done():
-			backoff.Stop()
+		if !s.pause(delay) {
 			return false
 		}
 		delay = min(2*delay, maxRetryDelay)
@@ -131,14 +169,15 @@ func (s *Shard) load() error {
 // barrier is durable in this term, every earlier write of the term is either before it in the log
 // or will never be there. A load then sees all of them.
 func (s *Shard) barrier() error {
-	return s.append([]segment.Record{s.cfg.Barrier(s.cfg.Now())})
+	_, err := s.append([]segment.Record{s.cfg.Barrier(s.cfg.Now())})
+	return err
 }
 
-// append calls Store.Append with the shard's term and the append timeout.
-func (s *Shard) append(records []segment.Record) error {
+// append calls Store.AppendBatch with the shard's term and the append timeout.
+func (s *Shard) append(records []segment.Record) (segment.Offset, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.AppendTimeout)
 	defer cancel()
-	return s.cfg.Store.Append(ctx, s.partition, s.term, records)
+	return s.cfg.Store.AppendBatch(ctx, s.partition, s.term, Batch{Records: records})
 }
 
 // close ends the shard for good and makes run return. It is idempotent.
@@ -169,9 +208,9 @@ func (s *Shard) resetLocked(err error) {
 // set a status that admits no requests.
 func (s *Shard) dropLocked(err error) {
 	for _, w := range s.queue {
-		w.Done(err)
+		s.endLocked(w, err, err)
 	}
-	s.queue, s.queued = nil, 0
+	s.queue, s.last, s.queued = nil, nil, 0
 	s.machine.Drop(err)
 	s.drops++
 }

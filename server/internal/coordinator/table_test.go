@@ -80,12 +80,13 @@ func runLoaded(t *testing.T, test func(*fixture)) {
 	})
 }
 
-func (f *fixture) Append(ctx context.Context, partition int32, term segment.Term, records []segment.Record) error {
+// AppendBatch puts every batch at offset 100.
+func (f *fixture) AppendBatch(ctx context.Context, partition int32, term segment.Term, b Batch) (segment.Offset, error) {
 	text := fmt.Sprintf("append %d/%d", partition, term)
-	for _, r := range records {
+	for _, r := range b.Records {
 		text += " " + string(r.Key)
 	}
-	return f.wait(&call{text: text, ctx: ctx})
+	return 100, f.wait(&call{text: text, ctx: ctx})
 }
 
 func (f *fixture) Replay(ctx context.Context, partition int32, term segment.Term, each func(segment.Header, segment.Record) error) error {

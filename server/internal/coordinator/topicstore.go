@@ -75,24 +75,35 @@ func (s *TopicStore) Confirm(ctx context.Context, partition int32, term segment.
 	return nil
 }
 
-// Append implements Store. The guard ties the batch to the term in which the coordinator decided
-// its content.
+// Append is AppendBatch for plain records, without the offset.
 func (s *TopicStore) Append(ctx context.Context, partition int32, term segment.Term, records []segment.Record) error {
+	_, err := s.AppendBatch(ctx, partition, term, Batch{Records: records})
+	return err
+}
+
+// AppendBatch implements Store. The guard ties the batch to the term in which the coordinator
+// decided its content.
+func (s *TopicStore) AppendBatch(ctx context.Context, partition int32, term segment.Term, b Batch) (segment.Offset, error) {
 	r, err := s.leader(partition, term)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	frame := segment.Build(records, segment.BuildOptions{})
+	frame := segment.Build(b.Records, segment.BuildOptions{})
 	if len(frame) > maxBatchBytes {
-		return fmt.Errorf("batch of %d bytes: %w", len(frame), ErrRejected)
+		return 0, fmt.Errorf("batch of %d bytes: %w", len(frame), ErrRejected)
 	}
 	proposal := r.Propose(ctx, frame, replication.Guard{Term: term})
 	select {
 	case <-proposal.Done():
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
+		return 0, fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
 	}
-	_, err = proposal.Result()
+	result, err := proposal.Result()
+	return result.Base, storeError(err)
+}
+
+// storeError converts the error of a proposal to that of a Store.
+func storeError(err error) error {
 	var void *replication.VoidError
 	switch {
 	case err == nil:
