@@ -123,7 +123,8 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 		return code
 	}
 	defer s.dropIfVacant(g)
-	if code := g.checkCommit(r); code != codeNone {
+	who := committer{memberID: r.MemberID, instance: r.InstanceID, generation: r.Generation, version: r.Version}
+	if code := g.checkCommitter(who, commits); code != codeNone {
 		return code
 	}
 	if !caughtUp && slices.ContainsFunc(commits, func(item commit) bool { return g.ahead(item.target, item.created) }) {
@@ -230,25 +231,5 @@ func (g *group) queueCommits(commits []commit, reply chan<- error) int16 {
 			reply <- err
 		},
 	})
-	return codeNone
-}
-
-// checkCommit lets a member of the current generation commit. While the group has no members it
-// also lets a client without a generation commit, whatever member or instance id that names.
-func (g *group) checkCommit(r *kmsg.OffsetCommitRequest) int16 {
-	if g.deleting {
-		return codeNotAvailable
-	}
-	if r.Generation < 0 && g.state == Empty {
-		return codeNone
-	}
-	m, code := g.checkGeneration(r.MemberID, r.InstanceID, r.Generation)
-	if code != codeNone {
-		return code
-	}
-	g.touch(m)
-	if g.state == Completing {
-		return codeRebalance
-	}
 	return codeNone
 }
