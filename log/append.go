@@ -16,6 +16,8 @@ type Append struct {
 	appendBuffers
 	// configurations holds the raft configurations among the staged entries.
 	configurations []configuration
+	open           int  // transactions that are open after the staged entries
+	aborts         bool // an entry aborts a transaction
 	idempotent     bool // producer state was changed
 	mustSync       bool // an entry must be synced before Commit returns
 	unsynced       bool // frames were written that the Flusher will sync
@@ -27,7 +29,7 @@ type Append struct {
 func (l *Log) Begin() *Append {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := &Append{log: l, begun: l.end.index, next: l.end, appendBuffers: l.spare}
+	a := &Append{log: l, begun: l.end.index, next: l.end, appendBuffers: l.spare, open: l.producers.openAtEnd}
 	l.spare = appendBuffers{}
 	return a
 }
@@ -76,8 +78,8 @@ func (a *Append) CheckSequence(h segment.Header) Verdict {
 	return a.log.producers.checkSequence(b)
 }
 
-// Knows reports whether the log has state for a producer, including the entries staged so far.
-// Without state, CheckSequence accepts any first sequence number.
+// Knows reports whether the log knows a producer's next sequence number, including the entries
+// staged so far. Otherwise CheckSequence accepts any first sequence number.
 func (a *Append) Knows(producer int64) bool {
 	a.log.mu.RLock()
 	defer a.log.mu.RUnlock()
@@ -95,6 +97,11 @@ func (a *Append) Stage(e Entry) error {
 	if err != nil {
 		return mismatch("entry %d: %v", e.Index, err)
 	}
+	if h.Attributes.Control() {
+		if m, err := segment.DecodeMarker(e.Frame); err == nil {
+			staged.batch.setMarker(m, e.Index)
+		}
+	}
 	a.entries = append(a.entries, staged)
 	a.frames = append(a.frames, e.Frame)
 	backing := e.Backing
@@ -102,7 +109,9 @@ func (a *Append) Stage(e Entry) error {
 		backing = cap(e.Frame)
 	}
 	a.backing = append(a.backing, backing)
-	a.mustSync = a.mustSync || mustSync(e.Kind)
+	// The coordinator forgets a transaction once its markers are acknowledged, so a marker that was
+	// lost afterward would leave the transaction open forever.
+	a.mustSync = a.mustSync || mustSync(e.Kind) || staged.batch.marker != nil
 	if e.Kind == segment.KindConfiguration {
 		a.configurations = append(a.configurations, configuration{index: e.Index, content: slices.Clone(content)})
 	}
@@ -110,7 +119,11 @@ func (a *Append) Stage(e Entry) error {
 		a.idempotent = true
 		a.log.mu.Lock()
 		a.log.producers.add(staged.batch)
+		a.open = a.log.producers.openAtEnd
 		a.log.mu.Unlock()
+		if _, ok := staged.batch.aborted(); ok {
+			a.aborts = true
+		}
 	}
 	a.next.index, a.next.offset, a.next.term = e.Index+1, staged.next, e.Term
 	return nil
@@ -233,14 +246,16 @@ func (a *Append) undo(cause error) error {
 func (a *Append) round(from int) (to int, err error) {
 	l := a.log
 	now := l.options.Clock()
-	if !l.roomFor(len(a.frames[from])) || l.aged(now) || l.forcesRoll(&a.entries[from]) {
+	limit := a.abortLimit(from)
+	if !l.roomFor(len(a.frames[from])) || l.aged(now) || l.forcesRoll(&a.entries[from]) || limit == from {
 		if err := l.roll(a, from); err != nil {
 			return 0, err
 		}
+		limit = a.abortLimit(from)
 	}
 	w := l.tail.writer
 	position, size, chain, offset := w.End().Position, int64(0), w.End().Chain, w.End().Offset
-	for to = from; to < len(a.frames); to++ {
+	for to = from; to < limit; to++ {
 		n := int64(len(a.frames[to]))
 		if to > from && (size+n > l.options.RoundBytes || position+size+n > l.rolling.Load().Bytes || l.forcesRoll(&a.entries[to])) {
 			break

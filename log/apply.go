@@ -57,6 +57,7 @@ func (l *Log) applyLocked(i segment.Index) error {
 		l.applied++
 		l.highWatermark = e.next
 		l.producers.apply(e.batch)
+		l.applyAbortLocked(e)
 		if e.trim != nil {
 			l.trimLocked(*e.trim)
 		}

@@ -40,6 +40,13 @@ type Checkpoint struct {
 //	terms           4+n x 24    see segment.EncodeTerms; terms up to index
 //	producers       4+n x ...   see segment.ProducerState; as of index
 //	horizon         8      FormatCheckpoint2 only, not 0: see segment.Horizon
+//
+// FormatCheckpoint3 is written only if there is a transactional producer or an abort. It has the
+// horizon, which may be 0, and then
+//
+//	transactions    see segment.EncodeTransactions
+//	aborted         4+n x 24    those up to index that end in the segment: a start does not read
+//	                       the frames before the checkpoint
 type checkpoint struct {
 	Checkpoint
 	incarnation uint64
@@ -48,6 +55,7 @@ type checkpoint struct {
 	terms       []segment.TermStart
 	producers   []segment.ProducerState
 	horizon     segment.Index
+	aborted     []segment.AbortedTransaction
 }
 
 const checkpointName = "checkpoint"
@@ -64,6 +72,12 @@ func (c *checkpoint) encode() []byte {
 	e.Uint64(uint64(c.ConfigurationIndex))
 	segment.EncodeTerms(&e, c.terms)
 	segment.EncodeProducers(&e, c.producers)
+	if len(c.aborted) > 0 || segment.HasTransactions(c.producers) {
+		e.Uint64(uint64(c.horizon))
+		segment.EncodeTransactions(&e, c.producers)
+		segment.EncodeAborted(&e, c.aborted)
+		return segment.Wrap(segment.FormatCheckpoint3, e.Body())
+	}
 	if c.horizon > 0 {
 		e.Uint64(uint64(c.horizon))
 		return segment.Wrap(segment.FormatCheckpoint2, e.Body())
@@ -73,11 +87,7 @@ func (c *checkpoint) encode() []byte {
 
 // decodeCheckpoint returns the inverse of encode. Errors wrap segment.ErrFormat.
 func decodeCheckpoint(data []byte) (*checkpoint, error) {
-	body, err := segment.Unwrap(segment.FormatCheckpoint1, data)
-	withHorizon := err != nil
-	if withHorizon {
-		body, err = segment.Unwrap(segment.FormatCheckpoint2, data)
-	}
+	format, body, err := segment.UnwrapAny(data, segment.FormatCheckpoint1, segment.FormatCheckpoint2, segment.FormatCheckpoint3)
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
@@ -88,10 +98,14 @@ func decodeCheckpoint(data []byte) (*checkpoint, error) {
 	c.Configuration, c.ConfigurationIndex = d.Bytes(), segment.Index(d.Uint64())
 	c.terms = segment.DecodeTerms(d)
 	c.producers = segment.DecodeProducers(d)
-	if withHorizon {
-		if c.horizon = segment.Index(d.Uint64()); c.horizon == 0 || c.horizon >= c.Index {
+	if format != segment.FormatCheckpoint1 {
+		c.horizon = segment.Index(d.Uint64())
+		if c.horizon == 0 && format == segment.FormatCheckpoint2 || c.horizon > 0 && c.horizon >= c.Index {
 			d.Fail("horizon %d as of entry %d", c.horizon, c.Index)
 		}
+	}
+	if format == segment.FormatCheckpoint3 {
+		c.decodeTransactions(d)
 	}
 	if c.position < 0 || c.ConfigurationIndex > c.Index || c.base > c.HighWatermark {
 		d.Fail("position %d, configuration of entry %d as of %d, segment %d", c.position, c.ConfigurationIndex, c.Index, c.base)
@@ -100,6 +114,22 @@ func decodeCheckpoint(data []byte) (*checkpoint, error) {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
 	return c, nil
+}
+
+// decodeTransactions reads the fields that only segment.FormatCheckpoint3 has.
+func (c *checkpoint) decodeTransactions(d *segment.Decoder) {
+	segment.DecodeTransactions(d, c.producers, c.HighWatermark)
+	c.aborted = segment.DecodeAborted(d)
+	if len(c.aborted) == 0 && !segment.HasTransactions(c.producers) {
+		d.Fail("no transactional state in format %d", segment.FormatCheckpoint3)
+	}
+	least := c.base
+	for _, a := range c.aborted {
+		if a.First > a.Last || a.Last < least || a.Last >= c.HighWatermark {
+			d.Fail("transaction from offset %d to %d is out of order", a.First, a.Last)
+		}
+		least = a.Last + 1
+	}
 }
 
 // readCheckpoint reads a directory's checkpoint. Create writes the first one, so a missing
@@ -226,6 +256,6 @@ func (l *Log) appliedStateLocked() *checkpoint {
 			c.terms = append(c.terms, t)
 		}
 	}
-	c.producers, c.horizon = l.producers.snapshot(), l.horizon
+	c.producers, c.horizon, c.aborted = l.producers.snapshot(), l.horizon, l.aborts.current
 	return c
 }

@@ -30,8 +30,8 @@
 //   - Call Apply from one goroutine at a time too: raft's state machine. All other methods may be
 //     called from any goroutine at any time, unless their comments say otherwise.
 //   - Run the background work, because a Log has no goroutines of its own. Call Reclaim after a
-//     trim is applied, and Heal when Options.Damaged is called. Run one [Flusher] and one
-//     [Checkpointer] for all logs of a node.
+//     trim is applied, Heal when Options.Damaged is called, and ExpireProducers periodically. Run
+//     one [Flusher] and one [Checkpointer] for all logs of a node.
 //   - Close the Log before [Staging.Switch]. Until then a Staging works alongside the open Log.
 //   - Exit the process after a [FatalError].
 //
@@ -71,10 +71,10 @@
 // file end.lost, which stays until SettleEnd, because a later start could not tell that something
 // is missing. A killed process loses nothing: the page cache has the data, and Open rewrites and
 // syncs it as it does for a last round. Three rules ensure that no reference is durable before the
-// data it refers to: configurations, trims and horizons are synced, with everything before them,
-// before Commit returns; a checkpoint syncs the frames first; and a roll seals the segment, which
-// syncs it. Once everything is synced and appends are synchronous again, and after each Open, the
-// header durably gets a round limit again.
+// data it refers to: configurations, trims, horizons and transaction markers are synced, with
+// everything before them, before Commit returns; a checkpoint syncs the frames first; and a roll
+// seals the segment, which syncs it. Once everything is synced and appends are synchronous again,
+// and after each Open, the header durably gets a round limit again.
 //
 // Closing idle files. A file of the active segment is closed while it is unused
 // (FileCache.CloseIdle), and reopened by its next user. Linux reports a failed write-back to the
@@ -142,7 +142,8 @@
 // what a crash leaves of it never becomes a replica again.
 //
 // Checkpoint. It covers only applied entries, and those are synced before it: first the frames,
-// then the index, then the checkpoint, by rename.
+// then the index, then the checkpoint, by rename. It holds the applied aborts of its own segment;
+// those of earlier segments are in their seals, and later ones are found by the replay.
 //
 // Create. All other files are written first, then the manifest, then the names of the directories.
 // A directory without a manifest is not a replica.

@@ -163,7 +163,7 @@ func FuzzManifest(f *testing.F) {
 func FuzzCheckpoint(f *testing.F) {
 	f.Add(goldenCheckpoint().encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, b := range [][]byte{data, segment.Wrap(segment.FormatCheckpoint1, data)} {
+		for _, b := range [][]byte{data, segment.Wrap(segment.FormatCheckpoint1, data), segment.Wrap(segment.FormatCheckpoint3, data)} {
 			c, err := decodeCheckpoint(b)
 			if err == nil && !bytes.Equal(c.encode(), b) {
 				t.Errorf("%x is read as %+v", b, c)

@@ -13,10 +13,11 @@ import (
 
 // Defaults of Options.
 const (
-	defaultSegmentBytes    = 1 << 30
-	defaultCheckpointBytes = 64 << 20
-	defaultRoundBytes      = 8 << 20
-	defaultMaxProducers    = 5000
+	defaultSegmentBytes        = 1 << 30
+	defaultCheckpointBytes     = 64 << 20
+	defaultRoundBytes          = 8 << 20
+	defaultMaxProducers        = 5000
+	defaultMaxOpenTransactions = 10_000
 	// maxSegmentBytes keeps positions within the 32 bits of an index entry.
 	maxSegmentBytes = 2 << 30
 )
@@ -93,6 +94,7 @@ type Log struct {
 	appliedAt     logPosition   // just after the last applied entry
 	committed     segment.Index // known to be committed, perhaps not yet applied
 	highWatermark segment.Offset
+	aborts        abortIndex
 
 	// The last checkpoint, and what makes the next one due (mu).
 	durable           Checkpoint
@@ -150,8 +152,10 @@ func (o Options) withDefaults() (Options, error) {
 	o.RoundBytes = orDefault(o.RoundBytes, defaultRoundBytes)
 	o.MaxFrame = orDefault(o.MaxFrame, segment.MaxFrameSize)
 	o.MaxProducers = orDefault(o.MaxProducers, defaultMaxProducers)
+	o.MaxOpenTransactions = orDefault(o.MaxOpenTransactions, defaultMaxOpenTransactions)
+	o.maxAborts = orDefault(o.maxAborts, maxSegmentAborts)
 	if o.SegmentBytes < 0 || o.SegmentBytes > maxSegmentBytes || o.CheckpointBytes < 0 || o.RoundBytes < 0 ||
-		o.MaxFrame < segment.HeaderSize || o.MaxFrame > segment.MaxFrameSize || o.MaxProducers < 0 {
+		o.MaxFrame < segment.HeaderSize || o.MaxFrame > segment.MaxFrameSize || o.MaxProducers < 0 || o.MaxOpenTransactions < 0 {
 		return o, errors.New("log: a size in the options is out of range")
 	}
 	if o.Files == nil {

@@ -39,6 +39,8 @@ type machine struct {
 	interval time.Duration
 	flusher  *Flusher
 	synced   int
+	// transactions adds transactional batches and markers to what is appended.
+	transactions bool
 }
 
 func newMachine(t *rapid.T, interval time.Duration) *machine {
@@ -55,7 +57,7 @@ func newMachine(t *rapid.T, interval time.Duration) *machine {
 
 func (m *machine) options() Options {
 	o := smallOptions(m.disk.Mount())
-	o.SameBoot = m.killed
+	o.SameBoot, o.maxAborts = m.killed, 3
 	o.FlushInterval, o.Flusher = m.interval, m.flusher // which does not run: the machine is it
 	return o
 }
@@ -68,6 +70,10 @@ func (m *machine) drafts(t *rapid.T) []draft {
 	var list []draft
 	for range rapid.IntRange(1, 6).Draw(t, "entries") {
 		m.seed++
+		if m.transactions && rapid.IntRange(0, 3).Draw(t, "plain") < 3 {
+			list = append(list, m.txnDraft(t))
+			continue
+		}
 		switch rapid.IntRange(0, 10).Draw(t, "kind") {
 		case 10:
 			start := rapid.IntRange(0, int(m.l.NextOffset())+1).Draw(t, "start")
@@ -412,6 +418,11 @@ func (m *machine) check(t *rapid.T) {
 	if err := checkProducers(m.l, m.visible); err != nil {
 		t.Fatal(err)
 	}
+	if m.transactions {
+		if err := checkTransactions(m.l, m.visible); err != nil {
+			t.Fatal(err)
+		}
+	}
 	m.checkTrimmed(t)
 }
 
@@ -424,12 +435,16 @@ func checkProducers(l *Log, list []stored) error {
 		if err != nil {
 			return err
 		}
-		all.apply(batchOf(h))
+		v := segment.Visited{Header: h}
+		if m, err := segment.DecodeMarker(s.frame); err == nil {
+			v.Marker = &m
+		}
+		all.fold(v)
 	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	inUse := cmp.Transformer("inUse", func(s segment.ProducerState) []any { // the rest is what was there before
-		return []any{s.ID, s.Epoch, s.LastTimestamp, s.Accepted, s.Batches[:s.Count]}
+		return []any{s.ID, s.Epoch, s.LastTimestamp, s.Accepted, s.Batches[:s.Count], s.SequenceUnknown, s.Open, s.First, s.Stamp}
 	})
 	want := all.snapshot()
 	if diff := cmp.Diff(want, l.producers.after(l.unappliedLocked()), inUse); diff != "" {
@@ -437,11 +452,8 @@ func checkProducers(l *Log, list []stored) error {
 	}
 	for _, s := range want {
 		var got segment.ProducerState
-		if at, ok := l.producers.applied[s.ID]; ok {
-			got = *at.Value.(*segment.ProducerState)
-		}
-		if at, ok := l.producers.tail[s.ID]; ok {
-			got = at.ProducerState
+		if state := l.producers.atEnd(s.ID); state != nil {
+			got = *state
 		}
 		if diff := cmp.Diff(s, got, inUse); diff != "" {
 			return fmt.Errorf("producer %d at the end of the log: %s", s.ID, diff)

@@ -183,6 +183,9 @@ func (l *Log) addSegment(p *logSegment) error {
 	if p.compacted {
 		l.compacted = p.header.Seal.LastIndex
 	}
+	if seal := p.header.Seal; seal != nil {
+		l.aborts.longest = max(l.aborts.longest, extentOf(seal.Aborted...))
+	}
 	l.segments = append(l.segments, p)
 	return nil
 }

@@ -38,6 +38,8 @@ func (l *Log) startState(c *checkpoint) (replayStart, error) {
 	l.firstEntry = c.Index + 1
 	l.terms, l.horizon = c.terms, c.horizon
 	l.producers = newProducerTable(l.options.MaxProducers, c.producers)
+	l.producers.startAt(c.Index, l.options.Clock)
+	l.aborts.add(c.aborted...)
 	if c.ConfigurationIndex > 0 {
 		l.configurations = []configuration{{index: c.ConfigurationIndex, content: c.Configuration}}
 	}
@@ -162,6 +164,9 @@ func (l *Log) visit(p *logSegment, v segment.Visited) error {
 		return &segment.DamageError{File: segment.LogName(p.base), Position: v.Position, Detail: err.Error()}
 	}
 	e.seg, e.position, e.chain = p, v.Position, v.Chain
+	if v.Marker != nil {
+		e.batch.setMarker(*v.Marker, v.Index)
+	}
 	l.entries = append(l.entries, e)
 	l.terms = startTerm(l.terms, &e, v.Index)
 	if v.Kind == segment.KindConfiguration {

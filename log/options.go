@@ -67,7 +67,10 @@ type Options struct {
 	// maximum are segment.MaxFrameSize.
 	MaxFrame int
 	// MaxProducers is how many idempotent producers are remembered, in LRU order. Default 5,000.
+	// As many transactional producers are remembered besides, and all with an open transaction.
 	MaxProducers int
+	// MaxOpenTransactions is how many open transactions CheckTransaction allows. Default 10,000.
+	MaxOpenTransactions int
 	// SameBoot asserts that the machine has not rebooted, and the volume was not remounted, since
 	// an Open of this directory succeeded. Everything handed to the kernel is then still there, and
 	// only the last write of a killed process can be incomplete. It must not be set if the first
@@ -82,7 +85,8 @@ type Options struct {
 	Files *FileCache
 	// FlushInterval is the longest time after an append until the Flusher syncs it. Open reports
 	// what a machine crash may have lost meanwhile as Recovery.Lost. With 0, Commit syncs every
-	// append before it returns. Configurations, trims and horizons are always synced that way.
+	// append before it returns. Configurations, trims, horizons and markers are always synced that
+	// way.
 	FlushInterval time.Duration
 	// Flusher is shared by the node's logs. If nil, FlushInterval is treated as 0.
 	Flusher *Flusher
@@ -91,10 +95,12 @@ type Options struct {
 	Damaged func(Identity)
 	// Logger receives recovery actions and errors. If nil, they are discarded.
 	Logger *slog.Logger
-	// Clock returns Unix milliseconds. It is used only for append times and SegmentAge. The default
-	// is the system clock.
+	// Clock returns Unix milliseconds. It is used only for append times, SegmentAge and
+	// OpenTransactions. The default is the system clock.
 	Clock func() int64
 	// Elapsed returns milliseconds on a monotonic clock, since any moment in the past. The default
 	// is Clock if that is set, and otherwise the system's monotonic clock.
 	Elapsed func() int64
+
+	maxAborts int // replaces maxSegmentAborts in tests
 }

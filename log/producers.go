@@ -2,7 +2,6 @@ package log
 
 import (
 	"cmp"
-	"container/list"
 	"math"
 	"slices"
 
@@ -45,7 +44,7 @@ type Verdict struct {
 	Offset segment.Offset
 }
 
-// ProducerInfo describes an idempotent producer as applied.
+// ProducerInfo describes a producer as applied.
 type ProducerInfo struct {
 	// ID is the producer ID.
 	ID int64
@@ -55,44 +54,63 @@ type ProducerInfo struct {
 	LastSequence int32
 	// LastTimestamp is the largest timestamp of its last batch, in milliseconds.
 	LastTimestamp int64
+	// TransactionStart is the first offset of its open transaction, -1 without one.
+	TransactionStart segment.Offset
+	// CoordinatorEpoch is the term of the coordinator that decided its last marker, -1 without one.
+	CoordinatorEpoch int32
 }
 
 // batch is what a record entry says about its producer.
 type batch struct {
-	id        int64
-	epoch     int16
-	first     int32 // sequence of the first record, or -1
-	records   int32
-	timestamp int64
-	base      segment.Offset
+	id            int64
+	epoch         int16
+	transactional bool  // records of a transaction, or a marker
+	first         int32 // sequence of the first record, or -1
+	records       int32
+	timestamp     int64
+	base          segment.Offset
+	marker        *ending // nil unless it is a marker
 }
 
+// batchOf returns what a header says. That is not enough for a marker; see setMarker.
 func batchOf(h segment.Header) batch {
 	if h.Kind() != segment.KindRecords {
 		return batch{id: -1}
 	}
 	return batch{
 		id: h.ProducerID, epoch: h.ProducerEpoch, first: h.BaseSequence, records: h.LastOffsetDelta + 1,
-		timestamp: h.MaxTimestamp, base: h.BaseOffset,
+		timestamp: h.MaxTimestamp, base: h.BaseOffset, transactional: h.Attributes.Transactional() && !h.Attributes.Control(),
 	}
 }
 
 // sequenceMask wraps sequence numbers: after math.MaxInt32 comes 0 (KIP-98).
 const sequenceMask = math.MaxInt32
 
+// firstState returns the state on which the first batch of an unknown producer is applied.
+func firstState(b batch) segment.ProducerState {
+	return segment.ProducerState{ID: b.id, Epoch: b.epoch, SequenceUnknown: b.transactional}
+}
+
 // applyBatch updates a producer's state with a batch from the log. The sequence check happened
 // before the batch was appended.
 func applyBatch(s *segment.ProducerState, b batch) {
-	if b.epoch < s.Epoch {
-		return // accepted by a leader that had forgotten the newer epoch
+	if b.transactional {
+		applyTransaction(s, b)
 	}
-	if b.epoch > s.Epoch {
-		*s = segment.ProducerState{ID: s.ID, Epoch: b.epoch}
-	}
-	s.LastTimestamp = b.timestamp
-	if b.first < 0 { // a transaction marker
+	// A leader that had forgotten the newer epoch accepts an older one. That counts only for an open
+	// transaction, whose marker must be able to pass.
+	if b.epoch < s.Epoch && !(b.transactional && s.Open) {
 		return
 	}
+	if b.epoch != s.Epoch {
+		s.Epoch, s.Count, s.Accepted = b.epoch, 0, 0
+		clear(s.Batches[:])
+	}
+	s.LastTimestamp = b.timestamp
+	if b.first < 0 { // a marker, or committed offsets
+		return
+	}
+	s.SequenceUnknown = false
 	if s.Count > 0 && b.first != nextSequence(s) {
 		s.Count, s.Accepted = 0, 0 // also forgotten by the leader: earlier batches are unknown
 	}
@@ -122,7 +140,7 @@ func checkSequence(s *segment.ProducerState, b batch) Verdict {
 		return Verdict{Accepted, no} // also if its state was evicted
 	case b.epoch < s.Epoch:
 		return Verdict{Fenced, no}
-	case b.first < 0:
+	case b.first < 0 || s.SequenceUnknown:
 		return Verdict{Accepted, no}
 	case b.epoch > s.Epoch || s.Count == 0:
 		if b.first != 0 {
@@ -150,129 +168,22 @@ func checkSequence(s *segment.ProducerState, b batch) Verdict {
 	return Verdict{OutOfOrder, no}
 }
 
-// producerTable holds a log's producer state in two layers: the applied state, which checkpoints
-// store, and on top of it the state at the end of the log for producers with unapplied entries.
-// Log.mu guards it.
-type producerTable struct {
-	limit   int
-	applied map[int64]*list.Element // of *segment.ProducerState
-	recent  *list.List              // LRU order, most recent writer at the back
-	tail    map[int64]*tailState
-}
-
-// tailState is a producer's state at the end of the log.
-type tailState struct {
-	segment.ProducerState
-	unapplied int // entries, staged ones included
-}
-
-func newProducerTable(limit int, states []segment.ProducerState) *producerTable {
-	t := &producerTable{limit: limit, applied: map[int64]*list.Element{}, recent: list.New(), tail: map[int64]*tailState{}}
-	for _, s := range states {
-		t.applied[s.ID] = t.recent.PushBack(&s)
-	}
-	t.evict()
-	return t
-}
-
-func (t *producerTable) evict() {
-	for t.recent.Len() > t.limit {
-		oldest := t.recent.Remove(t.recent.Front()).(*segment.ProducerState)
-		delete(t.applied, oldest.ID)
-	}
-}
-
-func (t *producerTable) checkSequence(b batch) Verdict {
-	if s, ok := t.tail[b.id]; ok {
-		return checkSequence(&s.ProducerState, b)
-	}
-	if s, ok := t.applied[b.id]; ok {
-		return checkSequence(s.Value.(*segment.ProducerState), b)
-	}
-	return checkSequence(nil, b)
-}
-
-// knows reports whether there is state of a producer at the end of the log.
-func (t *producerTable) knows(id int64) bool {
-	_, tail := t.tail[id]
-	_, applied := t.applied[id]
-	return tail || applied
-}
-
-// add applies a batch to the state at the end of the log.
-func (t *producerTable) add(b batch) {
-	if b.id < 0 {
-		return
-	}
-	s, ok := t.tail[b.id]
-	if !ok {
-		s = &tailState{ProducerState: segment.ProducerState{ID: b.id, Epoch: b.epoch}}
-		if before, ok := t.applied[b.id]; ok {
-			s.ProducerState = *before.Value.(*segment.ProducerState)
-		}
-		t.tail[b.id] = s
-	}
-	applyBatch(&s.ProducerState, b)
-	s.unapplied++
-}
-
-// apply moves the oldest added batch into the applied state.
-func (t *producerTable) apply(b batch) {
-	if b.id < 0 {
-		return
-	}
-	if s, ok := t.tail[b.id]; ok {
-		if s.unapplied--; s.unapplied == 0 {
-			delete(t.tail, b.id)
-		}
-	}
-	at, ok := t.applied[b.id]
-	if ok {
-		t.recent.MoveToBack(at)
-	} else {
-		at = t.recent.PushBack(&segment.ProducerState{ID: b.id, Epoch: b.epoch})
-		t.applied[b.id] = at
-		t.evict()
-	}
-	applyBatch(at.Value.(*segment.ProducerState), b)
-}
-
-// reset rebuilds the state at the end of the log from the applied state and these entries.
-func (t *producerTable) reset(entries []entry) {
-	clear(t.tail)
-	for i := range entries {
-		t.add(entries[i].batch)
-	}
-}
-
-// snapshot returns the applied state, with the most recent writer last.
-func (t *producerTable) snapshot() []segment.ProducerState {
-	states := make([]segment.ProducerState, 0, t.recent.Len())
-	for at := t.recent.Front(); at != nil; at = at.Next() {
-		states = append(states, *at.Value.(*segment.ProducerState))
-	}
-	return states
-}
-
-// after returns the applied state as it will be after these unapplied entries.
-func (t *producerTable) after(entries ...[]entry) []segment.ProducerState {
-	later := newProducerTable(t.limit, t.snapshot())
-	for _, list := range entries {
-		for i := range list {
-			later.apply(list[i].batch)
-		}
-	}
-	return later.snapshot()
-}
-
-// Producers lists the idempotent producers as applied, by id.
+// Producers lists the idempotent and transactional producers as applied, by id.
 func (l *Log) Producers() []ProducerInfo {
 	l.mu.RLock()
 	states := l.producers.snapshot()
 	l.mu.RUnlock()
 	infos := make([]ProducerInfo, len(states))
 	for i, s := range states {
-		infos[i] = ProducerInfo{ID: s.ID, Epoch: s.Epoch, LastSequence: -1, LastTimestamp: s.LastTimestamp}
+		infos[i] = ProducerInfo{
+			ID: s.ID, Epoch: s.Epoch, LastSequence: -1, LastTimestamp: s.LastTimestamp, TransactionStart: -1, CoordinatorEpoch: -1,
+		}
+		if s.Open {
+			infos[i].TransactionStart = s.First
+		}
+		if s.Stamp != (segment.TxnStamp{}) {
+			infos[i].CoordinatorEpoch = int32(s.Stamp.Term)
+		}
 		if s.Count > 0 {
 			last := s.Batches[s.Count-1]
 			infos[i].LastSequence = int32((int64(last.First) + int64(last.Records) - 1) & sequenceMask)

@@ -148,7 +148,7 @@ func TestCheckSequenceInAppend(t *testing.T) {
 		}
 		must(t, l.WriteCheckpoint())
 	}
-	want := []ProducerInfo{{ID: 5, Epoch: 0, LastSequence: 4, LastTimestamp: 1000}}
+	want := []ProducerInfo{{ID: 5, Epoch: 0, LastSequence: 4, LastTimestamp: 1000, TransactionStart: -1, CoordinatorEpoch: -1}}
 	if diff := cmp.Diff(want, l.Producers()); diff != "" {
 		t.Error(diff)
 	}

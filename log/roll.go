@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/millrace/millrace/segment"
 )
@@ -12,7 +13,7 @@ import (
 func (l *Log) roll(a *Append, n int) error {
 	header := l.nextHeader(a, n)
 	w := l.tail.writer
-	if err := w.Seal(); err != nil {
+	if err := w.SealWith(slices.Concat(a.activeAborts(n))); err != nil {
 		return l.fail("close segment", err)
 	}
 	l.steps.Add(1)

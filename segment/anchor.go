@@ -239,13 +239,13 @@ func (r *Reader) Headers(end IndexEntry, visit func(Visited)) error {
 	p := headerWalk{scanner: NewScanner(r.file, 0, end.Position, ChunkFar), at: r.header.Start()}
 	p.visit = func(c Cursor, h Header) error {
 		v := Visited{Header: h, Index: c.Index, Position: c.Position, Chain: c.Chain}
-		if h.Kind() != KindRecords {
+		if needsBody(h) {
 			frame, err := p.scanner.Frame(h)
 			if err == nil {
 				_, err = c.checkNext(frame)
 			}
 			if err == nil {
-				v.Kind, v.Content, err = DecodeInternal(frame)
+				err = v.decodeBody(frame)
 			}
 			if err != nil {
 				return err

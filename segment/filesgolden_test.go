@@ -37,9 +37,20 @@ func goldenSealedHeader() *FileHeader {
 	return h
 }
 
+// withTransactions adds transactional producers to a header.
+func withTransactions(h *FileHeader) *FileHeader {
+	h.Producers = append(h.Producers,
+		ProducerState{ID: 11, Epoch: 4, Transactional: true, SequenceUnknown: true, Stamp: TxnStamp{Term: 3, Offset: 77}},
+		ProducerState{ID: 12, Transactional: true, Open: true, First: 69_999})
+	return h
+}
+
 // TestGoldenHeaderFiles holds header files to the bytes in testdata/files.
 func TestGoldenHeaderFiles(t *testing.T) {
-	for name, header := range map[string]*FileHeader{"header": goldenHeader(), "header-sealed": goldenSealedHeader(), "header-compacted": goldenCompactedHeader()} {
+	for name, header := range map[string]*FileHeader{
+		"header": goldenHeader(), "header-sealed": goldenSealedHeader(), "header-compacted": goldenCompactedHeader(),
+		"header-transactional": withTransactions(goldenHeader()), "header-compacted-transactional": withTransactions(goldenCompactedHeader()),
+	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join("testdata", "files", name+".hex")
 			if *updateGolden {
@@ -140,6 +151,7 @@ func TestHeaderLimits(t *testing.T) {
 		"producer id":         func(h *FileHeader) { h.Producers[0].ID = -1 },
 		"batch of a sequence": func(h *FileHeader) { h.Producers[0].Batches[1].First = -1 },
 		"batch of records":    func(h *FileHeader) { h.Producers[0].Batches[1].Records = 0 },
+		"open transaction":    func(h *FileHeader) { withTransactions(h).Producers[3].First = 70_000 },
 		"seal's length":       func(h *FileHeader) { h.Seal.Length = 0 },
 		"seal's index":        func(h *FileHeader) { h.Seal.LastIndex = 1000 },
 		"seal's offset":       func(h *FileHeader) { h.Seal.NextOffset = 70_000 },

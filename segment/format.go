@@ -41,6 +41,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 )
 
 // Format numbers Millrace's own formats on disk, in the order of their introduction. A number is
@@ -107,6 +108,13 @@ const (
 	// FormatLevel2 is cluster level 2: the commands 24 and 25 of the metadata log, and a state of
 	// the metadata that holds the level.
 	FormatLevel2 Format = 24
+	// FormatHeader3 is a header file whose producers have the state of transactions.
+	FormatHeader3 Format = 25
+	// FormatCheckpoint3 is a checkpoint with the state of transactions.
+	FormatCheckpoint3 Format = 26
+	// FormatLevel3 is cluster level 3: transactional and control batches, the void codes 7 to 10,
+	// the records of consumer groups (KIP-848), and command 26 of the metadata log with its state.
+	FormatLevel3 Format = 27
 
 	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches
 	// it only at the newest cluster level.
@@ -182,6 +190,18 @@ func Unwrap(format Format, data []byte) ([]byte, error) {
 	return body[envelopeHeader:], nil
 }
 
+// UnwrapAny is Unwrap for a file that has several layouts. It also returns the one that it found.
+func UnwrapAny(data []byte, formats ...Format) (Format, []byte, error) {
+	format := formats[0]
+	if len(data) >= envelopeHeader {
+		if said := Format(binary.BigEndian.Uint32(data[4:])); slices.Contains(formats, said) {
+			format = said
+		}
+	}
+	body, err := Unwrap(format, data)
+	return format, body, err
+}
+
 // Encoder appends fields to a body. The zero value is ready.
 type Encoder struct{ body []byte }
 
@@ -190,6 +210,15 @@ func (e *Encoder) Body() []byte { return e.body }
 
 // Uint8 appends one byte.
 func (e *Encoder) Uint8(v uint8) { e.body = append(e.body, v) }
+
+// flag appends one byte, 0 or 1.
+func (e *Encoder) flag(v bool) {
+	if v {
+		e.Uint8(1)
+	} else {
+		e.Uint8(0)
+	}
+}
 
 // Uint16 appends two bytes.
 func (e *Encoder) Uint16(v uint16) { e.body = binary.BigEndian.AppendUint16(e.body, v) }
@@ -248,6 +277,15 @@ func (d *Decoder) take(n int) []byte {
 
 // Uint8 reads one byte.
 func (d *Decoder) Uint8() uint8 { return d.take(1)[0] }
+
+// flag reads one byte, which must be 0 or 1.
+func (d *Decoder) flag(name string) bool {
+	v := d.Uint8()
+	if v > 1 {
+		d.Fail("%s is %d", name, v)
+	}
+	return v == 1
+}
 
 // Uint16 reads two bytes.
 func (d *Decoder) Uint16() uint16 { return binary.BigEndian.Uint16(d.take(2)) }

@@ -11,8 +11,9 @@ func FuzzFileHeader(f *testing.F) {
 	f.Add(goldenHeader().Encode())
 	f.Add(goldenSealedHeader().Encode())
 	f.Add(goldenCompactedHeader().Encode())
+	f.Add(withTransactions(goldenCompactedHeader()).Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, b := range [][]byte{data, Wrap(FormatHeader1, data), Wrap(FormatHeader2, data)} {
+		for _, b := range [][]byte{data, Wrap(FormatHeader1, data), Wrap(FormatHeader2, data), Wrap(FormatHeader3, data)} {
 			h, err := DecodeFileHeader(b)
 			if err == nil && !bytes.Equal(h.Encode(), b) {
 				t.Errorf("%x is read as %+v, which is written as %x", b, h, h.Encode())

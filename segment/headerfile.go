@@ -32,6 +32,12 @@ import "fmt"
 //	  index entries   4     in the .idx
 //	  chain           4     checksum chained over all frames, see Cursor
 //	  aborted         4+n x 24   aborted transactions that end in this segment
+//
+// FormatHeader2 adds the fields of Compacted. Body of format FormatHeader3, which is written only if
+// one of the producers is transactional: that of FormatHeader1, and then
+//
+//	transactions      see EncodeTransactions
+//	compacted         1     0 or 1; 1 is followed by the fields of Compacted
 type FileHeader struct {
 	// Cluster is the cluster ID, empty in a log that began before there was one.
 	Cluster string
@@ -57,8 +63,8 @@ type FileHeader struct {
 	ConfigurationIndex Index
 	// Terms are the terms that began before this segment, ascending.
 	Terms []TermStart
-	// Producers are the idempotent producers as of the segment's start, with the most recent writer
-	// last.
+	// Producers are the producers as of the segment's start. Among the idempotent ones, and among
+	// the transactional ones without an open transaction, the most recent writer is last.
 	Producers []ProducerState
 	// Seal is nil until the segment is closed.
 	Seal *Seal
@@ -156,26 +162,28 @@ func (h *FileHeader) Encode() []byte {
 	e.Uint64(uint64(h.ConfigurationIndex))
 	EncodeTerms(&e, h.Terms)
 	EncodeProducers(&e, h.Producers)
-	if h.Seal == nil {
-		e.Uint8(0)
-	} else {
-		e.Uint8(1)
+	e.flag(h.Seal != nil)
+	if h.Seal != nil {
 		h.Seal.encode(&e)
+	}
+	format := FormatHeader1
+	switch {
+	case HasTransactions(h.Producers):
+		format = FormatHeader3
+		EncodeTransactions(&e, h.Producers)
+		e.flag(h.Compacted != nil)
+	case h.Compacted != nil:
+		format = FormatHeader2
 	}
 	if h.Compacted != nil {
 		h.Compacted.encode(&e)
-		return Wrap(FormatHeader2, e.Body())
 	}
-	return Wrap(FormatHeader1, e.Body())
+	return Wrap(format, e.Body())
 }
 
 // DecodeFileHeader returns the inverse of Encode. Errors wrap ErrFormat.
 func DecodeFileHeader(data []byte) (*FileHeader, error) {
-	body, err := Unwrap(FormatHeader1, data)
-	compacted := err != nil
-	if compacted {
-		body, err = Unwrap(FormatHeader2, data)
-	}
+	format, body, err := UnwrapAny(data, FormatHeader1, FormatHeader2, FormatHeader3)
 	if err != nil {
 		return nil, fmt.Errorf("segment header: %w", err)
 	}
@@ -191,12 +199,15 @@ func DecodeFileHeader(data []byte) (*FileHeader, error) {
 	h.ConfigurationIndex = Index(d.Uint64())
 	h.Terms = DecodeTerms(d)
 	h.Producers = DecodeProducers(d)
-	switch sealed := d.Uint8(); sealed {
-	case 0:
-	case 1:
+	if d.flag("sealed") {
 		h.Seal = decodeSeal(d)
-	default:
-		d.Fail("sealed is %d", sealed)
+	}
+	compacted := format == FormatHeader2
+	if format == FormatHeader3 {
+		DecodeTransactions(d, h.Producers, h.BaseOffset)
+		if compacted = d.flag("compacted"); !HasTransactions(h.Producers) {
+			d.Fail("no transactional producer in format %d", format)
+		}
 	}
 	if compacted {
 		h.Compacted = decodeCompacted(d, h)
@@ -223,12 +234,7 @@ func (s *Seal) encode(e *Encoder) {
 	e.Uint64(uint64(s.LastAppend))
 	e.Uint32(s.IndexEntries)
 	e.Uint32(s.Chain)
-	e.Uint32(uint32(len(s.Aborted)))
-	for _, a := range s.Aborted {
-		e.Uint64(uint64(a.ProducerID))
-		e.Uint64(uint64(a.First))
-		e.Uint64(uint64(a.Last))
-	}
+	EncodeAborted(e, s.Aborted)
 }
 
 func decodeSeal(d *Decoder) *Seal {
@@ -237,10 +243,31 @@ func decodeSeal(d *Decoder) *Seal {
 		MaxTimestamp: int64(d.Uint64()), FirstAppend: int64(d.Uint64()), LastAppend: int64(d.Uint64()),
 		IndexEntries: d.Uint32(), Chain: d.Uint32(),
 	}
-	for range d.Count(abortedSize) {
-		s.Aborted = append(s.Aborted, AbortedTransaction{ProducerID: int64(d.Uint64()), First: d.Offset(), Last: d.Offset()})
-	}
+	s.Aborted = DecodeAborted(d)
 	return s
+}
+
+// EncodeAborted appends a list of aborted transactions.
+func EncodeAborted(e *Encoder, aborted []AbortedTransaction) {
+	e.Uint32(uint32(len(aborted)))
+	for _, a := range aborted {
+		e.Uint64(uint64(a.ProducerID))
+		e.Uint64(uint64(a.First))
+		e.Uint64(uint64(a.Last))
+	}
+}
+
+// DecodeAborted reads a list of aborted transactions.
+func DecodeAborted(d *Decoder) []AbortedTransaction {
+	n := d.Count(abortedSize)
+	if n == 0 {
+		return nil
+	}
+	aborted := make([]AbortedTransaction, n)
+	for i := range aborted {
+		aborted[i] = AbortedTransaction{ProducerID: int64(d.Uint64()), First: d.Offset(), Last: d.Offset()}
+	}
+	return aborted
 }
 
 // EncodeTerms appends a table of terms.

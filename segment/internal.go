@@ -132,10 +132,23 @@ const (
 	VoidStaleTerm VoidCode = 5
 	// VoidDuplicateTooOld is a duplicate whose first copy is no longer remembered.
 	VoidDuplicateTooOld VoidCode = 6
+	// VoidUnverified means that the batch would open a transaction, and the coordinator's
+	// verification is missing or has expired. The client retries.
+	VoidUnverified VoidCode = 7
+	// VoidNotInTransaction means that the batch's transaction ended after it was verified, or that
+	// the producer has a transaction open to which the batch does not belong.
+	VoidNotInTransaction VoidCode = 8
+	// VoidMarkerDone is a marker whose transaction has ended already. For its sender that is success.
+	VoidMarkerDone VoidCode = 9
+	// VoidTooManyTransactions means that the partition has its largest number of open transactions.
+	VoidTooManyTransactions VoidCode = 10
 )
 
 // voidNames are the texts of VoidCode.
-var voidNames = [...]string{"", "duplicate", "out of order sequence", "not leader", "fenced epoch", "stale term", "duplicate, too old"}
+var voidNames = [...]string{
+	"", "duplicate", "out of order sequence", "not leader", "fenced epoch", "stale term", "duplicate, too old",
+	"unverified", "not in transaction", "marker done", "too many transactions",
+}
 
 // String returns the code in words.
 func (c VoidCode) String() string {

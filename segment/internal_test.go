@@ -70,7 +70,7 @@ func altered(frame []byte, at int, value byte) []byte {
 }
 
 func TestVoid(t *testing.T) {
-	for code := VoidDuplicate; code <= VoidDuplicateTooOld; code++ {
+	for code := VoidDuplicate; code <= VoidTooManyTransactions; code++ {
 		want := Void{Code: code, Offset: Offset(code) - 3}
 		kind, payload, err := DecodeInternal(EncodeVoid(7, want))
 		if kind != KindVoid || err != nil {
@@ -83,11 +83,11 @@ func TestVoid(t *testing.T) {
 			t.Errorf("code %d has no name", code)
 		}
 	}
-	for _, payload := range [][]byte{nil, {1}, {0, 0, 0, 0, 0, 0, 0, 0, 0}, {7, 0, 0, 0, 0, 0, 0, 0, 0}, make([]byte, 10)} {
+	for _, payload := range [][]byte{nil, {1}, {0, 0, 0, 0, 0, 0, 0, 0, 0}, {11, 0, 0, 0, 0, 0, 0, 0, 0}, make([]byte, 10)} {
 		_, err := DecodeVoid(payload)
 		wantReason(t, err, Corrupt)
 	}
-	if got := VoidCode(9).String(); got != "void code 9" {
+	if got := VoidCode(99).String(); got != "void code 99" {
 		t.Errorf("unknown code is %q", got)
 	}
 	for kind, want := range map[Kind]string{KindRecords: "records", KindInternal: "internal", 9: "kind 9"} {

@@ -1,10 +1,13 @@
 package segment
 
+import "slices"
+
 // RememberedBatches is how many batches of an idempotent producer are remembered to recognize
 // duplicates: Kafka's producers keep at most five in flight.
 const RememberedBatches = 5
 
-// ProducerState is what a log remembers of an idempotent producer (KIP-98).
+// ProducerState is what a log remembers of an idempotent or transactional producer (KIP-98). The
+// fields from Transactional on are stored apart, see EncodeTransactions. The others are
 //
 //	producer ID     8
 //	epoch           2
@@ -28,6 +31,19 @@ type ProducerState struct {
 	Count uint8
 	// Batches are the last batches of this epoch, oldest first.
 	Batches [RememberedBatches]BatchSpan
+
+	// Transactional is set once the producer has a transactional batch or a marker in the log. The
+	// remaining fields are zero without it.
+	Transactional bool
+	// SequenceUnknown is set while the state was made only from batches without sequence numbers,
+	// such as markers. The producer may have written batches that are forgotten.
+	SequenceUnknown bool
+	// Open is set while it has a transaction that no marker has ended.
+	Open bool
+	// First is the first offset of that transaction, and otherwise 0.
+	First Offset
+	// Stamp is the newest stamp of its markers.
+	Stamp TxnStamp
 }
 
 // BatchSpan is one remembered batch.
@@ -90,4 +106,61 @@ func DecodeProducers(d *Decoder) []ProducerState {
 		}
 	}
 	return producers
+}
+
+// The flags of EncodeTransactions. On disk: never change.
+const (
+	flagTransactional = 1 << iota
+	flagSequenceUnknown
+	flagOpen
+	knownFlags = 1<<iota - 1
+)
+
+// HasTransactions reports whether a list of producers needs EncodeTransactions, and so a format of
+// cluster level 3.
+func HasTransactions(producers []ProducerState) bool {
+	return slices.ContainsFunc(producers, func(p ProducerState) bool { return p.Transactional })
+}
+
+// EncodeTransactions appends what EncodeProducers leaves out, for each producer in the same order:
+//
+//	flags           1   1 transactional, 2 sequence unknown, 4 open; all but 0 are followed by
+//	  first offset  8
+//	  stamp         16  term, offset
+func EncodeTransactions(e *Encoder, producers []ProducerState) {
+	for i := range producers {
+		p := &producers[i]
+		if !p.Transactional {
+			e.Uint8(0)
+			continue
+		}
+		flags := uint8(flagTransactional)
+		if p.SequenceUnknown {
+			flags |= flagSequenceUnknown
+		}
+		if p.Open {
+			flags |= flagOpen
+		}
+		e.Uint8(flags)
+		e.Uint64(uint64(p.First))
+		e.Uint64(uint64(p.Stamp.Term))
+		e.Uint64(uint64(p.Stamp.Offset))
+	}
+}
+
+// DecodeTransactions completes the producers that DecodeProducers returned. They are the state
+// before offset next, so an open transaction must begin below it.
+func DecodeTransactions(d *Decoder, producers []ProducerState, next Offset) {
+	for i := range producers {
+		flags := d.Uint8()
+		if flags == 0 {
+			continue
+		}
+		p := &producers[i]
+		p.Transactional, p.SequenceUnknown, p.Open = true, flags&flagSequenceUnknown != 0, flags&flagOpen != 0
+		p.First, p.Stamp = d.Offset(), TxnStamp{Term: d.Term(), Offset: d.Offset()}
+		if flags&flagTransactional == 0 || flags > knownFlags || p.Open && p.First >= next || !p.Open && p.First != 0 {
+			d.Fail("producer %d with flags %#x and a transaction from offset %d, as of offset %d", p.ID, flags, p.First, next)
+		}
+	}
 }

@@ -99,6 +99,25 @@ type Visited struct {
 	Chain uint32
 	// Content is the content of an internal frame. It is valid only during the call.
 	Content []byte
+	// Marker is nil unless the frame is a marker.
+	Marker *Marker
+}
+
+// needsBody reports whether a Visited says more about a frame than its header does.
+func needsBody(h Header) bool { return h.Kind() != KindRecords || h.Attributes.Control() }
+
+// decodeBody fills in what only the whole frame says. A control batch that is not a marker is no
+// error: it ends no transaction.
+func (v *Visited) decodeBody(frame []byte) (err error) {
+	switch {
+	case v.Header.Kind() != KindRecords:
+		v.Kind, v.Content, err = DecodeInternal(frame)
+	case v.Header.Attributes.Control():
+		if m, err := DecodeMarker(frame); err == nil {
+			v.Marker = &m
+		}
+	}
+	return err
 }
 
 // Report is what a recovery did.
@@ -342,13 +361,13 @@ func (r *recovery) step() (bad string, err error) {
 		err = r.cursor.Fits(h)
 	}
 	visited := Visited{Header: h, Index: r.cursor.Index, Position: r.cursor.Position, Chain: r.cursor.Chain}
-	if err == nil && (r.thorough || r.cursor.Position >= r.proven || h.Kind() != KindRecords) {
+	if err == nil && (r.thorough || r.cursor.Position >= r.proven || needsBody(h)) {
 		raw, err = r.scanner.Frame(h)
 		if err == nil && !ChecksumOK(raw) {
 			err = errChecksum
 		}
-		if err == nil && h.Kind() != KindRecords {
-			visited.Kind, visited.Content, err = DecodeInternal(raw)
+		if err == nil {
+			err = visited.decodeBody(raw)
 		}
 	}
 	if err != nil {

@@ -381,7 +381,11 @@ func (w *Writer) Settle() error {
 // Seal closes the segment for writing. It makes the index and the length durable, and then adds the
 // seal to the header. A crash can undo that until the directory is synced, which Create of the next
 // segment does. The files stay open. A segment without records is never sealed.
-func (w *Writer) Seal() error {
+func (w *Writer) Seal() error { return w.SealWith(nil) }
+
+// SealWith is Seal for a segment in which aborted transactions end. It keeps the list, which must be
+// sorted by last offset.
+func (w *Writer) SealWith(aborted []AbortedTransaction) error {
 	if w.end.Offset == w.header.BaseOffset {
 		return fmt.Errorf("seal segment %d: it holds no record", w.header.BaseOffset)
 	}
@@ -392,7 +396,7 @@ func (w *Writer) Seal() error {
 	sealed.Seal = &Seal{
 		Length: w.end.Position, LastIndex: w.end.Index - 1, LastTerm: w.end.Term, NextOffset: w.end.Offset,
 		MaxTimestamp: w.end.MaxTimestamp, FirstAppend: w.firstAppend, LastAppend: w.lastAppend,
-		IndexEntries: uint32(w.index.Len()), Chain: w.end.Chain,
+		IndexEntries: uint32(w.index.Len()), Chain: w.end.Chain, Aborted: aborted,
 	}
 	if err := vfs.PlaceFile(w.fsys, filepath.Join(w.dir, HeaderName(sealed.BaseOffset)), sealed.Encode()); err != nil {
 		return fmt.Errorf("write segment header: %w", err)
