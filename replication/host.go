@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/replication/internal/host"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -28,6 +29,12 @@ func (h *Host) Backlogs(ctx context.Context, positions []Position, dated bool) m
 	return h.inner.Backlogs.Lookup(ctx, positions, dated)
 }
 
+// Call sends a request to the handler that another node has set with Handle, and returns its
+// response. The body must not be changed afterward. The errors are those of transport.Mux.Call.
+func (h *Host) Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error) {
+	return h.inner.Mux.Call(ctx, node, class, method, body)
+}
+
 // Close stops the node at once, as a crash would, but closes its files.
 func (h *Host) Close() error { return h.inner.Close() }
 
@@ -36,6 +43,11 @@ func (h *Host) ClusterID() string { return h.inner.Node.ClusterID() }
 
 // DiskSpace measures the volume of this node's partitions.
 func (h *Host) DiskSpace() DiskSpace { return h.inner.Space.Refresh() }
+
+// Handle sets the handler of an RPC method that the layer above replication serves.
+func (h *Host) Handle(method transport.Method, handler transport.Handler) {
+	h.inner.Mux.Handle(method, handler)
+}
 
 // HandOver transfers the leadership of a partition that this node leads to another broker.
 func (h *Host) HandOver(ctx context.Context, p *Partition) error {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/routing"
 )
@@ -65,6 +66,16 @@ func (h hostCluster) LowOnSpace(node metadata.NodeID) bool { return h.host.LowOn
 func (h hostCluster) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
 	result, _, err := h.host.Meta().Change(ctx, cmd)
 	return result, err
+}
+
+// Call implements api.Cluster.
+func (h hostCluster) Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error) {
+	return h.host.Call(ctx, node, class, method, body)
+}
+
+// Handle implements api.Cluster.
+func (h hostCluster) Handle(method transport.Method, handler transport.Handler) {
+	h.host.Handle(method, handler)
 }
 
 // MoveLeader implements api.Cluster.

@@ -39,6 +39,7 @@ const (
 	numberAnnouncePartitions   number = 23
 	numberSetLevel             number = 24
 	numberConfirmLevel         number = 25
+	numberGroupConfigs         number = 26
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -83,6 +84,7 @@ var commands = map[number]spec{
 	numberAnnouncePartitions:   {1, func() Command { return new(AnnouncePartitions) }},
 	numberSetLevel:             {1, func() Command { return new(SetLevel) }},
 	numberConfirmLevel:         {1, func() Command { return new(ConfirmLevel) }},
+	numberGroupConfigs:         {1, func() Command { return new(ReplaceGroupConfigs) }},
 }
 
 // The envelope of a command:

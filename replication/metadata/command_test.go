@@ -48,6 +48,7 @@ var goldenCommands = map[string]Command{
 	"replica_stopped": &ReplicaStopped{Topic: topicID(7), Partition: 3, Begun: 78, NodeIncarnation: 0xa1a2a3a4a5a6a7a8, Term: 13,
 		End: ReplicaEnd{Node: 1, Incarnation: 0x91, LastTerm: 12, LastIndex: 4711}},
 	"broker_configs": &AlterBrokerConfigs{Node: EveryBroker, Set: map[string]string{"a": "1", "b": ""}, Remove: []string{"c", "d"}},
+	"group_configs":  &ReplaceGroupConfigs{Group: "billing", Seen: map[string]string{"a": "1"}, Configs: map[string]string{"a": "2", "b": ""}},
 	"set_level":      &SetLevel{Level: 2},
 	"confirm_level":  &ConfirmLevel{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8, Level: 2},
 	"broker_filled":  &InitialRebalanceDone{Node: 3, Incarnation: 0xa1a2a3a4a5a6a7a8},

@@ -17,8 +17,12 @@ type Level int32
 const (
 	// BaseLevel is that of release 0.1.0, and of every cluster that has applied no [SetLevel].
 	BaseLevel Level = 1
+	// TransactionsLevel brings transactions.
+	TransactionsLevel Level = 3
+	// ConsumerGroupsLevel brings the consumer groups of KIP-848, and configurations of groups.
+	ConsumerGroupsLevel Level = 3
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
-	NewestLevel Level = 2
+	NewestLevel Level = 3
 )
 
 // levelSpec is what one level brings.
@@ -63,6 +67,14 @@ var levels = [NewestLevel + 1]levelSpec{
 		commands:  map[number]uint8{numberSetLevel: 1, numberConfirmLevel: 1},
 		frameKind: 6,
 		voidCode:  6,
+	},
+	3: {
+		format:    segment.FormatLevel3,
+		snapshot:  11,
+		commands:  map[number]uint8{numberGroupConfigs: 1},
+		methods:   []uint8{50, 51},
+		frameKind: 6,
+		voidCode:  10,
 	},
 }
 

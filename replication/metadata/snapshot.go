@@ -12,7 +12,7 @@ import (
 // A snapshot is the whole state:
 //
 //	0   8  "MRMETA" and two zero bytes
-//	8   4  version: 9 at level 1, 10 at level 2
+//	8   4  version: 9 at level 1, 10 at level 2, 11 at level 3
 //	12  8  length of the body
 //	20     body
 //	    4  CRC32C of everything before
@@ -24,9 +24,10 @@ import (
 //	| sessions (i32 node, session) | version 3: u64 incarnations of unregistered brokers
 //	| version 7: configurations of brokers (i32 node, configs as in codeTopic)
 //	| version 10: i32 level in force, i32 target level, u64 incarnations that have confirmed it
+//	| version 11: configurations of groups (u32 length, group id, configs as in codeTopic)
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
-	snapshotVersion = 10 // the newest
+	snapshotVersion = 11 // the newest
 	snapshotHeader  = 20
 )
 
@@ -122,6 +123,7 @@ type snapshotBody struct {
 	configs        []brokerConfigs
 	level, target  Level
 	confirmed      []Incarnation
+	groups         []groupConfigs
 }
 
 func (p *snapshotBody) code(c *coder) {
@@ -146,6 +148,9 @@ func (p *snapshotBody) code(c *coder) {
 		codeLevel(c, &p.level)
 		codeLevel(c, &p.target)
 		list(c, &p.confirmed, 8, code64[Incarnation])
+	}
+	if c.version >= 11 {
+		list(c, &p.groups, 4+4, codeGroupConfigs)
 	}
 }
 
@@ -172,6 +177,9 @@ func (v *View) snapshotBody() snapshotBody {
 	}
 	for key, configs := range v.configs.all() {
 		p.configs = append(p.configs, brokerConfigs{keyNode(key), configs})
+	}
+	for group, configs := range v.groupConfigs.all() {
+		p.groups = append(p.groups, groupConfigs{string(group), configs})
 	}
 	return p
 }
@@ -215,7 +223,11 @@ func (p *snapshotBody) view() (*View, error) {
 	for _, b := range p.configs {
 		d.setConfigs(b.node, b.configs)
 	}
-	if d.brokers.size() != len(p.brokers) || d.names.size() != len(p.topics) || d.topics.size() != len(p.topics) ||
+	for _, g := range p.groups {
+		d.setGroupConfigs(g.group, g.configs)
+	}
+	if d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
+		d.names.size() != len(p.topics) || d.topics.size() != len(p.topics) ||
 		d.deletions.size() != len(p.deletions) || d.terms.size() != len(p.terms) || d.sessions.size() != len(p.sessions) ||
 		d.retired.size() != len(p.retired) || d.configs.size() != len(p.configs) || d.confirmed.size() != len(p.confirmed) {
 		return nil, fmt.Errorf("read metadata snapshot: %w: a key twice", ErrCorrupt)

@@ -134,7 +134,7 @@ func TestCheckUpgrade(t *testing.T) {
 	m.want(OK, registerNew(1))
 	m.want(OK, registerNew(3))
 	check(2, []NodeID{2}, BrokerAway, "no response from broker 2")
-	check(3, nil, InvalidLevel, "level 3 is unknown: this version supports levels 1 to 2")
+	check(99, nil, InvalidLevel, "level 99 is unknown: this version supports levels 1 to ")
 	check(2, nil, OK, "")
 	m.want(OK, &SetLevel{Level: 2})
 	check(2, []NodeID{2}, OK, "")

@@ -105,6 +105,11 @@ const (
 	MethodBacklogs Method = 48
 	// MethodReclaimed asks a follower whether it has removed the files below a log start.
 	MethodReclaimed Method = 49
+	// MethodVerifyTxn asks a transaction coordinator whether partitions are in a producer's
+	// transaction, or to add them.
+	MethodVerifyTxn Method = 50
+	// MethodTxnMarkers asks the leader of partitions to append a transaction's marker.
+	MethodTxnMarkers Method = 51
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -119,6 +124,7 @@ var methodNames = [...]string{
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats",
+	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers",
 }
 
 // String names the method in logs.

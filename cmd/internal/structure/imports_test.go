@@ -26,7 +26,8 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	under("server/internal", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "api/apierror"),
+	under("server/internal", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "api/apierror"),
+	under("server/internal", "txnrpc"),
 	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network")),
 	under("server/internal", "api/routing"),
 	under("server/internal", "api/produce", "api/fetch"),

@@ -23,7 +23,10 @@ import (
 // the same cases with the real one.
 var oldVersion = metadata.JoinVersion("old", 1)
 
-const lacksLevel = "runs a version that supports only up to level 1"
+const (
+	newest = metadata.NewestLevel
+	lacksLevel = "runs a version that supports only up to level 1"
+)
 
 // restartAs restarts the node with a version; "" is that of this build.
 func (n *testNode) restartAs(version string) *testNode {
@@ -31,7 +34,7 @@ func (n *testNode) restartAs(version string) *testNode {
 	return n.start()
 }
 
-// upgraded returns a cluster of three at level 1 whose nodes all support level 2.
+// upgraded returns a cluster of three at level 1 whose nodes all support the newest level.
 func (net *testCluster) upgraded() []*testNode {
 	nodes := net.bootstrapNodes(3)
 	for _, n := range nodes {
@@ -49,7 +52,11 @@ func (net *testCluster) upgraded() []*testNode {
 func (n *testNode) dirLevel() metadata.Level {
 	format, err := datadir.CheckFormat(n.fs, "/data")
 	testutil.Must(n.net.T, err)
-	return metadata.Level(1 + format - metadata.BaseLevel.Format())
+	level := newest
+	for level.Format() != format {
+		level--
+	}
+	return level
 }
 
 // wantLevel waits until all running nodes have a level in force, and checks their FORMAT.
@@ -101,7 +108,7 @@ func TestNewClusterStartsAtTheLevelOfAllItsBrokers(t *testing.T) {
 		versions []string
 		want     metadata.Level
 	}{
-		{[]string{""}, 2}, {[]string{oldVersion}, 1}, {[]string{"", ""}, 2}, {[]string{"", "", ""}, 2},
+		{[]string{""}, newest}, {[]string{oldVersion}, 1}, {[]string{"", ""}, newest}, {[]string{"", "", ""}, newest},
 		{[]string{"", "", oldVersion}, 1}, {[]string{oldVersion, "", ""}, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -131,8 +138,8 @@ func TestSingleNodeKeepsItsLevel(t *testing.T) {
 			n.restartAs(version)
 			net.wantLogOfLevel1()
 		}
-		testutil.Must(t, n.setLevel(2))
-		net.wantLevel(2)
+		testutil.Must(t, n.setLevel(newest))
+		net.wantLevel(newest)
 	})
 }
 
@@ -158,8 +165,8 @@ func TestJoiningBrokerTakesTheLevelOfTheCluster(t *testing.T) {
 		fourth.restartAs(oldVersion).serves()
 		fourth.restartAs("").serves()
 		net.settled()
-		testutil.Must(t, fourth.setLevel(2))
-		net.wantLevel(2)
+		testutil.Must(t, fourth.setLevel(newest))
+		net.wantLevel(newest)
 
 		// The fifth learns the level from a snapshot.
 		for i := range 70 {
@@ -168,10 +175,10 @@ func TestJoiningBrokerTakesTheLevelOfTheCluster(t *testing.T) {
 		testutil.Must(t, net.leader().group.current().raft.Snapshot().Error())
 		fifth := net.add(5, nodes[0].address).start()
 		testutil.Must(t, fifth.group.WaitView(t.Context(), func(v *metadata.View) bool { return v.Index() > 0 }))
-		if fifth.dirLevel() != 2 {
-			t.Error("a snapshot of level 2 was published before FORMAT was raised")
+		if fifth.dirLevel() != newest {
+			t.Error("a snapshot of the level was published before FORMAT was raised")
 		}
-		net.wantLevel(2)
+		net.wantLevel(newest)
 	})
 }
 
@@ -182,22 +189,22 @@ func TestRejectedFinalizationChangesNothing(t *testing.T) {
 		wantRefusal(t, nodes[0].setLevel(3), metadata.InvalidLevel, "level 3 is unknown")
 		wantRefusal(t, nodes[0].setLevel(0), metadata.InvalidLevel, "never falls")
 		testutil.Must(t, nodes[0].setLevel(1))
-		_, err := nodes[0].change(&metadata.ConfirmLevel{Node: 1, Level: 2})
+		_, err := nodes[0].change(&metadata.ConfirmLevel{Node: 1, Level: newest})
 		wantRefusal(t, err, metadata.LevelTooLow, "millrace cluster upgrade finalize")
 
 		nodes[2].kill() // at once, while it may still count as connected
-		wantRefusal(t, nodes[0].setLevel(2), metadata.BrokerAway, "no response from broker 3")
+		wantRefusal(t, nodes[0].setLevel(newest), metadata.BrokerAway, "no response from broker 3")
 		nodes[2].restartAs(oldVersion).serves()
-		wantRefusal(t, nodes[0].setLevel(2), metadata.InvalidLevel, "not supported by broker 3")
+		wantRefusal(t, nodes[0].setLevel(newest), metadata.InvalidLevel, "not supported by broker 3")
 		net.wantLogOfLevel1()
 
 		nodes[2].restartAs("").serves()
 		net.settled()
-		testutil.Must(t, nodes[0].setLevel(2))
-		net.wantLevel(2)
-		testutil.Must(t, nodes[1].setLevel(2))
+		testutil.Must(t, nodes[0].setLevel(newest))
+		net.wantLevel(newest)
+		testutil.Must(t, nodes[1].setLevel(newest))
 		wantRefusal(t, nodes[1].setLevel(1), metadata.InvalidLevel, "never falls")
-		net.wantLevel(2)
+		net.wantLevel(newest)
 	})
 }
 
@@ -212,7 +219,7 @@ func TestFinalizationAsksEachBrokerForItsVersion(t *testing.T) {
 		follower.fs.Inject(crashfs.Fault{Op: crashfs.OpRename, PathContains: "node.json", Nth: 2, Repeat: true, Err: vfs.ErrNoSpace})
 		follower.start()
 		testutil.Eventually(t, "the connection", func() bool { return leader.mux.Up(follower.id) })
-		wantRefusal(t, leader.setLevel(2), metadata.BrokerAway, fmt.Sprint("broker ", follower.id))
+		wantRefusal(t, leader.setLevel(newest), metadata.BrokerAway, fmt.Sprint("broker ", follower.id))
 	})
 }
 
@@ -234,8 +241,8 @@ func TestCrashWhileFinalizing(t *testing.T) {
 				}})
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				defer cancel()
-				_, _, _ = other.group.Change(ctx, &metadata.SetLevel{Level: 2})
-				_ = other.group.WaitView(ctx, func(v *metadata.View) bool { return v.Level() == 2 })
+				_, _, _ = other.group.Change(ctx, &metadata.SetLevel{Level: newest})
+				_ = other.group.WaitView(ctx, func(v *metadata.View) bool { return v.Level() == newest })
 				synctest.Wait()
 				fault.Remove()
 				select {
@@ -247,16 +254,16 @@ func TestCrashWhileFinalizing(t *testing.T) {
 				victim.kill()
 				view := other.group.View()
 				b, _ := view.Broker(victim.id)
-				if relied := published.TargetLevel() == 2 || view.TargetLevel() == 2 && view.Confirmed(b); relied && victim.dirLevel() != 2 {
-					t.Fatalf("change %d: level 2 was published or confirmed before FORMAT was durable", nth)
+				if relied := published.TargetLevel() == newest || view.TargetLevel() == newest && view.Confirmed(b); relied && victim.dirLevel() != newest {
+					t.Fatalf("change %d: the level was published or confirmed before FORMAT was durable", nth)
 				}
 
 				victim.start()
 				net.settled()
 				if other.group.View().TargetLevel() == 1 { // else it goes on by itself
-					testutil.Must(t, other.setLevel(2))
+					testutil.Must(t, other.setLevel(newest))
 				}
-				net.wantLevel(2)
+				net.wantLevel(newest)
 				net.sameState()
 				if victim.node.Incarnation() != incarnation {
 					t.Fatalf("change %d: node %d has given up its incarnation", nth, victim.id)
@@ -273,13 +280,13 @@ func TestFormatWaitsForSpace(t *testing.T) {
 		leader := net.leader()
 		full := nodes[leader.id%3]
 		fault := full.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "FORMAT", Repeat: true, Err: vfs.ErrNoSpace})
-		testutil.Must(t, leader.setLevel(2))
-		testutil.Eventually(t, "the reason in the log", func() bool { return full.logs.Has("cannot be raised to cluster level 2") })
+		testutil.Must(t, leader.setLevel(newest))
+		testutil.Eventually(t, "the reason in the log", func() bool { return full.logs.Has("cannot be raised to cluster level") })
 		if leader.group.View().Level() != 1 || full.group.View().TargetLevel() != 1 || full.fatalError() != nil {
 			t.Fatalf("the level did not wait for FORMAT, or the node ended: %v", full.fatalError())
 		}
 		fault.Remove()
-		net.wantLevel(2)
+		net.wantLevel(newest)
 	})
 }
 
@@ -300,7 +307,7 @@ func TestFinalizationRacesABrokerThatGoesBack(t *testing.T) {
 			finalized := make(chan error)
 			go func() {
 				time.Sleep(4 * time.Millisecond)
-				finalized <- leader.setLevel(2)
+				finalized <- leader.setLevel(newest)
 			}()
 			time.Sleep(time.Duration(step) * time.Millisecond)
 			back.kill().restartAs(oldVersion)
@@ -319,7 +326,7 @@ func TestFinalizationRacesABrokerThatGoesBack(t *testing.T) {
 				}
 			}
 			back.restartAs("")
-			net.wantLevel(2)
+			net.wantLevel(newest)
 			if back.node.Incarnation() != incarnation {
 				t.Fatal("the broker has given up its incarnation")
 			}
@@ -339,8 +346,8 @@ func TestOldReleaseCannotJoinAFinalizedCluster(t *testing.T) {
 		third.start().serves()
 		incarnation := third.node.Incarnation()
 		net.settled()
-		testutil.Must(t, nodes[0].setLevel(2))
-		net.wantLevel(2)
+		testutil.Must(t, nodes[0].setLevel(newest))
+		net.wantLevel(newest)
 
 		finalized := third.stop().fs
 		third.fs = backup
@@ -369,7 +376,7 @@ func TestOldReleaseCannotJoinAFinalizedCluster(t *testing.T) {
 		fourth.stop()
 		third.stop().fs = finalized
 		third.restartAs("")
-		net.wantLevel(2)
+		net.wantLevel(newest)
 	})
 }
 
@@ -380,8 +387,8 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 	}{
 		"not finalized": {func([]*testNode) {}, 1},
 		"finalized": {func(nodes []*testNode) {
-			testutil.Must(nodes[0].net.T, nodes[0].setLevel(2))
-			nodes[0].net.wantLevel(2)
+			testutil.Must(nodes[0].net.T, nodes[0].setLevel(newest))
+			nodes[0].net.wantLevel(newest)
 		}, 2},
 		"a confirmation is missing": {func(nodes []*testNode) {
 			leader := nodes[0].net.leader()
@@ -390,12 +397,12 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 					n.fs.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathContains: "FORMAT", Repeat: true, Err: vfs.ErrNoSpace})
 				}
 			}
-			testutil.Must(nodes[0].net.T, nodes[0].setLevel(2))
+			testutil.Must(nodes[0].net.T, nodes[0].setLevel(newest))
 		}, 2},
 		"only FORMAT knows": {func(nodes []*testNode) {
 			nodes[1].restartAs(oldVersion).serves()
 			nodes[0].serves()
-			testutil.Must(nodes[0].net.T, nodes[0].node.RaiseLevel(2))
+			testutil.Must(nodes[0].net.T, nodes[0].node.RaiseLevel(newest))
 		}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -424,9 +431,9 @@ func TestLostFormatIsRaisedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		n := net.add(1).start()
-		net.wantLevel(2)
+		net.wantLevel(newest)
 		testutil.Must(t, n.stop().fs.Remove("/data/FORMAT"))
 		n.start()
-		net.wantLevel(2)
+		net.wantLevel(newest)
 	})
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/millrace/millrace/server/internal/logging"
 )
 
-// configHandlers serves the APIs that describe and alter the configs of topics, brokers and loggers.
+// configHandlers serves the APIs that describe and alter the configs of topics, brokers,
+// groups and loggers.
 type configHandlers struct {
 	meta    *metadataClient
 	configs *configs.Live
@@ -33,9 +34,9 @@ const maxDescriptions = 8
 // describeConfigs handles DescribeConfigs (key 32). Version 1 adds sources and synonyms, 3 types
 // and documentation, 4 flexible encoding.
 //
-// It describes topics, brokers and loggers. Only a broker itself knows its configuration, except
-// for the shared keys, which any broker describes if the request names them. As in Kafka, the
-// broker with the empty name has the cluster-wide dynamic configs and nothing else.
+// It describes topics, brokers, groups and loggers. Only a broker itself knows its configuration,
+// except for the shared keys, which any broker describes if the request names them. As in Kafka,
+// the broker with the empty name has the cluster-wide dynamic configs and nothing else.
 func (h *configHandlers) describeConfigs(ctx context.Context, r *request) (kmsg.Response, error) {
 	body := r.Body.(*kmsg.DescribeConfigsRequest)
 	resp := kmsg.NewPtrDescribeConfigsResponse()
@@ -83,6 +84,11 @@ func (h *configHandlers) describeResource(view *metadata.View, c *client, want *
 			return configs.DescribeClusterWide(view), nil
 		}
 		return h.describeBroker(view, c, want)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		if want.ResourceName == "" {
+			return nil, unnamedResource()
+		}
+		return h.configs.At(view).DescribeGroup(view.GroupConfigs(want.ResourceName)), nil
 	case kmsg.ConfigResourceTypeBrokerLogger:
 		return h.describeLoggers(want.ResourceName)
 	}

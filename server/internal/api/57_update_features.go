@@ -18,7 +18,7 @@ const upgradeOnly = 1
 // updateFeatures handles UpdateFeatures (key 57, KIP-584). Version 1 adds the upgrade type and
 // ValidateOnly, and 2 drops the results per feature. As in Kafka 4, a request fails as a whole.
 //
-// The only feature is the cluster level, and it can only rise. The response waits until the level
+// Only the cluster level can be updated, and it can only rise. The response waits until the level
 // is in force. Any broker serves the request.
 func (h *clusterHandlers) updateFeatures(ctx context.Context, r *request) (kmsg.Response, error) {
 	body := r.Body.(*kmsg.UpdateFeaturesRequest)
@@ -41,7 +41,7 @@ func checkFeatureUpdates(updates []kmsg.UpdateFeaturesRequestFeatureUpdate) *api
 	for i, update := range updates {
 		switch {
 		case update.Feature != levelFeature:
-			return apierror.New(kerr.InvalidUpdateVersion, fmt.Sprintf("unknown feature %.80q: the only one is %s", update.Feature, levelFeature))
+			return apierror.New(kerr.InvalidUpdateVersion, fmt.Sprintf("feature %.80q cannot be updated: the only one that can is %s, and the others follow it", update.Feature, levelFeature))
 		case i > 0:
 			return apierror.New(kerr.InvalidRequest, levelFeature+" is named more than once")
 		}

@@ -11,7 +11,7 @@ import (
 
 // listConfigResources handles ListConfigResources (key 74, KIP-1142). Version 0 lists client
 // metrics subscriptions, of which there are none. Version 1 lists the requested types, or all:
-// topics, brokers and their loggers.
+// topics, brokers, their loggers, and the groups that have configs.
 func (h *configHandlers) listConfigResources(ctx context.Context, r *request) (kmsg.Response, error) {
 	body := r.Body.(*kmsg.ListConfigResourcesRequest)
 	resp := kmsg.NewPtrListConfigResourcesResponse()
@@ -42,6 +42,11 @@ func (h *configHandlers) listConfigResources(ctx context.Context, r *request) (k
 	if kind := int8(kmsg.ConfigResourceTypeTopic); wanted(kind) {
 		for t := range view.Topics() {
 			add(kind, t.Name)
+		}
+	}
+	if kind := int8(kmsg.ConfigResourceTypeGroupConfig); wanted(kind) {
+		for group := range view.ConfiguredGroups() {
+			add(kind, group)
 		}
 	}
 	return resp, nil

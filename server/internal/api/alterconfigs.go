@@ -120,13 +120,15 @@ func (h *configHandlers) applyAlteration(ctx context.Context, c *client, a alter
 		if _, err := h.meta.Change(ctx, cmd); err != nil {
 			return err
 		}
-		if r, ok := cmd.(*metadata.ReplaceConfigs); ok {
-			logger := h.logger
+		logger := h.logger.With("resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name))
+		switch r := cmd.(type) {
+		case *metadata.ReplaceConfigs:
 			if a.kind == kmsg.ConfigResourceTypeTopic {
 				logger = logger.With("topic", a.name)
 			}
-			logger.Info("altered configurations", "resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name),
-				"before", r.Seen, "after", r.Configs, "client", c.RemoteAddr)
+			logger.Info("altered configurations", "before", r.Seen, "after", r.Configs, "client", c.RemoteAddr)
+		case *metadata.ReplaceGroupConfigs:
+			logger.Info("altered configurations", "group", a.name, "before", r.Seen, "after", r.Configs, "client", c.RemoteAddr)
 		}
 	}
 	return nil
@@ -139,33 +141,56 @@ func (h *configHandlers) planAlteration(c *client, a alteration) ([]metadata.Com
 		return h.planTopicConfigs(h.meta.View(), a)
 	case kmsg.ConfigResourceTypeBroker:
 		return h.planBrokerConfigs(h.meta.View(), c, a)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return h.planGroupConfigs(h.meta.View(), a)
 	}
 	if failure := checkKeyless(a.configResource); failure != nil {
 		return nil, failure
 	}
 	for _, e := range a.edits {
 		if e.Op != kmsg.IncrementalAlterConfigOpDelete {
-			return nil, apierror.New(kerr.InvalidConfig, fmt.Sprintf("%.128s cannot be set: %s", e.Name, keyless[a.kind]))
+			return nil, apierror.New(kerr.InvalidConfig, fmt.Sprintf("%.128s cannot be set: Millrace does not collect the metrics of clients", e.Name))
 		}
 	}
 	return nil, nil
 }
 
-// keyless maps the resource types that have no keys here to the reason.
-var keyless = map[kmsg.ConfigResourceType]string{
-	kmsg.ConfigResourceTypeGroupConfig:   "Kafka's group keys are for consumer (KIP-848), share and streams groups, and Millrace has only classic groups",
-	kmsg.ConfigResourceTypeClientMetrics: "Millrace does not collect the metrics of clients",
-}
-
-// checkKeyless validates a resource other than a topic, broker or logger.
+// checkKeyless validates a resource other than a topic, broker, group or logger. Kafka's only other
+// type is a client metrics subscription, which has no keys here.
 func checkKeyless(r configResource) *apierror.Error {
 	switch {
-	case keyless[r.kind] == "":
+	case r.kind != kmsg.ConfigResourceTypeClientMetrics:
 		return apierror.New(kerr.InvalidRequest, fmt.Sprintf("%d is no type of resource that has configurations", r.kind))
 	case r.name == "":
-		return apierror.New(kerr.InvalidRequest, "the resource has no name")
+		return unnamedResource()
 	}
 	return nil
+}
+
+func unnamedResource() *apierror.Error {
+	return apierror.New(kerr.InvalidRequest, "the resource has no name")
+}
+
+func (h *configHandlers) planGroupConfigs(view *metadata.View, a alteration) ([]metadata.Command, *apierror.Error) {
+	if a.name == "" {
+		return nil, unnamedResource()
+	}
+	seen := view.GroupConfigs(a.name)
+	edited, err := h.configs.At(view).EditGroup(seen, a.edits, a.whole)
+	if err != nil {
+		return nil, apierror.New(kerr.InvalidConfig, err.Error())
+	}
+	if maps.Equal(edited, seen) {
+		return nil, nil
+	}
+	if err := view.Require(metadata.ConsumerGroupsLevel, "the configuration of a group"); err != nil {
+		return nil, apierror.FromLevel(err, kerr.InvalidConfig)
+	}
+	cmd := &metadata.ReplaceGroupConfigs{Group: a.name, Seen: seen, Configs: edited}
+	if rejected, ok := errors.AsType[*metadata.Refusal](view.Try(cmd)); ok {
+		return nil, apierror.New(kerr.InvalidRequest, rejected.Detail)
+	}
+	return []metadata.Command{cmd}, nil
 }
 
 // configuredTopic finds the topic that a resource names.

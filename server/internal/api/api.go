@@ -17,11 +17,13 @@ import (
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // Cluster is the replication layer. Each group of handlers gets only its own part of it.
 type Cluster interface {
 	routing.Cluster
+	txnrpc.Cluster
 	Metadata
 	Leadership
 	Storage
@@ -95,6 +97,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d := &Dispatcher{chain: newChain(deps.Meter)}
 	router, live, logger := deps.Router, deps.Configs, deps.Logger
 	meta := &metadataClient{Metadata: deps.Cluster, stopping: deps.Stopping}
+	rpc := txnrpc.New(deps.Cluster, logger)
 	creator := newTopicCreator(meta, router, live, logger)
 	d.groups = newGroupHandlers(deps, meta, func() uint64 { return d.accepted.Load() + 1 })
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
@@ -115,6 +118,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		producerIDs: newProducerIDs(meta, logger),
 		versions:    &versionsHandler{meta: meta},
 	}
+	rpc.Serve(txnrpc.Handlers{})
 	d.table = newTable(h)
 	d.table.requireLevels(meta)
 	h.versions.table = d.table

@@ -15,6 +15,17 @@ import (
 // levelFeature is the cluster level as a feature of the Kafka protocol (KIP-584).
 const levelFeature = "millrace.version"
 
+// kafkaFeatures are Kafka's features that follow the cluster level. Clients choose their protocol
+// by them: Java and franz-go use KIP-890 part 2 from transaction.version 2 on.
+var kafkaFeatures = []struct {
+	name    string
+	version int16
+	level   metadata.Level
+}{
+	{"group.version", 1, metadata.ConsumerGroupsLevel},
+	{"transaction.version", 2, metadata.TransactionsLevel},
+}
+
 // addFeatures reports the supported levels and the one in force. The metadata index is the epoch,
 // by which a client tells which of two brokers has the more recent value.
 func addFeatures(resp *kmsg.ApiVersionsResponse, view *metadata.View) {
@@ -23,6 +34,15 @@ func addFeatures(resp *kmsg.ApiVersionsResponse, view *metadata.View) {
 		{Name: levelFeature, MinVersion: int16(metadata.BaseLevel), MaxVersion: int16(metadata.NewestLevel)}}
 	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
 		{Name: levelFeature, MinVersionLevel: level, MaxVersionLevel: level}}
+	for _, f := range kafkaFeatures {
+		if view.Level() < f.level {
+			continue
+		}
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MinVersion: f.version, MaxVersion: f.version})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+			kmsg.ApiVersionsResponseFinalizedFeature{Name: f.name, MinVersionLevel: f.version, MaxVersionLevel: f.version})
+	}
 	resp.FinalizedFeaturesEpoch = int64(view.Index())
 }
 

@@ -38,6 +38,7 @@ type Broker struct {
 	Rebalance         replication.Rebalance
 	Scrub             replication.Scrub
 
+	group          GroupSettings // of a group without configs
 	maxConnections int
 	maxPerAddress  int
 	addressLimits  map[string]int // overrides maxPerAddress
@@ -108,6 +109,7 @@ func (s *Broker) parse() {
 	s.maxConnections = int(min(s.Number("max.connections"), s.Number(OwnListener+"max.connections")))
 	s.maxPerAddress = int(s.Number("max.connections.per.ip"))
 	s.addressLimits, _ = parseOverrides(s.text(OverridesKey)) // it was checked
+	s.group = s.parseGroup(nil)
 	s.SessionSlots = int(s.Number("max.incremental.fetch.session.cache.slots"))
 	s.OffsetPartitions = int32(s.Number("offsets.topic.num.partitions"))
 	s.OffsetReplicas = int16(s.Number("offsets.topic.replication.factor"))

@@ -17,7 +17,7 @@ const configurationIntro = `
 Millrace accepts every topic and broker key of Apache Kafka 4.3, with Kafka's names and units. Its own
 keys begin with 'millrace.'.
 
-- [Topic keys](#topic-keys) and [broker keys](#broker-keys) that have an effect
+- [Topic keys](#topic-keys), [broker keys](#broker-keys) and [group keys](#group-keys) that have an effect
 - [Keys with a cap](#keys-with-a-cap), [keys without effect](#keys-without-effect) and [rejected values](#rejected-values)
 - [Loggers](#loggers)
 
@@ -35,6 +35,13 @@ A change of a default also applies to existing topics.
 
 Values read back as in Kafka: as they were set, in the usual spelling of their type ('True' as 'true',
 '0.50' as '0.5'). A name that is no key is rejected, and the error suggests the nearest one.`
+
+const groupIntro = `
+## Group keys
+
+These are for consumer groups of KIP-848, and need [level 3](../operations/upgrades.md#cluster-levels).
+Members of classic groups choose their own timings. A group need not exist to be configured, and
+keeps its keys when it is deleted. At most 10,000 groups can have keys.`
 
 const capsIntro = `
 ## Keys with a cap
@@ -64,7 +71,7 @@ Also rejected:
 - Host names in 'max.connections.per.ip.overrides'. Use IP addresses.
 - A limit on connections that would keep the client that sets it from connecting again.
 - Another 'cleanup.policy' for an internal topic. Its other keys can be set, and these have an effect: %s.
-- Keys of groups and of client metrics subscriptions. Both kinds of resource are described as empty.
+- Keys of share and streams groups, and of client metrics subscriptions.
 
 ## Loggers
 
@@ -114,6 +121,11 @@ func TestReferenceConfiguration(t *testing.T) {
 			when += fmt.Sprintf(" from [level %d](../operations/upgrades.md#cluster-levels)", k.level)
 		}
 		p.Row(quoted(k.name), strings.ToLower(k.kind.String()), defaultText(&k), valuesText(&k), when, prose(k.doc))
+	}
+	p.Line("%s", markdown(groupIntro))
+	p.Table("Key", "Broker key for the default", "Meaning")
+	for _, k := range effective(groupKeys) {
+		p.Row(quoted(k.name), quoted(k.broker[0].key), prose(k.doc))
 	}
 	writeCaps(p)
 	p.Line("%s", markdown(ignoredIntro))

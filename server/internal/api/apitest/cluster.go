@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/routing"
 )
@@ -102,6 +103,13 @@ func (c *Cluster) Partition(topic segment.TopicID, number int32) (routing.Partit
 	p, ok := c.partitions[PartitionName(topic, number)]
 	return p, ok
 }
+
+// Call fails, since the other brokers are only registered.
+func (c *Cluster) Call(context.Context, metadata.NodeID, transport.Class, transport.Method, []byte) ([]byte, error) {
+	return nil, transport.ErrPeerDown
+}
+
+func (c *Cluster) Handle(transport.Method, transport.Handler) {}
 
 func (c *Cluster) DiskSpace() replication.DiskSpace { return replication.DiskSpace{} }
 

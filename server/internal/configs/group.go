@@ -1,0 +1,101 @@
+package configs
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// GroupSettings is the effective configuration of a consumer group.
+type GroupSettings struct {
+	SessionTimeout    time.Duration // consumer.session.timeout.ms
+	HeartbeatInterval time.Duration // consumer.heartbeat.interval.ms; below SessionTimeout
+}
+
+// Group returns a group's effective configuration.
+func (l *Live) Group(id string) GroupSettings {
+	view := l.view()
+	broker := l.At(view)
+	if configs := view.GroupConfigs(id); configs != nil {
+		return broker.parseGroup(configs)
+	}
+	return broker.group
+}
+
+// parseGroup resolves a group's configs. Release 0.1.0 started with any values of the broker keys,
+// so an interval that would expire every member is lowered and not rejected.
+func (s *Broker) parseGroup(configs map[string]string) GroupSettings {
+	g := GroupSettings{
+		SessionTimeout:    milliseconds(s.groupNumber(configs, sessionTimeoutKey)),
+		HeartbeatInterval: milliseconds(s.groupNumber(configs, heartbeatIntervalKey)),
+	}
+	if g.HeartbeatInterval >= g.SessionTimeout {
+		g.HeartbeatInterval = g.SessionTimeout / 3
+	}
+	return g
+}
+
+// groupNumber returns the effective value of a numeric group key.
+func (s *Broker) groupNumber(configs map[string]string, name string) int64 {
+	key, _ := findKey(groupKeys, name)
+	return key.number(effective(key, configs, s).value)
+}
+
+// DescribeGroup lists the keys of a group that has these configs.
+func (s *Broker) DescribeGroup(configs map[string]string) (all []Description) {
+	for i := range groupKeys {
+		key := &groupKeys[i]
+		resolved := effective(key, configs, s)
+		if resolved.source == kmsg.ConfigSourceDynamicTopicConfig {
+			resolved.source, resolved.chain[0].source = kmsg.ConfigSourceGroupConfig, kmsg.ConfigSourceGroupConfig
+		}
+		all = append(all, describeKey(key, resolved, false))
+	}
+	return all
+}
+
+// EditGroup returns a group's configs after the edits. With replace, the keys that the edits do not
+// name return to their defaults.
+func (s *Broker) EditGroup(before map[string]string, edits []Edit, replace bool) (map[string]string, error) {
+	configs := map[string]string{}
+	if !replace {
+		maps.Copy(configs, before)
+	}
+	for _, e := range edits {
+		kind, _, _ := strings.Cut(e.Name, ".")
+		if (kind == "share" || kind == "streams") && e.Op != kmsg.IncrementalAlterConfigOpDelete {
+			return nil, fmt.Errorf("%.128s cannot be set: Millrace has no %s groups", e.Name, kind)
+		}
+	}
+	if err := applyEdits(configs, edits, groupKeys, "group", func(name string) string { return before[name] }); err != nil {
+		return nil, err
+	}
+	if maps.Equal(configs, before) || len(configs) == 0 {
+		return configs, nil
+	}
+	for _, name := range []string{heartbeatIntervalKey, sessionTimeoutKey} {
+		if value, set := configs[name]; set && value != before[name] {
+			if err := s.checkGroupBounds(name, s.groupNumber(configs, name)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if session, interval := s.groupNumber(configs, sessionTimeoutKey), s.groupNumber(configs, heartbeatIntervalKey); session <= interval {
+		return nil, fmt.Errorf("%s=%d must be greater than %s=%d", sessionTimeoutKey, session, heartbeatIntervalKey, interval)
+	}
+	return configs, nil
+}
+
+// checkGroupBounds compares the value of a group key with the broker's bounds for it.
+func (s *Broker) checkGroupBounds(name string, value int64) error {
+	rest := strings.TrimPrefix(name, "consumer.")
+	low, high := "group.consumer.min."+rest, "group.consumer.max."+rest
+	if value < s.Number(low) || value > s.Number(high) {
+		return fmt.Errorf("%s=%d: want a number from %d to %d, or start the brokers with another %s or %s",
+			name, value, s.Number(low), s.Number(high), low, high)
+	}
+	return nil
+}
