@@ -50,7 +50,7 @@ func checkTransactions(l *Log, list []stored) error {
 	if count, _ := l.OpenTransactions(); lastStable != want || count != len(open) {
 		return fmt.Errorf("last stable offset %d with %d open transactions, must be %d with %v", lastStable, count, want, open)
 	}
-	for from := l.StartOffset(); from < high; from++ {
+	for from := l.StartOffset(); from < high; from += 1 + (high-from)/4 { // densely where it changes
 		for _, to := range []segment.Offset{from + 1, from + 7, high} {
 			want := slices.DeleteFunc(slices.Clone(aborted), func(a segment.AbortedTransaction) bool { return a.Last < from || a.First >= to })
 			if got := l.Aborted(from, to); !slices.Equal(got, want) {

@@ -250,7 +250,10 @@ func (m *txnModel) appendBatch(p *txnPartition, x txnMessage) {
 	if x.txn != r.txn {
 		// The first limit: within one epoch, a delayed batch can join the next transaction. It must
 		// not if the partition can tell that it was verified for an earlier one.
-		if m.raises || r.epoch-x.epoch > 1 || x.verifiedFor != 0 && x.verifiedFor < r.txn && p.evictedIn < x.verifiedFor {
+		if r.raised {
+			r.epoch-- // that of the transaction's batches
+		}
+		if x.epoch != r.epoch || x.verifiedFor != 0 && x.verifiedFor < r.txn && p.evictedIn < x.verifiedFor {
 			m.violate("a batch lands in a later transaction")
 		}
 		m.seen["joined"]++
