@@ -186,7 +186,7 @@ func TestRejectedFinalizationChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newTestCluster(t)
 		nodes := net.upgraded()
-		wantRefusal(t, nodes[0].setLevel(3), metadata.InvalidLevel, "level 3 is unknown")
+		wantRefusal(t, nodes[0].setLevel(99), metadata.InvalidLevel, "level 99 is unknown")
 		wantRefusal(t, nodes[0].setLevel(0), metadata.InvalidLevel, "never falls")
 		testutil.Must(t, nodes[0].setLevel(1))
 		_, err := nodes[0].change(&metadata.ConfirmLevel{Node: 1, Level: newest})
@@ -389,7 +389,7 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 		"finalized": {func(nodes []*testNode) {
 			testutil.Must(nodes[0].net.T, nodes[0].setLevel(newest))
 			nodes[0].net.wantLevel(newest)
-		}, 2},
+		}, newest},
 		"a confirmation is missing": {func(nodes []*testNode) {
 			leader := nodes[0].net.leader()
 			for _, n := range nodes[1:] {
@@ -398,12 +398,12 @@ func TestRecoveryOfTheMetadataKeepsTheLevel(t *testing.T) {
 				}
 			}
 			testutil.Must(nodes[0].net.T, nodes[0].setLevel(newest))
-		}, 2},
+		}, newest},
 		"only FORMAT knows": {func(nodes []*testNode) {
 			nodes[1].restartAs(oldVersion).serves()
 			nodes[0].serves()
 			testutil.Must(nodes[0].net.T, nodes[0].node.RaiseLevel(newest))
-		}, 2},
+		}, newest},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

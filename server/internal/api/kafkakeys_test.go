@@ -240,18 +240,16 @@ func TestCordonDrains(t *testing.T) {
 	}
 }
 
-func TestGroupsAndClientMetricsHaveNoKeys(t *testing.T) {
+func TestClientMetricsHaveNoKeys(t *testing.T) {
 	n := newTestNode(t, 1, nil)
-	for _, kind := range []kmsg.ConfigResourceType{kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigResourceTypeClientMetrics} {
-		if got := n.described(t, kind, "g"); len(got) > 0 {
-			t.Errorf("%v has %v", kind, got)
-		}
-		for edit, want := range map[string]string{"interval.ms": "OK", "interval.ms=500": "INVALID_CONFIG"} {
-			req := apitest.EditRequest("g", edit)
-			req.Resources[0].ResourceType = kind
-			if got, says := n.altered(t, req); got != want {
-				t.Errorf("%v %s: %s (%s)", kind, edit, got, says)
-			}
+	if got := n.described(t, kmsg.ConfigResourceTypeClientMetrics, "g"); len(got) > 0 {
+		t.Errorf("got %v", got)
+	}
+	for edit, want := range map[string]string{"interval.ms": "OK", "interval.ms=500": "INVALID_CONFIG"} {
+		req := apitest.EditRequest("g", edit)
+		req.Resources[0].ResourceType = kmsg.ConfigResourceTypeClientMetrics
+		if got, says := n.altered(t, req); got != want {
+			t.Errorf("%s: %s (%s)", edit, got, says)
 		}
 	}
 }
