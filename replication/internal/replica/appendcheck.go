@@ -18,29 +18,46 @@ import (
 // committed.
 func checkAtAppend(batch *log.Append, table *proposalTable, p *Proposal, term segment.Term) []byte {
 	next := batch.NextOffset()
+	if void := voidOf(batch, table, p, term); void.Code != 0 {
+		return rejectedFrame(next, term, void)
+	}
+	segment.Stamp(p.frame, next, term)
+	return p.frame
+}
+
+// voidOf returns why a batch may not be appended, or the zero value if it may. The sequence is
+// checked before the transaction, so that a duplicate is acknowledged even after its marker.
+func voidOf(batch *log.Append, table *proposalTable, p *Proposal, term segment.Term) segment.Void {
 	if p.guard.Term != 0 && p.guard.Term != term {
-		return rejectedFrame(next, term, segment.Void{Code: segment.VoidStaleTerm})
+		return segment.Void{Code: segment.VoidStaleTerm}
 	}
-	if p.header.ProducerID < 0 || planted.CheckBeforeApply {
-		segment.Stamp(p.frame, next, term)
-		return p.frame
+	if p.header.ProducerID < 0 {
+		return segment.Void{}
 	}
+	if !p.header.Attributes.Control() && !planted.CheckBeforeApply {
+		if void := sequenceVoid(batch, table, p); void.Code != 0 {
+			return void
+		}
+	}
+	return segment.Void{Code: batch.CheckTransaction(p.header, p.frame, p.guard.Transaction)}
+}
+
+// sequenceVoid is the part of voidOf that checks the producer's epoch and sequence.
+func sequenceVoid(batch *log.Append, table *proposalTable, p *Proposal) segment.Void {
 	if !batch.Knows(p.header.ProducerID) && table.overtakes(p) {
-		return rejectedFrame(next, term, segment.Void{Code: segment.VoidNotLeader})
+		return segment.Void{Code: segment.VoidNotLeader}
 	}
-	verdict := batch.CheckSequence(p.header)
-	switch verdict.Outcome {
+	switch verdict := batch.CheckSequence(p.header); verdict.Outcome {
 	case log.Accepted:
-		segment.Stamp(p.frame, next, term)
-		return p.frame
+		return segment.Void{}
 	case log.Duplicate:
-		return rejectedFrame(next, term, segment.Void{Code: segment.VoidDuplicate, Offset: verdict.Offset})
+		return segment.Void{Code: segment.VoidDuplicate, Offset: verdict.Offset}
 	case log.DuplicateTooOld:
-		return rejectedFrame(next, term, segment.Void{Code: segment.VoidDuplicateTooOld})
+		return segment.Void{Code: segment.VoidDuplicateTooOld}
 	case log.Fenced:
-		return rejectedFrame(next, term, segment.Void{Code: segment.VoidFencedEpoch})
+		return segment.Void{Code: segment.VoidFencedEpoch}
 	default:
-		return rejectedFrame(next, term, segment.Void{Code: segment.VoidOutOfOrderSequence})
+		return segment.Void{Code: segment.VoidOutOfOrderSequence}
 	}
 }
 

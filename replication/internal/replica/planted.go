@@ -7,7 +7,7 @@ import "github.com/millrace/millrace/log"
 // position that the batch gets. A sequence gap passes if an earlier batch of the producer is in
 // flight.
 func (in *instance) checkedEarly(p *Proposal) bool {
-	if p.barrier || p.header.ProducerID < 0 {
+	if p.barrier || !hasSequence(p.header) {
 		return false
 	}
 	partition := in.replica

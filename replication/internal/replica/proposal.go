@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/segment"
 )
@@ -45,6 +46,9 @@ type Guard struct {
 	// Refused is the producer's earliest batch that the caller recently rejected, or nil. If the
 	// log does not know the producer, a batch that follows that one is rejected too.
 	Refused *Refusal
+	// Transaction holds what the transaction coordinator said about a transactional batch or a
+	// marker. A caller that has verified a batch must also set Term, to the term in which it asked.
+	Transaction log.TxnGuard
 }
 
 // Result is the position of an accepted batch.
@@ -136,7 +140,7 @@ func (t *proposalTable) add(p *Proposal) uint64 {
 	t.next++
 	p.handle = t.next
 	t.open[p.handle] = p
-	if id := p.header.ProducerID; id >= 0 {
+	if id := p.header.ProducerID; hasSequence(p.header) {
 		t.producers[id] = append(t.producers[id], p)
 	}
 	return p.handle
@@ -150,7 +154,7 @@ func (t *proposalTable) settle(p *Proposal, err error) (open bool) {
 	defer t.mu.Unlock()
 	_, open = t.open[p.handle]
 	delete(t.open, p.handle)
-	if p.barrier || p.header.ProducerID < 0 {
+	if p.barrier || !hasSequence(p.header) {
 		return open
 	}
 	if willRetry(err) {

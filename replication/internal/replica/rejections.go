@@ -27,8 +27,12 @@ type Refusal struct {
 // RefusalOf returns the Refusal for a batch. It returns false if the batch has no sequence number,
 // so that nothing is known about what follows it.
 func RefusalOf(h segment.Header) (Refusal, bool) {
-	return Refusal{h.ProducerEpoch, h.BaseSequence}, h.ProducerID >= 0 && h.BaseSequence >= 0
+	return Refusal{h.ProducerEpoch, h.BaseSequence}, hasSequence(h)
 }
+
+// hasSequence reports whether a batch has a place in its producer's sequence. Transaction markers
+// and offsets that are committed in a transaction have a producer, but no such place.
+func hasSequence(h segment.Header) bool { return h.ProducerID >= 0 && h.BaseSequence >= 0 }
 
 // Precedes reports whether a batch continues the rejected sequence. A resend of the rejected batch
 // itself does not, and may start the sequence.
@@ -129,7 +133,8 @@ func (t *rejectionTable) age() {
 func willRetry(err error) bool {
 	var void *VoidError
 	if errors.As(err, &void) {
-		return void.Void.Code == segment.VoidNotLeader || void.Void.Code == segment.VoidStaleTerm
+		code := void.Void.Code
+		return code == segment.VoidNotLeader || code == segment.VoidStaleTerm || code == segment.VoidUnverified
 	}
 	return err != nil
 }

@@ -15,28 +15,36 @@ import (
 // this far may use it. The volume may have filled up since it was last measured. That only costs a
 // batch of records a retry, but must not fail a trim or an election.
 func beforeStore(s *diskspace.Tracker, entries []*raft.Log) {
-	if size, others := recordBytes(entries); others || s.Low(s.Node()) {
-		s.MakeRoom(int64(size))
+	if records, markers, others := entryBytes(entries); others || markers > 0 || s.Low(s.Node()) {
+		s.MakeRoom(int64(records + markers))
 	}
 }
 
-// recordBytes returns the size of the record batches among entries, and whether there are entries
-// of other kinds.
-func recordBytes(entries []*raft.Log) (size int, others bool) {
+// entryBytes returns the sizes of the record batches and of the transaction markers among entries,
+// and whether there are entries of other kinds.
+func entryBytes(entries []*raft.Log) (records, markers int, others bool) {
 	for _, e := range entries {
-		if e.Type == raft.LogCommand && kindOf(e.Data) == segment.KindRecords {
-			size += len(e.Data)
-		} else {
+		if e.Type != raft.LogCommand {
 			others = true
+			continue
+		}
+		switch h, err := segment.DecodeHeader(e.Data); {
+		case err == nil && h.Kind() != segment.KindRecords:
+			others = true
+		case err == nil && h.Attributes.Control():
+			markers += len(e.Data)
+		default:
+			records += len(e.Data)
 		}
 	}
-	return size, others
+	return records, markers, others
 }
 
-// admit reserves disk space for a batch on the leader. Its error is a vfs.ErrNoSpace.
+// admit reserves disk space for a batch on the leader. Its error is a vfs.ErrNoSpace. A marker may
+// use the reserve, because consumers of committed records wait for it.
 func (p *Replica) admit(proposal *Proposal) error {
 	cost := diskspace.Cost(len(proposal.frame))
-	if p.config.Internal {
+	if p.config.Internal || proposal.header.Attributes.Control() {
 		if !p.config.Space.AboveFloor(cost) {
 			return p.config.Space.NoSpaceError()
 		}
@@ -82,15 +90,16 @@ func (p *Replica) lowVoters() (low []metadata.NodeID) {
 
 // admitEntries decides whether a follower has room for entries; see transport.GroupConfig.Admit.
 // When a group has no majority with space, its leader accepts no more batches, but its few
-// uncommitted records precede the trim that would free space. Even a full follower accepts those.
+// uncommitted records precede the trim that would free space. Even a full follower accepts those,
+// and markers.
 func (p *Replica) admitEntries(entries []*raft.Log, committed bool) (stored func(), ok bool) {
-	size, _ := recordBytes(entries)
-	cost := diskspace.Cost(size)
+	records, markers, _ := entryBytes(entries)
+	cost, mayUseReserve := diskspace.Cost(records+markers), p.config.Internal || records == 0
 	switch {
-	case size == 0:
-	case !p.config.Internal && p.config.Space.Reserve(cost, diskspace.Full):
+	case records+markers == 0:
+	case !mayUseReserve && p.config.Space.Reserve(cost, diskspace.Full):
 		return func() { p.config.Space.Settle(cost) }, true
-	case (p.config.Internal || !committed && p.lowVoters() != nil) && p.config.Space.AboveFloor(cost):
+	case (mayUseReserve || !committed && p.lowVoters() != nil) && p.config.Space.AboveFloor(cost):
 	default:
 		p.starved.Store(true)
 		return nil, false

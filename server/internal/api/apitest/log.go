@@ -37,11 +37,15 @@ type Log struct {
 	size        int64
 	ReadErr     error
 	watchers    map[chan<- struct{}]struct{}
+	producers   map[int64]log.ProducerInfo
+	aborted     []segment.AbortedTransaction
 	// OnSearch, unless nil, is called by each search by time before it looks.
 	OnSearch func()
 }
 
-func newFakeLog() *Log { return &Log{watchers: map[chan<- struct{}]struct{}{}} }
+func newFakeLog() *Log {
+	return &Log{watchers: map[chan<- struct{}]struct{}{}, producers: map[int64]log.ProducerInfo{}}
+}
 
 // InFile keeps the frames that follow in a real file, so that they are sent from it.
 func (l *Log) InFile(t testing.TB, n *Node) {
@@ -66,6 +70,8 @@ func (l *Log) Append(frame []byte, term segment.Term) segment.Offset {
 	base := l.next
 	segment.Stamp(frame, base, term)
 	l.frames = append(l.frames, frame)
+	h.BaseOffset = base
+	l.trackLocked(h, frame)
 	if l.File != nil {
 		if _, err := l.File.WriteAt(frame, l.size); err != nil {
 			panic(err)

@@ -65,9 +65,14 @@ type Proposal interface {
 // Log is the read side of a log.Log.
 type Log interface {
 	Read(from, limit segment.Offset, maxBytes int64, minOne bool) (log.Slice, error)
+	ReadCommitted(from, limit segment.Offset, maxBytes int64, minOne bool) (log.Slice, []segment.AbortedTransaction, error)
 	HighWatermark() segment.Offset
+	Watermarks() (high, lastStable segment.Offset)
 	StartOffset() segment.Offset
 	NextOffset() segment.Offset
+	LastIndex() segment.Index
+	InTransaction(producer int64, epoch int16) bool
+	Producers() []log.ProducerInfo
 	Subscribe(ch chan<- struct{}) (cancel func())
 	OffsetForTime(timestamp int64, limit segment.Offset) (segment.Offset, int64, bool, error)
 	MaxTimestamp(limit segment.Offset) (segment.Offset, int64, bool, error)
