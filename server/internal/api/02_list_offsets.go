@@ -16,9 +16,10 @@ import (
 // flexible encoding, 7 the offset of the largest timestamp (KIP-734), 8 the local log start
 // (KIP-405), 9 the last tiered offset, 10 a timeout, 11 the earliest offset that is not yet tiered.
 //
-// Only a ready leader knows the high watermark, which is the latest offset. Until then
-// OFFSET_NOT_AVAILABLE makes the client retry; a wrong offset would make a new consumer skip
-// records or read some again. A majority confirms every offset: see routing.ConfirmAll.
+// The latest offset is the high watermark, or with read_committed the last stable offset. Only a
+// ready leader knows it. Until then OFFSET_NOT_AVAILABLE makes the client retry; a wrong offset
+// would make a new consumer skip records or read some again. A majority confirms every offset: see
+// routing.ConfirmAll.
 
 // The timestamps with a special meaning.
 const (
@@ -74,7 +75,7 @@ func (h *logHandlers) listOffsets(ctx context.Context, r *request) (kmsg.Respons
 				sp.ErrorCode = kerr.InvalidRequest.Code
 				continue
 			}
-			c, failure := h.listOffset(ctx, body.Version, t.Topic, &want.Partitions[j], sp)
+			c, failure := h.listOffset(ctx, body, t.Topic, &want.Partitions[j], sp)
 			if failure != nil {
 				sp.ErrorCode = failure.Code
 				continue
@@ -94,9 +95,13 @@ func noOffset(sp *kmsg.ListOffsetsResponseTopicPartition, number int32) {
 }
 
 // listOffset fills in the response for one partition. The caller must confirm the returned read.
-func (h *logHandlers) listOffset(ctx context.Context, version int16, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (routing.LeaderRead, *apierror.Error) {
-	if since, known := timestampSince[want.Timestamp]; want.Timestamp < 0 && (!known || version < since) {
+func (h *logHandlers) listOffset(ctx context.Context, body *kmsg.ListOffsetsRequest, topic string, want *kmsg.ListOffsetsRequestTopicPartition, sp *kmsg.ListOffsetsResponseTopicPartition) (routing.LeaderRead, *apierror.Error) {
+	if since, known := timestampSince[want.Timestamp]; want.Timestamp < 0 && (!known || body.Version < since) {
 		return routing.LeaderRead{}, apierror.New(kerr.UnsupportedVersion, "")
+	}
+	committed, failure := routing.ReadsCommitted(body.IsolationLevel)
+	if failure != nil {
+		return routing.LeaderRead{}, failure
 	}
 	t, failure := routing.FindTopic(h.router.View(), routing.TopicRef{Name: topic})
 	if failure != nil {
@@ -106,20 +111,25 @@ func (h *logHandlers) listOffset(ctx context.Context, version int16, topic strin
 	if failure != nil {
 		return routing.LeaderRead{}, failure
 	}
-	if !l.Ready && version < 5 { // its clients do not know the other code (KIP-207)
+	if !l.Ready && body.Version < 5 { // its clients do not know the other code (KIP-207)
 		return routing.LeaderRead{}, apierror.New(kerr.LeaderNotAvailable, "")
 	}
 	if !l.Ready {
 		return routing.LeaderRead{}, apierror.New(kerr.OffsetNotAvailable, "")
 	}
-	offset, timestamp, failure := h.findOffset(ctx, p.Log(), want.Timestamp)
+	records := p.Log()
+	end, stable := records.Watermarks()
+	if committed {
+		end = stable
+	}
+	offset, timestamp, failure := h.findOffset(ctx, records, want.Timestamp, end)
 	if failure != nil {
 		return routing.LeaderRead{}, failure
 	}
 	sp.Offset, sp.Timestamp = int64(offset), timestamp
 	if offset >= 0 {
 		sp.LeaderEpoch = int32(l.Term)
-		if written, ok := p.Log().TermAt(offset); ok {
+		if written, ok := records.TermAt(offset); ok {
 			sp.LeaderEpoch = int32(written)
 		}
 	}
@@ -130,11 +140,12 @@ func (h *logHandlers) listOffset(ctx context.Context, version int16, topic strin
 	return routing.LeaderRead{Partition: p, Term: l.Term, Withdraw: withdraw}, nil
 }
 
-// findOffset returns the offset for a timestamp and that record's timestamp, or -1, -1.
-func (h *logHandlers) findOffset(ctx context.Context, records routing.Log, timestamp int64) (segment.Offset, int64, *apierror.Error) {
+// findOffset returns the offset for a timestamp and that record's timestamp, or -1, -1. The
+// client sees no record from end on.
+func (h *logHandlers) findOffset(ctx context.Context, records routing.Log, timestamp int64, end segment.Offset) (segment.Offset, int64, *apierror.Error) {
 	switch timestamp {
 	case latestOffset:
-		return records.HighWatermark(), -1, nil
+		return end, -1, nil
 	case earliestOffset, earliestLocalOffset:
 		return records.StartOffset(), -1, nil // nothing is tiered: all is local
 	case latestTieredOffset, earliestPendingOffset:
@@ -152,7 +163,7 @@ func (h *logHandlers) findOffset(ctx context.Context, records routing.Log, times
 			return records.OffsetForTime(timestamp, limit)
 		}
 	}
-	offset, found, ok, err := search(records.HighWatermark())
+	offset, found, ok, err := search(end)
 	if err != nil {
 		return -1, -1, apierror.FromRead(err)
 	}

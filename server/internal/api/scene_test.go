@@ -222,6 +222,10 @@ func (s *scene) act(line string) error {
 		s.fake.noElections.Store(true)
 	case "unready": // the leader of t/1
 		s.fake.Replica("t", 1).Role.Store(&replication.Leadership{Leader: true, Term: 5})
+	case "transactions": // in t/1: one of producer 7 that is aborted, and a millisecond later an open one of 8
+		s.fake.Replica("t", 1).Fill(apitest.TransactionalBatch(7, 2, 0, "aborted"), apitest.Marker(7, 2, false))
+		apitest.Elapse(time.Millisecond)
+		s.fake.Replica("t", 1).Fill(apitest.TransactionalBatch(8, 3, 9, "open"))
 	case "hand-over": // t/1
 		return s.fake.Cluster.MoveLeader(s.t.Context(), topic.ID, 1, 2)
 	case "leaderless": // t/1

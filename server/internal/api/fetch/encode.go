@@ -89,11 +89,16 @@ func (e *fetchEncoder) partition(r *fetchResult) {
 	e.i32(r.want.number)
 	e.i16(apierror.CompatibleCode(r.code, e.version >= 6))
 	e.i64(int64(r.watermark))
-	e.i64(int64(r.watermark)) // last stable offset
+	e.i64(int64(r.stable))
 	if e.version >= 5 {
 		e.i64(int64(r.start))
 	}
-	e.count(0) // aborted transactions
+	e.count(len(r.aborted))
+	for _, a := range r.aborted {
+		e.i64(a.ProducerID)
+		e.i64(int64(a.First))
+		e.noTags()
+	}
 	if e.version >= 11 {
 		e.i32(-1) // preferred read replica
 	}

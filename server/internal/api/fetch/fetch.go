@@ -24,6 +24,9 @@ const (
 	// move (see routing/shutdown.go). If leadership cannot move, records must not be delayed for long.
 	transferWait = 200 * time.Millisecond
 	transferPoll = 10 * time.Millisecond
+	// abortedBytes is the memory that a response takes for an aborted transaction: its entry in the
+	// result, and its encoding.
+	abortedBytes = 24 + 17
 )
 
 // request is a fetch in flight.
@@ -53,8 +56,8 @@ type fetchPartition struct {
 	maxBytes int32
 	// sent holds the offsets of the last response, so that a session can omit unchanged partitions.
 	sent struct {
-		watermark, start segment.Offset
-		known            bool
+		watermark, stable, start segment.Offset
+		known                    bool
 	}
 }
 
@@ -64,7 +67,9 @@ type fetchResult struct {
 	topic     *metadata.Topic // set if the log was read
 	code      int16
 	watermark segment.Offset
+	stable    segment.Offset // the last stable offset
 	start     segment.Offset
+	aborted   []segment.AbortedTransaction // those that overlap the records, for read_committed
 	hint      routing.Hint
 	slice     log.Slice
 	bytes     []byte // instead of slice: inflated
@@ -152,7 +157,8 @@ func (f *request) enough() bool {
 	return f.failed || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
 }
 
-// logs returns the logs whose high watermarks the fetch waits for.
+// logs returns the logs whose high watermarks the fetch waits for. A marker moves the last stable
+// offset and the high watermark together.
 func (f *request) logs() []routing.Log {
 	var logs []routing.Log
 	for _, want := range f.wanted {
@@ -176,9 +182,9 @@ func (f *request) collect(ctx context.Context) {
 		left = int64(max(f.body.MaxBytes, 0))
 	}
 	for _, want := range f.wanted {
-		result := fetchResult{want: want, watermark: -1, start: -1, hint: routing.Hint{Node: -1, Epoch: -1}}
+		result := fetchResult{want: want, watermark: -1, stable: -1, start: -1, hint: routing.Hint{Node: -1, Epoch: -1}}
 		if failure := f.read(ctx, &result, left); failure != nil {
-			result.code, result.watermark, result.start = failure.Code, -1, -1
+			result.code, result.watermark, result.stable, result.start = failure.Code, -1, -1, -1
 			f.failed = true
 		}
 		result.claimed = max(result.claimed, result.size)
@@ -193,6 +199,10 @@ func (f *request) collect(ctx context.Context) {
 // read reads one partition.
 func (f *request) read(ctx context.Context, result *fetchResult, left int64) *apierror.Error {
 	want := result.want
+	committed, failure := routing.ReadsCommitted(f.body.IsolationLevel)
+	if failure != nil {
+		return failure
+	}
 	topic, failure := routing.FindTopic(f.view, want.ref)
 	if failure != nil {
 		return failure
@@ -208,7 +218,8 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		return failure
 	}
 	records := p.Log()
-	result.start, result.watermark = records.StartOffset(), records.HighWatermark() // in this order, start is never above
+	result.start = records.StartOffset() // first, so that it is not above the watermarks
+	result.watermark, result.stable = records.Watermarks()
 	if want.offset < result.start || want.offset > records.NextOffset() {
 		// A wrong OFFSET_OUT_OF_RANGE makes a consumer skip records or read everything again. A
 		// deposed leader would return it for offsets that its successor has acknowledged.
@@ -219,23 +230,24 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		return apierror.New(kerr.OffsetOutOfRange, "")
 	}
 	limit := min(int64(max(want.maxBytes, 0)), left)
-	if want.offset >= result.watermark || limit <= 0 && f.bytes > 0 || f.memory.Needed() > 0 {
+	end := result.watermark
+	if committed {
+		end = result.stable
+	}
+	if want.offset >= end || limit <= 0 && f.bytes > 0 || f.memory.Needed() > 0 {
 		return nil
 	}
-	portion := min(limit, f.handler.configs.Broker().PartitionBytes+int64(max(f.body.MinBytes, 0)))
-	slice, err := records.Read(want.offset, result.watermark, portion, f.bytes == 0)
-	if err == nil && portion < limit && slice.Next < result.watermark && sliceSize(&slice) < int64(max(f.body.MinBytes, 1)) {
-		// The next batch may be large. It must not starve behind other partitions, and the fetch
-		// must not wait for min_bytes while it is available.
-		slice.Release()
-		slice, err = records.Read(want.offset, result.watermark, limit, f.bytes == 0)
-	}
+	slice, aborted, err := f.readSlice(records, committed, want.offset, end, limit)
 	if errors.Is(err, log.ErrOffsetOutOfRange) { // the log start has moved meanwhile
 		return apierror.FromRead(err)
 	}
 	if err != nil {
 		f.handler.logger.Error("read records for a consumer", "topic", topic.Name, "partition", want.number, "offset", int64(want.offset), "err", err)
 		return apierror.FromRead(err)
+	}
+	if len(aborted) > 0 && !f.memory.TryAdd(int64(len(aborted))*abortedBytes) {
+		slice.Release()
+		return nil
 	}
 	result.topic, result.slice = topic, slice
 	result.size = sliceSize(&slice)
@@ -244,8 +256,30 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 		result.dropSlice()
 		return failure
 	}
-	f.keep(result)
+	if f.keep(result); result.size > 0 {
+		result.aborted = aborted
+	}
 	return nil
+}
+
+// readSlice reads a partition's share of the response, at most limit bytes between two offsets. For
+// a consumer of committed records it also returns the aborted transactions among them. Their records
+// are sent like all others, and the consumer drops them.
+func (f *request) readSlice(records routing.Log, committed bool, from, end segment.Offset, limit int64) (slice log.Slice, aborted []segment.AbortedTransaction, err error) {
+	portion := min(limit, f.handler.configs.Broker().PartitionBytes+int64(max(f.body.MinBytes, 0)))
+	for ; ; portion = limit {
+		if committed {
+			slice, aborted, err = records.ReadCommitted(from, end, portion, f.bytes == 0)
+		} else {
+			slice, err = records.Read(from, end, portion, f.bytes == 0)
+		}
+		if err != nil || portion == limit || slice.Next >= end || sliceSize(&slice) >= int64(max(f.body.MinBytes, 1)) {
+			return slice, aborted, err
+		}
+		// The next batch may be large. It must not starve behind other partitions, and the fetch
+		// must not wait for min_bytes while it is available.
+		slice.Release()
+	}
 }
 
 // keep charges memory for a slice that is sent as stored, or leaves the slice for the next fetch if

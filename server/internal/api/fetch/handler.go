@@ -7,8 +7,8 @@
 // A fetch waits until min_bytes are available, a partition has an error, or its time is up. Records
 // are served only by a ready leader, and never from above the high watermark. The first partition
 // with records gets at least one batch, however small the limits (KIP-74). Apart from that batch,
-// the limits apply to the bytes that are sent, even if batches are inflated. There are no
-// transactions, so the last stable offset is the high watermark.
+// the limits apply to the bytes that are sent, even if batches are inflated. A fetch with
+// read_committed ends at the last stable offset, and lists the aborted transactions in its records.
 //
 // The handler claims the memory for its responses itself, so its route must be [network.LongPoll].
 package fetch

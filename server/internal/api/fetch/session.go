@@ -262,7 +262,7 @@ func (c *sessionCache) snapshotLocked(id int32) []*fetchPartition {
 func (s *fetchSession) skips(r *fetchResult) bool {
 	sent := &r.want.sent
 	return s.incremental && r.code == 0 && r.size == 0 && sent.known &&
-		sent.watermark == r.watermark && sent.start == r.start
+		sent.watermark == r.watermark && sent.stable == r.stable && sent.start == r.start
 }
 
 // sent records the offsets in the response, and moves partitions that had records to the end, so
@@ -285,7 +285,7 @@ func (s *fetchSession) sent(results []fetchResult) {
 			continue
 		}
 		p := kept.Value.(*fetchPartition)
-		p.sent.watermark, p.sent.start, p.sent.known = r.watermark, r.start, r.code == 0
+		p.sent.watermark, p.sent.stable, p.sent.start, p.sent.known = r.watermark, r.stable, r.start, r.code == 0
 		if r.size > 0 {
 			stored.order.MoveToBack(kept)
 		}
