@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +69,7 @@ type Client struct {
 	mu            sync.Mutex
 	closed        bool
 	subscriptions map[*Subscription]struct{} // open ones; closed with the client
+	transactors   map[*Transactor]struct{}   // likewise
 }
 
 // Open connects to a cluster by the addresses of some of its brokers; the others are learnt from
@@ -89,6 +92,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 	c := &Client{
 		config: cfg, refusals: newRefusals(), sender: newSender(), warner: &warner{logger: cfg.logger},
 		closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{},
+		transactors: map[*Transactor]struct{}{},
 	}
 	c.config.connections = &connections{warner: c.warner, hook: cfg.hooks.Connection, brokers: map[string]brokerState{}}
 	c.dialer = newDialer(cfg.addresses, cfg.tls)
@@ -174,10 +178,10 @@ func (c *Client) Kgo() *kgo.Client {
 // Admin administers topics with this client's connections.
 func (c *Client) Admin() *Admin { return &Admin{client: c, kadm: kadm.NewClient(c.kgo)} }
 
-// Close ends all subscriptions, sends what is buffered (for at most ten seconds each), and closes
-// the connections. Records that have no response by then get their callback with an error that
-// matches [ErrOutcomeUnknown], as does Close's error; otherwise that is of an open subscription's
-// last commit. A record that a broker rejects is reported to its callback alone.
+// Close ends all subscriptions and Transactors, sends what is buffered (for at most ten seconds
+// each), and closes the connections. Records that have no response by then get their callback with
+// an error that matches [ErrOutcomeUnknown], as does Close's error; otherwise that is of an open
+// subscription's last commit. A record that a broker rejects is reported to its callback alone.
 //
 // Every Close returns when the first has ended, with the same error. It must not be called in a
 // callback of [Client.ProduceAsync], for which it waits (for at most ten more seconds).
@@ -194,6 +198,7 @@ func (c *Client) Close() error {
 	for s := range c.subscriptions {
 		open = append(open, s)
 	}
+	transactors := slices.Collect(maps.Keys(c.transactors))
 	c.mu.Unlock()
 	defer close(c.ended)
 
@@ -201,6 +206,9 @@ func (c *Client) Close() error {
 	var closing sync.WaitGroup // together: a cluster that is gone costs its time-out once
 	for i, s := range open {
 		closing.Go(func() { errs[i] = s.Close() })
+	}
+	for _, t := range transactors {
+		closing.Go(t.Close)
 	}
 	closing.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), c.closeTimeout)

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+var errNoGroup = errors.New("the subscription is not in a group")
+
 var errProducedCopy = errors.New("the record does not come from this subscription's loop, and its offset is where it was produced to; " +
 	"pass the *Record that the loop gave, not a copy")
 
@@ -92,9 +94,18 @@ func (s *Subscription) owns(r *Record) bool {
 //
 // The end of the loop closes the subscription, so the last Commit belongs inside the loop. One that
 // comes too late fails with an error that also matches [ErrClosed].
+//
+// If ctx is part of a transaction (see [Transactor.Transact]), the offsets are committed with it.
+// That needs [CommitManually] and at least one record. An abort does not move the loop back.
 func (s *Subscription) Commit(ctx context.Context, records ...*Record) error {
+	if tx := transactionOf(orBackground(ctx)); tx != nil {
+		if err := s.commitIn(ctx, tx, records); err != nil {
+			return fmt.Errorf("commit: %w", err)
+		}
+		return nil
+	}
 	if s.config.group == "" {
-		return errors.New("commit: the subscription is not in a group")
+		return fmt.Errorf("commit: %w", errNoGroup)
 	}
 	select {
 	case <-s.ended:
@@ -139,6 +150,13 @@ func (lateCommitError) Unwrap() []error { return []error{ErrClosed, ErrLostParti
 
 func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
 	var err error
+	if s.exact != nil {
+		ctx, cancel := context.WithTimeout(ctx, s.closeTimeout)
+		defer cancel()
+		err = s.exact.commit(ctx, s, nil)
+		s.noteCommit(err)
+		return err
+	}
 	if len(records) > 0 || len(s.kgo.MarkedOffsets()) > 0 { // or no request is sent
 		defer func() { s.observeCommit(err) }()
 	}

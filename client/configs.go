@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Resource is something that has configurations: a topic, a broker, or all brokers.
+// Resource is something that has configurations: a topic, a group, a broker, or all brokers.
 type Resource struct {
 	kind kmsg.ConfigResourceType
 	name string
@@ -20,6 +20,10 @@ type Resource struct {
 
 // TopicResource is a topic.
 func TopicResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeTopic, name} }
+
+// GroupResource is a consumer group, which need not exist yet. Its configurations, such as
+// consumer.session.timeout.ms, apply to members with [ConsumerProtocol].
+func GroupResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeGroupConfig, name} }
 
 // BrokerResource is one broker, which has to be up.
 func BrokerResource(node int32) Resource {
@@ -29,12 +33,12 @@ func BrokerResource(node int32) Resource {
 // ClusterResource is all brokers, also those that join later.
 func ClusterResource() Resource { return Resource{kind: kmsg.ConfigResourceTypeBroker} }
 
-// String is "topic NAME", "broker NODE" or "cluster".
+// String is "topic NAME", "group NAME", "broker NODE" or "cluster".
 func (r Resource) String() string {
 	if r == ClusterResource() {
 		return "cluster"
 	}
-	return strings.ToLower(r.kind.String()) + " " + r.name
+	return strings.TrimSuffix(strings.ToLower(r.kind.String()), "_config") + " " + r.name
 }
 
 // answered is the error in a broker's answer about the resource, or nil.
@@ -53,7 +57,8 @@ func textOf(s *string) string {
 	return *s
 }
 
-// Source is where a value comes from; of two sources the lower is the stronger.
+// Source is where a value comes from; of two sources the lower is the stronger, except that
+// [SourceGroup] is the strongest for a group.
 type Source int8
 
 // The sources, with the numbers of the protocol.
@@ -68,10 +73,15 @@ const (
 	SourceStatic
 	// SourceDefault is built in.
 	SourceDefault
+	// SourceGroup is set on the group.
+	SourceGroup Source = 8
 )
 
-// String is "topic", "broker", "cluster", "static", "default" or "unknown".
+// String is "topic", "broker", "cluster", "static", "default", "group" or "unknown".
 func (s Source) String() string {
+	if s == SourceGroup {
+		return "group"
+	}
 	if s < SourceTopic || s > SourceDefault {
 		return "unknown"
 	}

@@ -11,10 +11,11 @@ type recordPosition struct {
 	topicPartition
 	leaderEpoch int32
 	offset      int64
+	revoked     bool // the partition has left the member since
 }
 
 func positionOf(r *Record) recordPosition {
-	return recordPosition{topicPartition{r.Topic, r.Partition}, r.LeaderEpoch, r.Offset}
+	return recordPosition{topicPartition{r.Topic, r.Partition}, r.LeaderEpoch, r.Offset, false}
 }
 
 // record returns a record that has only this position, which is what franz-go commits.
@@ -54,6 +55,17 @@ func (d *deliveries) add(records []*Record) {
 		d.pruneAt = 2*len(d.polls) + 16
 	}
 	d.polls = append(d.polls, delivery{weak.Make(records[0]), uintptr(unsafe.Pointer(records[0])), positions})
+}
+
+// revoke notes that these partitions have left the member.
+func (d *deliveries) revoke(gone map[string][]int32) {
+	for _, poll := range d.polls {
+		for i := range poll.positions {
+			if at := &poll.positions[i]; slices.Contains(gone[at.topic], at.partition) {
+				at.revoked = true
+			}
+		}
+	}
 }
 
 // find returns where the record was read, or false if add never saw it.

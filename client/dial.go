@@ -36,6 +36,21 @@ type tlsOption struct{ kgo.Opt }
 // newClient is kgo.NewClient with watched connections. A program that passes franz-go a dial
 // function or a TLS configuration of its own gets what it asked for instead.
 func (d *dialer) newClient(options ...kgo.Opt) (*kgo.Client, error) {
+	return d.build(kgo.NewClient, options)
+}
+
+// newSession is newClient for kgo.NewGroupTransactSession.
+func (d *dialer) newSession(options ...kgo.Opt) (session *kgo.GroupTransactSession, err error) {
+	_, err = d.build(func(options ...kgo.Opt) (_ *kgo.Client, err error) {
+		if session, err = kgo.NewGroupTransactSession(options...); err != nil {
+			return nil, err
+		}
+		return session.Client(), nil
+	}, options)
+	return session, err
+}
+
+func (d *dialer) build(newClient func(...kgo.Opt) (*kgo.Client, error), options []kgo.Opt) (*kgo.Client, error) {
 	var timeout atomic.Int64 // a consumer may dial before NewClient returns
 	timeout.Store(int64(openTimeout))
 	watched := []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -55,7 +70,7 @@ func (d *dialer) newClient(options ...kgo.Opt) (*kgo.Client, error) {
 	if kgo.ValidateOpts(options...) == nil && kgo.ValidateOpts(watched...) == nil {
 		options = watched
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := newClient(options...)
 	if err != nil {
 		return nil, err
 	}

@@ -44,6 +44,12 @@
 // [NewTopic] gives a topic a type for its values: it sends values, and runs handlers that get them
 // decoded. Package outbox ties both to a database's transactions.
 //
+// # Transactions
+//
+// [Transactor.Transact] runs a function in a transaction: readers get all that it sends with its
+// context, or nothing. With [ExactlyOnce], Run commits what the handler sends together with the
+// offsets. Subscriptions read only what is committed, unless they have [ReadUncommitted].
+//
 // # Consuming in a loop
 //
 // [Client.Subscribe] reads topics, from an offset or as a member of a group, and

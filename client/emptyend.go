@@ -10,72 +10,92 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A log may end with batches that have offsets and no records: a repair has given those up.
-// franz-go passes them without saying how far it has come, so a loop with Until would wait for
-// ever. Where it has met such a batch and the loop stands still, the leader is asked once more.
+// The offsets before the horizon may hold nothing to hand out: a repair has given their records up,
+// or they belong to an aborted transaction whose marker lies behind an open one. franz-go passes
+// them without saying how far it has come, so a loop with Until would wait for ever. Where the loop
+// stands still, the leader is asked once more.
 
 // emptyEndInterval is the pause between two looks at whether the loop stands still.
 const emptyEndInterval = 250 * time.Millisecond
 
-// emptyBatches has the partitions whose last fetched batch had no records.
-type emptyBatches struct{ partitions sync.Map }
+// standstills finds the partitions in which franz-go has read a batch and the loop does not move.
+type standstills struct {
+	partitions sync.Map // of *standstill, by topicPartition
+}
+
+// standstill is what the looks since the last batch have found. Only finishEmptyEnds uses it.
+type standstill struct {
+	seen   int64 // the position at the last look
+	record int64 // a position from which the leader has a record
+}
 
 // OnFetchBatchRead implements kgo.HookFetchBatchRead.
-func (e *emptyBatches) OnFetchBatchRead(_ kgo.BrokerMetadata, topic string, partition int32, m kgo.FetchBatchMetrics) {
-	if m.NumRecords == 0 {
-		e.partitions.Store(topicPartition{topic, partition}, nil)
-	} else {
-		e.partitions.Delete(topicPartition{topic, partition})
-	}
+func (e *standstills) OnFetchBatchRead(_ kgo.BrokerMetadata, topic string, partition int32, _ kgo.FetchBatchMetrics) {
+	e.partitions.Store(topicPartition{topic, partition}, &standstill{seen: -1, record: -1})
 }
 
 // finishEmptyEnds finishes the partitions that have no record left before the horizon.
 func (s *Subscription) finishEmptyEnds(ctx context.Context) {
-	for key := range s.emptied.partitions.Range {
-		tp := key.(topicPartition)
+	for key, value := range s.stalled.partitions.Range {
+		tp, still := key.(topicPartition), value.(*standstill)
 		at, reading := s.horizon.position(tp)
-		if !reading || s.Buffered() > 0 {
+		if !reading || s.pendingCount() > 0 || at == still.record {
 			continue
 		}
-		if last := s.emptyEnd(ctx, tp, at); last != nil {
+		if at != still.seen {
+			still.seen = at
+			continue
+		}
+		switch last, answered := s.emptyEnd(ctx, tp, at); {
+		case last != nil:
 			s.mark(last)
 			s.horizon.advance(last)
+		case answered:
+			still.record = at
 		}
 	}
 }
 
-// emptyEnd stands for the last record before the horizon, if the leader has none from an offset
-// on. It is nil otherwise, and if the leader cannot be asked now.
-func (s *Subscription) emptyEnd(ctx context.Context, tp topicPartition, from int64) *Record {
+// emptyEnd stands for the last record before the horizon, if the leader has none to hand out from
+// an offset on. It is nil otherwise, and if the leader cannot be asked now.
+func (s *Subscription) emptyEnd(ctx context.Context, tp topicPartition, from int64) (last *Record, answered bool) {
 	topics, err := kadm.NewClient(s.client.kgo).ListTopics(ctx, tp.topic)
 	detail, known := topics[tp.topic].Partitions[tp.partition]
 	if err != nil || !known {
-		return nil
+		return nil, false
 	}
 	var batch kmsg.RecordBatch
+	request, options := kmsg.NewPtrFetchRequest(), kgo.ProcessFetchPartitionOpts{KeepControlRecords: true}
+	if s.config.committed {
+		request.IsolationLevel, options.IsolationLevel = readCommitted, kgo.ReadCommitted()
+	}
 	end := s.horizon.ends[tp]
-	for from < end {
-		request, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = tp.partition, from, 1 // one batch
+	for options.Offset = from; options.Offset < end; {
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.FetchOffset, p.PartitionMaxBytes = tp.partition, options.Offset, 1 // one batch
 		request.Topics = []kmsg.FetchRequestTopic{{Topic: tp.topic, TopicID: topics[tp.topic].ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 		answer, err := request.RequestWith(ctx, s.client.kgo.Broker(int(detail.Leader)))
 		if err != nil || len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1 {
-			return nil
+			return nil, false
 		}
-		err = batch.ReadFrom(answer.Topics[0].Partitions[0].RecordBatches)
-		next := batch.FirstOffset + int64(batch.LastOffsetDelta) + 1
-		if err != nil || batch.Magic != 2 || batch.NumRecords != 0 || len(batch.Records) > 0 || next <= from {
-			return nil
+		response := &answer.Topics[0].Partitions[0]
+		err = batch.ReadFrom(response.RecordBatches)
+		fetched, next := kgo.ProcessFetchPartition(options, response, probeDecompressor(), nil)
+		if len(fetched.Records) > 0 {
+			return nil, true
 		}
-		from = next
+		if err != nil || fetched.Err != nil || next <= options.Offset {
+			return nil, false
+		}
+		options.Offset = next
 	}
-	return &Record{Topic: tp.topic, Partition: tp.partition, LeaderEpoch: batch.PartitionLeaderEpoch, Offset: end - 1}
+	return &Record{Topic: tp.topic, Partition: tp.partition, LeaderEpoch: batch.PartitionLeaderEpoch, Offset: end - 1}, true
 }
 
 // finishDeletedEnds finishes the partitions in which retention has deleted everything before the
 // horizon. No record would come to tell the loop that it has passed the end.
 func (s *Subscription) finishDeletedEnds(ctx context.Context) {
-	if s.Buffered() > 0 || s.kgo.BufferedFetchRecords() > 0 {
+	if s.pendingCount() > 0 || s.kgo.BufferedFetchRecords() > 0 {
 		return
 	}
 	// What cannot be asked now is asked the next time.

@@ -47,10 +47,15 @@ var (
 	ErrLostPartitions = errors.New("partitions belong to another member")
 	// ErrOutcomeUnknown: the record was sent, or was about to be, and no answer
 	// came: it may have been written. From [Admin]: a response was lost, and the
-	// change may have been made by this call or before it.
+	// change may have been made by this call or before it. From
+	// [Transactor.Transact]: the transaction may have been committed.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 	// ErrFenced: another producer or member has taken this one's name.
 	ErrFenced = errors.New("fenced by a newer instance")
+	// ErrAborted: nothing of the transaction was committed.
+	ErrAborted = errors.New("aborted")
+	// ErrUnknownTransaction: no such transactional id, or no open transaction at that offset.
+	ErrUnknownTransaction = errors.New("unknown transaction")
 )
 
 // UnreachableError tells which addresses were tried, and why the last failed.
@@ -176,7 +181,9 @@ var kinds = map[int16]kind{
 	kerr.LeaderNotAvailable.Code:                 {nil, hintQuorum, ""},
 	kerr.KafkaStorageError.Code:                  {nil, "a broker's disk is full or damaged; see its log, and: millrace cluster health", ""},
 	kerr.CoordinatorNotAvailable.Code:            {nil, hintQuorum, ""},
-	kerr.TransactionalIDAuthorizationFailed.Code: {ErrDenied, "there are no transactions in this version of Millrace", ""},
+	kerr.TransactionalIDAuthorizationFailed.Code: {ErrDenied, hintCredentials, ""},
+	kerr.TransactionalIDNotFound.Code:            {ErrUnknownTransaction, "list transactions with: millrace txn list", ""},
+	kerr.InvalidTransactionTimeout.Code:          {nil, "lower the transaction's timeout, or raise the brokers' transaction.max.timeout.ms", ""},
 }
 
 // Hint says what a person could do about an error of this package; empty if
@@ -194,6 +201,9 @@ func Hint(err error) string {
 	}
 	var answered *KafkaError
 	if errors.As(err, &answered) {
+		if kinds[answered.Code].sentinel == ErrFenced && !errors.Is(err, ErrFenced) {
+			return "" // the coordinator has raised the epoch itself, as it does at a timeout
+		}
 		return kinds[answered.Code].hint
 	}
 	return ""
@@ -205,13 +215,23 @@ func Hint(err error) string {
 // An error that matches [ErrOutcomeUnknown] is not retryable: producing the record again may write
 // it twice. Nor is [ErrUnknownTopic], since the client has already waited for a topic that was just
 // created. A [*ProduceError] is retryable if all its failures are; produce only those records
-// again.
+// again. A transaction is retryable if it was aborted for a cause that is, or by its coordinator.
 func Retryable(err error) bool {
+	if tx, ok := errors.AsType[*transactionError](err); ok {
+		return tx.outcome == ErrAborted && !errors.Is(err, context.Canceled) && !errors.Is(err, ErrClosed) &&
+			(Retryable(tx.cause) || slices.ContainsFunc(abortable, func(cause error) bool { return errors.Is(tx.cause, cause) }))
+	}
 	var several *ProduceError
 	if errors.As(err, &several) && slices.ContainsFunc(several.Failed, func(f Failure) bool { return !Retryable(f.Err) }) {
 		return false
 	}
 	return transient(err) && !errors.Is(err, ErrUnknownTopic)
+}
+
+// abortable are the causes that end one transaction, and say nothing about the next.
+var abortable = []error{
+	ErrOutcomeUnknown, kerr.TransactionAbortable, kerr.InvalidTxnState, kerr.OperationNotAttempted, kerr.OutOfOrderSequenceNumber,
+	kerr.InvalidProducerEpoch, kerr.ProducerFenced, kerr.InvalidProducerIDMapping, kerr.UnknownProducerID,
 }
 
 // transient is Retryable by the rules of the protocol, where an unknown topic may be a new one.
@@ -221,7 +241,7 @@ func transient(err error) bool {
 	}
 	var answered *KafkaError
 	if errors.As(err, &answered) {
-		return kerr.IsRetriable(kerr.ErrorForCode(answered.Code))
+		return kerr.IsRetriable(kerr.ErrorForCode(answered.Code)) || answered.Code == kerr.ConcurrentTransactions.Code
 	}
 	var network net.Error
 	onNetwork := errors.As(err, &network)

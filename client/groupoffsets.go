@@ -80,6 +80,7 @@ func (a *Admin) fetchOffsets(ctx context.Context, group string) (all GroupOffset
 	if a.client.isClosed() {
 		return nil, nil, fmt.Errorf("fetch offsets: %w", ErrClosed)
 	}
+	a.client.settle(ctx)
 	fetched, err := pastFrozen(ctx, a, func() (kadm.OffsetResponses, error) { return a.kadm.FetchOffsets(ctx, group) })
 	if err = Typed(err); err != nil && !errors.Is(err, ErrUnknownGroup) {
 		return nil, nil, fmt.Errorf("fetch the offsets of group %q: %w", group, err)

@@ -20,11 +20,13 @@ import (
 type GroupInfo struct {
 	// Name is its name.
 	Name string
-	// State is Kafka's word for it: Empty, PreparingRebalance, CompletingRebalance or Stable.
+	// State is Kafka's word for it: Empty or Stable; in a classic group also PreparingRebalance or
+	// CompletingRebalance; in a consumer group also Assigning or Reconciling.
 	State string
 	// Protocol is "consumer" for a group of consumers, and empty for one that never had a member.
 	Protocol string
-	// Assignor is how partitions are spread over the members; empty unless the group is stable.
+	// Assignor is how partitions are spread over the members; in a classic group empty unless it
+	// is stable.
 	Assignor string
 	// Coordinator is the node that keeps the group.
 	Coordinator int32
@@ -32,6 +34,12 @@ type GroupInfo struct {
 	Members []GroupMember
 	// Err says why the members are not known, or in a [GroupLag] why one of its figures is not.
 	Err error
+	// Type is "classic", or "consumer" for a group of KIP-848 (see [ConsumerProtocol]).
+	Type string
+	// Epoch counts the changes of a consumer group's members and topics; 0 in a classic group.
+	Epoch int32
+	// AssignmentEpoch is the Epoch for which the members' Target was computed.
+	AssignmentEpoch int32
 }
 
 // GroupMember is a member of a consumer group.
@@ -46,6 +54,17 @@ type GroupMember struct {
 	Host string
 	// Assigned are the partitions that it reads, sorted.
 	Assigned []TopicPartitions
+
+	// The other fields are set only in a group of the type "consumer".
+
+	// Epoch is the group's AssignmentEpoch that the member has reached.
+	Epoch int32
+	// Target are the partitions that it will have when the rebalance is over, sorted.
+	Target []TopicPartitions
+	// Topics are those that it subscribes to by name, sorted.
+	Topics []string
+	// Pattern is the regular expression that it subscribes to, or empty.
+	Pattern string
 }
 
 // TopicPartitions are some partitions of a topic.
@@ -129,7 +148,7 @@ func (a *Admin) listGroups(ctx context.Context) (map[string]GroupInfo, error) {
 				failed[b.NodeID] = err
 			}
 			for _, g := range groups {
-				listed[g.Group] = GroupInfo{Name: g.Group, State: g.GroupState, Protocol: g.ProtocolType, Coordinator: b.NodeID}
+				listed[g.Group] = GroupInfo{Name: g.Group, State: g.GroupState, Protocol: g.ProtocolType, Coordinator: b.NodeID, Type: cmp.Or(strings.ToLower(g.GroupType), "classic")}
 			}
 		})
 	}
@@ -192,7 +211,7 @@ func (a *Admin) describeGroups(ctx context.Context, names []string) []GroupInfo 
 }
 
 func toGroupInfo(d kadm.DescribedGroup) GroupInfo {
-	g := GroupInfo{Name: d.Group, State: d.State, Protocol: d.ProtocolType, Assignor: d.Protocol, Coordinator: d.Coordinator.NodeID}
+	g := GroupInfo{Name: d.Group, State: d.State, Protocol: d.ProtocolType, Assignor: d.Protocol, Coordinator: d.Coordinator.NodeID, Type: "classic"}
 	for _, m := range d.Members {
 		assigned := kadm.TopicsSet{}
 		if assignment, ok := m.Assigned.AsConsumer(); ok {
@@ -207,8 +226,12 @@ func toGroupInfo(d kadm.DescribedGroup) GroupInfo {
 
 func toNewerGroupInfo(d kadm.DescribedConsumerGroup) GroupInfo {
 	g := GroupInfo{Name: d.Group, State: d.State, Protocol: "consumer", Assignor: d.AssignorName, Coordinator: d.Coordinator.NodeID}
+	g.Type, g.Epoch, g.AssignmentEpoch = "consumer", d.Epoch, d.AssignmentEpoch
 	for _, m := range d.Members {
-		g.add(GroupMember{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}, m.InstanceID, m.Assignment)
+		g.add(GroupMember{
+			ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Epoch: m.MemberEpoch, Target: sortedPartitions(m.TargetAssignment),
+			Topics: slices.Sorted(slices.Values(m.SubscribedTopics)), Pattern: textOf(m.SubscribedTopicRegex),
+		}, m.InstanceID, m.Assignment)
 	}
 	return g
 }
@@ -218,13 +241,19 @@ func (g *GroupInfo) add(m GroupMember, instance *string, assigned kadm.TopicsSet
 	if instance != nil {
 		m.InstanceID = *instance
 	}
-	for _, t := range assigned.Sorted() {
-		if len(t.Partitions) > 0 {
-			m.Assigned = append(m.Assigned, TopicPartitions{t.Topic, t.Partitions})
-		}
-	}
+	m.Assigned = sortedPartitions(assigned)
 	at, _ := slices.BinarySearchFunc(g.Members, m.ID, func(other GroupMember, id string) int { return strings.Compare(other.ID, id) })
 	g.Members = slices.Insert(g.Members, at, m)
+}
+
+// sortedPartitions leaves out topics without partitions, which would stand for all.
+func sortedPartitions(set kadm.TopicsSet) (sorted []TopicPartitions) {
+	for _, t := range set.Sorted() {
+		if len(t.Partitions) > 0 {
+			sorted = append(sorted, TopicPartitions{t.Topic, t.Partitions})
+		}
+	}
+	return sorted
 }
 
 // DeleteGroups removes groups with their committed offsets. The error, if any, joins those of all

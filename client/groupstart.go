@@ -30,13 +30,13 @@ type groupStart struct {
 }
 
 // listGroupStart asks for the ends of the topics' partitions, and makes do with those that it gets.
-func listGroupStart(ctx context.Context, adm *kadm.Client, topics kadm.TopicDetails) *groupStart {
+func listGroupStart(ctx context.Context, adm *kadm.Client, topics kadm.TopicDetails, committed bool) *groupStart {
 	start := &groupStart{ends: map[topicPartition]int64{}, time: time.Now()}
 	topics.EachPartition(func(p kadm.PartitionDetail) { start.ends[topicPartition{p.Topic, p.Partition}] = latestOffset })
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	retry(ctx, func(ctx context.Context) (map[topicPartition]int64, error) {
-		listed, err := adm.ListEndOffsets(fresh(ctx), topics.Names()...)
+		listed, err := listEnds(ctx, adm, topics.Names(), committed)
 		listed.Each(func(l kadm.ListedOffset) {
 			if tp := (topicPartition{l.Topic, l.Partition}); l.Err == nil && start.ends[tp] == latestOffset {
 				start.ends[tp] = l.Offset

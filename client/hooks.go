@@ -87,7 +87,7 @@ type FetchEvent struct {
 	Records int
 	// Bytes counts their keys, values and headers, after decompression.
 	Bytes int
-	// Lag is how many offsets followed the last of them when the broker responded.
+	// Lag is how many offsets followed the last of them, and could be read, when the broker responded.
 	Lag int64
 }
 
@@ -205,7 +205,7 @@ func (c *Client) producing(o *outgoing) {
 // produced calls the hook for a record's outcome; err is as the sender gave it.
 func (c *Client) produced(o *outgoing, err error) {
 	hook := c.config.hooks.Produced
-	if hook == nil {
+	if hook == nil || o.held {
 		return
 	}
 	sent := &o.sent

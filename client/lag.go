@@ -41,10 +41,12 @@ type PartitionLag struct {
 	Committed int64
 	// Start is the offset of the oldest record that is still there; -1 if it is not known.
 	Start int64
-	// End is the offset that the next record gets; -1 if it is not known.
+	// End is the offset that the next record gets, or the start of the first open transaction; -1 if
+	// it is not known.
 	End int64
 	// Records is the number of offsets from Committed, or from Start if that is higher, to End;
-	// -1 if it is not known. A compacted topic may have fewer records than offsets.
+	// -1 if it is not known. There may be fewer records than offsets, after compaction and with
+	// transactions; [Admin.Lag] gives 0 if there is none.
 	Records int64
 	// Time is the age of the first of these records, by its timestamp and this machine's clock;
 	// 0 if there is none, and negative if it is not known.
@@ -75,6 +77,7 @@ func (a *Admin) lag(ctx context.Context, names []string, withTimes bool) ([]Grou
 	if len(groups) == 0 {
 		return nil, err
 	}
+	a.client.settle(ctx)
 	// The offsets are asked for before the ends, so that none seems to lie behind its end.
 	lags := a.committed(ctx, groups)
 	wanted := map[topicPartition]bool{}
@@ -192,7 +195,9 @@ func (a *Admin) addTimes(ctx context.Context, lags []GroupLag, logs map[topicPar
 	now := time.Now()
 	for at, partitions := range behind {
 		for _, p := range partitions {
-			p.Time, p.Err = found[at].age(now)
+			if p.Time, p.Err = found[at].age(now); p.Err == nil && found[at].timestamp.IsZero() {
+				p.Records = 0 // only markers, aborted records or gaps are left
+			}
 		}
 	}
 }

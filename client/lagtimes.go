@@ -169,7 +169,7 @@ func intoRequests(probes []*probe) (requests [][]*probe) {
 // fetchProbes sends one request. The probes of a topic are neighbors.
 func (a *Admin) fetchProbes(ctx context.Context, probes []*probe) {
 	request := kmsg.NewPtrFetchRequest()
-	request.MaxBytes = probeBytes * probesPerFetch
+	request.MaxBytes, request.IsolationLevel = probeBytes*probesPerFetch, readCommitted
 	open, names := make(map[topicPartition]*probe, len(probes)), map[[16]byte]string{}
 	for i, p := range probes {
 		if i == 0 || p.at.topic != probes[i-1].at.topic {
@@ -208,7 +208,7 @@ func (p *probe) read(answer *kmsg.FetchResponseTopicPartition) {
 		p.next, p.done = answer.LogStartOffset, answer.LogStartOffset >= p.log.end
 		return
 	}
-	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: p.next}, answer, probeDecompressor(), nil)
+	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: p.next, IsolationLevel: kgo.ReadCommitted()}, answer, probeDecompressor(), nil)
 	fail := func(why error) {
 		p.done, p.err = true, fmt.Errorf("read offset %d of topic %q partition %d: %w", p.next, p.at.topic, p.at.partition, why)
 	}

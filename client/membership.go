@@ -12,7 +12,7 @@ import (
 // can delay for a whole session timeout.
 func (s *Subscription) abandonFirstJoin(ctx context.Context) bool {
 	member, generation := s.kgo.GroupMetadata()
-	if member == "" || generation > 0 || len(s.Assigned()) > 0 {
+	if member == "" || s.config.has("ConsumerProtocol") || generation > 0 || len(s.Assigned()) > 0 {
 		return false
 	}
 	s.end() // or franz-go would join again when it hears that it has left
@@ -86,6 +86,7 @@ func (s *Subscription) lost(gone map[string][]int32) {
 func (s *Subscription) drop(gone map[string][]int32) {
 	s.dropPending(gone)
 	s.mu.Lock()
+	s.delivered.revoke(gone)
 	for topic, partitions := range gone {
 		for _, p := range partitions {
 			delete(s.owned, topicPartition{topic, p})
@@ -106,4 +107,5 @@ func (s *Subscription) dropPending(gone map[string][]int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.pending = slices.DeleteFunc(s.pending, func(r *Record) bool { return slices.Contains(gone[r.Topic], r.Partition) })
+	s.countMarkersLocked()
 }

@@ -23,7 +23,11 @@ func (s *Subscription) observeFetches(fetches kgo.Fetches) {
 			return
 		}
 		event := FetchEvent{Group: s.config.group, Topic: p.Topic, Partition: p.Partition}
-		event.Lag = max(p.HighWatermark-p.Records[len(p.Records)-1].Offset-1, 0)
+		end := p.HighWatermark
+		if s.config.committed {
+			end = p.LastStableOffset
+		}
+		event.Lag = max(end-p.Records[len(p.Records)-1].Offset-1, 0)
 		for _, r := range p.Records {
 			if !r.Attrs.IsControl() {
 				bytes, _ := measure(r)

@@ -192,8 +192,14 @@ func (c *config) producerOptions() []kgo.Opt {
 }
 
 // largeRecordOptions are those of the second producer (see sizelimit.go). Its batches and its
-// buffer are bounded by the sender, and it must not join a group that the program's options name.
+// buffer are bounded by the sender.
 func (c *config) largeRecordOptions(requestBytes int32) []kgo.Opt {
+	return append(c.onlyProducerOptions(), kgo.ProducerBatchMaxBytes(requestBytes), kgo.MaxBufferedBytes(0))
+}
+
+// onlyProducerOptions are for a further producer, which must not join a group that the program's
+// options name.
+func (c *config) onlyProducerOptions() []kgo.Opt {
 	var opts []kgo.Opt
 	for _, o := range c.producerOptions() {
 		switch o.(type) {
@@ -202,5 +208,5 @@ func (c *config) largeRecordOptions(requestBytes int32) []kgo.Opt {
 			opts = append(opts, o)
 		}
 	}
-	return append(opts, kgo.ProducerBatchMaxBytes(requestBytes), kgo.MaxBufferedBytes(0))
+	return opts
 }

@@ -32,6 +32,7 @@ type outgoing struct {
 
 	ownContext bool // the caller's record has a Context that the caller set
 	stamped    bool // the client chose the timestamp
+	held       bool // under ExactlyOnce: the Produced hook hears of it once its transaction has ended
 
 	// done gets the outcome. ProduceAsync sets original and callback for it, SendAsync acked.
 	done     func(*outgoing, error)

@@ -129,6 +129,7 @@ func (a *Admin) listOffsets(ctx context.Context, leader int32, logs []*partition
 		return
 	}
 	request := kmsg.NewPtrListOffsetsRequest()
+	request.IsolationLevel = readCommitted
 	open := make(map[topicPartition]*partitionLog, len(logs))
 	for i, log := range logs {
 		if i == 0 || log.topic != logs[i-1].topic {

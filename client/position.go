@@ -30,7 +30,8 @@ const (
 // Start is the oldest record that is still there.
 func Start() Position { return Position{} }
 
-// End is behind the newest record there is now.
+// End is behind the newest record that can be read now. While a transaction is open that is its
+// first record, the last stable offset, unless a subscription has [ReadUncommitted].
 func End() Position { return Position{origin: atEnd} }
 
 // At is the record with this offset, or the nearest end of the log where there
@@ -72,7 +73,24 @@ type topicPartition struct {
 }
 
 // bounds are the ends of a partition's log as they were when asked for.
-type bounds struct{ start, end int64 }
+type bounds struct {
+	start, end int64
+	unstable   int64 // how many offsets lie behind end, which is then the start of an open transaction
+}
+
+// high is the offset that the next record gets.
+func (b bounds) high() int64 { return b.end + b.unstable }
+
+// readCommitted is the protocol's number for that isolation level.
+const readCommitted = 1
+
+// listEnds asks for the last stable offsets if committed is set, or else the high watermarks.
+func listEnds(ctx context.Context, adm *kadm.Client, topics []string, committed bool) (kadm.ListedOffsets, error) {
+	if committed {
+		return adm.ListCommittedOffsets(fresh(ctx), topics...)
+	}
+	return adm.ListEndOffsets(fresh(ctx), topics...)
+}
 
 // selection is what is asked about: topics, and which partitions of each; all if none
 // are named.
@@ -86,23 +104,30 @@ func (s selection) has(partition int32) bool {
 }
 
 // listBounds asks for the bounds of the partitions selected.
-func listBounds(ctx context.Context, adm *kadm.Client, of selection) (map[topicPartition]bounds, error) {
+func listBounds(ctx context.Context, adm *kadm.Client, of selection, committed bool) (map[topicPartition]bounds, error) {
 	starts, err := retry(ctx, func(ctx context.Context) (map[topicPartition]int64, error) {
 		return of.listed(adm.ListStartOffsets(fresh(ctx), of.topics...))
 	})
 	if err != nil {
 		return nil, err
 	}
-	ends, err := retry(ctx, func(ctx context.Context) (map[topicPartition]int64, error) {
-		return of.listed(adm.ListEndOffsets(fresh(ctx), of.topics...))
-	})
+	list := func(committed bool) (map[topicPartition]int64, error) {
+		return retry(ctx, func(ctx context.Context) (map[topicPartition]int64, error) {
+			return of.listed(listEnds(ctx, adm, of.topics, committed))
+		})
+	}
+	ends, err := list(committed)
+	highs := ends
+	if err == nil && committed {
+		highs, err = list(false)
+	}
 	if err != nil {
 		return nil, err
 	}
 	all := make(map[topicPartition]bounds, len(ends))
 	for tp, end := range ends {
 		if start, ok := starts[tp]; ok {
-			all[tp] = bounds{start: start, end: end}
+			all[tp] = bounds{start: start, end: end, unstable: max(highs[tp]-end, 0)}
 		}
 	}
 	return all, nil
@@ -126,9 +151,9 @@ func resolve(ctx context.Context, adm *kadm.Client, p Position, within map[topic
 		var offset int64
 		switch p.origin {
 		case atStart:
-			offset = b.start + min(p.delta, b.end-b.start) // never over the largest number
+			offset = b.start + min(p.delta, b.high()-b.start) // never over the largest number
 		case atEnd:
-			offset = b.end + p.delta
+			offset = b.end + min(p.delta, 0)
 		case atOffset:
 			offset = p.delta
 		case atTime:
@@ -137,7 +162,7 @@ func resolve(ctx context.Context, adm *kadm.Client, p Position, within map[topic
 				offset = found
 			}
 		}
-		offsets[tp] = min(max(offset, b.start), b.end)
+		offsets[tp] = min(max(offset, b.start), b.high())
 	}
 	return offsets, nil
 }
@@ -206,7 +231,8 @@ func (c *Client) Offsets(ctx context.Context, topic string, p Position, partitio
 		c.warner.warnRarely("Offsets: "+mistake, "topic", topic)
 	}
 	adm, of := kadm.NewClient(c.kgo), selection{[]string{topic}, partitions}
-	within, err := listBounds(ctx, adm, of)
+	c.settle(ctx)
+	within, err := listBounds(ctx, adm, of, true)
 	if err != nil {
 		return nil, fmt.Errorf("list offsets: %w", err)
 	}

@@ -66,14 +66,15 @@ var errNilRecord = errors.New("the record is nil")
 // response cannot be taken back: its error matches [ErrOutcomeUnknown] besides ctx's, it may have
 // been written or may be yet, and producing it again may write it twice.
 //
-// The records and their buffers may be reused as soon as Produce has returned.
+// The records and their buffers may be reused as soon as Produce has returned. If ctx is part of a
+// transaction, so are the records: see [Transactor.Transact] and [ExactlyOnce].
 func (c *Client) Produce(ctx context.Context, records ...*Record) error {
 	ctx = orBackground(ctx)
 	if c.isClosed() {
-		return allFailed(records, ErrClosed)
+		return failTransaction(ctx, allFailed(records, ErrClosed))
 	}
 	if err := ctx.Err(); err != nil {
-		return allFailed(records, err) // nothing was sent: that is known
+		return failTransaction(ctx, allFailed(records, err)) // nothing was sent: that is known
 	}
 	begin := time.Now()
 	answers := c.sendAndWait(ctx, len(records), func(i int) (*outgoing, error) {
@@ -100,7 +101,7 @@ func (c *Client) Produce(ctx context.Context, records ...*Record) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	return &ProduceError{Failed: failed, Sent: len(records)}
+	return failTransaction(ctx, &ProduceError{Failed: failed, Sent: len(records)})
 }
 
 func orBackground(ctx context.Context) context.Context {
@@ -114,8 +115,10 @@ func orBackground(ctx context.Context) context.Context {
 // each. An answer is nil if ctx ended first.
 func (c *Client) sendAndWait(ctx context.Context, n int, next func(i int) (*outgoing, error)) []*answer {
 	answers := make(chan answer, n) // room for all: a late one waits for nobody
-	defer c.watchRecords("producing is waiting for an acknowledgement")()
-	lingering := false
+	lingering, tx := false, transactionOf(ctx)
+	if tx == nil {
+		defer c.watchRecords("producing is waiting for an acknowledgement")()
+	}
 	for i := range n {
 		o, err := next(i)
 		if err != nil {
@@ -126,15 +129,17 @@ func (c *Client) sendAndWait(ctx context.Context, n int, next func(i int) (*outg
 			c.produced(o, err)
 			answers <- answer{i, o, err}
 		}
-		if n == 1 && c.sender.sendNow(o) {
+		if n == 1 && tx == nil && c.sender.sendNow(o) {
 			continue
 		}
-		if lingering = true; !c.sender.send(o) {
+		if lingering = true; !c.send(o) {
 			c.produced(o, ErrClosed)
 			answers <- answer{i, nil, ErrClosed}
 		}
 	}
-	if lingering {
+	if tx != nil {
+		defer tx.stopLinger()()
+	} else if lingering {
 		defer c.sender.stopLinger()()
 	} else if c.linger > lingerGrace {
 		defer c.stopLingerAfter(lingerGrace)()
@@ -298,12 +303,12 @@ func (c *Client) failure(err error, topic string, partition int32, begin time.Ti
 // On a client that is closed already done is called before ProduceAsync returns, with [ErrClosed].
 func (c *Client) ProduceAsync(ctx context.Context, record *Record, done func(*Record, error)) {
 	if record == nil {
-		c.notify(done, nil, "", errNilRecord)
+		c.notify(done, nil, "", failTransaction(ctx, errNilRecord))
 		return
 	}
 	o := c.prepare(orBackground(ctx), record)
 	o.done, o.original, o.callback, o.recycle = c.asyncDone, record, done, !c.ownHooks
-	if !c.sender.send(o) {
+	if !c.send(o) {
 		c.produced(o, ErrClosed)
 		c.notify(done, record, o.sent.Topic, ErrClosed)
 	}
@@ -346,8 +351,14 @@ func (c *Client) notify(done func(*Record, error), r *Record, topic string, err 
 // returned. That includes the records that those callbacks produce. Failures of records go to their
 // callbacks: the only error of Flush is ctx's. Then records are still in flight, and their outcome
 // is unknown (see [ErrOutcomeUnknown]). Flush must not be called in a callback, for which it waits.
+//
+// If ctx is part of a transaction, Flush waits for the records of that transaction instead.
 func (c *Client) Flush(ctx context.Context) error {
-	if err := c.flush(ctx); err != nil {
+	flush := c.flush
+	if tx := transactionOf(orBackground(ctx)); tx != nil {
+		flush = tx.flush
+	}
+	if err := flush(ctx); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
 	return nil

@@ -21,7 +21,8 @@ const runFetchBytes = 16 << 20
 //
 // A record is finished when the handler has returned nil. In a group, each partition's offset is
 // committed up to its first unfinished record, so every record is handled at least once. An error
-// or a panic is retried (see [Retry], [RetryTopics] and [DeadLetter]).
+// or a panic is retried (see [Retry], [RetryTopics] and [DeadLetter]). With [ExactlyOnce], what the
+// handler sends is committed together with the offsets.
 //
 // When ctx ends, or a rebalance takes a partition away, Run drains: it lets running handlers return
 // and commits. The handler's context has the values of ctx but does not end with it; it ends when
@@ -121,6 +122,9 @@ func (r *runner) open(ctx context.Context) (readers []reader, err error) {
 	if r.client.isClosed() {
 		return nil, ErrClosed
 	}
+	if transactionOf(ctx) != nil { // the handlers' contexts would inherit it
+		return nil, errors.New("the context is part of a transaction; call Run outside of it, with ExactlyOnce")
+	}
 	if err := r.checkDeadLetter(ctx); err != nil {
 		return nil, err
 	}
@@ -147,15 +151,27 @@ func (r *runner) open(ctx context.Context) (readers []reader, err error) {
 
 func (r *runner) openReader(ctx context.Context, cfg subscribeConfig) (_ reader, err error) {
 	var s *Subscription
+	h := &handling{runner: r}
+	if r.config.has("ExactlyOnce") {
+		if h.exact, err = r.newExactCommitter(ctx, cfg.group); err != nil {
+			return reader{}, err
+		}
+	}
 	only := func(p dispatch.Partition) map[string][]int32 { return map[string][]int32{p.Topic: {p.ID}} }
 	d := dispatch.New(ctx, dispatch.Config{
 		Workers: r.config.workers, ByKey: r.config.has("ByKey"), MaxBytes: r.config.maxBytes,
 		BatchRecords: r.config.batchRecords, BatchWait: r.config.batchWait,
-		Handle: r.handle, Exited: r.exited,
+		Handle: h.handle, Exited: r.exited,
 		Pause:  func(p dispatch.Partition) { s.kgo.PauseFetchPartitions(only(p)) },
 		Resume: func(p dispatch.Partition) { s.kgo.ResumeFetchPartitions(only(p)) },
 	})
-	s, err = r.client.subscribe(ctx, cfg, d, kgo.FetchMaxBytes(runFetchBytes))
+	var t tracker = d
+	if h.exact != nil {
+		h.exact.Dispatcher, t = d, h.exact
+	}
+	if s, err = r.client.subscribe(ctx, cfg, t, kgo.FetchMaxBytes(runFetchBytes)); err != nil && h.exact != nil {
+		h.exact.close(ctx)
+	}
 	return reader{s, d}, err
 }
 

@@ -63,10 +63,19 @@ func Attempt(ctx context.Context) int {
 // failed in the topic that they were read from.
 type failures int
 
+// handling is the runner as the dispatcher of one subscription calls it.
+type handling struct {
+	*runner
+	exact *exactCommitter // nil without ExactlyOnce
+}
+
 // handle makes one attempt at the task's records, or takes the step that follows a failure.
-func (r *runner) handle(task *dispatch.Task) dispatch.Result {
+func (r *handling) handle(task *dispatch.Task) dispatch.Result {
 	if pending, ok := task.State.(*forward); ok {
-		return r.forward(task.Context, pending)
+		return r.forward(task.Context, sourceOf(task), pending)
+	}
+	if r.exact != nil && r.exact.mustWait(sourceOf(task)) {
+		return dispatch.Result{Again: true, Wait: heldPause, State: task.State}
 	}
 	failed, _ := task.State.(failures)
 	if r.stages != nil {
@@ -79,7 +88,7 @@ func (r *runner) handle(task *dispatch.Task) dispatch.Result {
 	for _, record := range task.Records {
 		saved = append(saved, *record)
 	}
-	err := r.attempt(task.Context, task.Records, int(failed)+1)
+	err := r.attempt(task.Context, sourceOf(task), task.Records, int(failed)+1)
 	if err == nil {
 		return dispatch.Result{}
 	}
@@ -91,7 +100,7 @@ func (r *runner) handle(task *dispatch.Task) dispatch.Result {
 }
 
 // handleDelayed is handle for a record of a retry topic.
-func (r *runner) handleDelayed(task *dispatch.Task, stage stage, failed failures) dispatch.Result {
+func (r *handling) handleDelayed(task *dispatch.Task, stage stage, failed failures) dispatch.Result {
 	if len(task.Records) > 1 { // each is due at its own time
 		return dispatch.Result{Again: true, Split: true}
 	}
@@ -100,7 +109,7 @@ func (r *runner) handleDelayed(task *dispatch.Task, stage stage, failed failures
 		return dispatch.Result{Again: true, Wait: wait, State: failed}
 	}
 	record := *d.record
-	err := r.attempt(task.Context, []*Record{&record}, d.attempts+int(failed)+1)
+	err := r.attempt(task.Context, sourceOf(task), []*Record{&record}, d.attempts+int(failed)+1)
 	if err == nil {
 		return dispatch.Result{}
 	}
@@ -108,7 +117,7 @@ func (r *runner) handleDelayed(task *dispatch.Task, stage stage, failed failures
 }
 
 // attempt calls the handler, within the hook and the limit of workers.
-func (r *runner) attempt(ctx context.Context, records []*Record, n int) (err error) {
+func (r *handling) attempt(ctx context.Context, at source, records []*Record, n int) (err error) {
 	if r.slots != nil {
 		select {
 		case r.slots <- struct{}{}:
@@ -122,13 +131,22 @@ func (r *runner) attempt(ctx context.Context, records []*Record, n int) (err err
 	}
 	handling := r.client.config.hooks.Handling
 	if handling == nil {
-		return r.call(ctx, records)
+		return r.collect(ctx, ctx, at, records)
 	}
-	ctx, done := handling(ctx, HandlerCall{Group: r.config.group, Records: append([]*Record(nil), records...), Attempt: n})
-	if err = r.call(ctx, records); done != nil {
+	hooked, done := handling(ctx, HandlerCall{Group: r.config.group, Records: append([]*Record(nil), records...), Attempt: n})
+	if err = r.collect(ctx, hooked, at, records); done != nil {
 		done(err)
 	}
 	return err
+}
+
+// collect is call with the context hooked. Under ExactlyOnce it keeps what the handler sends,
+// unless the partition's context has ended.
+func (r *handling) collect(partition, hooked context.Context, at source, records []*Record) error {
+	if r.exact == nil {
+		return r.call(hooked, records)
+	}
+	return r.exact.collect(partition, at, nil, func(tx *transaction) error { return r.call(tx.into(hooked), records) })
 }
 
 // call runs the middleware and the handler, and contains their panics.
@@ -149,7 +167,7 @@ func (r *runner) call(ctx context.Context, records []*Record) (err error) {
 }
 
 // failed decides what follows a failed attempt. d is the task's first record as the handler got it.
-func (r *runner) failed(task *dispatch.Task, d delayed, failed failures, err error) dispatch.Result {
+func (r *handling) failed(task *dispatch.Task, d delayed, failed failures, err error) dispatch.Result {
 	halt := dispatch.Result{Again: true, Wait: dispatch.Never}
 	if task.Context.Err() != nil || r.client.isClosed() {
 		return halt // probably not the record's fault; whoever reads it next starts over
@@ -170,7 +188,7 @@ func (r *runner) failed(task *dispatch.Task, d delayed, failed failures, err err
 		r.fail(&HandlerError{Record: d.record, Attempts: attempts, Err: err})
 		return halt
 	}
-	return r.forward(task.Context, r.newForward(d, attempts, permanent, err))
+	return r.forward(task.Context, sourceOf(task), r.newForward(d, attempts, permanent, err))
 }
 
 // exited ends the run for a handler that has ended its goroutine.

@@ -53,28 +53,39 @@ func (r *runner) newForward(d delayed, attempts int, permanent bool, err error) 
 	return f
 }
 
-// forward writes the record, and finishes it once that is acknowledged. The copy gets the present
-// time, since retention would delete an old one at once.
-func (r *runner) forward(ctx context.Context, f *forward) dispatch.Result {
+// forward writes the record, and finishes it once that is acknowledged, or under ExactlyOnce held
+// for the transaction. The copy gets the present time, since retention would delete an old one at
+// once.
+func (r *handling) forward(ctx context.Context, at source, f *forward) dispatch.Result {
 	return dispatch.Result{Await: func() dispatch.Result {
-		err := r.forwarder.produce(ctx, &Record{Topic: f.To, Key: f.Record.Key, Value: f.Record.Value, Headers: f.headers})
-		if err != nil {
-			if f.failures++; ctx.Err() == nil {
-				r.warnFailure("a failed record cannot be written to its retry or dead-letter topic; it stays unfinished, and the write is tried again",
-					f.Record, err, "to", f.To, "hint", forwardHint(f.To, err))
-			}
-			return dispatch.Result{Again: true, Wait: forwardBackoff.pause(f.failures), State: f}
+		var err error
+		record := &Record{Topic: f.To, Key: f.Record.Key, Value: f.Record.Value, Headers: f.headers}
+		if r.exact != nil {
+			err = r.exact.collect(ctx, at, func() { r.forwarded(f) }, func(tx *transaction) error { return r.client.Produce(tx.into(ctx), record) })
+		} else if err = r.forwarder.produce(ctx, record); err == nil {
+			r.forwarded(f)
 		}
-		message := "the handler failed, and the record was moved to a retry topic"
-		if f.DeadLetter {
-			message = "the handler failed for good, and the record was moved to the dead-letter topic"
+		if err == nil {
+			return dispatch.Result{}
 		}
-		r.warnFailure(message, f.Record, f.Err, "to", f.To)
-		if forwarded := r.client.config.hooks.Forwarded; forwarded != nil {
-			forwarded(f.Forward)
+		if f.failures++; ctx.Err() == nil {
+			r.warnFailure("a failed record cannot be written to its retry or dead-letter topic; it stays unfinished, and the write is tried again",
+				f.Record, err, "to", f.To, "hint", forwardHint(f.To, err))
 		}
-		return dispatch.Result{}
+		return dispatch.Result{Again: true, Wait: forwardBackoff.pause(f.failures), State: f}
 	}}
+}
+
+// forwarded tells the log and the hook that the record has been moved.
+func (r *runner) forwarded(f *forward) {
+	message := "the handler failed, and the record was moved to a retry topic"
+	if f.DeadLetter {
+		message = "the handler failed for good, and the record was moved to the dead-letter topic"
+	}
+	r.warnFailure(message, f.Record, f.Err, "to", f.To)
+	if forwarded := r.client.config.hooks.Forwarded; forwarded != nil {
+		forwarded(f.Forward)
+	}
 }
 
 func forwardHint(topic string, err error) string {

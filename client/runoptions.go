@@ -69,7 +69,8 @@ func ByKey(workers int) RunOption {
 // MaxBufferedBytes bounds the memory of records that are read and not finished; default 64 MiB, at
 // least 64 KiB. A partition that has used up its part is not fetched until the handler catches up;
 // the others go on. Each partition may always hold one record. One fetch response for each broker
-// comes on top, and retry topics have a buffer of their own.
+// comes on top, and retry topics have a buffer of their own. [ExactlyOnce] may hold as much again
+// of output.
 func MaxBufferedBytes(n int64) RunOption {
 	return runOption("MaxBufferedBytes", n, func(c *runConfig) { c.maxBytes = n })
 }
@@ -168,6 +169,9 @@ func newRunConfig(batches, hasHandler bool, options []RunOption) (runConfig, err
 	if c.deadLetter != "" {
 		c.backoff.Attempts = cmp.Or(c.backoff.Attempts, defaultAttempts)
 	}
+	if c.has("ExactlyOnce") && !c.has(commitOption) {
+		c.commitEvery = exactInterval
+	}
 	if c.handlerTimeout > 0 {
 		c.longHandling = c.handlerTimeout + time.Second
 	}
@@ -193,6 +197,10 @@ func (c *runConfig) contradictions() (faults faultList) {
 	} else {
 		faults.addIf(c.has("Batch"), "Batch cannot be used with Run: use RunBatches")
 		faults.addIf(c.has("UseBatch"), "UseBatch cannot be used with Run: use Use")
+	}
+	if c.has("ExactlyOnce") {
+		faults.addIf(c.group == "", "ExactlyOnce needs Group: it commits the output together with the group's offsets")
+		faults.addIf(!c.committed, "ExactlyOnce cannot be used with ReadUncommitted: it would commit the output of records that are aborted")
 	}
 	if len(c.delays) > 0 {
 		faults.addIf(c.group == "", "RetryTopics needs Group: retry topics belong to a group")

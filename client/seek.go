@@ -104,7 +104,7 @@ func (a *Admin) PlanSeek(ctx context.Context, group string, to SeekTarget, only 
 			}
 			plan.Moves = append(plan.Moves, SeekMove{
 				Topic: topic, Partition: partition, Committed: before,
-				To: min(max(offset, log.start), log.end), Asked: offset, Start: log.start, End: log.end,
+				To: min(max(offset, log.start), log.high()), Asked: offset, Start: log.start, End: log.high(),
 			})
 		}
 	}
@@ -174,7 +174,7 @@ type seeking struct {
 
 // lookUp finds the ends of some logs of a topic, all of which must exist.
 func (s *seeking) lookUp(ctx context.Context, t TopicPartitions) (map[topicPartition]bounds, error) {
-	logs, err := listBounds(ctx, s.admin.kadm, selection{[]string{t.Topic}, t.Partitions})
+	logs, err := listBounds(ctx, s.admin.kadm, selection{[]string{t.Topic}, t.Partitions}, true)
 	for _, partition := range t.Partitions {
 		if _, exists := logs[topicPartition{t.Topic, partition}]; !exists && err == nil {
 			err = convert(kerr.UnknownTopicOrPartition, t.Topic, partition)

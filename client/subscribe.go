@@ -52,6 +52,17 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 	if cfg.committed {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
+	if cfg.group != "" || cfg.until != nil {
+		opts = append(opts, kgo.KeepControlRecords()) // they move the position, too
+	}
+	if cfg.has("ConsumerProtocol") {
+		// franz-go would use the classic protocol without saying so.
+		if err := c.require(ctx, kmsg.ConsumerGroupHeartbeat, "groups of KIP-848"); err != nil {
+			return nil, fmt.Errorf("subscribe: ConsumerProtocol: %w", err)
+		}
+		opts = append(opts, kgo.ServerSideBalancer())
+	}
+	c.settle(ctx)
 	plan, err := c.plan(ctx, &cfg, s)
 	if err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
@@ -71,8 +82,12 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 	if t != nil {
 		s.tracking.Go(s.track)
 	}
+	if s.exact != nil {
+		s.tracking.Go(func() { s.exact.keepCommitting(s) })
+	}
 	if !c.register(s) {
 		s.beginClosing()
+		s.tracking.Wait()
 		s.kgo.Close()
 		return nil, ErrClosed
 	}
@@ -90,11 +105,11 @@ func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription
 			return nil, err
 		}
 		if cfg.from == End() {
-			s.startAt(ctx, adm, listGroupStart(ctx, adm, topics))
+			s.startAt(ctx, adm, listGroupStart(ctx, adm, topics, cfg.committed))
 		}
 		return cfg.groupOptions(s, nil), nil
 	}
-	within, err := listBounds(ctx, adm, of)
+	within, err := listBounds(ctx, adm, of, cfg.committed)
 	if err != nil {
 		return nil, err
 	}
@@ -109,14 +124,14 @@ func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription
 		}
 		begins := make(map[topicPartition]int64, len(within))
 		for tp, b := range within {
+			ends[tp] = min(ends[tp], b.end) // an open transaction is not waited for
 			begins[tp] = b.start
 			if cfg.from == End() {
 				begins[tp] = b.end
 			}
 		}
 		s.horizon = newHorizon(ends, begins)
-		opts = append(opts, kgo.KeepControlRecords()) // they move the position, too
-		opts = append(opts, kgo.WithHooks(&s.emptied))
+		opts = append(opts, kgo.WithHooks(&s.stalled))
 	}
 	if cfg.group != "" {
 		if cfg.from == End() {

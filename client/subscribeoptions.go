@@ -127,7 +127,8 @@ func Until(p Position) SubscribeOption {
 	})
 }
 
-// CommitEvery sets how often finished positions are committed; default 5 s.
+// CommitEvery sets how often finished positions are committed; default 5 s, and
+// 100 ms with [ExactlyOnce].
 // Shorter means fewer redeliveries after a crash. Kafka property:
 // auto.commit.interval.ms.
 func CommitEvery(d time.Duration) SubscribeOption {
@@ -175,6 +176,15 @@ func ReadUncommitted() SubscribeOption {
 	return subscribeFunc(func(c *subscribeConfig) { c.committed = false })
 }
 
+// ConsumerProtocol joins the [Group] by the protocol of KIP-848: the coordinator assigns the
+// partitions, and a rebalance involves only the members whose partitions move. Session timeout and
+// heartbeat interval are then configurations of the group (see [GroupResource]). A group may have
+// members of both protocols. If the cluster lacks it, the error matches [errors.ErrUnsupported].
+// Kafka property: group.protocol=consumer.
+func ConsumerProtocol() SubscribeOption {
+	return subscribeFunc(func(c *subscribeConfig) { c.set("ConsumerProtocol", true) })
+}
+
 // SubscribeKgo passes options to the franz-go client of the subscription, over
 // those of this package.
 func SubscribeKgo(options ...kgo.Opt) SubscribeOption {
@@ -197,6 +207,7 @@ func (c *subscribeConfig) faults() (faults faultList) {
 	if c.commitEvery < 0 || c.commitEvery > 0 && c.commitEvery < 100*time.Millisecond {
 		faults = append(faults, errors.New("CommitEvery is less than 100ms"))
 	}
+	faults.addIf(c.has("ConsumerProtocol") && c.group == "", "ConsumerProtocol needs Group")
 	faults.checkDuration("DrainTimeout", c.drainTimeout)
 	return faults
 }

@@ -36,12 +36,13 @@ type Subscription struct {
 	kgo     *kgo.Client
 	config  subscribeConfig
 	horizon *horizon // nil: the loop has no end of its own
-	emptied emptyBatches
+	stalled standstills
 	start   *groupStart // nil unless it is a member with From(End())
 	// tracker is nil where records finish in order. With FinishManually it is the ledger.
 	tracker  tracker
 	ledger   *dispatch.Ledger
-	trackMu  sync.Mutex // keeps the tracker's offsets from being marked after their partition has gone
+	exact    *exactCommitter // the tracker under ExactlyOnce
+	trackMu  sync.Mutex      // keeps the tracker's offsets from being marked after their partition has gone
 	tracking sync.WaitGroup
 	// current is the position of the record that the loop's body has. Only the loop uses it.
 	current Record
@@ -67,6 +68,7 @@ type Subscription struct {
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read
 	pending   []*Record                   // taken from a poll, not yet handed to the loop
+	markers   int                         // of the pending records
 	delivered deliveries                  // empty without a group
 	commitErr error                       // of the last commit; nil when it succeeded
 	closeErr  error                       // valid once ended is closed
@@ -77,10 +79,11 @@ type Subscription struct {
 func newSubscription(c *Client, cfg subscribeConfig, t tracker) *Subscription {
 	closing, beginClosing := context.WithCancel(context.Background())
 	ledger, _ := t.(*dispatch.Ledger)
+	exact, _ := t.(*exactCommitter)
 	life, end := context.WithCancel(context.Background())
 	return &Subscription{
 		life: life, end: end, closing: closing, beginClosing: beginClosing,
-		client: c, config: cfg, tracker: t, ledger: ledger,
+		client: c, config: cfg, tracker: t, ledger: ledger, exact: exact,
 		growthInterval: growthInterval,
 		closeTimeout:   closeTimeout,
 		turn:           make(chan struct{}, 1),
@@ -214,6 +217,7 @@ func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, e
 	s.observeFetches(fetches)
 	s.mu.Lock()
 	s.pending = fetches.Records()
+	s.countMarkersLocked()
 	if s.config.group != "" {
 		s.delivered.add(s.pending)
 	}
@@ -232,6 +236,15 @@ func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, e
 		}
 		if !more {
 			return true
+		}
+	}
+}
+
+func (s *Subscription) countMarkersLocked() {
+	s.markers = 0
+	for _, r := range s.pending {
+		if r.Attrs.IsControl() {
+			s.markers++
 		}
 	}
 }
@@ -284,6 +297,9 @@ func (s *Subscription) hand(ctx context.Context, yield func(*Record, error) bool
 	record := s.pending[0]
 	s.pending[0] = nil
 	s.pending = s.pending[1:]
+	if record.Attrs.IsControl() {
+		s.markers--
+	}
 	s.mu.Unlock()
 
 	if s.horizon != nil && s.horizon.beyond(record) {
@@ -346,6 +362,13 @@ func (s *Subscription) ownedCount() int {
 func (s *Subscription) Buffered() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return len(s.pending) - s.markers
+}
+
+// pendingCount is Buffered with the markers of transactions.
+func (s *Subscription) pendingCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return len(s.pending)
 }
 
@@ -375,6 +398,9 @@ func (s *Subscription) Close() error {
 		s.kgo.CloseAllowingRebalance()
 		// The leave of the second call waits at the gate that polls shut.
 		s.kgo.AllowRebalance()
+		if s.exact != nil {
+			s.exact.close(ctx)
+		}
 		s.end()
 		s.client.forget(s)
 		s.mu.Lock()

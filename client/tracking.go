@@ -46,7 +46,7 @@ func (s *Subscription) track() {
 
 // markFinished puts what the tracker knows to be finished into the next commit.
 func (s *Subscription) markFinished() {
-	if s.tracker == nil || s.config.group == "" {
+	if s.tracker == nil || s.exact != nil || s.config.group == "" {
 		return
 	}
 	s.trackMu.Lock()

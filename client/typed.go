@@ -34,7 +34,8 @@ func NewTopic[T any](c *Client, name string, codec ValueCodec[T], key func(T) st
 // Name is the name of the topic.
 func (t *TypedTopic[T]) Name() string { return t.name }
 
-// Ack tells where a record was written. For a record that failed, Partition and Offset are -1.
+// Ack tells where a record was written. For a record that failed, and for one that a handler sends
+// under [ExactlyOnce], Partition and Offset are -1.
 type Ack struct {
 	// Partition is the partition that holds the record.
 	Partition int32
@@ -63,7 +64,7 @@ func (t *TypedTopic[T]) Send(ctx context.Context, value T, options ...SendOption
 // compacted topic then drops the key's earlier records; see also [Message.IsTombstone].
 func (t *TypedTopic[T]) SendTombstone(ctx context.Context, key string, options ...SendOption) (Ack, error) {
 	if key == "" {
-		return notAcknowledged, t.named(errors.New("a tombstone needs a key"))
+		return notAcknowledged, failTransaction(ctx, t.named(errors.New("a tombstone needs a key")))
 	}
 	return t.send(ctx, nil, append([]SendOption{WithKey(key)}, options...))
 }
@@ -72,7 +73,7 @@ func (t *TypedTopic[T]) SendTombstone(ctx context.Context, key string, options .
 func (t *TypedTopic[T]) send(ctx context.Context, value *T, options []SendOption) (Ack, error) {
 	ctx = orBackground(ctx)
 	if err := ctx.Err(); err != nil {
-		return notAcknowledged, fmt.Errorf("send: %w", err) // nothing was sent: that is known
+		return notAcknowledged, failTransaction(ctx, fmt.Errorf("send: %w", err)) // nothing was sent: that is known
 	}
 	o, err := t.prepare(ctx, value, options)
 	if err != nil {
@@ -81,7 +82,7 @@ func (t *TypedTopic[T]) send(ctx context.Context, value *T, options []SendOption
 	c, begin := t.client, o.begin
 	a := c.sendAndWait(ctx, 1, func(int) (*outgoing, error) { return o, nil })[0]
 	if err := c.answerError(ctx, a, t.name, begin); err != nil {
-		return notAcknowledged, fmt.Errorf("send: %w", err)
+		return notAcknowledged, failTransaction(ctx, fmt.Errorf("send: %w", err))
 	}
 	return ackOf(&o.sent), nil
 }
@@ -120,7 +121,7 @@ func (t *TypedTopic[T]) SendAll(ctx context.Context, values []T, options ...Send
 		return acks, nil
 	}
 	slices.SortFunc(failed, func(a, b Failure) int { return a.Index - b.Index })
-	return acks, &ProduceError{Failed: failed, Sent: len(values)}
+	return acks, failTransaction(ctx, &ProduceError{Failed: failed, Sent: len(values)})
 }
 
 // SendAsync encodes a value and returns once it is buffered, so that many share a batch. done gets
@@ -137,7 +138,7 @@ func (t *TypedTopic[T]) SendAsync(ctx context.Context, value T, done func(Ack, e
 		return
 	}
 	o.done, o.acked, o.recycle = c.ackDone, done, !c.ownHooks
-	if !c.sender.send(o) {
+	if !c.send(o) {
 		c.produced(o, ErrClosed)
 		c.warner.tellAck(done, t.name, notAcknowledged, ErrClosed)
 	}
@@ -149,6 +150,11 @@ func (c *Client) failAsync(ctx context.Context, topic string, done func(Ack, err
 	o := newOutgoing(ctx)
 	o.sent.Topic, o.acked = topic, done
 	o.done = func(o *outgoing, err error) { c.callAcked(o, notAcknowledged, err) }
+	if tx := transactionOf(ctx); tx != nil {
+		tx.enter(c) // the record fails either way
+		tx.reportSoon(o, err)
+		return true
+	}
 	return c.sender.fail(o, err)
 }
 
@@ -192,12 +198,12 @@ func (t *TypedTopic[T]) Record(value T, options ...SendOption) (*Record, error) 
 func (t *TypedTopic[T]) prepare(ctx context.Context, value *T, options []SendOption) (o *outgoing, err error) {
 	c := t.client
 	if c == nil {
-		return nil, t.named(errNoClient)
+		return nil, failTransaction(ctx, t.named(errNoClient))
 	}
 	o = newOutgoing(ctx)
 	if o.buffer, err = t.encode(&o.sent, o.buffer, value, options); err != nil {
 		o.release()
-		return nil, t.named(err)
+		return nil, failTransaction(ctx, t.named(err))
 	}
 	c.complete(o)
 	return o, nil
