@@ -38,33 +38,43 @@ type commit struct {
 }
 
 func (c *Coordinator) offsetCommit(ctx context.Context, r *kmsg.OffsetCommitRequest, client ClientInfo) kmsg.Response {
+	return c.commit(ctx, r, client, nil)
+}
+
+// commit writes the offsets of a request; as a part of a transaction unless txn is nil.
+func (c *Coordinator) commit(ctx context.Context, r *kmsg.OffsetCommitRequest, client ClientInfo, txn *verified) *kmsg.OffsetCommitResponse {
 	resp, commits := c.checkCommits(r, client)
 	if len(commits) == 0 {
 		return resp
 	}
 	reply := make(chan error, 1)
-	code := c.beginCommit(r, commits, client, reply, false)
+	code := c.beginCommit(r, commits, client, txn, reply, false)
 	if code == codeBehind {
 		if c.cfg.CatchUp(ctx) != nil {
 			code = codeNotAvailable
 		} else if resp, commits = c.checkCommits(r, client); len(commits) > 0 {
-			code = c.beginCommit(r, commits, client, reply, true)
+			code = c.beginCommit(r, commits, client, txn, reply, true)
 		}
 	}
 	if code == codeNone {
 		select {
 		case err := <-reply:
-			code = writeCode(err, codeInvalidCommitSize)
+			code = commitCodeOf(err)
 		case <-ctx.Done():
 			code = codeNotAvailable
 		}
 	}
+	failCommits(commits, code)
+	return resp
+}
+
+// failCommits sets the code of the commits that have none of their own.
+func failCommits(commits []commit, code int16) {
 	for _, item := range commits {
 		if *item.code == codeNone {
 			*item.code = code
 		}
 	}
-	return resp
 }
 
 // checkCommits lays out the response and returns the commits for partitions that exist. Any offset
@@ -108,8 +118,8 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 }
 
 // beginCommit queues the commits, or returns an error code. They become visible together once they
-// are durable.
-func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit, client ClientInfo, reply chan<- error, caughtUp bool) int16 {
+// are durable, or once their transaction is committed.
+func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit, client ClientInfo, txn *verified, reply chan<- error, caughtUp bool) int16 {
 	if len(r.Group) > maxGroupID {
 		return codeInvalidGroup
 	}
@@ -118,12 +128,18 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 		return code
 	}
 	defer s.Unlock()
+	if txn != nil && txn.term != s.Term() {
+		return codeNotAvailable
+	}
 	g, code := s.groupForCommit(r)
 	if code != codeNone {
 		return code
 	}
 	defer s.dropIfVacant(g)
-	who := committer{memberID: r.MemberID, instance: r.InstanceID, generation: r.Generation, version: r.Version}
+	who := committer{
+		memberID: r.MemberID, instance: r.InstanceID, generation: r.Generation,
+		version: r.Version, transactional: txn != nil,
+	}
 	if code := g.checkCommitter(who, commits); code != codeNone {
 		return code
 	}
@@ -137,7 +153,15 @@ func (c *Coordinator) beginCommit(r *kmsg.OffsetCommitRequest, commits []commit,
 		}
 		return codeNotCoordinator
 	}
-	return g.queueCommits(commits, reply)
+	if code := g.checkSize(commits); code != codeNone {
+		return code
+	}
+	if txn == nil {
+		g.queueCommits(commits, reply)
+	} else {
+		g.queuePending(commits, &txn.Transaction, reply)
+	}
+	return codeNone
 }
 
 // groupForCommit returns the group of a request. A commit without a generation creates it.
@@ -180,39 +204,47 @@ func utf16Length(s string) (n int) {
 	return n
 }
 
-// queueCommits queues the commits as one write, except those past Config.MaxCommittedOffsets, whose
-// code it sets. If it returns codeNone, reply will get the write's result.
-func (g *group) queueCommits(commits []commit, reply chan<- error) int16 {
-	s, cfg, size := g.s, &g.s.c.cfg, 0
+// checkSize returns an error code if the commits are too large for one write, or the queue is full.
+func (g *group) checkSize(commits []commit) int16 {
+	size, limit := 0, g.s.c.cfg.MaxAppendBytes
 	for _, item := range commits {
 		size += offsetRecordSize(g.id, item.target, item.offsetEntry)
 	}
-	if size > cfg.MaxAppendBytes {
-		s.warn(g.id, "rejected a commit that is too large: commit fewer partitions at a time",
-			"partitions", len(commits), "bytes", size, "limit", cfg.MaxAppendBytes)
+	if size > limit {
+		g.s.warn(g.id, "rejected a commit that is too large: commit fewer partitions at a time",
+			"partitions", len(commits), "bytes", size, "limit", limit)
 		return codeInvalidCommitSize
 	}
-	if s.QueueFull() {
+	if g.s.QueueFull() {
 		return writeCode(errQueueFull, codeInvalidCommitSize)
 	}
-	admitted := commits[:0]
+	return codeNone
+}
+
+// warnOffsetLimit logs the number of commits that Config.MaxCommittedOffsets rejected, if any.
+func (g *group) warnOffsetLimit(rejected int) {
+	if c := g.s.c; rejected > 0 {
+		g.s.warn(g.id, "rejected the first commit for a partition: this broker keeps too many committed "+
+			"offsets; delete unused groups or raise millrace.max.committed.offsets",
+			"partitions", rejected, "offsets", c.offsetCount.Load(), "limit", c.cfg.MaxCommittedOffsets)
+	}
+}
+
+// queueCommits queues the commits as one write, except those past Config.MaxCommittedOffsets, whose
+// code it sets. reply will get the write's result.
+func (g *group) queueCommits(commits []commit, reply chan<- error) {
+	s, size, admitted := g.s, 0, commits[:0]
 	for _, item := range commits {
 		if !g.admitOffset(item.target) {
 			*item.code = codePolicyViolation
-			size -= offsetRecordSize(g.id, item.target, item.offsetEntry)
 			continue
 		}
 		g.begin(item.target, item.offsetEntry)
-		admitted = append(admitted, item)
+		admitted, size = append(admitted, item), size+offsetRecordSize(g.id, item.target, item.offsetEntry)
 	}
-	if rejected := len(commits) - len(admitted); rejected > 0 {
-		s.warn(g.id, "rejected the first commit for a partition: this broker keeps too many committed "+
-			"offsets; delete unused groups or raise millrace.max.committed.offsets",
-			"partitions", rejected, "offsets", s.c.offsetCount.Load(), "limit", cfg.MaxCommittedOffsets)
-	}
-	if len(admitted) == 0 {
+	if g.warnOffsetLimit(len(commits) - len(admitted)); len(admitted) == 0 {
 		reply <- nil
-		return codeNone
+		return
 	}
 	s.Enqueue(&coordinator.Write{
 		Size: size,
@@ -231,5 +263,4 @@ func (g *group) queueCommits(commits []commit, reply chan<- error) int16 {
 			reply <- err
 		},
 	})
-	return codeNone
 }

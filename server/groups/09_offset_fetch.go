@@ -179,7 +179,7 @@ func (g *group) fetchByID(id [16]byte, stable, caughtUp bool, out *kmsg.OffsetFe
 		g.fetch(target, stable, out)
 	case !caughtUp:
 		out.ErrorCode, behind = codeUnknownTopicID, true
-	case stable && g.inFlight[target].commits > 0:
+	case stable && g.unstable(target):
 		out.ErrorCode = codeUnstableOffset
 	}
 	return behind
@@ -189,7 +189,7 @@ func (g *group) fetchByID(id [16]byte, stable, caughtUp bool, out *kmsg.OffsetFe
 func (g *group) fetch(target topicPartition, stable bool, out *kmsg.OffsetFetchResponseGroupTopicPartition) {
 	p, ok := g.offsets[target]
 	switch {
-	case stable && g.inFlight[target].commits > 0:
+	case stable && g.unstable(target):
 		out.ErrorCode = codeUnstableOffset
 	case !ok || g.replaced(target, p):
 	case p.corrupt:

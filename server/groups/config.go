@@ -6,6 +6,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/segment"
 )
 
@@ -46,6 +48,11 @@ type Config struct {
 	// The coordinator uses both to keep a delayed commit from moving an offset back. If it is nil,
 	// connections are not numbered.
 	NextConnection func() uint64
+	// VerifyTransaction asks the transaction coordinator whether a partition of __consumer_offsets is
+	// in the open transaction of a request's producer; from version 5 on, the coordinator adds it. It
+	// returns that coordinator's stamp and Kafka error code, and is called without locks. If it is
+	// nil, or Store is not that of HostConfig, TxnOffsetCommit is rejected.
+	VerifyTransaction func(ctx context.Context, r *kmsg.TxnOffsetCommitRequest, partition int32) (segment.TxnStamp, int16)
 	// Now is the clock of timers and of record timestamps. Default time.Now.
 	Now func() time.Time
 	// Logger receives one line for each rebalance, load and failure. Default

@@ -87,7 +87,7 @@ func (c *Coordinator) TopicDeleted(name string, created uint64) {
 func PartitionFor(group string, n int32) int32 { return coordinator.PartitionFor(group, n) }
 
 // Handle serves one request of the group APIs: JoinGroup 0-9, SyncGroup 0-5, Heartbeat 0-4,
-// LeaveGroup 0-5, OffsetCommit 0-10, OffsetFetch 0-10, OffsetDelete 0, ListGroups 0-5,
+// LeaveGroup 0-5, OffsetCommit 0-10, TxnOffsetCommit 0-5, OffsetFetch 0-10, OffsetDelete 0, ListGroups 0-5,
 // DescribeGroups 0-6 and DeleteGroups 0-2. The response has the request's version; for any other
 // request it is nil.
 //
@@ -98,6 +98,8 @@ func (c *Coordinator) Handle(ctx context.Context, request kmsg.Request, client C
 	switch r := request.(type) {
 	case *kmsg.OffsetCommitRequest:
 		return c.offsetCommit(ctx, r, client)
+	case *kmsg.TxnOffsetCommitRequest:
+		return c.txnOffsetCommit(ctx, r, client)
 	case *kmsg.OffsetFetchRequest:
 		return c.offsetFetch(ctx, r)
 	case *kmsg.JoinGroupRequest:

@@ -47,6 +47,9 @@
 // A commit that was delayed in the network is the other way in which an offset could go back;
 // late.go has the rule against it.
 //
+// Offsets that are committed in a transaction stay pending until its marker, which the caller
+// passes to [Coordinator.WriteMarker]; see pending.go.
+//
 // # What is never guessed
 //
 // Only a loaded shard returns -1 ("no committed offset") for an offset that is not in memory. An

@@ -180,7 +180,7 @@ func (g *group) ordered() []*member {
 
 // vacant reports whether the group has no members, no offsets and no deletion in flight.
 func (g *group) vacant() bool {
-	return g.state == Empty && len(g.members)+len(g.pending)+len(g.offsets)+len(g.inFlight) == 0 && !g.deleting
+	return g.state == Empty && len(g.members)+len(g.pending)+len(g.offsets)+len(g.inFlight)+len(g.transactional()) == 0 && !g.deleting
 }
 
 // abandon retires the group: it responds to all waiting joins and syncs with code, stops the

@@ -22,6 +22,8 @@ package groups
 // generation that follows those of members comes from another program, such as an administrator's,
 // whose connection may be of any age.
 //
+// Commits in transactions follow the same rule, and their offsets count from when they are queued.
+//
 // A client that means to go back, and has an older connection, gets NOT_COORDINATOR, on which every
 // client looks for the coordinator and retries. The broker closes that connection once it has
 // responded to all requests read from it. So the retry comes on a new connection and is accepted.
@@ -32,14 +34,22 @@ func (g *group) late(commits []commit) bool {
 	for i := range commits {
 		item := &commits[i]
 		item.rebalances = g.rebalances
-		last, known := g.latest(item.target)
-		if !known || last.rebalances < g.rebalances || item.connection >= last.connection {
-			continue
+		own := item.connection
+		mayPrecede := func(last offsetEntry) bool {
+			if last.rebalances < g.rebalances || own >= last.connection {
+				return false
+			}
+			item.connection = max(item.connection, last.connection)
+			return item.offset < last.offset && item.created == last.created
 		}
-		if item.offset < last.offset && item.created == last.created {
+		if last, known := g.latest(item.target); known && mayPrecede(last) {
 			return true
 		}
-		item.connection = last.connection
+		for _, p := range g.transactional()[item.target] {
+			if !p.superseded && mayPrecede(p.offsetEntry) {
+				return true
+			}
+		}
 	}
 	return false
 }

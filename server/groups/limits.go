@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -38,11 +39,39 @@ func (s *shard) admitGroup(id string) *group {
 	return s.groups[id]
 }
 
-// hasOffset reports whether the group has a committed offset for a partition, durable or in flight.
-// Those are the offsets that count towards Config.MaxCommittedOffsets.
+// hasOffset reports whether the group has a committed offset for a partition, durable, in flight
+// or in an open transaction. Those are the offsets that count towards Config.MaxCommittedOffsets.
 func (g *group) hasOffset(target topicPartition) bool {
 	_, durable := g.offsets[target]
-	return durable || g.inFlight[target].commits > 0
+	return durable || g.unstable(target)
+}
+
+// counted returns what a partition adds to the number of committed offsets: one, or one for each
+// pending offset, so that the limit bounds the memory of any number of producers.
+func (g *group) counted(target topicPartition) int {
+	if !g.hasOffset(target) {
+		return 0
+	}
+	return max(1, len(g.transactional()[target]))
+}
+
+// admitPending counts and adds a pending offset, or reports that it would exceed the limit. One
+// that will replace its producer's earlier one is never rejected.
+func (g *group) admitPending(p *pendingOffset) bool {
+	switch others := g.transactional()[p.target]; {
+	case len(others) == 0:
+		if !g.admitOffset(p.target) {
+			return false
+		}
+	case slices.ContainsFunc(others, func(o *pendingOffset) bool { return o.producer == p.producer }):
+		g.countOffsets(1)
+	case g.s.c.offsetCount.tryAdd(g.s.c.cfg.MaxCommittedOffsets):
+		g.offsetCount++
+	default:
+		return false
+	}
+	g.s.pending.add(p)
+	return true
 }
 
 // admitOffset reports whether the group may commit for a partition, and counts a first commit.

@@ -19,8 +19,8 @@ func checkCounts(t *testing.T, c *Coordinator, after string) {
 	for s := range c.runtime.All() {
 		for _, g := range s.groups {
 			groups++
-			for range g.everything {
-				offsets++
+			for target := range g.everything {
+				offsets += int64(max(1, len(g.transactional()[target])))
 			}
 		}
 	}

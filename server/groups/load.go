@@ -14,6 +14,7 @@ import (
 type image struct {
 	groups  map[string]kmsg.GroupMetadataValue
 	offsets map[string]map[topicPartition]offsetEntry
+	pending pendingOffsets
 	skipped int // records of other group protocols, or with a corrupt key
 	corrupt int // records with a corrupt value
 }
@@ -23,7 +24,13 @@ func newImage() image {
 }
 
 // Replay implements coordinator.StateMachine.
-func (s *shard) Replay(_ segment.Header, r segment.Record) { s.image.apply(r) }
+func (s *shard) Replay(h segment.Header, r segment.Record) {
+	if h.Attributes.Transactional() {
+		s.image.applyTransactional(h, r)
+	} else {
+		s.image.apply(r)
+	}
+}
 
 // Loaded implements coordinator.StateMachine.
 func (s *shard) Loaded(records int, start time.Time) {
@@ -58,27 +65,6 @@ func (img *image) apply(r segment.Record) {
 	}
 }
 
-func (img *image) applyOffset(key recordKey, r segment.Record) {
-	offsets := img.offsets[key.group]
-	if r.Value == nil {
-		delete(offsets, key.target)
-		if len(offsets) == 0 {
-			delete(img.offsets, key.group)
-		}
-		return
-	}
-	p, err := decodeOffset(r)
-	if err != nil {
-		img.corrupt++
-		p = offsetEntry{corrupt: true, at: time.UnixMilli(r.Timestamp)}
-	}
-	if offsets == nil {
-		offsets = make(map[topicPartition]offsetEntry)
-		img.offsets[key.group] = offsets
-	}
-	offsets[key.target] = p
-}
-
 // applyGroup keeps a group's last metadata. If that is corrupt the group has no members, which
 // loses nothing: they join again.
 func (img *image) applyGroup(key recordKey, r segment.Record) {
@@ -98,16 +84,7 @@ func (img *image) applyGroup(key recordKey, r segment.Record) {
 // without a rebalance; their sessions start now.
 func (s *shard) install(img *image) {
 	s.groups = make(map[string]*group, max(len(img.groups), len(img.offsets)))
-	next := s.c.cfg.NextConnection()
-	for id, offsets := range img.offsets {
-		for target, p := range offsets {
-			p.connection = next // see late.go
-			offsets[target] = p
-		}
-		g := s.group(id, true)
-		g.offsets, g.hadOffsets = offsets, true
-		g.countOffsets(len(offsets))
-	}
+	s.installOffsets(img)
 	for id, v := range img.groups {
 		s.group(id, true).restore(v)
 	}

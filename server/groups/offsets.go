@@ -93,7 +93,21 @@ func (g *group) replaced(target topicPartition, p offsetEntry) bool {
 // that offset, and then be removed with the deleted topic. Or the metadata was recovered and has
 // lost the later topic, and the offset is void. Catching up tells which.
 func (g *group) ahead(target topicPartition, created uint64) bool {
-	return max(g.offsets[target].created, g.inFlight[target].created) > created
+	return max(g.offsets[target].created, g.unstableCreated(target)) > created
+}
+
+// unstable reports whether a commit for a partition is queued or in an open transaction.
+func (g *group) unstable(target topicPartition) bool {
+	return g.inFlight[target].commits > 0 || len(g.transactional()[target]) > 0
+}
+
+// unstableCreated returns the largest Topic.Created of those commits, or 0.
+func (g *group) unstableCreated(target topicPartition) uint64 {
+	created := g.inFlight[target].created
+	for _, p := range g.transactional()[target] {
+		created = max(created, p.created)
+	}
+	return created
 }
 
 // begin records a queued commit. end completes it, and makes it visible if err is nil.
@@ -119,20 +133,19 @@ func (g *group) end(target topicPartition, p offsetEntry, err error) {
 	}
 	if err == nil {
 		g.offsets[target], g.hadOffsets = p, true
+		g.s.pending.supersede(g.id, target)
 	} else if !g.hasOffset(target) {
 		g.countOffsets(-1)
 	}
 }
 
-// dropOffset removes a committed offset whose tombstone is durable.
+// dropOffset removes a committed offset whose tombstone is durable, and those that open
+// transactions wrote before the tombstone.
 func (g *group) dropOffset(target topicPartition) {
-	if _, ok := g.offsets[target]; !ok {
-		return
-	}
+	before := g.counted(target)
 	delete(g.offsets, target)
-	if !g.hasOffset(target) {
-		g.countOffsets(-1)
-	}
+	g.s.pending.erase(g.id, target)
+	g.countOffsets(g.counted(target) - before)
 }
 
 // tombstone queues tombstones for committed offsets, and for the group's metadata if whole is set;
@@ -185,7 +198,8 @@ func tombstones(group string, targets []topicPartition, whole bool, now time.Tim
 }
 
 // everything yields each partition for which the group has or will have an offset in the log. That
-// includes queued commits, which become visible before any tombstone that is queued now.
+// includes queued commits and those of open transactions, which precede any tombstone that is
+// queued now.
 func (g *group) everything(yield func(topicPartition) bool) {
 	for target := range g.offsets {
 		if !yield(target) {
@@ -194,6 +208,11 @@ func (g *group) everything(yield func(topicPartition) bool) {
 	}
 	for target := range g.inFlight {
 		if _, durable := g.offsets[target]; !durable && !yield(target) {
+			return
+		}
+	}
+	for target := range g.transactional() {
+		if _, durable := g.offsets[target]; !durable && g.inFlight[target].commits == 0 && !yield(target) {
 			return
 		}
 	}
@@ -215,7 +234,7 @@ func (s *shard) forgetDeleted() {
 	for _, g := range s.groups {
 		var targets []topicPartition
 		for target := range g.everything {
-			p, created := g.offsets[target], g.inFlight[target].created
+			p, created := g.offsets[target], g.unstableCreated(target)
 			limit, ok := deleted[target.topic]
 			gone := ok && max(p.created, created) <= limit
 			if gone || g.replaced(target, p) && created <= p.created {

@@ -80,6 +80,7 @@ func play(t *testing.T, text string) string {
 type driver struct {
 	t       *testing.T
 	store   *memStore
+	txns    *txnStore // nil until the command "transactions"
 	c       *Coordinator
 	cfg     Config
 	topics  map[string]Topic
@@ -207,6 +208,7 @@ func (d *driver) run(command string, a args) {
 		"join": d.join, "sync": d.sync, "heartbeat": d.heartbeat, "leave": d.leave,
 		"commit": d.commit, "fetch": d.fetch, "offset-delete": d.offsetDelete,
 		"describe": d.describe, "list": d.list, "delete": d.delete, "forget": d.forget,
+		"transactions": d.transactions, "txn-commit": d.txnCommit, "marker": d.marker,
 	}[command]
 	if !ok {
 		d.t.Fatalf("unknown command %q", command)
@@ -309,7 +311,7 @@ func (d *driver) put(a args) {
 // printLog shows the log as text.
 func (d *driver) printLog(args) {
 	for i, r := range d.store.log[0] {
-		d.print("%02d %s", i, recordText(r))
+		d.print("%02d %s", i, storedText(r))
 	}
 }
 

@@ -12,8 +12,9 @@ type shard struct {
 	*coordinator.Shard
 	c *Coordinator
 
-	groups map[string]*group
-	image  image // what the current load has replayed; empty at other times
+	groups  map[string]*group
+	pending pendingOffsets // the offsets of open transactions
+	image   image          // what the current load has replayed; empty at other times
 	// deleted maps the topics whose offsets are still to be removed to their Topic.Created. It does
 	// not come from the log, so Drop keeps it.
 	deleted map[string]uint64
@@ -34,6 +35,7 @@ func (s *shard) Drop(err error) {
 		g.abandon(code)
 	}
 	s.groups, s.image = map[string]*group{}, newImage()
+	s.pending = pendingOffsets{}
 }
 
 // group returns a group, or nil if there is none and create is false. Only a load creates groups

@@ -53,7 +53,7 @@ func (g *group) expired(now time.Time) []topicPartition {
 		if since.After(at) {
 			at = since
 		}
-		if now.Sub(at) >= retention && !topics[target.topic] && g.inFlight[target].commits == 0 {
+		if now.Sub(at) >= retention && !topics[target.topic] && !g.unstable(target) {
 			expired = append(expired, target)
 		}
 	}

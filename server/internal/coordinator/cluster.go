@@ -37,6 +37,8 @@ type Log interface {
 	Read(from, limit segment.Offset, maxBytes int64, minOne bool) (log.Slice, error)
 	StartOffset() segment.Offset
 	HighWatermark() segment.Offset
+	LastIndex() segment.Index
+	InTransaction(producer int64, epoch int16) bool
 }
 
 // HostCluster returns the Cluster of a host.

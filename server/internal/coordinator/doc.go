@@ -41,6 +41,9 @@
 // each write's Done in the order of the queue. So writes become visible in the order of the log,
 // and only once they are durable on a majority. No lock is held while the log is read or written.
 //
+// A write with a [Transaction] is a batch of its own, because a batch has one producer. Such writes
+// that follow each other in the queue are in flight together.
+//
 // A machine may instead change its state when it queues a write, and mark the write as Applied. It
 // must then hold back every response that shows that state until [Shard.AfterDurable]. If the log
 // rejects such a write, the shard drops the state and loads again.

@@ -17,8 +17,9 @@ import (
 // StateMachine is the state of one partition in one term. The runtime calls every method with the
 // shard's lock held.
 type StateMachine interface {
-	// Replay applies one record during a load, in the order of the log. It must copy the bytes that
-	// it keeps. It is not called for the machine's own writes: their Done applies them.
+	// Replay applies one record during a load, in the order of the log. That includes markers, and
+	// the records of open and aborted transactions. It must copy the bytes that it keeps. It is not
+	// called for the machine's own writes: their Done applies them.
 	Replay(batch segment.Header, record segment.Record)
 	// Loaded ends a load that began at start and replayed that many records. The shard is active,
 	// so the machine may queue writes and start timers.

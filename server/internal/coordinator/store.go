@@ -27,6 +27,8 @@ type Store interface {
 // Batch is the content of one batch of the log.
 type Batch struct {
 	Records []segment.Record
+	// Transaction is nil except in TransactionStore.AppendEach.
+	Transaction *Transaction
 }
 
 // The errors of a Store, which may wrap them. Package groups has released these values, so their
@@ -36,7 +38,7 @@ var (
 	// Nothing was written.
 	ErrNotCoordinator = errors.New("groups: not the coordinator of this partition")
 	// ErrRejected reports that the batch was not appended although this broker still leads: the
-	// disk is full, or the batch is too large.
+	// disk is full, the batch is too large, or its Transaction failed the log's check.
 	ErrRejected = errors.New("groups: write refused")
 	// ErrUnknownOutcome reports that the batch may or may not be in the log, now or later.
 	ErrUnknownOutcome = errors.New("groups: outcome of the write is unknown")

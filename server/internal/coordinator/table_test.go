@@ -89,6 +89,24 @@ func (f *fixture) AppendBatch(ctx context.Context, partition int32, term segment
 	return 100, f.wait(&call{text: text, ctx: ctx})
 }
 
+// AppendEach makes a call for the outcome of each batch. Its text has the producer and the number of
+// records of all of them.
+func (f *fixture) AppendEach(ctx context.Context, _ int32, _ segment.Term, batches []Batch) []Outcome {
+	text := "each"
+	for _, b := range batches {
+		text += fmt.Sprintf(" %d:%d", b.Transaction.ProducerID, len(b.Records))
+	}
+	outcomes := make([]Outcome, len(batches))
+	for i := range outcomes {
+		outcomes[i].Err = f.wait(&call{text: text, ctx: ctx})
+	}
+	return outcomes
+}
+
+func (f *fixture) LastIndex(int32, segment.Term) (segment.Index, error) { return 0, nil }
+
+func (f *fixture) InTransaction(int32, segment.Term, int64, int16) (bool, error) { return false, nil }
+
 func (f *fixture) Replay(ctx context.Context, partition int32, term segment.Term, each func(segment.Header, segment.Record) error) error {
 	return f.wait(&call{text: fmt.Sprintf("replay %d/%d", partition, term), ctx: ctx, each: each})
 }

@@ -23,7 +23,7 @@ const (
 	confirmTimeout = time.Second
 )
 
-// TopicStore is the Store over this broker's replicas of an internal topic. It is safe for
+// TopicStore is the TransactionStore over this broker's replicas of an internal topic. It is safe for
 // concurrent use.
 type TopicStore struct {
 	cluster Cluster
@@ -81,25 +81,66 @@ func (s *TopicStore) Append(ctx context.Context, partition int32, term segment.T
 	return err
 }
 
-// AppendBatch implements Store. The guard ties the batch to the term in which the coordinator
-// decided its content.
+// AppendBatch implements Store.
 func (s *TopicStore) AppendBatch(ctx context.Context, partition int32, term segment.Term, b Batch) (segment.Offset, error) {
+	outcome := s.AppendEach(ctx, partition, term, []Batch{b})[0]
+	return outcome.First, outcome.Err
+}
+
+// AppendEach implements TransactionStore.
+func (s *TopicStore) AppendEach(ctx context.Context, partition int32, term segment.Term, batches []Batch) []Outcome {
+	outcomes, proposals := make([]Outcome, len(batches)), make([]Proposal, len(batches))
+	for i, b := range batches {
+		proposals[i], outcomes[i].Err = s.propose(ctx, partition, term, b)
+	}
+	for i, proposal := range proposals {
+		if outcomes[i].Err != nil {
+			continue
+		}
+		select {
+		case <-proposal.Done():
+			result, err := proposal.Result()
+			outcomes[i] = Outcome{result.Base, storeError(err)}
+		case <-ctx.Done():
+			outcomes[i].Err = fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
+		}
+	}
+	return outcomes
+}
+
+// propose queues a batch for the log. The guard ties it to the term in which the coordinator
+// decided its content.
+func (s *TopicStore) propose(ctx context.Context, partition int32, term segment.Term, b Batch) (Proposal, error) {
+	r, err := s.leader(partition, term)
+	if err != nil {
+		return nil, err
+	}
+	frame, guard := b.Encode(time.Now()), replication.Guard{Term: term}
+	if len(frame) > maxBatchBytes {
+		return nil, fmt.Errorf("batch of %d bytes: %w", len(frame), ErrRejected)
+	}
+	if b.Transaction != nil {
+		guard.Transaction = b.Transaction.Guard
+	}
+	return r.Propose(ctx, frame, guard), nil
+}
+
+// LastIndex implements TransactionStore.
+func (s *TopicStore) LastIndex(partition int32, term segment.Term) (segment.Index, error) {
 	r, err := s.leader(partition, term)
 	if err != nil {
 		return 0, err
 	}
-	frame := segment.Build(b.Records, segment.BuildOptions{})
-	if len(frame) > maxBatchBytes {
-		return 0, fmt.Errorf("batch of %d bytes: %w", len(frame), ErrRejected)
+	return r.Log().LastIndex(), nil
+}
+
+// InTransaction implements TransactionStore.
+func (s *TopicStore) InTransaction(partition int32, term segment.Term, producer int64, epoch int16) (bool, error) {
+	r, err := s.leader(partition, term)
+	if err != nil {
+		return false, err
 	}
-	proposal := r.Propose(ctx, frame, replication.Guard{Term: term})
-	select {
-	case <-proposal.Done():
-	case <-ctx.Done():
-		return 0, fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
-	}
-	result, err := proposal.Result()
-	return result.Base, storeError(err)
+	return r.Log().InTransaction(producer, epoch), nil
 }
 
 // storeError converts the error of a proposal to that of a Store.
@@ -110,7 +151,9 @@ func storeError(err error) error {
 		return nil
 	case errors.Is(err, replication.ErrUnknownOutcome):
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
-	case errors.As(err, &void), errors.Is(err, replication.ErrNotLeader), errors.Is(err, replication.ErrClosed):
+	case errors.As(err, &void) && void.Void.Code != segment.VoidStaleTerm:
+		return fmt.Errorf("%w: %w", ErrRejected, err)
+	case void != nil, errors.Is(err, replication.ErrNotLeader), errors.Is(err, replication.ErrClosed):
 		return fmt.Errorf("%w: %w", ErrNotCoordinator, err)
 	case errors.Is(err, vfs.ErrNoSpace):
 		return fmt.Errorf("%w: %w", ErrRejected, err)
@@ -140,9 +183,32 @@ func (s *TopicStore) Replay(ctx context.Context, partition int32, term segment.T
 	return err
 }
 
-// Load is Replay without the batch headers.
+// Load is Replay for a reader that knows no transactions. It delivers plain records and those of
+// committed transactions, which a first pass over the log finds.
 func (s *TopicStore) Load(ctx context.Context, partition int32, term segment.Term, each func(segment.Record) error) error {
-	return s.Replay(ctx, partition, term, func(_ segment.Header, r segment.Record) error { return each(r) })
+	open, committed := map[int64][]segment.Offset{}, map[segment.Offset]bool{}
+	err := s.Replay(ctx, partition, term, func(h segment.Header, r segment.Record) error {
+		if h.Attributes.Control() {
+			if m, err := segment.MarkerOf(h, r); err == nil && m.Commit {
+				for _, offset := range open[h.ProducerID] {
+					committed[offset] = true
+				}
+			}
+			delete(open, h.ProducerID)
+		} else if h.Attributes.Transactional() {
+			open[h.ProducerID] = append(open[h.ProducerID], r.Offset)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.Replay(ctx, partition, term, func(h segment.Header, r segment.Record) error {
+		if h.Attributes.Transactional() && !committed[r.Offset] {
+			return nil
+		}
+		return each(r)
+	})
 }
 
 // replaySlice delivers the records of one read and returns the offset at which to continue.

@@ -18,13 +18,14 @@ import (
 // oneReplica is a Cluster with the topic "t" of one partition. It is also that partition's Replica
 // and Log, and every Proposal.
 type oneReplica struct {
-	state   *metadata.State
-	failed  bool
-	role    replication.Leadership
-	guard   replication.Guard // of the last proposal
-	done    chan struct{}
-	outcome error
-	batches [][]byte // one record each
+	state    *metadata.State
+	failed   bool
+	role     replication.Leadership
+	guard    replication.Guard // of the last proposal
+	done     chan struct{}
+	outcome  error
+	batches  [][]byte // one record each
+	proposed [][]byte
 }
 
 // newOneReplica returns a ready leader in term 5, and its store.
@@ -58,11 +59,13 @@ func (r *oneReplica) Confirm(context.Context, segment.Term) error    { return r.
 func (r *oneReplica) Done() <-chan struct{}                          { return r.done }
 func (r *oneReplica) Result() (replication.Result, error)            { return replication.Result{}, r.outcome }
 func (r *oneReplica) Log() Log                                       { return r }
+func (r *oneReplica) LastIndex() segment.Index                       { return 9 }
+func (r *oneReplica) InTransaction(int64, int16) bool                { return false }
 func (r *oneReplica) StartOffset() segment.Offset                    { return 0 }
 func (r *oneReplica) HighWatermark() segment.Offset                  { return segment.Offset(len(r.batches)) }
 
-func (r *oneReplica) Propose(_ context.Context, _ []byte, guard replication.Guard) Proposal {
-	r.guard = guard
+func (r *oneReplica) Propose(_ context.Context, frame []byte, guard replication.Guard) Proposal {
+	r.guard, r.proposed = guard, append(r.proposed, frame)
 	return r
 }
 
@@ -77,7 +80,8 @@ func TestAppendTellsDefiniteFromUnknownOutcomes(t *testing.T) {
 	records := []segment.Record{record("a")}
 	for _, tt := range []struct{ outcome, want error }{
 		{nil, nil},
-		{&replication.VoidError{}, ErrNotCoordinator},
+		{&replication.VoidError{Void: segment.Void{Code: segment.VoidStaleTerm}}, ErrNotCoordinator},
+		{&replication.VoidError{Void: segment.Void{Code: segment.VoidFencedEpoch}}, ErrRejected},
 		{replication.ErrNotLeader, ErrNotCoordinator},
 		{replication.ErrClosed, ErrNotCoordinator},
 		{vfs.ErrNoSpace, ErrRejected},

@@ -25,6 +25,9 @@ type Write struct {
 	// Applied says that the machine changed its state when it queued the write, instead of in Done.
 	// Any failure of the write then drops that state, and the shard loads again.
 	Applied bool
+	// Transaction, if set, makes the write a batch of its own. Config.Store must then be a
+	// TransactionStore, and the write must not be Applied.
+	Transaction *Transaction
 
 	// Offset is the log offset of the first record. The shard sets it before it calls Done(nil).
 	Offset segment.Offset
@@ -75,21 +78,29 @@ func (s *Shard) writeQueue() error {
 				return ErrNotCoordinator
 			}
 		}
-		s.appendShared(writes)
+		if writes[0].Transaction == nil {
+			s.appendShared(writes)
+		} else {
+			s.appendEach(writes)
+		}
 		if err := s.finish(writes); err != nil {
 			return err
 		}
 	}
 }
 
-// takeBatch removes the head of the queue: one write, or as many as fit BatchBytes.
+// takeBatch removes the head of the queue: one write, or as many as fit BatchBytes. Either all of
+// them have a Transaction or none has.
 func (s *Shard) takeBatch() []*Write {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n, size := 0, 0
-	for n < len(s.queue) && (n == 0 || size+s.queue[n].Size <= s.BatchBytes()) {
-		size += s.queue[n].Size
-		n++
+	for ; n < len(s.queue); n++ {
+		w := s.queue[n]
+		size += w.Size
+		if n > 0 && (size > s.BatchBytes() || (w.Transaction == nil) != (s.queue[0].Transaction == nil)) {
+			break
+		}
 	}
 	batch := s.queue[:n:n]
 	if s.queue = s.queue[n:]; len(s.queue) == 0 {
