@@ -90,7 +90,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		MaxConnections: network.MaxHTTPConnections(network.FileLimit()),
 		MaxNames:       int(live.Static().Number(httpapi.MaxNamesKey)),
 		Ready:          b.ready, Stopping: b.stopping.Done(),
-		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Meters: b.meters,
+		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
 		Listeners:     map[string]httpapi.Listener{"plaintext": b.listener},
 		RequestMemory: memory.InUse,
 		MinInSync: func(t *metadata.Topic, needed int) int {

@@ -28,7 +28,7 @@ var layers = [][]string{
 
 	under("server/internal", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "api/apierror"),
 	under("server/internal", "txnrpc"),
-	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network")),
+	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network", "transactions")),
 	under("server/internal", "api/routing"),
 	under("server/internal", "api/produce", "api/fetch"),
 	under("server/internal", "api", "httpapi"),

@@ -144,7 +144,7 @@ func (h *metadataHandlers) requestedTopic(ctx context.Context, body *kmsg.Metada
 // describeTopic returns a topic's entry.
 func (h *metadataHandlers) describeTopic(t *metadata.Topic, operations bool) kmsg.MetadataResponseTopic {
 	entry := kmsg.NewMetadataResponseTopic()
-	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, internalTopic(t.Name)
+	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, internalTopic(t)
 	entry.AuthorizedOperations = math.MinInt32
 	if operations {
 		entry.AuthorizedOperations = topicOperations

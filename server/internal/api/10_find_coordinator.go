@@ -2,22 +2,26 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/transactions"
+	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // FindCoordinator (key 10). Version 1 adds the coordinator type, 4 several keys in one request.
 //
-// A group's coordinator is the leader of its partition of __consumer_offsets. The first request
-// creates that topic.
+// A group's coordinator is the leader of its partition of __consumer_offsets, and a transactional
+// id's that of its partition of __transaction_state. The first request creates the topic.
 
 const (
 	// The coordinator types.
@@ -55,22 +59,37 @@ func (h *metadataHandlers) coordinatorEntry(ctx context.Context, r *request, kin
 	return c
 }
 
-func (h *metadataHandlers) coordinatorOf(ctx context.Context, c *client, kind int8, key string) (routing.Address, *apierror.Error) {
+// coordinatorTopic returns the internal topic that holds a key, and creates it if there is none.
+func (h *metadataHandlers) coordinatorTopic(ctx context.Context, c *client, kind int8, key string) (*metadata.Topic, *apierror.Error) {
+	name, create := offsetsTopic, h.creator.offsets
 	switch {
+	case kind == transactionCoordinator && len(key) > transactions.MaxIDBytes:
+		return nil, apierror.New(kerr.InvalidRequest, fmt.Sprintf("the transactional id has %d bytes, and may have %d", len(key), transactions.MaxIDBytes))
 	case kind == transactionCoordinator:
-		h.logger.Info("refused a transactional producer: "+apierror.NoTransactions, "transactional_id", key, "client", c.RemoteAddr)
-		return routing.Address{}, apierror.New(kerr.TransactionalIDAuthorizationFailed, apierror.NoTransactions)
+		if failure := h.meta.requireTransactions(ctx); failure != nil {
+			h.logger.Info("rejected a transactional producer", "transactional_id", key, "client", c.RemoteAddr, "reason", failure.Message)
+			return nil, failure
+		}
+		name, create = txnrpc.StateTopic, h.creator.transactions
 	case kind != groupCoordinator:
-		return routing.Address{}, apierror.New(kerr.InvalidRequest, "this version coordinates consumer groups only: share groups are not available")
+		return nil, apierror.New(kerr.InvalidRequest, "this version coordinates consumer groups and transactions only: share groups are not available")
 	case len(key) > maxCoordinatorKey:
-		return routing.Address{}, apierror.New(kerr.InvalidGroupID, "the group id is too long")
+		return nil, apierror.New(kerr.InvalidGroupID, "the group id is too long")
 	}
-	topic, failure := h.creator.offsets(ctx)
+	topic, failure := create(ctx)
 	if failure != nil {
 		if ctx.Err() == nil { // otherwise the client has disconnected or the broker is stopping
-			h.creator.warnOffsets(failure)
+			h.creator.warnInternal(name, failure)
 		}
-		return routing.Address{}, apierror.New(kerr.CoordinatorNotAvailable, failure.Message)
+		return nil, apierror.New(kerr.CoordinatorNotAvailable, failure.Message)
+	}
+	return topic, nil
+}
+
+func (h *metadataHandlers) coordinatorOf(ctx context.Context, c *client, kind int8, key string) (routing.Address, *apierror.Error) {
+	topic, failure := h.coordinatorTopic(ctx, c, kind, key)
+	if failure != nil {
+		return routing.Address{}, failure
 	}
 	number := groups.PartitionFor(key, int32(len(topic.Partitions)))
 	h.router.AwaitLeaders(ctx, map[routing.PartitionID]segment.Term{{Topic: topic.ID, Partition: number}: 0}, routing.LeaderWait, c.Backlogged)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
@@ -22,6 +23,7 @@ func TestSoftwareName(t *testing.T) {
 
 func TestUnsupportedApiVersionsGetsTheList(t *testing.T) {
 	n := newTestNode(t, 1, nil)
+	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.NewestLevel})
 	c := apitest.Dial(t, n.Addr)
 	defer c.Close()
 	req := kmsg.NewPtrApiVersionsRequest()

@@ -80,7 +80,7 @@ func (h *topicHandlers) createTopic(ctx context.Context, want *kmsg.CreateTopics
 		return failure
 	}
 	entry.TopicID, entry.NumPartitions, entry.ReplicationFactor = t.ID, int32(len(t.Partitions)), int16(replicasOf(t.Partitions))
-	entry.Configs = h.configs.Broker().DescribeNewTopic(t.Configs, internalTopic(want.Topic))
+	entry.Configs = h.configs.Broker().DescribeNewTopic(t.Configs, internalName(want.Topic))
 	return nil
 }
 

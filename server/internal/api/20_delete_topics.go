@@ -102,10 +102,12 @@ func (h *topicHandlers) deleteTopic(ctx context.Context, view *metadata.View, ve
 		return apierror.New(kerr.InvalidRequest, disabled)
 	case !h.configs.Static().DeleteTopics:
 		return apierror.New(kerr.TopicDeletionDisabled, disabled)
-	case internalTopic(t.Name):
+	case holdsTransactions(t):
+		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the state of all transactions", t.Name))
+	case internalTopic(t):
 		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))
 	}
-	if _, err := h.meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: h.lastTerm(t)}); err != nil {
+	if _, err := h.meta.Change(ctx, &metadata.DeleteTopic{ID: t.ID, LastTerm: lastTerm(h.router, t)}); err != nil {
 		return apierror.FromChange(err)
 	}
 	return nil
@@ -113,10 +115,10 @@ func (h *topicHandlers) deleteTopic(ctx context.Context, view *metadata.View, ve
 
 // lastTerm returns the highest known leader epoch of a topic, so that a later topic of the same
 // name starts above it.
-func (h *topicHandlers) lastTerm(t *metadata.Topic) uint64 {
+func lastTerm(router *routing.Router, t *metadata.Topic) uint64 {
 	var last uint64
 	for i := range t.Partitions {
-		l, _ := h.router.Leader(t.ID, int32(i))
+		l, _ := router.Leader(t.ID, int32(i))
 		last = max(last, uint64(l.Term))
 	}
 	return last

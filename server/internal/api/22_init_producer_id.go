@@ -15,20 +15,28 @@ import (
 // code for fenced producers, and 5 belongs to KIP-890.
 //
 // An idempotent producer gets a new id with epoch 0 each time it asks. Its sequence numbers are
-// stored in the partitions' logs. Transactional producers are rejected, since there is no
-// transaction coordinator.
+// stored in the partitions' logs. A transactional producer asks its coordinator: see package
+// transactions.
 
 // producerIDWait bounds the wait for a block of ids.
 const producerIDWait = 15 * time.Second
 
-func (h *producerIDs) initProducerID(ctx context.Context, r *request) (kmsg.Response, error) {
+func (h *transactionHandlers) initProducerID(ctx context.Context, r *request) (kmsg.Response, error) {
+	body := r.Body.(*kmsg.InitProducerIDRequest)
+	if body.TransactionalID == nil || *body.TransactionalID == "" {
+		return h.producerIDs.initIdempotent(ctx, r)
+	}
+	if failure := h.meta.requireTransactions(ctx); failure != nil {
+		return &kmsg.InitProducerIDResponse{ErrorCode: failure.Code, ProducerID: -1, ProducerEpoch: -1}, nil
+	}
+	return h.coordinator.InitProducerID(ctx, body), nil
+}
+
+// initIdempotent serves a producer without a transactional id.
+func (h *producerIDs) initIdempotent(ctx context.Context, r *request) (kmsg.Response, error) {
 	body := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	if body.TransactionalID != nil && *body.TransactionalID != "" {
-		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code // see apierror.NoTransactions
-		return resp, nil
-	}
 	if body.TransactionalID != nil || (body.ProducerID == -1) != (body.ProducerEpoch == -1) {
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		return resp, nil

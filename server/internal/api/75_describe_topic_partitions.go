@@ -90,7 +90,7 @@ func undescribed(name string, why *kerr.Error) kmsg.DescribeTopicPartitionsRespo
 // partition without a leader has no error.
 func (h *metadataHandlers) describePage(t *metadata.Topic, from, to int32) kmsg.DescribeTopicPartitionsResponseTopic {
 	entry := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	entry.Topic, entry.TopicID, entry.IsInternal, entry.AuthorizedOperations = &t.Name, t.ID, internalTopic(t.Name), topicOperations
+	entry.Topic, entry.TopicID, entry.IsInternal, entry.AuthorizedOperations = &t.Name, t.ID, internalTopic(t), topicOperations
 	for number := from; number < to; number++ {
 		p := h.describePartition(t, number)
 		entry.Partitions = append(entry.Partitions, kmsg.DescribeTopicPartitionsResponseTopicPartition{

@@ -29,9 +29,10 @@ const (
 	opAlterConfigs    = kmsg.ACLOperationAlterConfigs
 	opIdempotentWrite = kmsg.ACLOperationIdempotentWrite
 
-	onTopic   = kmsg.ACLResourceTypeTopic
-	onGroup   = kmsg.ACLResourceTypeGroup
-	onCluster = kmsg.ACLResourceTypeCluster
+	onTopic           = kmsg.ACLResourceTypeTopic
+	onGroup           = kmsg.ACLResourceTypeGroup
+	onCluster         = kmsg.ACLResourceTypeCluster
+	onTransactionalID = kmsg.ACLResourceTypeTransactionalId
 )
 
 // The authorized operations, as bit sets of Kafka's operations. There is no access control, so they

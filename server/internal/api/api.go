@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/transactions"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
@@ -64,14 +65,15 @@ type Deps struct {
 
 // Dispatcher passes each request through the chain to the handler of its API.
 type Dispatcher struct {
-	table     table
-	chain     chain
-	accepted  atomic.Uint64 // client connections so far
-	groups    *groupHandlers
-	deletions *deletionWatcher
+	table        table
+	chain        chain
+	accepted     atomic.Uint64 // client connections so far
+	groups       *groupHandlers
+	transactions *transactionHandlers
+	deletions    *deletionWatcher
 }
 
-// New returns a Dispatcher, whose group coordinator leads nothing until Run.
+// New returns a Dispatcher, whose coordinators lead nothing until Run.
 func New(deps Deps) *Dispatcher {
 	d, _ := newDispatcher(deps)
 	return d
@@ -79,18 +81,18 @@ func New(deps Deps) *Dispatcher {
 
 // handlers holds the groups of handlers while the table is built.
 type handlers struct {
-	produce     produceHandler
-	fetch       fetchHandler
-	logs        *logHandlers
-	metadata    *metadataHandlers
-	groups      *groupHandlers
-	topics      *topicHandlers
-	partitions  *partitionHandlers
-	configs     *configHandlers
-	cluster     *clusterHandlers
-	logDirs     *logDirHandler
-	producerIDs *producerIDs
-	versions    *versionsHandler
+	produce      produceHandler
+	fetch        fetchHandler
+	logs         *logHandlers
+	metadata     *metadataHandlers
+	groups       *groupHandlers
+	topics       *topicHandlers
+	partitions   *partitionHandlers
+	configs      *configHandlers
+	cluster      *clusterHandlers
+	logDirs      *logDirHandler
+	transactions *transactionHandlers
+	versions     *versionsHandler
 }
 
 func newDispatcher(deps Deps) (*Dispatcher, handlers) {
@@ -99,7 +101,9 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	meta := &metadataClient{Metadata: deps.Cluster, stopping: deps.Stopping}
 	rpc := txnrpc.New(deps.Cluster, logger)
 	creator := newTopicCreator(meta, router, live, logger)
-	d.groups = newGroupHandlers(deps, meta, func() uint64 { return d.accepted.Load() + 1 })
+	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
+	d.groups = newGroupHandlers(deps, meta, nextConnection)
+	d.transactions = newTransactionHandlers(deps, creator, rpc, nextConnection)
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
 	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, process: deps.Process}
 	h := handlers{
@@ -107,18 +111,18 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
 		fetch: fetchHandler{fetch.New(fetch.Deps{
 			Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
-		logs:        &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},
-		metadata:    &metadataHandlers{meta: meta, router: router, configs: live, creator: creator, logger: logger},
-		groups:      d.groups,
-		topics:      &topicHandlers{meta: meta, router: router, configs: live, creator: creator},
-		partitions:  &partitionHandlers{meta: meta, router: router, leadership: deps.Cluster},
-		configs:     &configHandlers{meta: meta, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger)},
-		cluster:     &clusterHandlers{meta: meta, router: router, quorum: deps.Cluster.Quorum, status: status},
-		logDirs:     &logDirHandler{router: router, storage: deps.Cluster, dataDir: deps.Startup.DataDir},
-		producerIDs: newProducerIDs(meta, logger),
-		versions:    &versionsHandler{meta: meta},
+		logs:         &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},
+		metadata:     &metadataHandlers{meta: meta, router: router, configs: live, creator: creator, logger: logger},
+		groups:       d.groups,
+		topics:       &topicHandlers{meta: meta, router: router, configs: live, creator: creator},
+		partitions:   &partitionHandlers{meta: meta, router: router, leadership: deps.Cluster},
+		configs:      &configHandlers{meta: meta, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger)},
+		cluster:      &clusterHandlers{meta: meta, router: router, quorum: deps.Cluster.Quorum, status: status},
+		logDirs:      &logDirHandler{router: router, storage: deps.Cluster, dataDir: deps.Startup.DataDir},
+		transactions: d.transactions,
+		versions:     &versionsHandler{meta: meta},
 	}
-	rpc.Serve(txnrpc.Handlers{})
+	rpc.Serve(txnrpc.Handlers{Verify: d.transactions.coordinator.Verify})
 	d.table = newTable(h)
 	d.table.requireLevels(meta)
 	h.versions.table = d.table
@@ -139,16 +143,23 @@ func ListenerConfig(handler network.Handler, deps Deps) network.Config {
 	}
 }
 
-// Run keeps the group coordinator and the per-topic state in step with the cluster until ctx ends.
+// Run keeps the coordinators and the per-topic state in step with the cluster until ctx ends.
 func (d *Dispatcher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.deletions.run(ctx) })
+	wg.Go(func() { d.transactions.run(ctx) })
 	d.groups.run(ctx)
 }
 
 // Groups returns the group coordinator, for metrics.
 func (d *Dispatcher) Groups() *groups.Coordinator { return d.groups.coordinator }
 
-// Close stops the group coordinator. The caller must have closed all connections.
-func (d *Dispatcher) Close() error { return d.groups.coordinator.Close() }
+// TransactionStats describes the transaction coordinator, for metrics.
+func (d *Dispatcher) TransactionStats() transactions.Stats { return d.transactions.coordinator.Stats() }
+
+// Close stops the coordinators. The caller must have closed all connections.
+func (d *Dispatcher) Close() error {
+	d.transactions.coordinator.Close()
+	return d.groups.coordinator.Close()
+}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
-	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
@@ -35,7 +34,7 @@ const (
 	servingPoll = 250 * time.Millisecond
 	// automaticWait bounds an automatic creation.
 	automaticWait = 10 * time.Second
-	// offsetsWarning is the interval between warnings that __consumer_offsets cannot be created:
+	// offsetsWarning is the interval between warnings that an internal topic cannot be created:
 	// every member of every group asks several times a second.
 	offsetsWarning = 10 * time.Second
 )
@@ -53,12 +52,12 @@ type topicCreator struct {
 
 	mu       sync.Mutex
 	inFlight map[string]chan struct{} // automatic creations by name, closed when done; guarded by mu
-	warned   time.Time                // when warnOffsets last logged; guarded by mu
+	warned   map[string]time.Time     // when warnInternal last logged, by topic; guarded by mu
 }
 
 func newTopicCreator(meta *metadataClient, router *routing.Router, configs *configs.Live, logger *slog.Logger) *topicCreator {
 	return &topicCreator{meta: meta, router: router, configs: configs, logger: logger,
-		rejections: rate.Sometimes{Interval: offsetsWarning}, inFlight: map[string]chan struct{}{}}
+		rejections: rate.Sometimes{Interval: offsetsWarning}, inFlight: map[string]chan struct{}{}, warned: map[string]time.Time{}}
 }
 
 // topicSpec is a topic to create; -1 stands for the broker's default.
@@ -85,7 +84,7 @@ func (c *topicCreator) plan(view *metadata.View, spec *topicSpec) (*metadata.Cre
 	if failure != nil {
 		return nil, failure
 	}
-	cmd := &metadata.CreateTopic{Name: spec.name, ID: segment.NewTopicID(), Configs: spec.configs, Partitions: partitions, Internal: internalTopic(spec.name)}
+	cmd := &metadata.CreateTopic{Name: spec.name, ID: newTopicID(spec.name), Configs: spec.configs, Partitions: partitions, Internal: internalName(spec.name)}
 	return cmd, nil
 }
 
@@ -234,8 +233,8 @@ func (c *topicCreator) create(ctx context.Context, spec *topicSpec) (*metadata.T
 	return t, nil
 }
 
-// admit checks a new topic against the cluster's limits. __consumer_offsets is exempt, since a full
-// cluster must still serve consumers.
+// admit checks a new topic against the cluster's limits. Internal topics are exempt, since a full
+// cluster must still serve groups and transactions.
 func (c *topicCreator) admit(cmd *metadata.CreateTopic) (release func(), f *apierror.Error) {
 	if cmd.Internal {
 		return func() {}, nil
@@ -297,25 +296,32 @@ func (c *topicCreator) offsets(ctx context.Context) (*metadata.Topic, *apierror.
 		return t, nil
 	}
 	return c.once(ctx, &topicSpec{name: offsetsTopic, partitions: c.configs.Static().OffsetPartitions, factor: c.configs.Static().OffsetReplicas,
-		configs: map[string]string{"cleanup.policy": "compact", "compression.type": "producer", "segment.bytes": "104857600"}})
+		configs: coordinatorTopicConfigs()})
 }
 
-// warnOffsets logs, at a limited rate, why __consumer_offsets cannot be created. Most clients hide
+// coordinatorTopicConfigs returns the configuration that Kafka gives its internal topics.
+func coordinatorTopicConfigs() map[string]string {
+	return map[string]string{"cleanup.policy": "compact", "compression.type": "producer", "segment.bytes": "104857600"}
+}
+
+// warnInternal logs, at a limited rate, why an internal topic cannot be created. Most clients hide
 // the error and look for their coordinator forever.
-func (c *topicCreator) warnOffsets(failure *apierror.Error) {
+func (c *topicCreator) warnInternal(topic string, failure *apierror.Error) {
 	if failure.Code == kerr.LeaderNotAvailable.Code {
 		return // another request is creating it, or the metadata group has no leader and logs that itself
 	}
 	now := time.Now()
 	c.mu.Lock()
-	due := c.warned.IsZero() || now.Sub(c.warned) >= offsetsWarning
+	due := now.Sub(c.warned[topic]) >= offsetsWarning
 	if due {
-		c.warned = now
+		c.warned[topic] = now
 	}
 	c.mu.Unlock()
-	if due {
-		c.logger.Warn("no consumer group can be served, since their topic cannot be created", "topic", offsetsTopic,
-			"err", failure)
+	switch {
+	case due && topic == offsetsTopic:
+		c.logger.Warn("no consumer group can be served, since their topic cannot be created", "topic", topic, "err", failure)
+	case due:
+		c.logger.Warn("no transaction can be served, since their topic cannot be created", "topic", topic, "err", failure)
 	}
 }
 

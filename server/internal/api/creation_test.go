@@ -195,7 +195,7 @@ func TestGroupsWithoutTopicAreLogged(t *testing.T) {
 			}
 			apitest.Elapse(offsetsWarning)
 		}
-		if n.h.topics.creator.warnOffsets(apierror.New(kerr.LeaderNotAvailable, "")); n.Logged("level=WARN") != 3 {
+		if n.h.topics.creator.warnInternal(offsetsTopic, apierror.New(kerr.LeaderNotAvailable, "")); n.Logged("level=WARN") != 3 {
 			t.Errorf("another broker was faster, and that is logged as a warning: %s", n.Log())
 		}
 	})

@@ -20,7 +20,6 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
-	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/httpapi"
 )
@@ -137,7 +136,7 @@ func TestFindCoordinator(t *testing.T) {
 		t.Fatalf("%+v", topic)
 	}
 	req.CoordinatorType = transactionCoordinator
-	if got := n.Call(t, req).(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code || apitest.Text(got.ErrorMessage) != apierror.NoTransactions {
+	if got := n.Call(t, req).(*kmsg.FindCoordinatorResponse).Coordinators[0]; got.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code || !strings.HasSuffix(apitest.Text(got.ErrorMessage), "millrace cluster upgrade finalize") {
 		t.Fatalf("transactions: %+v", got)
 	}
 	req.CoordinatorType = 2 // share groups
@@ -146,7 +145,7 @@ func TestFindCoordinator(t *testing.T) {
 	}
 }
 
-// A transactional producer fails at once instead of asking again and again.
+// Below its level a transactional producer fails at once instead of asking again and again.
 func TestTransactionalProducersAreRejectedAtOnce(t *testing.T) {
 	n := newTestNode(t, 1, nil)
 	c := apitest.NewClient(t, []string{n.Addr}, kgo.TransactionalID("t"))

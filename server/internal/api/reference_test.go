@@ -18,7 +18,7 @@ var apiPurposes = map[string]string{
 	"Metadata":                    "List brokers, topics and leaders; create a topic on first use.",
 	"OffsetCommit":                "Store a group's committed offsets, by topic name or id.",
 	"OffsetFetch":                 "Read a group's committed offsets, by topic name or id.",
-	"FindCoordinator":             "Find the broker that coordinates a group.",
+	"FindCoordinator":             "Find the broker that coordinates a group or a transactional id.",
 	"JoinGroup":                   "Join a group of the classic protocol, also as a static member.",
 	"Heartbeat":                   "Stay in a group, and learn of a rebalance.",
 	"LeaveGroup":                  "Leave a group, or remove members from it.",
@@ -29,7 +29,12 @@ var apiPurposes = map[string]string{
 	"CreateTopics":                "Create topics.",
 	"DeleteTopics":                "Delete topics.",
 	"DeleteRecords":               "Delete the records of a partition below an offset, also with an empty `cleanup.policy`.",
-	"InitProducerId":              "Get an id for an idempotent producer. Transactional ids are rejected.",
+	"InitProducerId":              "Get an id for an idempotent or transactional producer, and fence its earlier instances.",
+	"AddPartitionsToTxn":          "Add partitions to a transaction. Kafka's versions 4 and 5 are for its brokers only.",
+	"AddOffsetsToTxn":             "Add a group's offsets to a transaction.",
+	"EndTxn":                      "Commit or abort a transaction.",
+	"DescribeTransactions":        "Show the state and partitions of transactional ids.",
+	"ListTransactions":            "List the transactional ids that a broker coordinates.",
 	"OffsetForLeaderEpoch":        "Find where a leader epoch ended.",
 	"DescribeConfigs":             "Read the [configuration](configuration.md) of topics, brokers and loggers.",
 	"AlterConfigs":                "Replace the configuration of a topic or broker.",
@@ -54,7 +59,7 @@ var missingAPIs = []struct {
 	feature string
 	keys    []int16
 }{
-	{"Transactions", []int16{24, 25, 26, 27, 28, 65, 66}},
+	{"Transactions", []int16{27, 28}},
 	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
 	{"Authorization", []int16{29, 30, 31}},
 	{"Client quotas", []int16{48, 49}},

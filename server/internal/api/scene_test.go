@@ -200,6 +200,12 @@ func (s *scene) act(line string) error {
 		s.fake.Mu.Lock()
 		defer s.fake.Mu.Unlock()
 		s.fake.Up[4], s.fake.Up[5] = true, true
+	case "transaction-coordinator": // at its level, for every id
+		s.node.coordinateTransactions(s.t)
+	case "wait":
+		d, err := time.ParseDuration(argument)
+		time.Sleep(d)
+		return err
 	case "unconfirmed", "confirmed": // a broker, with the next level
 		node, _ := strconv.Atoi(argument)
 		s.fake.Mu.Lock()

@@ -23,8 +23,9 @@ const schemasRelease = "4.3.1"
 
 // otherVersions are the APIs whose versions are not those of that release.
 var otherVersions = map[string]string{
-	"ApiVersions":     "0-5", // of Kafka 4.4, with which franz-go begins
-	"DescribeLogDirs": "1-4", // as in Kafka 4.2; 5 is about cordoned directories
+	"ApiVersions":        "0-5", // of Kafka 4.4, with which franz-go begins
+	"AddPartitionsToTxn": "0-3", // 4 and 5 are what Kafka's brokers send each other
+	"DescribeLogDirs":    "1-4", // as in Kafka 4.2; 5 is about cordoned directories
 }
 
 // schema is a file of common/message, or a field or struct in it.

@@ -47,6 +47,7 @@ func TestOneFileForEachKey(t *testing.T) {
 // Every handler, at every version, returns a response that decodes.
 func TestEveryVersionIsServed(t *testing.T) {
 	n := newTestNode(t, 1, map[string]string{"offsets.topic.num.partitions": "2", "group.initial.rebalance.delay.ms": "0"})
+	n.Cluster.MustChange(&metadata.SetLevel{Level: metadata.NewestLevel})
 	n.Topic(t, "t", 1, nil)
 	for i := range apis {
 		row := &apis[i]
@@ -71,7 +72,8 @@ func TestEveryVersionIsServed(t *testing.T) {
 
 func TestEveryRowDeclaresItsPolicy(t *testing.T) {
 	// The operations that Kafka defines for each type of resource.
-	defined := map[kmsg.ACLResourceType]int{onTopic: topicOperations, onGroup: groupOperations, onCluster: clusterOperations}
+	defined := map[kmsg.ACLResourceType]int{onTopic: topicOperations, onGroup: groupOperations, onCluster: clusterOperations,
+		onTransactionalID: 1<<opWrite | 1<<opDescribe}
 	var open []string
 	for _, row := range apis {
 		if len(row.acl) == 0 {

@@ -8,18 +8,22 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // offsetsTopic holds the state of the groups.
 const offsetsTopic = "__consumer_offsets"
 
 // reservedNames are Kafka's internal topics. A client may not create one: the broker decides how
-// such a topic is partitioned, and all but the first are kept free for features to come.
-var reservedNames = []string{offsetsTopic, "__transaction_state", "__share_group_state", metadataTopic}
+// such a topic is partitioned, and the last two are kept free for features to come.
+var reservedNames = []string{offsetsTopic, txnrpc.StateTopic, "__share_group_state", metadataTopic}
 
-// internalTopic reports whether the broker keeps its own state in the topic of that name. A
-// __transaction_state that a client created under version 0.1.0 is empty, and is not meant.
-func internalTopic(name string) bool { return name == offsetsTopic }
+// internalName reports whether a new topic of that name is one for the broker's own state.
+func internalName(name string) bool { return name == offsetsTopic || name == txnrpc.StateTopic }
+
+// internalTopic reports whether the broker keeps its own state in a topic. A __transaction_state
+// that a client created under version 0.1.0 is empty, and is not meant.
+func internalTopic(t *metadata.Topic) bool { return t.Name == offsetsTopic || holdsTransactions(t) }
 
 // checkReserved rejects a reserved name, and one that would collide with it.
 func checkReserved(name string) *apierror.Error {
@@ -28,6 +32,9 @@ func checkReserved(name string) *apierror.Error {
 		case name == offsetsTopic:
 			return apierror.New(kerr.InvalidRequest, "Creation of internal topic "+name+" is prohibited: the broker creates it for the first "+
 				"consumer group, with offsets.topic.num.partitions and offsets.topic.replication.factor")
+		case name == txnrpc.StateTopic:
+			return apierror.New(kerr.InvalidRequest, "Creation of internal topic "+name+" is prohibited: the broker creates it for the first "+
+				"transactional producer")
 		case name == reserved:
 			return apierror.New(kerr.InvalidRequest, "Creation of internal topic "+name+" is prohibited: choose another name")
 		case strings.ReplaceAll(name, ".", "_") == reserved:

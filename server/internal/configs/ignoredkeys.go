@@ -9,7 +9,6 @@ const noEffect = "Has no effect: "
 const (
 	lacksSecurity      = "Millrace has no TLS, authentication or authorization"
 	lacksTieredStorage = "Millrace has no tiered storage"
-	lacksTransactions  = "Millrace has no transactions"
 )
 
 // ignored documents why keys have no effect.
@@ -85,19 +84,16 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "remote.log.storage.manager.class.path", kind: typeString, nullable: true},
 		{name: "remote.log.storage.manager.impl.prefix", kind: typeString, value: "rsm.config."},
 	}),
-	ignored(lacksTransactions, []configKey{
+	ignored("the transaction coordinator holds requests instead of having them retried, aborts when a time-out is due, and chooses its own buffers and storage", []configKey{
 		{name: "add.partitions.to.txn.retry.backoff.max.ms", kind: typeInt, value: "100"},
 		{name: "add.partitions.to.txn.retry.backoff.ms", kind: typeInt, value: "20", low: 1},
 		{name: "transaction.abort.timed.out.transaction.cleanup.interval.ms", kind: typeInt, value: "10000", low: 1},
-		{name: "transaction.max.timeout.ms", kind: typeInt, value: "900000", low: 1},
-		{name: "transaction.partition.verification.enable", kind: typeBoolean, value: "true", dynamic: true},
-		{name: "transaction.remove.expired.transaction.cleanup.interval.ms", kind: typeInt, value: "3600000", low: 1},
 		{name: "transaction.state.log.load.buffer.size", kind: typeInt, value: "5242880", low: 1},
-		{name: "transaction.state.log.min.isr", kind: typeInt, value: "2", low: 1},
-		{name: "transaction.state.log.num.partitions", kind: typeInt, value: "50", low: 1},
-		{name: "transaction.state.log.replication.factor", kind: typeShort, value: "3", low: 1},
 		{name: "transaction.state.log.segment.bytes", kind: typeInt, value: "104857600", low: 1},
-		{name: "transactional.id.expiration.ms", kind: typeInt, value: "604800000", low: 1},
+	}),
+	ignored("a transaction's batches are always verified, and its state always needs a majority of the replicas", []configKey{
+		{name: "transaction.partition.verification.enable", kind: typeBoolean, value: "true", dynamic: true},
+		{name: "transaction.state.log.min.isr", kind: typeInt, value: "2", low: 1},
 	}),
 	ignored("only the classic group protocol is offered, without consumer (KIP-848), share or streams groups", []configKey{
 		{name: "group.consumer.assignment.interval.ms", kind: typeInt, value: "1000", dynamic: true},

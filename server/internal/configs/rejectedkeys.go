@@ -84,7 +84,7 @@ var rejectedBrokerKeys = slices.Concat(
 	rejected(lacksTieredStorage, []configKey{
 		{name: "remote.log.storage.system.enable", kind: typeBoolean, value: "false"},
 	}),
-	rejected(lacksTransactions, []configKey{
+	rejected("Millrace takes no part in two-phase commits (KIP-939)", []configKey{
 		{name: "transaction.two.phase.commit.enable", kind: typeBoolean, value: "false"},
 	}),
 )

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/transactions"
 )
 
 // Config is what a Server reads. All of it is called concurrently.
@@ -28,7 +29,9 @@ type Config struct {
 	Cluster Cluster
 	Storage Storage
 	Groups  Groups
-	Meters  *metrics.Meters
+	// Transactions describes the transactional ids that are coordinated here.
+	Transactions func() transactions.Stats
+	Meters       *metrics.Meters
 	// Listeners are the listeners for Kafka clients, by the value of their label.
 	Listeners map[string]Listener
 	// RequestMemory returns the bytes that requests and responses hold now.

@@ -26,6 +26,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "damage", read: b.corruptionMetrics},
 		{name: "disk", read: b.diskMetrics},
 		{name: "groups", read: b.groupMetrics},
+		{name: "transactions", read: b.transactionMetrics},
 		{name: "lag_records", read: lag.records},
 		{name: "lag_seconds", read: lag.seconds},
 	}

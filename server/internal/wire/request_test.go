@@ -23,7 +23,7 @@ func TestDecodeRequest(t *testing.T) {
 		"version too old":      {metadata, API{"Metadata", 10, 12}, nil, errUnknownAPI, 0, false},
 		"version too new":      {metadata, API{"Metadata", 0, 8}, nil, errUnknownAPI, 0, false},
 		"key not served":       {&kmsg.MetadataRequest{}, API{}, nil, errUnknownAPI, 0, false},
-		"key without a schema": {&kmsg.EndTxnRequest{}, API{"EndTxn", 0, 0}, nil, errNoSchema, 0, false},
+		"key without a schema": {&kmsg.StopReplicaRequest{}, API{"StopReplica", 0, 0}, nil, errNoSchema, 0, false},
 		"newer ApiVersions":    {&kmsg.ApiVersionsRequest{Version: 3}, API{"ApiVersions", 0, 2}, nil, nil, 0, false},
 	} {
 		frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("me")).AppendRequest(nil, row.request, 7)

@@ -61,6 +61,12 @@ var requestSchemas = [...]requestSchema{
 	kmsg.OffsetForLeaderEpoch: {
 		since(3, num(4)), array(text, array(num(4), since(2, num(4)), num(4))),
 	},
+	kmsg.AddPartitionsToTxn: {
+		until(3, text), until(3, num(8)), until(3, num(2)), until(3, array(text, plain(num(4)))),
+		since(4, array(text, num(8), num(2), num(1), array(text, plain(num(4))))),
+	},
+	kmsg.AddOffsetsToTxn:            {text, num(8), num(2), text},
+	kmsg.EndTxn:                     {text, num(8), num(2), num(1)},
 	kmsg.DescribeConfigs:            {array(num(1), text, plain(text)), since(1, num(1)), since(3, num(1))},
 	kmsg.AlterConfigs:               {array(num(1), text, array(text, text)), num(1)},
 	kmsg.DescribeLogDirs:            {array(text, plain(num(4)))},
@@ -75,6 +81,8 @@ var requestSchemas = [...]requestSchema{
 	kmsg.UpdateFeatures:             {num(4), array(text, num(2), num(1)), since(1, num(1))},
 	kmsg.DescribeCluster:            {num(1), since(1, num(1)), since(2, num(1))},
 	kmsg.UnregisterBroker:           {num(4)},
+	kmsg.DescribeTransactions:       {plain(text)},
+	kmsg.ListTransactions:           {plain(text), plain(num(8)), since(1, num(8)), since(2, text)},
 	kmsg.ListConfigResources:        {since(1, plain(num(1)))},
 	kmsg.DescribeTopicPartitions:    {array(text), num(4), optional(text, num(4))},
 }

@@ -1,0 +1,100 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/transactions"
+	"github.com/millrace/millrace/server/internal/txnrpc"
+)
+
+// transactionHandlers serves the APIs of the transaction coordinator, which it connects to the
+// partitions of __transaction_state.
+type transactionHandlers struct {
+	coordinator *transactions.Coordinator
+	store       *coordinator.TopicStore
+	producerIDs *producerIDs
+	creator     *topicCreator
+	meta        *metadataClient
+	router      *routing.Router
+}
+
+// newTransactionHandlers starts the coordinator, which leads no partition until run tells it to.
+// nextConnection returns the number that the next client connection will get.
+func newTransactionHandlers(d Deps, creator *topicCreator, rpc *txnrpc.Client, nextConnection func() uint64) *transactionHandlers {
+	meta, s := creator.meta, d.Configs.Static()
+	store := coordinator.NewTopicStore(coordinatorCluster{d.Cluster}, txnrpc.StateTopic)
+	h := &transactionHandlers{store: store, producerIDs: newProducerIDs(meta, d.Logger), creator: creator, meta: meta, router: d.Router}
+	h.coordinator = transactions.New(transactions.Config{
+		Store: store,
+		Partitions: func() int32 {
+			if t, ok := transactionsTopic(meta.View()); ok {
+				return int32(len(t.Partitions))
+			}
+			return 0
+		},
+		Topic: func(name string) (transactions.Topic, bool) {
+			t, ok := meta.View().TopicNamed(name)
+			if !ok {
+				return transactions.Topic{}, false
+			}
+			return transactions.Topic{ID: t.ID, Partitions: int32(len(t.Partitions))}, true
+		},
+		CaughtUp:           meta.CaughtUp,
+		NewProducerID:      h.producerIDs.next,
+		WriteMarkers:       rpc.WriteMarkers,
+		NextConnection:     nextConnection,
+		Logger:             d.Logger,
+		MaxTimeout:         time.Duration(s.Number("transaction.max.timeout.ms")) * time.Millisecond,
+		Expiration:         time.Duration(s.Number("transactional.id.expiration.ms")) * time.Millisecond,
+		ExpirationInterval: time.Duration(s.Number("transaction.remove.expired.transaction.cleanup.interval.ms")) * time.Millisecond,
+		MaxIDs:             int(s.Number("millrace.max.transactional.ids")),
+		MaxOpen:            int(s.Number("millrace.max.open.transactions")),
+		MaxPartitions:      int(s.Number("millrace.transaction.max.partitions")),
+	})
+	return h
+}
+
+// run tells the coordinator which partitions of __transaction_state this broker leads, until ctx
+// ends. It waits for the broker's own topic: one that a client created is about to be replaced.
+func (h *transactionHandlers) run(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	defer h.meta.WatchMetadata(changed)()
+	for {
+		if _, ok := transactionsTopic(h.meta.View()); ok {
+			break
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+	defer h.router.Watch(changed)()
+	h.store.Follow(h.coordinator, changed, ctx.Done())
+}
+
+// requireTransactions rejects a transactional id below the level that brings transactions. The code
+// is the only one after which all clients give up at once. While the level waits for confirmations
+// the code is retriable.
+func (m *metadataClient) requireTransactions(ctx context.Context) *apierror.Error {
+	if m.View().Level() >= metadata.TransactionsLevel {
+		return nil
+	}
+	f := apierror.FromLevel(m.recentView(ctx).Require(metadata.TransactionsLevel, "a transactional id"), kerr.TransactionalIDAuthorizationFailed)
+	if f != nil && f.Code != kerr.TransactionalIDAuthorizationFailed.Code {
+		return apierror.New(kerr.CoordinatorNotAvailable, f.Message)
+	}
+	return f
+}
+
+// connection describes the client's connection to the transaction coordinator.
+func (c *client) connection() transactions.Connection {
+	return transactions.Connection{Number: c.number, Renew: c.Drain}
+}

@@ -1,0 +1,74 @@
+package transactions
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/txnrpc"
+)
+
+const (
+	// offsetsTopic is the only internal topic that a transaction can include.
+	offsetsTopic = "__consumer_offsets"
+
+	// MaxIDBytes is the length of the longest transactional id: a record holds it in 16 bits.
+	MaxIDBytes = math.MaxInt16
+
+	// maxAppendBytes has room for a record with 100,000 topics of the longest name, which is the
+	// most that Config.MaxPartitions can be set to.
+	maxAppendBytes = 32 << 20
+	maxQueuedBytes = 32 << 20
+	appendTimeout  = 10 * time.Second
+	retryDelay     = 100 * time.Millisecond
+
+	// In each warningPeriod a message is logged once for an id, and for at most warningIDs ids.
+	warningPeriod = time.Minute
+	warningIDs    = 10
+)
+
+// Coordinator serves the transactional ids of every partition of __transaction_state that this
+// broker leads. It is safe for concurrent use. When the context of a request ends, its method
+// returns a retriable code, and what the request has changed stays changed.
+type Coordinator struct {
+	cfg      Config
+	runtime  *coordinator.Runtime[*shard]
+	senders  sync.WaitGroup // the goroutines that send markers
+	warnings logging.Limiter
+
+	ids, open atomic.Int64 // over all shards
+	ended     [endings]atomic.Int64
+}
+
+// New returns a coordinator that leads nothing yet. The caller must call Close.
+func New(cfg Config) *Coordinator {
+	c := &Coordinator{cfg: cfg, warnings: logging.Limiter{Period: warningPeriod, Lines: warningIDs, OncePerSubject: true}}
+	c.runtime = coordinator.New(coordinator.Config{
+		Store: cfg.Store, Partitions: cfg.Partitions, Barrier: barrierRecord,
+		Now: time.Now, Logger: cfg.Logger, Topic: txnrpc.StateTopic, LogName: "transaction log",
+		MaxAppendBytes: maxAppendBytes, MaxQueuedBytes: maxQueuedBytes, AppendTimeout: appendTimeout, RetryDelay: retryDelay,
+	}, c.newShard)
+	c.runtime.Every(cfg.ExpirationInterval, (*shard).expireIDs)
+	return c
+}
+
+// Lead implements coordinator.Leader.
+func (c *Coordinator) Lead(partition int32, term segment.Term) { c.runtime.Lead(partition, term) }
+
+// Resign implements coordinator.Leader.
+func (c *Coordinator) Resign(partition int32) { c.runtime.Resign(partition) }
+
+// Close resigns every partition and waits for all goroutines. It is idempotent.
+func (c *Coordinator) Close() {
+	c.runtime.Close()
+	c.senders.Wait()
+}
+
+// validID reports whether a producer can have this transactional id.
+func validID(id string) bool { return id != "" && len(id) <= MaxIDBytes }
+
+func nowMillis() int64 { return time.Now().UnixMilli() }
