@@ -128,6 +128,10 @@ func (c *Coordinator) fetchGroup(ctx context.Context, r *kmsg.OffsetFetchRequest
 	if g == nil {
 		g = newGroup(s, asked.Group) // not stored: it has no offsets
 	}
+	if resp.ErrorCode = g.checkFetcher(r.Version, asked.MemberID, asked.MemberEpoch); resp.ErrorCode != codeNone {
+		s.Unlock()
+		return resp
+	}
 	topics, byID := asked.Topics, r.Version >= topicIDVersion
 	if topics == nil {
 		topics = g.allTopics(byID)

@@ -85,6 +85,10 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, rep
 		code = codeUnknownMember
 	case g.deleting:
 		code = codeNotAvailable
+	case g.consumer != nil && !g.empty():
+		g.joinConsumerGroup(j)
+	case g.consumer != nil && r.MemberID != "":
+		code = codeUnknownMember
 	case !g.hasRoomFor(r.MemberID):
 		g.removePending(r.MemberID)
 		reply <- joinResult{code: codeGroupMaxSize, generation: -1} // Kafka takes the member id back
@@ -93,6 +97,8 @@ func (c *Coordinator) beginJoin(r *kmsg.JoinGroupRequest, client ClientInfo, rep
 	case !g.affordsJoin(j):
 		g.removePending(r.MemberID)
 		code = codeNotAvailable
+	case !g.dissolveConsumer():
+		code = codeLoading
 	case r.MemberID == "":
 		g.joinNew(j)
 	default:

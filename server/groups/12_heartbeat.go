@@ -31,6 +31,9 @@ func (c *Coordinator) heartbeatCode(r *kmsg.HeartbeatRequest) int16 {
 	if g == nil {
 		return codeUnknownMember
 	}
+	if g.consumer != nil {
+		return g.consumer.ClassicHeartbeat(r)
+	}
 	m, code := g.checkGeneration(r.MemberID, r.InstanceID, r.Generation)
 	if code != codeNone {
 		return code

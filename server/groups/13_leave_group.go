@@ -37,6 +37,12 @@ func (c *Coordinator) leaveMembers(id string, members []kmsg.LeaveGroupRequestMe
 	defer s.Unlock()
 	g := s.group(id, false)
 	results := make([]kmsg.LeaveGroupResponseMember, 0, len(members))
+	if g != nil && g.consumer != nil {
+		for i, code := range g.consumer.Leave(members) {
+			results = append(results, kmsg.LeaveGroupResponseMember{MemberID: members[i].MemberID, InstanceID: members[i].InstanceID, ErrorCode: code})
+		}
+		return results, codeNone
+	}
 	var reason string // of the rebalance; empty while no member has left
 	for _, leaving := range members {
 		result := kmsg.LeaveGroupResponseMember{MemberID: leaving.MemberID, InstanceID: leaving.InstanceID}

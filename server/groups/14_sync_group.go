@@ -54,6 +54,12 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, reply chan<- syncResul
 	if g == nil {
 		return codeUnknownMember
 	}
+	if g.consumer != nil {
+		g.consumer.Sync(r, func(code int16, protocol string, assignment []byte) {
+			reply <- syncResult{code, consumerType, protocol, assignment}
+		})
+		return codeNone
+	}
 	m, code := g.checkGeneration(r.MemberID, r.InstanceID, r.Generation)
 	switch {
 	case code != codeNone:

@@ -1,32 +1,37 @@
 package groups
 
-import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-)
+import "github.com/twmb/franz-go/pkg/kmsg"
 
 // DescribeGroups, key 15.
 //
 // Version notes:
 //   - v3 can ask for authorized operations, which the server fills in
 //   - v4 adds instance ids (KIP-345)
-//   - v6 responds GROUP_ID_NOT_FOUND for an unknown group (KIP-1043); before, it is a group in
-//     state Dead
+//   - v6 responds GROUP_ID_NOT_FOUND for an unknown group or a consumer group (KIP-1043); before,
+//     it is a group in state Dead
 
 func (c *Coordinator) describeGroups(r *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.DescribeGroupsResponse)
+	describe := func(id string) kmsg.DescribeGroupsResponseGroup { return c.describeGroup(id, r.Version) }
+	resp.Groups = describeEach(r.Groups, describe, describedSize)
+	return resp
+}
+
+// describeEach describes each group once, and repeats that as long as repeats allows.
+func describeEach[G any](ids []string, describe func(string) G, size func(*G) int) (groups []G) {
 	type entry struct{ index, size int }
 	seen := map[string]entry{}
 	var repeated repeats
-	for _, id := range r.Groups {
+	for _, id := range ids {
 		if first, again := seen[id]; !again {
-			g := c.describeGroup(id, r.Version)
-			seen[id] = entry{len(resp.Groups), describedSize(&g)}
-			resp.Groups = append(resp.Groups, g)
+			g := describe(id)
+			seen[id] = entry{len(groups), size(&g)}
+			groups = append(groups, g)
 		} else if repeated.allow(first.size) {
-			resp.Groups = append(resp.Groups, resp.Groups[first.index])
+			groups = append(groups, groups[first.index])
 		}
 	}
-	return resp
+	return groups
 }
 
 // describedSize is what a group's part of the response counts as in repeats.
@@ -53,11 +58,14 @@ func (c *Coordinator) describeGroup(id string, version int16) kmsg.DescribeGroup
 	}
 	defer s.Unlock()
 	g := s.group(id, false)
-	if g == nil {
+	if g == nil || g.consumer != nil {
 		out.State = string(Dead)
 		if version >= 6 {
 			out.ErrorCode = codeGroupNotFound
 			out.ErrorMessage = nullable("Group " + id + " not found.")
+			if g != nil {
+				out.ErrorMessage = nullable("Group " + id + " is a consumer group, not a classic group; use ConsumerGroupDescribe.")
+			}
 		}
 		return out
 	}

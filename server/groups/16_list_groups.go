@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/consumergroup"
 )
 
 // ListGroups, key 16: the groups that this broker coordinates.
@@ -14,17 +16,27 @@ import (
 //   - v4 adds states, as a filter and in the response (KIP-518)
 //   - v5 adds types likewise (KIP-848)
 
-// groupType is the type of every group of this package in ListGroups.
-const groupType = "classic"
+// kind is a group's type and state, as ListGroups names them.
+type kind struct{ groupType, state string }
+
+func (g *group) kind() kind {
+	if g.consumer != nil {
+		return kind{"consumer", g.consumer.State()}
+	}
+	return kind{"classic", string(g.state)}
+}
 
 func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.ListGroupsResponse)
-	listed := map[State]bool{}
-	for _, state := range []State{Empty, Preparing, Completing, Stable} {
-		listed[state] = passes(r.StatesFilter, string(state), strings.TrimSpace)
-	}
-	if !passes(r.TypesFilter, groupType, strings.ToLower) {
-		clear(listed)
+	listed := map[kind]bool{}
+	for groupType, states := range map[string][]State{
+		"classic":  {Empty, Preparing, Completing, Stable},
+		"consumer": {consumergroup.Empty, consumergroup.Assigning, consumergroup.Reconciling, consumergroup.Stable},
+	} {
+		for _, state := range states {
+			listed[kind{groupType, string(state)}] = passes(r.TypesFilter, groupType, strings.ToLower) &&
+				passes(r.StatesFilter, string(state), strings.TrimSpace)
+		}
 	}
 	for s := range c.runtime.All() {
 		groups, code := s.list(listed)
@@ -35,19 +47,20 @@ func (c *Coordinator) listGroups(r *kmsg.ListGroupsRequest) kmsg.Response {
 	return resp
 }
 
-// list returns the shard's groups in the listed states. A shard that is loading returns an error
+// list returns the shard's groups of the listed kinds. A shard that is loading returns an error
 // code, because a list with groups missing is worse than none.
-func (s *shard) list(listed map[State]bool) ([]kmsg.ListGroupsResponseGroup, int16) {
+func (s *shard) list(listed map[kind]bool) ([]kmsg.ListGroupsResponseGroup, int16) {
 	if s.Loading() {
 		return nil, codeLoading
 	}
 	var out []kmsg.ListGroupsResponseGroup
 	for _, g := range s.groups {
-		if !listed[g.state] {
+		k := g.kind()
+		if !listed[k] {
 			continue
 		}
 		out = append(out, kmsg.ListGroupsResponseGroup{
-			Group: g.id, ProtocolType: g.protocolType, GroupState: string(g.state), GroupType: groupType,
+			Group: g.id, ProtocolType: g.protocolType, GroupState: k.state, GroupType: k.groupType,
 		})
 	}
 	return out, codeNone

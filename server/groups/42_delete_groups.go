@@ -51,7 +51,7 @@ func (c *Coordinator) beginDelete(id string, reply chan<- error) int16 {
 		return codeGroupNotFound
 	case g.deleting:
 		return codeNotAvailable
-	case g.state != Empty:
+	case !g.empty():
 		return codeNonEmptyGroup
 	}
 	g.erase(func(err error) { reply <- err })

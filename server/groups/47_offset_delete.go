@@ -49,7 +49,7 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, reply chan<
 	case g.deleting:
 		resp.ErrorCode = codeNotAvailable
 		return resp
-	case g.state != Empty && g.protocolType != consumerType:
+	case !g.empty() && g.protocolType != consumerType:
 		resp.ErrorCode = codeNonEmptyGroup
 		return resp
 	}
@@ -59,7 +59,7 @@ func (c *Coordinator) beginOffsetDelete(r *kmsg.OffsetDeleteRequest, reply chan<
 		out := kmsg.OffsetDeleteResponseTopic{Topic: r.Topics[i].Topic}
 		for _, p := range r.Topics[i].Partitions {
 			target := topicPartition{out.Topic, p.Partition}
-			code, exists := g.deletable(target, g.state != Empty && (!known || subscribed[target.topic]))
+			code, exists := g.deletable(target, !g.empty() && (!known || subscribed[target.topic]))
 			if exists && code == codeNone {
 				targets = append(targets, target)
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/consumergroup"
 )
 
 // Limits on names. Kafka's records hold a length in 16 bits, and Kafka accepts no longer string,
@@ -104,6 +105,9 @@ type Config struct {
 	// SweepInterval is the time between two passes that remove expired offsets, and groups with
 	// neither members nor offsets (offsets.retention.check.interval.ms). Default 10 min.
 	SweepInterval time.Duration
+
+	// Consumer is set by package server. Without it the coordinator serves only classic groups.
+	Consumer consumergroup.Settings
 }
 
 func (c Config) withDefaults() Config {

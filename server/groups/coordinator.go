@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/coordinator"
 	"github.com/millrace/millrace/server/internal/logging"
 )
@@ -13,8 +14,9 @@ import (
 // Coordinator serves the groups of every partition of __consumer_offsets that this broker leads. It
 // is safe for concurrent use.
 type Coordinator struct {
-	cfg     Config
-	runtime *coordinator.Runtime[*shard]
+	cfg       Config
+	runtime   *coordinator.Runtime[*shard]
+	consumers *consumergroup.Broker
 
 	footprints              footprints
 	groupCount, offsetCount counter
@@ -43,7 +45,7 @@ type ClientInfo struct {
 // New returns a coordinator that leads nothing yet. Config.Store and Config.Partitions must be set.
 func New(cfg Config) *Coordinator {
 	cfg = cfg.withDefaults()
-	c := &Coordinator{cfg: cfg}
+	c := &Coordinator{cfg: cfg, consumers: newConsumerBroker(&cfg)}
 	c.warnings = logging.Limiter{Period: warningPeriod, Lines: warningGroups, OncePerSubject: true}
 	c.runtime = coordinator.New(coordinator.Config{
 		Store: runtimeStore(cfg.Store), Partitions: cfg.Partitions, Barrier: barrierRecord,
@@ -69,6 +71,7 @@ func (c *Coordinator) Resign(partition int32) { c.runtime.Resign(partition) }
 // goroutines. It is idempotent.
 func (c *Coordinator) Close() error {
 	c.runtime.Close()
+	c.consumers.Close()
 	return nil
 }
 
@@ -90,6 +93,7 @@ func PartitionFor(group string, n int32) int32 { return coordinator.PartitionFor
 // LeaveGroup 0-5, OffsetCommit 0-10, TxnOffsetCommit 0-5, OffsetFetch 0-10, OffsetDelete 0, ListGroups 0-5,
 // DescribeGroups 0-6 and DeleteGroups 0-2. The response has the request's version; for any other
 // request it is nil.
+// With Config.Consumer it also serves ConsumerGroupHeartbeat 0-1 and ConsumerGroupDescribe 0-1.
 //
 // Handle blocks while a join waits for other members, a sync for the group's leader, or a write for
 // replication. When ctx ends it returns at once with a retriable code, and the operation continues.
@@ -118,6 +122,14 @@ func (c *Coordinator) Handle(ctx context.Context, request kmsg.Request, client C
 		return c.deleteGroups(ctx, r)
 	case *kmsg.OffsetDeleteRequest:
 		return c.offsetDelete(ctx, r)
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		if c.servesConsumerGroups() {
+			return c.consumerHeartbeat(ctx, r, client)
+		}
+	case *kmsg.ConsumerGroupDescribeRequest:
+		if c.servesConsumerGroups() {
+			return c.describeConsumerGroups(r)
+		}
 	}
 	return nil
 }

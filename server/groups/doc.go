@@ -1,7 +1,8 @@
 // Package groups coordinates consumer groups: Kafka's classic group protocol (JoinGroup, SyncGroup,
 // Heartbeat, LeaveGroup) with static members, and the committed offsets of groups and of consumers
-// outside any group. The package is kept compatible, but programs should use client, millracetest
-// and server.
+// outside any group. In a broker it also holds the consumer groups of KIP-848, whose state machine
+// is server/internal/consumergroup. The package is kept compatible, but programs should use client,
+// millracetest and server.
 //
 // A [Coordinator] serves the groups of all partitions of __consumer_offsets that a broker leads:
 //
@@ -22,6 +23,7 @@
 //	key                                              value (null: a tombstone)
 //	int16 0|1, group, topic, int32 partition         committed offset, v3
 //	int16 2, group                                   generation and members, v3
+//	int16 3|6, group and int16 5|7|8, group, member  a consumer group of KIP-848
 //
 // The last record of a key counts. A rebalance in progress, sessions and waiting requests are in
 // memory only. A new leader takes over the last generation with its members and restarts their

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
@@ -34,13 +35,15 @@ const (
 )
 
 // consumerType is the protocol type whose metadata names topics.
-const consumerType = "consumer"
+const consumerType = consumergroup.ProtocolType
 
-// group is one group of the classic protocol. All of it is guarded by the lock of
-// its shard.
+// group is one group, with its committed offsets and the state of the classic protocol. All of it
+// is guarded by the lock of its shard.
 type group struct {
 	s  *shard
 	id string
+
+	consumer *consumergroup.Group // nil in a classic group; see consumer.go
 
 	state        State
 	since        time.Time // when state was entered
@@ -180,7 +183,7 @@ func (g *group) ordered() []*member {
 
 // vacant reports whether the group has no members, no offsets and no deletion in flight.
 func (g *group) vacant() bool {
-	return g.state == Empty && len(g.members)+len(g.pending)+len(g.offsets)+len(g.inFlight)+len(g.transactional()) == 0 && !g.deleting
+	return g.empty() && len(g.members)+len(g.pending)+len(g.offsets)+len(g.inFlight)+len(g.transactional()) == 0 && !g.deleting
 }
 
 // abandon retires the group: it responds to all waiting joins and syncs with code, stops the
@@ -189,6 +192,15 @@ func (g *group) abandon(code int16) {
 	g.s.c.groupCount.Add(-1)
 	g.countOffsets(-g.offsetCount)
 	g.abandoned = true
+	if g.consumer != nil {
+		g.consumer.Close(code)
+	}
+	g.dismiss(code)
+}
+
+// dismiss responds to all waiting joins and syncs with code, stops the timers, and releases the
+// memory that the members are charged.
+func (g *group) dismiss(code int16) {
 	g.stopTimer(&g.joinTimer)
 	g.stopTimer(&g.syncTimer)
 	g.countAssigned(0)
@@ -211,6 +223,9 @@ func (g *group) stopTimer(t **coordinator.Timer) {
 // subscribed returns the topics that the members of a consumer group subscribe to, in the chosen
 // protocol once there is one. known is false if the metadata does not tell.
 func (g *group) subscribed() (topics map[string]bool, known bool) {
+	if g.consumer != nil {
+		return g.consumer.Subscribed()
+	}
 	topics = make(map[string]bool)
 	for _, m := range g.members {
 		for _, p := range m.protocols {

@@ -7,20 +7,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/consumergroup"
 )
 
 // image is the state of a partition during a load. The last record of each key wins, and group
 // metadata and committed offsets are independent of each other.
 type image struct {
-	groups  map[string]kmsg.GroupMetadataValue
-	offsets map[string]map[topicPartition]offsetEntry
-	pending pendingOffsets
-	skipped int // records of other group protocols, or with a corrupt key
-	corrupt int // records with a corrupt value
+	groups    map[string]kmsg.GroupMetadataValue
+	consumers consumergroup.Image
+	offsets   map[string]map[topicPartition]offsetEntry
+	pending   pendingOffsets
+	skipped   int // records of other group protocols, or with a corrupt key
+	corrupt   int // records with a corrupt value
 }
 
 func newImage() image {
-	return image{groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]offsetEntry{}}
+	return image{consumers: consumergroup.Image{}, groups: map[string]kmsg.GroupMetadataValue{}, offsets: map[string]map[topicPartition]offsetEntry{}}
 }
 
 // Replay implements coordinator.StateMachine.
@@ -61,7 +63,15 @@ func (img *image) apply(r segment.Record) {
 	case groupKeyV2:
 		img.applyGroup(key, r)
 	default:
+		img.applyConsumer(r)
+	}
+}
+
+func (img *image) applyConsumer(r segment.Record) {
+	if known, corrupt := img.consumers.Apply(r); !known {
 		img.skipped++
+	} else if corrupt {
+		img.corrupt++
 	}
 }
 
@@ -85,6 +95,13 @@ func (img *image) applyGroup(key recordKey, r segment.Record) {
 func (s *shard) install(img *image) {
 	s.groups = make(map[string]*group, max(len(img.groups), len(img.offsets)))
 	s.installOffsets(img)
+	s.consumers = s.c.consumers.NewShard(s.Shard)
+	if s.c.servesConsumerGroups() {
+		for id, stored := range img.consumers {
+			s.group(id, true).restoreConsumer(stored)
+			delete(img.groups, id)
+		}
+	}
 	for id, v := range img.groups {
 		s.group(id, true).restore(v)
 	}

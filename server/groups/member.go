@@ -2,6 +2,7 @@ package groups
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -28,6 +29,10 @@ type member struct {
 	session   time.Duration
 	rebalance time.Duration
 	protocols []protocol // in the order of preference
+
+	// formerGeneration is its last epoch in the consumer group that this group was converted from,
+	// which counts as its generation until the next begins. It is 0 otherwise.
+	formerGeneration int32
 
 	assignment []byte
 	counted    int  // its bytes in Coordinator.footprints
@@ -226,7 +231,7 @@ func (g *group) check(id string, instance *string) (*member, int16) {
 // checkGeneration is check for a request that must also name the current generation.
 func (g *group) checkGeneration(id string, instance *string, generation int32) (*member, int16) {
 	m, code := g.check(id, instance)
-	if code == codeNone && generation != g.generation {
+	if code == codeNone && generation != cmp.Or(m.formerGeneration, g.generation) {
 		code = codeIllegalGeneration
 	}
 	return m, code

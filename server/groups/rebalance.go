@@ -160,7 +160,7 @@ func (g *group) completeJoin() {
 	g.setState(Completing)
 	for _, m := range g.ordered() {
 		g.respondJoin(m, g.generationFor(m, g.isLeader(m)))
-		m.isNew = false
+		m.isNew, m.formerGeneration = false, 0
 		g.touch(m)
 		g.pendingSync[m.id] = struct{}{}
 	}

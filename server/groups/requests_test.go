@@ -53,7 +53,11 @@ func (d *driver) join(a args) {
 	}
 	for p := range strings.SplitSeq(a.get("protocols", "range(t)"), ",") {
 		name, topics, _ := strings.Cut(strings.TrimSuffix(p, ")"), "(")
-		r.Protocols = append(r.Protocols, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: subscribe(strings.Split(topics, "+")...)})
+		metadata := subscribe(strings.Split(topics, "+")...)
+		if owned, ok := a.values["owned"]; ok {
+			metadata = embedSubscription(strings.Split(topics, "+"), parsePartitions(owned))
+		}
+		r.Protocols = append(r.Protocols, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: metadata})
 	}
 	if a.get("protocols", "?") == "none" {
 		r.Protocols = nil
@@ -91,7 +95,7 @@ func (d *driver) sync(a args) {
 	for one := range strings.SplitSeq(a.get("assign", ""), ",") {
 		if name, text, ok := strings.Cut(one, ":"); ok {
 			r.GroupAssignment = append(r.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{
-				MemberID: d.member(name).id, MemberAssignment: []byte(text),
+				MemberID: d.member(name).id, MemberAssignment: assignmentBytes(text, a),
 			})
 		}
 	}
@@ -99,7 +103,7 @@ func (d *driver) sync(a args) {
 		if resp.ErrorCode != codeNone {
 			return m.name + ": sync " + codeName(resp.ErrorCode)
 		}
-		return fmt.Sprintf("%s: sync ok protocol=%s assignment=%s", m.name, or(resp.Protocol), resp.MemberAssignment)
+		return fmt.Sprintf("%s: sync ok protocol=%s assignment=%s", m.name, or(resp.Protocol), assignmentText(resp.MemberAssignment))
 	})
 }
 
@@ -244,7 +248,7 @@ func (d *driver) describe(a args) {
 		g := resp.Groups[0]
 		text := fmt.Sprintf("describe %s: %s state=%s type=%s protocol=%s", g.Group, codeName(g.ErrorCode), g.State, g.ProtocolType, g.Protocol)
 		for _, m := range g.Members {
-			text += fmt.Sprintf(" [%s instance=%s client=%s host=%s assignment=%s]", m.MemberID, or(m.InstanceID), m.ClientID, m.ClientHost, m.MemberAssignment)
+			text += fmt.Sprintf(" [%s instance=%s client=%s host=%s assignment=%s]", m.MemberID, or(m.InstanceID), m.ClientID, m.ClientHost, assignmentText(m.MemberAssignment))
 		}
 		return text
 	})

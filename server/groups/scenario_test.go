@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,6 +85,7 @@ type driver struct {
 	c       *Coordinator
 	cfg     Config
 	topics  map[string]Topic
+	catalog *catalog // the same topics, for consumer groups
 	started time.Time
 
 	mu      sync.Mutex // guards what request goroutines write
@@ -117,6 +119,8 @@ func newDriver(t *testing.T) *driver {
 		},
 		Logger: slog.New(slog.DiscardHandler), MaxGroupSize: 3,
 	}
+	d.catalog = newCatalog(4, "t", "u")
+	d.configureConsumers(args{})
 	d.c = New(d.cfg)
 	return d
 }
@@ -209,6 +213,7 @@ func (d *driver) run(command string, a args) {
 		"commit": d.commit, "fetch": d.fetch, "offset-delete": d.offsetDelete,
 		"describe": d.describe, "list": d.list, "delete": d.delete, "forget": d.forget,
 		"transactions": d.transactions, "txn-commit": d.txnCommit, "marker": d.marker,
+		"beat": d.beat, "show": d.show, "fetch-as": d.fetchAs, "spoil": d.spoil,
 	}[command]
 	if !ok {
 		d.t.Fatalf("unknown command %q", command)
@@ -229,6 +234,7 @@ func (d *driver) config(a args) {
 	d.cfg.MaxAppendBytes = a.int("append", 0)
 	d.cfg.MaxGroups, d.cfg.MaxCommittedOffsets = a.int("groups", 0), a.int("offsets", 0)
 	d.cfg.MaxMetadataBytes = a.int("metadata", 0)
+	d.configureConsumers(a)
 	d.c = New(d.cfg)
 }
 
@@ -248,6 +254,10 @@ func (d *driver) storeCommand(a args) {
 		d.store.fail(a.words[1:]...)
 	case "fail-load":
 		d.store.failLoad(fmt.Errorf("read error"))
+	case "compact":
+		d.store.compact(rand.New(rand.NewPCG(1, 1)))
+	case "records":
+		d.print("records: %d", len(d.store.log[0]))
 	case "appends":
 		d.print("appends: %d", d.store.appends)
 	}
@@ -265,6 +275,7 @@ func (d *driver) topic(a args) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.topics[a.words[0]] = Topic{Created: uint64(a.int("created", 1)), Partitions: int32(a.int("partitions", 4))}
+	d.catalog.set(a.words[0], int32(a.int("partitions", 4)))
 }
 
 func (d *driver) topicDeleted(a args) {
@@ -272,6 +283,7 @@ func (d *driver) topicDeleted(a args) {
 	d.mu.Lock()
 	created := d.topics[name].Created
 	delete(d.topics, name)
+	d.catalog.set(name, 0)
 	d.mu.Unlock()
 	d.c.TopicDeleted(name, created)
 }
@@ -316,6 +328,9 @@ func (d *driver) printLog(args) {
 }
 
 func recordText(r segment.Record) string {
+	if text, ok := consumerRecordText(r); ok {
+		return text
+	}
 	key, err := decodeKey(r.Key)
 	if err != nil {
 		return err.Error()
@@ -330,7 +345,7 @@ func recordText(r segment.Record) string {
 		}
 		text := fmt.Sprintf("group %s: generation=%d type=%s protocol=%s leader=%s", key.group, v.Generation, v.ProtocolType, or(v.Protocol), or(v.Leader))
 		for _, m := range v.Members {
-			text += fmt.Sprintf(" [%s instance=%s assignment=%s]", m.MemberID, or(m.InstanceID), m.Assignment)
+			text += fmt.Sprintf(" [%s instance=%s assignment=%s]", m.MemberID, or(m.InstanceID), assignmentText(m.Assignment))
 		}
 		return text
 	}

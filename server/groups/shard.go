@@ -3,6 +3,7 @@ package groups
 import (
 	"errors"
 
+	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
@@ -12,9 +13,10 @@ type shard struct {
 	*coordinator.Shard
 	c *Coordinator
 
-	groups  map[string]*group
-	pending pendingOffsets // the offsets of open transactions
-	image   image          // what the current load has replayed; empty at other times
+	groups    map[string]*group
+	consumers *consumergroup.Shard // of the last load
+	pending   pendingOffsets       // the offsets of open transactions
+	image     image                // what the current load has replayed; empty at other times
 	// deleted maps the topics whose offsets are still to be removed to their Topic.Created. It does
 	// not come from the log, so Drop keeps it.
 	deleted map[string]uint64
@@ -53,7 +55,7 @@ func (s *shard) group(id string, create bool) *group {
 // dropIfVacant removes a group that has no records in the log and no waiting requests, such as one
 // that a rejected join or commit left behind.
 func (s *shard) dropIfVacant(g *group) {
-	if g.vacant() && g.generation == 0 && !g.hadOffsets && s.groups[g.id] == g {
+	if g.vacant() && g.consumer == nil && g.generation == 0 && !g.hadOffsets && s.groups[g.id] == g {
 		g.abandon(codeUnknownMember)
 		delete(s.groups, g.id)
 	}

@@ -7,6 +7,7 @@ type Summary struct {
 	// Members is the number of members.
 	Members int
 	// Rebalances is the number of generations that have begun since this broker loaded the group.
+	// In a consumer group each target assignment counts as one.
 	Rebalances int64
 }
 
@@ -15,7 +16,11 @@ type Summary struct {
 func (c *Coordinator) Summaries() (all []Summary) {
 	for s := range c.runtime.All() {
 		for _, g := range s.groups {
-			all = append(all, Summary{g.id, len(g.members), g.rebalances})
+			summary := Summary{g.id, g.size(), g.rebalances}
+			if g.consumer != nil {
+				summary.Rebalances += g.consumer.Rebalances()
+			}
+			all = append(all, summary)
 		}
 	}
 	return all

@@ -36,10 +36,10 @@ func (g *group) expired(now time.Time) []topicPartition {
 	var topics map[string]bool
 	since := time.Time{}
 	switch {
-	case g.state == Empty && g.protocolType != "":
+	case g.empty() && g.protocolType != "":
 		since = g.since
-	case g.state == Empty:
-	case g.state == Stable:
+	case g.empty():
+	case g.state == Stable || g.consumer != nil:
 		var known bool
 		if topics, known = g.subscribed(); !known {
 			return nil
@@ -64,6 +64,10 @@ func (g *group) expired(now time.Time) []topicPartition {
 // erase writes tombstones for all of a group's records and then removes the group. Until they are
 // durable the group rejects joins and commits, which the tombstones would erase.
 func (g *group) erase(done func(error)) {
+	if !g.dissolveConsumer() {
+		done(errQueueFull)
+		return
+	}
 	g.deleting = true
 	g.tombstone(slices.SortedFunc(g.everything, compareTargets), true, func(err error) {
 		g.deleting = false

@@ -27,7 +27,7 @@ var layers = [][]string{
 	{"replication"},
 
 	under("server/internal", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "api/apierror"),
-	under("server/internal", "txnrpc"),
+	under("server/internal", "txnrpc", "consumergroup"),
 	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network", "transactions")),
 	under("server/internal", "api/routing"),
 	under("server/internal", "api/produce", "api/fetch"),

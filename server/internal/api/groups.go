@@ -68,6 +68,7 @@ func newGroupHandlers(d Deps, meta *metadataClient, nextConnection func() uint64
 		MaxGroupStateBytes:    int(s.Number("millrace.group.state.max.bytes")),
 		MaxMetadataBytes:      metadataBytes,
 		MaxAppendBytes:        maxGroupWrite,
+		Consumer:              consumerSettings(d.Configs, meta),
 		Retention:             time.Duration(max(s.Number("offsets.retention.minutes"), 0)) * time.Minute,
 	})}
 }

@@ -50,6 +50,8 @@ var apiPurposes = map[string]string{
 	"UpdateFeatures":              "Finalize an [upgrade](../operations/upgrades.md): raise the feature `millrace.version`.",
 	"DescribeCluster":             "Show the cluster's id, controller and brokers.",
 	"UnregisterBroker":            "Remove a broker that is down and holds no replica.",
+	"ConsumerGroupHeartbeat":      "Join and leave a group of KIP-848, and learn the assigned partitions.",
+	"ConsumerGroupDescribe":       "Show the state, members and assignments of groups of KIP-848.",
 	"ListConfigResources":         "List the topics, brokers and loggers that have a configuration.",
 	"DescribeTopicPartitions":     "List topics and partitions, page by page.",
 }
@@ -63,7 +65,6 @@ var missingAPIs = []struct {
 	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
 	{"Authorization", []int16{29, 30, 31}},
 	{"Client quotas", []int16{48, 49}},
-	{"Consumer groups of KIP-848", []int16{68, 69}},
 	{"Share groups", []int16{76, 77, 78, 79, 90, 91, 92}},
 	{"Streams groups", []int16{88, 89}},
 	{"Client metrics", []int16{71, 72}},

@@ -214,6 +214,11 @@ func (s *scene) act(line string) error {
 		if verb == "confirmed" {
 			s.fake.MustChange(&metadata.ConfirmLevel{Node: metadata.NodeID(node), Incarnation: metadata.Incarnation(node), Level: 2})
 		}
+	case "consumer-groups": // their level
+		s.fake.Mu.Lock()
+		s.fake.Up[4], s.fake.Up[5] = true, true
+		s.fake.Mu.Unlock()
+		s.fake.MustChange(&metadata.SetLevel{Level: metadata.ConsumerGroupsLevel})
 	case "took": // the last response
 		if s.took.String() != argument {
 			return fmt.Errorf("it took %v", s.took)

@@ -95,15 +95,17 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "transaction.partition.verification.enable", kind: typeBoolean, value: "true", dynamic: true},
 		{name: "transaction.state.log.min.isr", kind: typeInt, value: "2", low: 1},
 	}),
-	ignored("only the classic group protocol is offered, without consumer (KIP-848), share or streams groups", []configKey{
+	ignored("the coordinator decides when to run the assignor and to match patterns", []configKey{
 		{name: "group.consumer.assignment.interval.ms", kind: typeInt, value: "1000", dynamic: true},
-		{name: "group.consumer.assignors", kind: typeList, value: "uniform,range"},
 		{name: "group.consumer.max.assignment.interval.ms", kind: typeInt, value: "15000"},
-		{name: "group.consumer.max.size", kind: typeInt, value: maxInt, low: 1},
-		{name: "group.consumer.migration.policy", kind: typeString, value: "bidirectional"},
 		{name: "group.consumer.min.assignment.interval.ms", kind: typeInt, value: "0"},
 		{name: "group.consumer.regex.refresh.interval.ms", kind: typeInt, value: "600000", low: 10000, hidden: true},
+	}),
+	ignored("the group protocols are always classic and consumer, and the assignors uniform (the default) and range", []configKey{
+		{name: "group.consumer.assignors", kind: typeList, value: "uniform,range"},
 		{name: "group.coordinator.rebalance.protocols", kind: typeList, value: "classic,consumer,streams", oneOf: []string{"consumer", "classic", "share", "streams"}},
+	}),
+	ignored("there are no share or streams groups", []configKey{
 		{name: "group.share.assignment.interval.ms", kind: typeInt, value: "1000", dynamic: true},
 		{name: "group.share.assignors", kind: typeList, value: "simple"},
 		{name: "group.share.delivery.count.limit", kind: typeInt, value: "5", low: 2, high: 10},

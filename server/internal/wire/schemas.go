@@ -83,8 +83,13 @@ var requestSchemas = [...]requestSchema{
 	kmsg.UnregisterBroker:           {num(4)},
 	kmsg.DescribeTransactions:       {plain(text)},
 	kmsg.ListTransactions:           {plain(text), plain(num(8)), since(1, num(8)), since(2, text)},
-	kmsg.ListConfigResources:        {since(1, plain(num(1)))},
-	kmsg.DescribeTopicPartitions:    {array(text), num(4), optional(text, num(4))},
+	kmsg.ConsumerGroupHeartbeat: {
+		text, text, num(4), text, text, num(4), // group, member, epoch, instance, rack, rebalance timeout
+		plain(text), since(1, text), text, array(num(16), plain(num(4))),
+	},
+	kmsg.ConsumerGroupDescribe:   {plain(text), num(1)},
+	kmsg.ListConfigResources:     {since(1, plain(num(1)))},
+	kmsg.DescribeTopicPartitions: {array(text), num(4), optional(text, num(4))},
 }
 
 // schemaOf returns the schema of a key's requests, or nil.
