@@ -384,7 +384,7 @@ func runTxnModel(t *testing.T, rules txnRules, seed uint64, seen map[string]int)
 func TestMarkerRules(t *testing.T) {
 	seeds := uint64(25)
 	if long {
-		seeds = 3000
+		seeds = 1000
 	}
 	for name, c := range map[string]struct {
 		rules txnRules

@@ -2,6 +2,7 @@ package server
 
 import (
 	"path/filepath"
+	"time"
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -26,9 +27,11 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return live.At(v).Policy(t) },
 		Cleaner:           func(v *metadata.View) replication.Cleaner { return live.At(v).Cleaner() },
 		RetentionInterval: settings.RetentionCheck, RetentionWait: settings.RetentionWait,
-		CopyRates:   func(v *metadata.View) (give, take int64) { return settings.CopyRates(metadata.NodeID(c.NodeID), v) },
-		DiskReserve: settings.Number("millrace.disk.reserve"),
-		Observer:    b.meters,
+		ProducerExpiration:         func(v *metadata.View) time.Duration { return live.At(v).ProducerExpiration },
+		ProducerExpirationInterval: settings.ProducerCheck,
+		CopyRates:                  func(v *metadata.View) (give, take int64) { return settings.CopyRates(metadata.NodeID(c.NodeID), v) },
+		DiskReserve:                settings.Number("millrace.disk.reserve"),
+		Observer:                   b.meters,
 		Fatal: func(err error) {
 			select {
 			case b.fatal <- err:

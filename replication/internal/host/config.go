@@ -58,6 +58,11 @@ type Config struct {
 	// RetentionWait is how long trims keep files for a member that acknowledges nothing; it then
 	// needs a snapshot when it returns. An hour if 0.
 	RetentionWait time.Duration
+	// ProducerExpiration returns how long a partition remembers a producer that writes nothing. It
+	// must not block. If nil, producers are forgotten only by count.
+	ProducerExpiration func(*metadata.View) time.Duration
+	// ProducerExpirationInterval is how often that is checked; 10 minutes if 0.
+	ProducerExpirationInterval time.Duration
 	// Cleaner says how logs are compacted. It is called often and must not block; may be nil.
 	Cleaner func(*metadata.View) cleanup.CleanerSettings
 	// CopyRates bounds, in bytes a second, what this node sends to replicas that are new or lag

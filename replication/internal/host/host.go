@@ -69,7 +69,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		func(ctx context.Context) { h.checkpointer.Run(ctx.Done(), h.Replacer.SyncFailed) },
 		h.closeIdleFiles,
 	)
-	h.Start(h.Repair.Run, h.Preferred.Run, h.Drainer.Run, h.Rebalancer.Run, h.Retention.Run, h.Cleaner.Run)
+	h.Start(h.Repair.Run, h.Preferred.Run, h.Drainer.Run, h.Rebalancer.Run, h.Retention.Run, h.Cleaner.Run, h.Producers.Run)
 	if config.DiskReserve != 0 {
 		h.Start(h.SpaceMonitor.Run)
 	}

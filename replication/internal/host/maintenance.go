@@ -27,6 +27,7 @@ type Maintenance struct {
 	Rebalancer   *balancer.Rebalancer
 	Retention    *cleanup.Retention
 	Cleaner      *cleanup.Cleaner
+	Producers    cleanup.ProducerExpiry
 	SpaceMonitor *cleanup.SpaceMonitor
 	Backlogs     *backlog.Service
 }
@@ -56,6 +57,9 @@ func (h *Host) wireMaintenance() {
 	h.Cleaner = cleanup.NewCleaner(cleanup.CleanerConfig{
 		Replicas: h.Replicas, Policies: policies, Node: h.Node, Settings: c.Cleaner, Logger: h.logger, Fatal: h.fatal,
 	})
+	h.Producers = cleanup.ProducerExpiry{
+		Replicas: h.Replicas, Policies: policies, After: c.ProducerExpiration, Interval: c.ProducerExpirationInterval,
+	}
 	h.SpaceMonitor = cleanup.NewSpaceMonitor(cleanup.SpaceConfig{
 		Replicas: h.Replicas, Space: h.Space, Retention: h.Retention, DataDir: c.DataDir, Leader: h.leaderOf,
 		Announce: h.Leaders.TellPeers, SendLevel: h.Leaders.TellSpaceLevel, OnLow: h.Drainer.Wake,

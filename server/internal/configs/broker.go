@@ -17,26 +17,28 @@ type Broker struct {
 	perBroker   map[string]string // dynamic, for this broker
 	clusterWide map[string]string // dynamic, for all brokers
 
-	AutoCreate        bool          // auto.create.topics.enable
-	DeleteTopics      bool          // delete.topic.enable
-	Partitions        int32         // num.partitions
-	ReplicationFactor int16         // default.replication.factor
-	PartitionBytes    int64         // millrace.fetch.partition.max.bytes
-	FetchMaxBytes     int64         // fetch.max.bytes
-	RequestMaxBytes   int32         // socket.request.max.bytes
-	RequestMemory     int64         // millrace.request.memory.bytes, at least RequestMaxBytes
-	InFlight          int           // millrace.requests.in.flight
-	Linger            time.Duration // millrace.produce.linger.max.ms
-	Idle              time.Duration // connections.max.idle.ms; 0 for no limit
-	RetentionCheck    time.Duration // log.retention.check.interval.ms
-	RetentionWait     time.Duration // millrace.retention.wait.ms
-	CreationRate      int           // max.connection.creation.rate
-	SessionSlots      int           // max.incremental.fetch.session.cache.slots
-	OffsetPartitions  int32         // offsets.topic.num.partitions
-	OffsetReplicas    int16         // offsets.topic.replication.factor
-	Balance           replication.Balance
-	Rebalance         replication.Rebalance
-	Scrub             replication.Scrub
+	AutoCreate         bool          // auto.create.topics.enable
+	DeleteTopics       bool          // delete.topic.enable
+	Partitions         int32         // num.partitions
+	ReplicationFactor  int16         // default.replication.factor
+	PartitionBytes     int64         // millrace.fetch.partition.max.bytes
+	FetchMaxBytes      int64         // fetch.max.bytes
+	RequestMaxBytes    int32         // socket.request.max.bytes
+	RequestMemory      int64         // millrace.request.memory.bytes, at least RequestMaxBytes
+	InFlight           int           // millrace.requests.in.flight
+	Linger             time.Duration // millrace.produce.linger.max.ms
+	Idle               time.Duration // connections.max.idle.ms; 0 for no limit
+	RetentionCheck     time.Duration // log.retention.check.interval.ms
+	RetentionWait      time.Duration // millrace.retention.wait.ms
+	ProducerExpiration time.Duration // producer.id.expiration.ms
+	ProducerCheck      time.Duration // producer.id.expiration.check.interval.ms
+	CreationRate       int           // max.connection.creation.rate
+	SessionSlots       int           // max.incremental.fetch.session.cache.slots
+	OffsetPartitions   int32         // offsets.topic.num.partitions
+	OffsetReplicas     int16         // offsets.topic.replication.factor
+	Balance            replication.Balance
+	Rebalance          replication.Rebalance
+	Scrub              replication.Scrub
 
 	group          GroupSettings // of a group without configs
 	maxConnections int
@@ -103,6 +105,8 @@ func (s *Broker) parse() {
 	}
 	s.RetentionCheck = s.duration("log.retention.check.interval.ms")
 	s.RetentionWait = s.duration("millrace.retention.wait.ms")
+	s.ProducerExpiration = s.duration("producer.id.expiration.ms")
+	s.ProducerCheck = s.duration("producer.id.expiration.check.interval.ms")
 	s.Scrub = replication.Scrub{Interval: s.duration("millrace.scrub.interval.ms"), Rate: s.Number("millrace.scrub.rate")}
 	s.seedRate = s.Number("millrace.seeding.rate")
 	s.CreationRate = int(min(s.Number(creationRateKey), s.Number(OwnListener+creationRateKey)))

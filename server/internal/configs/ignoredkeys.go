@@ -272,10 +272,6 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "log.preallocate", kind: typeBoolean, value: "false", dynamic: true},
 		{name: "log.segment.delete.delay.ms", kind: typeLong, value: "60000", dynamic: true},
 	}),
-	ignored("how long a partition remembers a producer cannot be set", []configKey{
-		{name: "producer.id.expiration.check.interval.ms", kind: typeInt, value: "600000", low: 1, hidden: true},
-		{name: "producer.id.expiration.ms", kind: typeInt, value: "86400000", low: 1, dynamic: true},
-	}),
 	ignored("there are no unstable versions", []configKey{
 		{name: "unstable.api.versions.enable", kind: typeBoolean, value: "false", hidden: true},
 		{name: "unstable.feature.versions.enable", kind: typeBoolean, value: "false", hidden: true},
