@@ -30,7 +30,7 @@ var layers = [][]string{
 	under("server/internal", "txnrpc", "consumergroup"),
 	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network", "transactions")),
 	under("server/internal", "api/routing"),
-	under("server/internal", "api/produce", "api/fetch"),
+	under("server/internal", "api/produce", "api/fetch", "api/markers"),
 	under("server/internal", "api", "httpapi"),
 	{"server"},
 }

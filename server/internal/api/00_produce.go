@@ -10,7 +10,7 @@ import (
 // Produce (key 0) is advertised from version 0, because librdkafka takes a higher minimum for a
 // broker without codecs, and served from version 3 (record batches of magic 2). Version 5 adds the
 // log start offset, 7 zstd, 8 error records and messages, 9 flexible encoding, 10 the current leader
-// (KIP-951), 13 topic ids.
+// (KIP-951), 11 TRANSACTION_ABORTABLE, 12 adding partitions to a transaction (KIP-890), 13 topic ids.
 
 // produceHandler connects package produce to the table.
 type produceHandler struct{ *produce.Handler }

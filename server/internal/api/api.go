@@ -83,6 +83,7 @@ func New(deps Deps) *Dispatcher {
 type handlers struct {
 	produce      produceHandler
 	fetch        fetchHandler
+	markers      markerHandler
 	logs         *logHandlers
 	metadata     *metadataHandlers
 	groups       *groupHandlers
@@ -108,7 +109,8 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, process: deps.Process}
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
-			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
+			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
+			Coordinators: rpc, CaughtUp: meta.CaughtUp})},
 		fetch: fetchHandler{fetch.New(fetch.Deps{
 			Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
 		logs:         &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},
@@ -122,7 +124,8 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		transactions: d.transactions,
 		versions:     &versionsHandler{meta: meta},
 	}
-	rpc.Serve(txnrpc.Handlers{Verify: d.transactions.coordinator.Verify})
+	h.markers = newMarkerHandler(router, meta, d.groups.coordinator, logger)
+	rpc.Serve(txnrpc.Handlers{Verify: d.transactions.coordinator.Verify, WriteMarkers: h.markers.Write})
 	d.table = newTable(h)
 	d.table.requireLevels(meta)
 	h.versions.table = d.table

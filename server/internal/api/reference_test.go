@@ -12,8 +12,8 @@ import (
 
 // apiPurposes says what each API of the table is used for.
 var apiPurposes = map[string]string{
-	"Produce":                     "Write record batches, also idempotently.",
-	"Fetch":                       "Read record batches, with incremental fetch sessions.",
+	"Produce":                     "Write record batches, also idempotently or in a transaction.",
+	"Fetch":                       "Read record batches, all or only the committed ones, with incremental fetch sessions.",
 	"ListOffsets":                 "Find the first or last offset of a partition, or the one for a timestamp, with its leader epoch.",
 	"Metadata":                    "List brokers, topics and leaders; create a topic on first use.",
 	"OffsetCommit":                "Store a group's committed offsets, by topic name or id.",
@@ -36,6 +36,7 @@ var apiPurposes = map[string]string{
 	"DescribeTransactions":        "Show the state and partitions of transactional ids.",
 	"ListTransactions":            "List the transactional ids that a broker coordinates.",
 	"OffsetForLeaderEpoch":        "Find where a leader epoch ended.",
+	"WriteTxnMarkers":             "Abort a [hanging transaction](../internals/transactions.md#hanging-transactions). Commits are rejected.",
 	"DescribeConfigs":             "Read the [configuration](configuration.md) of topics, brokers and loggers.",
 	"AlterConfigs":                "Replace the configuration of a topic or broker.",
 	"DescribeLogDirs":             "Show the sizes of replicas and of the volume. A drained broker's folder is cordoned.",
@@ -49,6 +50,7 @@ var apiPurposes = map[string]string{
 	"DescribeQuorum":              "Show the Raft state of the cluster's metadata.",
 	"UpdateFeatures":              "Finalize an [upgrade](../operations/upgrades.md): raise the feature `millrace.version`.",
 	"DescribeCluster":             "Show the cluster's id, controller and brokers.",
+	"DescribeProducers":           "Show a partition's producers and their open transactions.",
 	"UnregisterBroker":            "Remove a broker that is down and holds no replica.",
 	"ConsumerGroupHeartbeat":      "Join and leave a group of KIP-848, and learn the assigned partitions.",
 	"ConsumerGroupDescribe":       "Show the state, members and assignments of groups of KIP-848.",
@@ -61,7 +63,7 @@ var missingAPIs = []struct {
 	feature string
 	keys    []int16
 }{
-	{"Transactions", []int16{27, 28}},
+	{"Transactions", []int16{28}},
 	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
 	{"Authorization", []int16{29, 30, 31}},
 	{"Client quotas", []int16{48, 49}},
@@ -69,7 +71,6 @@ var missingAPIs = []struct {
 	{"Streams groups", []int16{88, 89}},
 	{"Client metrics", []int16{71, 72}},
 	{"Several data folders", []int16{34}},
-	{"Inspecting producers", []int16{61}},
 	{"Choosing the voters of the metadata quorum", []int16{80, 81}},
 }
 

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
 // The scripts in testdata/apis are dialogues with the broker of scene_test.go:
@@ -168,6 +169,8 @@ func (s *scene) write(v reflect.Value, name string, n *yaml.Node) {
 		}
 	case name == "TopicID":
 		v.Set(reflect.ValueOf(s.topicID(text)))
+	case name == "Records" && text == "transactional": // the next batch of the scene's open transaction
+		v.SetBytes(apitest.TransactionalBatch(8, 3, 10, "more"))
 	case name == "Records" && strings.Contains(text, "="):
 		v.SetBytes(scriptBatch(text, time.Now().UnixMilli()))
 	case v.Type() == reflect.TypeFor[[]byte]():

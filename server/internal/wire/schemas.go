@@ -24,6 +24,10 @@ var requestSchemas = [...]requestSchema{
 		array(text, array(num(4), since(4, num(4)), num(8), until(0, num(4)))),
 		since(10, num(4)),
 	},
+	kmsg.WriteTxnMarkers: {
+		array(num(8), num(2), num(1), array(text, plain(num(4))), num(4), since(2, num(1))),
+	},
+	kmsg.DescribeProducers: {array(text, plain(num(4)))},
 	kmsg.Metadata: {
 		array(since(10, num(16)), text),
 		since(4, num(1)), within(8, 10, num(1)), since(8, num(1)),

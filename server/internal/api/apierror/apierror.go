@@ -93,12 +93,17 @@ func FromBatch(err error) *Error {
 }
 
 // voidCodes maps the definite rejections at append time.
-var voidCodes = map[segment.VoidCode]*kerr.Error{
-	segment.VoidOutOfOrderSequence: kerr.OutOfOrderSequenceNumber,
-	segment.VoidNotLeader:          kerr.NotLeaderForPartition,
-	segment.VoidFencedEpoch:        kerr.InvalidProducerEpoch,
-	segment.VoidStaleTerm:          kerr.NotLeaderForPartition,
-	segment.VoidDuplicateTooOld:    kerr.DuplicateSequenceNumber,
+var voidCodes = map[segment.VoidCode]Error{
+	segment.VoidOutOfOrderSequence: {Code: kerr.OutOfOrderSequenceNumber.Code},
+	segment.VoidNotLeader:          {Code: kerr.NotLeaderForPartition.Code},
+	segment.VoidFencedEpoch:        {Code: kerr.InvalidProducerEpoch.Code},
+	segment.VoidStaleTerm:          {Code: kerr.NotLeaderForPartition.Code},
+	segment.VoidDuplicateTooOld:    {Code: kerr.DuplicateSequenceNumber.Code},
+	segment.VoidUnverified:         {kerr.NotEnoughReplicas.Code, "the transaction must be verified with its coordinator again"},
+	segment.VoidNotInTransaction:   {kerr.InvalidTxnState.Code, "the producer has a transaction open in this partition; end it first"},
+	segment.VoidMarkerDone:         {kerr.InvalidTxnState.Code, "the transaction has already ended in this partition"},
+	segment.VoidTooManyTransactions: {kerr.PolicyViolation.Code,
+		"the partition has reached its limit of open transactions; abort this one, and try again when others have ended"},
 }
 
 // FromProposal maps the error of a proposal.
@@ -106,8 +111,8 @@ func FromProposal(err error) *Error {
 	var void *replication.VoidError
 	switch {
 	case errors.As(err, &void):
-		if code, ok := voidCodes[void.Void.Code]; ok {
-			return New(code, "")
+		if failure, ok := voidCodes[void.Void.Code]; ok {
+			return &failure
 		}
 		return New(kerr.NotLeaderForPartition, "")
 	case errors.Is(err, replication.ErrNotLeader), errors.Is(err, replication.ErrClosed):
@@ -218,9 +223,3 @@ func firstCodeIn(v reflect.Value) (code int16) {
 	}
 	return code
 }
-
-// NoTransactions is the message that rejects a transactional producer. Its code is
-// TRANSACTIONAL_ID_AUTHORIZATION_FAILED, the only one after which librdkafka gives up at once and
-// shows the text. After all others, including INVALID_REQUEST, it retries until its caller's
-// timeout. The code is also fatal for the Java client, franz-go and kafka-python.
-const NoTransactions = "transactions are not available in this version; produce without a transactional id"

@@ -12,7 +12,8 @@
 // A connection's batches enter each partition's queue in the order in which they were sent, while
 // those of later requests are already being checked and compressed. For that, each group of
 // requests has a goroutine that prepares its batches and then waits until the previous group has
-// queued its own. acks=1 is treated as acks=all.
+// queued its own. acks=1 is treated as acks=all. The first batch of a transaction in a partition
+// also waits there for the transaction coordinator; see verify.go.
 //
 // The caller must call [Request.Finish] for every request, and [Pipeline.Flush] whenever the
 // connection reads a request of another API.
@@ -29,6 +30,7 @@ import (
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // Meter counts what producers write.
@@ -37,14 +39,23 @@ type Meter interface {
 	Produced(*metadata.Topic, *segment.Header)
 }
 
+// Coordinators reaches the transaction coordinators of the cluster.
+type Coordinators interface {
+	// Verify asks whether partitions are in a producer's transaction, or adds them to it.
+	Verify(context.Context, txnrpc.VerifyRequest) txnrpc.VerifyResponse
+}
+
 // Deps is what a Handler needs.
 type Deps struct {
 	Router  *routing.Router
 	Configs *configs.Live
 	// Recompression is the budget for batches that grow when their codec is changed.
 	Recompression *admission.RecompressionBudget
-	Meter         Meter
-	Logger        *slog.Logger
+	Coordinators  Coordinators
+	// CaughtUp returns once the Router's view holds every change that was acknowledged before.
+	CaughtUp func(context.Context) error
+	Meter    Meter
+	Logger   *slog.Logger
 	// Draining is done once the broker only finishes the requests in flight.
 	Draining context.Context
 }
@@ -54,6 +65,8 @@ type Handler struct {
 	router        *routing.Router
 	configs       *configs.Live
 	recompression *admission.RecompressionBudget
+	coordinators  Coordinators
+	caughtUp      func(context.Context) error
 	meter         Meter
 	logger        *slog.Logger
 	draining      context.Context
@@ -66,6 +79,7 @@ type Handler struct {
 func New(d Deps) *Handler {
 	return &Handler{
 		router: d.Router, configs: d.Configs, recompression: d.Recompression, meter: d.Meter, logger: d.Logger, draining: d.Draining,
+		coordinators: d.Coordinators, caughtUp: d.CaughtUp,
 		processors: make(chan struct{}, runtime.GOMAXPROCS(0)), rejections: newRejections(time.Now),
 	}
 }

@@ -18,13 +18,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // testNode serves only Produce, on top of a fake cluster.
 type testNode struct {
 	*apitest.Node
-	handler  *Handler
-	listener network.Config
+	handler     *Handler
+	listener    network.Config
+	coordinator fakeCoordinator
 }
 
 func newNode(t testing.TB, o apitest.Options) *testNode {
 	n := &testNode{Node: apitest.NewNode(t, o)}
-	n.handler = New(Deps{Router: n.Router, Configs: n.Configs, Recompression: n.Memory.Recompression(), Meter: metrics.New(nil), Logger: n.Logger, Draining: n.Draining})
+	n.handler = New(Deps{Router: n.Router, Configs: n.Configs, Recompression: n.Memory.Recompression(), Meter: metrics.New(nil), Logger: n.Logger, Draining: n.Draining,
+		Coordinators: &n.coordinator, CaughtUp: n.Cluster.CaughtUp})
 	n.listener = n.SingleAPI(kmsg.Produce, network.Pipelined, func(s *network.Session) apitest.Begin {
 		var pipeline Pipeline
 		return func(ctx context.Context, in *network.Request) apitest.Respond {

@@ -26,7 +26,8 @@ import (
 // This trades latency for processor time. As in Linux's journal, the delay follows measurements: a
 // machine with fast rounds waits little, and so does a producer with a backlog, since it sends all
 // its requests at once. A producer that waits for each response, or that sends sizable batches, is
-// never delayed. millrace.produce.linger.max.ms bounds linger and pause together.
+// never delayed. Nor is a transactional one, whose commit waits for every response.
+// millrace.produce.linger.max.ms bounds linger and pause together.
 
 const (
 	// lingerRounds is how long a produceBatch waits for more requests, in replication rounds.
@@ -91,7 +92,7 @@ func (pl *Pipeline) send(ctx context.Context, p *Request, limit time.Duration) {
 	depth := int(pl.inFlight.Add(1))
 	pl.peak = max(pl.peak, depth)
 	pl.batchBytes += (p.size/max(len(p.items), 1) - pl.batchBytes) / 8
-	mayWait := p.body.Acks != 0 && pl.batchBytes < smallBatch && p.size < flushBytes
+	mayWait := p.body.Acks != 0 && !p.transactional() && pl.batchBytes < smallBatch && p.size < flushBytes
 	if pl.last != nil && pl.last.add(p, mayWait) {
 		return
 	}

@@ -41,9 +41,6 @@ func prepareBatch(frame []byte, s *configs.Topic, now time.Time) (prepared, *api
 		}
 		return p, checkFailure(frame, err)
 	}
-	if p.header.Attributes.Transactional() {
-		return p, apierror.New(kerr.TransactionalIDAuthorizationFailed, apierror.NoTransactions)
-	}
 	if f := recode(&p, s); f != nil {
 		return p, f
 	}

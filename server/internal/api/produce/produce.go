@@ -63,8 +63,9 @@ type produceItem struct {
 	postponed int64
 
 	partition routing.Partition
-	term      segment.Term // the term in which this broker leads the partition
-	lost      segment.Term // that term once the leadership is lost, else 0
+	term      segment.Term      // the term in which this broker leads the partition
+	lost      segment.Term      // that term once the leadership is lost, else 0
+	guard     replication.Guard // what the append needs to know of a transactional batch
 	proposal  routing.Proposal
 	result    replication.Result
 	failure   *apierror.Error
@@ -86,7 +87,8 @@ func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Req
 	return p
 }
 
-// prepare resolves the partitions of the batches, then checks and compresses the batches.
+// prepare resolves the partitions of the batches, checks and compresses the batches, and verifies
+// the transactional ones.
 func (p *Request) prepare(ctx context.Context) {
 	named := map[routing.PartitionID]bool{}
 	for _, item := range p.items {
@@ -96,6 +98,7 @@ func (p *Request) prepare(ctx context.Context) {
 		ctx = context.WithoutCancel(ctx) // a producer that expects no response may disconnect at once
 	}
 	p.prepareItems(ctx)
+	p.verify(ctx)
 }
 
 // propose queues a batch that was prepared. It is the last use of its bytes in the request's frame.
@@ -103,7 +106,7 @@ func (p *Request) propose(ctx context.Context, item *produceItem) {
 	if p.body.Acks == 0 {
 		ctx = p.handler.draining // wait for a full queue even if the client has disconnected
 	}
-	if item.postponed > 0 {
+	if item.postponed > 0 && item.failure == nil {
 		p.proposeGrown(ctx, item)
 		return
 	}
@@ -117,8 +120,8 @@ func (p *Request) enqueue(ctx context.Context, item *produceItem) {
 		p.remember(item)
 		return
 	}
-	rejected := p.handler.rejections.before(p.key(item), item.header)
-	item.proposal = item.partition.Propose(ctx, item.frame, replication.Guard{Refused: rejected})
+	item.guard.Refused = p.handler.rejections.before(p.key(item), item.header)
+	item.proposal = item.partition.Propose(ctx, item.frame, item.guard)
 }
 
 // find resolves the partition of an item, and adds it to named.

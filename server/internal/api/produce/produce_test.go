@@ -94,8 +94,6 @@ func TestProduceRejections(t *testing.T) {
 	old := segment.Build([]segment.Record{{Timestamp: time.Now().Add(2 * time.Hour).UnixMilli(), Value: []byte("v")}}, segment.BuildOptions{})
 	keyless := segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Value: []byte("v")}}, segment.BuildOptions{})
 	random := segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Value: apitest.Noise(3000)}}, segment.BuildOptions{})
-	transactional := segment.Build([]segment.Record{{Timestamp: time.Now().UnixMilli(), Value: []byte("v")}},
-		segment.BuildOptions{Transactional: true, Producer: &segment.Producer{ID: 1}})
 	change := func(req *kmsg.ProduceRequest, f func(*kmsg.ProduceRequest)) *kmsg.ProduceRequest { f(req); return req }
 	for _, row := range []struct {
 		name string
@@ -113,7 +111,7 @@ func TestProduceRejections(t *testing.T) {
 		{"follower", apitest.ProduceRequest("follower", 0, apitest.Batch(1)), kerr.NotLeaderForPartition},
 		{"acks of 2", change(apitest.ProduceRequest("t", 0, apitest.Batch(1)), func(r *kmsg.ProduceRequest) { r.Acks = 2 }), kerr.InvalidRequiredAcks},
 		{"truncated", apitest.ProduceRequest("t", 0, apitest.Batch(1)[:70]), kerr.InvalidRecord},
-		{"transactional batch", apitest.ProduceRequest("t", 0, transactional), kerr.TransactionalIDAuthorizationFailed},
+		{"marker", apitest.ProduceRequest("t", 0, apitest.Marker(1, 0, true)), kerr.InvalidRecord},
 		{"null records", apitest.ProduceRequest("t", 0, nil), kerr.InvalidRecord},
 		{"corrupt", apitest.ProduceRequest("t", 0, corrupt), kerr.CorruptMessage},
 		{"two batches", apitest.ProduceRequest("t", 0, append(apitest.Batch(1), apitest.Batch(2)...)), kerr.InvalidRecord},

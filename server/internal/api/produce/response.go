@@ -48,7 +48,7 @@ func (p *Request) Finish(ctx context.Context, s *network.Session) (kmsg.Response
 		}
 	}
 	p.handler.router.AwaitLeaders(ctx, p.leaderless(), time.Duration(p.body.TimeoutMillis)*time.Millisecond-time.Since(p.at), nil)
-	if p.first {
+	if p.first && !p.transactional() {
 		p.pipeline.pause(ctx, p, turn)
 	}
 	return p.response(s), nil
@@ -143,6 +143,9 @@ func (p *Request) outcome(item *produceItem, err error) *apierror.Error {
 	f := apierror.FromProposal(err)
 	if f.Code == kerr.OutOfOrderSequenceNumber.Code && p.handler.rejections.recent(p.key(item)) {
 		return apierror.New(kerr.NotLeaderForPartition, "")
+	}
+	if f.Code == kerr.InvalidTxnState.Code && item.header.Attributes.Transactional() {
+		return p.notInTransaction()
 	}
 	return f
 }
