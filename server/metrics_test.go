@@ -32,7 +32,8 @@ func TestEveryMetricMoves(t *testing.T) {
 	var seen, moved sync.Map
 	var playing sync.WaitGroup // they mostly wait, for which t.Parallel has too few places
 	for name, scene := range map[string]func(scraper){
-		"traffic": scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names, "limits": scraper.limits,
+		"hanging transaction": scraper.hangingTransaction,
+		"traffic":             scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names, "limits": scraper.limits,
 		"volume": scraper.volume, "hung reads": scraper.hungReads, "damage": scraper.damage, "healing": scraper.healing,
 		"levels": scraper.levels,
 	} {

@@ -81,6 +81,7 @@ func alertCases() map[string][]series {
 		lag       = `1 millrace_consumer_group_lag_seconds group="g",topic="t"`
 		changes   = "1 millrace_raft_leadership_changes_total"
 		refused   = "1 millrace_kafka_connections_refused_total"
+		openFor   = "1 millrace_partition_oldest_transaction_age_seconds"
 		syncs     = "millrace_storage_fsync_duration_seconds"
 		durations = "millrace_kafka_request_duration_seconds"
 	)
@@ -114,6 +115,7 @@ func alertCases() map[string][]series {
 		},
 		"ConnectionsRefused":       {{refused: "0+1x60"}, {refused: "0x10 100x50"}},
 		"ConsumerGroupFallsBehind": {{lag: "0+60x60"}, {lag: "9000-60x60"}, {lag: "0+1x60"}},
+		"TransactionHanging":       {{openFor: "0+60x60"}, {openFor: "0+60x15 0x45"}},
 		"MetricsMissing":           append(gauge(`millrace_metrics_source_late source="disk"`, 10), gauge("millrace_metrics_dropped_series", 10)[1]),
 	}
 }

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"time"
 
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
@@ -16,6 +17,11 @@ type ReplicaStats struct {
 	Bytes map[segment.TopicID]int64
 	// MaxLag is the most records that a follower lacks in a partition that this node leads.
 	MaxLag int64
+	// OpenTransactions counts the transactions that are open in the partitions that this node leads,
+	// once for each partition.
+	OpenTransactions int64
+	// OldestTransaction is the age of the oldest of them, as far as this process has seen it.
+	OldestTransaction time.Duration
 }
 
 // ReplicaStats returns the current totals. It asks neither the disk nor a peer.
@@ -24,6 +30,10 @@ func (h *Host) ReplicaStats() ReplicaStats {
 	for _, p := range h.Replicas.All() {
 		all.Bytes[p.ID().Topic] += p.Log().Size()
 		all.MaxLag = max(all.MaxLag, p.FollowerLag())
+		if open, since := p.Log().OpenTransactions(); open > 0 && p.Leadership().Ready {
+			all.OpenTransactions += int64(open)
+			all.OldestTransaction = max(all.OldestTransaction, time.Since(since))
+		}
 	}
 	return all
 }

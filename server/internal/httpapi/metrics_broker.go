@@ -4,6 +4,8 @@ import (
 	"context"
 	"runtime"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -97,6 +99,9 @@ func (b brokerMetrics) replicaMetrics(s *sample) {
 	const seriesOfTopic = 4
 	held, room := b.Storage.Holdings(), b.MaxNames
 	s.gauge("replication_max_lag_records", "The most records that a follower lacks of a partition led here; an estimate beyond 512 batches.", held.MaxLag)
+	s.gauge("partition_open_transactions", "Transactions that are open in partitions led here, counted once for each partition.", held.OpenTransactions)
+	s.add(prometheus.GaugeValue, "partition_oldest_transaction_age_seconds",
+		"Age of the oldest transaction that is open in a partition led here, at most the time since the broker started; 0 without one.", held.OldestTransaction.Seconds())
 	for t := range b.Cluster.View().Topics() {
 		size, here := held.Bytes[t.ID]
 		if !here {

@@ -165,6 +165,15 @@ groups:
           summary: The group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.
           description: It is not catching up. See "millrace group describe", or delete it if it is unused.
 
+      # A coordinator aborts a transaction after transaction.max.timeout.ms, by default 15 minutes.
+      - alert: MillraceTransactionHanging
+        expr: millrace_partition_oldest_transaction_age_seconds{[[.Job]]} > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A transaction has been open for {{ $value | humanizeDuration }} in a partition of {{ $labels.instance }}.
+          description: Consumers of committed records cannot read past it. See "millrace txn list".
+
       - alert: MillraceMetricsMissing
         expr: |-
           max by (job, instance) (millrace_metrics_source_late{[[.Job]]}) > 0
