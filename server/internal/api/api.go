@@ -103,7 +103,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	rpc := txnrpc.New(deps.Cluster, logger)
 	creator := newTopicCreator(meta, router, live, logger)
 	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
-	d.groups = newGroupHandlers(deps, meta, nextConnection)
+	d.groups = newGroupHandlers(deps, meta, rpc, nextConnection)
 	d.transactions = newTransactionHandlers(deps, creator, rpc, nextConnection)
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
 	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, process: deps.Process}

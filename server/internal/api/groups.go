@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // maxGroupWrite bounds one write of a coordinator: a group's state, or one commit. It leaves room
@@ -29,7 +30,7 @@ type groupHandlers struct {
 
 // newGroupHandlers starts the coordinator, which leads no partition until run tells it to.
 // nextConnection returns the number that the next client connection will get.
-func newGroupHandlers(d Deps, meta *metadataClient, nextConnection func() uint64) *groupHandlers {
+func newGroupHandlers(d Deps, meta *metadataClient, rpc *txnrpc.Client, nextConnection func() uint64) *groupHandlers {
 	s := d.Configs.Static()
 	ms := func(name string) time.Duration { return time.Duration(s.Number(name)) * time.Millisecond }
 	delay := ms("group.initial.rebalance.delay.ms")
@@ -56,6 +57,7 @@ func newGroupHandlers(d Deps, meta *metadataClient, nextConnection func() uint64
 			return meta.CaughtUp(ctx)
 		},
 		Confirm:               store.Confirm,
+		VerifyTransaction:     offsetsVerifier(meta, rpc),
 		NextConnection:        nextConnection,
 		Logger:                d.Logger,
 		InitialRebalanceDelay: delay,

@@ -36,6 +36,7 @@ var apiPurposes = map[string]string{
 	"DescribeTransactions":        "Show the state and partitions of transactional ids.",
 	"ListTransactions":            "List the transactional ids that a broker coordinates.",
 	"OffsetForLeaderEpoch":        "Find where a leader epoch ended.",
+	"TxnOffsetCommit":             "Commit a group's offsets as a part of a transaction.",
 	"WriteTxnMarkers":             "Abort a [hanging transaction](../internals/transactions.md#hanging-transactions). Commits are rejected.",
 	"DescribeConfigs":             "Read the [configuration](configuration.md) of topics, brokers and loggers.",
 	"AlterConfigs":                "Replace the configuration of a topic or broker.",
@@ -63,7 +64,6 @@ var missingAPIs = []struct {
 	feature string
 	keys    []int16
 }{
-	{"Transactions", []int16{28}},
 	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
 	{"Authorization", []int16{29, 30, 31}},
 	{"Client quotas", []int16{48, 49}},

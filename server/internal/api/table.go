@@ -96,6 +96,8 @@ func newTable(h handlers) table {
 			acl: acl{{opWrite, onTransactionalID}}, level: metadata.TransactionsLevel},
 		{key: 27, name: "WriteTxnMarkers", min: 1, max: 2, level: metadata.TransactionsLevel, handle: encoded(h.markers.writeTxnMarkers),
 			acl: acl{{opAlter, onCluster}}},
+		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: encoded(h.groups.txnOffsetCommit),
+			acl: acl{{opWrite, onTransactionalID}, {opRead, onGroup}, {opRead, onTopic}}, large: true, level: metadata.TransactionsLevel},
 		{key: 32, name: "DescribeConfigs", min: 1, max: 4, handle: encoded(h.configs.describeConfigs),
 			acl: acl{{opDescribeConfigs, onTopic}}, idempotent: true},
 		{key: 33, name: "AlterConfigs", min: 0, max: 2, handle: encoded(h.configs.alterConfigs),

@@ -24,6 +24,10 @@ var requestSchemas = [...]requestSchema{
 		array(text, array(num(4), since(4, num(4)), num(8), until(0, num(4)))),
 		since(10, num(4)),
 	},
+	kmsg.TxnOffsetCommit: {
+		text, text, num(8), num(2), since(3, num(4)), since(3, text), since(3, text),
+		array(text, array(num(4), num(8), since(2, num(4)), text)),
+	},
 	kmsg.WriteTxnMarkers: {
 		array(num(8), num(2), num(1), array(text, plain(num(4))), num(4), since(2, num(1))),
 	},
