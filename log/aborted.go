@@ -70,8 +70,8 @@ func (a *Append) activeAborts(n int) (applied, unapplied []segment.AbortedTransa
 	return applied, unapplied
 }
 
-// abortLimit returns the first entry from entry n of the append on whose abort does not fit into the
-// active segment, or the number of entries if all fit.
+// abortLimit returns the first entry from entry n of the append on whose abort does not fit into
+// the active segment, or the number of entries if all fit.
 func (a *Append) abortLimit(n int) int {
 	if !a.aborts {
 		return len(a.entries)

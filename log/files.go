@@ -58,7 +58,7 @@ type logSegment struct {
 	// appended is Options.Elapsed plus one at the last append of a record, or 0 if there was none
 	// since Open.
 	appended atomic.Int64
-	// longestAbort caches the extentOf the seal's aborts once no truncation can change them, or is 0.
+	// longestAbort caches the extentOf the seal's aborts once they are final, or is 0.
 	longestAbort atomic.Int64
 
 	// opening keeps two readers from opening the files at once, and a reader from opening them

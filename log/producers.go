@@ -97,8 +97,8 @@ func applyBatch(s *segment.ProducerState, b batch) {
 	if b.transactional {
 		applyTransaction(s, b)
 	}
-	// A leader that had forgotten the newer epoch accepts an older one. That counts only for an open
-	// transaction, whose marker must be able to pass.
+	// A leader that had forgotten the newer epoch accepts an older one. That counts only for an
+	// open transaction, whose marker must be able to pass.
 	if b.epoch < s.Epoch && !(b.transactional && s.Open) {
 		return
 	}

@@ -34,7 +34,7 @@ type producer struct {
 	segment.ProducerState
 	marked segment.Index // of its last marker, 0 if that came before Open
 	opened int64         // Options.Clock when its open transaction was applied or loaded
-	// idleSince is Options.Elapsed plus one at the first ExpireProducers after its last write, or 0.
+	// idleSince is Options.Elapsed plus one at the first ExpireProducers since it wrote, or 0.
 	idleSince int64
 }
 

@@ -233,8 +233,8 @@ func (w *Writer) Mark() {
 	}
 }
 
-// Headers visits the frames from the first up to an anchor, without reading records. What it passed
-// to visit is valid only if it returns nil.
+// Headers visits the frames from the first up to an anchor, reading no records but those of control
+// batches. What it passed to visit is valid only if it returns nil.
 func (r *Reader) Headers(end IndexEntry, visit func(Visited)) error {
 	p := headerWalk{scanner: NewScanner(r.file, 0, end.Position, ChunkFar), at: r.header.Start()}
 	p.visit = func(c Cursor, h Header) error {

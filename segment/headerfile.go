@@ -33,8 +33,8 @@ import "fmt"
 //	  chain           4     checksum chained over all frames, see Cursor
 //	  aborted         4+n x 24   aborted transactions that end in this segment
 //
-// FormatHeader2 adds the fields of Compacted. Body of format FormatHeader3, which is written only if
-// one of the producers is transactional: that of FormatHeader1, and then
+// FormatHeader2 adds the fields of Compacted. Body of format FormatHeader3, which is written only
+// if one of the producers is transactional: that of FormatHeader1, and then
 //
 //	transactions      see EncodeTransactions
 //	compacted         1     0 or 1; 1 is followed by the fields of Compacted

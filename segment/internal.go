@@ -138,7 +138,7 @@ const (
 	// VoidNotInTransaction means that the batch's transaction ended after it was verified, or that
 	// the producer has a transaction open to which the batch does not belong.
 	VoidNotInTransaction VoidCode = 8
-	// VoidMarkerDone is a marker whose transaction has ended already. For its sender that is success.
+	// VoidMarkerDone is a marker whose transaction has ended. For its sender that is success.
 	VoidMarkerDone VoidCode = 9
 	// VoidTooManyTransactions means that the partition has its largest number of open transactions.
 	VoidTooManyTransactions VoidCode = 10

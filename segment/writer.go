@@ -383,8 +383,8 @@ func (w *Writer) Settle() error {
 // segment does. The files stay open. A segment without records is never sealed.
 func (w *Writer) Seal() error { return w.SealWith(nil) }
 
-// SealWith is Seal for a segment in which aborted transactions end. It keeps the list, which must be
-// sorted by last offset.
+// SealWith is Seal for a segment in which aborted transactions end. It keeps the list, which must
+// be sorted by last offset.
 func (w *Writer) SealWith(aborted []AbortedTransaction) error {
 	if w.end.Offset == w.header.BaseOffset {
 		return fmt.Errorf("seal segment %d: it holds no record", w.header.BaseOffset)
