@@ -91,7 +91,7 @@ func (d *driver) configureConsumers(a args) {
 	s := d.catalog.settings()
 	s.MaxSize, s.HeartbeatRate = a.int("size", s.MaxSize), a.int("rate", s.HeartbeatRate)
 	s.Upgrade, s.Downgrade = a.int("upgrade", 1) == 1, a.int("downgrade", 1) == 1
-	d.cfg.Consumer, d.cfg.MaxMemberBytes, d.cfg.MaxGroupStateBytes = s, int64(a.int("memory", 0)), a.int("state", 0)
+	d.cfg.Consumer, d.cfg.MaxMemberBytes, d.cfg.MaxGroupStateBytes = s, int64(a.int("memory", int(d.cfg.MaxMemberBytes))), a.int("state", 0)
 }
 
 // parsePartitions reads "t/0+t/1"; "none" is an empty list.
