@@ -25,8 +25,9 @@ type Cleaning struct {
 }
 
 // Compact removes, below the clean horizon, records that a later record of the same key has
-// replaced, records without a key, and expired tombstones. It also merges small segments. If none
-// of that is due, it does not touch the disk.
+// replaced, records without a key, aborted records, and expired tombstones and markers. It also
+// merges small segments. It stops before the segment that holds the last stable offset. If nothing
+// is due, it does not touch the disk.
 //
 // The last record of the log always stays, as it does in Kafka's active segment: it is how
 // consumers see that they have reached the end.
@@ -73,6 +74,8 @@ type cleanerPass struct {
 	last       segment.Offset          // the last record of the log
 	newest     map[segment.Offset]bool // the last batch of each known producer
 	unpaced    int                     // bytes not yet reported to Pace
+	aborted    abortFilter             // of the segment being read
+	unmarked   unmarkedBatches
 }
 
 // plan returns the next pass, which has no groups if nothing is due. Offsets below goal are due
@@ -82,6 +85,7 @@ func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segm
 	defer l.mu.RUnlock()
 	b := l.cleanableLocked(c, with.Now, horizon)
 	p := &cleanerPass{Compaction: c, Cleaning: with, log: l, clean: b.clean, end: b.clean, last: l.highWatermark - 1}
+	p.unmarked = unmarkedBatches{next: l.segments[0].base, producers: map[int64]bool{}}
 	if b.due || b.clean < goal {
 		p.end = b.end
 	}
@@ -89,7 +93,7 @@ func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segm
 		b.segments = b.segments[:len(b.segments)-1]
 	}
 	for rest := b.segments; len(rest) > 0; {
-		n := c.mergeable(rest)
+		n := c.mergeable(rest, l.options.maxAborts)
 		if p.clean < p.end || n > 1 || p.purgeDue(rest[0]) {
 			p.groups = append(p.groups, slices.Clone(rest[:n]))
 		}
@@ -99,15 +103,15 @@ func (l *Log) plan(c Compaction, with Cleaning, horizon segment.Index, goal segm
 }
 
 // mergeable returns how many of the leading segments are merged into one; at least one.
-func (c Compaction) mergeable(segments []*logSegment) int {
-	size, oldest, newest := int64(0), int64(math.MaxInt64), int64(math.MinInt64)
+func (c Compaction) mergeable(segments []*logSegment, maxAborts int) int {
+	size, aborts, oldest, newest := int64(0), 0, int64(math.MaxInt64), int64(math.MinInt64)
 	for n, p := range segments {
 		seal := p.header.Seal
-		size += seal.Length
+		size, aborts = size+seal.Length, aborts+len(seal.Aborted)
 		// The clock may have gone back, so a later segment need not have a later time.
 		oldest, newest = min(oldest, seal.FirstAppend, seal.LastAppend), max(newest, seal.LastAppend)
 		apart := c.MergeSpan > 0 && newest-oldest > c.MergeSpan.Milliseconds()
-		if n > 0 && (size > min(c.MergeBytes, maxSegmentBytes) || apart) {
+		if n > 0 && (size > min(c.MergeBytes, maxSegmentBytes) || apart || aborts > maxAborts) {
 			return n
 		}
 	}
@@ -197,9 +201,8 @@ func (p *cleanerPass) noteKeys(h segment.Header, frame []byte) error {
 	if h.NextOffset() <= p.clean || h.BaseOffset >= p.end {
 		return nil
 	}
-	if h.Attributes.Transactional() || h.Attributes.Control() {
-		// An aborted record replaces nothing.
-		return errors.New("it belongs to a transaction, which this version does not compact")
+	if h.Attributes.Control() || p.aborted.hides(h) {
+		return nil // neither replaces a record, though a marker has a key too
 	}
 	_, _, err := segment.Filter(frame, func(r segment.Record) bool {
 		if r.Key != nil && r.Offset >= p.clean && r.Offset < p.end && !p.keys.put(r.Key, r.Offset) {
@@ -218,7 +221,11 @@ func (p *cleanerPass) read(s *logSegment, visit func(segment.Header, []byte) err
 		return err
 	}
 	defer l.files.release(open)
-	return open.reader.EachBatch(l.sealOf(s), func(h segment.Header, frame []byte) error {
+	// A trim may take aborts from this list, but only together with their records and all earlier
+	// ones.
+	seal := l.sealOf(s)
+	p.aborted = abortFilter{ahead: l.Aborted(s.base, seal.NextOffset)}
+	return open.reader.EachBatch(seal, func(h segment.Header, frame []byte) error {
 		if err := visit(h, frame); err != nil {
 			return fmt.Errorf("compact the batch at offset %d: %w", h.BaseOffset, err)
 		}

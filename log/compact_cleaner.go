@@ -21,7 +21,8 @@ type segmentCleaner struct {
 	seal    segment.Seal       // of the whole group
 	from    *segment.Compacted // of the segment being read; nil if never compacted
 	runs    []segment.TombstoneRun
-	removed bool // whether anything was removed
+	removed bool                         // whether anything was removed
+	aborts  []segment.AbortedTransaction // those of seal whose markers were copied
 }
 
 // rewrite replaces a group of segments by one, unless nothing would change.
@@ -42,6 +43,7 @@ func (p *cleanerPass) rewrite(group []*logSegment) (err error) {
 	}()
 	for _, old := range group {
 		s.from = old.header.Compacted
+		p.unmarked.enter(old.base, old.header.Seal.NextOffset)
 		if err := p.read(old, s.copyBatch); err != nil {
 			return err
 		}
@@ -100,17 +102,32 @@ func (s *segmentCleaner) begin(group []*logSegment) error {
 // copyBatch writes what survives of a batch. An emptied batch is kept if it ends the segment or has
 // its producer's last sequence number.
 func (s *segmentCleaner) copyBatch(h segment.Header, frame []byte) error {
-	frame, kept, err := segment.Filter(frame, s.keeps)
+	if h.Attributes.Control() {
+		return s.copyMarker(h, frame)
+	}
+	keeps := s.keeps
+	if s.unmarked.add(h); s.aborted.hides(h) {
+		keeps = func(r segment.Record) bool { return r.Offset >= s.end }
+	}
+	frame, kept, err := segment.Filter(frame, keeps)
 	if err != nil {
 		return err
 	}
 	stays := kept > 0 || h.NextOffset() == s.seal.NextOffset || s.newest[h.BaseOffset]
-	s.removed = s.removed || !stays || kept < int(h.NumRecords)
-	if !stays || h.NextOffset() > s.seal.NextOffset { // a wrong offset: the walk is about to fail
+	if s.removed = s.removed || !stays || kept < int(h.NumRecords); !stays {
+		return nil
+	}
+	return s.write(h, frame)
+}
+
+// write adds a batch to the new segment.
+func (s *segmentCleaner) write(h segment.Header, frame []byte) error {
+	if h.NextOffset() > s.seal.NextOffset { // a wrong offset: the walk is about to fail
 		return nil
 	}
 	s.unpaced += len(frame)
-	if err = s.out.Add(frame); err != nil && !errors.As(err, new(*segment.BatchError)) {
+	err := s.out.Add(frame)
+	if err != nil && !errors.As(err, new(*segment.BatchError)) {
 		return s.log.fail("write compacted segment", err)
 	}
 	return err
@@ -135,12 +152,17 @@ func (s *segmentCleaner) keeps(r segment.Record) bool {
 	} else if s.pastRetention(run) > 0 && r.Offset != s.last {
 		return false
 	}
-	if n := len(s.runs); n == maxRuns || n > 0 && s.runs[n-1].Since == run.Since {
-		s.runs[n-1].Since = max(s.runs[n-1].Since, run.Since)
-	} else {
-		s.runs = append(s.runs, segment.TombstoneRun{First: r.Offset, Since: run.Since})
-	}
+	s.joinRun(r.Offset, run.Since)
 	return true
+}
+
+// joinRun records when the retention of a tombstone or a marker began.
+func (s *segmentCleaner) joinRun(offset segment.Offset, since int64) {
+	if n := len(s.runs); n == maxRuns || n > 0 && s.runs[n-1].Since == since {
+		s.runs[n-1].Since = max(s.runs[n-1].Since, since)
+	} else {
+		s.runs = append(s.runs, segment.TombstoneRun{First: offset, Since: since})
+	}
 }
 
 // finish completes the files. The retention of new tombstones starts now, however long the pass
@@ -152,5 +174,6 @@ func (s *segmentCleaner) finish() (*segment.FileHeader, error) {
 			s.runs[n].Since = now
 		}
 	}
+	s.out.SetAborted(s.aborts)
 	return s.out.Finish(min(s.end, s.seal.NextOffset), s.runs)
 }

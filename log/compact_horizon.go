@@ -50,14 +50,18 @@ func (p *logSegment) cleanTo() segment.Offset {
 }
 
 // cleanableLocked returns what may be compacted below a horizon. The last applied entry is in a
-// later segment, so no truncation reopens any of these. (With transactions, the range must also end
-// at the last stable offset.)
+// later segment, so no truncation reopens any of these. They are all below the last stable
+// offset, so the outcome of each of their transactions is known. That may exclude compacted
+// segments: after a start or a seed, the markers that decided them may not be applied yet.
 func (l *Log) cleanableLocked(c Compaction, now time.Time, horizon segment.Index) cleanableRange {
 	b := cleanableRange{clean: l.segments[0].base, end: l.segments[0].base}
 	var total, dirty int64
-	appends := l.appendTimes(now)
+	appends, stable := l.appendTimes(now), l.lastStableLocked()
 	for n, p := range l.segments[:len(l.segments)-1] {
 		at := l.boundsLocked(p)
+		if at.next > stable {
+			break
+		}
 		if c.MinLag > 0 {
 			at.times.last = l.lastAppendLocked(n, &appends)
 			appends.earlier = max(appends.earlier, at.times.last)

@@ -136,7 +136,8 @@
 // Step 2 is the commit point. Before it, Open removes *.swap; after it, Open repeats steps 2 and 3,
 // as for a switch. A crash between two swaps leaves a log whose front is compacted and whose rest
 // is not, which gives every key the same value: a record is removed only for a later committed one,
-// and a tombstone only in a pass after the one that durably removed all earlier records of its key.
+// a tombstone only in a pass after the one that durably removed all earlier records of its key, and
+// a marker, with its entry in the seal, only in a pass after the one that removed its last batch.
 //
 // Topic deletion. The whole directory is removed, in any order. Package replication explains why
 // what a crash leaves of it never becomes a replica again.

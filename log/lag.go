@@ -2,6 +2,7 @@ package log
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 
 	"github.com/millrace/millrace/segment"
@@ -34,27 +35,77 @@ func (l *Log) RecordsBehind(i segment.Index) int64 {
 	return int64(l.end.offset-after.offset) + int64(between)
 }
 
-// TimestampAt returns the timestamp, in milliseconds, of the first record that a consumer at offset
-// from would get, or -1 if there is no such record or it has no timestamp. For a recent batch that
-// spans less than a second it uses the batch's first timestamp and opens no file. Otherwise it
-// reads like Read, with the same errors.
+// TimestampAt is FirstRecord's timestamp, or -1 if there is no such record.
 func (l *Log) TimestampAt(from segment.Offset) (int64, error) {
-	if timestamp, known := l.recentTimestamp(from); known {
-		return timestamp, nil
-	}
-	for end := l.HighWatermark(); from < end; {
-		slice, err := l.Read(from, end, 1, true)
-		if err != nil {
-			return -1, err
+	timestamp, _, err := l.FirstRecord(from)
+	return timestamp, err
+}
+
+// maxSkipped bounds the markers and aborted batches that FirstRecord passes. The next batch then
+// counts as records, whatever it is.
+const maxSkipped = 256
+
+// FirstRecord reports whether a read_committed consumer at offset from would get a record now, and
+// returns that record's timestamp in milliseconds, or -1 without one. For a recent batch that spans
+// less than a second it uses the batch's first timestamp and opens no file. Otherwise it reads like
+// Read, with the same errors.
+func (l *Log) FirstRecord(from segment.Offset) (timestamp int64, found bool, err error) {
+	_, end := l.Watermarks()
+	for skipped := 0; from < end; {
+		b, known := l.recentBatch(from)
+		if !known {
+			if b, err = l.storedBatch(from, end); err != nil {
+				return -1, false, err
+			}
 		}
-		timestamp, found, err := slice.timestampAt(from)
-		slice.Release()
-		if found || err != nil || slice.Next <= from {
-			return timestamp, err
+		if b.found && (!b.hidden || skipped == maxSkipped) {
+			return b.timestamp, true, nil
 		}
-		from = slice.Next // compaction removed the rest of that batch
+		if b.next <= from {
+			break
+		}
+		if from = b.next; b.found {
+			skipped++
+		}
 	}
-	return -1, nil
+	return -1, false, nil
+}
+
+// batchAt is what a batch holds from some offset on.
+type batchAt struct {
+	found     bool // whether compaction has left a record there
+	hidden    bool // a marker, or aborted
+	timestamp int64
+	next      segment.Offset
+}
+
+// abortsProducer reports whether one of the transactions is a producer's.
+func abortsProducer(aborted []segment.AbortedTransaction, id int64) bool {
+	return slices.ContainsFunc(aborted, func(a segment.AbortedTransaction) bool { return a.ProducerID == id })
+}
+
+// storedBatch reads the batch at an offset.
+func (l *Log) storedBatch(from, limit segment.Offset) (b batchAt, err error) {
+	slice, aborted, err := l.ReadCommitted(from, limit, 1, true)
+	if err != nil || slice.Length == 0 {
+		return b, err
+	}
+	defer slice.Release()
+	frame := slice.Bytes
+	if slice.File != nil {
+		frame = make([]byte, slice.Length)
+		if _, err := slice.File.ReadAt(frame, slice.Position); err != nil {
+			return b, fmt.Errorf("read the batch at offset %d: %w", slice.First, err)
+		}
+	}
+	h, err := segment.DecodeHeader(frame)
+	if err != nil {
+		return b, err
+	}
+	filter := abortFilter{ahead: aborted}
+	b.next, b.hidden = h.NextOffset(), h.Attributes.Control() || filter.hides(h)
+	b.timestamp, b.found = timestampIn(frame[:min(h.FrameSize(), len(frame))], h, from)
+	return b, nil
 }
 
 // wideSpread is the timestamp spread, in milliseconds, from which a batch's records are decoded.
@@ -69,43 +120,22 @@ func spreadOf(h segment.Header) uint16 {
 	return uint16(min(uint64(h.MaxTimestamp-h.BaseTimestamp), wideSpread))
 }
 
-// recentTimestamp looks the timestamp up in the entries in memory.
-func (l *Log) recentTimestamp(from segment.Offset) (timestamp int64, known bool) {
+// recentBatch looks the batch at an offset up in the entries in memory.
+func (l *Log) recentBatch(from segment.Offset) (b batchAt, known bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := sort.Search(len(l.entries), func(n int) bool { return l.entries[n].next > from })
-	if n == len(l.entries) || from < l.start || from >= l.highWatermark {
-		return -1, false
+	if n == len(l.entries) || from < l.start {
+		return b, false
 	}
 	e := &l.entries[n]
-	return e.batch.timestamp - int64(e.spread), e.kind == segment.KindRecords && e.base <= from && e.spread < wideSpread
+	b = batchAt{found: true, timestamp: e.batch.timestamp - int64(e.spread), next: e.next}
+	b.hidden = e.batch.marker != nil || e.batch.transactional && abortsProducer(l.abortedLocked(e.base, e.next), e.batch.id)
+	return b, e.kind == segment.KindRecords && e.base <= from && e.spread < wideSpread
 }
 
-// timestampAt returns the timestamp of the slice's first record at or after an offset.
-func (s *Slice) timestampAt(from segment.Offset) (timestamp int64, found bool, err error) {
-	frames := s.Bytes
-	if s.File != nil {
-		frames = make([]byte, s.Length)
-		if _, err := s.File.ReadAt(frames, s.Position); err != nil {
-			return -1, false, fmt.Errorf("read the batch at offset %d: %w", s.First, err)
-		}
-	}
-	for len(frames) > 0 {
-		h, err := segment.DecodeHeader(frames)
-		if err != nil {
-			return -1, false, err
-		}
-		size := min(h.FrameSize(), len(frames))
-		if timestamp, found := timestampIn(frames[:size], h, from); found {
-			return timestamp, true, nil
-		}
-		frames = frames[size:]
-	}
-	return -1, false, nil
-}
-
-// timestampIn is timestampAt for one batch. If the records cannot be decoded, it returns the
-// batch's largest timestamp.
+// timestampIn returns the timestamp of a batch's first record at or after an offset. If the records
+// cannot be decoded, it returns the batch's largest timestamp.
 func timestampIn(frame []byte, h segment.Header, from segment.Offset) (timestamp int64, found bool) {
 	timestamp = -1
 	err := segment.Times(frame, func(offset segment.Offset, at int64) bool {

@@ -45,10 +45,11 @@ func TestBacklogs(t *testing.T) {
 // A batch of a kilobyte, decoded, would cost a scrape a hundred megabytes.
 func TestTimestampAtDecodesNoHeaders(t *testing.T) {
 	records := []segment.Record{{Timestamp: 5, Headers: make([]segment.RecordHeader, 500_000)}, {Timestamp: 7}, {Timestamp: 9}}
-	slice := Slice{Bytes: segment.Build(records, segment.BuildOptions{Codec: segment.CodecGzip, BaseOffset: 10})}
+	frame := segment.Build(records, segment.BuildOptions{Codec: segment.CodecGzip, BaseOffset: 10})
+	h, err := segment.DecodeHeader(frame)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	timestamp, found, err := slice.timestampAt(11)
+	timestamp, found := timestampIn(frame, h, 11)
 	runtime.ReadMemStats(&after)
 	if taken := after.TotalAlloc - before.TotalAlloc; timestamp != 7 || !found || err != nil || taken > 2<<20 {
 		t.Errorf("timestamp %d (%t, %v), found with %d bytes", timestamp, found, err, taken)

@@ -11,6 +11,7 @@ type stateWalk struct {
 	terms         []segment.TermStart
 	configuration configuration
 	producers     *producerTable
+	aborted       []segment.AbortedTransaction // those that end in the visited frames
 }
 
 func newStateWalk(start *segment.FileHeader, maxProducers int) *stateWalk {
@@ -23,7 +24,9 @@ func newStateWalk(start *segment.FileHeader, maxProducers int) *stateWalk {
 
 func (w *stateWalk) visit(v segment.Visited) {
 	w.terms = startTerm(w.terms, &entry{term: v.Header.Term(), base: v.Header.BaseOffset}, v.Index)
-	w.producers.apply(batchOf(v.Header))
+	if abort, aborts := w.producers.fold(v); aborts {
+		w.aborted = append(w.aborted, abort)
+	}
 	if v.Kind == segment.KindConfiguration {
 		w.configuration = configuration{index: v.Index, content: slices.Clone(v.Content)}
 	}
@@ -33,6 +36,11 @@ func (w *stateWalk) visit(v segment.Visited) {
 func (w *stateWalk) fill(h *segment.FileHeader) {
 	h.Terms, h.Producers = w.terms, w.producers.snapshot()
 	h.Configuration, h.ConfigurationIndex = w.configuration.content, w.configuration.index
+}
+
+// open returns the producers with an open transaction after the visited frames.
+func (w *stateWalk) open() []segment.ProducerState {
+	return slices.DeleteFunc(w.producers.snapshot(), func(s segment.ProducerState) bool { return !s.Open })
 }
 
 // checkpointBefore returns the checkpoint of a replica that has applied everything before a

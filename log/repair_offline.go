@@ -24,6 +24,9 @@ type Repair struct {
 	// Unsure is set if the log's start or end was inferred from the files that happen to exist,
 	// because the manifest or the last header is rebuilt.
 	Unsure bool
+	// Transactions lists, by first offset, the transactions that were open where frames are given
+	// up or a header's producers are lost.
+	Transactions []AffectedTransaction
 
 	options    Options
 	manifest   *manifest
@@ -41,9 +44,12 @@ type Loss struct {
 // repairedSegment is a segment as it will be after the repair.
 type repairedSegment struct {
 	segmentRef
-	header  *segment.FileHeader  // nil until it is derived
-	partial bool                 // the header lacks the state from before the segment
-	lossy   *segment.LossyRepair // nil if frames and index stay, or are left to the next start
+	header  *segment.FileHeader // nil until it is derived
+	partial bool                // the header lacks the state from before the segment
+	// hadHeader and hadSeal say what was read from the header file, and not derived.
+	hadHeader, hadSeal bool
+	aborted            []segment.AbortedTransaction // those that end in it
+	lossy              *segment.LossyRepair         // nil if frames and index stay, or are left to the next start
 }
 
 func (r *Repair) renews(name string) bool { return slices.Contains(r.Files, name) }

@@ -21,6 +21,11 @@ type planner struct {
 	terms      []segment.TermStart // the longest table of terms in any file
 	prevState  *segment.FileHeader // the state after the previous segment; nil if unknown
 	trims      []trimAt
+	// open holds the producers with an open transaction after the previous segment.
+	open []segment.ProducerState
+	// replaysLoss is set if a start from the checkpoint would miss a marker that a later header
+	// accounts for.
+	replaysLoss bool
 }
 
 // trimAt is a trim in the log.
@@ -50,6 +55,7 @@ func PlanRepair(ctx context.Context, o Options, alone []byte) (*Repair, error) {
 	if err := p.planCheckpoint(); err != nil {
 		return nil, err
 	}
+	p.settleTransactions()
 	// A power cut may lose the last index. That is not corruption, but a switch needs every file.
 	index := segment.IndexName(p.segments[len(p.segments)-1].base)
 	if _, err := o.FS.Stat(filepath.Join(o.Dir, index)); errors.Is(err, fs.ErrNotExist) && len(p.Files) > 0 {
@@ -91,6 +97,7 @@ func (p *planner) readMetadataFiles() error {
 		s := &repairedSegment{segmentRef: ref}
 		h, err := segment.ReadHeader(o.FS, o.Dir, ref.base)
 		if err == nil && h.TopicID == o.Identity.TopicID && h.Partition == o.Identity.Partition && h.BaseIndex == cmp.Or(ref.index, h.BaseIndex) {
+			s.hadHeader, s.hadSeal = true, h.Seal != nil
 			if s.header, s.index = h, h.BaseIndex; len(h.Terms) > len(p.terms) {
 				p.terms = h.Terms
 			}
@@ -146,7 +153,7 @@ func (p *planner) planSegment(n int) error {
 	if !frames && len(lossy.Lost) > 0 { // in a last write, which the next start truncates
 		return nil
 	}
-	end, err := p.follow(s, lossy)
+	end, err := p.follow(n, lossy)
 	if err != nil {
 		return err
 	}
@@ -159,6 +166,7 @@ func (p *planner) planSegment(n int) error {
 		reached := len(lossy.Lost) > 0 && lossy.Lost[len(lossy.Lost)-1].To.Index == end.Index
 		if s.header.Seal == nil && (lossy.Cut || !o.CleanStop && (reached || len(lossy.Lost) == 0)) {
 			p.lose(end.Offset, -1)
+			p.name(p.open, true)
 		}
 	} else if index {
 		p.Files = append(p.Files, segment.IndexName(s.base))
@@ -241,11 +249,14 @@ func (p *planner) planHeader(n int, next segment.Place) error {
 }
 
 // startOf derives a header without a seal. It is partial if the earlier entries are gone: it then
-// has no producers and perhaps no configuration, which a start takes from the checkpoint.
+// has only the producers with an open transaction and perhaps no configuration. A start takes both
+// from the checkpoint.
 func (p *planner) startOf(s *repairedSegment) (h *segment.FileHeader, partial bool) {
 	if h = p.prevState; h == nil {
 		h, partial = &segment.FileHeader{BaseIndex: s.index, PrevTerm: p.termBefore(s.index)}, s.index != 1
 		h.Terms = slices.DeleteFunc(slices.Clone(p.terms), func(t segment.TermStart) bool { return t.Index >= s.index })
+		h.Producers = p.openBefore(s)
+		p.name(h.Producers, false)
 		if c := p.checkpoint; c != nil && c.ConfigurationIndex < s.index {
 			h.Configuration, h.ConfigurationIndex = c.Configuration, c.ConfigurationIndex
 		}
@@ -265,12 +276,21 @@ func (p *planner) termBefore(index segment.Index) (term segment.Term) {
 	return term
 }
 
-// follow walks a segment as it will be after the repair, to find the state after it, its trims, and
-// the checkpoint's new position.
-func (p *planner) follow(s *repairedSegment, lossy *segment.LossyRepair) (segment.Cursor, error) {
-	state := newStateWalk(s.header, p.options.MaxProducers)
+// follow walks a segment as it will be after the repair, to find the state after it, its trims and
+// aborts, the transactions that a loss affects, and the checkpoint's new position.
+func (p *planner) follow(n int, lossy *segment.LossyRepair) (segment.Cursor, error) {
+	s, lost := p.segments[n], lossy.Lost
+	state := newStateWalk(p.walkStart(s), p.options.MaxProducers)
+	lossy.Aborted = p.knownAborts(s)
 	end, err := lossy.Walk(func(v segment.Visited, behind segment.Cursor) {
+		for ; len(lost) > 0 && reaches(v, lost[0], behind.Sparse); lost = lost[1:] {
+			p.nameAt(n, lost[0], state)
+		}
 		state.visit(v)
+		if c := p.checkpointIn(s); c != nil && c.Index == v.Index && (len(lossy.Lost) > 0 || s.partial) {
+			// It knows what the frames no longer say.
+			state.producers, state.aborted = newProducerTable(p.options.MaxProducers, c.producers), slices.Clone(c.aborted)
+		}
 		if v.Kind == segment.KindTrim {
 			trim, _ := segment.DecodeTrim(v.Content) // a malformed trim trims nothing
 			trim.Start, trim.Through = min(trim.Start, behind.Offset), min(trim.Through, v.Index)
@@ -280,6 +300,12 @@ func (p *planner) follow(s *repairedSegment, lossy *segment.LossyRepair) (segmen
 			c.position, c.HighWatermark, p.Files = behind.Position, behind.Offset, append(p.Files, checkpointName)
 		}
 	})
+	if s.aborted = state.aborted; s.hadSeal {
+		s.aborted = s.header.Seal.Aborted
+	} else if s.header.Seal != nil {
+		s.header.Seal.Aborted = s.aborted
+	}
+	p.open = state.open()
 	if p.prevState = nil; !s.partial && s.header.Compacted == nil {
 		p.prevState = &segment.FileHeader{BaseIndex: end.Index, PrevTerm: end.Term}
 		state.fill(p.prevState)
@@ -287,12 +313,13 @@ func (p *planner) follow(s *repairedSegment, lossy *segment.LossyRepair) (segmen
 	return end, err
 }
 
-// planCheckpoint derives a checkpoint from a header if it is lost or names a missing segment. A
-// checkpoint may cover only committed entries. For a replica with peers, only trimmed or compacted
-// entries are known to be committed, and the next start replays all the rest.
+// planCheckpoint derives a checkpoint from a header if it is lost, names a missing segment, or is
+// too early (see replaysLoss). A checkpoint may cover only committed entries. For a replica with
+// peers, only trimmed or compacted entries are known to be committed, and the next start replays
+// all the rest.
 func (p *planner) planCheckpoint() error {
 	plain := slices.DeleteFunc(slices.Clone(p.segments), func(s *repairedSegment) bool { return s.header.Compacted != nil })
-	if c := p.checkpoint; c != nil && slices.ContainsFunc(plain, func(s *repairedSegment) bool { return s.base == c.base }) {
+	if c := p.checkpoint; c != nil && !p.replaysLoss && slices.ContainsFunc(plain, func(s *repairedSegment) bool { return s.base == c.base }) {
 		return nil
 	} else if c != nil && c.base > p.segments[len(p.segments)-1].base {
 		return fmt.Errorf("the checkpoint names segment %d, of which nothing is left", c.base)

@@ -92,6 +92,9 @@ func (b *Builder) syncFrames() error {
 	return b.file.Sync()
 }
 
+// SetAborted replaces the seal's aborted transactions. An entry must not outlive its marker.
+func (b *Builder) SetAborted(aborted []AbortedTransaction) { b.header.Seal.Aborted = aborted }
+
 // Finish writes the index and the header, syncs the content of all three files, and returns the
 // header. See Compacted for the arguments. If no batch holds the last offset, it adds an empty one.
 func (b *Builder) Finish(clean Offset, tombstones []TombstoneRun) (*FileHeader, error) {

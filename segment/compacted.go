@@ -33,7 +33,7 @@ type Compacted struct {
 	Tombstones []TombstoneRun
 }
 
-// TombstoneRun covers the tombstones from one offset up to the next run.
+// TombstoneRun covers the tombstones and transaction markers from one offset up to the next run.
 type TombstoneRun struct {
 	// First is the offset of the first tombstone.
 	First Offset

@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"sort"
 
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -15,18 +16,25 @@ import (
 // LossyRepair describes a corrupt segment as it will be without the frames that no replica can
 // supply. Each lost frame gets a placeholder, so that all others keep their offsets and indexes: an
 // empty batch for the offsets of a range, as compaction leaves them, and no-ops for its other
-// entries. A LossyRepair changes nothing and holds no file open.
+// entries. A lost abort marker that the log still knows of is restored, because a consumer would
+// otherwise skip its producer's later records too. A LossyRepair changes nothing and holds no file
+// open.
 type LossyRepair struct {
 	// Lost lists the frames that get placeholders, in order.
 	Lost []Range
 	// Cut is set if unidentifiable bytes follow the last frame of an unsealed segment. They are
 	// dropped.
 	Cut bool
+	// Aborted lists the aborted transactions that are known to end in the segment, by last offset.
+	// The caller sets it before Walk.
+	Aborted []AbortedTransaction
 
 	verifier Verifier
 	terms    []TermStart
 	first    []byte
 	entries  []IndexEntry
+	epochs   map[int64]int16 // of the transactional producers, as far as Walk has come
+	replaced [][]byte        // the placeholders of the ranges that Walk has reached
 }
 
 // NewLossyRepair verifies a segment and plans its repair. A seal without a length stands for a lost
@@ -111,20 +119,31 @@ func (r *LossyRepair) findEnd() error {
 	return err
 }
 
-// placeholders returns the frames that replace a range.
+// placeholders returns the frames that replace a range. Each marker and each gap between markers
+// had a frame of its own, so the range has enough entries for them.
 func (r *LossyRepair) placeholders(lost Range) (frames []byte) {
-	at, last := lost.From.Offset, lost.To.Index-1
-	if r.verifier.Header.Compacted != nil { // where entries are not counted
-		at, last = lost.To.Offset-1, lost.From.Index
-	}
-	for index := lost.From.Index; index <= last; index++ {
+	at, compacted := lost.From.Offset, r.verifier.Header.Compacted != nil
+	aborted := r.Aborted[sort.Search(len(r.Aborted), func(n int) bool { return r.Aborted[n].Last >= at }):]
+	// A compacted segment does not count its entries, and needs only its last offset.
+	for index := lost.From.Index; compacted && at < lost.To.Offset || !compacted && index < lost.To.Index; index++ {
+		next, marked := lost.To.Offset, len(aborted) > 0 && aborted[0].Last < lost.To.Offset
+		if marked {
+			next = aborted[0].Last
+		}
+		if compacted {
+			at = min(next, lost.To.Offset-1)
+		}
 		frame, base := EncodeInternal(KindNoop, at, nil), at
-		if index == 1 && r.first != nil && r.verifier.Header.Compacted == nil {
+		switch count := min(next-at, math.MaxInt32); {
+		case index == 1 && r.first != nil && !compacted:
 			frame = EncodeInternal(KindConfiguration, at, r.first)
-		} else if count := min(lost.To.Offset-at, math.MaxInt32); count > 0 {
+		case count > 0:
 			h := Header{LastOffsetDelta: int32(count - 1), BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
 			frame, at = make([]byte, HeaderSize), at+count
 			h.put(frame)
+		case marked:
+			id := aborted[0].ProducerID
+			frame, at, aborted = EncodeMarker(Marker{ProducerID: id, Epoch: r.epochs[id]}, -1), at+1, aborted[1:]
 		}
 		Stamp(frame, base, r.termAt(index, base))
 		frames = append(frames, frame...)
@@ -147,11 +166,14 @@ func (r *LossyRepair) termAt(index Index, offset Offset) Term {
 func (r *LossyRepair) pieces(old Remains) iter.Seq[*io.SectionReader] {
 	return func(yield func(*io.SectionReader) bool) {
 		at := int64(0)
-		for _, lost := range r.Lost {
+		for n, lost := range r.Lost {
 			if !yield(io.NewSectionReader(old, at, lost.From.Position-at)) {
 				return
 			}
-			frames := r.placeholders(lost)
+			if n == len(r.replaced) {
+				r.replaced = append(r.replaced, r.placeholders(lost))
+			}
+			frames := r.replaced[n]
 			if at = lost.To.Position; !yield(io.NewSectionReader(bytes.NewReader(frames), 0, int64(len(frames)))) {
 				return
 			}
@@ -169,6 +191,10 @@ func (r *LossyRepair) Walk(visit func(v Visited, behind Cursor)) (Cursor, error)
 		return c, err
 	}
 	defer old.Close()
+	r.epochs = map[int64]int16{}
+	for _, p := range r.verifier.Header.Producers {
+		r.epochs[p.ID] = p.Epoch
+	}
 	for piece := range r.pieces(old) {
 		for s := NewScanner(piece, 0, piece.Size(), ChunkFar); s.pos < s.end; {
 			v, frame, err := nextFrame(s, c)
@@ -177,6 +203,9 @@ func (r *LossyRepair) Walk(visit func(v Visited, behind Cursor)) (Cursor, error)
 			}
 			if term := v.Header.Term(); term > c.Term && !c.Sparse { // for later placeholders
 				r.terms = append(slices.Clip(r.terms), TermStart{Term: term, Index: c.Index, Offset: c.Offset})
+			}
+			if h := v.Header; h.Attributes.Transactional() {
+				r.epochs[h.ProducerID] = max(r.epochs[h.ProducerID], h.ProducerEpoch)
 			}
 			r.entries = c.Step(frame, v.Header, r.entries)
 			visit(v, c)
@@ -197,6 +226,11 @@ func nextFrame(s *Scanner, c Cursor) (v Visited, frame []byte, err error) {
 	}
 	if err == nil && v.Header.Kind() != KindRecords {
 		v.Kind, v.Content, err = DecodeInternal(frame)
+	}
+	if err == nil && v.Header.Attributes.Control() {
+		if m, invalid := DecodeMarker(frame); invalid == nil {
+			v.Marker = &m
+		}
 	}
 	return v, frame, err
 }

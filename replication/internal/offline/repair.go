@@ -44,6 +44,8 @@ type RepairStep struct {
 	Partition string
 	// Lost is the data that the step drops.
 	Lost []log.Loss
+	// Transactions are those that were open where data is dropped.
+	Transactions []log.AffectedTransaction
 	// Leaves is set if the replica is no longer a member of its group afterwards.
 	Leaves bool
 
@@ -163,7 +165,8 @@ func (r *FolderRepair) planReplica(ctx context.Context, a datadir.Assignment, no
 		r.Left = append(r.Left, Unrepaired{o.Dir, err.Error()})
 		return true
 	}
-	step := RepairStep{Dir: o.Dir, Files: repair.Files, Partition: a.Name(), Lost: repair.Lost, Leaves: noGoodCopy && !a.IsOnlyReplica()}
+	step := RepairStep{Dir: o.Dir, Files: repair.Files, Partition: a.Name(), Lost: repair.Lost,
+		Transactions: repair.Transactions, Leaves: noGoodCopy && !a.IsOnlyReplica()}
 	step.do = func(keep func(string) error) error {
 		if step.Leaves {
 			if err := r.forgetVotes(a); err != nil {
