@@ -52,7 +52,9 @@ type Backlog struct {
 	Position
 	// From is the position's offset, or the log start if that is higher.
 	From segment.Offset
-	// Records is how many offsets there are from there to the high watermark.
+	// Records is how many offsets there are from there to the high watermark. As in Kafka, markers
+	// and aborted records count. If timestamps were asked for, it is 0 unless a read_committed
+	// consumer would get a record.
 	Records int64
 	// Timestamp is that of the first of these records, in milliseconds; -1 if there is none, or
 	// it was not asked for.
@@ -164,8 +166,10 @@ func (s *Service) local(ctx context.Context, asked []Backlog, timestamps bool) (
 		b.From, b.Timestamp = max(b.Offset, l.StartOffset()), -1
 		b.Records = max(0, int64(l.HighWatermark()-b.From))
 		var err error
-		if timestamps {
-			b.Timestamp, err = l.TimestampAt(b.From)
+		if unread := false; timestamps {
+			if b.Timestamp, unread, err = l.FirstRecord(b.From); !unread {
+				b.Records = 0
+			}
 		}
 		if err == nil { // otherwise it was just trimmed, or the log has reported its corruption
 			found = append(found, b)

@@ -70,7 +70,15 @@ type groupLag struct {
 	// timestamps caches, from the last scrape, the timestamp of the first unread record at each
 	// committed offset, so that a stopped group does not keep the files of idle partitions open.
 	// Only seconds uses it, which never runs twice at a time.
-	timestamps map[replication.Position]int64
+	timestamps map[replication.Position]unreadRecord
+}
+
+// unreadRecord is the first record after a committed offset.
+type unreadRecord struct {
+	timestamp int64
+	// noneIn is not 0 if there is no such record, and says for how many offsets that is known. They
+	// are markers, or belong to transactions that are aborted or still open.
+	noneIn int64
 }
 
 // groupTopic holds the labels of a lag series.
@@ -150,11 +158,11 @@ func (l *groupLag) seconds(s *sample) {
 	for series, backlogs := range all {
 		oldest := now
 		for _, b := range backlogs {
-			timestamp, known := l.timestamps[firstUnread(b)]
-			if !known {
-				timestamp = -1
+			if unread, known := l.timestamps[firstUnread(b)]; !known {
+				oldest = -1
+			} else if unread.noneIn == 0 {
+				oldest = min(oldest, unread.timestamp)
 			}
-			oldest = min(oldest, timestamp)
 		}
 		if oldest < 0 {
 			s.dropped++
@@ -167,18 +175,22 @@ func (l *groupLag) seconds(s *sample) {
 
 // fetchTimestamps asks for the timestamps that are not cached, and drops those no longer needed.
 func (l *groupLag) fetchTimestamps(all map[groupTopic][]replication.Backlog) {
-	kept, missing := map[replication.Position]int64{}, map[replication.Position]bool{}
+	kept, missing := map[replication.Position]unreadRecord{}, map[replication.Position]bool{}
+	offsets := map[replication.Position]int64{}
 	for _, backlogs := range all {
 		for _, b := range backlogs {
-			if timestamp, known := l.timestamps[firstUnread(b)]; known {
-				kept[firstUnread(b)] = timestamp
+			at := firstUnread(b)
+			if unread, known := l.timestamps[at]; known && (unread.noneIn == 0 || unread.noneIn == b.Records) {
+				kept[at] = unread
 			} else {
-				missing[firstUnread(b)] = true
+				missing[at], offsets[at] = true, b.Records
 			}
 		}
 	}
 	for at, b := range l.askLeaders(missing, true) {
-		kept[at] = b.Timestamp
+		if kept[at] = (unreadRecord{timestamp: b.Timestamp}); b.Records == 0 {
+			kept[at] = unreadRecord{noneIn: offsets[at]}
+		}
 	}
 	l.timestamps = kept
 }
