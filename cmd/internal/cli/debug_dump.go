@@ -34,6 +34,9 @@ FILE is a .log file, or a .torn one that keeps what a recovery cut. Nothing is c
 may run. A frame is one entry of the Raft log: a batch of records, or one of Millrace's own, which
 takes no offset. The last frames of a log need not be committed.
 
+A frame of kind commit or abort is a transaction marker. It decides its producer's transactional
+batches from offset "first" on; "coordinator" is the epoch and offset of that decision.
+
 Behind damage it searches for the next frame and goes on. INDEX is counted from the .hdr file
 beside it, up to the first bytes that are no frame. To judge a log, see: millrace debug verify.`,
 		Example: `  millrace debug dump-log millrace-data/topics/orders/0-*/00000000000000000000.log
@@ -76,7 +79,8 @@ func (o *debugDumpOptions) run(ctx context.Context) error {
 
 // dump writes the frames that were asked for.
 func (o *debugDumpOptions) dump(ctx context.Context, file vfs.File, out *frameWriter) error {
-	index := o.firstIndex()
+	header, index := o.readHeader()
+	starts := newTransactionStarts(header)
 	for piece, err := range segment.Survey(file) {
 		if err != nil {
 			return advise(err, "see the kernel's log for errors of the disk").named(codeStorage)
@@ -87,8 +91,13 @@ func (o *debugDumpOptions) dump(ctx context.Context, file vfs.File, out *frameWr
 		if piece.Frame == nil {
 			index = 0 // nobody knows how many frames these bytes were
 		}
+		first := starts.pass(piece)
 		if h := piece.Header; piece.Frame == nil || int64(max(h.BaseOffset, h.LastOffset())) >= o.offset {
-			if err := out.write(describeFrame(piece, index, o.records)); err != nil {
+			frame := describeFrame(piece, index, o.records)
+			if frame.frameFields != nil && frame.Marker != nil {
+				frame.Marker.FirstOffset = first
+			}
+			if err := out.write(frame); err != nil {
 				return err
 			}
 		}
@@ -99,20 +108,21 @@ func (o *debugDumpOptions) dump(ctx context.Context, file vfs.File, out *frameWr
 	return ctx.Err()
 }
 
-// firstIndex is the Raft index of the file's first frame, 0 if no header file tells it.
-func (o *debugDumpOptions) firstIndex() segment.Index {
+// readHeader returns the header beside the file, if any, and the Raft index of the first frame, or
+// 0 if that is unknown.
+func (o *debugDumpOptions) readHeader() (*segment.FileHeader, segment.Index) {
 	base, ok := segment.ParseName(filepath.Base(o.file))
 	if !ok {
-		return 0
+		return nil, 0
 	}
 	header, err := segment.ReadHeader(vfs.OS(), filepath.Dir(o.file), base)
 	if err != nil {
 		fmt.Fprintf(o.app.Err, "Raft indexes are not shown: %v\n", err)
-		return 0
+		return nil, 0
 	}
 	if header.Compacted != nil {
 		fmt.Fprintf(o.app.Err, "Raft indexes are not shown: this is what compaction has left of entries %d to %d\n", header.BaseIndex, header.Seal.LastIndex)
-		return 0
+		return header, 0
 	}
-	return header.BaseIndex
+	return header, header.BaseIndex
 }

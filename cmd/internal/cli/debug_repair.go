@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -40,6 +41,17 @@ type repairOutput struct {
 	Leaves    bool         `json:"leaves_group"`
 	Withheld  bool         `json:"withheld"` // for lack of --accept-data-loss
 	Done      bool         `json:"done"`
+
+	Transactions []affectedOutput `json:"transactions,omitempty"`
+}
+
+// affectedOutput is a transaction that was open where a repair loses something.
+type affectedOutput struct {
+	ProducerID    int64  `json:"producer_id"`
+	ProducerEpoch int16  `json:"producer_epoch"`
+	First         int64  `json:"first_offset"`
+	State         string `json:"state"`  // "open", "committed" or "aborted"
+	Unsure        bool   `json:"unsure"` // its own marker may be lost
 }
 
 type lossOutput struct {
@@ -61,6 +73,7 @@ the broker; if it is interrupted, run it again.
 Without loss it rebuilds indexes, headers, manifests and checkpoints, and on a single node
 node.json and votes.log. With --accept-data-loss it also gives up the unreadable batches of a
 partition that has no other replica, and names their offsets. All other records keep theirs.
+It also names each transaction that was open there, and says whether its outcome is still known.
 
 If all replicas of a partition are damaged, repair each with --no-good-copy. That takes them out
 of their group, and "debug recover-partition" then goes on with one of them.
@@ -125,6 +138,9 @@ func (o *debugRepairOptions) plan(r *replication.FolderRepair) debugRepairOutput
 		for _, lost := range step.Lost {
 			s.Lost = append(s.Lost, lossOutput{First: int64(lost.First), Count: int64(max(lost.Next-lost.First, -1))})
 		}
+		for _, t := range step.Transactions {
+			s.Transactions = append(s.Transactions, affectedOutput{t.ProducerID, t.Epoch, int64(t.First), string(t.State), t.Unsure})
+		}
 		out.Repairs = append(out.Repairs, s)
 	}
 	return out
@@ -144,6 +160,9 @@ func (out debugRepairOutput) write(w io.Writer) {
 		for _, lost := range s.Lost {
 			fmt.Fprintf(w, "    %s loses %s\n", s.Partition, lost)
 		}
+		for _, t := range s.Transactions {
+			fmt.Fprintf(w, "    the transaction of producer %d from offset %d %s\n", t.ProducerID, t.First, t.consequence(s.Partition))
+		}
 		if s.Leaves {
 			fmt.Fprintf(w, "    this replica leaves its group; when all have: millrace debug recover-partition %s\n", strings.Replace(s.Partition, "/", " ", 1))
 		}
@@ -157,6 +176,20 @@ func (out debugRepairOutput) write(w io.Writer) {
 	case out.OK:
 		fmt.Fprintln(w, "ok: nothing to repair")
 	}
+}
+
+// consequence says what becomes of the transaction, and what the operator can do.
+func (t affectedOutput) consequence(partition string) string {
+	abort := fmt.Sprintf("millrace txn abort %s --start-offset %d", strings.Replace(partition, "/", " ", 1), t.First)
+	switch open := t.State == string(log.TransactionOpen); {
+	case open && t.Unsure:
+		return "may have lost its marker, and stays open; its producer's next marker would decide it. To abort it: " + abort
+	case open:
+		return "is still open; if its coordinator does not end it: " + abort
+	case t.Unsure:
+		return "may have lost its marker: it now reads as " + t.State + ", which may not be how it ended"
+	}
+	return "was " + t.State + ", and stays so"
 }
 
 // String names the offsets.

@@ -42,6 +42,19 @@ type frameFields struct {
 	ProducerID    int64          `json:"producer_id"`
 	ProducerEpoch int16          `json:"producer_epoch"`
 	BaseSequence  int32          `json:"base_sequence"`
+	Transactional bool           `json:"transactional,omitempty"`
+	Marker        *markerFields  `json:"marker,omitempty"`
+}
+
+// markerFields are what a transaction marker says.
+type markerFields struct {
+	Commit bool `json:"commit"`
+	// FirstOffset is where the transaction began; -1 if the file shows nothing of it.
+	FirstOffset segment.Offset `json:"first_offset"`
+	// CoordinatorEpoch and CoordinatorOffset name the record of __transaction_state that decided
+	// it. Both are 0 in a marker that no coordinator wrote.
+	CoordinatorEpoch  segment.Term   `json:"coordinator_epoch"`
+	CoordinatorOffset segment.Offset `json:"coordinator_offset"`
 }
 
 // describeFrame looks into a piece of a segment file as far as its checksum allows.
@@ -55,10 +68,13 @@ func describeFrame(p segment.Piece, index segment.Index, withRecords bool) frame
 		Index: index, Term: h.Term(), BaseOffset: h.BaseOffset, NextOffset: h.NextOffset(), Count: h.NumRecords,
 		Codec: h.Attributes.Codec().String(), MaxTimestamp: h.MaxTimestamp,
 		ProducerID: h.ProducerID, ProducerEpoch: h.ProducerEpoch, BaseSequence: h.BaseSequence,
+		Transactional: h.Attributes.Transactional(),
 	}
 	var err error
 	if out.CRCOK && h.Kind() != segment.KindRecords {
 		err = out.addContent(p.Frame)
+	} else if out.CRCOK && h.Attributes.Control() {
+		err = out.addMarker(p.Frame)
 	} else if out.CRCOK && withRecords {
 		err = out.addRecords(p.Frame)
 	}
@@ -93,6 +109,66 @@ func (f *frameOutput) addContent(frame []byte) error {
 		return err
 	}
 	return nil
+}
+
+// addMarker says what a control batch decides.
+func (f *frameOutput) addMarker(frame []byte) error {
+	m, err := segment.DecodeMarker(frame)
+	if err != nil {
+		return err
+	}
+	f.Marker = &markerFields{Commit: m.Commit, FirstOffset: -1, CoordinatorEpoch: m.Stamp.Term, CoordinatorOffset: m.Stamp.Offset}
+	if f.Kind = "abort"; m.Commit {
+		f.Kind = "commit"
+	}
+	return nil
+}
+
+// transactionStarts follows the frames of a file, to tell where each marker's transaction began.
+type transactionStarts struct {
+	open    map[int64]segment.Offset          // by producer
+	aborted map[segment.Offset]segment.Offset // by marker, from the seal
+}
+
+// newTransactionStarts begins with what the segment's header says, which may be nil.
+func newTransactionStarts(h *segment.FileHeader) transactionStarts {
+	t := transactionStarts{open: map[int64]segment.Offset{}, aborted: map[segment.Offset]segment.Offset{}}
+	if h == nil {
+		return t
+	}
+	for _, p := range h.Producers {
+		if p.Open && h.Compacted == nil { // compaction may have removed the marker that ends it
+			t.open[p.ID] = p.First
+		}
+	}
+	if h.Seal != nil {
+		for _, a := range h.Seal.Aborted {
+			t.aborted[a.Last] = a.First
+		}
+	}
+	return t
+}
+
+// pass takes note of a frame. For a marker it returns the transaction's first offset, or -1.
+func (t transactionStarts) pass(p segment.Piece) segment.Offset {
+	h := p.Header
+	if p.Bad != "" || !h.Attributes.Transactional() {
+		return -1
+	}
+	first, open := t.open[h.ProducerID]
+	if !h.Attributes.Control() {
+		if !open {
+			t.open[h.ProducerID] = h.BaseOffset
+		}
+		return -1
+	}
+	delete(t.open, h.ProducerID)
+	if sealed, known := t.aborted[h.BaseOffset]; known {
+		return sealed
+	} else if !open {
+		return -1
+	}
+	return first
 }
 
 // describeMembers lists a raft configuration, whose decoder has no error but a panic.
@@ -208,12 +284,26 @@ func (f *frameFields) batch() string {
 	if f.NextOffset == f.BaseOffset {
 		return "-"
 	}
-	text := "codec=" + f.Codec
+	at := ""
 	if f.MaxTimestamp >= 0 {
-		text += " time=" + time.UnixMilli(f.MaxTimestamp).UTC().Format("2006-01-02T15:04:05.000Z")
+		at = " time=" + time.UnixMilli(f.MaxTimestamp).UTC().Format("2006-01-02T15:04:05.000Z")
 	}
+	if m := f.Marker; m != nil {
+		text := fmt.Sprintf("producer=%d epoch=%d", f.ProducerID, f.ProducerEpoch)
+		if m.FirstOffset >= 0 {
+			text += fmt.Sprintf(" first=%d", m.FirstOffset)
+		}
+		if m.CoordinatorEpoch > 0 {
+			text += fmt.Sprintf(" coordinator=%d/%d", m.CoordinatorEpoch, m.CoordinatorOffset)
+		}
+		return text + at
+	}
+	text := "codec=" + f.Codec + at
 	if f.ProducerID >= 0 {
 		text += fmt.Sprintf(" producer=%d epoch=%d sequence=%d", f.ProducerID, f.ProducerEpoch, f.BaseSequence)
+	}
+	if f.Transactional {
+		text += " transactional"
 	}
 	return text
 }
