@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"context"
 	"fmt"
 	"iter"
 	"maps"
@@ -90,6 +91,15 @@ func (c *catalog) settings() consumergroup.Settings {
 func (d *driver) configureConsumers(a args) {
 	s := d.catalog.settings()
 	s.MaxSize, s.HeartbeatRate = a.int("size", s.MaxSize), a.int("rate", s.HeartbeatRate)
+	d.cfg.CatchUp = nil
+	if a.get("metadata-group", "") == "down" {
+		d.cfg.CatchUp = func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			<-ctx.Done()
+			return ctx.Err()
+		}
+	}
 	s.Upgrade, s.Downgrade = a.int("upgrade", 1) == 1, a.int("downgrade", 1) == 1
 	d.cfg.Consumer, d.cfg.MaxMemberBytes, d.cfg.MaxGroupStateBytes = s, int64(a.int("memory", int(d.cfg.MaxMemberBytes))), a.int("state", 0)
 }

@@ -1,8 +1,10 @@
 package groups
 
 import (
+	"context"
 	"fmt"
 	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,4 +121,34 @@ func heapInUse() int64 {
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	return int64(stats.HeapAlloc)
+}
+
+func TestGroupThatSubscribesToTooMuchGetsNoTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		topics := newCatalog(1, "t")
+		for i := range 20_000 {
+			name := fmt.Sprint("t", i)
+			topic := topics.Load().topics["t"]
+			topic.Name = name
+			copy(topic.ID[:], name)
+			topics.Load().topics[name], topics.Load().created[name] = topic, 1
+		}
+		var hold sync.WaitGroup
+		hold.Add(1)
+		c, _, logged := startLogged(t, func(cfg *Config) {
+			cfg.Consumer = topics.settings()
+			cfg.CatchUp = func(context.Context) error { hold.Wait(); return nil } // so that one run has all members
+		})
+		for i := range 501 {
+			go c.Handle(t.Context(), &kmsg.ConsumerGroupHeartbeatRequest{
+				Group: "g", MemberID: fmt.Sprint(i), SubscribedTopicRegex: new("t.*"), Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
+			}, ClientInfo{})
+		}
+		synctest.Wait()
+		hold.Done()
+		wantLogged(t, logged(), 1, "subscribe to too many topics", "limit=10000000")
+		if targets := c.Summaries()[0].Rebalances; targets != 0 {
+			t.Errorf("%d targets were computed", targets)
+		}
+	})
 }

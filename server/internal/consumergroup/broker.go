@@ -3,6 +3,7 @@ package consumergroup
 import (
 	"context"
 	"iter"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,11 +68,14 @@ type Broker struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	runs   sync.WaitGroup // the goroutines that compute targets
+	// patternRuns has an element for each run with patterns. A few bytes of pattern can stand for all
+	// topics, so the memory that groups are charged does not bound what those runs take.
+	patternRuns chan struct{}
 }
 
 // NewBroker returns a Broker without groups. The caller must call Close.
 func NewBroker(cfg Config) *Broker {
-	b := &Broker{cfg: cfg}
+	b := &Broker{cfg: cfg, patternRuns: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 2))}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	return b
 }

@@ -49,9 +49,9 @@ func newSubscription(names []string, p pattern) *subscription {
 	return &subscription{names: names, pattern: p, key: string(appendSubscription(nil, names, p.text))}
 }
 
-// footprint returns the bytes that the subscription takes, without its matches.
+// footprint returns the bytes that the subscription takes.
 func (s *subscription) footprint() int {
-	n := 2*len(s.key) + nameBytes*len(s.names)
+	n := 2*len(s.key) + nameBytes*(len(s.names)+len(s.matches.names))
 	if s.pattern.re != nil {
 		n += 1<<10 + 128*s.pattern.size
 	}

@@ -29,6 +29,9 @@ const (
 	maxPause          = time.Second
 	// maxHold is how long a request waits for a run. The member's commits wait behind it.
 	maxHold = 500 * time.Millisecond
+	// maxPairs bounds the subscribed topics of all members of a group together, and with that the
+	// memory and time of a run.
+	maxPairs = 10_000_000
 )
 
 // planner is the state of a group's runs.
@@ -73,13 +76,12 @@ func (g *Group) run() {
 			r = g.newRun()
 		}
 	})
-	began := g.cfg.Now()
 	if r != nil {
-		r.compute(g.shard.broker.ctx)
+		g.shard.broker.compute(r)
 	}
 	g.locked(func() {
 		if r != nil {
-			g.apply(r, g.cfg.Now().Sub(began))
+			g.apply(r)
 		}
 		g.planner.busy = false
 		g.resumeHeld()
@@ -87,6 +89,17 @@ func (g *Group) run() {
 			g.plan()
 		}
 	})
+}
+
+// compute waits for the run's turn, if it has patterns, and computes it.
+func (b *Broker) compute(r *run) {
+	if r.patterns {
+		b.patternRuns <- struct{}{}
+		defer func() { <-b.patternRuns }()
+	}
+	began := b.cfg.Now()
+	r.compute(b.ctx)
+	r.took = b.cfg.Now().Sub(began)
 }
 
 // locked calls f with the shard's lock, unless the group is closed.
@@ -105,6 +118,7 @@ type run struct {
 	topics   Topics
 	epoch    int32
 	stale    bool // the group has changed, so it needs a target even for the same topics
+	patterns bool // some subscription has one
 	assignor assignor.Func
 	members  []plannedMember
 
@@ -113,6 +127,8 @@ type run struct {
 	hash       int64
 	assigned   bool
 	partitions int
+	tooWide    bool // see maxPairs
+	took       time.Duration
 }
 
 type plannedMember struct {
@@ -131,6 +147,7 @@ func (g *Group) newRun() *run {
 	for _, m := range g.members {
 		r.members = append(r.members, plannedMember{m, m.id, m.instance, m.subscription, m.target})
 		r.matches[m.subscription] = m.subscription.matches
+		r.patterns = r.patterns || m.subscription.pattern.re != nil
 	}
 	return r
 }
@@ -150,22 +167,38 @@ func (g *Group) assignorName() string {
 	return best
 }
 
-// compute resolves the subscriptions, and calls the assignor if anything has changed.
-func (r *run) compute(ctx context.Context) {
-	counts, subscribed := map[segment.TopicID]int32{}, make(map[*subscription][]segment.TopicID, len(r.matches))
-	for s, before := range r.matches {
-		r.matches[s] = s.pattern.match(ctx, r.topics, before)
-		for _, name := range sortedNames(slices.Concat(s.names, r.matches[s].names)) {
-			if t, exists := r.topics.Named(name); exists && t.Partitions > 0 {
-				counts[t.ID], subscribed[s] = t.Partitions, append(subscribed[s], t.ID)
+// resolve returns the topics of each subscription, and their partition counts.
+func (r *run) resolve(ctx context.Context) (subscribed map[*subscription][]segment.TopicID, counts map[segment.TopicID]int32) {
+	subscribed, counts = make(map[*subscription][]segment.TopicID, len(r.matches)), map[segment.TopicID]int32{}
+	pairs := 0
+	for _, m := range r.members {
+		s := m.subscription
+		ids, resolved := subscribed[s]
+		if !resolved {
+			r.matches[s] = s.pattern.match(ctx, r.topics, r.matches[s])
+			for _, name := range sortedNames(slices.Concat(s.names, r.matches[s].names)) {
+				if t, exists := r.topics.Named(name); exists && t.Partitions > 0 {
+					ids, counts[t.ID] = append(ids, t.ID), t.Partitions
+				}
 			}
+			subscribed[s] = ids
+		}
+		if pairs += len(ids); pairs > maxPairs {
+			r.tooWide = true
+			break
 		}
 	}
+	return subscribed, counts
+}
+
+// compute resolves the subscriptions, and calls the assignor if anything has changed.
+func (r *run) compute(ctx context.Context) {
+	subscribed, counts := r.resolve(ctx)
 	hash := hashTopics(counts)
 	for _, n := range counts {
 		r.partitions += int(n)
 	}
-	if !r.stale && hash == r.hash || ctx.Err() != nil {
+	if !r.stale && hash == r.hash || r.tooWide || ctx.Err() != nil {
 		return
 	}
 	slices.SortFunc(r.members, func(a, b plannedMember) int { return strings.Compare(a.id, b.id) })
@@ -195,31 +228,44 @@ func hashTopics(counts map[segment.TopicID]int32) int64 {
 
 // apply stores the result of a run. The group may have changed meanwhile: the target is then that
 // of an earlier epoch, and another run follows.
-func (g *Group) apply(r *run, took time.Duration) {
+func (g *Group) apply(r *run) {
 	p := &g.planner
-	for s, matches := range r.matches {
-		s.matches = matches
-	}
 	if len(g.members) == 0 || !r.stale && g.epoch != r.epoch { // the next epoch is taken
 		return
 	}
-	if p.failed = r.assigned && !g.storeTarget(r); p.failed {
-		p.notBefore = g.cfg.Now().Add(retryDelay)
+	if p.failed = !g.affordsRun(r) || r.assigned && !g.storeTarget(r); p.failed {
+		p.notBefore = g.cfg.Now().Add(max(retryDelay, r.took))
 		return
+	}
+	for s, matches := range r.matches {
+		if s.members > 0 {
+			g.charge(nameBytes * (len(matches.names) - len(s.matches.names)))
+			s.matches = matches
+		}
 	}
 	p.compared, p.version = true, r.topics.Version()
 	if r.assigned {
 		pause := time.Duration(len(g.members))*pausePerMember + time.Duration(r.partitions)*pausePerPartition
-		p.notBefore = g.cfg.Now().Add(max(min(pause, maxPause), took))
+		p.notBefore = g.cfg.Now().Add(max(min(pause, maxPause), r.took))
 	}
 }
 
-// storeTarget makes the run's result the group's target, and reports whether there was room for it.
-func (g *Group) storeTarget(r *run) bool {
-	more := (r.partitions - g.planner.partitions) * partitionBytes
-	if !g.owner.Affords(more, more/len(g.members), g.planner.partitions > 0) {
+// affordsRun reports whether there is memory for the run's partitions and matches.
+func (g *Group) affordsRun(r *run) bool {
+	if r.tooWide {
+		g.owner.Warn("a group gets no assignment: its members together subscribe to too many topics; "+
+			"use narrower patterns or several groups", "members", len(r.members), "limit", maxPairs)
 		return false
 	}
+	more := (r.partitions - g.planner.partitions) * partitionBytes
+	for s, matches := range r.matches {
+		more += nameBytes * (len(matches.names) - len(s.matches.names))
+	}
+	return g.owner.Affords(more, more/len(g.members), g.planner.partitions > 0)
+}
+
+// storeTarget makes the run's result the group's target, and reports whether that fits a write.
+func (g *Group) storeTarget(r *run) bool {
 	changed := slices.DeleteFunc(r.members, func(m plannedMember) bool {
 		return g.members[m.member.id] != m.member || m.target.equal(m.member.target)
 	})
