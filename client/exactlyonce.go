@@ -84,6 +84,7 @@ type exactCommitter struct {
 	partitions map[dispatch.Partition]*heldPartition
 	bytes      int64
 	cancel     context.CancelFunc // of the last attempt at a transaction
+	failure    error              // of the last one that had enough time
 }
 
 // newExactCommitter gives each member an id of its own. It is the group's generation that fences a
@@ -257,7 +258,7 @@ func rejectedForGood(err error) bool {
 func (e *exactCommitter) commit(ctx context.Context, s *Subscription, stop <-chan struct{}) error {
 	for failures, rejections := 1, 0; ; failures++ {
 		err := e.attempt(ctx, s)
-		if err == nil {
+		if err = e.explain(ctx, err); err == nil {
 			return nil
 		}
 		if rejections++; !rejectedForGood(err) && !errors.Is(err, ErrLostPartitions) {
@@ -277,6 +278,17 @@ func (e *exactCommitter) commit(ctx context.Context, s *Subscription, stop <-cha
 			return err
 		}
 	}
+}
+
+// explain adds the last failure to the error of an attempt that has only run out of time.
+func (e *exactCommitter) explain(ctx context.Context, err error) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err != nil && ctx.Err() != nil && e.failure != nil {
+		return fmt.Errorf("%w; before that: %v", err, e.failure)
+	}
+	e.failure = err
+	return err
 }
 
 // attempt runs one transaction, if anything was finished since the last.

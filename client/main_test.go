@@ -30,7 +30,9 @@ func run(m *testing.M) int {
 	defer os.RemoveAll(dir)
 	broker, err := server.Open(context.Background(), server.Config{
 		DataDir: filepath.Join(dir, "data"), NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
-		Settings: map[string]string{"group.initial.rebalance.delay.ms": "0"},
+		Settings: map[string]string{
+			"group.initial.rebalance.delay.ms": "0", "group.consumer.min.heartbeat.interval.ms": "100", "transaction.state.log.num.partitions": "2",
+		},
 	})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -56,7 +57,12 @@ func waitUntil(t *testing.T, what string, holds func() bool) {
 // groupOffset is the sum of a group's committed offsets.
 func groupOffset(t *testing.T, c *client.Client, group string) (sum int64) {
 	t.Helper()
-	offsets, err := c.Admin().Kadm().FetchOffsets(limited(t), group)
+	var offsets kadm.OffsetResponses
+	var err error
+	waitUntil(t, "the coordinator responds", func() bool {
+		offsets, err = c.Admin().Kadm().FetchOffsets(limited(t), group)
+		return !client.Retryable(client.Typed(err))
+	})
 	if err != nil && !errors.Is(client.Typed(err), client.ErrUnknownGroup) {
 		t.Fatal(err)
 	}

@@ -12,7 +12,8 @@ import (
 )
 
 // Read waits until a topic has at least n records, and returns all that it has, sorted by partition
-// and offset. It reads from the start and in no group.
+// and offset. It reads from the start and in no group, and only what is committed: like all
+// expectations, it ends at a transaction that is open.
 func (c *Cluster) Read(topic string, n int) []*client.Record {
 	c.t.Helper()
 	got, err := c.read(topic, n, func(*client.Record) bool { return true })
@@ -140,6 +141,7 @@ func (c *Cluster) read(topic string, n int, accept func(*client.Record) bool) (g
 		err = follow(ctx, cl, topic, nil, func(r *client.Record) bool { take(r); return len(got) < n && !refused })
 	}
 	if err == nil { // there may be more than were waited for
+		c.awaitMarkers(ctx, cl)
 		err = follow(ctx, cl, topic, client.Until(client.End()), func(r *client.Record) bool { take(r); return true })
 	}
 	slices.SortStableFunc(got, func(a, b *client.Record) int { return cmp.Compare(a.Partition, b.Partition) })
@@ -147,6 +149,22 @@ func (c *Cluster) read(topic string, n int, accept func(*client.Record) bool) (g
 		err = fmt.Errorf("timed out after %s%s", c.timeout, c.faults())
 	}
 	return got, err
+}
+
+// awaitMarkers waits until the transactions that are committed by now can be read: a coordinator
+// responds to a commit before it writes the markers. With a fault, asking might take for ever.
+func (c *Cluster) awaitMarkers(ctx context.Context, cl *client.Client) {
+	if c.faults() != "" {
+		return
+	}
+	committing := func() []string {
+		listed, _ := cl.Admin().Kadm().ListTransactions(ctx, nil, []string{"PrepareCommit"})
+		return listed.TransactionalIDs()
+	}
+	for waiting := committing(); len(waiting) > 0 && pause(ctx); {
+		still := committing()
+		waiting = slices.DeleteFunc(waiting, func(id string) bool { return !slices.Contains(still, id) })
+	}
 }
 
 // follow reads a topic from its start for as long as more says so, or up to until if it is not nil.

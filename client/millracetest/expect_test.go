@@ -2,6 +2,7 @@ package millracetest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"strconv"
@@ -148,4 +149,28 @@ func TestExpectCommittedWaitsForTheGroup(t *testing.T) {
 	if len(handled) != 3 {
 		t.Errorf("ExpectCommitted returned after %d of 3 records", len(handled))
 	}
+}
+
+func TestExpectationsSeeOnlyWhatIsCommitted(t *testing.T) {
+	t.Parallel()
+	cluster := millracetest.Start(t, millracetest.Setting("transaction.state.log.num.partitions", "1"))
+	cluster.CreateTopic("orders", 1)
+	c := cluster.Client()
+	transactor, err := c.Transactor(t.Context(), "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	order := func(value string, then func() error) error {
+		return transactor.Transact(t.Context(), func(ctx context.Context) error {
+			return errors.Join(c.Produce(ctx, &client.Record{Topic: "orders", Value: []byte(value)}), then())
+		})
+	}
+	if err := order("tea", func() error { cluster.Expect("orders"); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if got := cluster.Read("orders", 0); len(got) != 1 {
+		t.Errorf("read %d records right after the commit", len(got))
+	}
+	order("coffee", func() error { return errors.New("sold out") })
+	cluster.Expect("orders", "tea")
 }

@@ -59,14 +59,18 @@ type options struct {
 
 // defaultSettings spare a test the waits that serve only a cluster in production.
 func defaultSettings() map[string]string {
-	return map[string]string{"group.initial.rebalance.delay.ms": "0"}
+	return map[string]string{
+		"group.initial.rebalance.delay.ms":     "0",
+		"group.consumer.heartbeat.interval.ms": "100", "group.consumer.min.heartbeat.interval.ms": "100",
+	}
 }
 
 // Nodes is how many brokers there are; default 1. Their ids are 1 to n.
 func Nodes(n int) Option { return optionFunc(func(o *options) { o.nodes = n }) }
 
 // Setting is a broker configuration, such as num.partitions. All have the defaults of the binary,
-// except that group.initial.rebalance.delay.ms is 0: a new group starts to read at once.
+// except that group.initial.rebalance.delay.ms is 0, so that a new group starts to read at once,
+// and that groups of KIP-848 have a heartbeat interval of 100 ms.
 func Setting(key, value string) Option {
 	return optionFunc(func(o *options) { o.settings[key] = value })
 }
