@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 )
 
@@ -81,4 +84,28 @@ func TestReadCommittedAcrossALeaderChange(t *testing.T) {
 			t.Errorf("partition %d has %q", p, values)
 		}
 	}
+}
+
+func TestTransactionEndsOnAFullDisk(t *testing.T) {
+	config, disk := testConfig(t), &gaugedFS{FS: vfs.OS()}
+	config.FS, config.Settings = disk, map[string]string{"transaction.state.log.num.partitions": "1"}
+	disk.free.Store(7e8)
+	b := openBroker(t, config)
+	c := apitest.NewClient(t, []string{b.KafkaAddr()}, kgo.TransactionalID("id"), kgo.TransactionTimeout(10*time.Minute))
+	createTopic1(t, c, "t", 1, 1)
+	apitest.Must(t, c.BeginTransaction())
+	apitest.Must(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr())
+
+	disk.free.Store(1e7) // a fifth of the reserve
+	b.host.DiskSpace()   // measures
+	raw := apitest.Dial(t, b.KafkaAddr())
+	defer raw.Close()
+	if code := apierror.FirstCode(raw.Request(t, apitest.ProduceRequest("t", 0, apitest.Batch(1)))); code != kerr.KafkaStorageError.Code {
+		t.Fatalf("a batch got code %d", code)
+	}
+	apitest.Must(t, c.EndTransaction(t.Context(), kgo.TryAbort))
+	apitest.Eventually(t, "the last stable offset is behind the marker", func() bool {
+		stable, err := kadm.NewClient(c).ListCommittedOffsets(t.Context(), "t")
+		return err == nil && stable["t"][0].Offset == 2
+	})
 }

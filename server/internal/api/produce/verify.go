@@ -3,6 +3,7 @@ package produce
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,8 +28,11 @@ const (
 	catchUpWait = time.Second
 )
 
-// transactional reports whether the request comes from a transactional producer.
-func (p *Request) transactional() bool { return p.body.TransactionID != nil }
+// transactional reports whether the request comes from a transactional producer. No such producer
+// has an empty id.
+func (p *Request) transactional() bool {
+	return p.body.TransactionID != nil && *p.body.TransactionID != ""
+}
 
 // verify rejects each valid transactional batch of the request, or fills in its guard. It holds no
 // processor slot, and asks the coordinator at most once.
@@ -69,6 +73,9 @@ func (p *Request) checkTransactional(ctx context.Context, items []*produceItem) 
 	}
 	if !p.transactional() {
 		return apierror.New(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a request with a transactional id")
+	}
+	if len(*p.body.TransactionID) > math.MaxInt16 { // no coordinator stores one, so it need not travel
+		return apierror.New(kerr.InvalidRequest, "a transactional id may have at most 32,767 bytes")
 	}
 	first := &items[0].header
 	for _, item := range items[1:] {
