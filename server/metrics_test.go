@@ -35,7 +35,7 @@ func TestEveryMetricMoves(t *testing.T) {
 		"hanging transaction": scraper.hangingTransaction,
 		"traffic":             scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names, "limits": scraper.limits,
 		"volume": scraper.volume, "hung reads": scraper.hungReads, "damage": scraper.damage, "healing": scraper.healing,
-		"levels": scraper.levels,
+		"levels": scraper.levels, "transactions": scraper.transactions,
 	} {
 		playing.Go(func() { t.Run(name, func(t *testing.T) { scene(scraper{t, &seen, &moved}) }) })
 	}

@@ -142,7 +142,7 @@ func TestLimitsAndFullDisk(t *testing.T) {
 	must(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "g", kadm.OffsetsList{{Topic: "t"}, {Topic: "t", Partition: 1}}.Offsets()))
 	r := examine(t, b.KafkaAddr())
 	expect(t, r.Checks, "failure: topics: 2 of 2", "raise millrace.max.topics", "warning: partitions: 5 of 6",
-		"ok: groups: 1 of", "ok: committed offsets: 2 of 10")
+		"ok: groups: 1 of", "ok: committed offsets: 2 of 10", "ok: transactional ids: 0 of", "ok: open transactions: 0 of")
 	if r.OK || r.Failures != 1 || runProbe(t.Context(), b.KafkaAddr(), patient).status.Replicas != 5 {
 		t.Errorf("got %+v", r)
 	}

@@ -106,7 +106,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d.groups = newGroupHandlers(deps, meta, rpc, nextConnection)
 	d.transactions = newTransactionHandlers(deps, creator, rpc, nextConnection)
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
-	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, process: deps.Process}
+	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator, process: deps.Process}
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/transactions"
 )
 
 // "millrace doctor" and "millrace cluster upgrade" get what the Kafka protocol has no fields for
@@ -91,11 +92,12 @@ type Process struct {
 
 // statusReporter builds the brokerStatus.
 type statusReporter struct {
-	router  *routing.Router
-	configs *configs.Live
-	groups  *groups.Coordinator
-	process func() Process
-	counted sharedCounts
+	router       *routing.Router
+	configs      *configs.Live
+	groups       *groups.Coordinator
+	transactions *transactions.Coordinator
+	process      func() Process
+	counted      sharedCounts
 }
 
 // addTags sets the fields statusTag and clockTag in the response if the request has them.
@@ -140,10 +142,12 @@ func (r *statusReporter) status(c *client) brokerStatus {
 		connections.Key, connections.Max = fileLimitKey, byFiles
 	}
 	groups, offsets := r.groups.Counts()
+	ids, open := r.transactions.Counts()
 	s.Limits = []statusLimit{
 		limit("millrace.max.topics", "topics", view.TopicCount()), limit("millrace.max.partitions", "partitions", counts.partitions),
 		limit("millrace.max.groups", "groups", groups),
 		limit("millrace.max.committed.offsets", "committed offsets", offsets), connections,
+		limit("millrace.max.transactional.ids", "transactional ids", ids), limit("millrace.max.open.transactions", "open transactions", open),
 	}
 	return s
 }

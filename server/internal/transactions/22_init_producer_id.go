@@ -28,7 +28,7 @@ func (c *Coordinator) InitProducerID(ctx context.Context, r *kmsg.InitProducerID
 	case timeout <= 0 || timeout > c.cfg.MaxTimeout:
 		v.code = codeInvalidTimeout
 	default:
-		v, _ = c.submit(ctx, id, func(e *entry, newID int64) verdict { return e.initialize(from, timeout, newID) })
+		v = c.submit(ctx, id, func(e *entry, newID int64) verdict { return e.initialize(from, timeout, newID) })
 	}
 	if v.code != 0 {
 		v.producer = noProducer

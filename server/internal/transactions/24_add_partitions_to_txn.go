@@ -48,6 +48,5 @@ func (c *Coordinator) AddPartitionsToTxn(ctx context.Context, r *kmsg.AddPartiti
 func (c *Coordinator) addFor(ctx context.Context, id string, from producer, partitions []partition, conn Connection) int16 {
 	slices.SortFunc(partitions, comparePartitions) // outside the lock: a request may repeat them at length
 	partitions = slices.Compact(partitions)
-	v, _ := c.submit(ctx, id, func(e *entry, _ int64) verdict { return e.add(from, partitions, conn.Number) })
-	return v.code
+	return c.submit(ctx, id, func(e *entry, _ int64) verdict { return e.add(from, partitions, conn.Number) }).code
 }

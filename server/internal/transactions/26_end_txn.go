@@ -11,7 +11,7 @@ import (
 // responds with the producer id and epoch for the next (KIP-890).
 func (c *Coordinator) EndTxn(ctx context.Context, r *kmsg.EndTxnRequest, conn Connection) *kmsg.EndTxnResponse {
 	from, commit, raise := producer{r.ProducerID, r.ProducerEpoch}, r.Commit, r.Version >= 5
-	v, _ := c.submit(ctx, r.TransactionalID, func(e *entry, newID int64) verdict {
+	v := c.submit(ctx, r.TransactionalID, func(e *entry, newID int64) verdict {
 		switch {
 		case commit && from == e.fenced.request && from != noProducer:
 			return verdict{producer: e.fenced.response} // which is fenced too

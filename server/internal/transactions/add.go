@@ -34,7 +34,7 @@ func (c *Coordinator) Verify(ctx context.Context, r txnrpc.VerifyRequest) txnrpc
 	}
 	from := producer{r.ProducerID, r.Epoch}
 	var judged state
-	v, stamp := c.submit(ctx, r.TransactionalID, func(e *entry, _ int64) (v verdict) {
+	v := c.submit(ctx, r.TransactionalID, func(e *entry, _ int64) (v verdict) {
 		switch {
 		case r.Add:
 			v = e.add(from, partitions, 0)
@@ -55,7 +55,7 @@ func (c *Coordinator) Verify(ctx context.Context, r txnrpc.VerifyRequest) txnrpc
 			codes[i] = codeAbortable
 		}
 	}
-	return txnrpc.VerifyResponse{Codes: codes, Stamp: stamp}
+	return txnrpc.VerifyResponse{Codes: codes, Stamp: v.stamp}
 }
 
 // lookUp returns a code for each partition, which is 0 if it exists in a topic that matches. It

@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"fmt"
+	"os"
 	"testing"
 	"time"
 
@@ -207,4 +208,29 @@ func TestEpochsRunOut(t *testing.T) {
 			f.want(f.init(last), retry)
 		})
 	}
+}
+
+// TestManyTransactions loses the response and the coordinator each time the epochs run out.
+func TestManyTransactions(t *testing.T) {
+	first, count := int16(lastEpoch-100), 200
+	if os.Getenv("MILLRACE_TEST_LONG") != "" {
+		first, count = 0, 70_000
+	}
+	run(t, func(f *fixture) {
+		f.plant(emptyAt(first))
+		from, nextID := producer{7, first}, int64(100)
+		for range count {
+			f.want(f.add(from, 0), "ok")
+			to := producer{from.id, from.epoch + 1}
+			if from.epoch == lastEpoch {
+				to, nextID = producer{nextID, 0}, nextID+1
+				f.failAppend(true, coordinator.ErrUnknownOutcome)
+				f.want(f.end5(from, commit), notAvailable)
+				f.failOver()
+			}
+			f.want(f.end5(from, commit), to.String())
+			from = to
+		}
+		f.want(f.described(), "CompleteCommit "+from.String())
+	})
 }

@@ -43,7 +43,8 @@ type faults struct {
 // topics are t with 3 partitions and __consumer_offsets with 2. Producer ids begin at 100.
 type fixture struct {
 	*Coordinator
-	t *testing.T
+	t    *testing.T
+	over chan struct{} // closed when the test ends
 
 	mu sync.Mutex // guards the fields below
 	faults
@@ -63,7 +64,7 @@ func run(t *testing.T, test func(*fixture)) { runWith(t, func(*Config) {}, test)
 
 func runWith(t *testing.T, configure func(*Config), test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, nextID: 100, connection: 1,
+		f := &fixture{t: t, over: make(chan struct{}), nextID: 100, connection: 1,
 			topics: map[string]Topic{"t": {segment.TopicID{1}, 3}, offsetsTopic: {segment.TopicID{2}, 2}}}
 		f.view = maps.Clone(f.topics)
 		cfg := Config{
@@ -74,6 +75,7 @@ func runWith(t *testing.T, configure func(*Config), test func(*fixture)) {
 		configure(&cfg)
 		f.Coordinator = New(cfg)
 		defer f.Close()
+		defer close(f.over)
 		f.failOver()
 		test(f)
 	})
@@ -219,7 +221,13 @@ func (f *fixture) holdMarkers() (release func()) {
 // holdAppends keeps the log from responding until release is called.
 func (f *fixture) holdAppends() (release func()) {
 	released := make(chan struct{})
-	f.disturb(faults{append: func() (bool, error) { <-released; return true, nil }})
+	f.disturb(faults{append: func() (bool, error) {
+		select {
+		case <-released:
+		case <-f.over:
+		}
+		return true, nil
+	}})
 	return func() { close(released); synctest.Wait() }
 }
 

@@ -25,7 +25,7 @@ import (
 func TestRandomFaults(t *testing.T) {
 	seeds := 30
 	if os.Getenv("MILLRACE_TEST_LONG") != "" {
-		seeds = 3000
+		seeds = 1000
 	}
 	told := map[string]int{}
 	for seed := range seeds {

@@ -21,7 +21,7 @@ const (
 // it may assign, or -1.
 type judge func(e *entry, newID int64) verdict
 
-// verdict is what a judge says.
+// verdict is what a judge says. serve adds the last two fields.
 type verdict struct {
 	code     int16
 	producer producer // for the responses that name one
@@ -29,6 +29,12 @@ type verdict struct {
 	hold, needID bool
 	// renew asks for the client's connection to be closed after the response.
 	renew bool
+
+	// stamp is that of the record with the state by which the request was judged.
+	stamp segment.TxnStamp
+	// unconfirmed is the shard, if the verdict comes from its memory alone and so holds only while
+	// this broker leads.
+	unconfirmed *shard
 }
 
 // request is a judge's call on its way through a shard. Its fields belong to the shard's lock until
@@ -37,12 +43,7 @@ type request struct {
 	judge judge
 	newID int64
 	done  chan struct{}
-
 	verdict
-	stamp segment.TxnStamp // of the record that has the state by which it was judged
-	// unconfirmed says that the verdict comes from memory alone, so it holds only while this broker
-	// leads.
-	unconfirmed bool
 }
 
 func (r *request) succeed(stamp segment.TxnStamp) {
@@ -51,50 +52,50 @@ func (r *request) succeed(stamp segment.TxnStamp) {
 }
 
 func (r *request) fail(code int16) {
-	r.verdict, r.unconfirmed = verdict{code: code}, false
+	r.verdict = verdict{code: code}
 	close(r.done)
 }
 
 // submit has a request about an id judged, and returns the verdict once it can be told.
-func (c *Coordinator) submit(ctx context.Context, id string, j judge) (verdict, segment.TxnStamp) {
-	if !validID(id) {
-		return verdict{code: codeInvalidRequest}, segment.TxnStamp{}
+func (c *Coordinator) submit(ctx context.Context, id string, j judge) verdict {
+	v := c.attempt(ctx, id, j, -1)
+	if v.needID {
+		waiting, cancel := context.WithTimeout(ctx, producerIDWait)
+		defer cancel()
+		newID, err := c.cfg.NewProducerID(waiting)
+		if err != nil {
+			c.cfg.Logger.Warn("no producer id for a transactional id", "transactional_id", id, "err", err)
+			return verdict{code: codeNotAvailable}
+		}
+		v = c.attempt(ctx, id, j, newID)
 	}
-	v, stamp := c.attempt(ctx, id, j, -1)
-	if !v.needID {
-		return v, stamp
+	if v.unconfirmed != nil && !v.unconfirmed.confirm(ctx) {
+		return verdict{code: codeNotCoordinator}
 	}
-	waiting, cancel := context.WithTimeout(ctx, producerIDWait)
-	defer cancel()
-	newID, err := c.cfg.NewProducerID(waiting)
-	if err != nil {
-		c.cfg.Logger.Warn("no producer id for a transactional id", "transactional_id", id, "err", err)
-		return verdict{code: codeNotAvailable}, segment.TxnStamp{}
-	}
-	return c.attempt(ctx, id, j, newID)
+	return v
 }
 
-// attempt is submit with one value of newID.
-func (c *Coordinator) attempt(ctx context.Context, id string, j judge, newID int64) (verdict, segment.TxnStamp) {
+// attempt is submit with one value of newID, and without the confirmation.
+func (c *Coordinator) attempt(ctx context.Context, id string, j judge, newID int64) verdict {
+	if !validID(id) {
+		return verdict{code: codeInvalidRequest}
+	}
 	s, code := c.runtime.Lock(id)
 	if code != 0 {
-		return verdict{code: code}, segment.TxnStamp{}
+		return verdict{code: code}
 	}
 	if s.QueueFull() {
 		s.Unlock()
-		return verdict{code: codeLoading}, segment.TxnStamp{} // the client waits, and keeps its coordinator
+		return verdict{code: codeLoading} // the client waits, and keeps its coordinator
 	}
 	e, r := s.entry(id), &request{judge: j, newID: newID, done: make(chan struct{})}
 	e.serve(r)
 	held := r.hold
 	s.Unlock()
 	if !e.await(ctx, r, held) {
-		return verdict{code: codeNotAvailable}, segment.TxnStamp{}
+		return verdict{code: codeNotAvailable}
 	}
-	if r.unconfirmed && c.cfg.Store.Confirm(ctx, s.Partition(), s.Term()) != nil {
-		return verdict{code: codeNotCoordinator}, segment.TxnStamp{}
-	}
-	return r.verdict, r.stamp
+	return r.verdict
 }
 
 // await waits, without the lock, until r is done, and returns false if ctx ends first.
@@ -128,8 +129,9 @@ func (e *entry) await(ctx context.Context, r *request, held bool) bool {
 func (e *entry) serve(requests ...*request) {
 	for _, r := range requests {
 		before := e.changes
-		r.verdict = r.judge(e, r.newID)
-		r.unconfirmed = e.changes == before && !r.needID
+		if r.verdict = r.judge(e, r.newID); e.changes == before {
+			r.unconfirmed = e.s
+		}
 		switch {
 		case r.hold:
 			e.held = append(e.held, r)

@@ -110,6 +110,11 @@ func (s *shard) expireIDs() {
 	}
 }
 
+// confirm reports whether a majority confirms that this broker still leads. It needs no lock.
+func (s *shard) confirm(ctx context.Context) bool {
+	return s.c.cfg.Store.Confirm(ctx, s.Partition(), s.Term()) == nil
+}
+
 // warn logs a constant message about an id, at a limited rate. It needs no lock.
 func (s *shard) warn(id, message string, args ...any) {
 	if args, ok := s.c.warnings.Allow(time.Now(), message, id, args); ok {

@@ -25,6 +25,9 @@ type Stats struct {
 	Committed, Aborted, TimedOut, Fenced int64
 }
 
+// Counts returns what Config.MaxIDs and Config.MaxOpen bound. Unlike Stats it takes no lock.
+func (c *Coordinator) Counts() (ids, open int) { return int(c.ids.Load()), int(c.open.Load()) }
+
 // Stats returns the numbers for metrics.
 func (c *Coordinator) Stats() Stats {
 	now := nowMillis()
