@@ -112,20 +112,20 @@ func TestPendingOffsetsAgainstModel(t *testing.T) {
 				}
 			}
 			do("transactions on")
-			do("config offsets=%d", []int{0, 4}[seed%2])
+			do("config offsets=%d", []int{0, 0, 4}[seed%3])
 			do("lead")
 			for round := range 40 {
 				do("store block")
-				if rng.IntN(4) == 0 {
+				if rng.IntN(6) == 0 {
 					do("store fail %s%s", []string{"", "ok "}[rng.IntN(2)], []string{"refused", "lost", "landed", "late"}[rng.IntN(4)])
 				}
 				for i := range 1 + rng.IntN(4) {
-					group, producer, partition := []string{"g", "g", "h"}[rng.IntN(3)], rng.IntN(3), rng.IntN(2)
+					group, producer, partition := []string{"g", "g", "g", "g", "h"}[rng.IntN(5)], rng.IntN(4), rng.IntN(2)
 					switch value, n := 10*round+i, rng.IntN(20); {
-					case n < 9:
+					case n < 8:
 						do("txn-commit - t/%d=%d t/%d=%d group=%s producer=%d", partition, value, rng.IntN(2), value+5, group, producer)
-					case n < 15:
-						do("marker %s producer=%d", []string{"commit", "commit", "abort"}[rng.IntN(3)], producer)
+					case n < 16:
+						do("marker %s producer=%d", []string{"commit", "commit", "commit", "abort"}[rng.IntN(4)], producer)
 					case n < 18:
 						do("commit - t/%d=%d group=%s", partition, value, group)
 					case n < 19:
