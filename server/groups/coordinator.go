@@ -90,10 +90,10 @@ func (c *Coordinator) TopicDeleted(name string, created uint64) {
 func PartitionFor(group string, n int32) int32 { return coordinator.PartitionFor(group, n) }
 
 // Handle serves one request of the group APIs: JoinGroup 0-9, SyncGroup 0-5, Heartbeat 0-4,
-// LeaveGroup 0-5, OffsetCommit 0-10, TxnOffsetCommit 0-5, OffsetFetch 0-10, OffsetDelete 0, ListGroups 0-5,
-// DescribeGroups 0-6 and DeleteGroups 0-2. The response has the request's version; for any other
-// request it is nil.
-// With Config.Consumer it also serves ConsumerGroupHeartbeat 0-1 and ConsumerGroupDescribe 0-1.
+// LeaveGroup 0-5, OffsetCommit 0-10, TxnOffsetCommit 0-5, OffsetFetch 0-10, OffsetDelete 0,
+// ListGroups 0-5, DescribeGroups 0-6 and DeleteGroups 0-2. The response has the request's version;
+// for any other request it is nil. With Config.Consumer it also serves ConsumerGroupHeartbeat 0-1
+// and ConsumerGroupDescribe 0-1.
 //
 // Handle blocks while a join waits for other members, a sync for the group's leader, or a write for
 // replication. When ctx ends it returns at once with a retriable code, and the operation continues.

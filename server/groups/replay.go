@@ -100,8 +100,8 @@ func (s *shard) installOffsets(img *image) {
 	}
 }
 
-// dropEnded removes the loaded offsets of transactions that the log knows to have ended, which would
-// otherwise be unstable for good. Compaction may remove a marker after the load has read its
+// dropEnded removes the loaded offsets of transactions that the log knows to have ended, which
+// would otherwise be unstable for good. Compaction may remove a marker after the load has read its
 // records, and a repair may lose one.
 func (s *shard) dropEnded() {
 	store, ok := s.c.cfg.Store.(coordinator.TransactionStore)

@@ -89,8 +89,8 @@ func (f *fixture) AppendBatch(ctx context.Context, partition int32, term segment
 	return 100, f.wait(&call{text: text, ctx: ctx})
 }
 
-// AppendEach makes a call for the outcome of each batch. Its text has the producer and the number of
-// records of all of them.
+// AppendEach makes a call for the outcome of each batch. Its text has the producer and the number
+// of records of all of them.
 func (f *fixture) AppendEach(ctx context.Context, _ int32, _ segment.Term, batches []Batch) []Outcome {
 	text := "each"
 	for _, b := range batches {

@@ -23,8 +23,8 @@ const (
 	confirmTimeout = time.Second
 )
 
-// TopicStore is the TransactionStore over this broker's replicas of an internal topic. It is safe for
-// concurrent use.
+// TopicStore is the TransactionStore over this broker's replicas of an internal topic. It is safe
+// for concurrent use.
 type TopicStore struct {
 	cluster Cluster
 	topic   string

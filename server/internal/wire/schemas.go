@@ -26,7 +26,7 @@ var requestSchemas = [...]requestSchema{
 	},
 	kmsg.TxnOffsetCommit: {
 		text, text, num(8), num(2), since(3, num(4)), since(3, text), since(3, text),
-		array(text, array(num(4), num(8), since(2, num(4)), text)),
+		array(until(5, text), since(6, num(16)), array(num(4), num(8), since(2, num(4)), text)),
 	},
 	kmsg.WriteTxnMarkers: {
 		array(num(8), num(2), num(1), array(text, plain(num(4))), num(4), since(2, num(1))),
