@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
-// The second transaction waits for three appends and no timer: the markers, its adds and its Prepare.
+// The second transaction costs the coordinator two appends, and waits for no timer.
 func TestBackToBackTransactions(t *testing.T) {
 	run(t, func(f *fixture) {
 		began := time.Now()

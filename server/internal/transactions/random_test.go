@@ -19,9 +19,9 @@ import (
 )
 
 // TestRandomFaults lets two instances compete for one transactional id, whose epochs are about to
-// run out. Appends have unknown outcomes, the coordinator changes, responses are lost, and requests,
-// batches and markers arrive late. No transaction may stay open, be torn, or end otherwise than its
-// producer was told.
+// run out. Appends have unknown outcomes, the coordinator changes, responses are lost, and
+// requests, batches and markers arrive late. No transaction may stay open, be torn, or end
+// otherwise than its producer was told.
 func TestRandomFaults(t *testing.T) {
 	seeds := 30
 	if os.Getenv("MILLRACE_TEST_LONG") != "" {
