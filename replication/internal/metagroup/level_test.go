@@ -24,7 +24,7 @@ import (
 var oldVersion = metadata.JoinVersion("old", 1)
 
 const (
-	newest = metadata.NewestLevel
+	newest     = metadata.NewestLevel
 	lacksLevel = "runs a version that supports only up to level 1"
 )
 
