@@ -4,6 +4,7 @@
 //	run.go       what all measurements share: clients, progress, the end of patience
 //	produce.go   Produce and EndToEnd; schedule.go says when each record is due
 //	consume.go   Consume
+//	transactions.go  Transactions
 //	corpus.go    the values of records
 //	result.go    counts and percentiles
 //

@@ -31,7 +31,10 @@ func EndToEnd(ctx context.Context, config Config) (*Result, error) {
 func produce(ctx context.Context, config Config, mark []byte) (*Result, error) {
 	r := newRun(ctx, config)
 	defer r.close()
-	producers, consumer, err := r.connectProducers(mark != nil)
+	producers, consumer, err := r.connectProducers(mark != nil, func(int) []kgo.Opt {
+		// Not adaptive: a partitioner that avoids a slow broker would hide it.
+		return []kgo.Opt{kgo.RecordPartitioner(kgo.UniformBytesPartitioner(stickyBytes, false, false, nil))}
+	})
 	if err != nil {
 		return nil, client.Typed(err)
 	}
@@ -40,24 +43,29 @@ func produce(ctx context.Context, config Config, mark []byte) (*Result, error) {
 		r.ofRecords = append(r.ofRecords, &r.endToEnd)
 		r.workers.Go(func() { r.receive(consumer, mark) })
 	}
-	awaited := func() bool { return r.records.Load() < r.sent.Load() }
-	r.workers.Go(func() {
-		var sending sync.WaitGroup
-		for number, c := range producers {
-			sending.Go(func() { r.send(c, number, mark) })
-		}
-		for sending.Wait(); awaited() && r.ctx.Err() == nil; {
-			pause(r.ctx, time.Millisecond)
-		}
-		r.end(errDone)
-	})
+	var sending sync.WaitGroup
+	for number, c := range producers {
+		sending.Go(func() { r.send(c, number, mark) })
+	}
+	r.workers.Go(func() { r.endAfter(&sending) })
 	return r.watch(func() bool { // a record may have been read whose acknowledgement never comes
-		return awaited() || slices.ContainsFunc(producers, func(c *kgo.Client) bool { return c.BufferedProduceRecords() > 0 })
+		return r.awaited() || slices.ContainsFunc(producers, func(c *kgo.Client) bool { return c.BufferedProduceRecords() > 0 })
 	})
 }
 
+// awaited reports whether a record was sent and is not counted yet.
+func (r *run) awaited() bool { return r.records.Load() < r.sent.Load() }
+
+// endAfter ends the run once the senders have returned and all their records are counted.
+func (r *run) endAfter(sending *sync.WaitGroup) {
+	for sending.Wait(); r.awaited() && r.ctx.Err() == nil; {
+		pause(r.ctx, time.Millisecond)
+	}
+	r.end(errDone)
+}
+
 // connectProducers does beforehand what the first records would else be charged with.
-func (r *run) connectProducers(withConsumer bool) (producers []*kgo.Client, consumer *kgo.Client, err error) {
+func (r *run) connectProducers(withConsumer bool, options func(number int) []kgo.Opt) (producers []*kgo.Client, consumer *kgo.Client, err error) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.Patience)
 	defer cancel()
 	_, ends, err := r.bounds(ctx)
@@ -69,13 +77,16 @@ func (r *run) connectProducers(withConsumer bool) (producers []*kgo.Client, cons
 		for partition, end := range ends {
 			from[partition] = kgo.NewOffset().At(end.Offset)
 		}
-		if consumer, err = r.connect(ctx, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.Topic: from})); err != nil {
+		reading := []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.Topic: from})}
+		if r.PerTransaction > 0 {
+			reading = append(reading, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		}
+		if consumer, err = r.connect(ctx, reading...); err != nil {
 			return nil, nil, err
 		}
 	}
-	for range r.Clients {
-		// Not adaptive: a partitioner that avoids a slow broker would hide it.
-		c, err := r.connect(ctx, kgo.WithHooks(r), kgo.RecordPartitioner(kgo.UniformBytesPartitioner(stickyBytes, false, false, nil)))
+	for number := range r.Clients {
+		c, err := r.connect(ctx, append(options(number), kgo.WithHooks(r))...)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -89,9 +100,8 @@ func (r *run) connectProducers(withConsumer bool) (producers []*kgo.Client, cons
 
 // send produces the records of one client, and waits for their acknowledgements.
 func (r *run) send(c *kgo.Client, number int, mark []byte) {
-	first := int64(number * len(r.Corpus) / r.Clients) // each goes through all values, from a place of its own
 	r.pace(number, func(i int64, due time.Duration) {
-		record := &kgo.Record{Topic: r.Topic, Value: r.Corpus[(first+i/int64(r.Clients))%int64(len(r.Corpus))]}
+		record := &kgo.Record{Topic: r.Topic, Value: r.value(number, i)}
 		if mark != nil {
 			record.Key = binary.BigEndian.AppendUint64(mark, uint64(due))
 		}
@@ -110,17 +120,29 @@ func (r *run) send(c *kgo.Client, number int, mark []byte) {
 	_ = c.Flush(r.ctx) // it fails only when the run has ended
 }
 
+// value returns that of a client's record. Each client goes through all values, from a place of its
+// own.
+func (r *run) value(number int, i int64) []byte {
+	first := int64(number * len(r.Corpus) / r.Clients)
+	return r.Corpus[(first+i/int64(r.Clients))%int64(len(r.Corpus))]
+}
+
 // receive reads the records of this run until it ends.
 func (r *run) receive(c *kgo.Client, mark []byte) {
+	r.eachRecord(c, func(record *kgo.Record) {
+		if due, ours := bytes.CutPrefix(record.Key, mark); ours && len(due) == 8 {
+			r.measure(&r.endToEnd, time.Duration(binary.BigEndian.Uint64(due)), 1)
+			r.bytes.Add(int64(len(record.Value)))
+			r.records.Add(1)
+		}
+	})
+}
+
+// eachRecord polls a consumer until the run ends.
+func (r *run) eachRecord(c *kgo.Client, do func(*kgo.Record)) {
 	for r.ctx.Err() == nil {
 		fetches := c.PollFetches(r.ctx)
-		fetches.EachRecord(func(record *kgo.Record) {
-			if due, ours := bytes.CutPrefix(record.Key, mark); ours && len(due) == 8 {
-				r.measure(&r.endToEnd, time.Duration(binary.BigEndian.Uint64(due)), 1)
-				r.bytes.Add(int64(len(record.Value)))
-				r.records.Add(1)
-			}
-		})
+		fetches.EachRecord(do)
 		if err := fetches.Err(); err != nil {
 			r.end(err)
 		}

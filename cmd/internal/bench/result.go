@@ -10,9 +10,11 @@ import (
 
 // Result is what a run has measured. Scripts read its JSON: fields may be added, never renamed.
 type Result struct {
-	// Records were acknowledged (Produce) or read (Consume, EndToEnd); Bytes is the size of their values.
+	// Records were acknowledged (Produce) or read (all others); Bytes is the size of their values.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
+	// Transactions were read whole. Only that measurement has them.
+	Transactions int64 `json:"transactions,omitempty"`
 	// Seconds is how long that took.
 	Seconds float64 `json:"seconds"`
 	// RecordsPerSecond and BytesPerSecond are the averages over it.
@@ -42,7 +44,7 @@ type Percentiles struct {
 }
 
 // LatencyNames are the keys of Result.Latencies, in the order in which they are shown.
-var LatencyNames = [...]string{"end_to_end", "acknowledge", "send_delay", "poll"}
+var LatencyNames = [...]string{"end_to_end", "acknowledge", "send_delay", "poll", "commit_to_read", "commit", "transaction"}
 
 // longest is the largest latency that is told apart.
 const longest = time.Hour
@@ -76,11 +78,12 @@ func (l *latencies) percentiles() Percentiles {
 // result is the run up to now.
 func (r *run) result() Result {
 	result := Result{Records: r.records.Load(), Bytes: r.bytes.Load(), Seconds: max(time.Since(r.begin), 1).Seconds(),
-		Unsent: r.unsent.Load(), Latencies: map[string]Percentiles{}}
+		Transactions: r.transactions.Load(), Unsent: r.unsent.Load(), Latencies: map[string]Percentiles{}}
 	result.Unfinished = max(0, r.sent.Load()-result.Records)
 	result.RecordsPerSecond, result.BytesPerSecond = float64(result.Records)/result.Seconds, float64(result.Bytes)/result.Seconds
 	result.CompressionRatio = float64(max(r.plain.Load(), 1)) / float64(max(r.packed.Load(), 1))
-	for i, l := range [len(LatencyNames)]*latencies{&r.endToEnd, &r.acknowledge, &r.sendDelay, &r.poll} {
+	for i, l := range [len(LatencyNames)]*latencies{&r.endToEnd, &r.acknowledge, &r.sendDelay, &r.poll,
+		&r.commitToRead, &r.committing, &r.transaction} {
 		if p := l.percentiles(); p.Count > 0 {
 			result.Latencies[LatencyNames[i]] = p
 		}

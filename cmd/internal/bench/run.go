@@ -29,6 +29,8 @@ type Config struct {
 	Duration time.Duration
 	// Rate is how many records are due a second; 0: as many as are taken.
 	Rate int64
+	// PerTransaction is how many records a transaction has; 0 for all but Transactions.
+	PerTransaction int
 	// Warmup is how much of the beginning is left out of the percentiles.
 	Warmup time.Duration
 	// Corpus are the values that are written.
@@ -60,10 +62,11 @@ type run struct {
 	clients []*kgo.Client
 	workers sync.WaitGroup
 
-	sent, unsent, records, bytes atomic.Int64
-	plain, packed                atomic.Int64 // bytes of batches
+	sent, unsent, records, bytes, transactions atomic.Int64
+	plain, packed                              atomic.Int64 // bytes of batches
 
 	endToEnd, acknowledge, sendDelay, poll latencies
+	commitToRead, committing, transaction  latencies
 	ofRecords                              []*latencies // those that this run measures of each record
 }
 

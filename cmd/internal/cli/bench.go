@@ -41,10 +41,12 @@ type benchOptions struct {
 	sizeBytes, batchBytes            int64 // sizeBytes is 0 for whole events
 }
 
-const benchWrites = `
+const benchTopics = `
 
 Without TOPIC it makes a topic and deletes it afterwards. A TOPIC that you name is made and kept;
-one that exists is written to only with --append, and never changed otherwise or deleted.
+one that exists is written to only with --append, and never changed otherwise or deleted.`
+
+const benchWrites = benchTopics + `
 
 With --rate, latencies count from when a record was due, so a stall counts for all records that
 it held up; send_delay is the part of that before the client took the record. Without a rate they
@@ -55,6 +57,7 @@ func newBenchCmd(a *app) *cobra.Command {
 	produce := benchOptions{app: a, measure: bench.Produce, linger: 5 * time.Millisecond}
 	consume := benchOptions{app: a, measure: bench.Consume, linger: 5 * time.Millisecond}
 	e2e := benchOptions{app: a, measure: bench.EndToEnd, config: bench.Config{Rate: 1000}}
+	txn := benchOptions{app: a, measure: bench.Transactions}
 	c.AddCommand(produce.command(&cobra.Command{
 		Use:   "produce [TOPIC]",
 		Short: "Measure how fast records are acknowledged",
@@ -77,11 +80,21 @@ deletes it afterwards; the flags for writing are for that alone.`,
 		Long:  "Measure how long records take from a producer to a consumer." + benchWrites,
 		Example: `  millrace bench e2e
   millrace bench e2e -b kafka.example.com:9092 -r 3 --rate 5000 --duration 1m --warmup 10s`,
+	}), txn.command(&cobra.Command{
+		Use:   "txn [TOPIC]",
+		Short: "Measure how fast transactions commit and reach a consumer",
+		Long: `Measure how fast transactions commit and reach a consumer.
+
+Each client runs one transaction after the other, with its records spread over all partitions.
+Both commit and commit_to_read count from when the client asks for the commit: until the response,
+and until a read_committed consumer has the whole transaction.` + benchTopics,
+		Example: `  millrace bench txn
+  millrace bench txn -r 3 --per-transaction 1000 --clients 4`,
 	}))
 	return c
 }
 
-// command gives one of the three its flags.
+// command gives a subcommand its flags.
 func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
 	o.mode, o.acks = c.Name(), "all"
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -101,8 +114,17 @@ func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
 	flags, duration := c.Flags(), "stop after this time"
 	if o.mode != "consume" {
 		duration += " (default 10s without -n)"
-		flags.Int64Var(&o.config.Rate, "rate", o.config.Rate, "records a second, of all clients together; 0: as many as are taken")
 		flags.BoolVar(&o.append, "append", false, "write to TOPIC though it exists: its consumers get the records")
+	}
+	partitions := 6
+	if o.mode == "txn" {
+		partitions = 3
+		flags.IntVar(&o.config.PerTransaction, "per-transaction", 10, "records in a transaction")
+	} else {
+		flags.DurationVar(&o.linger, "linger", o.linger, "how long a record waits for others to share its batch")
+	}
+	if o.mode == "produce" || o.mode == "e2e" {
+		flags.Int64Var(&o.config.Rate, "rate", o.config.Rate, "records a second, of all clients together; 0: as many as are taken")
 		flags.StringVar(&o.acks, "acks", "all", "all (idempotent), 1, or 0: a record counts when it is sent")
 		completeFlag(c, "acks", oneOf("all", "1", "0"))
 	}
@@ -115,8 +137,7 @@ func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
 	flags.StringVar(&o.size, "size", "1KiB", "bytes of a value; whole: events as they are, 10 kB on average")
 	flags.StringVarP(&o.codec, "compression", "z", string(client.None), "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&o.batch, "batch-size", "1MB", "bytes of a batch at most, before compression")
-	flags.DurationVar(&o.linger, "linger", o.linger, "how long a record waits for others to share its batch")
-	flags.IntVarP(&o.topic.partitions, "partitions", "p", 6, "partitions of a new topic")
+	flags.IntVarP(&o.topic.partitions, "partitions", "p", partitions, "partitions of a new topic")
 	flags.IntVarP(&o.topic.replicas, "replicas", "r", 0, "replicas of a new topic (default: the broker's default.replication.factor)")
 	flags.VarP(&o.topic.configs, "topic-config", "c", "a configuration of a new topic, repeatable")
 	return c
@@ -136,6 +157,8 @@ func (o *benchOptions) checkLoad(cmd *cobra.Command) error {
 		return usagef("--rate %d is not between 0 and a billion records a second", c.Rate)
 	case c.Clients < 1 || c.Clients > 1000:
 		return usagef("--clients %d is not between 1 and 1000", c.Clients)
+	case o.mode == "txn" && (c.PerTransaction < 1 || c.PerTransaction > 100_000):
+		return usagef("--per-transaction %d is not between 1 and 100000", c.PerTransaction)
 	case c.Warmup < 0:
 		return usagef("--warmup cannot be negative")
 	case c.Duration > 0 && c.Warmup >= c.Duration:

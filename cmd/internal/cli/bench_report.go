@@ -35,6 +35,9 @@ func (out benchOutput) write(w io.Writer) {
 	}
 	fmt.Fprintf(w, "\nRECORDS      %d of %s in %.2f s\n", out.Records, count(out.Bytes/max(out.Records, 1), "byte"), out.Seconds)
 	fmt.Fprintf(w, "RATE         %.0f records/s, %.2f MB/s\n", out.RecordsPerSecond, out.BytesPerSecond/1e6)
+	if out.Transactions > 0 {
+		fmt.Fprintf(w, "TRANSACTIONS %d, %.1f a second\n", out.Transactions, float64(out.Transactions)/out.Seconds)
+	}
 	fmt.Fprintf(w, "COMPRESSION  %.2f to 1 on the wire\n\n", out.CompressionRatio)
 	t := newTable("LATENCY-MS", ">MEAN", ">P50", ">P90", ">P99", ">P99.9", ">MAX")
 	for _, name := range bench.LatencyNames {
@@ -53,7 +56,7 @@ func (out benchOutput) write(w io.Writer) {
 	case out.Unsent > 0:
 		fmt.Fprintf(w, "\n--rate %d was not reached: %s never sent.\nWhat was not sent counts with the time that it had waited.\n",
 			out.Rate, count(out.Unsent, "record")+plural(out.Unsent, " was", " were"))
-	case out.Rate == 0 && out.Mode != "consume":
+	case out.Rate == 0 && (out.Mode == "produce" || out.Mode == "e2e"):
 		fmt.Fprintln(w, "\nAt full speed latency is mostly the wait in the client's buffer:\nmeasure it with --rate.")
 	}
 	if !out.Complete {

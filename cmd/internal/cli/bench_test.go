@@ -54,6 +54,17 @@ func TestBench(t *testing.T) {
 	noBenchTopics(t)
 }
 
+func TestBenchTransactions(t *testing.T) {
+	out := benched(t, 46, "txn -n 46 --clients 2 --corpus random") // each has two full ones, and one of three records
+	if out.Transactions != 6 || out.Latencies["commit_to_read"].Count != 6 {
+		t.Errorf("%+v", out.Result)
+	}
+	if o := run(t, "", "bench", "txn", "--per-transaction", "0"); o.code != exitUsage {
+		t.Errorf("exit code %d: %s", o.code, o.err)
+	}
+	noBenchTopics(t)
+}
+
 func TestBenchUsage(t *testing.T) {
 	var all outcome
 	for _, flags := range []string{"a b", "-n 0", "--duration 0s", "--rate -1", "--clients 0", "--warmup 10s", "--acks 2", "--corpus event",
