@@ -45,19 +45,21 @@ func (p *partition) repairAlone(m *member) *Repair {
 // up where none does.
 func TestRepairOfALostMarker(t *testing.T) {
 	for _, c := range []struct {
-		name                        string
-		commit, roll, lose, another bool // lose: the checkpoint; another: a later transaction commits
-		want                        string
+		name, checkpoint      string
+		commit, roll, another bool // another: a later transaction commits
+		want                  string
 	}{
-		{"abort, in the checkpoint", false, false, false, true, "[{1 0 0 aborted false}] 5 map[b:1 z:1]"},
-		{"abort, in a seal", false, true, true, true, "[{1 0 0 aborted false}] 5 map[b:1 z:1]"},
-		{"commit, in the checkpoint", true, false, false, false, "[{1 0 0 committed false}] 3 map[a:1 z:1]"},
-		{"commit, in a seal", true, true, true, false, "[{1 0 0 committed false}] 3 map[a:1 z:1]"},
-		{"without a trace", true, false, true, false, "[{1 0 0 open true}] 0 map[]"},
-		{"before another marker", false, false, true, true, "[{1 0 0 committed true}] 5 map[a:1 b:1 z:1]"},
+		{"abort, in the checkpoint", "kept", false, false, true, "[{1 0 0 aborted false}] 5 map[b:1 z:1]"},
+		{"abort, in a seal", "lost", false, true, true, "[{1 0 0 aborted false}] 5 map[b:1 z:1]"},
+		{"commit, in the checkpoint", "kept", true, false, false, "[{1 0 0 committed false}] 3 map[a:1 z:1]"},
+		{"commit, in a seal", "lost", true, true, false, "[{1 0 0 committed false}] 3 map[a:1 z:1]"},
+		{"commit, in a seal after the checkpoint", "early", true, true, false, "[{1 0 0 committed false}] 3 map[a:1 z:1]"},
+		{"without a trace", "early", true, false, false, "[{1 0 0 open true}] 0 map[]"},
+		{"before another marker", "lost", false, false, true, "[{1 0 0 committed true}] 5 map[a:1 b:1 z:1]"},
 	} {
 		p := newPartition(t, 1, 8<<10)
 		m := p.replicas[0]
+		early := readFile(t, m.disk, checkpointName)
 		p.write(1, "a=1")
 		if p.end(1, c.commit); c.another {
 			p.write(1, "b=1")
@@ -67,8 +69,12 @@ func TestRepairOfALostMarker(t *testing.T) {
 		p.moveHorizon(c.roll)
 		p.catchUp(m)
 		loseFrame(t, m.Log, m.disk, 1)
-		if must(t, m.Close()); c.lose {
-			must(t, m.disk.Remove(filepath.Join(testDir, checkpointName)))
+		must(t, m.Close())
+		switch path := filepath.Join(testDir, checkpointName); c.checkpoint {
+		case "lost":
+			must(t, m.disk.Remove(path))
+		case "early":
+			must(t, vfs.WriteFile(m.disk, path, early))
 		}
 		r := p.repairAlone(m)
 		records, _, err := fetchCommitted(m.Log, 0, 1<<20)

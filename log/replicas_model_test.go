@@ -140,6 +140,9 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 			m := p.replicas[random.IntN(3)]
 			what := p.disturb(m, random)
 			done[what]++
+			if m.HighWatermark() < m.StartOffset() { // its checkpoint is from before a trim
+				p.catchUp(m)
+			}
 			for range 2 { // as it is, and when it has caught up
 				from := m.StartOffset() + segment.Offset(random.IntN(2)*random.IntN(int(m.HighWatermark()-m.StartOffset())+1))
 				if err := p.agrees(m, from, 1<<(8+random.IntN(8))); err != nil {
