@@ -249,7 +249,8 @@ func (e *exactCommitter) keepCommitting(s *Subscription) {
 
 // rejectedForGood reports whether the same transaction would be rejected again.
 func rejectedForGood(err error) bool {
-	return errors.As(err, new(*KafkaError)) && !Retryable(err) &&
+	rejection, ok := errors.AsType[*KafkaError](err)
+	return ok && !Retryable(rejection) && !Retryable(err) && !errors.Is(err, context.Canceled) &&
 		!errors.Is(err, ErrLostPartitions) && !errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrFenced)
 }
 
@@ -287,7 +288,9 @@ func (e *exactCommitter) explain(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil && e.failure != nil {
 		return fmt.Errorf("%w; before that: %v", err, e.failure)
 	}
-	e.failure = err
+	if ctx.Err() == nil {
+		e.failure = err
+	}
 	return err
 }
 

@@ -78,7 +78,7 @@ func (s *Subscription) lost(gone map[string][]int32) {
 	if len(gone) > 0 && !s.isClosing() {
 		s.client.warner.warnRarely("the member was removed from its group; records since the last commit will be read again", "group", s.config.group)
 	}
-	s.drop(gone)
+	s.drop(s.Assigned()) // under KIP-848, franz-go leaves out those that it was about to revoke
 	s.observeLost(gone)
 }
 
