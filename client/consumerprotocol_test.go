@@ -37,7 +37,9 @@ func TestConsumerProtocol(t *testing.T) {
 	var g client.GroupInfo
 	waitUntil(t, "both members have a partition", func() bool {
 		all, _ := c.Admin().Groups(limited(t))
-		g = all[slices.IndexFunc(all, func(g client.GroupInfo) bool { return g.Name == topic })]
+		if i := slices.IndexFunc(all, func(g client.GroupInfo) bool { return g.Name == topic }); i >= 0 {
+			g = all[i]
+		}
 		return g.State == "Stable" && len(g.Members) == 2
 	})
 	if g.Type != "consumer" || g.Assignor != "uniform" || g.Epoch < 2 || g.AssignmentEpoch != g.Epoch {

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -164,7 +166,13 @@ func TestExactlyOnceZombie(t *testing.T) {
 	in, out := newTopic(t, c, 1), newTopic(t, c, 1)
 	spread(t, c, in, 0, 5)
 	var rejected atomic.Bool
-	zombie := open(t, w.option(), client.WithKgo(kgo.HeartbeatInterval(40*time.Second)), client.WithHooks(client.Hooks{
+	unaware := wire{rewrite: func(_ kmsg.Key, response []byte) {
+		// Only the response to a heartbeat is this short and ends with the error code.
+		if len(response) <= 16 && bytes.HasSuffix(response, []byte{0, 0, 0, 0, 0, byte(kerr.UnknownMemberID.Code), 0}) {
+			response[len(response)-2] = 0
+		}
+	}}
+	zombie := open(t, quickGroups, w.option(), unaware.option(), client.WithHooks(client.Hooks{
 		Committed: func(e client.CommitEvent) { rejected.CompareAndSwap(false, errors.Is(e.Err, client.ErrLostPartitions)) },
 	}))
 	options := []client.RunOption{client.Topics(in), client.Group(in), client.ExactlyOnce()}
