@@ -15,6 +15,8 @@
 //
 // Events are numbered densely from 0, so that ten million take about 300 MB: 16
 // bytes an event, 8 an offset.
+//
+// [Transactions] does the same for transactions and read_committed readers.
 package checker
 
 import (
