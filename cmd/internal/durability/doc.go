@@ -35,6 +35,7 @@
 //	ND  no record of an idempotent producer is duplicated, and each producer's
 //	    records of a partition are in the order in which it sent them
 //	LV  writes resume within 5 s of a majority being ready
+//	TX  transactions are atomic, isolated and fenced, and end; package txnload has their load
 //
 // [Ledger.Check] reads a replica's segment files directly, so that it also sees what no consumer
 // receives. [Faults] collects the violations.

@@ -19,6 +19,7 @@ const (
 	MN Mark = "MN"
 	ND Mark = "ND"
 	LV Mark = "LV"
+	TX Mark = "TX"
 	// CE is any other violation: an error that no client should get, or a broker that exits
 	// unexpectedly.
 	CE Mark = "CE"

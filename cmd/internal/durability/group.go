@@ -35,7 +35,11 @@ func (l *Load) Group(name string, members int) (*Group, error) {
 	g := &Group{load: l, name: name, seen: make([]bitmap, l.target.Partitions), committed: make([]int64, l.target.Partitions)}
 	g.Given, g.Commits = newGaps(l.target.Partitions), newGaps(l.target.Partitions)
 	for n := range members {
-		client, err := l.client(append(l.tuned(kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(200*time.Millisecond)),
+		opts := l.tuned(kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(200*time.Millisecond))
+		if l.target.BothProtocols && n%2 == 1 {
+			opts = append(opts, kgo.ServerSideBalancer())
+		}
+		client, err := l.client(append(opts,
 			kgo.ClientID(fmt.Sprintf("%s-%d", name, n)), kgo.ConsumerGroup(name), kgo.ConsumeTopics(l.target.Topic),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 			kgo.AutoCommitInterval(cmp.Or(l.target.CommitInterval, commitInterval)), kgo.AutoCommitCallback(g.done),
@@ -96,9 +100,10 @@ func (g *Group) done(_ *kgo.Client, req *kmsg.OffsetCommitRequest, resp *kmsg.Of
 	}
 }
 
-// expectedOfMembers reports whether an error only tells a member to rejoin.
+// expectedOfMembers reports whether an error only tells a member to rejoin, or to take a new epoch.
 func expectedOfMembers(err error) bool {
-	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID)
+	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
+		errors.Is(err, kerr.StaleMemberEpoch)
 }
 
 // Committed returns the largest offset whose commit was acknowledged.

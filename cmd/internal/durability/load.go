@@ -29,6 +29,8 @@ type Target struct {
 	// CommitInterval is how often the members of a group commit; 0 means 100 ms. It must be
 	// longer than a commit takes: franz-go queues them without a bound.
 	CommitInterval time.Duration
+	// BothProtocols makes every second member of a group use the protocol of KIP-848.
+	BothProtocols bool
 	// Stock leaves the clients' timeouts, backoffs and retries at their library's defaults, and
 	// makes every error that reaches the application a violation.
 	Stock bool
