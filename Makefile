@@ -15,7 +15,8 @@ PARTITIONS ?= 1000
 SEEDS      ?= 1000
 SEED       ?= 0
 SYSTEMS    ?= darwin windows
-BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded
+BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded \
+              stamp-guard-off aborts-not-checkpointed markers-not-sent-again
 
 export CGO_ENABLED = 0
 # With the same flags everywhere, the binary, the tests and what they build share compiled packages.

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -257,5 +258,8 @@ func (l *Log) appliedStateLocked() *checkpoint {
 		}
 	}
 	c.producers, c.horizon, c.aborted = l.producers.snapshot(), l.horizon, l.aborts.current
+	if planted.NoCheckpointAborts {
+		c.aborted = nil
+	}
 	return c
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/planted"
 )
 
 // TxnGuard is what the sender of a transactional batch or a marker knows that the frame does not
@@ -136,7 +137,7 @@ func checkMarker(s *segment.ProducerState, m segment.Marker, g TxnGuard) segment
 		return segment.VoidMarkerDone
 	case g.Forced || s == nil:
 		return 0
-	case !m.Stamp.After(s.Stamp), m.Epoch < s.Epoch, g.EpochRaised && m.Epoch == s.Epoch:
+	case !m.Stamp.After(s.Stamp) && !planted.NoStampGuard, m.Epoch < s.Epoch, g.EpochRaised && m.Epoch == s.Epoch:
 		return segment.VoidMarkerDone
 	}
 	return 0

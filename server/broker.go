@@ -93,7 +93,7 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	b.stopping, b.stop = context.WithCancel(b.context)
 	b.draining, b.drain = context.WithCancel(b.context)
 	b.advertiser = newAdvertiser(b.context, &b.config, sockets)
-	if b.host, err = replication.Open(ctx, b.hostConfig(sockets, settings)); err != nil {
+	if b.host, err = b.config.OpenHost(ctx, b.hostConfig(sockets, settings)); err != nil {
 		b.cancel()
 		sockets.close()
 		return nil, fmt.Errorf("open broker %d: %w", b.config.NodeID, err)

@@ -67,6 +67,9 @@ type Config struct {
 	// MetaStores opens the storage of the metadata group. Default raft-boltdb in the data
 	// directory.
 	MetaStores replication.StoreFactory
+	// OpenHost opens the replication layer, so that a simulator can change its configuration and
+	// keep hold of it. The broker closes it. Default replication.Open.
+	OpenHost func(context.Context, replication.Config) (*replication.Host, error)
 	// Timings are Raft's timeouts and intervals; zero values mean the defaults.
 	Timings replication.Timings
 	// Logger receives the broker's log, each line with node and component. Default: discarded.
@@ -118,6 +121,9 @@ func (c Config) withDefaults() Config {
 		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}
+	}
+	if c.OpenHost == nil {
+		c.OpenHost = replication.Open
 	}
 	if c.lookup == nil {
 		c.lookup = net.DefaultResolver.LookupIPAddr

@@ -4,9 +4,12 @@ package planted
 
 // The bugs, all disabled. The Name constants describe them.
 const (
-	NoCommitClamp    = false
-	NoSync           = false
-	CheckBeforeApply = false
-	NoIncarnation    = false
-	NoSeed           = false
+	NoCommitClamp      = false
+	NoSync             = false
+	CheckBeforeApply   = false
+	NoIncarnation      = false
+	NoSeed             = false
+	NoStampGuard       = false
+	NoCheckpointAborts = false
+	NoMarkersAfterLoad = false
 )

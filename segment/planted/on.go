@@ -8,14 +8,20 @@ var chosen = os.Getenv(Variable)
 
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
-	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed
+	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || InTransactions()
 }
+
+// InTransactions reports whether a bug is enabled that only transactions can show.
+func InTransactions() bool { return NoStampGuard || NoCheckpointAborts || NoMarkersAfterLoad }
 
 // The bugs, of which at most one is enabled. The Name constants describe them.
 var (
-	NoCommitClamp    = chosen == NameNoCommitClamp
-	NoSync           = chosen == NameNoSync
-	CheckBeforeApply = chosen == NameCheckBeforeApply
-	NoIncarnation    = chosen == NameNoIncarnation
-	NoSeed           = chosen == NameNoSeed
+	NoCommitClamp      = chosen == NameNoCommitClamp
+	NoSync             = chosen == NameNoSync
+	CheckBeforeApply   = chosen == NameCheckBeforeApply
+	NoIncarnation      = chosen == NameNoIncarnation
+	NoSeed             = chosen == NameNoSeed
+	NoStampGuard       = chosen == NameNoStampGuard
+	NoCheckpointAborts = chosen == NameNoCheckpointAborts
+	NoMarkersAfterLoad = chosen == NameNoMarkersAfterLoad
 )

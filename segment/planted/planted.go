@@ -33,4 +33,13 @@ const (
 	// NameNoSeed lets a replica that needs a seed continue after it, and count toward the quorum,
 	// without the seed's segments (docs/internals/raft.md#snapshot-transfer).
 	NameNoSeed = "counted-before-seeded"
+	// NameNoStampGuard lets a marker pass whatever its stamp, so that a late copy ends the next
+	// transaction of a producer that keeps its epoch (docs/internals/transactions.md#guards).
+	NameNoStampGuard = "stamp-guard-off"
+	// NameNoCheckpointAborts leaves the aborted transactions out of a log's checkpoint, so that a
+	// replica forgets them when it starts (docs/internals/transactions.md#reads).
+	NameNoCheckpointAborts = "aborts-not-checkpointed"
+	// NameNoMarkersAfterLoad makes a new coordinator complete the transactions that its predecessor
+	// decided, without sending their markers (docs/internals/transactions.md#the-coordinator).
+	NameNoMarkersAfterLoad = "markers-not-sent-again"
 )

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/metamodel"
@@ -20,6 +21,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
+	"github.com/millrace/millrace/server"
 )
 
 const (
@@ -48,6 +50,9 @@ type cluster struct {
 	// disordered is set if requests are reordered and duplicated while faults are injected.
 	disordered bool
 	disorder   disorder
+	// whole is set if the processes are whole brokers, and transactions is then their load.
+	whole        bool
+	transactions *txnload.Load
 }
 
 // node is a machine: its disk, and the process that runs on it, if any.
@@ -68,10 +73,11 @@ type node struct {
 	down    time.Time // the time of the last power loss
 }
 
-// process is one run of a broker's replication.
+// process is one run of a broker, or of its replication layer.
 type process struct {
 	host   *replication.Host
-	groups *coordinators
+	groups *coordinators  // nil in a whole broker
+	broker *server.Broker // nil unless it is one
 	log    *logBuffer
 	logger *slog.Logger
 	dead   atomic.Bool // the process has crashed or stopped; what it does now is ignored
@@ -108,6 +114,8 @@ func (l *logBuffer) String() string {
 func (n *node) host() string { return fmt.Sprintf("broker%d", n.id) }
 
 func (n *node) address() string { return n.host() + ":1" }
+
+func (n *node) kafkaAddress() string { return n.host() + ":9092" }
 
 // String names the node in traces.
 func (n *node) String() string { return fmt.Sprintf("node %d", n.id) }
@@ -163,20 +171,18 @@ func (n *node) start() error {
 		return nil
 	}
 	n.crashing.Wait()
-	listener, err := n.cluster.network.Listen(n.address())
-	if err != nil {
-		return err
-	}
 	p := &process{log: &logBuffer{}}
 	p.logger = slog.New(slog.NewTextHandler(p.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	fsys := n.mount(p)
-	if p.host, err = replication.Open(context.Background(), n.config(p, fsys, listener)); err != nil {
+	open := n.openHost
+	if n.cluster.whole {
+		open = n.openBroker
+	}
+	if err := open(p, n.config(p, n.mount(p))); err != nil {
 		if p.dead.Load() {
 			return nil
 		}
 		return fmt.Errorf("start %s: %w", n, err)
 	}
-	p.groups = n.coordinate(p)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if p.dead.Load() {
@@ -185,6 +191,18 @@ func (n *node) start() error {
 	}
 	n.process = p
 	n.cluster.trace.add("%s starts", n)
+	return nil
+}
+
+// openHost starts a replication layer, and the group coordinators on top of it.
+func (n *node) openHost(p *process, config replication.Config) (err error) {
+	if config.Listener, err = n.cluster.network.Listen(n.address()); err != nil {
+		return err
+	}
+	if p.host, err = replication.Open(context.Background(), config); err != nil {
+		return err
+	}
+	p.groups = n.coordinate(p)
 	return nil
 }
 
@@ -197,14 +215,14 @@ func (n *node) mount(p *process) vfs.FS {
 }
 
 // config returns the configuration of a process.
-func (n *node) config(p *process, fsys vfs.FS, listener net.Listener) replication.Config {
+func (n *node) config(p *process, fsys vfs.FS) replication.Config {
 	var list []string
 	for _, peer := range n.cluster.nodes {
 		list = append(list, peer.address())
 	}
 	return replication.Config{
-		FS: fsys, DataDir: dataDir, Node: n.id, Listener: listener, Dial: n.dialer(p),
-		RPCAddress: n.address(), KafkaAddress: n.host() + ":9092", Join: list,
+		FS: fsys, DataDir: dataDir, Node: n.id, Dial: n.dialer(p),
+		RPCAddress: n.address(), KafkaAddress: n.kafkaAddress(), Join: list,
 		MetaStores: func(fsys vfs.FS, dir string) (replication.MetaStores, error) { return metamodel.Open(fsys, dir) },
 		Timings:    timings,
 		Cleaner:    func(*metadata.View) replication.Cleaner { return cleaner },
@@ -273,8 +291,23 @@ func (n *node) lastDown() time.Time {
 
 // close joins the process's goroutines. Its disk is gone, so all its I/O fails.
 func (p *process) close() {
+	if p.broker != nil {
+		_ = p.broker.Kill()
+		return
+	}
 	p.groups.end()
 	_ = p.host.Close()
+}
+
+// shutdown transfers the process's leaderships, and closes it.
+func (p *process) shutdown() error {
+	if p.broker != nil {
+		return p.broker.Close()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	p.groups.end()
+	return p.host.Shutdown(ctx)
 }
 
 // detach takes the process from the node and marks it dead.
@@ -298,10 +331,7 @@ func (n *node) shutdown() error {
 	if p == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	p.groups.end()
-	err := p.host.Shutdown(ctx)
+	err := p.shutdown()
 	n.detach()
 	p.dead.Store(true)
 	n.cluster.network.Kill(n.host())

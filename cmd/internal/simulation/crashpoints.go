@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
@@ -100,12 +101,17 @@ func (m *nemesis) crashStarts() error {
 // moveLeaders transfers leaderships in quick succession.
 func (m *nemesis) moveLeaders() error {
 	for range 1 + m.rng.IntN(12) {
-		p, to := int32(m.rng.IntN(len(m.topic.Partitions))), m.nodes[m.rng.IntN(len(m.nodes))]
+		topics := []*metadata.Topic{m.topic}
+		if m.whole {
+			topics = append(topics, m.transactionalTopics()...)
+		}
+		t := topics[m.rng.IntN(len(topics))]
+		p, to := int32(m.rng.IntN(len(t.Partitions))), m.nodes[m.rng.IntN(len(m.nodes))]
 		if asked := m.nodes[m.rng.IntN(len(m.nodes))].current(); asked != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			err := asked.host.MoveLeader(ctx, m.topic.ID, p, to.id)
+			err := asked.host.MoveLeader(ctx, t.ID, p, to.id)
 			cancel()
-			m.trace.add("partition %d is to be led by %s: %v", p, to, err)
+			m.trace.add("%s/%d is to be led by %s: %v", t.Name, p, to, err)
 		}
 		m.sleep(1, 300)
 	}

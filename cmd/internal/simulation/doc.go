@@ -9,8 +9,12 @@
 // network, the disks and the metadata group's store (metamodel) are models. Clients propose batches
 // to replicas and read from them as a broker's handlers do; the group coordinators are the real
 // ones (server/groups). In two runs of seven there is also a compacted topic, and the committed
-// offsets are compacted too. The Kafka protocol, rebalances and processes are left to
-// cmd/internal/durability and lab soak.
+// offsets are compacted too. Classic rebalances and processes are left to cmd/internal/durability
+// and lab soak.
+//
+// In three runs of eleven the nodes are whole brokers instead, and most of the load is that of
+// package txnload: transactions and a KIP-848 group, over the Kafka protocol. Half of the victims of
+// such a run are coordinators that have just responded to a commit.
 //
 // # The faults
 //
@@ -56,6 +60,9 @@
 // that was acknowledged before the read began. The log start is a separate object: an acknowledged
 // trim moves it permanently, and no further than requested; replicas may lack what lies below it,
 // and nothing else. Each group's committed offset is an object too: a fetch sees the last commit.
+//
+// checker.Transactions judges the transactions (property TX). After the last power loss they are
+// read once more, no replica may have one open, and the replicas must agree on the aborts.
 //
 // # A seed
 //

@@ -48,6 +48,9 @@ func newLoad(c *cluster, run uint32, ledger *durability.Ledger, partitions int) 
 	for range partitions {
 		l.histories = append(l.histories, newHistory(&l.clock))
 	}
+	if c.whole { // the transactional load has the committed offsets
+		return l
+	}
 	for g := range groupCount {
 		l.positions = append(l.positions, &positionHistory{history: newHistory(&l.clock), group: fmt.Sprintf("group-%d", g)})
 	}
@@ -56,6 +59,12 @@ func newLoad(c *cluster, run uint32, ledger *durability.Ledger, partitions int) 
 
 // start starts the clients, each with its own random number generator.
 func (l *load) start(seed uint64) {
+	if l.cluster.whole { // most of such a run's time goes to transactions
+		l.client(seed, func(c *client) { c.idempotent(0) })
+		l.client(seed, func(c *client) { c.read(0) })
+		l.client(seed, func(c *client) { c.trim(0) })
+		return
+	}
 	for p := range l.histories {
 		for range 2 {
 			l.client(seed, func(c *client) { c.idempotent(int32(p)) })

@@ -97,8 +97,14 @@ func (m *nemesis) sleep(least, most int) {
 	time.Sleep(time.Duration(least+m.rng.IntN(most-least)) * time.Millisecond)
 }
 
-// victim picks a node, more often than not the leader of some partition.
+// victim picks a node, more often than not the leader of some partition, or a coordinator in the
+// middle of a commit.
 func (m *nemesis) victim() *node {
+	if m.whole && m.rng.IntN(2) == 0 {
+		if n := m.coordinatorAtCommit(); n != nil {
+			return n
+		}
+	}
 	n := m.nodes[m.rng.IntN(len(m.nodes))]
 	if leader := m.leader(int32(m.rng.IntN(len(m.topic.Partitions)))); leader != nil && m.rng.IntN(2) == 0 {
 		return leader

@@ -21,6 +21,9 @@ func TestPlantedBugIsFound(t *testing.T) {
 	}
 	first := max(1, *seedFlag)
 	for i := range uint64(enoughForBugs) {
+		if planted.InTransactions() && !transactional(first+i) {
+			continue
+		}
 		if r := run(t, first+i); r.Err != nil {
 			t.Logf("%s is found after %d seeds:\n%v", bug, i+1, r.Err)
 			return

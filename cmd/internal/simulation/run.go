@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/cmd/internal/checker"
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -32,6 +34,8 @@ type Result struct {
 	Commits int
 	// Trims is how many trims were confirmed.
 	Trims int
+	// Transactions are the totals of the transactional load, in a run that has one.
+	Transactions checker.TransactionCounts
 	// Steps counts the faults by their names.
 	Steps map[string]int
 	// Trace has a line for each event.
@@ -54,8 +58,12 @@ func simulate(seed uint64) *Result {
 	s.cluster = newCluster(seed, s.trace, s.faults)
 	s.cluster.replicated = seed%5 == 4
 	s.cluster.disordered = seed%4 == 3
+	s.cluster.whole = transactional(seed)
 	s.ledger = durability.NewLedger(uint32(seed), s.faults)
 	partitions := 1 + s.rng.IntN(2)
+	if s.cluster.whole {
+		partitions = 1
+	}
 	s.load = newLoad(s.cluster, uint32(seed), s.ledger, partitions)
 	err := s.run(partitions)
 	s.stop()
@@ -63,10 +71,17 @@ func simulate(seed uint64) *Result {
 	s.steps[crashPointMet] = int(s.cluster.deaths.Load())
 	s.steps[requestHeld] = int(s.cluster.disorder.held.Load())
 	s.steps[requestRepeated] = int(s.cluster.disorder.repeated.Load())
-	return &Result{
+	r := &Result{
 		Counts: s.ledger.Counts(), Trace: s.trace.String(), Err: err,
 		Steps: s.steps, histories: s.load.histories, positions: s.load.positions, logs: s.logs,
 	}
+	if load := s.cluster.transactions; load != nil {
+		r.Transactions = load.Counts()
+		for move, n := range load.Moves() {
+			r.Steps[string(move)] = n
+		}
+	}
+	return r
 }
 
 // judge checks the histories of a finished run.
@@ -126,14 +141,7 @@ func (s *simulation) run(partitions int) error {
 	if s.cluster.topic, err = s.cluster.create(topic, partitions, s.configs(), s.rng.Uint64); err != nil {
 		return err
 	}
-	positions := map[string]string{}
-	if s.seed%7 >= 5 {
-		positions["cleanup.policy"] = "compact"
-		if err := s.startTable(); err != nil {
-			return err
-		}
-	}
-	if _, err := s.cluster.create(positionsTopic, 1, positions, s.rng.Uint64); err != nil {
+	if err := s.createOthers(); err != nil {
 		return err
 	}
 	s.load.start(s.seed)
@@ -147,10 +155,26 @@ func (s *simulation) run(partitions int) error {
 	if err := errors.Join(s.settled("the last fault"), m.restoreReplicas()); err != nil {
 		return err
 	}
-	if err := s.endLoad(); err != nil {
+	if err := errors.Join(s.endLoad(), s.withTransactions((*txnload.Load).Drain)); err != nil {
 		return err
 	}
 	return s.verify(m)
+}
+
+// createOthers creates the topics beside the main one, and starts what writes to them.
+func (s *simulation) createOthers() error {
+	if s.cluster.whole {
+		return s.startTransactions()
+	}
+	positions := map[string]string{}
+	if s.seed%7 >= 5 {
+		positions["cleanup.policy"] = "compact"
+		if err := s.startTable(); err != nil {
+			return err
+		}
+	}
+	_, err := s.cluster.create(positionsTopic, 1, positions, s.rng.Uint64)
+	return err
 }
 
 // settled waits until everything serves and each partition acknowledges again.
@@ -167,6 +191,10 @@ func (s *simulation) settled(after string) error {
 				return errors.New("the cluster does not serve")
 			}
 		}
+	}
+	if err := s.withTransactions((*txnload.Load).AwaitCommits); err != nil {
+		s.faults.Add(durability.LV, "%v after %s: %v", recovery, after, err)
+		return err
 	}
 	s.trace.add("settled after %s: %+v", after, s.ledger.Counts())
 	return nil
@@ -216,6 +244,9 @@ func (s *simulation) verify(m *nemesis) error {
 		return err
 	}
 	if err := errors.Join(s.lastReads(ends), s.lastRecreated(m.recreated), s.table.last()); err != nil {
+		return err
+	}
+	if err := errors.Join(s.withTransactions((*txnload.Load).Verify), s.withTransactions(s.checkReplicas)); err != nil {
 		return err
 	}
 	s.stopNodes()
@@ -345,6 +376,9 @@ func (s *simulation) stop() {
 	}
 	close(s.load.giveUp)
 	s.load.wait.Wait()
+	if s.cluster.transactions != nil {
+		s.cluster.transactions.Close()
+	}
 	s.stopNodes()
 	for _, n := range s.cluster.nodes {
 		for i, log := range n.logs {

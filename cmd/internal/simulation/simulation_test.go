@@ -11,11 +11,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/checker"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 )
 
 var (
 	seedsFlag = flag.Int("seeds", 0, "how many fresh seeds TestFreshSeeds runs")
 	seedFlag  = flag.Uint64("seed", 0, "the first seed that TestFreshSeeds runs; 0 draws it")
+	txnFlag   = flag.Bool("transactions", false, "TestFreshSeeds skips the seeds without transactions")
 	traceFlag = flag.Bool("trace", false, "print what happened in every run")
 	againFlag = flag.Int("again", 10, "how often a seed that failed is tried again")
 )
@@ -30,6 +34,8 @@ const (
 	// offsets.
 	minOperations = 1000
 	minCommits    = 300
+	// minTransactions is the same for committed transactions, in the runs that have them.
+	minTransactions = 20
 	// manySeeds is the number of runs within which each kind of fault must occur.
 	manySeeds = 100
 	// minLongest is how many operations porcupine must have explained in one history.
@@ -37,7 +43,7 @@ const (
 )
 
 // fixedSeeds are always run.
-var fixedSeeds = []uint64{1, 7, 11, 4, 13}
+var fixedSeeds = []uint64{1, 7, 11, 4, 19}
 
 // run simulates one seed in a bubble of its own.
 func run(t *testing.T, seed uint64) *Result {
@@ -114,6 +120,9 @@ func TestFreshSeeds(t *testing.T) {
 	total := newTally()
 	for i := range seeds {
 		seed := first + uint64(i)
+		if *txnFlag && !transactional(seed) {
+			continue
+		}
 		r := mustHold(t, seed)
 		if r.Err != nil {
 			t.Fatalf("seed %d failed: %v", seed, r.Err) // once more: the logs above are long
@@ -127,7 +136,7 @@ func TestFreshSeeds(t *testing.T) {
 	if err := total.idle(); err != nil {
 		t.Error(err)
 	}
-	if seeds >= manySeeds {
+	if seeds >= manySeeds && !*txnFlag {
 		total.enough(t)
 	}
 }
@@ -135,16 +144,18 @@ func TestFreshSeeds(t *testing.T) {
 // TestIdleRunsProveNothing: however few the runs are.
 func TestIdleRunsProveNothing(t *testing.T) {
 	for name, c := range map[string]struct {
-		operations, commits int
-		idle                bool
+		operations, commits, transactions int
+		idle                              bool
 	}{
-		"all at work":            {30 * minOperations, 30 * minCommits, false},
-		"hardly a record":        {30*minOperations - 1, 30 * minCommits, true},
-		"hardly a position":      {30 * minOperations, 30*minCommits - 1, true},
-		"nothing, and no faults": {0, 0, true},
+		"all at work":            {30 * minOperations, 30 * minCommits, 5 * minTransactions, false},
+		"hardly a record":        {30*minOperations - 1, 30 * minCommits, 5 * minTransactions, true},
+		"hardly a position":      {30 * minOperations, 30*minCommits - 1, 5 * minTransactions, true},
+		"hardly a transaction":   {30 * minOperations, 30 * minCommits, 5*minTransactions - 1, true},
+		"nothing, and no faults": {0, 0, 0, true},
 	} {
 		total := newTally()
-		total.runs, total.operations, total.commits = 30, c.operations, c.commits
+		total.runs, total.operations, total.commits = 35, c.operations, c.commits
+		total.transactionalRuns, total.transactions = 5, c.transactions
 		if err := total.idle(); (err != nil) != c.idle {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -156,6 +167,7 @@ type tally struct {
 	began                                                            time.Time
 	runs, acknowledged, refused, unknown, operations, trims, commits int
 	longest                                                          int
+	transactionalRuns, transactions, outputs                         int
 	steps                                                            map[string]int
 }
 
@@ -170,6 +182,11 @@ func (s *tally) add(r *Result) {
 	s.longest = max(s.longest, r.Longest)
 	s.trims += r.Trims
 	s.commits += r.Commits
+	if r.Transactions != (checker.TransactionCounts{}) {
+		s.transactionalRuns++
+	}
+	s.transactions += r.Transactions.Committed
+	s.outputs += r.Transactions.Outputs
 	for name, n := range r.Steps {
 		s.steps[name] += n
 	}
@@ -180,6 +197,7 @@ func (s *tally) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d runs in %v: %d batches acknowledged, %d refused, %d unknown; %d trims; %d commits and fetches, and %d operations linearizable, %d in one history",
 		s.runs, time.Since(s.began).Round(time.Millisecond), s.acknowledged, s.refused, s.unknown, s.trims, s.commits, s.operations, s.longest)
+	fmt.Fprintf(&b, "; in %d runs %d transactions committed, with %d outputs", s.transactionalRuns, s.transactions, s.outputs)
 	for _, name := range slices.Sorted(maps.Keys(s.steps)) {
 		fmt.Fprintf(&b, "\n    %5d times: %s", s.steps[name], name)
 	}
@@ -188,9 +206,12 @@ func (s *tally) String() string {
 
 // idle returns an error if the clusters did so little that the runs, however many, prove nothing.
 func (s *tally) idle() error {
-	if s.operations < s.runs*minOperations || s.commits < s.runs*minCommits {
+	if s.transactions < s.transactionalRuns*minTransactions {
+		return fmt.Errorf("%d transactions committed in %d runs; must be %d each on average", s.transactions, s.transactionalRuns, minTransactions)
+	}
+	if runs := s.runs - s.transactionalRuns; s.operations < runs*minOperations || s.commits < runs*minCommits {
 		return fmt.Errorf("%d operations, and %d commits and fetches of groups, in %d runs; must be %d and %d each on average",
-			s.operations, s.commits, s.runs, minOperations, minCommits)
+			s.operations, s.commits, runs, minOperations, minCommits)
 	}
 	return nil
 }
@@ -207,6 +228,9 @@ func (s *tally) enough(t *testing.T) {
 	names := []string{crashPointMet, requestHeld, requestRepeated}
 	for _, step := range steps {
 		names = append(names, step.name)
+	}
+	for _, move := range txnload.Moves {
+		names = append(names, string(move))
 	}
 	for _, name := range names {
 		if s.steps[name] == 0 {

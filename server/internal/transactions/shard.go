@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
@@ -61,6 +62,9 @@ func (s *shard) Loaded(records int, start time.Time) {
 	for e := range s.open {
 		e.inherited, e.connection = true, connection
 		if e.preparing() {
+			if planted.NoMarkersAfterLoad {
+				e.partitions = nil
+			}
 			e.sendMarkers()
 		} else {
 			e.startTimeout()
