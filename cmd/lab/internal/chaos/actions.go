@@ -354,6 +354,10 @@ func flakyDialer(ctx context.Context, network, addr string) (net.Conn, error) {
 	return flakyConn{c}, nil
 }
 
+func flakyDial(ctx context.Context, addr string) (net.Conn, error) {
+	return flakyDialer(ctx, "tcp", addr)
+}
+
 // Read sometimes breaks the connection instead of reading.
 func (c flakyConn) Read(b []byte) (int, error) {
 	if rand.IntN(1000) < brokenReads {

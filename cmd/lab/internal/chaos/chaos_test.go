@@ -57,6 +57,11 @@ func TestCatalogIsCovered(t *testing.T) {
 			mentioned[number] = true
 		}
 	}
+	for _, number := range numbersOf("K3-K6") {
+		if !mentioned[number] {
+			t.Errorf("%s is not played", number)
+		}
+	}
 	for prefix, count := range map[string]int{"C": 11, "D": 23, "N": 11, "T": 5, "M": 12} {
 		for i := 1; i <= count; i++ {
 			if number := prefix + strconv.Itoa(i); !mentioned[number] {

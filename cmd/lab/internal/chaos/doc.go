@@ -6,11 +6,11 @@
 //	lab chaos -list
 //
 // Each scenario gets its own cluster of three to five brokers, with producers, consumers and
-// watchers running (package durability). It injects its faults and heals them. Then what the
-// clients were told is checked against the segment files of all replicas. Every broker runs in a
-// network namespace with its own address, so that a single link can be cut in one direction, and on
-// its own small disk if the scenario fills or freezes it. A proxy in this process delays a link or
-// corrupts its bytes.
+// watchers running (package durability), and transactions (package txnload). It injects its faults
+// and heals them. Then what the clients were told is checked against the segment files of all
+// replicas. Every broker runs in a network namespace with its own address, so that a single link
+// can be cut in one direction, and on its own small disk if the scenario fills or freezes it. A
+// proxy in this process delays a link or corrupts its bytes.
 //
 // It needs Linux, root, and the commands ip, nft, mkfs.ext4 and mount, and names what is missing.
 // It prints a row for each scenario, then the faults that processes cannot show with the reason,

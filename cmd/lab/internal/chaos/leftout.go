@@ -10,7 +10,6 @@ import (
 // leftOut lists the faults of the catalog that are not played here, and why.
 var leftOut = []struct{ numbers, why string }{
 	{"C3 C4", "power cuts: this machine's disk keeps what was not synced; the tests of log, replication and durability cut the power on a crashing file system"},
-	{"C9 K3-K6", "there are no transactions yet"},
 	{"C10 with two versions", "make upgrade"},
 	{"C11", "a kill for lack of memory is a SIGKILL: C1; 50 GB of log do not fit into a round"},
 	{"D1 D2 D5-D9 D11-D14 D18-D23", "faults inside of files and of single system calls: tests on the fault file system"},

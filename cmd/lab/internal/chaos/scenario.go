@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 )
 
 // scenario is one fault of the catalog.
@@ -31,6 +32,9 @@ type scenario struct {
 	rate int
 	// commitInterval is passed to durability.Target.
 	commitInterval time.Duration
+	// transactional makes the load of transactions heavy, and favor is passed to txnload.Config.
+	transactional bool
+	favor         txnload.Move
 	// limit bounds the whole scenario; 0 means scenarioLimit.
 	limit time.Duration
 	// onRequest marks a scenario that is too long for a full round; it runs only when named.
@@ -49,6 +53,7 @@ var scenarios = []scenario{
 	{number: "C6", title: "SIGKILL during recovery, twenty times in a row", play: killWhileRecovering},
 	{number: "C7", title: "SIGTERM of a leader", play: stopLeaders},
 	{number: "C8", title: "SIGKILL of the group's coordinator between commits", play: killCoordinators},
+	{number: "C9", title: "SIGKILL of a transaction's coordinator between its markers", proxied: true, rate: 200, transactional: true, play: killBetweenMarkers},
 	{number: "C10", title: "rolling restart, six rounds", play: rollingRestart},
 	{number: "D3", title: "the leader's disk is full, then has space again", volumes: true, play: fullLeader},
 	{number: "D4", title: "a follower's disk is full, then has space again", volumes: true, play: fullFollower},
@@ -75,6 +80,10 @@ var scenarios = []scenario{
 	{number: "M9", title: "five replicas, three, one, three and five again", brokers: 5, play: changingFactor},
 	{number: "M11", title: "a broker of another cluster answers at a known address", play: foreignBroker},
 	{number: "M12", title: "a broker starts with a full disk, and again with space", volumes: true, play: startWithFullDisk},
+	{number: "K3", title: "fenced instances go on, while coordinators are killed", rate: 200, transactional: true, favor: txnload.Successor, play: repeatMove},
+	{number: "K4", title: "EndTxn arrives during the next transaction", rate: 200, transactional: true, favor: txnload.LateEnd, play: repeatMove},
+	{number: "K5", title: "SIGKILL of a transaction's coordinator and of a leader at once", rate: 200, transactional: true, play: killCoordinatorAndLeader},
+	{number: "K6", title: "commits race the transaction's timeout", rate: 200, transactional: true, favor: txnload.Deadline, play: repeatMove},
 	{number: "K8", title: "a hundred SIGKILLs of leaders; a consumer that began at the end", rate: 300, limit: 7 * time.Minute, play: killHundredLeaders},
 	{number: "F1", title: "a follower is away for a minute", play: absentFollower},
 	{number: "F2", title: "an old leader has 20,000 entries that nobody else got", play: overtakenLeader},

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/cmd/internal/localcluster"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -49,21 +51,22 @@ const (
 
 // testbed is the cluster of one scenario, with its load.
 type testbed struct {
-	scenario scenario
-	binary   string
-	dir      string
-	network  *network
-	volumes  []*volume
-	proxies  []*proxy
-	cluster  *localcluster.Cluster
-	faults   *durability.Faults
-	ledger   *durability.Ledger
-	load     *durability.Load
-	crowd    *durability.Crowd
-	rng      *rand.Rand
-	admin    *kadm.Client
-	client   *kgo.Client
-	figures  []figure
+	scenario     scenario
+	binary       string
+	dir          string
+	network      *network
+	volumes      []*volume
+	proxies      []*proxy
+	cluster      *localcluster.Cluster
+	faults       *durability.Faults
+	ledger       *durability.Ledger
+	load         *durability.Load
+	crowd        *durability.Crowd
+	transactions *txnload.Load
+	rng          *rand.Rand
+	admin        *kadm.Client
+	client       *kgo.Client
+	figures      []figure
 
 	watching sync.WaitGroup
 	stop     context.CancelFunc
@@ -114,7 +117,7 @@ func (s *testbed) build(o options) (err error) {
 		hosts = append(hosts, s.network.address(i))
 		rpc = append(rpc, fmt.Sprintf("%s:%d", s.network.hostAddress(), 33145+i))
 	}
-	config := localcluster.Config{Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Args: s.scenario.args, Wrap: s.network.wrap}
+	config := localcluster.Config{Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Args: slices.Concat(txnload.BrokerArgs, s.scenario.args), Wrap: s.network.wrap}
 	if s.scenario.proxied {
 		for i := range n {
 			p, err := newProxy(rpc[i], fmt.Sprintf("%s:33145", hosts[i]))
@@ -153,6 +156,9 @@ func (s *testbed) run(ctx context.Context) error {
 	watched, stop := context.WithCancel(ctx)
 	s.stop = stop
 	s.watching.Go(func() { s.watchExits(watched) })
+	if err := s.startTransactions(ctx); err != nil {
+		return errors.Join(err, s.faults.Err())
+	}
 	began := time.Now()
 	if err := s.startLoad(); err != nil {
 		return err
@@ -199,7 +205,7 @@ func (s *testbed) startLoad() (err error) {
 	}
 	target := durability.Target{
 		Seeds: s.cluster.Addrs(), Topic: topic, Partitions: partitions, ValueBytes: valueBytes, MaxMessageBytes: maxMessage, Rate: rate,
-		CommitInterval: s.scenario.commitInterval,
+		CommitInterval: s.scenario.commitInterval, BothProtocols: true,
 	}
 	// With long timeouts, a client would measure its own wait for a silent broker, not the
 	// failover.
@@ -282,6 +288,9 @@ func (s *testbed) repair() error {
 // reads the segment files of all replicas.
 func (s *testbed) verify(ctx context.Context) error {
 	s.load.StopProducers()
+	if err := s.verifyTransactions(ctx); err != nil {
+		return err
+	}
 	waiting, cancel := context.WithTimeout(ctx, readLimit)
 	defer cancel()
 	ends, err := s.load.Ends(waiting)
@@ -317,6 +326,9 @@ func (s *testbed) close(keep bool) error {
 	faults := []error{s.repair()}
 	if s.load != nil {
 		s.load.Close()
+	}
+	if s.transactions != nil {
+		s.transactions.Close()
 	}
 	if s.client != nil {
 		s.client.Close()

@@ -37,7 +37,8 @@ func (s *soak) summary(counts durability.Counts) string {
 		fmt.Printf("  %4d times  %-58s writes went on after %5d ms (median), %5d ms (longest)\n",
 			len(took), name, took[len(took)/2].Milliseconds(), longest.Milliseconds())
 	}
-	return fmt.Sprintf("soak: ok seed=%d seconds=%d kills=%d acknowledged=%d refused=%d unknown=%d lost=0 duplicated=0 conflicting=0 slowest_resume_ms=%d longest_gap_ms=%d",
+	fmt.Printf("  transactions: %s\n", s.transactions)
+	return fmt.Sprintf("soak: ok seed=%d seconds=%d kills=%d acknowledged=%d refused=%d unknown=%d lost=0 duplicated=0 conflicting=0 slowest_resume_ms=%d longest_gap_ms=%d transactions=%d",
 		s.seed, int(time.Since(s.began).Seconds()), s.kills, counts.Acknowledged, counts.Refused, counts.Unknown,
-		slowest.Milliseconds(), s.load.Gaps().Longest().Milliseconds())
+		slowest.Milliseconds(), s.load.Gaps().Longest().Milliseconds(), s.transactions.Counts().Committed)
 }

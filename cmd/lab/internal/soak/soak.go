@@ -4,11 +4,12 @@
 //	lab soak -duration 1m -kills 10 -records 100000 -seed 7
 //
 // The load is idempotent producers, a producer that sends each batch once, a consumer group that
-// commits, a reader from the start and one with auto.offset.reset=latest. Meanwhile a nemesis with
-// a printed seed picks faults: SIGKILL of a partition's leader, of two brokers or of all three,
-// which restart in any order; SIGKILL during a start; SIGTERM of a leader or of all. Package
-// durability has the load and the properties that are checked. At the end the brokers are stopped,
-// and the segment files of all replicas are read and compared.
+// commits and has a member of each protocol, a reader from the start and one with
+// auto.offset.reset=latest, and the transactions of package txnload. Meanwhile a nemesis with a
+// printed seed picks faults: SIGKILL of a partition's leader, of two brokers or of all three, which
+// restart in any order; SIGKILL during a start; SIGTERM of a leader or of all. Package durability
+// has the load and the properties that are checked. At the end the brokers are stopped, and the
+// segment files of all replicas are read and compared.
 //
 // The last line is "soak: ok ..." or "soak: FAILED ...". A run fails if a property is violated, or
 // if it does not reach -duration, -kills and -records; either way it prints what it did. It leaves
@@ -29,6 +30,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 	"github.com/millrace/millrace/cmd/internal/localcluster"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 )
@@ -114,7 +116,11 @@ func run(ctx context.Context, o options) (line string, err error) {
 		}
 		err = errors.Join(err, cluster.Close(stopping))
 	}()
-	if err := createTopic(ctx, cluster.Addrs()); err != nil {
+	transactions := txnload.Config{
+		Seeds: cluster.Addrs(), Seed: uint64(o.seed), Partitions: 3, Writers: 2,
+		Pause: 50 * time.Millisecond, Patience: 3 * time.Second, Timeout: 8 * time.Second,
+	}
+	if err := createTopics(ctx, cluster.Addrs(), transactions); err != nil {
 		return "", err
 	}
 	faults := durability.NewFaults()
@@ -122,12 +128,14 @@ func run(ctx context.Context, o options) (line string, err error) {
 		options: o, cluster: cluster, faults: faults, rng: rand.New(rand.NewPCG(uint64(o.seed), 0)),
 		ledger: durability.NewLedger(uint32(o.seed), faults), began: time.Now(), resumes: map[string][]time.Duration{},
 	}
+	s.transactions = txnload.Start(transactions, faults)
+	defer s.transactions.Close()
 	return s.play(ctx)
 }
 
 // startCluster starts three brokers.
 func startCluster(ctx context.Context, binary, dir string, ports []localcluster.Ports) (*localcluster.Cluster, error) {
-	c, err := localcluster.New(localcluster.Config{Binary: binary, Dir: dir, Ports: ports})
+	c, err := localcluster.New(localcluster.Config{Binary: binary, Dir: dir, Ports: ports, Args: txnload.BrokerArgs})
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +145,7 @@ func startCluster(ctx context.Context, binary, dir string, ports []localcluster.
 	return c, nil
 }
 
-func createTopic(ctx context.Context, addrs []string) error {
+func createTopics(ctx context.Context, addrs []string, transactions txnload.Config) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(addrs...))
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
@@ -149,19 +157,20 @@ func createTopic(ctx context.Context, addrs []string) error {
 	if err = errors.Join(err, resp.Err); err != nil {
 		return fmt.Errorf("create topic: %w", err)
 	}
-	return nil
+	return transactions.CreateTopics(ctx, kadm.NewClient(client), replicas)
 }
 
 // soak is one run on a cluster that is up.
 type soak struct {
 	options
-	cluster *localcluster.Cluster
-	faults  *durability.Faults
-	ledger  *durability.Ledger
-	load    *durability.Load
-	crowd   *durability.Crowd
-	rng     *rand.Rand
-	began   time.Time
+	cluster      *localcluster.Cluster
+	faults       *durability.Faults
+	ledger       *durability.Ledger
+	load         *durability.Load
+	crowd        *durability.Crowd
+	transactions *txnload.Load
+	rng          *rand.Rand
+	began        time.Time
 
 	kills   int
 	resumes map[string][]time.Duration // how long writes paused, by fault
@@ -179,7 +188,7 @@ func (s *soak) play(ctx context.Context) (line string, err error) {
 	defer cancel()
 	s.load = durability.NewLoad(durability.Target{
 		Seeds: s.cluster.Addrs(), Topic: topic, Partitions: partitions, ValueBytes: valueBytes, MaxMessageBytes: maxMessage,
-		Rate: int(float64(s.records) / s.duration.Seconds() * headroom / producers),
+		Rate: int(float64(s.records) / s.duration.Seconds() * headroom / producers), BothProtocols: true,
 	}, s.ledger, s.faults)
 	defer s.load.Close()
 	if s.crowd, err = s.load.Crowd(group, producers); err != nil {
