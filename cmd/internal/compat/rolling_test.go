@@ -16,13 +16,14 @@ import (
 var full = flag.Bool("full", false, "also roll with metadata snapshots, and crash while finalizing")
 
 // TestRollingUpgrade takes three brokers under load from the release to the working tree, back, and
-// forward again, and finalizes the upgrade.
+// forward again, finalizes the upgrade, and uses what that brings.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	t.Run("as built", func(t *testing.T) {
 		t.Parallel()
 		r := startRolling(t, released)
-		r.rejectsFinalize("brokers 1, 2, 3 do not support level 2")
+		r.takeStateTopic()
+		r.rejectsFinalize("brokers 1, 2, 3 do not support level 3")
 		r.roll(current, r.wipe, r.kill, r.stop)
 		r.rejectsFinalizeWithoutBroker(2)
 		r.roll(released, r.wipe, r.stop, r.kill)
@@ -31,6 +32,7 @@ func TestRollingUpgrade(t *testing.T) {
 		r.finalize()
 		r.rejectsOtherLevels()
 		r.rejectsRelease(3, backup)
+		r.runTransactions()
 		r.finish()
 	})
 	if !*full {
@@ -45,7 +47,7 @@ func TestRollingUpgrade(t *testing.T) {
 		r.roll(old, r.wipe, r.kill, r.kill)
 		r.roll(next, r.kill, r.kill, r.kill)
 		r.finalizeWithCrashes(next)
-		r.roll(next, r.wipe, r.kill, r.stop) // with snapshots of level 2
+		r.runTransactions(func() { r.roll(next, r.wipe, r.kill, r.stop) }) // with snapshots of the new level
 		r.finish()
 	})
 }
@@ -186,7 +188,7 @@ func (r *rolling) awaitAcknowledgements() {
 func (r *rolling) wantLevel(n int) {
 	r.t.Helper()
 	if r.finalized {
-		r.wantFormat(n, 24)
+		r.wantFormat(n, 27)
 	} else {
 		r.wantFormat(n, 23)
 	}
