@@ -115,7 +115,7 @@ func (g *group) joinAsConsumer(h *consumergroup.Heartbeat, reply chan<- consumer
 // classic describes the group for its conversion. It leaves out the members that wait for their
 // first generation: they own nothing, and may not know their ids.
 func (g *group) classic() consumergroup.ClassicGroup {
-	c := consumergroup.ClassicGroup{ProtocolType: g.protocolType, Generation: g.generation}
+	c := consumergroup.ClassicGroup{ProtocolType: g.protocolType, Protocol: g.protocol, Generation: g.generation}
 	for _, m := range g.ordered() {
 		if m.isNew {
 			continue

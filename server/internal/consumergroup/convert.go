@@ -11,9 +11,15 @@ import (
 
 // ClassicGroup is a classic group with members.
 type ClassicGroup struct {
-	ProtocolType string
-	Generation   int32
-	Members      []AssignedMember
+	ProtocolType, Protocol string
+	Generation             int32
+	Members                []AssignedMember
+}
+
+// sticky reports whether the group has one of the clients' own sticky assignors. Their user data is
+// only an earlier assignment, which librdkafka and sarama pass back to each member.
+func (c ClassicGroup) sticky() bool {
+	return c.Protocol == "sticky" || c.Protocol == "cooperative-sticky"
 }
 
 // AssignedMember is a member of a classic group that has completed a join.
@@ -41,7 +47,7 @@ func (s *Shard) Upgrade(id string, classic ClassicGroup, owner Owner) (*Group, *
 	case len(classic.Members) > g.cfg.MaxSize:
 		obstacle = "it has more members than group.consumer.max.size"
 	default:
-		obstacle = g.adopt(classic.Members)
+		obstacle = g.adopt(classic)
 	}
 	if obstacle != "" {
 		g.Close(0)
@@ -52,7 +58,8 @@ func (s *Shard) Upgrade(id string, classic ClassicGroup, owner Owner) (*Group, *
 }
 
 // adopt adds the members of a classic group and their records. It returns why it cannot, or "".
-func (g *Group) adopt(members []AssignedMember) (obstacle string) {
+func (g *Group) adopt(classic ClassicGroup) (obstacle string) {
+	members := classic.Members
 	topics, claims := g.cfg.Topics(), make([]claim, len(members))
 	for i, c := range members {
 		p, owned, subscribes := c.profile(topics)
@@ -60,7 +67,7 @@ func (g *Group) adopt(members []AssignedMember) (obstacle string) {
 		switch {
 		case !subscribes || !ok:
 			return "a member's subscription or assignment cannot be decoded"
-		case custom:
+		case custom && !classic.sticky():
 			return "its assignor passes data of its own to the members"
 		case slices.ContainsFunc(assigned, g.isHeld):
 			return "its assignor gives a partition to several members"
