@@ -25,7 +25,7 @@ func (c *Coordinator) consumerHeartbeat(ctx context.Context, r *kmsg.ConsumerGro
 	reply := make(chan consumergroup.Result, 1)
 	h, failure := consumergroup.NewHeartbeat(r, consumergroup.Client{
 		ID: strings.Clone(client.ID[:min(len(client.ID), maxName)]), Host: client.Host[:min(len(client.Host), maxName)],
-	})
+	}, client.Connection)
 	if failure == nil {
 		failure = c.beginConsumerHeartbeat(r.Group, h, reply, false)
 	}

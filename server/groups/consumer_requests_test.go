@@ -116,8 +116,9 @@ func parsePartitions(list string) (targets []topicPartition) {
 
 // beat NAME [epoch=N] [topics=t+u] [pattern=P] [owned=t/0+t/1|none] [instance=I] [assignor=A] [lose=1]
 // sends a ConsumerGroupHeartbeat. A member without an epoch joins, by default for topic t. With
-// lose the member does not get the response.
+// lose the member does not get the response. connection=N holds for all later requests.
 func (d *driver) beat(a args) {
+	d.connection = uint64(a.int("connection", int(d.connection)))
 	<-time.After(time.Millisecond) // the pause after a target
 	synctest.Wait()
 	m := d.member(a.words[0])

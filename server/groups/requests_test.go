@@ -18,8 +18,9 @@ func send[R kmsg.Response](d *driver, request kmsg.Request, version int, show fu
 	if err := parsed.ReadFrom(wire); err != nil {
 		d.t.Fatalf("%T: %v", request, err)
 	}
+	sender := ClientInfo{ID: "app", Host: "/10.0.0.1", Connection: d.connection}
 	d.work.Go(func() {
-		reply := d.c.Handle(d.ctx, parsed, ClientInfo{ID: "app", Host: "/10.0.0.1"})
+		reply := d.c.Handle(d.ctx, parsed, sender)
 		clear(wire) // the connection's buffer is used again
 		got := request.ResponseKind()
 		if err := got.ReadFrom(reply.AppendTo(nil)); err != nil {

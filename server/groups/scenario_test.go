@@ -87,6 +87,8 @@ type driver struct {
 	topics  map[string]Topic
 	catalog *catalog // the same topics, for consumer groups
 	started time.Time
+	// connection numbers the connection of the requests that follow.
+	connection uint64
 
 	mu      sync.Mutex // guards what request goroutines write
 	lines   []string

@@ -4,7 +4,7 @@
 //
 //	broker := consumergroup.NewBroker(cfg)   // one for the coordinator
 //	shard := broker.NewShard(s)              // one for each load of a partition
-//	heartbeat, failure := consumergroup.NewHeartbeat(request, client)
+//	heartbeat, failure := consumergroup.NewHeartbeat(request, client, connection)
 //	// With the shard's lock, which guards all its groups:
 //	group := shard.NewGroup(id, owner)
 //	group.Heartbeat(heartbeat, reply)

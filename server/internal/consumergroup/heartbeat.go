@@ -33,6 +33,7 @@ type Heartbeat struct {
 	epoch          int32
 	instance, rack string
 	client         Client
+	connection     uint64
 	rebalance      time.Duration // negative if unchanged
 	names          []string      // nil if unchanged
 	pattern        *pattern
@@ -41,15 +42,15 @@ type Heartbeat struct {
 }
 
 // NewHeartbeat checks a request without looking at its group. It needs no lock, and keeps no
-// reference to the request's slices.
-func NewHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest, client Client) (*Heartbeat, *apierror.Error) {
+// reference to the request's slices. connection is the number of the one that it came on, from 1.
+func NewHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest, client Client, connection uint64) (*Heartbeat, *apierror.Error) {
 	if problem := cmp.Or(checkStrings(r), checkEpoch(r)); problem != "" {
 		return nil, apierror.New(kerr.InvalidRequest, problem)
 	}
 	h := &Heartbeat{
 		member: r.MemberID, epoch: r.MemberEpoch, instance: text(r.InstanceID), rack: text(r.RackID), client: client,
 		rebalance: millis(r.RebalanceTimeoutMillis), assignor: text(r.ServerAssignor),
-		names: sortedNames(slices.Clone(r.SubscribedTopicNames)),
+		names: sortedNames(slices.Clone(r.SubscribedTopicNames)), connection: connection,
 	}
 	if _, known := assignor.Named(h.assignor); !known && r.ServerAssignor != nil {
 		return nil, failf(kerr.UnsupportedAssignor, "there is no assignor %.80q; set group.remote.assignor to one of %s",
@@ -127,6 +128,10 @@ func (h *Heartbeat) Joins() bool { return h.epoch == joinEpoch }
 func (h *Heartbeat) full() bool {
 	return h.rebalance >= 0 && (h.names != nil || h.pattern != nil) && h.owned.made
 }
+
+// mayRepeat reports whether the heartbeat may repeat one whose response was lost with its
+// connection. librdkafka sends that again as it was, and not a full one.
+func (h *Heartbeat) mayRepeat(m *member) bool { return h.connection != m.connection }
 
 // Result is the outcome of a heartbeat.
 type Result struct {
@@ -217,7 +222,8 @@ func (g *Group) sender(h *Heartbeat) (*member, *apierror.Error) {
 		return m, nil
 	}
 	// The response with the current epoch may have been lost.
-	if _, beyond := h.owned.partitions.split(m.assigned); h.epoch == m.previous && h.epoch < m.epoch && h.owned.made && len(beyond) == 0 {
+	_, beyond := h.owned.partitions.split(m.assigned)
+	if h.epoch == m.previous && h.epoch < m.epoch && (h.owned.made || h.mayRepeat(m)) && len(beyond) == 0 {
 		return m, nil
 	}
 	return nil, failf(kerr.FencedMemberEpoch, "the heartbeat has epoch %d, and member %q is at %d; "+
@@ -251,7 +257,8 @@ func (h *Heartbeat) profile(m *member) profile {
 
 // finishHeartbeat reconciles the member and queues what has changed.
 func (g *Group) finishHeartbeat(m *member, h *Heartbeat) Result {
-	before, missed := m.assigned, h.epoch != m.epoch
+	before, missed := m.assigned, h.epoch != m.epoch || h.mayRepeat(m)
+	m.connection = h.connection
 	g.reconcile(m, h.owned)
 	g.flush()
 	_, longest := g.cfg.Timeouts(g.id)
