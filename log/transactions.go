@@ -152,6 +152,16 @@ func (l *Log) InTransaction(producer int64, epoch int16) bool {
 	return s != nil && s.Open && s.Epoch == epoch
 }
 
+// ProducerEpoch returns a producer's epoch at the end of the log, and whether the log knows it.
+func (l *Log) ProducerEpoch(producer int64) (epoch int16, known bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if s := l.producers.atEnd(producer); s != nil {
+		return s.Epoch, true
+	}
+	return 0, false
+}
+
 // Watermarks returns the high watermark and the last stable offset as of one moment. Every
 // transaction with a record between the log start and the last stable offset has ended.
 func (l *Log) Watermarks() (high, lastStable segment.Offset) {

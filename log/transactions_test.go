@@ -243,6 +243,12 @@ func TestLastStableOffset(t *testing.T) {
 	if l.InTransaction(7, 0) || l.Aborted(0, 7) != nil {
 		t.Error("an unapplied marker counts for guards, and not for readers")
 	}
+	if epoch, known := l.ProducerEpoch(7); epoch != 1 || !known {
+		t.Errorf("epoch %d (%v) after a marker of epoch 1", epoch, known)
+	}
+	if _, known := l.ProducerEpoch(99); known {
+		t.Error("a producer that never wrote has an epoch")
+	}
 	must(t, applyAll(l))
 	wantWatermarks(t, l, 8, 4)
 	wantOpen(1, 6000)

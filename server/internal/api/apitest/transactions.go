@@ -89,6 +89,14 @@ func (l *Log) InTransaction(producer int64, epoch int16) bool {
 	return known && p.Epoch == epoch && p.TransactionStart >= 0
 }
 
+// ProducerEpoch implements routing.Log.
+func (l *Log) ProducerEpoch(producer int64) (epoch int16, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p, known := l.producers[producer]
+	return p.Epoch, known
+}
+
 // Producers implements routing.Log.
 func (l *Log) Producers() []log.ProducerInfo {
 	l.mu.Lock()

@@ -14,7 +14,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -113,13 +112,11 @@ func (w *Writer) Abort(ctx context.Context, topic *metadata.Topic, number int32,
 		return failure
 	}
 	if records := p.Log(); !records.InTransaction(producer, epoch) {
-		otherEpoch := slices.ContainsFunc(records.Producers(), func(p log.ProducerInfo) bool {
-			return p.ID == producer && p.Epoch != epoch
-		})
+		current, known := records.ProducerEpoch(producer)
 		if failure := routing.Confirm(ctx, p, l.Term); failure != nil {
 			return failure
 		}
-		if otherEpoch {
+		if known && current != epoch {
 			return apierror.New(kerr.InvalidProducerEpoch, "")
 		}
 		return apierror.New(kerr.InvalidTxnState, "")

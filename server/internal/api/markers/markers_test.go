@@ -130,3 +130,25 @@ func TestAbortClaimsNothingThatItDoesNotKnow(t *testing.T) {
 		t.Errorf("from a deposed leader that knows no such transaction: %v", failure)
 	}
 }
+
+// One request may name a partition many thousand times, so an abort must not list its producers.
+func TestAbortCostsTheSameAmongManyProducers(t *testing.T) {
+	w, n := newWriter(t)
+	topic := n.Topic(t, "t", 1, nil)
+	p := n.Cluster.Replica("t", 0)
+	cost := func() float64 {
+		return testing.AllocsPerRun(100, func() {
+			if failure := w.Abort(t.Context(), topic, 0, 0, 2); failure == nil || failure.Code != kerr.InvalidProducerEpoch.Code {
+				t.Fatalf("an abort in another epoch: %v", failure)
+			}
+		})
+	}
+	p.Fill(apitest.TransactionalBatch(0, 3, 0, "v"))
+	alone := cost()
+	for id := range int64(500) {
+		p.Fill(apitest.TransactionalBatch(id+1, 3, 0, "v"))
+	}
+	if among := cost(); among > alone+2 {
+		t.Errorf("%v allocations among many producers, and %v with one", among, alone)
+	}
+}

@@ -72,6 +72,7 @@ type Log interface {
 	NextOffset() segment.Offset
 	LastIndex() segment.Index
 	InTransaction(producer int64, epoch int16) bool
+	ProducerEpoch(producer int64) (epoch int16, known bool)
 	Producers() []log.ProducerInfo
 	Subscribe(ch chan<- struct{}) (cancel func())
 	OffsetForTime(timestamp int64, limit segment.Offset) (segment.Offset, int64, bool, error)
