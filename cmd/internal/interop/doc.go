@@ -12,10 +12,12 @@
 // A driver is a small program around one library. It judges nothing, and leaves the
 // library's settings at their defaults unless a comment says why not.
 //
-//	driver produce BROKERS TOPIC CODEC
-//	driver offset  BROKERS TOPIC OFFSET        reads all three partitions from there
-//	driver time    BROKERS TOPIC MILLISECONDS  likewise
-//	driver group   BROKERS TOPIC GROUP         from its positions, or else the start
+//	driver produce  BROKERS TOPIC CODEC
+//	driver offset   BROKERS TOPIC OFFSET        reads all three partitions from there
+//	driver time     BROKERS TOPIC MILLISECONDS  likewise
+//	driver group    BROKERS TOPIC GROUP         from its positions, or else the start
+//	driver transact BROKERS TOPIC ID            produces in transactions
+//	driver copy     BROKERS TOPIC GROUP,ID      to TOPIC.copy, with the offsets in the transaction
 //
 // A record is a line, in which bytes are "x" and hexadecimal digits, and null is "-":
 //
@@ -25,7 +27,14 @@
 // empty line waits for the acknowledgements. A consumer prints them. Both close their
 // client when standard input ends; a producer's exit code 0 says that every record was
 // acknowledged. With IDEMPOTENT in the environment, confluent-kafka and aiokafka are
-// that, which by default they are not.
+// that, which by default they are not. With READ_COMMITTED a consumer has that isolation
+// level, and with KIP_848 that group protocol, in which a TOPIC that begins with ^ is a
+// pattern for the broker.
+//
+// transact and copy keep each record's partition. transact also takes the lines "commit"
+// and "abort", which wait like an empty line and then end the transaction. copy follows
+// each commit with a transaction that writes the same records, sets the offsets to 0, and
+// is aborted. Both exit at the first error that the library does not call retriable.
 //
 // # Files
 //
@@ -33,6 +42,8 @@
 //	oracle_test.go          the records, and the one oracle
 //	scenarios_test.go       codecs, tombstones, offsets, times, rebalances, positions
 //	kill_test.go            a broker killed under producers, consumers and groups
+//	transactions_test.go    commits, aborts, fencing, compaction, and copying through the kill
+//	kip848_test.go          groups of KIP-848: rebalances, patterns, a roll from classic
 //	inflate_test.go         who is sent stored batches, and who can decode them
 //	sendfile_linux_test.go  franz-go gets the bytes of the segment files, by sendfile
 //	kcat_test.go, compacted_test.go  kcat as it is used in a shell

@@ -53,14 +53,27 @@ func (d *driver) said() string {
 	return string(d.stderr)
 }
 
+// The options of a driver, in its environment.
+const (
+	readCommitted = "READ_COMMITTED=1"
+	kip848        = "KIP_848=1"
+)
+
+// with gives the client with one more option for its drivers.
+func (c client) with(option string) client {
+	c.options = append(slices.Clip(c.options), option)
+	return c
+}
+
 // start runs the client's driver, until the test ends at the latest.
 func (c client) start(t *testing.T, verb, brokers, topic string, argument any) *driver {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
 	t.Cleanup(cancel)
 	command := exec.CommandContext(ctx, filepath.Join(installed, c.name, "driver"), verb, brokers, topic, fmt.Sprint(argument))
+	command.Env = append(os.Environ(), c.options...)
 	if c.idempotent {
-		command.Env = append(os.Environ(), "IDEMPOTENT=1")
+		command.Env = append(command.Env, "IDEMPOTENT=1")
 	}
 	d := &driver{name: fmt.Sprint(c.name, " ", verb, " ", argument), ended: make(chan struct{})}
 	output, err := command.StdoutPipe()
@@ -100,11 +113,17 @@ func (d *driver) collect(output io.Reader) error {
 // send gives a producer one chunk.
 func (d *driver) send(t *testing.T, chunk []record) {
 	t.Helper()
+	d.sendAnd(t, chunk, "")
+}
+
+// sendAnd gives a producer one chunk and the line that ends it: "", "commit" or "abort".
+func (d *driver) sendAnd(t *testing.T, chunk []record, end string) {
+	t.Helper()
 	var text []byte
 	for _, r := range chunk {
 		text = fmt.Appendln(text, r)
 	}
-	if _, err := d.input.Write(append(text, '\n')); err != nil {
+	if _, err := d.input.Write(fmt.Appendln(text, end)); err != nil {
 		t.Fatalf("%s: %v", d.name, err)
 	}
 }
@@ -138,8 +157,8 @@ func await(t *testing.T, want []record, consumers ...*driver) {
 	})
 }
 
-// finish ends the input, demands a clean end, and gives all that was printed.
-func (d *driver) finish(t *testing.T) []record {
+// exit ends the input, and gives the error with which the driver ends.
+func (d *driver) exit(t *testing.T) error {
 	t.Helper()
 	d.input.Close()
 	select {
@@ -147,8 +166,14 @@ func (d *driver) finish(t *testing.T) []record {
 	case <-time.After(patience):
 		t.Fatalf("%s does not end", d.name)
 	}
-	if d.err != nil {
-		t.Fatalf("%s: %v", d.name, d.err)
+	return d.err
+}
+
+// finish ends the input, demands a clean end, and gives all that was printed.
+func (d *driver) finish(t *testing.T) []record {
+	t.Helper()
+	if err := d.exit(t); err != nil {
+		t.Fatalf("%s: %v", d.name, err)
 	}
 	return d.records
 }

@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,20 +24,41 @@ type killing struct {
 	done  atomic.Bool
 }
 
+// trial is a scenario that lives through the kill. It calls ready when its first records have
+// arrived, and busy when its steady stream has.
+type trial struct {
+	name  string
+	needs func(client) bool
+	run   func(k *killing, t *testing.T, s *stage, c client, ready, busy func()) string
+}
+
+var trials = []trial{
+	{"kill", always, (*killing).survives},
+	{"copy", client.transacts, (*killing).copies},
+	{"copy-848", client.speaks848, (*killing).copies848},
+}
+
 // killUnder takes the clients through a kill, which uses up the stage.
 func killUnder(t *testing.T, s *stage, clients []client, results *table) {
 	var k killing
-	k.ready.Add(len(clients))
-	k.busy.Add(len(clients))
 	var running sync.WaitGroup
+	k.ready.Add(1) // until all have been counted
 	for _, c := range clients {
-		running.Go(func() {
-			ready, busy := sync.OnceFunc(k.ready.Done), sync.OnceFunc(k.busy.Done)
-			defer busy() // one that fails must not hold up the others
-			defer ready()
-			results.run(t, c, "kill", func(t *testing.T) string { return k.survives(t, s, c, ready, busy) })
-		})
+		for _, trial := range trials {
+			if !trial.needs(c) {
+				continue
+			}
+			k.ready.Add(1)
+			k.busy.Add(1)
+			running.Go(func() {
+				ready, busy := sync.OnceFunc(k.ready.Done), sync.OnceFunc(k.busy.Done)
+				defer busy() // one that fails must not hold up the others
+				defer ready()
+				results.run(t, c, trial.name, func(t *testing.T) string { return trial.run(&k, t, s, c, ready, busy) })
+			})
+		}
 	}
+	k.ready.Done()
 	k.busy.Wait()
 	if err := s.nodes.Kill(victim); err != nil {
 		t.Error(err)
@@ -49,7 +71,7 @@ func killUnder(t *testing.T, s *stage, clients []client, results *table) {
 // dies that leads one of their partitions and coordinates the group. It stays dead.
 func (k *killing) survives(t *testing.T, s *stage, c client, ready, busy func()) string {
 	topic := s.create(t, c.name+".kill")
-	group := s.atVictim(t, topic)
+	group := s.atVictim(t, topic, s.admin.FindGroupCoordinators)
 	producer := c.start(t, "produce", s.brokers, topic, plain.name)
 	consumer := c.start(t, "offset", s.brokers, topic, 0)
 	member := c.start(t, "group", s.brokers, topic, group)
@@ -104,8 +126,8 @@ func (k *killing) survives(t *testing.T, s *stage, c client, ready, busy func())
 }
 
 // atVictim sees to it that the victim leads a partition of the topic, and finds the
-// name of a group that it coordinates.
-func (s *stage) atVictim(t *testing.T, topic string) (group string) {
+// name of a group, or a transactional id, that it coordinates.
+func (s *stage) atVictim(t *testing.T, topic string, find func(context.Context, ...string) kadm.FindCoordinatorResponses) (name string) {
 	t.Helper()
 	var names []string
 	for i := range 30 {
@@ -113,14 +135,14 @@ func (s *stage) atVictim(t *testing.T, topic string) (group string) {
 	}
 	eventually(t, func() error {
 		leaders, err := s.leaders(t, victim, topic)
-		for _, found := range s.admin.FindGroupCoordinators(t.Context(), names...) {
+		for _, found := range find(t.Context(), names...) {
 			if found.Err == nil && found.NodeID == victim && slices.Contains(leaders, victim) {
-				group = found.Name
+				name = found.Name
 				return nil
 			}
 		}
 		_, refused := s.admin.ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil)
 		return errors.Join(fmt.Errorf("broker %d is not both leader and coordinator", victim), err, refused)
 	})
-	return group
+	return name
 }

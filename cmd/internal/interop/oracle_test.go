@@ -91,6 +91,7 @@ type view func(record) string
 
 func content(r record) string { return r.content }
 func timed(r record) string   { return fmt.Sprint(r.time, " ", r.content) }
+func placed(r record) string  { return fmt.Sprint(r.partition, " ", r.content) }
 func whole(r record) string   { return r.String() }
 
 func sorted(all []record, by view) (lines []string) {

@@ -108,9 +108,7 @@ func rebalances(t *testing.T, s *stage, c client) string {
 	var all []record
 	share := func(members ...*driver) {
 		s.balanced(t, name, len(members))
-		all = append(all, s.write(t, name, plain, corpus(len(all), wave))...)
-		await(t, all, members...)
-		s.committed(t, name, name, all)
+		all = s.share(t, name, all, members...)
 	}
 	first := c.start(t, "group", s.brokers, name, name)
 	share(first)
@@ -123,6 +121,16 @@ func rebalances(t *testing.T, s *stage, c client) string {
 	share(second)
 	c.hasRead(t, all, ofFirst, second.finish(t))
 	return "ok"
+}
+
+// share adds a wave to the records of a topic, and waits until the members of the group of the same
+// name have read and committed it.
+func (s *stage) share(t *testing.T, name string, all []record, members ...*driver) []record {
+	t.Helper()
+	all = append(all, s.write(t, name, plain, corpus(len(all), wave))...)
+	await(t, all, members...)
+	s.committed(t, name, name, all)
+	return all
 }
 
 // positions: the client goes on from positions that the witness committed, and a

@@ -80,6 +80,7 @@ func newStage(t *testing.T, config localcluster.Config) *stage {
 	t.Helper()
 	config.Dir = t.TempDir()
 	config.Args = append(config.Args, "-c", "group.initial.rebalance.delay.ms=0", "-c", "auto.leader.rebalance.enable=false",
+		"-c", "transaction.state.log.num.partitions=3",
 		"-c", "log.cleaner.backoff.ms=200", "-c", "millrace.cleaner.horizon.interval.ms=200")
 	nodes, err := localcluster.New(config)
 	check(t, err)
@@ -188,6 +189,15 @@ func (s *stage) write(t *testing.T, topic string, in codec, all []*kgo.Record) [
 // offsets has one for each partition.
 type offsets [partitions]int64
 
+func (o offsets) reaches(end offsets) bool {
+	for p := range o {
+		if o[p] < end[p] {
+			return false
+		}
+	}
+	return true
+}
+
 // ends are the offsets behind the records.
 func ends(all []record) (end offsets) {
 	for _, r := range all {
@@ -196,8 +206,8 @@ func ends(all []record) (end offsets) {
 	return end
 }
 
-// stored reads a topic up to its end.
-func (s *stage) stored(t *testing.T, topic string) (all []*kgo.Record) {
+// stored reads a topic up to its end, with the records of open and aborted transactions.
+func (s *stage) stored(t *testing.T, topic string, options ...kgo.Opt) (all []*kgo.Record) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -209,15 +219,17 @@ func (s *stage) stored(t *testing.T, topic string) (all []*kgo.Record) {
 		}
 		return errors.Join(err, listed.Error())
 	})
-	client := s.witness(t, kgo.ConsumeTopics(topic))
+	client := s.witness(t, append(options, kgo.ConsumeTopics(topic), kgo.KeepControlRecords())...)
 	defer client.Close()
-	for at != end {
+	for !at.reaches(end) {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("the witness has read %s up to %v of %v: %v", topic, at, end, err)
 		}
 		for r := range fetches.RecordsAll() {
-			all, at[r.Partition] = append(all, r), r.Offset+1
+			if at[r.Partition] = r.Offset + 1; !r.Attrs.IsControl() {
+				all = append(all, r)
+			}
 		}
 	}
 	return all

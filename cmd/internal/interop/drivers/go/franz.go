@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -17,20 +18,85 @@ func franzProduce(ctx context.Context, j job) {
 	client := must(kgo.NewClient(kgo.SeedBrokers(j.brokers...), kgo.ProducerBatchCompression(codec), kgo.MetadataMinAge(pace)))
 	defer client.Close()
 	for chunk := range chunks {
-		var messages []*kgo.Record
-		for _, r := range chunk {
-			m := &kgo.Record{Topic: j.topic, Timestamp: r.time, Key: r.key, Value: r.value}
-			for _, h := range r.headers {
-				m.Headers = append(m.Headers, kgo.RecordHeader{Key: string(h[0]), Value: h[1]})
-			}
-			messages = append(messages, m)
+		check(client.ProduceSync(ctx, franzRecords(j.topic, chunk)...).FirstErr())
+	}
+}
+
+func franzRecords(topic string, chunk []record) (messages []*kgo.Record) {
+	for _, r := range chunk {
+		m := &kgo.Record{Topic: topic, Partition: r.partition, Timestamp: r.time, Key: r.key, Value: r.value}
+		for _, h := range r.headers {
+			m.Headers = append(m.Headers, kgo.RecordHeader{Key: string(h[0]), Value: h[1]})
 		}
-		check(client.ProduceSync(ctx, messages...).FirstErr())
+		messages = append(messages, m)
+	}
+	return messages
+}
+
+func franzTransact(ctx context.Context, j job) {
+	client := must(kgo.NewClient(kgo.SeedBrokers(j.brokers...), kgo.MetadataMinAge(pace),
+		kgo.TransactionalID(j.argument), kgo.RecordPartitioner(kgo.ManualPartitioner())))
+	defer client.Close()
+	begun := false
+	for chunk, end := range chunks {
+		if !begun {
+			check(client.BeginTransaction())
+		}
+		check(client.ProduceSync(ctx, franzRecords(j.topic, chunk)...).FirstErr())
+		if begun = end == ""; !begun {
+			check(client.EndTransaction(ctx, end == "commit"))
+		}
+	}
+}
+
+// franzCopy aborts every second transaction instead of adding one: the session chooses the offsets
+// itself, and goes back to the committed ones after an abort.
+func franzCopy(ctx context.Context, j job) {
+	group, id, _ := strings.Cut(j.argument, ",")
+	session := must(kgo.NewGroupTransactSession(append(franzOptions(j), kgo.ConsumerGroup(group),
+		kgo.HeartbeatInterval(pace), kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...))
+	defer session.Close()
+	for commit := kgo.TryAbort; ; commit = !commit {
+		fetches := session.PollFetches(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		fetches.EachError(franzError)
+		var copies []*kgo.Record
+		for m := range fetches.RecordsAll() {
+			copies = append(copies, &kgo.Record{Topic: j.topic + ".copy", Partition: m.Partition,
+				Timestamp: m.Timestamp, Key: m.Key, Value: m.Value, Headers: m.Headers})
+		}
+		check(session.Begin())
+		check(session.ProduceSync(context.Background(), copies...).FirstErr())
+		must(session.End(context.Background(), commit))
+	}
+}
+
+// franzOptions are those of every consumer.
+func franzOptions(j job) []kgo.Opt {
+	options := []kgo.Opt{kgo.SeedBrokers(j.brokers...), kgo.ConsumeTopics(j.topic), kgo.FetchMaxWait(pace), kgo.MetadataMinAge(pace)}
+	if readCommitted {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	if kip848 {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	if strings.HasPrefix(j.topic, "^") {
+		options = append(options, kgo.ConsumeRegex())
+	}
+	return options
+}
+
+func franzError(_ string, _ int32, err error) {
+	fmt.Fprintln(os.Stderr, err)
+	if _, rejoins := errors.AsType[*kgo.ErrGroupSession](err); !rejoins { // as when its coordinator has died
+		os.Exit(1)
 	}
 }
 
 func franzConsume(ctx context.Context, j job) {
-	options := []kgo.Opt{kgo.SeedBrokers(j.brokers...), kgo.ConsumeTopics(j.topic), kgo.FetchMaxWait(pace), kgo.MetadataMinAge(pace)}
+	options := franzOptions(j)
 	switch j.verb {
 	case "group":
 		options = append(options, kgo.ConsumerGroup(j.argument), kgo.HeartbeatInterval(pace), kgo.AutoCommitInterval(pace))
@@ -46,12 +112,7 @@ func franzConsume(ctx context.Context, j job) {
 		if ctx.Err() != nil && fetches.NumRecords() == 0 {
 			return
 		}
-		fetches.EachError(func(_ string, _ int32, err error) {
-			fmt.Fprintln(os.Stderr, err)
-			if _, rejoins := errors.AsType[*kgo.ErrGroupSession](err); !rejoins { // as when its coordinator has died
-				os.Exit(1)
-			}
-		})
+		fetches.EachError(franzError)
 		for m := range fetches.RecordsAll() {
 			r := record{m.Partition, m.Offset, m.Timestamp, m.Key, m.Value, nil}
 			for _, h := range m.Headers {

@@ -29,28 +29,42 @@ type job struct {
 	brokers               []string
 }
 
-// library is a client. Its consumer reads until the context ends.
+// library is a client. Its consume and copy read until the context ends.
 type library struct {
-	produce, consume func(context.Context, job)
+	produce, consume, transact, copy func(context.Context, job)
 }
+
+var (
+	readCommitted = os.Getenv("READ_COMMITTED") != ""
+	kip848        = os.Getenv("KIP_848") != ""
+)
 
 func main() {
 	l := map[string]library{
-		"franz-go": {franzProduce, franzConsume},
-		"sarama":   {saramaProduce, saramaConsume},
-		"kafka-go": {segmentioProduce, segmentioConsume},
+		"franz-go": {franzProduce, franzConsume, franzTransact, franzCopy},
+		"sarama":   {saramaProduce, saramaConsume, saramaTransact, saramaCopy},
+		"kafka-go": {produce: segmentioProduce, consume: segmentioConsume},
 	}[os.Args[1]]
 	j := job{verb: os.Args[2], brokers: strings.Split(os.Args[3], ","), topic: os.Args[4], argument: os.Args[5]}
-	if j.verb == "produce" {
+	switch j.verb {
+	case "produce":
 		l.produce(context.Background(), j)
-		return
+	case "transact":
+		l.transact(context.Background(), j)
+	case "copy":
+		l.copy(untilInputEnds(), j)
+	default:
+		l.consume(untilInputEnds(), j)
 	}
+}
+
+func untilInputEnds() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()
 		must(io.Copy(io.Discard, os.Stdin))
 	}()
-	l.consume(ctx, j)
+	return ctx
 }
 
 // record is a line.
@@ -62,21 +76,21 @@ type record struct {
 	headers    [][2][]byte
 }
 
-// chunks yields the records of standard input, up to each empty line.
-func chunks(yield func([]record) bool) {
+// chunks yields the records of standard input, with the line that ends them: "", "commit" or "abort".
+func chunks(yield func([]record, string) bool) {
 	var chunk []record
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 4<<20)
 	for lines.Scan() {
 		f := strings.Fields(lines.Text())
-		if len(f) == 0 {
-			if !yield(chunk) {
+		if len(f) <= 1 {
+			if !yield(chunk, lines.Text()) {
 				return
 			}
 			chunk = nil
 			continue
 		}
-		r := record{time: time.UnixMilli(number(f[2])), key: decode(f[3]), value: decode(f[4])}
+		r := record{partition: int32(number(f[0])), time: time.UnixMilli(number(f[2])), key: decode(f[3]), value: decode(f[4])}
 		for i := 5; i < len(f); i += 2 {
 			r.headers = append(r.headers, [2][]byte{decode(f[i]), decode(f[i+1])})
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/IBM/sarama"
@@ -16,34 +17,117 @@ func saramaProduce(_ context.Context, j job) {
 	check(config.Producer.Compression.UnmarshalText([]byte(j.argument)))
 	producer := must(sarama.NewSyncProducer(j.brokers, config))
 	for chunk := range chunks {
-		var messages []*sarama.ProducerMessage
-		for _, r := range chunk {
-			m := &sarama.ProducerMessage{Topic: j.topic, Timestamp: r.time, Key: sarama.ByteEncoder(r.key), Value: sarama.ByteEncoder(r.value)}
-			for _, h := range r.headers {
-				m.Headers = append(m.Headers, sarama.RecordHeader{Key: h[0], Value: h[1]})
-			}
-			messages = append(messages, m)
-		}
-		check(producer.SendMessages(messages))
+		check(producer.SendMessages(saramaMessages(j.topic, chunk)))
 	}
 	check(producer.Close())
 }
 
-func saramaConsume(ctx context.Context, j job) {
+func saramaMessages(topic string, chunk []record) (messages []*sarama.ProducerMessage) {
+	for _, r := range chunk {
+		m := &sarama.ProducerMessage{Topic: topic, Partition: r.partition, Timestamp: r.time,
+			Key: sarama.ByteEncoder(r.key), Value: sarama.ByteEncoder(r.value)}
+		for _, h := range r.headers {
+			m.Headers = append(m.Headers, sarama.RecordHeader{Key: h[0], Value: h[1]})
+		}
+		messages = append(messages, m)
+	}
+	return messages
+}
+
+func saramaTransactional(j job, id string) sarama.SyncProducer {
+	config := sarama.NewConfig()
+	config.Producer.Return.Successes = true
+	config.Producer.Retry.Max = 300
+	config.Producer.Partitioner = sarama.NewManualPartitioner
+	config.Producer.Transaction.ID = id
+	config.Producer.Idempotent, config.Producer.RequiredAcks, config.Net.MaxOpenRequests = true, sarama.WaitForAll, 1
+	return must(sarama.NewSyncProducer(j.brokers, config))
+}
+
+func saramaTransact(_ context.Context, j job) {
+	producer, begun := saramaTransactional(j, j.argument), false
+	for chunk, end := range chunks {
+		if !begun {
+			check(producer.BeginTxn())
+		}
+		check(producer.SendMessages(saramaMessages(j.topic, chunk)))
+		switch begun = end == ""; end {
+		case "commit":
+			check(producer.CommitTxn())
+		case "abort":
+			check(producer.AbortTxn())
+		}
+	}
+	check(producer.Close())
+}
+
+func saramaCopy(ctx context.Context, j job) {
+	name, id, _ := strings.Cut(j.argument, ",")
+	copier := &saramaCopier{group: name, producer: saramaTransactional(j, id)}
+	config := saramaConsumerConfig()
+	config.Consumer.Offsets.AutoCommit.Enable = false
+	saramaJoin(ctx, must(sarama.NewConsumerGroup(j.brokers, name, config)), j.topic, copier)
+	check(copier.producer.Close())
+}
+
+type saramaCopier struct {
+	saramaMember
+	group string
+
+	mu       sync.Mutex // the partitions take turns
+	producer sarama.SyncProducer
+}
+
+// ConsumeClaim copies a partition until it is taken away.
+func (c *saramaCopier) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	member := sarama.NewConsumerGroupMetadataFromSession(session, c.group, nil)
+	for m := range claim.Messages() {
+		c.mu.Lock()
+		chunk := []record{saramaRecord(m)}
+		for range len(claim.Messages()) {
+			m = <-claim.Messages()
+			chunk = append(chunk, saramaRecord(m))
+		}
+		for _, commit := range []bool{true, false} {
+			check(c.producer.BeginTxn())
+			check(c.producer.SendMessages(saramaMessages(m.Topic+".copy", chunk)))
+			if commit { // sarama sends no offsets for a transaction that it aborts
+				check(c.producer.AddMessageToTxnWithGroupMetadata(m, member, nil))
+				check(c.producer.CommitTxn())
+			} else {
+				check(c.producer.AbortTxn())
+			}
+		}
+		c.mu.Unlock()
+	}
+	return nil
+}
+
+func saramaConsumerConfig() *sarama.Config {
 	config := sarama.NewConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	config.Consumer.Offsets.AutoCommit.Interval = pace
 	config.Consumer.Group.Heartbeat.Interval = pace
-	client := must(sarama.NewClient(j.brokers, config))
+	if readCommitted {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
+	return config
+}
+
+func saramaJoin(ctx context.Context, group sarama.ConsumerGroup, topic string, member sarama.ConsumerGroupHandler) {
+	for ctx.Err() == nil { // sarama leaves it to its caller to join again, also after an error
+		if err := group.Consume(ctx, []string{topic}, member); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+		}
+	}
+	check(group.Close())
+}
+
+func saramaConsume(ctx context.Context, j job) {
+	client := must(sarama.NewClient(j.brokers, saramaConsumerConfig()))
 	defer client.Close()
 	if j.verb == "group" {
-		group := must(sarama.NewConsumerGroupFromClient(j.argument, client))
-		for ctx.Err() == nil { // sarama leaves it to its caller to join again, also after an error
-			if err := group.Consume(ctx, []string{j.topic}, saramaMember{}); err != nil {
-				fmt.Fprintln(os.Stderr, err)
-			}
-		}
-		check(group.Close())
+		saramaJoin(ctx, must(sarama.NewConsumerGroupFromClient(j.argument, client)), j.topic, saramaMember{})
 		return
 	}
 	consumer := must(sarama.NewConsumerFromClient(client))
@@ -57,7 +141,7 @@ func saramaConsume(ctx context.Context, j job) {
 		context.AfterFunc(ctx, partition.AsyncClose)
 		reading.Go(func() {
 			for m := range partition.Messages() {
-				saramaShow(m)
+				saramaRecord(m).show()
 			}
 		})
 	}
@@ -75,16 +159,16 @@ func (saramaMember) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 // ConsumeClaim prints a partition until it is taken away.
 func (saramaMember) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for m := range claim.Messages() {
-		saramaShow(m)
+		saramaRecord(m).show()
 		session.MarkMessage(m, "")
 	}
 	return nil
 }
 
-func saramaShow(m *sarama.ConsumerMessage) {
+func saramaRecord(m *sarama.ConsumerMessage) record {
 	r := record{m.Partition, m.Offset, m.Timestamp, m.Key, m.Value, nil}
 	for _, h := range m.Headers {
 		r.headers = append(r.headers, [2][]byte{h.Key, h.Value})
 	}
-	r.show()
+	return r
 }

@@ -12,6 +12,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -26,8 +27,12 @@ public class Driver {
     public static void main(String[] args) {
         config.put("bootstrap.servers", args[1]);
         try {
-            if (args[0].equals("produce")) produce(args[2], args[3]);
-            else consume(args[0], args[2], args[3]);
+            switch (args[0]) {
+                case "produce" -> produce(args[2], args[3]);
+                case "transact" -> transact(args[2], args[3]);
+                case "copy" -> copy(args[2], args[3].split(",")[0], args[3].split(",")[1]);
+                default -> consume(args[0], args[2], args[3]);
+            }
         } catch (Throwable e) {
             e.printStackTrace();
             System.exit(1);
@@ -44,18 +49,74 @@ public class Driver {
                     sent.clear();
                     continue;
                 }
-                var f = line.split(" ");
-                var record = new ProducerRecord<>(topic, null, Long.valueOf(f[2]), decode(f[3]), decode(f[4]));
-                for (int i = 5; i < f.length; i += 2) record.headers().add(new String(decode(f[i]), UTF_8), decode(f[i + 1]));
-                sent.add(producer.send(record));
+                sent.add(producer.send(parse(topic, null, line.split(" "))));
             }
         }
     }
 
-    static void consume(String verb, String topic, String argument) {
-        if (verb.equals("group")) config.putAll(Map.of("group.id", argument, "auto.offset.reset", "earliest"));
-        try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
-            if (verb.equals("group")) {
+    static KafkaProducer<byte[], byte[]> transactional(String id) {
+        var own = new HashMap<>(config);
+        own.put("transactional.id", id);
+        var producer = new KafkaProducer<>(own, new ByteArraySerializer(), new ByteArraySerializer());
+        producer.initTransactions();
+        return producer;
+    }
+
+    static void transact(String topic, String id) throws Exception {
+        try (var producer = transactional(id)) {
+            var sent = new ArrayList<Future<?>>();
+            for (String line; (line = input.readLine()) != null; ) {
+                var f = line.split(" ");
+                if (f.length > 1) {
+                    if (sent.isEmpty()) producer.beginTransaction();
+                    sent.add(producer.send(parse(topic, Integer.valueOf(f[0]), f)));
+                    continue;
+                }
+                for (var future : sent) future.get();
+                if (line.isEmpty()) continue;
+                if (line.equals("commit")) producer.commitTransaction();
+                else producer.abortTransaction();
+                sent.clear();
+            }
+        }
+    }
+
+    static void copy(String topic, String group, String id) {
+        try (var producer = transactional(id); var consumer = consumer(group, false)) {
+            consumer.subscribe(List.of(topic));
+            var ended = CompletableFuture.supplyAsync(() -> input.lines().count());
+            while (!ended.isDone()) {
+                var records = consumer.poll(Duration.ofMillis(100));
+                if (records.isEmpty()) continue;
+                for (boolean commit : List.of(true, false)) {
+                    producer.beginTransaction();
+                    var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
+                    for (var r : records) {
+                        producer.send(new ProducerRecord<>(topic + ".copy", r.partition(), r.timestamp(), r.key(), r.value(), r.headers()));
+                        offsets.put(new TopicPartition(topic, r.partition()), new OffsetAndMetadata(commit ? r.offset() + 1 : 0));
+                    }
+                    producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+                    producer.flush();
+                    if (commit) producer.commitTransaction();
+                    else producer.abortTransaction();
+                }
+            }
+        }
+    }
+
+    static KafkaConsumer<byte[], byte[]> consumer(String group, boolean commits) {
+        if (group != null) config.putAll(Map.of("group.id", group, "auto.offset.reset", "earliest", "enable.auto.commit", commits));
+        if (System.getenv("READ_COMMITTED") != null) config.put("isolation.level", "read_committed");
+        if (System.getenv("KIP_848") != null) config.put("group.protocol", "consumer");
+        return new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    }
+
+    static void consume(String verb, String topic, String argument) throws Exception {
+        try (var consumer = consumer(verb.equals("group") ? argument : null, true)) {
+            if (topic.startsWith("^")) { // by reflection, because the class is new in 4.0
+                var pattern = Class.forName("org.apache.kafka.clients.consumer.SubscriptionPattern");
+                KafkaConsumer.class.getMethod("subscribe", pattern).invoke(consumer, pattern.getConstructor(String.class).newInstance(topic));
+            } else if (verb.equals("group")) {
                 consumer.subscribe(List.of(topic));
             } else {
                 var starts = new HashMap<TopicPartition, Long>();
@@ -67,6 +128,12 @@ public class Driver {
             var ended = CompletableFuture.supplyAsync(() -> input.lines().count());
             while (!ended.isDone()) consumer.poll(Duration.ofMillis(100)).forEach(Driver::show);
         }
+    }
+
+    static ProducerRecord<byte[], byte[]> parse(String topic, Integer partition, String[] f) {
+        var record = new ProducerRecord<>(topic, partition, Long.valueOf(f[2]), decode(f[3]), decode(f[4]));
+        for (int i = 5; i < f.length; i += 2) record.headers().add(new String(decode(f[i]), UTF_8), decode(f[i + 1]));
+        return record;
     }
 
     static void show(ConsumerRecord<byte[], byte[]> r) {

@@ -10,6 +10,14 @@ const kafka = new Kafka({ brokers: brokers.split(','), logLevel: logLevel.ERROR 
 const decode = field => (field === '-' ? null : Buffer.from(field.slice(1), 'hex'))
 const encode = data => (data === null ? '-' : 'x' + Buffer.from(data).toString('hex'))
 
+function parse(line) {
+  const fields = line.split(' ')
+  const [key, value, ...rest] = fields.slice(3).map(decode)
+  const headers = {}
+  for (let i = 0; i < rest.length; i += 2) (headers[rest[i]] ??= []).push(rest[i + 1])
+  return { partition: Number(fields[0]), timestamp: fields[2], key, value, headers }
+}
+
 function fail(error) {
   console.error(error)
   process.exit(1)
@@ -33,13 +41,80 @@ async function produce() {
       }
       continue
     }
-    const fields = line.split(' ')
-    const [key, value, ...rest] = fields.slice(3).map(decode)
-    const headers = {}
-    for (let i = 0; i < rest.length; i += 2) (headers[rest[i]] ??= []).push(rest[i + 1])
-    const partition = partitioner({ topic, partitionMetadata, message: { key } })
-    waiting[partition].push({ partition, timestamp: fields[2], key, value, headers })
+    const message = parse(line)
+    const partition = partitioner({ topic, partitionMetadata, message: { key: message.key } })
+    waiting[partition].push({ ...message, partition })
   }
+  await producer.disconnect()
+}
+
+async function transactional(transactionalId) {
+  const producer = kafka.producer({ transactionalId, idempotent: true, maxInFlightRequests: 1 })
+  await producer.connect()
+  await (await producer.transaction()).abort() // only a first transaction fences the last instance
+  return producer
+}
+
+async function transact() {
+  const producer = await transactional(argument)
+  const waiting = partitions.map(() => [])
+  let transaction
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    if (line.includes(' ')) {
+      const message = parse(line)
+      waiting[message.partition].push(message)
+      continue
+    }
+    transaction ??= await producer.transaction()
+    for (const messages of waiting) {
+      if (messages.length > 0) await transaction.send({ topic, messages: messages.splice(0) })
+    }
+    if (line === '') continue
+    await (line === 'commit' ? transaction.commit() : transaction.abort())
+    transaction = undefined
+  }
+  await producer.disconnect()
+}
+
+// kafkajs does not retry a commit, nor let its caller. So after a retriable error a new producer
+// ends the transaction, and the group's committed offset tells whether the batch is done.
+async function copy() {
+  const [groupId, id] = argument.split(',')
+  let producer = await transactional(id)
+  const consumer = kafka.consumer({ groupId })
+  consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || fail(payload.error))
+  await consumer.connect()
+  await consumer.subscribe({ topic, fromBeginning: true })
+  async function forward({ partition, messages }) {
+    for (const commit of [true, false]) {
+      const transaction = await producer.transaction()
+      await transaction.send({ topic: topic + '.copy', messages: messages.map(m => ({ ...m, partition })) })
+      const offset = String(commit ? Number(messages.at(-1).offset) + 1 : 0)
+      await transaction.sendOffsets({ consumerGroupId: groupId, topics: [{ topic, partitions: [{ partition, offset }] }] })
+      await (commit ? transaction.commit() : transaction.abort())
+    }
+  }
+  async function isDone({ partition, messages }) {
+    await producer.disconnect()
+    producer = await transactional(id)
+    const admin = kafka.admin()
+    await admin.connect()
+    const [committed] = await admin.fetchOffsets({ groupId, topics: [topic] }).finally(() => admin.disconnect())
+    return Number(committed.partitions.find(p => p.partition === partition).offset) > Number(messages[0].offset)
+  }
+  async function persist(batch) {
+    for (let failed = false; ; failed = true) {
+      try {
+        return (failed && (await isDone(batch))) || (await forward(batch))
+      } catch (error) {
+        if (!error.retriable && error.name !== 'KafkaJSNumberOfRetriesExceeded') fail(error)
+        console.error(error.message)
+      }
+    }
+  }
+  await consumer.run({ autoCommit: false, eachBatch: ({ batch }) => persist(batch) })
+  await once(process.stdin.resume(), 'end')
+  await consumer.disconnect()
   await producer.disconnect()
 }
 
@@ -59,7 +134,7 @@ function show(partition, m) {
 }
 
 // kafkajs reads only in groups: without one, it is alone in its own, commits nothing,
-// and seeks whenever it has joined.
+// and seeks whenever it has joined. Its default is read_committed.
 async function consume() {
   const seeks = await starts()
   const consumer = kafka.consumer({ groupId: verb === 'group' ? argument : `alone-${process.pid}` })
@@ -78,5 +153,5 @@ async function consume() {
   await consumer.disconnect()
 }
 
-const main = verb === 'produce' ? produce : consume
+const main = { produce, transact, copy }[verb] ?? consume
 main().catch(fail)

@@ -6,6 +6,8 @@ import threading
 
 PARTITIONS = range(3)
 IDEMPOTENT = "IDEMPOTENT" in os.environ
+READ_COMMITTED = "READ_COMMITTED" in os.environ
+KIP_848 = "KIP_848" in os.environ
 
 
 def _decode(field):
@@ -16,17 +18,23 @@ def _encode(data):
     return "-" if data is None else "x" + data.hex()
 
 
-def chunks():
-    """Yields lists of (timestamp, key, value, headers) from standard input."""
+def steps():
+    """Yields lists of (partition, timestamp, key, value, headers), each with the line that ends it."""
     chunk = []
     for line in sys.stdin:
-        if fields := line.split():
+        if len(fields := line.split()) > 1:
             key, value, *rest = map(_decode, fields[3:])
             headers = [(k.decode(), v) for k, v in zip(rest[::2], rest[1::2])]
-            chunk.append((int(fields[2]), key, value, headers))
+            chunk.append((int(fields[0]), int(fields[2]), key, value, headers))
         else:
-            yield chunk
+            yield chunk, line.strip()
             chunk = []
+
+
+def chunks():
+    """Yields lists of (timestamp, key, value, headers) from standard input."""
+    for chunk, _ in steps():
+        yield [record[1:] for record in chunk]
 
 
 def show(partition, offset, timestamp, key, value, headers):

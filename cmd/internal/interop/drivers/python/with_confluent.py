@@ -2,7 +2,7 @@
 
 import sys
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 import lines
 
@@ -22,10 +22,69 @@ def produce():
             sys.exit(f"not delivered: {results}")
 
 
+def retried(call, *arguments):
+    """The library leaves it to its caller to repeat a call whose error is retriable."""
+    while True:
+        try:
+            return call(*arguments)
+        except KafkaException as e:
+            if not e.args[0].retriable():
+                raise
+            print(e, file=sys.stderr)
+
+
+def transactional(name):
+    # If the group's coordinator dies, send_offsets_to_transaction waits until any connection
+    # changes its state (librdkafka's issue 5511). Closing idle connections is such a change.
+    producer = Producer({**config, "transactional.id": name, "connections.max.idle.ms": 10_000})
+    retried(producer.init_transactions)
+    return producer
+
+
+def transact():
+    producer, begun = transactional(argument), False
+    for chunk, end in lines.steps():
+        if not begun:
+            producer.begin_transaction()
+        for partition, timestamp, key, value, headers in chunk:
+            producer.produce(topic, value, key, partition=partition, timestamp=timestamp, headers=headers)
+        producer.flush()
+        if end:
+            retried(producer.commit_transaction if end == "commit" else producer.abort_transaction)
+        begun = not end
+
+
+def member(group, commits):
+    """The library's default is read_committed."""
+    own = {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": commits}
+    consumer = Consumer({**config, **own, **({"group.protocol": "consumer"} if lines.KIP_848 else {})})
+    consumer.subscribe([topic])
+    return consumer
+
+
+def copy():
+    group, name = argument.split(",")
+    producer, consumer = transactional(name), member(group, False)
+    for _ in lines.turns():
+        messages = consumer.consume(500, 0.05)
+        for commit in (True, False) if messages else ():
+            producer.begin_transaction()
+            offsets = {}
+            for m in messages:
+                if m.error():
+                    sys.exit(str(m.error()))
+                producer.produce(topic + ".copy", m.value(), m.key(), partition=m.partition(),
+                                 timestamp=m.timestamp()[1], headers=m.headers())
+                offsets[m.partition()] = TopicPartition(topic, m.partition(), m.offset() + 1 if commit else 0)
+            retried(producer.send_offsets_to_transaction, list(offsets.values()), consumer.consumer_group_metadata())
+            producer.flush()
+            retried(producer.commit_transaction if commit else producer.abort_transaction)
+    consumer.close()
+
+
 def consume():
     if verb == "group":
-        consumer = Consumer({**config, "group.id": argument, "auto.offset.reset": "earliest"})
-        consumer.subscribe([topic])
+        consumer = member(argument, True)
     else:  # the library wants the name of a group even so
         consumer = Consumer({**config, "group.id": "unused", "enable.auto.commit": False})
         starts = [TopicPartition(topic, p, int(argument)) for p in lines.PARTITIONS]
@@ -40,7 +99,4 @@ def consume():
     consumer.close()
 
 
-if verb == "produce":
-    produce()
-else:
-    consume()
+{"produce": produce, "transact": transact, "copy": copy}.get(verb, consume)()

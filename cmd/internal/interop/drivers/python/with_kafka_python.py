@@ -2,8 +2,10 @@
 
 import logging
 import sys
+import threading
+from concurrent.futures import Future
 
-from kafka import KafkaConsumer, KafkaProducer, TopicPartition, __version__
+from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition, __version__
 
 import lines
 
@@ -25,7 +27,83 @@ def produce():
     producer.close()
 
 
+def transactional(name):
+    producer = KafkaProducer(**config, transactional_id=name)
+    producer.init_transactions()
+    return producer
+
+
+def send(producer, to, records):
+    for sent in [producer.send(to, value=v, key=k, headers=h, partition=p, timestamp_ms=t) for p, t, k, v, h in records]:
+        sent.get()
+
+
+def transact():
+    producer, begun = transactional(argument), False
+    for chunk, end in lines.steps():
+        if not begun:
+            producer.begin_transaction()
+        send(producer, topic, chunk)
+        if end == "commit":
+            producer.commit_transaction()
+        elif end == "abort":
+            producer.abort_transaction()
+        begun = not end
+    producer.close()
+
+
+def within(seconds, work, *arguments):
+    """Returns what work does, or raises TimeoutError and leaves it running."""
+    result = Future()
+
+    def run():
+        try:
+            result.set_result(work(*arguments))
+        except Exception as e:
+            result.set_exception(e)
+
+    threading.Thread(target=run, daemon=True).start()
+    return result.result(seconds)
+
+
+def forward(producer, polled, member):
+    records = [(r.partition, r.timestamp, r.key, r.value, r.headers) for some in polled.values() for r in some]
+    for commit in (True, False):
+        producer.begin_transaction()
+        send(producer, topic + ".copy", records)
+        offsets = {p: OffsetAndMetadata(some[-1].offset + 1 if commit else 0, "", -1) for p, some in polled.items()}
+        producer.send_offsets_to_transaction(offsets, member)
+        if commit:
+            producer.commit_transaction()
+        else:
+            producer.abort_transaction()
+
+
+def copy():
+    """The library drops a request whose coordinator it cannot connect to, and the call never returns
+    (_maybe_send_pending_request in its producer/sender.py). So a producer that takes too long is
+    replaced, which ends its transaction, and the consumer goes back to the committed offsets."""
+    group, name = argument.split(",")
+    consumer = KafkaConsumer(topic, **config, group_id=group, auto_offset_reset="earliest",
+                             enable_auto_commit=False, isolation_level="read_committed")
+    producer, seconds = transactional(name), 1.5
+    for _ in lines.turns():
+        try:
+            if producer is None:
+                producer = within(30, transactional, name)
+                for p in consumer.assignment():
+                    consumer.seek(p, consumer.committed(p) or 0)
+            if polled := consumer.poll(timeout_ms=500):
+                within(seconds, forward, producer, polled, consumer.group_metadata())
+        except TimeoutError:
+            print(f"replacing the producer after {seconds} s", file=sys.stderr)
+            producer, seconds = None, 2 * seconds
+    consumer.close()
+
+
 def consume():
+    if lines.READ_COMMITTED:
+        config["isolation_level"] = "read_committed"
     if verb == "group":
         consumer = KafkaConsumer(topic, **config, group_id=argument, auto_offset_reset="earliest")
     else:
@@ -43,7 +121,4 @@ def consume():
     consumer.close()
 
 
-if verb == "produce":
-    produce()
-else:
-    consume()
+{"produce": produce, "transact": transact, "copy": copy}.get(verb, consume)()
