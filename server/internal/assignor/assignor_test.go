@@ -162,3 +162,17 @@ func BenchmarkUniform(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkUniformManyTopics has a second member join one that owns 50,000 topics.
+func BenchmarkUniformManyTopics(b *testing.B) {
+	partitions, members := counts{}, make([]Member, 2)
+	for t := range 50_000 {
+		id := segment.TopicID{byte(t), byte(t >> 8)}
+		partitions[id], members[0].Topics = 1, append(members[0].Topics, id)
+	}
+	adopt(members[:1], uniform(members[:1], partitions))
+	members[1].Topics = members[0].Topics
+	for b.Loop() {
+		uniform(members, partitions)
+	}
+}

@@ -35,8 +35,9 @@ func uniform(members []Member, partitions map[segment.TopicID]int32) []Assignmen
 	assignments := emptyAssignments(len(members))
 	for _, m := range b.members {
 		for t, numbers := range m.owns {
-			slices.Sort(numbers)
-			assignments[m.index][topics[t].id] = numbers
+			if slices.Sort(numbers); len(numbers) > 0 {
+				assignments[m.index][topics[t].id] = numbers
+			}
 		}
 	}
 	return assignments
@@ -48,7 +49,40 @@ type load struct {
 	rank       int // in balancer.members
 	total      int
 	subscribes []bool
-	owns       map[int][]int32 // no empty lists
+	owns       map[int][]int32
+	// topics lists the keys of owns, and cursor is where the next search among them begins.
+	topics []int
+	cursor int
+}
+
+// maxCandidates is how many topics are compared for one move, so that the work does not grow with
+// the square of a member's topics.
+const maxCandidates = 32
+
+func (m *load) add(t int, number int32) {
+	if _, listed := m.owns[t]; !listed {
+		m.topics = append(m.topics, t)
+	}
+	m.owns[t] = append(m.owns[t], number)
+	m.total++
+}
+
+// topicFor returns a topic of which the member can give a partition to another, or -1. It prefers
+// the one in which the two differ most, to spread each topic over the members.
+func (m *load) topicFor(to *load) int {
+	best, most := -1, 0
+	for left, candidates := len(m.topics), 0; left > 0 && candidates < maxCandidates; left-- {
+		m.cursor = (m.cursor + 1) % len(m.topics)
+		t := m.topics[m.cursor]
+		if !to.subscribes[t] || len(m.owns[t]) == 0 {
+			continue
+		}
+		candidates++
+		if surplus := len(m.owns[t]) - len(to.owns[t]); best < 0 || surplus > most {
+			best, most = t, surplus
+		}
+	}
+	return best
 }
 
 // balancer keeps the members in ascending order of their totals, so that with equal subscriptions
@@ -68,8 +102,8 @@ func (b *balancer) keep(t int, members []Member) (free []int32) {
 		m.subscribes[t] = true
 		for _, number := range members[i].Current[topic.id] {
 			if number >= 0 && number < topic.partitions && !owned[number] {
-				owned[number], m.owns[t] = true, append(m.owns[t], number)
-				m.total++
+				owned[number] = true
+				m.add(t, number)
 			}
 		}
 	}
@@ -102,23 +136,14 @@ func (b *balancer) balance() (moved bool) {
 }
 
 // relieve moves one partition to the member with the fewest that can take it, if that improves the
-// balance. It picks the topic in which the two differ most, to spread each topic over the members.
+// balance.
 func (b *balancer) relieve(from *load) bool {
 	for _, to := range b.members {
 		if to.total+2 > from.total {
 			break
 		}
-		best, most := -1, 0
-		for t, numbers := range from.owns {
-			if !to.subscribes[t] {
-				continue
-			}
-			if surplus := len(numbers) - len(to.owns[t]); best < 0 || surplus > most || surplus == most && t < best {
-				best, most = t, surplus
-			}
-		}
-		if best >= 0 {
-			b.give(to, best, b.take(from, best))
+		if t := from.topicFor(to); t >= 0 {
+			b.give(to, t, b.take(from, t))
 			return true
 		}
 	}
@@ -129,17 +154,14 @@ func (b *balancer) relieve(from *load) bool {
 // which keeps the order.
 func (b *balancer) give(m *load, t int, number int32) {
 	b.swap(m.rank, b.firstWith(m.total+1)-1)
-	m.owns[t] = append(m.owns[t], number)
-	m.total++
+	m.add(t, number)
 }
 
 // take is the inverse of give, for the partition of a topic that the member got last.
 func (b *balancer) take(m *load, t int) int32 {
 	b.swap(m.rank, b.firstWith(m.total))
 	numbers := m.owns[t]
-	if m.owns[t] = numbers[:len(numbers)-1]; len(numbers) == 1 {
-		delete(m.owns, t)
-	}
+	m.owns[t] = numbers[:len(numbers)-1]
 	m.total--
 	return numbers[len(numbers)-1]
 }

@@ -168,7 +168,7 @@ func (l *groupLag) seconds(s *sample) {
 			s.dropped++
 			continue
 		}
-		s.add(prometheus.GaugeValue, "consumer_group_lag_seconds", "Age, by its timestamp, of the oldest record at a group's committed positions; 0 if it has read all.",
+		s.add(prometheus.GaugeValue, "consumer_group_lag_seconds", "Age, by its timestamp, of the oldest record at a group's committed positions; 0 if it has read all up to the last stable offset.",
 			float64(now-oldest)/1000, "group", series.group, "topic", series.topic)
 	}
 }
