@@ -11,5 +11,5 @@ var transactionKeys = []configKey{
 	{name: "transaction.remove.expired.transaction.cleanup.interval.ms", kind: typeInt, value: "3600000", low: 1, doc: "How often the broker looks for expired transactional ids, in milliseconds."},
 	{name: "transaction.state.log.num.partitions", kind: typeInt, value: "16", low: 1, most: capAt(metadata.MaxPartitions), doc: "Partitions of __transaction_state."},
 	{name: "transaction.state.log.replication.factor", kind: typeShort, value: "-1", low: -1, doc: "Replicas that __transaction_state is created with; -1: as offsets.topic.replication.factor, up to which millrace.rebalance.enable adds replicas later."},
-	{name: "transactional.id.expiration.ms", kind: typeInt, value: "604800000", low: 1, doc: "How long a transactional id without a transaction is kept, in milliseconds."},
+	{name: "transactional.id.expiration.ms", kind: typeInt, value: "604800000", low: 1, doc: "How long a transactional id without a transaction is kept, in milliseconds. One that begins with millrace-tmp- is kept for at most transaction.max.timeout.ms."},
 }

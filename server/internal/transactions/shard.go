@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/segment"
@@ -90,7 +91,20 @@ func (s *shard) Drop(err error) {
 	s.entries, s.open = map[string]*entry{}, map[*entry]struct{}{}
 }
 
-// expireIDs deletes the ids that have had no transaction for Config.Expiration. What the queue has
+// temporaryPrefix begins the ids that their producers use for one run, as millrace produce does.
+// Kafka's protocol has no request that gives an id back.
+const temporaryPrefix = "millrace-tmp-"
+
+// expiration is how long an id is kept without a transaction. A temporary id has to outlast only
+// its producer's wait for the first record, and the retries of its commit.
+func (c *Config) expiration(id string) time.Duration {
+	if strings.HasPrefix(id, temporaryPrefix) {
+		return min(c.Expiration, c.MaxTimeout)
+	}
+	return c.Expiration
+}
+
+// expireIDs deletes the ids that have had no transaction for their expiration. What the queue has
 // no room for is left to the next call.
 func (s *shard) expireIDs() {
 	if !s.Active() {
@@ -101,7 +115,7 @@ func (s *shard) expireIDs() {
 		if s.QueueFull() {
 			break
 		}
-		if e.open() || e.writes > 0 || now-e.updated < s.c.cfg.Expiration.Milliseconds() {
+		if e.open() || e.writes > 0 || now-e.updated < s.c.cfg.expiration(id).Milliseconds() {
 			continue
 		}
 		expired++

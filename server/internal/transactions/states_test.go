@@ -176,6 +176,19 @@ func TestIdleIDsExpire(t *testing.T) {
 	})
 }
 
+func TestTemporaryIDsExpireEarly(t *testing.T) {
+	runWith(t, func(c *Config) { c.ExpirationInterval = time.Minute }, func(f *fixture) {
+		const temporary = "millrace-tmp-a"
+		f.want(f.init(noProducer), "100/0")
+		f.want(f.initID(temporary, noProducer), "101/0")
+		f.elapse(59 * time.Minute)
+		f.want(f.initID(temporary, noProducer), "101/1")
+		f.elapse(62 * time.Minute)
+		f.want(f.initID(temporary, noProducer), "102/0")
+		f.want(f.init(noProducer), "100/1")
+	})
+}
+
 func TestLimits(t *testing.T) {
 	runWith(t, func(c *Config) { c.MaxIDs, c.MaxOpen, c.MaxPartitions = 2, 1, 2 }, func(f *fixture) {
 		f.begin()
