@@ -121,7 +121,7 @@ func (t *Transactor) Transact(ctx context.Context, fn func(ctx context.Context) 
 }
 
 // Close ends the context of a running transaction and waits for that, for at most ten seconds. It
-// then waits until the last commit has reached all its partitions, and closes the connections. The
+// then waits until the last commit or abort has reached all its partitions, and closes the connections. The
 // client's Close closes its Transactors too.
 func (t *Transactor) Close() {
 	t.beginClosing()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,7 +44,7 @@ type txnProducer struct {
 
 	batchBytes       sync.Map     // by topic: the int64 to which a batch may be filled
 	ends             atomic.Int64 // EndTxn requests that were written
-	commits, settled atomic.Int64 // how many there were, and how many have reached their partitions
+	decided, settled atomic.Int64 // commits and aborts, and how many have reached their partitions
 }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite.
@@ -244,7 +245,7 @@ func (p *txnProducer) commit(ctx context.Context, tx *transaction) (err error) {
 		err = tx.kgo.EndTransaction(ending, kgo.TryCommit)
 	}
 	if err == nil {
-		p.commits.Add(1)
+		p.decided.Add(1)
 		return nil
 	}
 	// The rejection of a second attempt says nothing about the first.
@@ -279,6 +280,8 @@ func (p *txnProducer) abort(ctx context.Context, tx *transaction) {
 	if !aborted {
 		p.reset(ctx)
 		tx.flush(ctx) // the callbacks of the records that the reset has failed
+	} else if tx.acknowledged { // no record is in flight that could still set it
+		p.decided.Add(1)
 	}
 }
 
@@ -295,19 +298,19 @@ func (p *txnProducer) reset(ctx context.Context) {
 	p.renew(ctx) // if this fails, connect does it
 }
 
-// settle waits, for a limited time, until the commits so far have reached their partitions. The
-// coordinator responds to a commit before it writes the markers.
+// settle waits, for a limited time, until the commits and aborts so far have reached their
+// partitions. The coordinator responds before it writes the markers.
 func (p *txnProducer) settle(ctx context.Context) {
-	commits := p.commits.Load()
-	if commits == p.settled.Load() {
+	decided := p.decided.Load()
+	if decided == p.settled.Load() {
 		return
 	}
 	ctx, cancel := patient(ctx, endGrace)
 	defer cancel()
 	for pause := settlePause; ctx.Err() == nil; pause = min(2*pause, longestPause) {
-		later := p.commits.Load() > commits+1 // it has waited for the markers of the earlier ones
+		later := p.decided.Load() > decided+1 // it has waited for the markers of the earlier ones
 		described, _ := p.client.Admin().kadm.DescribeTransactions(ctx, p.id)
-		if d, ok := described[p.id]; later || ok && d.Err == nil && d.State != "PrepareCommit" {
+		if d, ok := described[p.id]; later || ok && d.Err == nil && !strings.HasPrefix(d.State, "Prepare") {
 			break
 		}
 		select {
@@ -315,7 +318,7 @@ func (p *txnProducer) settle(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-	p.settled.Store(commits)
+	p.settled.Store(decided)
 }
 
 // commitOffsets adds a member's offsets to the transaction.
