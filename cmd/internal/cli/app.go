@@ -200,7 +200,7 @@ func newRootCmd(a *app) *cobra.Command {
 		newServerCmd(a), newDevCmd(a), newTopicCmd(a), newProduceCmd(a), newConsumeCmd(a),
 		newGroupCmd(a), newClusterCmd(a), newBenchCmd(a), newDebugCmd(a), newVersionCmd(a),
 	)
-	root.AddCommand(newTopCmd(a))
+	root.AddCommand(newTopCmd(a), newTxnCmd(a))
 	root.AddCommand(newDoctorCmd(a), newGenerateCmd(a))
 	for _, c := range allCommands(root) {
 		c.DisableFlagsInUseLine = true

@@ -55,14 +55,17 @@ func TestBench(t *testing.T) {
 }
 
 func TestBenchTransactions(t *testing.T) {
-	out := benched(t, 46, "txn -n 46 --clients 2 --corpus random") // each has two full ones, and one of three records
+	b := startOwnBroker(t, t.TempDir())
+	out := benched(t, 46, "txn -n 46 --clients 2 --corpus random -b "+b.address) // each has two full ones, and one of three records
 	if out.Transactions != 6 || out.Latencies["commit_to_read"].Count != 6 {
 		t.Errorf("%+v", out.Result)
 	}
 	if o := run(t, "", "bench", "txn", "--per-transaction", "0"); o.code != exitUsage {
 		t.Errorf("exit code %d: %s", o.code, o.err)
 	}
-	noBenchTopics(t)
+	if topics := b.run("", "topic list").out; strings.Contains(topics, "millrace-bench") {
+		t.Errorf("left behind:\n%s", topics)
+	}
 }
 
 func TestBenchUsage(t *testing.T) {

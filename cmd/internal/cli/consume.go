@@ -29,6 +29,9 @@ bytes as they are stored.
 
 ` + filterHelp + `
 
+The records of aborted transactions are left out, and the log ends at the first record of an open
+transaction; a note says so. --read-uncommitted prints them all.
+
 With -g a record is committed only after it was written to standard output, or left out by
 --grep or --filter. That includes records in a pipe that its reader never takes, so use -n
 instead of head. When the pipe is closed or the terminal hangs up, consume leaves the group
@@ -47,7 +50,11 @@ type consumeOptions struct {
 	layoutGiven bool
 	jsonValues  bool
 	exit        bool
-	ends        bool // by -e or a range
+	ends        bool            // by -e or a range
+	until       client.Position // where, if it ends
+	counted     bool            // -n was reached
+	uncommitted bool
+	protocol    string
 	selection   selection
 }
 
@@ -72,8 +79,11 @@ func newConsumeCmd(a *app) *cobra.Command {
 	flags.StringVarP(&o.layout, "layout", "f", linesLayout, "how to print a record, or json")
 	flags.BoolVar(&o.jsonValues, "json-values", false, "like -f json, with values that are JSON as JSON instead of as strings")
 	flags.BoolVarP(&o.exit, "exit", "e", false, "end at the end of the log")
+	flags.BoolVar(&o.uncommitted, "read-uncommitted", false, "also print the records of open and aborted transactions")
+	flags.StringVar(&o.protocol, "group-protocol", classicProtocol, "with -g: classic, or consumer for that of KIP-848")
 	o.selection.addFlags(c)
-	commandLineOnly(c, "regex", "json-values") // they change what a script's command line means
+	completeFlag(c, "group-protocol", oneOf(classicProtocol, consumerProtocol))
+	commandLineOnly(c, "regex", "json-values", "read-uncommitted", "group-protocol") // they change what a script's command line means
 	completeFlag(c, "offset", oneOf("start", "end"))
 	completeFlag(c, "layout", oneOf(jsonLayout))
 	kafka := addKafkaFlags(c, consumeHints)
@@ -114,6 +124,8 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 		}
 		subscription = append(subscription, more...)
 	}
+	withheld, stopLooking := o.findWithheld(ctx, c)
+	defer stopLooking()
 	limited, done := o.app.limit(ctx)
 	defer done()
 	sub, err := c.Subscribe(limited, append(subscription, client.Topics(o.topics.all()...))...)
@@ -132,6 +144,11 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 	err = o.loop(ctx, sub, format)
 	stop()
 	o.selection.noteFailures(o.app)
+	if err == nil && ctx.Err() == nil && !o.counted {
+		if logs := withheld(); len(logs) > 0 {
+			o.app.notef("%s", unstableNote(logs))
+		}
+	}
 	if closeErr := sub.Close(); closeErr != nil {
 		if errors.As(outputClosed(ctx, err), new(*silent)) {
 			return closeErr // a failed commit is news, a closed pipe is not
@@ -171,6 +188,18 @@ func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error)
 		}
 		opts = append(opts, client.Group(o.group))
 	}
+	switch {
+	case o.protocol == classicProtocol:
+	case o.protocol != consumerProtocol:
+		faults = append(faults, usagef("--group-protocol %q is not classic or consumer", o.protocol))
+	case o.group == "":
+		faults = append(faults, usagef("--group-protocol needs -g").withHint("name the group with -g GROUP"))
+	default:
+		opts = append(opts, client.ConsumerProtocol())
+	}
+	if o.uncommitted {
+		opts = append(opts, client.ReadUncommitted())
+	}
 	if len(o.partitions) > 0 {
 		slices.Sort(o.partitions)
 		if o.partitions = slices.Compact(o.partitions); o.partitions[0] < 0 {
@@ -178,8 +207,7 @@ func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error)
 		}
 		opts = append(opts, client.Partitions(o.partitions...))
 	}
-	until := client.End()
-	o.ends = o.exit
+	o.until, o.ends = client.End(), o.exit
 	if o.offset != "" {
 		r, err := parseRange(o.offset, o.app.Now())
 		if err != nil {
@@ -190,11 +218,11 @@ func (o *consumeOptions) subscription() (opts []client.SubscribeOption, _ error)
 		}
 		opts = append(opts, client.From(r.from))
 		if r.until != nil {
-			until, o.ends = *r.until, true
+			o.until, o.ends = *r.until, true
 		}
 	}
 	if o.ends {
-		opts = append(opts, client.Until(until))
+		opts = append(opts, client.Until(o.until))
 	}
 	return opts, errors.Join(faults...)
 }
@@ -240,6 +268,7 @@ func (o *consumeOptions) loop(ctx context.Context, sub *client.Subscription, for
 		}
 		if matches && printed == o.count {
 			sub.Finish(record)
+			o.counted = true
 			break
 		}
 		// The end may never come, and a filter that fails on everything looks like a quiet topic.

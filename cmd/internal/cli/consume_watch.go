@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,6 +22,9 @@ const (
 	outageChecks = 2
 	// groupChecks is the same for a member without partitions. A new group waits 3 s by default.
 	groupChecks = 5
+	// transactionChecks is how many checks lie between two looks for open transactions. One that
+	// two looks in a row find is reported.
+	transactionChecks = 4
 )
 
 // silenceWatch tells on standard error why no records can arrive, and again when they can. The
@@ -32,7 +36,10 @@ type silenceWatch struct {
 	responsive     *kgo.Broker // the broker that responded last
 	brokers        condition
 	leaders, group condition
-	withoutLeader  string // the topics that the last note about leaders named
+	transaction    condition
+	checks         int
+	unstable       []unstableLog // at the last look
+	withoutLeader  string        // the topics that the last note about leaders named
 }
 
 // condition is a reason for silence that is reported once it has lasted.
@@ -106,6 +113,9 @@ func (w *silenceWatch) check(ctx context.Context) {
 		w.leaders.report(o.app, fmt.Sprintf("%s %s no leader for %s; waiting for one, see: millrace cluster health",
 			w.withoutLeader, plural(len(topics), "has", "have"), count(partitions, "partition")))
 	}
+	if w.checks++; w.checks%transactionChecks == 0 && !o.uncommitted && !o.ends && w.leaders.checks == 0 {
+		w.checkTransactions(ctx)
+	}
 	switch {
 	case o.group == "":
 	case len(w.assigned()) > 0:
@@ -114,6 +124,30 @@ func (w *silenceWatch) check(ctx context.Context) {
 		if reason := w.whyUnassigned(ctx); ctx.Err() == nil {
 			w.group.report(o.app, fmt.Sprintf("waiting for group %q: %s; see: millrace group describe %s", o.group, reason, shellWord(o.group)))
 		}
+	}
+}
+
+// checkTransactions reports, once, that partitions wait for the same transaction as at the last look.
+func (w *silenceWatch) checkTransactions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	logs := w.options.unstable(ctx, w.client)
+	if ctx.Err() != nil {
+		return
+	}
+	before := map[partitionOfTopic]int64{}
+	for _, l := range w.unstable {
+		before[l.partitionOfTopic] = l.stable
+	}
+	w.unstable = slices.Clone(logs)
+	logs = slices.DeleteFunc(logs, func(l unstableLog) bool {
+		stable, seen := before[l.partitionOfTopic]
+		return !seen || stable != l.stable
+	})
+	if len(logs) == 0 {
+		w.transaction.end(w.options.app, "the transaction has ended")
+	} else if w.transaction.reported == "" {
+		w.transaction.report(w.options.app, unstableNote(logs))
 	}
 }
 
@@ -167,10 +201,16 @@ func (w *silenceWatch) leaderless(metadata *kmsg.MetadataResponse) (topics []str
 func (w *silenceWatch) whyUnassigned(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	groups, err := w.client.Admin().Kadm().DescribeGroups(ctx, w.options.group)
-	switch g, ok := groups[w.options.group]; {
-	case err != nil || !ok || g.Err != nil:
+	groups, err := w.client.Admin().Groups(ctx, w.options.group)
+	var g client.GroupInfo
+	if err == nil {
+		g = groups[0]
+	}
+	switch {
+	case err != nil && !errors.Is(err, client.ErrUnknownGroup):
 		return "its coordinator is not available"
+	case g.State == "Reconciling":
+		return "other members have yet to give up partitions; one that died without leaving keeps them until its session times out (45 s by default)"
 	case g.State == "Stable":
 		return "its other members have all the partitions, and keep them until they leave or their session times out"
 	case strings.HasSuffix(g.State, "Rebalance"):

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -183,7 +182,7 @@ func (a *app) hintFor(err error) string {
 		return usage.hint
 	case errors.As(err, &usage):
 		return "see: " + a.command + " --help"
-	case strings.Contains(err.Error(), " needs cluster level "): // whichever command met it
+	case strings.Contains(err.Error(), " needs cluster level "), strings.Contains(err.Error(), " need cluster level "): // whichever command met it
 		return "see where the upgrade stands: " + seeUpgrade
 	case errors.As(err, &advised) && advised.hint != "":
 		return advised.hint
@@ -191,8 +190,6 @@ func (a *app) hintFor(err error) string {
 		return "answer y to do it, or add -y"
 	case errors.Is(err, client.ErrUnreachable) && a.profile != "" && !errors.Is(err, client.ErrOutcomeUnknown):
 		return "is that cluster running? choose another with -P or -b; " + listProfiles
-	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed): // the broker's way to refuse them to everybody
-		return "transactions are not available in this version"
 	}
 	hint := client.Hint(err)
 	switch {

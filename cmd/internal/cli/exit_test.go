@@ -57,14 +57,14 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
-// TestHintAboutTransactions: no permission would help.
+// TestHintAboutTransactions: the SDK finds out by itself that the cluster level is too low.
 func TestHintAboutTransactions(t *testing.T) {
-	err := fmt.Errorf("find coordinator: %w", client.Typed(kerr.TransactionalIDAuthorizationFailed))
-	const want = "transactions are not available in this version"
+	err := fmt.Errorf("%w: the cluster has no transactions, which need cluster level 3", errors.ErrUnsupported)
+	const want = "see where the upgrade stands: " + seeUpgrade
 	if got := (&app{}).hintFor(err); got != want {
 		t.Errorf("hint is %q, want %q", got, want)
 	}
-	if code, _ := classify(err); code != exitDenied {
+	if code, _ := classify(err); code != exitError {
 		t.Errorf("exit code is %d", code)
 	}
 }

@@ -8,14 +8,20 @@ import (
 	"github.com/millrace/millrace/client"
 )
 
+// The protocols by which members join a group, which are also the types of groups.
+const (
+	classicProtocol  = "classic"
+	consumerProtocol = "consumer" // KIP-848
+)
+
 func newGroupCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",
-		Short: "List, describe, move and delete consumer groups",
+		Short: "List, describe, move, configure and delete consumer groups",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}
-	c.AddCommand(newGroupListCmd(a), newGroupDescribeCmd(a), newGroupSeekCmd(a), newGroupOffsetDeleteCmd(a), newGroupDeleteCmd(a))
+	c.AddCommand(newGroupListCmd(a), newGroupDescribeCmd(a), newGroupSeekCmd(a), newGroupOffsetDeleteCmd(a), newGroupDeleteCmd(a), newGroupConfigCmd(a))
 	return c
 }
 

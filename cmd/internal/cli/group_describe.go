@@ -16,6 +16,12 @@ const lagHelp = `LAG counts the records that a group has not committed, and LAG-
 of the oldest of them. A figure that cannot be found out now is ? in text and
 -1 in JSON.`
 
+const typeHelp = `TYPE is classic, or consumer for a group whose coordinator assigns the partitions (KIP-848).`
+
+const memberHelp = `MEMBER is the first part of the UUID in a member's id; JSON has all of the id. In a group of
+the type consumer, a member whose EPOCH is behind the group's has partitions to give up, which are
+under GIVES-UP. WAITS-FOR are those that a member gets once they are free.`
+
 type groupDescribeOptions struct {
 	app   *app
 	group string
@@ -23,15 +29,18 @@ type groupDescribeOptions struct {
 
 // groupDescribeOutput is the JSON of group describe.
 type groupDescribeOutput struct {
-	Group       string              `json:"group"`
-	State       string              `json:"state"`
-	Protocol    string              `json:"protocol"`
-	Assignor    string              `json:"assignor"`
-	Coordinator int32               `json:"coordinator"`
-	Lag         int64               `json:"lag"`         // -1: not known now
-	LagSeconds  float64             `json:"lag_seconds"` // -1: not known now
-	Members     []groupMemberOutput `json:"members"`
-	Offsets     []groupOffsetOutput `json:"offsets"`
+	Group           string              `json:"group"`
+	State           string              `json:"state"`
+	Protocol        string              `json:"protocol"`
+	Assignor        string              `json:"assignor"`
+	Coordinator     int32               `json:"coordinator"`
+	Lag             int64               `json:"lag"`         // -1: not known now
+	LagSeconds      float64             `json:"lag_seconds"` // -1: not known now
+	Members         []groupMemberOutput `json:"members"`
+	Offsets         []groupOffsetOutput `json:"offsets"`
+	Type            string              `json:"type"`
+	Epoch           int32               `json:"epoch"` // 0 in a classic group, like the next
+	AssignmentEpoch int32               `json:"assignment_epoch"`
 }
 
 type groupMemberOutput struct {
@@ -40,6 +49,13 @@ type groupMemberOutput struct {
 	ClientID   string             `json:"client_id"`
 	Host       string             `json:"host"`
 	Partitions []partitionOfTopic `json:"partitions"`
+
+	// The others are zero or empty in a classic group.
+	Epoch    int32              `json:"epoch"`
+	WaitsFor []partitionOfTopic `json:"waits_for"`
+	GivesUp  []partitionOfTopic `json:"gives_up"`
+	Topics   []string           `json:"topics"`
+	Pattern  string             `json:"pattern"`
 }
 
 type partitionOfTopic struct {
@@ -63,8 +79,7 @@ func newGroupDescribeCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "describe GROUP [--watch]",
 		Short: "Show a group's members, committed positions and lag",
-		Long: "Show a group's members, committed positions and lag.\n\n" + lagHelp +
-			"\n\nMEMBER is the first part of the UUID in a member's id; JSON has all of the id.",
+		Long:  "Show a group's members, committed positions and lag.\n\n" + lagHelp + "\n\n" + typeHelp + "\n\n" + memberHelp,
 		Example: `  millrace group describe billing
   millrace group describe billing --watch
   millrace group describe billing --format json`,
@@ -90,22 +105,62 @@ func (o *groupDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	err = o.app.print(describedGroup(g), func(w io.Writer) { writeGroup(w, g) })
 	noteUnknownLag(o.app.Err, lags)
 	noteOffsetsOutside(o.app.Err, g.Partitions)
+	o.noteUnstable(ctx, c, g)
 	return err
+}
+
+// noteUnstable tells of the open transactions at which the group has arrived. Lag ends at them, so
+// a group that is stuck would seem to have read everything.
+func (o *groupDescribeOptions) noteUnstable(ctx context.Context, c *client.Client, g client.GroupLag) {
+	if g.Err != nil {
+		return // a leader is missing, and would be waited for again
+	}
+	ends := map[partitionOfTopic]int64{}
+	var topics []string
+	for _, p := range g.Partitions {
+		if p.Records == 0 {
+			ends[partitionOfTopic{p.Topic, p.Partition}], topics = p.End, append(topics, p.Topic)
+		}
+	}
+	logs := slices.DeleteFunc(findUnstable(ctx, c, slices.Compact(topics)...), func(l unstableLog) bool {
+		end, arrived := ends[l.partitionOfTopic]
+		return !arrived || end != l.stable
+	})
+	if len(logs) > 0 {
+		o.app.notef("%s, which LAG does not count; see: %s", describeUnstable(logs), seeUnstable(logs))
+	}
+}
+
+// moving returns the partitions that a member is to get and to give up, in a group of KIP-848.
+func moving(g client.GroupInfo, m client.GroupMember) (waitsFor, givesUp []client.TopicPartitions) {
+	if g.Type != consumerProtocol {
+		return nil, nil
+	}
+	return partitionsWithout(m.Target, m.Assigned), partitionsWithout(m.Assigned, m.Target)
+}
+
+func partitionsWithout(all, others []client.TopicPartitions) (rest []client.TopicPartitions) {
+	for _, t := range all {
+		t.Partitions = slices.DeleteFunc(slices.Clone(t.Partitions), func(p int32) bool { return hasPartition(others, t.Topic, p) })
+		if len(t.Partitions) > 0 {
+			rest = append(rest, t)
+		}
+	}
+	return rest
 }
 
 func describedGroup(g client.GroupLag) groupDescribeOutput {
 	out := groupDescribeOutput{
 		Group: g.Name, State: g.State, Protocol: g.Protocol, Assignor: g.Assignor, Coordinator: g.Coordinator,
 		Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time), Members: []groupMemberOutput{}, Offsets: []groupOffsetOutput{},
+		Type: g.Type, Epoch: g.Epoch, AssignmentEpoch: g.AssignmentEpoch,
 	}
 	for _, m := range g.Members {
-		member := groupMemberOutput{ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Partitions: []partitionOfTopic{}}
-		for _, t := range m.Assigned {
-			for _, p := range t.Partitions {
-				member.Partitions = append(member.Partitions, partitionOfTopic{t.Topic, p})
-			}
-		}
-		out.Members = append(out.Members, member)
+		waitsFor, givesUp := moving(g.GroupInfo, m)
+		out.Members = append(out.Members, groupMemberOutput{
+			ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Partitions: eachPartition(m.Assigned),
+			Epoch: m.Epoch, WaitsFor: eachPartition(waitsFor), GivesUp: eachPartition(givesUp), Topics: orEmpty(m.Topics), Pattern: m.Pattern,
+		})
 	}
 	for _, p := range g.Partitions {
 		out.Offsets = append(out.Offsets, groupOffsetOutput{
@@ -137,9 +192,16 @@ func noteOffsetsOutside(w io.Writer, partitions []client.PartitionLag) {
 
 // writeGroup leaves out the lines, tables and columns that would be empty.
 func writeGroup(w io.Writer, g client.GroupLag) {
+	epoch := ""
+	if g.Type == consumerProtocol {
+		if epoch = fmt.Sprint(g.Epoch); g.AssignmentEpoch != g.Epoch && len(g.Members) > 0 {
+			epoch += fmt.Sprintf(" (the assignment is that of %d)", g.AssignmentEpoch)
+		}
+	}
 	for _, line := range [][2]string{
 		{"GROUP", g.Name}, {"STATE", g.State}, {"PROTOCOL", g.Protocol}, {"ASSIGNOR", g.Assignor}, {"MEMBERS", fmt.Sprint(len(g.Members))},
 		{"LAG", grouptext.Number(g.Records) + plural(g.Records, " record", " records")}, {"LAG-TIME", grouptext.Age(g.Time)},
+		{"TYPE", g.Type}, {"EPOCH", epoch},
 	} {
 		if line[1] != "" {
 			fmt.Fprintf(w, "%-10s%s\n", line[0], escape(line[1]))
@@ -149,7 +211,7 @@ func writeGroup(w io.Writer, g client.GroupLag) {
 	headers := []string{"TOPIC", ">PARTITION", ">COMMITTED", ">LOG-END", ">LAG", ">LAG-TIME"}
 	if len(g.Members) > 0 {
 		fmt.Fprintln(w)
-		writeMembers(w, g.Members, short)
+		writeMembers(w, g.GroupInfo, short)
 		headers = append(headers, "MEMBER")
 	}
 	if len(g.Partitions) == 0 {
@@ -171,15 +233,33 @@ func writeGroup(w io.Writer, g client.GroupLag) {
 	t.write(w)
 }
 
-func writeMembers(w io.Writer, members []client.GroupMember, short map[string]string) {
-	headers := []string{"MEMBER", "CLIENT-ID", "HOST", "PARTITIONS"}
-	if slices.ContainsFunc(members, func(m client.GroupMember) bool { return m.InstanceID != "" }) {
-		headers = append(headers, "INSTANCE-ID")
+// writeMembers leaves out the columns after PARTITIONS that are empty for every member.
+func writeMembers(w io.Writer, g client.GroupInfo, short map[string]string) {
+	const always = 4
+	headers := []string{"MEMBER", "CLIENT-ID", "HOST", "PARTITIONS", "INSTANCE-ID", ">EPOCH", "WAITS-FOR", "GIVES-UP", "PATTERN"}
+	var rows [][]any
+	for _, m := range g.Members {
+		epoch := ""
+		if g.Type == consumerProtocol {
+			epoch = fmt.Sprint(m.Epoch)
+		}
+		waitsFor, givesUp := moving(g, m)
+		rows = append(rows, []any{
+			short[m.ID], m.ClientID, m.Host, grouptext.Partitions(m.Assigned),
+			m.InstanceID, epoch, grouptext.Partitions(waitsFor), grouptext.Partitions(givesUp), m.Pattern,
+		})
+	}
+	for column := len(headers) - 1; column >= always; column-- {
+		if !slices.ContainsFunc(rows, func(row []any) bool { return row[column] != "" }) {
+			headers = slices.Delete(headers, column, column+1)
+			for i := range rows {
+				rows[i] = slices.Delete(rows[i], column, column+1)
+			}
+		}
 	}
 	t := newTable(headers...)
-	for _, m := range members {
-		row := []any{short[m.ID], m.ClientID, m.Host, grouptext.Partitions(m.Assigned), m.InstanceID}
-		t.add(row[:len(headers)]...)
+	for _, row := range rows {
+		t.add(row...)
 	}
 	t.write(w)
 }

@@ -28,6 +28,9 @@ type groupOutput struct {
 	Members     int     `json:"members"`     // -1: not known now
 	Lag         int64   `json:"lag"`         // -1: not known now
 	LagSeconds  float64 `json:"lag_seconds"` // -1: not known now
+	Type        string  `json:"type"`
+	Assignor    string  `json:"assignor"`
+	Epoch       int32   `json:"epoch"` // 0 in a classic group
 }
 
 func newGroupListCmd(a *app) *cobra.Command {
@@ -35,7 +38,7 @@ func newGroupListCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [--watch]",
 		Short: "List consumer groups with their lag",
-		Long:  "List consumer groups with their lag.\n\n" + lagHelp,
+		Long:  "List consumer groups with their lag.\n\n" + lagHelp + "\n\n" + typeHelp,
 		Example: `  millrace group list
   millrace group list --watch
   millrace group list --format json`,
@@ -56,7 +59,7 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 		return err
 	}
 	out := groupListOutput{Groups: []groupOutput{}}
-	t := newTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME")
+	t := newTable("GROUP", "STATE", "PROTOCOL", ">COORDINATOR", ">MEMBERS", ">LAG", ">LAG-TIME", "TYPE")
 	for _, g := range groups {
 		members := len(g.Members)
 		if members == 0 && g.Err != nil && g.State != "Empty" { // it is listed, and could not be described
@@ -65,8 +68,9 @@ func (o *groupListOptions) show(groups []client.GroupLag, err error) error {
 		out.Groups = append(out.Groups, groupOutput{
 			Group: g.Name, State: g.State, Protocol: g.Protocol, Coordinator: g.Coordinator,
 			Members: members, Lag: g.Records, LagSeconds: grouptext.Seconds(g.Time),
+			Type: g.Type, Assignor: g.Assignor, Epoch: g.Epoch,
 		})
-		t.add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time))
+		t.add(g.Name, g.State, g.Protocol, g.Coordinator, grouptext.Number(int64(members)), grouptext.Number(g.Records), grouptext.Age(g.Time), g.Type)
 	}
 	printErr := o.app.print(out, t.write)
 	noteUnknownLag(o.app.Err, groups)

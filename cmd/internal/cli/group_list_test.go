@@ -54,12 +54,12 @@ func TestPartOfTheGroups(t *testing.T) {
 	var out, notes bytes.Buffer
 	o := groupListOptions{app: &app{Environment: Environment{Out: &out, Err: &notes}, format: "text"}}
 	err := o.show([]client.GroupLag{
-		{GroupInfo: client.GroupInfo{Name: "g", State: "Empty", Protocol: "consumer", Coordinator: 1}, Records: 7, Time: 90 * time.Second},
+		{GroupInfo: client.GroupInfo{Name: "g", State: "Empty", Protocol: "consumer", Coordinator: 1, Type: "classic"}, Records: 7, Time: 90 * time.Second},
 		{GroupInfo: client.GroupInfo{Name: "h", State: "Empty", Coordinator: 1, Err: errors.New("no leader")}, Records: -1, Time: -1},
 	}, silent)
-	want := `GROUP  STATE  PROTOCOL  COORDINATOR  MEMBERS  LAG  LAG-TIME
-g      Empty  consumer            1        0    7     1m30s
-h      Empty  -                   1        0    ?         ?
+	want := `GROUP  STATE  PROTOCOL  COORDINATOR  MEMBERS  LAG  LAG-TIME  TYPE
+g      Empty  consumer            1        0    7     1m30s  classic
+h      Empty  -                   1        0    ?         ?  -
 `
 	if out.String() != want || notes.String() != "note: the lag of group \"h\" is not fully known: no leader\n" {
 		t.Errorf("printed:\n%s%s", &out, &notes)

@@ -21,7 +21,7 @@ var rootGroups = []struct {
 	commands []string
 }{
 	{"Run brokers", []string{"dev", "server"}},
-	{"Work with data", []string{"topic", "produce", "consume", "group"}},
+	{"Work with data", []string{"topic", "produce", "consume", "group", "txn"}},
 	{"Operate a cluster", []string{"top", "cluster", "doctor", "bench", "debug", "generate"}},
 	{"Set up this program", []string{"profile", "completion", "version", "help"}},
 }

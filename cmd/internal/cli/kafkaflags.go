@@ -17,6 +17,7 @@ var (
 		"include": "read the topics that match with -r PATTERN", "whitelist": "read the topics that match with -r PATTERN",
 		"property":           `print keys, headers or times with a layout, such as -f '%k\t%v\n', or with -f json`,
 		"formatter-property": `print keys, headers or times with a layout, such as -f '%k\t%v\n', or with -f json`,
+		"isolation-level":    "only committed records are read, unless --read-uncommitted is given",
 		"timeout-ms":         "end at the end of the log with -e",
 		"follow":             "leave --follow out: consume waits for more unless it has -e",
 		"tail":               "begin before the end of each partition with -o -COUNT",

@@ -47,7 +47,11 @@ It stops with exit code 1 at the first record that it cannot read or that is lar
 topic's max.message.bytes; from a pipe, the records before that one are written. When nothing is
 acknowledged for --timeout, it ends with exit code 3 and tells how many records have an
 unknown outcome: they were sent and may have been written. A signal ends it with exit code
-130 when what was read is acknowledged, or after two seconds.`
+130 when what was read is acknowledged, or after two seconds.
+
+With --transactional, consumers get all of the input or none of it: a record that cannot be read
+or written, a signal, or --transaction-timeout aborts the transaction. -o then prints after the
+commit.`
 
 type produceOptions struct {
 	app            *app
@@ -64,6 +68,7 @@ type produceOptions struct {
 	rate           float64
 	output         string
 	receipt        receiptFormatter // nil without -o
+	transaction    produceTransaction
 }
 
 func newProduceCmd(a *app) *cobra.Command {
@@ -75,6 +80,7 @@ func newProduceCmd(a *app) *cobra.Command {
 		Example: `  echo hello | millrace produce orders -k customer-7 -o text
   millrace produce orders -f '%k\t%v\n' monday.tsv tuesday.tsv.gz --rate 500
   echo customer-7: | millrace produce customers -f '%k:%v\n' -Z
+  millrace produce orders monday.txt --transactional
   millrace consume orders -e -f json | millrace produce copy -f json`,
 	}
 	flags := c.Flags()
@@ -87,6 +93,7 @@ func newProduceCmd(a *app) *cobra.Command {
 	flags.BoolVarP(&o.tombstones, "tombstone", "Z", false, "store an empty value as null, which deletes its key in a compacted topic")
 	flags.Float64Var(&o.rate, "rate", 0, "at most this many records a second")
 	flags.StringVarP(&o.output, "output-format", "o", "", "print the partition and offset of each record: text, json, or a layout")
+	o.transaction.addFlags(c)
 	commandLineOnly(c, "rate") // a setting of that name is meant for bench
 	// These change what a script's command line stores or prints.
 	commandLineOnly(c, "tombstone", "output-format")
@@ -130,7 +137,7 @@ func (o *produceOptions) check(cmd *cobra.Command, args []string, to *destinatio
 	if o.files, badFiles = findFiles(args[1:]); len(o.files) == 0 {
 		o.files = []inputFile{{name: standardInput}}
 	}
-	return errors.Join(append(faults, badFormat, badHeaders, badOutput, badFiles)...)
+	return errors.Join(append(faults, badFormat, badHeaders, badOutput, badFiles, o.transaction.check(cmd))...)
 }
 
 func (o *produceOptions) run(ctx context.Context, to *destination) error {
@@ -141,13 +148,17 @@ func (o *produceOptions) run(ctx context.Context, to *destination) error {
 		return err
 	}
 	defer c.Close()
-	p := production{client: c, limit: o.app.timeout}
+	p := production{client: c, limit: o.app.timeout, out: o.app.Out}
 	total, err := o.checkFiles(ctx, to)
-	if err == nil {
-		stop := o.prepare(&p, total)
-		err = p.all(ctx, o.records(o.files, to).next)
-		notes.close()
-		stop()
+	produce := func(ctx context.Context) error {
+		defer o.prepare(&p, total)()
+		defer notes.close()
+		return p.all(ctx, o.records(o.files, to).next)
+	}
+	if err == nil && o.transaction.on {
+		return o.transact(ctx, &p, produce)
+	} else if err == nil {
+		err = produce(ctx)
 	}
 	acknowledged, unknown := p.counts()
 	fmt.Fprintf(o.app.Err, "produced %s\n", count(acknowledged, "record"))
@@ -164,7 +175,7 @@ func (o *produceOptions) prepare(p *production, total int64) (stop func()) {
 	}
 	pipes, stopBar := make(chan os.Signal, 1), func() {}
 	if o.receipt != nil {
-		p.printer = func(stop func()) *receipts { return printReceipts(o.app, o.receipt, stop) }
+		p.printer = func(stop func()) *receipts { return printReceipts(p.out, o.receipt, stop) }
 		if o.app.Notify != nil { // or a closed pipe would kill the process before it tells its count
 			o.app.Notify(pipes, syscall.SIGPIPE)
 		}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -93,10 +94,10 @@ type receipts struct {
 }
 
 // printReceipts starts the printer. It calls stop when the output fails.
-func printReceipts(a *app, format receiptFormatter, stop func()) *receipts {
+func printReceipts(w io.Writer, format receiptFormatter, stop func()) *receipts {
 	p := &receipts{queue: make(chan receipt, receiptQueue), room: semaphore.NewWeighted(receiptBytes), over: make(chan struct{}), result: make(chan error, 1)}
 	go func() {
-		out := bufio.NewWriter(a.Out) // it keeps its first error
+		out := bufio.NewWriter(w) // it keeps its first error
 		var line []byte
 		for r := range p.queue {
 			if len(r.acknowledged) == 0 && out.Flush() != nil {

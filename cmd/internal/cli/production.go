@@ -40,6 +40,7 @@ type production struct {
 	// printer starts the printer of -o, which may stop the reading. It is nil without -o.
 	printer  func(stop func()) *receipts
 	receipts *receipts
+	out      io.Writer // for the printer
 
 	mu           sync.Mutex
 	given        int64 // records handed to the client

@@ -46,6 +46,8 @@ type partitionOutput struct {
 	LogStartOffset int64       `json:"log_start_offset"` // -1: not known now
 	HighWatermark  int64       `json:"high_watermark"`   // -1: not known now
 	Dirs           []dirOutput `json:"dirs"`
+	// LastStableOffset is below HighWatermark while a transaction is open; -1: not known now.
+	LastStableOffset int64 `json:"last_stable_offset"`
 }
 
 type dirOutput struct {
@@ -64,7 +66,7 @@ func newTopicDescribeCmd(a *app) *cobra.Command {
 partitions.
 
 RECORDS counts offsets, so a compacted topic may hold fewer. SIZE is what one copy of the topic
-takes on disk.`,
+takes on disk. While a transaction is open, LAST-STABLE is where consumers with read_committed wait.`,
 		Example: `  millrace topic describe orders
   millrace topic describe orders --all
   millrace topic describe orders --storage
@@ -104,6 +106,8 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 	}
 	starts, ends := offsetsOf(ctx, admin.Kadm(), o.name)
 	dirs := dirsOf(ctx, admin.Kadm(), topic)
+	// It is asked for after the high watermark, so that it is lower only if a transaction is open.
+	stables, _ := admin.Kadm().ListCommittedOffsets(ctx, o.name)
 	write := func(w io.Writer, out topicDescribeOutput) { o.write(w, out, configs) }
 	if o.storage {
 		addStorage(ctx, c, o.name, dirs)
@@ -114,7 +118,7 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 			Partition: p.ID, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
 			Replicas: orEmpty(p.Replicas), ISR: orEmpty(p.ISR),
 			LogStartOffset: offsetOr(starts, o.name, p.ID), HighWatermark: offsetOr(ends, o.name, p.ID),
-			Dirs: orEmpty(dirs[p.ID]),
+			Dirs: orEmpty(dirs[p.ID]), LastStableOffset: min(offsetOr(stables, o.name, p.ID), offsetOr(ends, o.name, p.ID)),
 		})
 	}
 	out.addUp()
@@ -203,16 +207,27 @@ func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, confi
 	slices.SortStableFunc(leading, func(a, b configRow) int { return cmp.Compare(a.config.Source, b.config.Source) })
 	writeConfigs(w, []string{"CONFIG", "VALUE", "SOURCE"}, leading, true)
 	fmt.Fprintln(w)
-	t := newTable(">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR", ">LOG-START", ">HIGH-WATERMARK")
+	headers := []string{">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR", ">LOG-START", ">HIGH-WATERMARK"}
+	unstable := slices.ContainsFunc(out.Partitions, func(p partitionOutput) bool { return p.LastStableOffset >= 0 && p.LastStableOffset < p.HighWatermark })
+	if unstable {
+		headers = append(headers, ">LAST-STABLE")
+	}
+	t := newTable(headers...)
 	dirs := newTable(">PARTITION", ">NODE", ">BYTES", "PATH")
 	for _, p := range out.Partitions {
-		t.add(p.Partition, p.Leader, p.LeaderEpoch, join(p.Replicas), join(p.ISR), showOffset(p.LogStartOffset), showOffset(p.HighWatermark))
+		t.add([]any{
+			p.Partition, p.Leader, p.LeaderEpoch, join(p.Replicas), join(p.ISR),
+			showOffset(p.LogStartOffset), showOffset(p.HighWatermark), showOffset(p.LastStableOffset),
+		}[:len(headers)]...)
 		for _, d := range p.Dirs {
 			dirs.add(p.Partition, d.Node, d.Bytes, d.Path)
 		}
 	}
 	t.write(w)
 	fmt.Fprintln(w)
+	if unstable {
+		fmt.Fprintf(w, "consumers with read_committed wait at LAST-STABLE for an open transaction; see: %s\n", listInTopic(out.Name))
+	}
 	if !o.all {
 		fmt.Fprintf(w, "--all adds the folders, and %s at %s default\n", count(len(rest), "key"), plural(len(rest), "its", "their"))
 		return

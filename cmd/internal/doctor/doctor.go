@@ -7,6 +7,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -109,7 +110,13 @@ type Options struct {
 	Timeout time.Duration
 	// Health returns what is wrong with the cluster, as "millrace cluster health" finds it.
 	Health func(context.Context, Route) (problems []string, err error)
+	// Transactions returns those that keep consumers waiting, or [errors.ErrUnsupported] if the
+	// cluster has none. It may be nil.
+	Transactions func(context.Context, Route) ([]Finding, error)
 }
+
+// Finding is something to warn of, and what to do about it.
+type Finding struct{ Message, Hint string }
 
 // Run makes all checks.
 func Run(ctx context.Context, o Options) Report {
@@ -128,7 +135,10 @@ func Run(ctx context.Context, o Options) Report {
 				r.Checks = append(r.Checks, newCheck(area, "brokers").is(NotChecked, "no broker answered"))
 			}
 		} else {
-			r.Checks = slices.Concat(r.Checks, []Check{checkHealth(o.Health(ctx, r.Route))}, s.checkBrokers(o.Version))
+			transactions := make(chan []Check, 1)
+			go func() { transactions <- checkTransactions(ctx, o, r.Route) }()
+			health := checkHealth(o.Health(ctx, r.Route))
+			r.Checks = slices.Concat(r.Checks, []Check{health}, <-transactions, s.checkBrokers(o.Version))
 		}
 	}
 	if len(r.Route.Seeds) == 0 || o.DataDir != "" { // the user may be about to start a broker here
@@ -163,6 +173,27 @@ func checkHealth(problems []string, err error) Check {
 		return c.is(Failure, "%s", strings.Join(problems, ", ")).hint("see: millrace cluster health")
 	}
 	return c.is(OK, "every partition has a leader and all its replicas")
+}
+
+func checkTransactions(ctx context.Context, o Options, route Route) (checks []Check) {
+	if o.Transactions == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout/2)
+	defer cancel()
+	c := newCheck(areaHealth, "transactions")
+	findings, err := o.Transactions(ctx, route)
+	for _, f := range findings {
+		checks = append(checks, c.is(Warning, "%s", f.Message).hint("%s", f.Hint))
+	}
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+	case err != nil:
+		checks = append(checks, c.is(NotChecked, "not all transactions are known: %v", err))
+	case len(findings) == 0:
+		checks = append(checks, c.is(OK, "no transaction hangs or has been open for long"))
+	}
+	return checks
 }
 
 // brokerList names brokers in a sentence: "broker 1", "brokers 1, 2 and 3".

@@ -58,6 +58,9 @@ func Seconds(d time.Duration) float64 {
 // generatedID ends the ID of a member: brokers append a UUID to its client or instance ID.
 var generatedID = regexp.MustCompile(`-([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
+// chosenID is the ID that a member of KIP-848 gives itself: a UUID in base64.
+var chosenID = regexp.MustCompile(`^([\w+/-]{8})[\w+/-]{13}[AQgw](?:==)?$`)
+
 // ShortIDs gives for each member's ID the first part of its UUID, or all of the ID if that would
 // not tell it from another.
 func ShortIDs(members []client.GroupMember) map[string]string {
@@ -65,6 +68,8 @@ func ShortIDs(members []client.GroupMember) map[string]string {
 	for _, m := range members {
 		short[m.ID] = m.ID
 		if match := generatedID.FindStringSubmatch(m.ID); match != nil {
+			short[m.ID] = match[1]
+		} else if match := chosenID.FindStringSubmatch(m.ID); match != nil {
 			short[m.ID] = match[1]
 		}
 		uses[short[m.ID]]++

@@ -24,6 +24,7 @@ func TestShortIDs(t *testing.T) {
 	const tail = "-1111-2222-3333-444444444444"
 	want := map[string]string{
 		"app-0a1b2c3d" + tail: "0a1b2c3d", "chosen-by-hand": "chosen-by-hand",
+		"kNElvpTxSUpOjr5lGH2Kbg==": "kNElvpTx", "wAr_hlh9XjeLH4F5D4o1kQ": "wAr_hlh9",
 		"a-ffffffff" + tail: "a-ffffffff" + tail, "b-ffffffff" + tail: "b-ffffffff" + tail,
 	}
 	var members []client.GroupMember

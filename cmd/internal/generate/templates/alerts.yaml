@@ -172,7 +172,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A transaction has been open for {{ $value | humanizeDuration }} in a partition of {{ $labels.instance }}.
-          description: Consumers of committed records cannot read past it. See "millrace txn list".
+          description: Consumers of committed records cannot read past it. "millrace txn list" finds it, and "millrace txn abort ID" ends it.
 
       - alert: MillraceMetricsMissing
         expr: |-

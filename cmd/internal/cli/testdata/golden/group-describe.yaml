@@ -17,4 +17,7 @@ offsets:
     lag: 0
     lag_seconds: 0
     member: ""
+type: classic
+epoch: 0
+assignment_epoch: 0
 -- err --

@@ -8,4 +8,7 @@ groups:
     members: 0
     lag: 0
     lag_seconds: 0
+    type: classic
+    assignor: ""
+    epoch: 0
 -- err --

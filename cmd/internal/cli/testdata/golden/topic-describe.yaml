@@ -54,6 +54,7 @@ partitions:
       - node: 1
         path: DIR/topics/golden-text/0-ID
         bytes: BYTES
+    last_stable_offset: 0
   - partition: 1
     leader: 1
     leader_epoch: EPOCH
@@ -67,6 +68,7 @@ partitions:
       - node: 1
         path: DIR/topics/golden-text/1-ID
         bytes: BYTES
+    last_stable_offset: 0
 set:
   retention.ms: "1000000"
 records: 0

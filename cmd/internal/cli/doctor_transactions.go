@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/doctor"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+)
+
+const (
+	// oldTransaction is the age from which the doctor warns, whatever a transaction's timeout is.
+	oldTransaction = 5 * time.Minute
+	// overdueTransaction is how long after its timeout a transaction should have ended.
+	overdueTransaction = time.Minute
+)
+
+// transactions finds what keeps consumers with read_committed waiting.
+func (o *doctorOptions) transactions(ctx context.Context, route doctor.Route) (stuck []doctor.Finding, err error) {
+	err = o.app.requestVia(ctx, route, func(ctx context.Context, c *client.Client) error {
+		ids, hanging, err := surveyTransactions(ctx, c)
+		stuck = o.judgeTransactions(ids, hanging)
+		return err
+	})
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		err = errors.New(oneLine(err))
+	}
+	return stuck, err
+}
+
+// judgeTransactions names the first of each kind, and counts the others. ids has the oldest first.
+func (o *doctorOptions) judgeTransactions(ids []client.TransactionInfo, hanging []client.ProducerInfo) (stuck []doctor.Finding) {
+	others := func(n int) string {
+		if n == 1 {
+			return ""
+		}
+		return fmt.Sprintf(" (and %d more: see millrace txn list)", n-1)
+	}
+	if len(hanging) > 0 {
+		stuck = append(stuck, doctor.Finding{
+			Message: fmt.Sprintf("a transaction hangs in topic %q partition %d%s", hanging[0].Topic, hanging[0].Partition, others(len(hanging))),
+			Hint:    "consumers with read_committed wait for it, and no coordinator will end it; abort it with: " + abortHangingCommand(hanging[0]),
+		})
+	}
+	old := slices.DeleteFunc(ids, func(t client.TransactionInfo) bool {
+		return o.app.age(t.Started) < min(oldTransaction, t.Timeout+overdueTransaction)
+	})
+	if len(old) == 0 {
+		return stuck
+	}
+	hint := "consumers with read_committed wait for it; if its producer is gone, abort it with: " + abortCommand(old[0].ID)
+	if old[0].State != "Ongoing" {
+		hint = "it is decided, and ends once its partitions have leaders; see: millrace txn describe " + shellWord(old[0].ID)
+	}
+	age := grouptext.Age(o.app.age(old[0].Started))
+	return append(stuck, doctor.Finding{Message: fmt.Sprintf("the transaction of %q has been open for %s%s", old[0].ID, age, others(len(old))), Hint: hint})
+}

@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+)
+
+// temporaryIDPrefix begins the transactional id of a run that names none. Brokers forget such ids
+// soon, so each run can have its own and fences no other.
+const temporaryIDPrefix = "millrace-tmp-"
+
+// produceTransaction is produce --transactional.
+type produceTransaction struct {
+	on      bool
+	id      string
+	timeout time.Duration
+}
+
+func (t *produceTransaction) addFlags(c *cobra.Command) {
+	c.Flags().BoolVar(&t.on, "transactional", false, "write all of the input in one transaction, or none of it")
+	c.Flags().StringVar(&t.id, "transactional-id", "", "--transactional under this `ID`, which fences an earlier run that has it (default: a new one)")
+	c.Flags().DurationVar(&t.timeout, "transaction-timeout", time.Minute, "with --transactional: abort unless all is written within this time")
+	// Runs that took an id from the environment would fence each other.
+	commandLineOnly(c, "transactional", "transactional-id", "transaction-timeout")
+}
+
+// check reads the flags.
+func (t *produceTransaction) check(cmd *cobra.Command) error {
+	named := cmd.Flags().Changed("transactional-id")
+	switch t.on = t.on || named; {
+	case !t.on && cmd.Flags().Changed("transaction-timeout"):
+		return usagef("--transaction-timeout needs --transactional").withHint("add --transactional, or bound the wait for the cluster with --timeout")
+	case t.timeout < time.Millisecond || t.timeout.Milliseconds() > math.MaxInt32:
+		return usagef("--transaction-timeout %s is not between 1ms and 24 days", t.timeout)
+	case named && (t.id == "" || len(t.id) > math.MaxInt16):
+		return usagef("--transactional-id has %s, and takes 1 to %d", count(len(t.id), "byte"), math.MaxInt16)
+	case t.on && !named:
+		t.id = temporaryIDPrefix + strings.ToLower(rand.Text()[:16])
+	}
+	return nil
+}
+
+// transact produces the input in one transaction, and says what became of it.
+func (o *produceOptions) transact(ctx context.Context, p *production, produce func(context.Context) error) error {
+	limited, done := o.app.limit(ctx)
+	transactor, err := p.client.Transactor(limited, o.transaction.id, client.TransactionTimeout(o.transaction.timeout))
+	done()
+	if errors.Is(err, kerr.InvalidTransactionTimeout) {
+		return advise(fmt.Errorf("--transaction-timeout %s: %w", o.transaction.timeout, errors.Unwrap(err)),
+			"choose a shorter one; see the limit with: millrace cluster config get transaction.max.timeout.ms")
+	} else if err != nil {
+		return err
+	}
+	var receipts bytes.Buffer // an offset means nothing until it is committed
+	var own error
+	p.out = &receipts
+	err = transactor.Transact(ctx, func(within context.Context) error {
+		if own = produce(within); own == nil {
+			o.awaitSignal(within)
+		}
+		if ctx.Err() == nil && within.Err() != nil && (own == nil || errors.As(own, new(*silent))) {
+			own = o.timedOut()
+		}
+		return own
+	})
+	transactor.Close() // waits until consumers can read what was committed
+	sent, _ := p.counts()
+	switch {
+	case err == nil:
+		fmt.Fprintf(o.app.Err, "produced %s in one transaction\n", count(sent, "record"))
+		if receipts.Len() == 0 {
+			return nil
+		}
+		return o.app.write(receipts.Bytes())
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		fmt.Fprintf(o.app.Err, "%s: outcome unknown\n", count(sent, "record"))
+		return advise(err, "all of the records were committed, or none; look with millrace consume before you produce them again")
+	}
+	fmt.Fprintln(o.app.Err, "produced 0 records: the transaction was aborted")
+	return o.explainAbort(err, own)
+}
+
+// awaitSignal gives a signal the time to arrive. Ctrl-C also ends the program that writes to the
+// pipe, and that end of the input must not be taken for a reason to commit.
+func (o *produceOptions) awaitSignal(ctx context.Context) {
+	if slices.ContainsFunc(o.files, func(f inputFile) bool { return !f.regular }) {
+		select {
+		case <-ctx.Done():
+		case <-time.After(echoWithin):
+		}
+	}
+}
+
+func (o *produceOptions) timedOut() error {
+	return advise(late{fmt.Errorf("the input was not written within the transaction's timeout of %s", o.transaction.timeout)},
+		"raise --transaction-timeout, or split the input; consumers wait while a transaction is open")
+}
+
+// explainAbort is the error of a transaction that was not committed. own is what ended the
+// production, or nil if the commit was rejected.
+func (o *produceOptions) explainAbort(err, own error) error {
+	switch {
+	case errors.Is(err, client.ErrFenced):
+		return advise(fmt.Errorf("the producer with transactional id %q was fenced", o.transaction.id),
+			"another producer has taken the id, or somebody ran millrace txn abort").named(kerr.ProducerFenced.Message)
+	case errors.Is(own, client.ErrOutcomeUnknown): // of a record, which the abort has settled
+		return late{errors.Join(errStalled, lastAnswer(own))}
+	case own != nil:
+		return own
+	case errors.Is(err, errInterrupted), errors.Is(err, errTerminated):
+		return &silent{exitInterrupted}
+	}
+	return err
+}

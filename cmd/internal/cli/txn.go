@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+)
+
+const listTransactions = "list transactional ids with: millrace txn list --all"
+
+// txnOutput is the JSON of a transactional id.
+type txnOutput struct {
+	ID             string               `json:"transactional_id"`
+	State          string               `json:"state"`
+	Open           bool                 `json:"open"`
+	Started        *time.Time           `json:"started"`     // null unless it is open
+	AgeSeconds     float64              `json:"age_seconds"` // 0 unless it is open
+	TimeoutSeconds float64              `json:"timeout_seconds"`
+	ProducerID     int64                `json:"producer_id"`
+	ProducerEpoch  int16                `json:"producer_epoch"`
+	Coordinator    int32                `json:"coordinator"`
+	Partitions     []txnPartitionOutput `json:"partitions"`
+}
+
+type txnPartitionOutput struct {
+	partitionOfTopic
+	// StartOffset is set by txn describe alone, and only where the transaction has records.
+	StartOffset *int64 `json:"start_offset,omitempty"`
+}
+
+// hangingOutput is the JSON of a transaction that no coordinator will end.
+type hangingOutput struct {
+	Topic         string  `json:"topic"`
+	Partition     int32   `json:"partition"`
+	StartOffset   int64   `json:"start_offset"`
+	ProducerID    int64   `json:"producer_id"`
+	ProducerEpoch int16   `json:"producer_epoch"`
+	AgeSeconds    float64 `json:"age_seconds"` // of its last record; -1: not known
+}
+
+func newTxnCmd(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "txn",
+		Short: "List, describe and abort transactions",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  runGroup,
+	}
+	c.AddCommand(newTxnListCmd(a), newTxnDescribeCmd(a), newTxnAbortCmd(a))
+	return c
+}
+
+func isOpen(t client.TransactionInfo) bool { return !t.Started.IsZero() }
+
+// age is the time since then, and negative if that is not known. A broker's clock may be ahead.
+func (a *app) age(since time.Time) time.Duration {
+	if since.IsZero() {
+		return -1
+	}
+	return max(a.Now().Sub(since), 0)
+}
+
+func (a *app) toTxnOutput(t client.TransactionInfo) txnOutput {
+	out := txnOutput{
+		ID: t.ID, State: t.State, Open: isOpen(t), TimeoutSeconds: grouptext.Seconds(t.Timeout),
+		ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Coordinator: t.Coordinator, Partitions: []txnPartitionOutput{},
+	}
+	if out.Open {
+		out.Started, out.AgeSeconds = new(t.Started.UTC()), grouptext.Seconds(a.age(t.Started))
+	}
+	for _, p := range eachPartition(t.Partitions) {
+		out.Partitions = append(out.Partitions, txnPartitionOutput{partitionOfTopic: p})
+	}
+	return out
+}
+
+func (a *app) toHangingOutput(p client.ProducerInfo) hangingOutput {
+	return hangingOutput{p.Topic, p.Partition, p.TransactionStart, p.ID, p.Epoch, grouptext.Seconds(a.age(p.LastWrite))}
+}
+
+// txnTable has a row for each hanging transaction and each transactional id.
+func (a *app) txnTable(hanging []client.ProducerInfo, ids ...client.TransactionInfo) *table {
+	t := newTable("TRANSACTIONAL-ID", "STATE", ">AGE", ">TIMEOUT", ">PRODUCER", "PARTITIONS")
+	for _, p := range hanging {
+		t.add("", "Hanging", grouptext.Age(a.age(p.LastWrite)), "", p.ID, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
+	}
+	for _, id := range ids {
+		age := ""
+		if isOpen(id) {
+			age = grouptext.Age(a.age(id.Started))
+		}
+		t.add(id.ID, id.State, age, grouptext.Age(id.Timeout), id.ProducerID, grouptext.Partitions(id.Partitions))
+	}
+	return t
+}
+
+// oldestFirst sorts the open transactions by their start, and the other ids after them by name.
+func oldestFirst(a, b client.TransactionInfo) int {
+	switch {
+	case isOpen(a) == isOpen(b):
+		return cmp.Or(a.Started.Compare(b.Started), strings.Compare(a.ID, b.ID))
+	case isOpen(a):
+		return -1
+	}
+	return 1
+}
+
+// abortCommand ends the transaction of an id.
+func abortCommand(id string) string {
+	if strings.HasPrefix(id, "-") {
+		return "millrace txn abort -- " + shellWord(id)
+	}
+	return "millrace txn abort " + shellWord(id)
+}
+
+// abortHangingCommand ends a hanging transaction.
+func abortHangingCommand(p client.ProducerInfo) string {
+	if strings.HasPrefix(p.Topic, "-") {
+		return fmt.Sprintf("millrace txn abort --start-offset %d -- %s %d", p.TransactionStart, p.Topic, p.Partition)
+	}
+	return fmt.Sprintf("millrace txn abort %s %d --start-offset %d", p.Topic, p.Partition, p.TransactionStart)
+}
+
+// findTransaction describes an id. If there is none, the error names the one that may be meant.
+func findTransaction(ctx context.Context, c *client.Client, id string) (client.TransactionInfo, error) {
+	if id == "" {
+		return client.TransactionInfo{}, usagef("the transactional id is empty").withHint(listTransactions)
+	}
+	found, err := c.Admin().Transactions(ctx, id)
+	if len(found) > 0 {
+		return found[0], nil
+	}
+	if errors.Is(err, client.ErrUnknownTransaction) {
+		listed, _ := c.Admin().Kadm().ListTransactions(ctx, nil, nil) // without it there is no suggestion
+		err = advise(fmt.Errorf("transactional id %q does not exist", id),
+			strings.TrimSpace(nearest(id, listed.TransactionalIDs())+" "+listTransactions)).named(codeNoTransaction)
+	}
+	return client.TransactionInfo{}, err
+}
+
+// codeNoTransaction is Kafka's name for an unknown id. It also serves for an offset at which no
+// transaction begins.
+const codeNoTransaction = "TRANSACTIONAL_ID_NOT_FOUND"
+
+// completeTransactions offers the transactional ids that are in one of these states, or all.
+func (a *app) completeTransactions(states ...string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return offer(a.askCluster(cmd, func(ctx context.Context, c *client.Client) []string {
+			listed, _ := c.Admin().Kadm().ListTransactions(ctx, nil, states) // those of the brokers that respond
+			return listed.TransactionalIDs()
+		}), args, typed)
+	}
+}
+
+// eachPartition flattens the partitions of topics. The result is not nil.
+func eachPartition(topics []client.TopicPartitions) []partitionOfTopic {
+	all := []partitionOfTopic{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			all = append(all, partitionOfTopic{t.Topic, p})
+		}
+	}
+	return all
+}
+
+// hasPartition reports whether a partition is among those of topics.
+func hasPartition(topics []client.TopicPartitions, topic string, partition int32) bool {
+	return slices.ContainsFunc(topics, func(t client.TopicPartitions) bool {
+		return t.Topic == topic && slices.Contains(t.Partitions, partition)
+	})
+}

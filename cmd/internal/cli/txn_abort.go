@@ -1,0 +1,185 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+)
+
+const txnAbortHelp = `Abort an open transaction, so that consumers with read_committed go on. They never get its
+records.
+
+With a transactional id, the transaction is aborted in all its partitions, and its producer is
+fenced: it fails, and has to be started again. An id without an open transaction is left as it is.
+
+The second form is for a hanging transaction, which no coordinator will end; txn list and debug
+repair print it. It aborts the transaction in that partition alone, also if it was committed in its
+others.`
+
+type txnAbortOptions struct {
+	app    *app
+	start  int64
+	yes    bool
+	dryRun bool
+}
+
+// txnAbortOutput is the JSON of txn abort. It shows the transaction as it was before.
+type txnAbortOutput struct {
+	DryRun      bool           `json:"dry_run"`
+	Aborted     bool           `json:"aborted"`
+	Transaction *txnOutput     `json:"transaction,omitempty"`
+	Hanging     *hangingOutput `json:"hanging,omitempty"`
+}
+
+func newTxnAbortCmd(a *app) *cobra.Command {
+	o := txnAbortOptions{app: a}
+	c := &cobra.Command{
+		Use:   "abort ID | TOPIC PARTITION --start-offset N [-y] [--dry-run]",
+		Short: "Abort an open transaction",
+		Long:  txnAbortHelp,
+		Example: `  millrace txn abort teller-1 --dry-run
+  millrace txn abort teller-1 -y
+  millrace txn abort orders 0 --start-offset 1200`,
+		Args: atLeastOne("a transactional id"),
+		RunE: o.run,
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+			if cmd.Flags().Changed("start-offset") {
+				return byPosition(a.completeTopics)(cmd, args, typed)
+			}
+			return byPosition(a.completeTransactions("Ongoing"))(cmd, args, typed)
+		},
+	}
+	c.Flags().Int64Var(&o.start, "start-offset", 0, "the offset `N` at which a hanging transaction begins")
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be aborted")
+	commandLineOnly(c, "start-offset")
+	return c
+}
+
+func (o *txnAbortOptions) run(cmd *cobra.Command, args []string) error {
+	const seeList = "for a hanging transaction, copy the command from: millrace txn list"
+	switch hanging := cmd.Flags().Changed("start-offset"); {
+	case !hanging && args[0] == "-": // what txn list shows in place of an id
+		return usagef("a hanging transaction has no transactional id").withHint(seeList)
+	case !hanging && len(args) == 1:
+		return o.abortByID(cmd.Context(), args[0])
+	case !hanging || len(args) != 2:
+		return usagef("txn abort takes one transactional id, or a topic and a partition with --start-offset").withHint(seeList)
+	case o.start < 0:
+		return usagef("--start-offset %d is less than 0", o.start).withHint(seeList)
+	}
+	partition, err := strconv.ParseUint(args[1], 10, 31)
+	if err != nil {
+		return usagef("%q is no partition", args[1]).withHint(seeList)
+	}
+	return o.abortHanging(cmd.Context(), args[0], int32(partition))
+}
+
+func (o *txnAbortOptions) abortByID(ctx context.Context, id string) error {
+	var shown client.TransactionInfo
+	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		shown, err = findTransaction(ctx, c, id)
+		return err
+	})
+	out := txnAbortOutput{DryRun: o.dryRun, Transaction: new(o.app.toTxnOutput(shown))}
+	switch {
+	case err != nil:
+		return err
+	case shown.State == "PrepareCommit":
+		return advise(fmt.Errorf("the transaction of %q is being committed, which cannot be undone", id),
+			"it ends once its partitions have leaders; see: millrace cluster health").named(kerr.InvalidTxnState.Message)
+	case !isOpen(shown):
+		return o.app.print(out, func(w io.Writer) {
+			fmt.Fprintf(w, "%s has no open transaction (%s); nothing was changed\n", escape(id), shown.State)
+		})
+	}
+	what := "the transaction of " + escape(id)
+	return o.abort(ctx, out, o.app.txnTable(nil, shown), what, "Abort it, and fence its producer?", func(ctx context.Context, c *client.Client) error {
+		// While the question was read, a healthy producer may have gone on to its next transaction.
+		now, err := findTransaction(ctx, c, id)
+		if err != nil {
+			return err
+		}
+		if !now.Started.Equal(shown.Started) || now.ProducerID != shown.ProducerID || now.State == "PrepareCommit" {
+			return advise(fmt.Errorf("the transaction of %q has ended meanwhile; nothing was changed", id),
+				"see what is open now: millrace txn list").named(kerr.InvalidTxnState.Message)
+		}
+		return c.Admin().AbortTransaction(ctx, id)
+	})
+}
+
+func (o *txnAbortOptions) abortHanging(ctx context.Context, topic string, partition int32) error {
+	var shown client.ProducerInfo
+	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		shown, err = o.findHanging(ctx, c, topic, partition)
+		return aboutTopic(ctx, c, topic, err, listTopics)
+	})
+	if err != nil {
+		return err
+	}
+	out := txnAbortOutput{DryRun: o.dryRun, Hanging: new(o.app.toHangingOutput(shown))}
+	what := fmt.Sprintf("the transaction at offset %d of %s:%d", o.start, topic, partition)
+	return o.abort(ctx, out, o.app.txnTable([]client.ProducerInfo{shown}), what, "Abort it in this partition?", func(ctx context.Context, c *client.Client) error {
+		return c.Admin().AbortHanging(ctx, topic, partition, o.start)
+	})
+}
+
+// findHanging returns the hanging transaction that begins at --start-offset. If there is none, the
+// error has the command for what is open there instead.
+func (o *txnAbortOptions) findHanging(ctx context.Context, c *client.Client, topic string, partition int32) (none client.ProducerInfo, _ error) {
+	only := client.TopicPartitions{Topic: topic, Partitions: []int32{partition}}
+	named := func(p client.ProducerInfo) bool { return p.TransactionStart == o.start }
+	hanging, err := c.Admin().HangingTransactions(ctx, only)
+	if err != nil {
+		return none, err
+	}
+	if i := slices.IndexFunc(hanging, named); i >= 0 {
+		return hanging[i], nil
+	}
+	producers, err := c.Admin().Producers(ctx, only)
+	if err != nil {
+		return none, err
+	}
+	where, hint := fmt.Sprintf("offset %d of topic %q partition %d", o.start, topic, partition), "see what is open: "+listInTopic(topic)
+	i := slices.IndexFunc(producers, named)
+	if i < 0 {
+		if len(hanging) > 0 {
+			hint = "another one hangs there: " + abortHangingCommand(hanging[0])
+		}
+		return none, advise(fmt.Errorf("no open transaction begins at %s", where), hint).named(codeNoTransaction)
+	}
+	if owners, _ := c.Admin().Kadm().ListTransactions(ctx, []int64{producers[i].ID}, nil); len(owners) > 0 {
+		hint = "abort it in all its partitions with: " + abortCommand(owners.TransactionalIDs()[0])
+	}
+	return none, advise(fmt.Errorf("the transaction at %s is not hanging: its coordinator will end it", where), hint).
+		named(kerr.InvalidTxnState.Message)
+}
+
+// abort shows the transaction and asks, and then calls do.
+func (o *txnAbortOptions) abort(ctx context.Context, out txnAbortOutput, shown *table, what, question string, do func(context.Context, *client.Client) error) error {
+	if !o.dryRun {
+		if !o.yes {
+			shown.write(o.app.Err)
+		}
+		if err := o.app.confirm(o.yes, question); err != nil {
+			return err
+		}
+		if err := o.app.request(ctx, do); err != nil {
+			return err
+		}
+		out.Aborted = true
+	}
+	return o.app.print(out, func(w io.Writer) {
+		if o.dryRun {
+			shown.write(w)
+		}
+		writeOutcome(w, o.dryRun, "abort", "aborted", what)
+	})
+}

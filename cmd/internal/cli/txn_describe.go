@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/grouptext"
+)
+
+type txnDescribeOptions struct {
+	app *app
+	id  string
+}
+
+func newTxnDescribeCmd(a *app) *cobra.Command {
+	o := txnDescribeOptions{app: a}
+	c := &cobra.Command{
+		Use:   "describe ID",
+		Short: "Show a transactional id, and where its open transaction begins",
+		Long: `Show a transactional id, and where its open transaction begins.
+
+START-OFFSET is the transaction's first record in a partition, at which consumers with
+read_committed wait. It is - if the transaction has written nothing there.`,
+		Example: `  millrace txn describe teller-1
+  millrace txn describe teller-1 --format json`,
+		Args:              exactly(1, "a transactional id"),
+		ValidArgsFunction: byPosition(a.completeTransactions()),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.id = args[0]
+			return a.request(cmd.Context(), o.run)
+		},
+	}
+	return c
+}
+
+func (o *txnDescribeOptions) run(ctx context.Context, c *client.Client) error {
+	t, err := findTransaction(ctx, c, o.id)
+	if err != nil {
+		return err
+	}
+	out, starts := o.app.toTxnOutput(t), map[partitionOfTopic]*int64{}
+	var incomplete error
+	if len(t.Partitions) > 0 {
+		var producers []client.ProducerInfo
+		producers, incomplete = c.Admin().Producers(ctx, t.Partitions...)
+		for _, p := range producers {
+			if p.ID == t.ProducerID && p.TransactionStart >= 0 {
+				starts[partitionOfTopic{p.Topic, p.Partition}] = &p.TransactionStart
+			}
+		}
+	}
+	for i, p := range out.Partitions {
+		out.Partitions[i].StartOffset = starts[p.partitionOfTopic]
+	}
+	err = o.app.print(out, func(w io.Writer) { o.write(w, t, out.Partitions, incomplete != nil) })
+	if incomplete != nil {
+		o.app.notef("not all start offsets are known: %s", oneLine(incomplete))
+	}
+	return err
+}
+
+func (o *txnDescribeOptions) write(w io.Writer, t client.TransactionInfo, partitions []txnPartitionOutput, incomplete bool) {
+	line := func(name string, value any) { fmt.Fprintf(w, "%-18s%s\n", name, escape(fmt.Sprint(value))) }
+	line("TRANSACTIONAL-ID", t.ID)
+	line("STATE", t.State)
+	if isOpen(t) {
+		line("STARTED", t.Started.UTC().Format(time.RFC3339))
+		line("AGE", grouptext.Age(o.app.age(t.Started)))
+	}
+	line("TIMEOUT", grouptext.Age(t.Timeout))
+	line("PRODUCER", t.ProducerID)
+	line("EPOCH", t.ProducerEpoch)
+	line("COORDINATOR", t.Coordinator)
+	if len(partitions) == 0 {
+		return
+	}
+	rows := newTable("TOPIC", ">PARTITION", ">START-OFFSET")
+	for _, p := range partitions {
+		var start any = ""
+		if p.StartOffset != nil {
+			start = *p.StartOffset
+		} else if incomplete {
+			start = grouptext.Unknown
+		}
+		rows.add(p.Topic, p.Partition, start)
+	}
+	fmt.Fprintln(w)
+	rows.write(w)
+}

@@ -1,0 +1,283 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server"
+)
+
+// ownBroker runs commands against a broker that no other test sees: the internal topics of
+// transactions would show in the golden files of the shared one.
+type ownBroker struct {
+	t       *testing.T
+	address string
+	stop    func()
+}
+
+func startOwnBroker(t *testing.T, dir string) ownBroker {
+	t.Helper()
+	broker, err := server.Open(t.Context(), server.Config{
+		DataDir: dir, NodeID: 1, KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none",
+		Settings: map[string]string{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"},
+	})
+	check(t, err)
+	stop := sync.OnceFunc(func() { check(t, broker.Close()) })
+	t.Cleanup(stop)
+	awaitReady(t, broker)
+	return ownBroker{t, broker.KafkaAddr(), stop}
+}
+
+func (b ownBroker) environ() []string {
+	return []string{"MILLRACE_BROKERS=" + b.address, "MILLRACE_TIMEOUT=1m"}
+}
+
+func (b ownBroker) run(stdin any, line string) outcome {
+	b.t.Helper()
+	return runIn(b.t, b.t.Context(), b.environ(), stdin, strings.Fields(line)...)
+}
+
+// want runs a command, and demands an exit code and texts on either stream.
+func (b ownBroker) want(stdin any, line string, code int, texts ...string) {
+	b.t.Helper()
+	wantOutcome(b.t, b.run(stdin, line), code, texts...)
+}
+
+// wantExactly runs a command that succeeds, and demands all of its output.
+func (b ownBroker) wantExactly(line, out, err string) {
+	b.t.Helper()
+	if o := b.run("", line); o != (outcome{exitOK, out, err}) {
+		b.t.Errorf("millrace %s: exit %d\n%s%s\nwant:\n%s%s", line, o.code, o.out, o.err, out, err)
+	}
+}
+
+// background is a command that reads from a pipe.
+type background struct {
+	in       *io.PipeWriter
+	out, err *safeBuffer
+	cancel   context.CancelCauseFunc
+	wait     func() outcome
+}
+
+func (b ownBroker) start(line string) background {
+	ctx, cancel := context.WithCancelCause(b.t.Context())
+	reader, writer := io.Pipe()
+	c, code := background{in: writer, out: &safeBuffer{}, err: &safeBuffer{}, cancel: cancel}, make(chan int, 1)
+	go func() {
+		code <- Main(strings.Fields(line), Environment{Context: ctx, In: reader, Out: c.out, Err: c.err, Environ: b.environ(), Now: time.Now})
+		reader.Close()
+	}()
+	c.wait = sync.OnceValue(func() outcome { return outcome{<-code, c.out.String(), c.err.String()} })
+	b.t.Cleanup(func() {
+		writer.Close()
+		c.wait()
+	})
+	return c
+}
+
+// leaveOpen starts produce, and returns once its first record is at an offset of partition 0.
+func (b ownBroker) leaveOpen(topic string, offset int, flags string) background {
+	b.t.Helper()
+	c := b.start("produce " + topic + " -p 0 --transactional --transaction-timeout 10m " + flags)
+	fmt.Fprintln(c.in, "open")
+	pollUntil(b.t, func() bool {
+		return strings.Contains(b.run("", "consume "+topic+` -e --read-uncommitted -f %o=%v\n`).out, fmt.Sprintf("%d=open\n", offset))
+	})
+	return c
+}
+
+func TestProduceTransactional(t *testing.T) {
+	t.Parallel()
+	const aborted = "produced 0 records: the transaction was aborted\n"
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create t other", exitOK)
+
+	// Two runs at once do not fence each other, and -o waits for the commit.
+	first := b.leaveOpen("t", 0, "-o text")
+	b.want("second\n", "produce t --transactional", exitOK, "produced 1 record in one transaction")
+	b.want("", "txn list", exitOK, "\nmillrace-tmp-") // by which brokers know that they may forget it
+	if printed := first.out.String(); printed != "" {
+		t.Errorf("printed before the commit: %s", printed)
+	}
+	first.in.Close()
+	wantOutcome(t, first.wait(), exitOK, "line 1: partition 0, offset 0\n")
+
+	interrupted := b.leaveOpen("t", 4, "")
+	interrupted.cancel(errInterrupted)
+	wantOutcome(t, interrupted.wait(), exitInterrupted, aborted)
+
+	fenced := b.leaveOpen("other", 0, "--transactional-id job")
+	b.want("again\n", "produce other --transactional-id job", exitOK)
+	fenced.in.Close()
+	wantOutcome(t, fenced.wait(), exitError, aborted, `"job" was fenced`)
+	b.wantExactly("consume other -e", "again\n", "")
+
+	bad := b.run(`{"value":"bad"}`+"\n{\n", "produce t --transactional -f json -o text")
+	if wantOutcome(t, bad, exitError, aborted, "error: line 2"); bad.out != "" {
+		t.Errorf("printed for an aborted transaction: %s", bad.out)
+	}
+	b.want("small\n"+strings.Repeat("x", 1_040_000), "produce t --transactional", exitError, aborted, "line 2", "MESSAGE_TOO_LARGE")
+	wantOutcome(t, b.start("produce t --transactional --transaction-timeout 100ms").wait(), exitUnreachable, aborted, "timeout of 100ms")
+	b.wantExactly("consume t -e", "open\nsecond\n", "")
+	b.want("", "consume t -e --read-uncommitted", exitOK, "open\nsecond\nopen\nbad\n")
+
+	b.want("", "produce t --transactional --transaction-timeout 1h", exitError, "get transaction.max.timeout.ms")
+	b.want("", "produce t --transaction-timeout 1s", exitUsage, "needs --transactional")
+	b.want("", "produce t --transactional --transaction-timeout 0", exitUsage, "not between")
+	b.want("", "produce t --transactional-id=", exitUsage, "has 0 bytes")
+}
+
+// varying are the parts of the output of txn that differ from run to run.
+var varying = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`)
+
+func (b ownBroker) golden(name, line string) {
+	b.t.Helper()
+	var out, errOut strings.Builder // a clock that is behind makes every age 0
+	code := Main(strings.Fields(line), Environment{Context: b.t.Context(), Out: &out, Err: &errOut, Environ: b.environ(), Now: func() time.Time { return time.Unix(0, 0) }})
+	golden(b.t, name, outcome{code, varying.ReplaceAllString(out.String(), "TIME"), errOut.String()})
+}
+
+func TestOpenTransaction(t *testing.T) {
+	t.Parallel()
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create t quiet -p 2", exitOK)
+	b.want("before\n", "produce t -p 0 --transactional-id done", exitOK)
+	producer := b.leaveOpen("t", 2, "--transactional-id till")
+	b.want("behind\n", "produce t -p 0", exitOK)
+	follower := b.start("consume t")
+
+	const note = `note: an open transaction holds back 2 offsets of topic "t" partition 0, from offset 2`
+	b.want("", "consume t -e -g g --group-protocol consumer", exitOK, "before\n"+note, "txn list --topic t")
+	b.want("", "consume t -o 0:100", exitOK, "before\n"+note)
+	for _, flags := range []string{"-o 0:1", "-e -n 1"} {
+		b.wantExactly("consume t "+flags, "before\n", "")
+	}
+	b.wantExactly("consume t -e -p 1", "", "")
+	b.wantExactly("consume t -e --read-uncommitted", "before\nopen\nbehind\n", "")
+	b.want("", "group describe g", exitOK, note+", which LAG does not count")
+	b.want("", "topic describe t", exitOK, "HIGH-WATERMARK  LAST-STABLE\n", " 4            2\n")
+	b.golden("txn-list.text", "txn list")
+	b.golden("txn-list-all.text", "txn list --all")
+	b.golden("txn-list-all.json", "txn list --all --format json")
+	b.golden("txn-list-other.text", "txn list --topic quiet")
+	b.golden("txn-describe.text", "txn describe till")
+	b.golden("txn-describe.json", "txn describe till --format json")
+	b.golden("txn-abort-dry.text", "txn abort till --dry-run")
+	b.want("", "__complete txn abort t", exitOK, "till\n")
+	b.want("", "txn list --topic qiuet", exitError, `did you mean "quiet"?`)
+	b.want("", "txn abort tlil", exitError, `did you mean "till"?`)
+	b.want("", "txn abort till", exitUsage, "needs a confirmation")
+	b.want(terminal("n\n"), "txn abort till", exitError, "nothing was changed")
+	b.want("", "txn abort t 0", exitUsage, "--start-offset")
+	b.want("", "txn abort t x --start-offset 2", exitUsage, `"x" is no partition`)
+	b.want("", "txn abort t 0 --start-offset 2 -y", exitError, "is not hanging", "millrace txn abort till\n")
+	b.want("", "txn abort done -y", exitOK, "done has no open transaction (CompleteCommit)")
+	pollUntil(t, func() bool { return strings.Contains(follower.err.String(), note) })
+
+	b.want(terminal("y\n"), "txn abort till", exitOK, "aborted the transaction of till\n")
+	b.wantExactly("consume t -e", "before\nbehind\n", "")
+	producer.in.Close()
+	wantOutcome(t, producer.wait(), exitError, "was fenced")
+}
+
+// answer is somebody who does something else before typing y.
+type answer func()
+
+func (a answer) Read(p []byte) (int, error) {
+	a()
+	return copy(p, "y"), io.EOF
+}
+
+func TestAbortSparesALaterTransaction(t *testing.T) {
+	t.Parallel()
+	b := startOwnBroker(t, t.TempDir())
+	b.want("", "topic create t", exitOK)
+	producer := b.leaveOpen("t", 0, "--transactional-id till")
+	meanwhile := answer(sync.OnceFunc(func() {
+		producer.in.Close()
+		producer.wait()
+		producer = b.leaveOpen("t", 2, "--transactional-id till")
+	}))
+	var said strings.Builder
+	env := Environment{Context: t.Context(), In: io.MultiReader(meanwhile), Terminal: true, Out: &said, Err: &said, Environ: b.environ(), Now: time.Now}
+	code := Main([]string{"txn", "abort", "till"}, env)
+	wantOutcome(t, outcome{code: code, err: said.String()}, exitError, "has ended meanwhile")
+	producer.in.Close()
+	wantOutcome(t, producer.wait(), exitOK, "produced 1 record")
+}
+
+// TestHangingTransaction loses the marker of a commit, and runs the command that the repair prints.
+func TestHangingTransaction(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	b := startOwnBroker(t, dir)
+	b.want("", "topic create t", exitOK)
+	b.want("lost\n", "produce t --transactional", exitOK)
+	b.want("behind\n", "produce t", exitOK)
+	b.stop()
+	files, err := filepath.Glob(filepath.Join(dir, "topics/t/*/*.log"))
+	check(t, err)
+	var dump struct {
+		Frames []struct {
+			Position, Bytes int
+			Kind            string
+		}
+	}
+	check(t, json.Unmarshal([]byte(must(t, "", "debug", "dump-log", files[0], "--format", "json")), &dump))
+	for _, f := range dump.Frames {
+		if f.Kind == "commit" {
+			flipBytes(t, files[0], f.Position+f.Bytes-1)
+		}
+	}
+	check(t, os.Remove(filepath.Join(filepath.Dir(files[0]), "checkpoint")))
+	const abort = "txn abort t 0 --start-offset 0"
+	wantOutcome(t, run(t, "", "debug", "repair", dir, "-y", "--accept-data-loss"), exitOK, "millrace "+abort+"\n")
+
+	b = startOwnBroker(t, dir)
+	b.want("", "consume t -e", exitOK, "holds back 3 offsets")
+	b.golden("txn-list-hanging.text", "txn list")
+	b.golden("txn-list-hanging.json", "txn list --format json")
+	b.want("", "doctor", exitOK, `warning      a transaction hangs in topic "t" partition 0`, abort)
+	b.want("", "txn abort t 0 --start-offset 1 -y", exitError, "no open transaction begins", abort)
+	b.golden("txn-abort-hanging.json", abort+" -y --format json")
+	b.wantExactly("consume t -e", "behind\n", "")
+}
+
+func TestDoctorWarnsOfOldTransactions(t *testing.T) {
+	now := time.Now()
+	o := doctorOptions{app: &app{Environment: Environment{Now: func() time.Time { return now }}}}
+	open := func(id, state string, age, timeout time.Duration) client.TransactionInfo {
+		return client.TransactionInfo{ID: id, State: state, Started: now.Add(-age), Timeout: timeout}
+	}
+	young, idle := open("young", "Ongoing", 4*time.Minute, time.Hour), client.TransactionInfo{ID: "idle", State: "Empty"}
+	for want, ids := range map[string][]client.TransactionInfo{
+		`^\[\]$`: {young, idle},
+		`"a b" has been open for 6m00s \(and 1 more.*txn abort 'a b'`: {
+			open("a b", "Ongoing", 6*time.Minute, time.Hour), open("c", "Ongoing", 5*time.Minute, time.Hour), young,
+		},
+		`"late" has been open for 2m00s it is decided`: {young, open("late", "PrepareAbort", 2*time.Minute, time.Second)},
+	} {
+		if got := fmt.Sprint(o.judgeTransactions(ids, nil)); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// TestAbortSettlesRecordsInDoubt: the error must not say that records may have been written.
+func TestAbortSettlesRecordsInDoubt(t *testing.T) {
+	err := new(produceOptions).explainAbort(client.ErrAborted, errors.Join(errStalled, client.ErrOutcomeUnknown))
+	if code, name := classify(err); code != exitUnreachable || name != codeTimeout {
+		t.Errorf("exit code %d, %s: %v", code, name, err)
+	}
+}
