@@ -17,7 +17,8 @@ import (
 //	the previous epoch     the current one: it has missed a response, or its transaction timed out
 //	any other              PRODUCER_FENCED, and nothing is aborted
 //
-// An open transaction is aborted first. An unknown transactional id gets a new producer id.
+// An open transaction is aborted first, and while one is open the previous epoch is fenced. An
+// unknown transactional id gets a new producer id.
 func (c *Coordinator) InitProducerID(ctx context.Context, r *kmsg.InitProducerIDRequest) *kmsg.InitProducerIDResponse {
 	id, from := strings.Clone(*r.TransactionalID), producer{r.ProducerID, r.ProducerEpoch}
 	timeout := time.Duration(r.TransactionTimeoutMillis) * time.Millisecond
@@ -49,7 +50,7 @@ func (e *entry) initialize(from producer, timeout time.Duration, newID int64) ve
 	case e.preparing():
 		return verdict{hold: true}
 	case !e.known() || from == noProducer:
-	case from == e.previous:
+	case from == e.previous && e.phase != ongoing: // whoever began a transaction knows the current epoch
 		return e.resume(newID)
 	case e.check(from) != 0:
 		return verdict{code: codeFenced}

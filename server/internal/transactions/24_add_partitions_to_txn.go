@@ -12,7 +12,8 @@ import (
 )
 
 // AddPartitionsToTxn serves key 24 up to version 3, with which a client adds partitions before it
-// writes to them. Version 2 adds the code PRODUCER_FENCED. As in Kafka, it adds all or none.
+// writes to them. Version 2 adds the code PRODUCER_FENCED. As in Kafka, it adds all or none, and
+// a request without partitions begins a transaction too.
 func (c *Coordinator) AddPartitionsToTxn(ctx context.Context, r *kmsg.AddPartitionsToTxnRequest, conn Connection) *kmsg.AddPartitionsToTxnResponse {
 	var named []txnrpc.Partition
 	var partitions []partition
@@ -30,7 +31,7 @@ func (c *Coordinator) AddPartitionsToTxn(ctx context.Context, r *kmsg.AddPartiti
 		}
 	}
 	others := codeNotAttempted
-	if len(codes) > 0 && slices.Max(codes) == 0 {
+	if len(codes) == 0 || slices.Max(codes) == 0 {
 		others = codeInVersion(c.addFor(ctx, r.TransactionalID, producer{r.ProducerID, r.ProducerEpoch}, partitions, conn), r.Version, 2)
 	}
 	resp := kmsg.NewPtrAddPartitionsToTxnResponse()

@@ -87,7 +87,7 @@ func (e *entry) add(from producer, partitions []partition, connection uint64) ve
 	if code := e.check(from); code != 0 {
 		return verdict{code: code}
 	}
-	if slices.ContainsFunc(partitions, func(p partition) bool { return !e.has(p) }) {
+	if e.phase != ongoing || slices.ContainsFunc(partitions, func(p partition) bool { return !e.has(p) }) {
 		next, begins := e.added(partitions, nowMillis()), e.phase != ongoing
 		if !e.admit(&next) {
 			return verdict{code: codePolicyViolation}

@@ -184,7 +184,7 @@ func TestEpochsRunOut(t *testing.T) {
 		f.wantMarkers("commit 7/32767 raised @2.3 t#1/0", "commit 7/32767 raised @2.3 t#1/0")
 		release()
 		f.want(added(), "ok")
-		f.want(f.init(last), "100/0")
+		f.want(f.init(last), fenced)
 		f.want(f.described(), "Ongoing 100/0 t[1]")
 	})
 	for _, resume := range []func(*fixture) string{

@@ -113,6 +113,30 @@ func TestRetriedInitRaisesTheEpochOnce(t *testing.T) {
 	})
 }
 
+func TestPreviousEpochIsFencedOnceATransactionIsOpen(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.begin()
+		f.want(f.end5(p0, commit), "100/1")
+		f.want(f.init(p0), "100/1")
+		f.want(f.add(p1, 0), "ok")
+		f.want(f.init(p0), fenced)
+		f.want(f.described(), "Ongoing 100/1 t[0]")
+	})
+}
+
+func TestTransactionWithoutPartitions(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.want(f.init(noProducer), "100/0")
+		f.AddPartitionsToTxn(f.t.Context(), &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: p0.id}, f.conn())
+		f.failOver()
+		f.with(func() { f.connection++ })
+		f.want(f.described(), "Ongoing 100/0")
+		f.want(f.end4(p0, commit), "ok")
+		f.wantMarkers()
+		f.want(f.described(), "CompleteCommit 100/0")
+	})
+}
+
 func TestTimeout(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.begin()
