@@ -25,7 +25,6 @@ const schemasRelease = "4.3.1"
 var otherVersions = map[string]string{
 	"ApiVersions":        "0-5", // of Kafka 4.4, with which franz-go begins
 	"AddPartitionsToTxn": "0-3", // 4 and 5 are what Kafka's brokers send each other
-	"DescribeLogDirs":    "1-4", // as in Kafka 4.2; 5 is about cordoned directories
 }
 
 // schema is a file of common/message, or a field or struct in it.
@@ -109,7 +108,20 @@ func readSchema(t *testing.T, jar fs.FS, name string) (s schema) {
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
+	s.resolve(s.Fields)
 	return s
+}
+
+// resolve gives each field whose type is a common struct the fields of that struct.
+func (s *schema) resolve(fields []schema) {
+	for i, f := range fields {
+		for _, common := range s.CommonStructs {
+			if common.Name == strings.TrimPrefix(f.Type, "[]") {
+				fields[i].Fields = common.Fields
+			}
+		}
+		s.resolve(fields[i].Fields)
+	}
 }
 
 // countFields counts as fieldsOnWire does, for which a tagged field is in all flexible versions.
@@ -118,11 +130,6 @@ func (s *schema) countFields(fields []schema, version int16) (count int) {
 		at := version
 		if first, _ := versionRange(f.TaggedVersions); f.Tag != "" && inVersions(s.FlexibleVersions, version) {
 			at = max(version, first)
-		}
-		for _, common := range s.CommonStructs {
-			if common.Name == strings.TrimPrefix(f.Type, "[]") {
-				f.Fields = common.Fields
-			}
 		}
 		if inVersions(f.Versions, at) {
 			count += max(1, s.countFields(f.Fields, at))
