@@ -23,7 +23,7 @@ func (g *group) checkCommitter(who committer, commits []commit) int16 {
 		return codeNotAvailable
 	case who.generation < 0 && g.empty():
 		return codeNone
-	case who.transactional && who.generation < 0 && who.memberID == "" && who.instance == nil:
+	case who.transactional && who.memberID == "" && who.instance == nil && (who.generation == -1 || who.generation < 0 && g.consumer == nil):
 		return codeNone // a producer from before KIP-447, which only its epoch can fence
 	case g.consumer != nil:
 		return g.checkConsumerCommit(who, commits)

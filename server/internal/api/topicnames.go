@@ -44,10 +44,18 @@ func checkReserved(name string) *apierror.Error {
 	return nil
 }
 
-// checkNewName rejects a name that is invalid or taken.
-func checkNewName(view *metadata.View, name string) *apierror.Error {
+// checkName rejects a name that no topic can have.
+func checkName(name string) *apierror.Error {
 	if err := metadata.CheckTopicName(name); err != nil {
 		return apierror.New(kerr.InvalidTopicException, "Topic name is invalid: "+err.Error())
+	}
+	return nil
+}
+
+// checkNewName rejects a name that is invalid or taken.
+func checkNewName(view *metadata.View, name string) *apierror.Error {
+	if failure := checkName(name); failure != nil {
+		return failure
 	}
 	if _, ok := view.TopicNamed(name); ok {
 		return topicExists(name)

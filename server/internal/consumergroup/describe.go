@@ -1,6 +1,10 @@
 package consumergroup
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // The states of a group, as ConsumerGroupDescribe and ListGroups name them.
 const (
@@ -33,7 +37,8 @@ const (
 )
 
 // Describe fills in the group's part of a ConsumerGroupDescribe response. The caller must not
-// change the members' lists of topics.
+// change the members' lists of topics. As in Kafka, a member's assignment includes the partitions that
+// it has yet to give up, since it may still consume them.
 func (g *Group) Describe(out *kmsg.ConsumerGroupDescribeResponseGroup) {
 	out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = g.State(), g.epoch, g.targetEpoch, g.assignorName()
 	topics := g.cfg.Topics()
@@ -42,7 +47,8 @@ func (g *Group) Describe(out *kmsg.ConsumerGroupDescribeResponseGroup) {
 			MemberID: m.id, InstanceID: nullable(m.instance), RackID: nullable(m.rack), MemberEpoch: m.epoch,
 			ClientID: m.client.ID, ClientHost: m.client.Host, MemberType: consumerMemberType,
 			SubscribedTopics: m.subscription.names, SubscribedTopicRegex: new(m.subscription.pattern.text),
-			Assignment: describeSet(m.assigned, topics), TargetAssignment: describeSet(m.target, topics),
+			Assignment:       describeSet(newSet(slices.Concat(m.assigned, m.revoked)), topics),
+			TargetAssignment: describeSet(m.target, topics),
 		}
 		if m.classic != nil {
 			d.MemberType = classicMemberType

@@ -56,7 +56,7 @@ func NewHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest, client Client, connecti
 		return nil, failf(kerr.UnsupportedAssignor, "there is no assignor %.80q; set group.remote.assignor to one of %s",
 			h.assignor, strings.Join(assignor.Names(), ", "))
 	}
-	if r.SubscribedTopicRegex != nil {
+	if r.SubscribedTopicRegex != nil && h.epoch >= 0 { // a bad pattern keeps no member from leaving
 		p, err := compilePattern(*r.SubscribedTopicRegex)
 		if err != nil {
 			return nil, failf(kerr.InvalidRegularExpression, "the pattern %.200q is not accepted (the syntax is RE2's): %.300v",

@@ -71,11 +71,11 @@ func (p *Request) checkTransactional(ctx context.Context, items []*produceItem) 
 	if failure := p.requireLevel(ctx); failure != nil {
 		return failure
 	}
-	if !p.transactional() {
+	if p.body.TransactionID == nil {
 		return apierror.New(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a request with a transactional id")
 	}
-	if len(*p.body.TransactionID) > math.MaxInt16 { // no coordinator stores one, so it need not travel
-		return apierror.New(kerr.InvalidRequest, "a transactional id may have at most 32,767 bytes")
+	if n := len(*p.body.TransactionID); n == 0 || n > math.MaxInt16 { // no coordinator stores one, so it need not travel
+		return apierror.New(kerr.InvalidRequest, "a transactional id must have 1 to 32,767 bytes")
 	}
 	first := &items[0].header
 	for _, item := range items[1:] {

@@ -160,10 +160,12 @@ func TestCodesOfTransactionalBatches(t *testing.T) {
 		n.coordinator.set(nil)
 		expect("two epochs", transactionalRequest(12, batchAt(0), apitest.TransactionalBatch(1, 3, 0, "v")), kerr.InvalidProducerIDMapping)
 		expect("a marker", transactionalRequest(12, apitest.Marker(1, 2, true)), kerr.InvalidRecord)
-		for length, want := range map[int]*kerr.Error{0: kerr.TransactionalIDAuthorizationFailed, 1 << 15: kerr.InvalidRequest} {
+		for id, want := range map[*string]*kerr.Error{
+			nil: kerr.TransactionalIDAuthorizationFailed, new(""): kerr.InvalidRequest, new(strings.Repeat("x", 1<<15)): kerr.InvalidRequest,
+		} {
 			req := transactionalRequest(12, batchAt(0))
-			req.TransactionID = new(strings.Repeat("x", length))
-			expect("an id of a wrong length", req, want)
+			req.TransactionID = id
+			expect("no id, or one of a wrong length", req, want)
 		}
 		if guards := n.guardsOf(0); len(guards) > 0 {
 			t.Errorf("%d rejected batches were proposed", len(guards))
