@@ -21,8 +21,10 @@ const (
 
 // Bits of a batch's attributes.
 const (
-	codecBits     = 0x07
-	appendTimeBit = 0x08
+	codecBits        = 0x07
+	appendTimeBit    = 0x08
+	transactionalBit = 0x10
+	controlBit       = 0x20
 )
 
 func checksum(batch []byte) uint32 {
@@ -66,6 +68,14 @@ type fetchedRecord struct {
 	Key       []byte
 	Value     []byte
 	Headers   []kmsg.Header
+	Marker    *fetchedMarker // in place of the value and the headers of a control record
+}
+
+// fetchedMarker has fields of its own, so that a row of the table can name them without accepting
+// a difference in the records of a producer.
+type fetchedMarker struct {
+	kmsg.EndTxnMarker
+	Headers []kmsg.Header
 }
 
 // decodeBatches decodes the records of a fetch response. Like every consumer it ignores a partial
@@ -94,7 +104,7 @@ func decodeBatch(data []byte) fetchedBatch {
 		Flags: raw.Attributes &^ codecBits, LastOffsetDelta: raw.LastOffsetDelta,
 		ProducerID: raw.ProducerID, ProducerEpoch: raw.ProducerEpoch, FirstSequence: raw.FirstSequence,
 	}
-	createTime := raw.Attributes&appendTimeBit == 0
+	createTime := raw.Attributes&(appendTimeBit|controlBit) == 0
 	if createTime {
 		b.MaxTimestamp = raw.MaxTimestamp
 	}
@@ -112,6 +122,12 @@ func decodeBatch(data []byte) fetchedBatch {
 		record := fetchedRecord{Offset: raw.FirstOffset + int64(r.OffsetDelta), Key: r.Key, Value: r.Value, Headers: r.Headers}
 		if createTime {
 			record.Timestamp = raw.FirstTimestamp + r.TimestampDelta64
+		}
+		if raw.Attributes&controlBit != 0 {
+			record.Marker, record.Value, record.Headers = &fetchedMarker{Headers: r.Headers}, nil, nil
+			if record.Marker.ReadFrom(r.Value) != nil {
+				return b
+			}
 		}
 		b.Records = append(b.Records, record)
 	}

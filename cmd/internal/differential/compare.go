@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -49,10 +50,30 @@ var keyPhrases = []string{
 // keyFields identify an entry of a list.
 var keyFields = []string{
 	"ResourceName", "Topic", "Partition", "Name", "Key", "Group", "InstanceID", "ApiKey", "NodeID", "BaseOffset", "RelativeOffset",
+	"TransactionalID",
 }
 
 // orderedLists are the lists whose order has a meaning. Their entries are paired by position.
 var orderedLists = []string{"ConfigSynonyms", "Records", "Headers"}
+
+// sets are the lists of numbers or names whose order has no meaning.
+var sets = []string{"Partitions", "SubscribedTopics", "UnknownStateFilters"}
+
+// sorted returns a sorted copy of such a list.
+func sorted(list reflect.Value) reflect.Value {
+	if names, ok := list.Interface().([]string); ok {
+		return reflect.ValueOf(slices.Sorted(slices.Values(names)))
+	}
+	return reflect.ValueOf(slices.Sorted(slices.Values(list.Interface().([]int32))))
+}
+
+// clockFields may hold the time at which a transaction began, or that of a marker.
+var clockFields = []string{"StartTimestamp", "LastTimestamp", "Timestamp"}
+
+// isNow reports whether a time in Unix milliseconds is a recent reading of a broker's clock.
+func isNow(millis reflect.Value) bool {
+	return time.Since(time.UnixMilli(millis.Int())).Abs() < time.Hour
+}
 
 // byPartition are the APIs whose responses group the results of partitions by topic, and say
 // nothing of the topic itself.
@@ -73,6 +94,19 @@ func mergeTopics(topics reflect.Value) reflect.Value {
 		}
 	}
 	return merged
+}
+
+// withoutLaterAborts returns a fetched partition without the aborted transactions that begin after
+// its records. Kafka lists those of a whole segment, and they mean nothing to a consumer.
+func withoutLaterAborts(partition reflect.Value) reflect.Value {
+	p, end := partition.Interface().(kmsg.FetchResponseTopicPartition), int64(0)
+	for _, b := range decodeBatches(p.RecordBatches) {
+		end = b.BaseOffset + int64(b.LastOffsetDelta) + 1
+	}
+	p.AbortedTransactions = slices.DeleteFunc(slices.Clone(p.AbortedTransactions), func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
+		return a.FirstOffset >= end
+	})
+	return reflect.ValueOf(p)
 }
 
 // A Comparer compares the responses of one conversation with both brokers.
@@ -115,6 +149,9 @@ func (c *Comparer) structs(path []Step, at place, k, m reflect.Value) {
 		c.report(append(path, Step{Field: "ErrorCode"}), codeName(k.FieldByName("ErrorCode")), codeName(m.FieldByName("ErrorCode")))
 		return
 	}
+	if k.Type() == reflect.TypeFor[kmsg.FetchResponseTopicPartition]() {
+		k, m = withoutLaterAborts(k), withoutLaterAborts(m)
+	}
 	at = at.enter(k)
 	for f, value := range k.Fields() {
 		if f.IsExported() {
@@ -133,6 +170,7 @@ func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
 			}
 		}
 	case field == "LogAppendTime" && k.Int() > 0 && m.Int() > 0: // two readings of the clock
+	case slices.Contains(clockFields, field) && c.api != kmsg.Fetch && isNow(k) && isNow(m):
 	case field == "UnknownTags":
 		kafka, millrace := k.Interface().(kmsg.Tags), m.Interface().(kmsg.Tags)
 		c.report(path, strconv.Itoa(kafka.Len()), strconv.Itoa(millrace.Len()))
@@ -150,6 +188,8 @@ func (c *Comparer) values(path []Step, at place, k, m reflect.Value) {
 		c.structs(path, at, k, m)
 	case k.Kind() == reflect.Slice && k.Type().Elem().Kind() == reflect.Struct && k.Len()+m.Len() > 0:
 		c.lists(path, at, k, m)
+	case slices.Contains(sets, field) && k.Kind() == reflect.Slice && k.Len() > 0 && m.Len() > 0:
+		c.report(path, text(sorted(k)), text(sorted(m)))
 	default:
 		c.report(path, text(k), text(m))
 	}
@@ -209,7 +249,7 @@ func entryKey(entry reflect.Value, known map[id]any, isKafka bool) string {
 			parts = append(parts, text(f))
 		}
 	}
-	for _, name := range []string{"TopicID", "MemberID"} {
+	for _, name := range []string{"TopicID", "MemberID", "ProducerID"} {
 		if f := entry.FieldByName(name); f.IsValid() && len(parts) == 0 {
 			if paired, ok := known[id{name, f.Interface()}]; ok && isKafka {
 				return text(f)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -104,6 +105,35 @@ func TestCompareDecodesBatches(t *testing.T) {
 	expect(t, c.Compare(kmsg.Fetch, fetched(testBatch(7, 'x'), testBatch(7, 'y')[:65]), fetched(testBatch(8, 'x'))))
 	expect(t, c.Compare(kmsg.Fetch, fetched(testBatch(7, 'x')), fetched(testBatch(8, 'y'))),
 		`Topics[a].Partitions[0].RecordBatches[0].Records[0].Value: Kafka "x", Millrace "y"`)
+}
+
+func TestCompareTransactions(t *testing.T) {
+	var c Comparer
+	described := func(id string, start int64, partitions ...int32) kmsg.Response {
+		return &kmsg.DescribeTransactionsResponse{TransactionStates: []kmsg.DescribeTransactionsResponseTransactionState{{
+			TransactionalID: id, StartTimestamp: start,
+			Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "t", Partitions: partitions}},
+		}}}
+	}
+	now := time.Now().UnixMilli()
+	expect(t, c.Compare(kmsg.DescribeTransactions, described("a", now, 2, 1), described("a", now+9, 1, 2)))
+	expect(t, c.Compare(kmsg.DescribeTransactions, described("a", 5, 2, 1), described("a", -1, 1, 3)),
+		"TransactionStates[a].StartTimestamp: Kafka 5, Millrace -1", "TransactionStates[a].Topics[t].Partitions: Kafka [1 2], Millrace [1 3]")
+	expect(t, c.Compare(kmsg.DescribeTransactions, described("a", now), described("b", now)),
+		"TransactionStates[a]: Kafka present, Millrace absent", "TransactionStates[b]: Kafka absent, Millrace present")
+}
+
+func TestCompareAbortsUpToTheLastRecord(t *testing.T) {
+	var c Comparer
+	fetched := func(firstOffsets ...int64) kmsg.Response {
+		p := kmsg.FetchResponseTopicPartition{RecordBatches: testBatch(7, 'x'), AbortedTransactions: []kmsg.FetchResponseTopicPartitionAbortedTransaction{}}
+		for _, first := range firstOffsets {
+			p.AbortedTransactions = append(p.AbortedTransactions, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: 7, FirstOffset: first})
+		}
+		return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: "a", Partitions: []kmsg.FetchResponseTopicPartition{p}}}}
+	}
+	expect(t, c.Compare(kmsg.Fetch, fetched(0, 1), fetched(0)))
+	expect(t, c.Compare(kmsg.Fetch, fetched(0, 1), fetched()), "Topics[a].Partitions[0].AbortedTransactions[7]: Kafka present, Millrace absent")
 }
 
 const tableHead = "| Request | When | Field | Kafka | Millrace | Why |\n|---|---|---|---|---|---|\n"

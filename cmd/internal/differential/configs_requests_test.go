@@ -201,8 +201,8 @@ var _ = []bool{
 	configCondition("cleanup.policy of an internal topic is altered", func(c configChange) bool {
 		return c.resource == "__consumer_offsets" && c.Name == "cleanup.policy"
 	}),
-	configCondition("a key of a group or of client metrics is set", func(c configChange) bool {
-		return (c.kind == groupResource || c.kind == metricsResource) && c.Value != nil
+	configCondition("a key of share groups, streams groups or client metrics is altered", func(c configChange) bool {
+		return c.kind == groupResource && hasPrefix(c.Name, "share.", "streams.") || c.kind == metricsResource && c.Value != nil
 	}),
 	configCondition("a value breaks a rule that only Kafka needs", func(c configChange) bool {
 		return strings.Contains(c.Name, "thread") || strings.Contains(c.Name, ".assignment.interval.") || strings.HasSuffix(c.Name, ".throttled.replicas") ||
@@ -210,7 +210,9 @@ var _ = []bool{
 			c.kind == brokerResource && hasPrefix(c.Name, "ssl.", "sasl.", "principal.", "listener.security.", "num.replica.fetchers", minInSync,
 				"log.retention.", "log.local.retention.", "log.cleaner.dedupe.", "max.connection.creation.")
 	}),
-	condition("the resource is a group, client metrics or loggers", func(req *kmsg.DescribeConfigsRequest) bool {
-		return slices.ContainsFunc(req.Resources, func(r kmsg.DescribeConfigsRequestResource) bool { return r.ResourceType >= loggerResource })
+	condition("the resource is client metrics or loggers", func(req *kmsg.DescribeConfigsRequest) bool {
+		return slices.ContainsFunc(req.Resources, func(r kmsg.DescribeConfigsRequestResource) bool {
+			return r.ResourceType == loggerResource || r.ResourceType == metricsResource
+		})
 	}),
 }

@@ -19,7 +19,8 @@
 // Every field of a response, and whether there was one: a closed connection is an outcome too.
 // Entries of a list are paired by their name, partition or id, in any order. Where error codes
 // differ, the fields beside and below them are not reported as well. Record batches are decoded.
-// An error message is compared by the phrases that tools look for (see keyPhrases).
+// An aborted transaction that begins after the fetched records is ignored, and so is the time of a
+// marker. An error message is compared by the phrases that tools look for (see keyPhrases).
 //
 // Ids that each broker invents (topics, members, producers, fetch sessions, the cluster, leader
 // epochs) are mapped: a test sees and sends Kafka's, and Millrace gets its own in their place.
@@ -49,7 +50,9 @@
 //
 // s.do is ask for a request that may close the connection. s.connect opens a further connection,
 // whose send returns at once, for requests that block. s.eventually repeats a request until the
-// brokers agree. After a request that changes metadata the scene waits until both have applied it.
+// brokers agree. After a request that changes metadata the scene waits until both have applied it,
+// and after one that ends a transaction until both have written its markers. A transactor makes the
+// requests of a transactional producer, and a consumer those of a member of a group of KIP-848.
 //
 // A random sequence is a function that prepares a scene and returns the generators of its steps.
 // They draw from s.rand only, through pick, s.chance, some and s.anyVersion:

@@ -57,7 +57,7 @@ func idKind(field string, v reflect.Value) string {
 // committed offset is only stored.
 func isEpoch(api kmsg.Key, field string) bool {
 	return slices.Contains([]string{"LeaderEpoch", "CurrentLeaderEpoch", "LastFetchedEpoch"}, field) &&
-		api != kmsg.OffsetCommit && api != kmsg.OffsetFetch
+		api != kmsg.OffsetCommit && api != kmsg.OffsetFetch && api != kmsg.TxnOffsetCommit
 }
 
 // isNoID reports whether a value stands for the absence of an id.
@@ -139,6 +139,11 @@ func (m *IDs) translate(api kmsg.Key, field string, at place, v reflect.Value) r
 		out.Set(m.millraceID(kind, v))
 	case isEpoch(api, field):
 		out.SetInt(m.millraceEpoch(at, v.Int()))
+	case field == "ProducerIDFilters" && v.Len() > 0:
+		out.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
+		for i := range v.Len() {
+			out.Index(i).Set(m.millraceID("ProducerID", v.Index(i)))
+		}
 	case api == kmsg.Produce && field == "Records":
 		out.SetBytes(replaceProducer(v.Bytes(), func(kafka int64) int64 {
 			return m.millraceID("ProducerID", reflect.ValueOf(kafka)).Int()

@@ -31,7 +31,8 @@ const log4j = `<Configuration>
 `
 
 // kafkaProperties takes the client port, the controller port and the data folder. The time-outs
-// are long so that a busy machine does not make the controller fence its only broker.
+// are long so that a busy machine does not make the controller fence its only broker. Like Millrace,
+// Kafka is to abort a transaction as soon as it times out.
 const kafkaProperties = `process.roles=broker,controller
 node.id=1
 listeners=PLAINTEXT://127.0.0.1:%[1]d,CONTROLLER://127.0.0.1:%[2]d
@@ -42,9 +43,8 @@ broker.session.timeout.ms=600000
 initial.broker.registration.timeout.ms=600000
 log.initial.task.delay.ms=86400000
 log.dirs=%[3]s
-transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
-transaction.state.log.num.partitions=1
+transaction.abort.timed.out.transaction.cleanup.interval.ms=100
 `
 
 // kafkaLibs returns the folder with Kafka's jars, which Maven fills the first time.

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server"
@@ -31,13 +32,20 @@ var (
 )
 
 // brokerSettings are given to both brokers. Retention and compaction are kept from running, since
-// they would remove records at different moments.
+// they would remove records at different moments, and no session ends during a scene. Kafka assigns
+// partitions as soon as a group changes.
 var brokerSettings = map[string]string{
 	"offsets.topic.replication.factor": "1",
 	"offsets.topic.num.partitions":     "3",
 	"group.initial.rebalance.delay.ms": "0",
 	"log.retention.check.interval.ms":  "86400000",
 	"log.cleaner.backoff.ms":           "86400000",
+
+	"transaction.state.log.replication.factor": "1",
+	"transaction.state.log.num.partitions":     "1",
+	"group.consumer.assignment.interval.ms":    "0",
+	"group.consumer.session.timeout.ms":        "600000",
+	"group.consumer.max.session.timeout.ms":    "600000",
 }
 
 // conditions recognize the requests that a row of the table means by the words under "When".
@@ -158,7 +166,7 @@ func readAccepted() error {
 }
 
 // prepareBrokers learns the versions that both brokers serve, and has both create
-// __consumer_offsets, so that no scene depends on whether another ran before it.
+// their internal topics, so that no scene depends on whether another ran before it.
 func prepareBrokers() error {
 	var lists [2]map[kmsg.Key]kmsg.ApiVersionsResponseApiKey
 	for i, address := range []string{run.kafka, run.millrace} {
@@ -189,7 +197,7 @@ func prepareBrokers() error {
 	return nil
 }
 
-// awaitCoordinators returns when every partition of __consumer_offsets is loaded, and the broker
+// awaitCoordinators returns when every partition of the internal topics is loaded, and the broker
 // has a block of producer ids, which Kafka fetches only after it has rejected the first request.
 func awaitCoordinators(c *conn) error {
 	for _, group := range []string{"a", "b", "c"} { // their hashes are consecutive
@@ -203,6 +211,16 @@ func awaitCoordinators(c *conn) error {
 		if err != nil {
 			return err
 		}
+	}
+	err := poll("a transaction coordinator at "+c.address, func() (bool, error) {
+		if _, err := c.call(&kmsg.FindCoordinatorRequest{Version: 1, CoordinatorType: 1, CoordinatorKey: "a"}); err != nil {
+			return false, err
+		}
+		resp, err := c.call(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"a"}})
+		return err == nil && resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].ErrorCode == kerr.TransactionalIDNotFound.Code, err
+	})
+	if err != nil {
+		return err
 	}
 	return poll("a producer id at "+c.address, func() (bool, error) {
 		resp, err := c.call(kmsg.NewPtrInitProducerIDRequest())

@@ -191,23 +191,3 @@ func TestInitProducerID(t *testing.T) {
 		}
 	}
 }
-
-func TestTransactions(t *testing.T) {
-	const label = "with a transactional id"
-	s := newScene(t)
-	topic, id := s.createTopic("t", 1), s.name("transaction")
-	s.eventually(latest(&kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{id}}),
-		func(resp kmsg.Response) bool {
-			return resp.(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode == 0
-		}, label)
-	s.eventually(latest(&kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: 1000, ProducerID: -1, ProducerEpoch: -1}),
-		func(resp kmsg.Response) bool { return resp.(*kmsg.InitProducerIDResponse).ErrorCode == 0 }, label)
-	producer := s.newProducer()
-	req := s.produceRequest(topic, 0, newBatch(1).encode())
-	req.TransactionID = &id // and no transactional batch
-	s.do(req)
-	s.do(s.produceRequest(topic, 0, newBatch(1).from(producer, 0, 0).with(func(b *batch) { b.Attributes = 0x10 }).encode()))
-	s.eventually(latest(kmsg.NewPtrMetadataRequest()), func(resp kmsg.Response) bool {
-		return slices.ContainsFunc(resp.(*kmsg.MetadataResponse).Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == "__transaction_state" })
-	})
-}

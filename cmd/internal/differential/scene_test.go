@@ -122,6 +122,7 @@ func (e *exchange) await() kmsg.Response {
 	if changesMetadata(e.req) {
 		s.settle()
 	}
+	e.settleTransaction()
 	e.judge(e.differences())
 	return e.kafka
 }

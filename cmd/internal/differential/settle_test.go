@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -54,6 +55,40 @@ func (s *scene) settle() {
 		s.compare.Pair("TopicID", k.TopicID, m.TopicID)
 		for i := range min(len(k.Partitions), len(m.Partitions)) {
 			s.compare.PairEpochs(name, k.TopicID, int32(i), k.Partitions[i].LeaderEpoch, m.Partitions[i].LeaderEpoch)
+		}
+	}
+}
+
+// abortsFirst is the label of an InitProducerId whose first response from Kafka is to be compared.
+const abortsFirst = "a transaction is open or ending"
+
+// settleTransaction waits until both brokers have written the markers that the request caused.
+// Where Kafka has aborted a transaction and tells the client to ask again, it asks again.
+func (e *exchange) settleTransaction() {
+	s := e.client.scene
+	s.t.Helper()
+	switch req := e.req.(type) {
+	case *kmsg.EndTxnRequest:
+		s.awaitEnd(req.TransactionalID)
+	case *kmsg.InitProducerIDRequest:
+		if resp, ok := e.kafka.(*kmsg.InitProducerIDResponse); ok && resp.ErrorCode == kerr.ConcurrentTransactions.Code {
+			if s.awaitEnd(*req.TransactionalID); !slices.Contains(e.labels, abortsFirst) {
+				e.kafka = mustCall[kmsg.Response](s, e.client.kafka, req)
+			}
+		}
+	}
+}
+
+// awaitEnd returns when neither broker is writing markers for a transactional id.
+func (s *scene) awaitEnd(id string) {
+	s.t.Helper()
+	for _, c := range []*conn{s.side.kafka, s.side.millrace} {
+		err := poll("the markers at "+c.address, func() (bool, error) {
+			resp := mustCall[*kmsg.DescribeTransactionsResponse](s, c, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}})
+			return !strings.HasPrefix(resp.TransactionStates[0].State, "Prepare"), nil
+		})
+		if err != nil {
+			s.t.Fatal(err)
 		}
 	}
 }
