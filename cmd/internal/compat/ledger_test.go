@@ -16,6 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 )
 
 // partition names one log.
@@ -213,6 +215,9 @@ func (l *ledger) describe() (ids, configs []string) {
 	admin := l.admin()
 	metadata, err := admin.Metadata(l.context())
 	must(l.t, err)
+	for _, later := range []string{stateTopic, txnload.InputTopic, txnload.OutputTopic, txnload.TableTopic} {
+		delete(metadata.Topics, later)
+	}
 	ids = []string{metadata.Cluster}
 	for _, topic := range metadata.Topics.Sorted() {
 		ids = append(ids, fmt.Sprint(topic.Topic, " ", topic.ID, " ", len(topic.Partitions)))
