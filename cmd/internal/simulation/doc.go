@@ -13,8 +13,8 @@
 // and lab soak.
 //
 // In three runs of eleven the nodes are whole brokers instead, and most of the load is that of
-// package txnload: transactions and a KIP-848 group, over the Kafka protocol. Half of the victims of
-// such a run are coordinators that have just responded to a commit.
+// package txnload: transactions and a KIP-848 group, over the Kafka protocol. Half of the victims
+// of such a run are coordinators that have just responded to a commit.
 //
 // # The faults
 //
@@ -43,9 +43,9 @@
 //
 // The mux uses TCP and gets TCP's guarantees: a stream arrives whole and in order, or it ends. So a
 // lost packet is a late one (link delays change all the time), and lasting loss is silence, after
-// which the data in flight still arrives. Every fourth run is worse than that: on top of the other
-// faults, requests of any kind overtake each other within a connection, and arrive again seconds
-// later.
+// which the data in flight still arrives. Every fourth run, and every second with transactions, is
+// worse than that: on top of the other faults, requests of any kind between the nodes overtake each
+// other within a connection, and arrive again seconds later.
 //
 // # The oracle
 //
@@ -84,7 +84,12 @@
 //	incarnation check off                       22
 //	a replica counted before it is seeded       22    6    7
 //
-// (The incarnation check was only tried from seed 1000.)
+// (The incarnation check was only tried from seed 1000.) The bugs in transactions only take the
+// seeds that have some. From seed 1 on, these were the first to find them:
+//
+//	a marker's stamp is not checked             65
+//	aborts are left out of the checkpoint       42
+//	markers are not sent again after a load      8
 //
 // It also found bugs that were not planted. The failure detector replaces a live leader whose
 // connections are all reset and refused before that leader's lease is over, and such a leader

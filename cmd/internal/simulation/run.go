@@ -57,8 +57,8 @@ func simulate(seed uint64) *Result {
 	}
 	s.cluster = newCluster(seed, s.trace, s.faults)
 	s.cluster.replicated = seed%5 == 4
-	s.cluster.disordered = seed%4 == 3
 	s.cluster.whole = transactional(seed)
+	s.cluster.disordered = seed%4 == 3 || s.cluster.whole && seed%4 == 1
 	s.ledger = durability.NewLedger(uint32(seed), s.faults)
 	partitions := 1 + s.rng.IntN(2)
 	if s.cluster.whole {

@@ -54,7 +54,10 @@ type worker struct {
 	name    string
 	commits atomic.Int64
 
-	ids      int
+	ids int
+	// failed says that a request of the last transaction has failed. The next id then gets the long
+	// timeout, since the cluster may be too slow for the short one.
+	failed   bool
 	producer *producer // nil if a new id is needed
 	// late lets a delayed request arrive, once the next transaction has written.
 	late func()
@@ -65,7 +68,7 @@ func (w *worker) ready(ctx context.Context) bool {
 	if w.producer == nil {
 		w.ids++
 		id := &identity{dialect: w.dialect, name: fmt.Sprintf("%s-%d", w.name, w.ids), timeout: w.config.Timeout}
-		if w.oneIn(2) {
+		if !w.failed && w.oneIn(2) {
 			id.timeout /= shortTimeout
 		}
 		w.producer = w.newProducer(ctx, id)
@@ -91,7 +94,7 @@ func (w *worker) transact(ctx context.Context, content func(*transaction) error)
 	t := w.producer.begin()
 	err := content(t)
 	w.release()
-	if err != nil {
+	if w.failed = err != nil; w.failed {
 		w.fail(ctx, t)
 		return err
 	}
@@ -112,7 +115,7 @@ func (w *worker) transact(ctx context.Context, content func(*transaction) error)
 func (w *worker) fail(ctx context.Context, t *transaction) {
 	if t.keepsEpoch {
 		t.history.Ended(t.number, checker.Aborted)
-	} else if t.abort(ctx) == nil && !w.oneIn(3) {
+	} else if t.abort(ctx) == nil && w.oneIn(2) {
 		return
 	}
 	w.recover(ctx)
@@ -121,7 +124,7 @@ func (w *worker) fail(ctx context.Context, t *transaction) {
 // recover raises the epoch. If that fails, the worker takes a new id. It does so at other times
 // too, or an id whose timeout is too short for the cluster would never be replaced.
 func (w *worker) recover(ctx context.Context) {
-	if w.producer.initialize(ctx) != nil || w.oneIn(3) {
+	if w.producer.initialize(ctx) != nil || w.oneIn(2) {
 		w.producer = nil
 	}
 }
@@ -251,7 +254,7 @@ func (w *worker) row() checker.Write {
 
 // write is the loop of a writer. It finishes its transaction when until ends.
 func (w *worker) write(ctx, until context.Context) {
-	for w.pause(until, w.config.Pause) && w.ready(until) {
+	for w.pause(until, w.config.Pause/4) && w.ready(until) {
 		_ = w.transact(ctx, func(t *transaction) error {
 			for range 1 + w.rng.IntN(3) {
 				writes := []checker.Write{w.input()}
@@ -264,6 +267,8 @@ func (w *worker) write(ctx, until context.Context) {
 					return err
 				}
 			}
+			// Faults and late requests should mostly find the transaction open.
+			w.pause(until, w.config.Pause*3/4)
 			return nil
 		})
 	}
