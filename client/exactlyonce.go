@@ -137,6 +137,9 @@ func (e *exactCommitter) collect(ctx context.Context, at source, committed func(
 	tx := &transaction{producer: e.producer}
 	defer tx.end()
 	err := f(tx)
+	if err == nil {
+		err = tx.finish(ctx)
+	}
 	tx.end()
 	tx.flush(context.Background()) // only callbacks are left
 	out := output{offset: at.offset, records: tx.held, committed: committed}

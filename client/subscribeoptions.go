@@ -180,6 +180,7 @@ func ReadUncommitted() SubscribeOption {
 // partitions, and a rebalance involves only the members whose partitions move. Session timeout and
 // heartbeat interval are then configurations of the group (see [GroupResource]). A group may have
 // members of both protocols. If the cluster lacks it, the error matches [errors.ErrUnsupported].
+// A franz-go balancer other than sticky or range ([SubscribeKgo]) keeps the classic protocol.
 // Kafka property: group.protocol=consumer.
 func ConsumerProtocol() SubscribeOption {
 	return subscribeFunc(func(c *subscribeConfig) { c.set("ConsumerProtocol", true) })

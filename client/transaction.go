@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -206,10 +208,16 @@ func (tx *transaction) end() error {
 
 // finish is end after waiting for all records. It returns why there must be no commit, or nil.
 func (tx *transaction) finish(ctx context.Context) error {
-	if err := tx.end(); err != nil {
+	tx.mu.Lock()
+	err := tx.err
+	tx.mu.Unlock()
+	if err == nil {
+		err = tx.flush(ctx) // before the end, since a callback may send
+	}
+	if err := cmp.Or(tx.end(), err); err != nil {
 		return err
 	}
-	err := tx.flush(ctx)
+	err = tx.flush(ctx) // for a call that came just before the end
 	return cmp.Or(err, tx.end())
 }
 
@@ -239,15 +247,49 @@ func (s *Subscription) commitIn(ctx context.Context, tx *transaction, records []
 	case len(records) == 0:
 		return errors.New("in a transaction, name the records: those that the loop has passed may belong to one that was aborted")
 	}
-	// The generation is read first. The coordinator rejects it if a partition moves after the checks.
-	request, offsets := s.txnCommitRequest(), map[string]map[int32]kgo.EpochOffset{}
+	for {
+		// The generation is read first. The coordinator rejects it if a partition moves after the checks.
+		request := s.txnCommitRequest()
+		offsets, err := s.offsetsAfter(records)
+		if err == nil {
+			err = tx.commitOffsets(ctx, request, offsets)
+		}
+		// A rebalance changes the generation also for a member that keeps its partitions.
+		if !errors.Is(err, kerr.IllegalGeneration) {
+			return err
+		}
+		if !s.awaitGeneration(ctx, request) {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+	}
+}
+
+// awaitGeneration reports whether the member hears soon of a later generation than the request's.
+func (s *Subscription) awaitGeneration(ctx context.Context, request *kmsg.TxnOffsetCommitRequest) bool {
+	ctx, cancel := context.WithTimeout(ctx, endGrace)
+	defer cancel()
+	for {
+		if member, generation := s.kgo.GroupMetadata(); member != request.MemberID || generation != request.Generation {
+			return member == request.MemberID
+		}
+		select {
+		case <-time.After(settlePause):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// offsetsAfter returns the offsets that follow the records, whose partitions must not have moved.
+func (s *Subscription) offsetsAfter(records []*Record) (map[string]map[int32]kgo.EpochOffset, error) {
+	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for _, r := range records {
 		at, err := s.locate(r)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if !s.owns(&at) || s.wasRevoked(r) {
-			return fmt.Errorf("topic %q partition %d: %w", at.Topic, at.Partition, ErrLostPartitions)
+			return nil, fmt.Errorf("topic %q partition %d: %w", at.Topic, at.Partition, ErrLostPartitions)
 		}
 		if offsets[at.Topic] == nil {
 			offsets[at.Topic] = map[int32]kgo.EpochOffset{}
@@ -256,7 +298,7 @@ func (s *Subscription) commitIn(ctx context.Context, tx *transaction, records []
 			offsets[at.Topic][at.Partition] = kgo.EpochOffset{Epoch: at.LeaderEpoch, Offset: at.Offset + 1}
 		}
 	}
-	return tx.commitOffsets(ctx, request, offsets)
+	return offsets, nil
 }
 
 // wasRevoked reports whether the record's partition has left the member since the record was read.

@@ -84,7 +84,7 @@ func (c *Client) Transactor(ctx context.Context, id string, options ...Transacto
 // The transaction travels in the context that fn is given. Every call of [Client.Produce],
 // [Client.ProduceAsync], a [TypedTopic]'s Send methods and [Subscription.Commit] with that context,
 // or one made from it, is part of the transaction. Any goroutine may make them until fn returns;
-// Transact waits for the records that are still in flight.
+// Transact waits for the records that are still in flight, and for what their callbacks send.
 //
 // An error matches exactly one of these, and also its cause:
 //   - [ErrAborted]: nothing was committed, so fn may be run again; see [Retryable].

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// endGrace is how long a commit or an abort may go on after its context has ended.
+	// endGrace is how long a commit, an abort or a change of epoch may outlast its context.
 	endGrace = 5 * time.Second
 	// settlePause is the pause between two looks at whether a commit has reached its partitions.
 	settlePause = 2 * time.Millisecond
@@ -94,12 +94,24 @@ func (p *txnProducer) connect(ctx context.Context) error {
 		if p.session, err = p.client.dialer.newSession(p.options()...); err != nil {
 			return struct{}{}, fmt.Errorf("client options: %w", err)
 		}
+		if p.registered { // the next renew would take an epoch that nobody heard of for a successor's
+			var cancel func()
+			ctx, cancel = withGrace(ctx)
+			defer cancel()
+		}
 		if err = p.identify(ctx); err != nil {
 			p.disconnect()
 		}
 		return struct{}{}, err
 	})
 	return err
+}
+
+// withGrace returns a context that ends endGrace after ctx.
+func withGrace(ctx context.Context) (context.Context, func()) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(endGrace, cancel) })
+	return longer, func() { stop(); cancel() }
 }
 
 func (p *txnProducer) options() []kgo.Opt {
@@ -235,9 +247,8 @@ func (p *txnProducer) transact(ctx context.Context, fn func(context.Context) err
 // commit ends a transaction all of whose records are acknowledged.
 func (p *txnProducer) commit(ctx context.Context, tx *transaction) (err error) {
 	// To give up now would leave the outcome unknown.
-	ending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	ending, cancel := withGrace(ctx)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(endGrace, cancel) })()
 	before := p.ends.Load()
 	if offsets := tx.onlyOffsets(); offsets != nil {
 		err = p.endOffsets(ending, offsets)
