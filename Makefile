@@ -110,7 +110,7 @@ differential: ## send the same requests to Apache Kafka and Millrace (needs Java
 	$(GO) test -count=1 -tags differential -timeout 30m -v ./cmd/internal/differential $(GOTESTFLAGS)
 
 interop: $(if $(value ONLY),,schemas)
-interop: ## install and try Kafka clients of five languages (ONLY=regexp selects)
+interop: ## install and try Kafka clients and programs (ONLY=regexp selects)
 	$(GO) -C cmd/internal/interop test -count=1 -tags interop -timeout 30m $(GOTESTFLAGS) -clients '$(value ONLY)'
 
 schemas: ## compare all APIs with the definitions in Kafka's client jar (needs Maven)

@@ -115,12 +115,18 @@ var scenarios = []struct {
 	{"inflate", always, inflates},
 }
 
+// programNames are what else -clients can select, with the build tag interop: see TestPrograms.
+var programNames []string
+
 func TestClients(t *testing.T) {
 	pattern, err := regexp.Compile(*only)
 	check(t, err)
 	chosen := slices.DeleteFunc(slices.Clone(clients), func(c client) bool { return !pattern.MatchString(c.name) })
 	if len(chosen) == 0 {
-		t.Fatalf("no client matches %q: their names are in clients_test.go", *only)
+		if slices.ContainsFunc(programNames, pattern.MatchString) {
+			return
+		}
+		t.Fatalf("no client matches %q: their names are in clients_test.go and apps_programs_test.go", *only)
 	}
 	needed := map[string]bool{}
 	for _, c := range chosen {

@@ -48,5 +48,7 @@
 //	sendfile_linux_test.go  franz-go gets the bytes of the segment files, by sendfile
 //	kcat_test.go, compacted_test.go  kcat as it is used in a shell
 //	promtool_test.go        /metrics as Prometheus judges it
+//	apps_*_test.go          Kafka Streams, Connect, MirrorMaker 2 and Kafka's tools, with the
+//	                        recipes of docs/kafka-programs.md (ONLY=^apache-)
 //	stage_test.go, driver_test.go, tap_test.go  brokers, clients, and the wire between
 package interop
