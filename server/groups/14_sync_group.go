@@ -55,7 +55,7 @@ func (c *Coordinator) beginSync(r *kmsg.SyncGroupRequest, reply chan<- syncResul
 		return codeUnknownMember
 	}
 	if g.consumer != nil {
-		g.consumer.Sync(r, func(code int16, protocol string, assignment []byte) {
+		g.consumer.SyncGroup(r, func(code int16, protocol string, assignment []byte) {
 			reply <- syncResult{code, consumerType, protocol, assignment}
 		})
 		return codeNone

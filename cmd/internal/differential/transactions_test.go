@@ -333,7 +333,7 @@ func TestPendingOffsets(t *testing.T) {
 		s.do(commitOf(s, 9, group, topic, 20, 1, 2))
 		look()
 		other.do(other.commitRequest(addingCommit, group, topic, 30, 0, 2))
-		other = other.end(5, true)
+		other.end(5, true)
 		look()
 		p.do(p.commitRequest(addingCommit, group, topic, 40, 2))
 		p = p.end(5, commit)

@@ -154,8 +154,8 @@ func (g *Group) classicSender(id string, instance *string, generation int32) (*m
 	}
 }
 
-// Sync handles a SyncGroup request, and calls respond now or later, with the lock held.
-func (g *Group) Sync(r *kmsg.SyncGroupRequest, respond func(code int16, protocol string, assignment []byte)) {
+// SyncGroup handles that request, and calls respond now or later, with the lock held.
+func (g *Group) SyncGroup(r *kmsg.SyncGroupRequest, respond func(code int16, protocol string, assignment []byte)) {
 	m, code := g.classicSender(r.MemberID, r.InstanceID, r.Generation)
 	if code != 0 {
 		respond(code, "", nil)

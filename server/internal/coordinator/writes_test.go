@@ -111,7 +111,7 @@ func TestRejectedAppliedWriteReloadsWithoutABarrier(t *testing.T) {
 			f.saw("a: rejected", "b: rejected", "waiter: rejected", "drop: rejected")
 			f.reads("", loadInProgress)
 			f.expectNoCall(pause - 1)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			f.expect("replay 0/1").end(nil)
 			f.saw("loaded 0")
 			f.reads("", "")
