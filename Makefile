@@ -50,7 +50,7 @@ cluster-clean: lab ## stop the three brokers and remove their data
 
 # Many tests wait for timers, so four packages run at a time. The slowest are named first, so that
 # none of them ends alone. make lint runs go vet.
-test: ## run the tests, with a sample of each campaign (under 4 minutes on two cores)
+test: ## run the tests, with a sample of each campaign (about 5 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -timeout 15m $(GOTESTFLAGS) \
 	  ./cmd/internal/cli ./cmd/internal/localcluster ./log ./client ./replication/... ./server/... ./...
 	$(GO) -C client/millraceotel test -count=1 -vet=off $(GOTESTFLAGS) .
@@ -137,7 +137,7 @@ planted: ## put each of the planted BUGS into the product and let the simulator 
 soak: build lab ## kill, stop and restart brokers under load, for 10 minutes or more
 	bin/lab soak -millrace bin/millrace
 
-chaos: build lab ## network, disk and process faults, about 20 minutes (Linux, root, nftables)
+chaos: build lab ## network, disk and process faults, about 25 minutes (Linux, root, nftables)
 	@bin/lab chaos -millrace bin/millrace $(if $(ONLY),-only $(ONLY))
 
 rolling: build lab ## ten rolling restarts under load: no client error, no gap above 1 s
