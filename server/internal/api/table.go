@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sort"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -49,7 +50,7 @@ type table []row
 
 // newTable binds the rows to their handlers.
 func newTable(h handlers) table {
-	return table{
+	t := table{
 		{key: 0, name: "Produce", min: 0, max: 13, served: 3, begin: h.produce.begin, handle: h.produce.finish,
 			acl: acl{{opWrite, onTopic}}, large: true, mode: network.Pipelined},
 		{key: 1, name: "Fetch", min: 4, max: 18, handle: h.fetch.fetch,
@@ -88,16 +89,6 @@ func newTable(h handlers) table {
 			acl: acl{{opIdempotentWrite, onCluster}}},
 		{key: 23, name: "OffsetForLeaderEpoch", min: 2, max: 4, handle: encoded(h.logs.offsetForLeaderEpoch),
 			acl: acl{{opDescribe, onTopic}}},
-		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: encoded(h.transactions.addPartitionsToTxn),
-			acl: acl{{opWrite, onTransactionalID}, {opWrite, onTopic}}, level: metadata.TransactionsLevel},
-		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, handle: encoded(h.transactions.addOffsetsToTxn),
-			acl: acl{{opWrite, onTransactionalID}, {opRead, onGroup}}, level: metadata.TransactionsLevel},
-		{key: 26, name: "EndTxn", min: 0, max: 5, handle: encoded(h.transactions.endTxn),
-			acl: acl{{opWrite, onTransactionalID}}, level: metadata.TransactionsLevel},
-		{key: 27, name: "WriteTxnMarkers", min: 1, max: 2, level: metadata.TransactionsLevel, handle: encoded(h.markers.writeTxnMarkers),
-			acl: acl{{opAlter, onCluster}}},
-		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: encoded(h.groups.txnOffsetCommit),
-			acl: acl{{opWrite, onTransactionalID}, {opRead, onGroup}, {opRead, onTopic}}, large: true, level: metadata.TransactionsLevel},
 		{key: 32, name: "DescribeConfigs", min: 1, max: 4, handle: encoded(h.configs.describeConfigs),
 			acl: acl{{opDescribeConfigs, onTopic}}, idempotent: true},
 		{key: 33, name: "AlterConfigs", min: 0, max: 2, handle: encoded(h.configs.alterConfigs),
@@ -124,14 +115,8 @@ func newTable(h handlers) table {
 			acl: acl{{opAlter, onCluster}}},
 		{key: 60, name: "DescribeCluster", min: 0, max: 2, handle: encoded(h.cluster.describeCluster),
 			acl: anyone, idempotent: true},
-		{key: 61, name: "DescribeProducers", min: 0, max: 0, level: metadata.TransactionsLevel, handle: encoded(h.logs.describeProducers),
-			acl: acl{{opRead, onTopic}}},
 		{key: 64, name: "UnregisterBroker", min: 0, max: 0, handle: encoded(h.cluster.unregisterBroker),
 			acl: acl{{opAlter, onCluster}}},
-		{key: 65, name: "DescribeTransactions", min: 0, max: 0, handle: encoded(h.transactions.describeTransactions),
-			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
-		{key: 66, name: "ListTransactions", min: 0, max: 2, handle: encoded(h.transactions.listTransactions),
-			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
 		{key: 68, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: encoded(h.groups.consumerGroupHeartbeat),
 			acl: acl{{opRead, onGroup}, {opDescribe, onTopic}}, level: metadata.ConsumerGroupsLevel},
 		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: encoded(h.groups.consumerGroupDescribe),
@@ -140,6 +125,31 @@ func newTable(h handlers) table {
 			acl: acl{{opDescribeConfigs, onCluster}}, idempotent: true},
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: encoded(h.metadata.describeTopicPartitions),
 			acl: acl{{opDescribe, onTopic}}, idempotent: true},
+	}
+	t = append(t, transactionRows(h)...)
+	slices.SortFunc(t, func(a, b row) int { return cmp.Compare(a.key, b.key) })
+	return t
+}
+
+// transactionRows returns the rows of the APIs that only transactions use.
+func transactionRows(h handlers) table {
+	return table{
+		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: encoded(h.transactions.addPartitionsToTxn),
+			acl: acl{{opWrite, onTransactionalID}, {opWrite, onTopic}}, level: metadata.TransactionsLevel},
+		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, handle: encoded(h.transactions.addOffsetsToTxn),
+			acl: acl{{opWrite, onTransactionalID}, {opRead, onGroup}}, level: metadata.TransactionsLevel},
+		{key: 26, name: "EndTxn", min: 0, max: 5, handle: encoded(h.transactions.endTxn),
+			acl: acl{{opWrite, onTransactionalID}}, level: metadata.TransactionsLevel},
+		{key: 27, name: "WriteTxnMarkers", min: 1, max: 2, level: metadata.TransactionsLevel, handle: encoded(h.markers.writeTxnMarkers),
+			acl: acl{{opAlter, onCluster}}},
+		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: encoded(h.groups.txnOffsetCommit),
+			acl: acl{{opWrite, onTransactionalID}, {opRead, onGroup}, {opRead, onTopic}}, large: true, level: metadata.TransactionsLevel},
+		{key: 61, name: "DescribeProducers", min: 0, max: 0, level: metadata.TransactionsLevel, handle: encoded(h.logs.describeProducers),
+			acl: acl{{opRead, onTopic}}},
+		{key: 65, name: "DescribeTransactions", min: 0, max: 0, handle: encoded(h.transactions.describeTransactions),
+			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
+		{key: 66, name: "ListTransactions", min: 0, max: 2, handle: encoded(h.transactions.listTransactions),
+			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
 	}
 }
 
