@@ -3,10 +3,11 @@ package groups
 import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
 // offsetsTopic is the internal topic that holds the state of all groups.
-const offsetsTopic = "__consumer_offsets"
+const offsetsTopic = txnrpc.OffsetsTopic
 
 // HostConfig returns a Config whose Store, Partitions and Confirm use the host's replicas of
 // __consumer_offsets, as a broker's do. The caller calls Lead and Resign as their roles change.

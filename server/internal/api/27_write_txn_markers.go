@@ -29,9 +29,9 @@ type markerHandler struct {
 	router *routing.Router
 }
 
-func newMarkerHandler(router *routing.Router, meta Metadata, offsets *groups.Coordinator, logger *slog.Logger) markerHandler {
+func newMarkerHandler(router *routing.Router, meta *metadataClient, offsets *groups.Coordinator, logger *slog.Logger) markerHandler {
 	return markerHandler{router: router, Writer: markers.New(markers.Deps{
-		Router: router, CaughtUp: meta.CaughtUp, OffsetsTopic: offsetsTopic, WriteOffsets: offsets.WriteMarker, Logger: logger})}
+		Router: router, CaughtUp: meta.caughtUpSoon, WriteOffsets: offsets.WriteMarker, Logger: logger})}
 }
 
 func (h markerHandler) writeTxnMarkers(ctx context.Context, r *request) (kmsg.Response, error) {

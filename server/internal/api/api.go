@@ -110,7 +110,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
-			Coordinators: rpc, CaughtUp: meta.CaughtUp})},
+			Coordinators: rpc, CaughtUp: meta.caughtUpSoon})},
 		fetch: fetchHandler{fetch.New(fetch.Deps{
 			Router: router, Configs: live, Memory: deps.Memory, Meter: deps.Meter, Logger: logger, Draining: deps.Draining})},
 		logs:         &logHandlers{router: router, configs: live, searches: make(chan struct{}, searchSlots)},

@@ -51,6 +51,13 @@ func (m *metadataClient) recentView(ctx context.Context) *metadata.View {
 	return m.View()
 }
 
+// caughtUpSoon is CaughtUp for writes, which wait a second at most because their senders retry.
+func (m *metadataClient) caughtUpSoon(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return m.CaughtUp(ctx)
+}
+
 // catchUp waits until this broker has applied every acknowledged metadata change.
 func (m *metadataClient) catchUp(ctx context.Context, limit time.Duration) *apierror.Error {
 	ctx, cancel := context.WithTimeout(ctx, limit)

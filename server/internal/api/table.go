@@ -117,18 +117,24 @@ func newTable(h handlers) table {
 			acl: anyone, idempotent: true},
 		{key: 64, name: "UnregisterBroker", min: 0, max: 0, handle: encoded(h.cluster.unregisterBroker),
 			acl: acl{{opAlter, onCluster}}},
-		{key: 68, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: encoded(h.groups.consumerGroupHeartbeat),
-			acl: acl{{opRead, onGroup}, {opDescribe, onTopic}}, level: metadata.ConsumerGroupsLevel},
-		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: encoded(h.groups.consumerGroupDescribe),
-			acl: acl{{opDescribe, onGroup}, {opDescribe, onTopic}}, idempotent: true, level: metadata.ConsumerGroupsLevel},
 		{key: 74, name: "ListConfigResources", min: 0, max: 1, handle: encoded(h.configs.listConfigResources),
 			acl: acl{{opDescribeConfigs, onCluster}}, idempotent: true},
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: encoded(h.metadata.describeTopicPartitions),
 			acl: acl{{opDescribe, onTopic}}, idempotent: true},
 	}
-	t = append(t, transactionRows(h)...)
+	t = slices.Concat(t, consumerGroupRows(h), transactionRows(h))
 	slices.SortFunc(t, func(a, b row) int { return cmp.Compare(a.key, b.key) })
 	return t
+}
+
+// consumerGroupRows returns the rows of the APIs of KIP-848.
+func consumerGroupRows(h handlers) table {
+	return table{
+		{key: 68, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: encoded(h.groups.consumerGroupHeartbeat),
+			acl: acl{{opRead, onGroup}, {opDescribe, onTopic}}, level: metadata.ConsumerGroupsLevel},
+		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: encoded(h.groups.consumerGroupDescribe),
+			acl: acl{{opDescribe, onGroup}, {opDescribe, onTopic}}, idempotent: true, level: metadata.ConsumerGroupsLevel},
+	}
 }
 
 // transactionRows returns the rows of the APIs that only transactions use.

@@ -12,7 +12,7 @@ import (
 )
 
 // offsetsTopic holds the state of the groups.
-const offsetsTopic = "__consumer_offsets"
+const offsetsTopic = txnrpc.OffsetsTopic
 
 // reservedNames are Kafka's internal topics. A client may not create one: the broker decides how
 // such a topic is partitioned, and the last two are kept free for features to come.

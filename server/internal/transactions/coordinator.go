@@ -13,9 +13,6 @@ import (
 )
 
 const (
-	// offsetsTopic is the only internal topic that a transaction can include.
-	offsetsTopic = "__consumer_offsets"
-
 	// MaxIDBytes is the length of the longest transactional id: a record holds it in 16 bits.
 	MaxIDBytes = math.MaxInt16
 

@@ -27,8 +27,13 @@ import (
 	"github.com/millrace/millrace/server/internal/coordinator"
 )
 
-// StateTopic is the internal topic of the transaction coordinator.
-const StateTopic = "__transaction_state"
+const (
+	// StateTopic is the internal topic of the transaction coordinator.
+	StateTopic = "__transaction_state"
+	// OffsetsTopic is that of the group coordinator, and the only internal topic that a transaction
+	// can include.
+	OffsetsTopic = "__consumer_offsets"
+)
 
 const (
 	// callTimeout bounds a call, and its handler.

@@ -28,16 +28,12 @@ import (
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
 
-// catchUpWait bounds the wait for metadata that may show a missing partition.
-const catchUpWait = time.Second
-
 // Deps is what a Writer needs.
 type Deps struct {
 	Router *routing.Router
-	// CaughtUp returns once the Router's view holds every change that was acknowledged before.
+	// CaughtUp returns nil once the Router's view holds every change that was acknowledged before,
+	// or an error after a short wait.
 	CaughtUp func(context.Context) error
-	// OffsetsTopic is the group coordinator's topic, whose markers go through WriteOffsets.
-	OffsetsTopic string
 	// WriteOffsets has the group coordinator append a marker to one of its partitions, in order with
 	// its own writes. It waits until the marker is applied, and has the errors of a proposal.
 	WriteOffsets func(ctx context.Context, partition int32, m segment.Marker, g log.TxnGuard) error
@@ -54,40 +50,40 @@ func New(d Deps) *Writer { return &Writer{d} }
 // each. 0 means that the partition needs the marker no more: it is applied, it came too late, or
 // the partition was deleted. After any other code the coordinator must send it again.
 func (w *Writer) Write(ctx context.Context, request txnrpc.MarkersRequest) []int16 {
-	caughtUp := sync.OnceValue(func() bool {
-		ctx, cancel := context.WithTimeout(ctx, catchUpWait)
-		defer cancel()
-		return w.deps.CaughtUp(ctx) == nil
-	})
 	codes := make([]int16, len(request.Partitions))
 	var waits sync.WaitGroup // each partition has its own queue and Raft group, and either may stall
+	var missing []int
 	for i, p := range request.Partitions {
-		if i == len(codes)-1 {
-			codes[i] = w.write(ctx, &request, p, caughtUp)
-			break
+		switch topic := w.find(p); {
+		case topic == nil:
+			missing = append(missing, i)
+		case i == len(codes)-1 && missing == nil:
+			codes[i] = w.write(ctx, &request, topic, p.Number)
+		default:
+			waits.Go(func() { codes[i] = w.write(ctx, &request, topic, p.Number) })
 		}
-		waits.Go(func() { codes[i] = w.write(ctx, &request, p, caughtUp) })
+	}
+	// A missing partition may be new instead of deleted, and its transaction would then hang.
+	caughtUp := missing != nil && w.deps.CaughtUp(ctx) == nil
+	for _, i := range missing {
+		p := request.Partitions[i]
+		if !caughtUp {
+			codes[i] = kerr.RequestTimedOut.Code
+		} else if topic := w.find(p); topic != nil {
+			waits.Go(func() { codes[i] = w.write(ctx, &request, topic, p.Number) })
+		}
 	}
 	waits.Wait()
 	return codes
 }
 
-// write is Write for one partition.
-func (w *Writer) write(ctx context.Context, request *txnrpc.MarkersRequest, named txnrpc.Partition, caughtUp func() bool) int16 {
-	topic := w.find(named)
-	if topic == nil { // it may be new instead of deleted, and its transaction would then hang
-		if !caughtUp() {
-			return kerr.RequestTimedOut.Code
-		}
-		if topic = w.find(named); topic == nil {
-			return 0
-		}
-	}
-	p, _, failure := w.deps.Router.Leading(topic, named.Number, -1)
+// write is Write for one partition that exists.
+func (w *Writer) write(ctx context.Context, request *txnrpc.MarkersRequest, topic *metadata.Topic, number int32) int16 {
+	p, _, failure := w.deps.Router.Leading(topic, number, -1)
 	if failure != nil {
 		return failure.Code
 	}
-	err := w.append(ctx, topic, named.Number, p, request.Marker, log.TxnGuard{EpochRaised: request.EpochRaised})
+	err := w.append(ctx, topic, number, p, request.Marker, log.TxnGuard{EpochRaised: request.EpochRaised})
 	if void, ok := errors.AsType[*replication.VoidError](err); err == nil || ok && void.Void.Code == segment.VoidMarkerDone {
 		return 0
 	}
@@ -131,7 +127,7 @@ func (w *Writer) Abort(ctx context.Context, topic *metadata.Topic, number int32,
 
 // append waits until a marker is applied or ctx ends. Its errors are those of a proposal.
 func (w *Writer) append(ctx context.Context, topic *metadata.Topic, number int32, p routing.Partition, m segment.Marker, g log.TxnGuard) error {
-	if topic.Name == w.deps.OffsetsTopic {
+	if topic.Name == txnrpc.OffsetsTopic {
 		return w.deps.WriteOffsets(ctx, number, m, g)
 	}
 	proposal := p.Propose(ctx, segment.EncodeMarker(m, time.Now().UnixMilli()), replication.Guard{Transaction: g})

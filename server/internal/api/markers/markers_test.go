@@ -23,7 +23,7 @@ var commit = segment.Marker{ProducerID: 1, Epoch: 2, Commit: true, Stamp: segmen
 
 func newWriter(t *testing.T) (*Writer, *apitest.Node) {
 	n := apitest.NewNode(t, apitest.Options{Brokers: 2})
-	return New(Deps{Router: n.Router, CaughtUp: n.Cluster.CaughtUp, OffsetsTopic: apitest.OffsetsTopic, Logger: n.Logger}), n
+	return New(Deps{Router: n.Router, CaughtUp: n.Cluster.CaughtUp, Logger: n.Logger}), n
 }
 
 // commitIn returns a request for all partitions of some topics.
@@ -92,6 +92,21 @@ func TestPartitionIsGoneOnlyAfterCatchingUp(t *testing.T) {
 	if !slices.Equal(got, []int16{0, 0, 0}) || calls != 1 || namesake != 0 || written != 1 {
 		t.Errorf("codes %v after %d waits; %d markers in the topic of the same name, %d in the new one", got, calls, namesake, written)
 	}
+}
+
+// A goroutine that waits for a mutex stops virtual time, and with it the simulator.
+func TestMissingPartitionsWaitOnVirtualTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := newWriter(t)
+		w.deps.CaughtUp = func(context.Context) error {
+			<-time.After(time.Second)
+			return nil
+		}
+		deleted := &metadata.Topic{Name: "deleted", ID: segment.NewTopicID(), Partitions: make([]metadata.Partition, 3)}
+		if got := w.Write(t.Context(), commitIn(deleted)); !slices.Equal(got, []int16{0, 0, 0}) {
+			t.Errorf("codes %v", got)
+		}
+	})
 }
 
 func TestMarkersOfOffsetsGoThroughTheGroupCoordinator(t *testing.T) {

@@ -52,7 +52,8 @@ type Deps struct {
 	// Recompression is the budget for batches that grow when their codec is changed.
 	Recompression *admission.RecompressionBudget
 	Coordinators  Coordinators
-	// CaughtUp returns once the Router's view holds every change that was acknowledged before.
+	// CaughtUp returns nil once the Router's view holds every change that was acknowledged before,
+	// or an error after a short wait.
 	CaughtUp func(context.Context) error
 	Meter    Meter
 	Logger   *slog.Logger

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -24,8 +23,6 @@ const (
 	abortableVersion = 11
 	// addVersion is the first version of Produce that adds its partitions to the transaction.
 	addVersion = 12
-	// catchUpWait bounds the wait for metadata that may show a higher cluster level.
-	catchUpWait = time.Second
 )
 
 // transactional reports whether the request comes from a transactional producer. No such producer
@@ -92,8 +89,6 @@ func (p *Request) requireLevel(ctx context.Context) *apierror.Error {
 	if p.view.Level() >= metadata.TransactionsLevel {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
-	defer cancel()
 	lagging := p.handler.caughtUp(ctx) != nil
 	rejected, ok := errors.AsType[*metadata.Refusal](p.handler.router.View().Require(metadata.TransactionsLevel, "a transactional batch"))
 	switch {
