@@ -77,8 +77,16 @@ const Anonymous = "User:ANONYMOUS"
 type Session struct {
 	// Listener is the Config.Name of the listener that accepted the connection.
 	Listener string
-	// Principal is who the client is, as in Kafka's ACLs. It is always Anonymous so far.
+	// Protocol is that listener's security protocol, such as SASL_SSL.
+	Protocol string
+	// Principal is who the client is, as in Kafka's ACLs.
 	Principal string
+	// Mechanism is the SASL mechanism of the client's login, or "" if there was none.
+	Mechanism string
+	// ByPassword says that the client has proved the password of a stored user.
+	ByPassword bool
+	// Serial is the serial number of the client's certificate in hexadecimal, or "" if it has none.
+	Serial string
 	// LocalAddr is the host:port at which the connection arrived, and RemoteAddr the client's.
 	LocalAddr, RemoteAddr string
 	// Backlogged reports whether the client has sent more requests, which wait behind the current
