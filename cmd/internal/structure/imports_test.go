@@ -26,7 +26,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	under("server/internal", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "api/apierror"),
+	under("server/internal", "certs", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "api/apierror"),
 	under("server/internal", "txnrpc", "consumergroup"),
 	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network", "transactions")),
 	under("server/internal", "api/routing"),
@@ -39,6 +39,7 @@ var layers = [][]string{
 var testSupport = []string{
 	"segment/paired", "segment/vfs/crashfs", "replication/metamodel", "replication/transport/transporttest",
 	"replication/internal/testutil", "replication/internal/hosttest", "server/internal/api/apitest", "server/internal/referencetest",
+	"server/internal/certs/certstest",
 }
 
 // forbidden are imports that the layers would allow.

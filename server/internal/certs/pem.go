@@ -1,0 +1,222 @@
+package certs
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/asn1"
+	"encoding/binary"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"strings"
+	"unicode/utf16"
+)
+
+const (
+	// maxFileBytes is about twenty times the size of a system's list of CAs.
+	maxFileBytes = 4 << 20
+	// minRSABits is the least that current clients accept.
+	minRSABits = 2048
+)
+
+// file is one file as it was read.
+type file struct {
+	role, path string
+	bytes      []byte
+}
+
+func (f file) errorf(format string, args ...any) error {
+	return fmt.Errorf("%s file %s: %w", f.role, f.path, fmt.Errorf(format, args...))
+}
+
+// readFile reads a file, unless path is empty.
+func readFile(role, path string) (file, error) {
+	f := file{role: role, path: path}
+	if path == "" {
+		return f, nil
+	}
+	if strings.Contains(path, "-----BEGIN") { // maybe a key, which the error must not repeat
+		return f, fmt.Errorf("%s file: the setting holds PEM text: put the text into a file, and give its path", role)
+	}
+	info, err := os.Stat(path)
+	if err == nil && !info.Mode().IsRegular() { // opening a pipe would block
+		return f, f.errorf("it is a directory or a device: give the path of a PEM file")
+	}
+	var opened *os.File
+	if err == nil {
+		opened, err = os.Open(path)
+	}
+	if err == nil {
+		defer opened.Close()
+		f.bytes, err = io.ReadAll(io.LimitReader(opened, maxFileBytes+1))
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return f, f.errorf("%w: check the path", fs.ErrNotExist)
+	case errors.Is(err, fs.ErrPermission):
+		return f, f.errorf("%w: let the user who runs Millrace read it", fs.ErrPermission)
+	case err != nil:
+		return f, f.errorf("%w", err)
+	case len(f.bytes) > maxFileBytes:
+		return f, f.errorf("it is larger than %d MiB: give the path of a PEM file", maxFileBytes>>20)
+	}
+	return f, nil
+}
+
+// certificates returns the certificates of a file, of which there is at least one.
+func (f file) certificates() ([]*x509.Certificate, error) {
+	blocks, err := f.blocks()
+	if err != nil {
+		return nil, err
+	}
+	var found []*x509.Certificate
+	for _, block := range blocks {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, f.errorf("certificate number %d cannot be used (%w): copy the file again, or have it issued again", len(found)+1, err)
+		}
+		found = append(found, c)
+	}
+	switch kind := blocks[len(blocks)-1].Type; {
+	case len(found) > 0:
+		return found, nil
+	case strings.HasSuffix(kind, "PRIVATE KEY"):
+		return nil, f.errorf("it holds a private key and no certificate: check whether two paths are swapped")
+	case strings.HasSuffix(kind, "REQUEST"):
+		return nil, f.errorf("it holds a request for a certificate: have a CA sign it, and use the result")
+	case kind == "PKCS7":
+		return nil, f.errorf("it is in the format PKCS #7: convert it with `openssl pkcs7 -print_certs -in %s -out new.pem`", f.path)
+	}
+	return nil, f.errorf("it has no block that starts with -----BEGIN CERTIFICATE-----: give the path of a certificate")
+}
+
+// privateKey returns the only private key of a file.
+func (f file) privateKey() (crypto.Signer, error) {
+	blocks, err := f.blocks()
+	if err != nil {
+		return nil, err
+	}
+	var found *pem.Block
+	for _, block := range blocks {
+		if !strings.HasSuffix(block.Type, "PRIVATE KEY") {
+			continue
+		}
+		if found != nil {
+			return nil, f.errorf("it holds several private keys: keep only that of the certificate")
+		}
+		found = block
+	}
+	switch {
+	case found == nil && f.role == "key":
+		return nil, f.errorf("it holds no private key: check whether two paths are swapped")
+	case found == nil:
+		return nil, f.errorf("it holds no private key: append the key to it, or name the key's file (on a broker, in millrace.ssl.key.location)")
+	case found.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(found.Headers["Proc-Type"], "ENCRYPTED"):
+		return nil, f.errorf("the key is encrypted: decrypt it with `openssl pkey -in %s -out new.key`, and let only its user read the result", f.path)
+	case found.Type == "OPENSSH PRIVATE KEY":
+		return nil, f.errorf("it holds a key for SSH: use the key with which the certificate was requested")
+	}
+	// The parsers' errors are dropped, since they may quote bytes of the key.
+	key, err := x509.ParsePKCS8PrivateKey(found.Bytes)
+	if err != nil {
+		key, err = x509.ParsePKCS1PrivateKey(found.Bytes)
+	}
+	if err != nil {
+		key, err = x509.ParseECPrivateKey(found.Bytes)
+	}
+	signer, ok := key.(crypto.Signer)
+	if err != nil || !ok {
+		return nil, f.errorf("the key is corrupt or of an unknown kind: use RSA, Ed25519, or ECDSA on a named NIST curve")
+	}
+	if key, ok := key.(*rsa.PrivateKey); ok && key.N.BitLen() < minRSABits {
+		return nil, f.errorf("the RSA key has %d bits: make one of at least %d", key.N.BitLen(), minRSABits)
+	}
+	return signer, nil
+}
+
+// boundary matches the first or last line of a block.
+var boundary = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
+
+// blocks returns the PEM blocks of a file, of which there is at least one. It accepts what editors,
+// YAML and cat make of PEM: any line ends, indentation, and two blocks on one line.
+func (f file) blocks() ([]*pem.Block, error) {
+	if problem := f.binaryFormat(); problem != "" {
+		return nil, f.errorf("%s", problem)
+	}
+	text := boundary.ReplaceAllString(decodeText(f.bytes), "\n$0\n")
+	var rest []byte
+	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\r' || r == '\n' }) {
+		if line = strings.TrimSpace(line); line != "" {
+			rest = append(append(rest, line...), '\n')
+		}
+	}
+	if len(rest) == 0 {
+		return nil, f.errorf("it is empty: copy it again")
+	}
+	var blocks []*pem.Block
+	for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {
+		blocks = append(blocks, block)
+	}
+	// Decode skips what it cannot read, which would drop a CA without a word.
+	switch begun := max(strings.Count(text, "-----BEGIN"), strings.Count(text, "-----END")); {
+	case begun == 0 && bytes.HasPrefix(rest, []byte("LS0tLS1CRUdJT")):
+		return nil, f.errorf("it is PEM that was encoded in base64 once more: decode it with `base64 -d`")
+	case begun == 0:
+		return nil, f.errorf("it is not in the PEM format, whose blocks start with -----BEGIN: check the path")
+	case begun > len(blocks) && strings.Contains(text, `\n`):
+		return nil, f.errorf(`it has the two characters \n where lines should end: replace them with line ends`)
+	case begun > len(blocks):
+		return nil, f.errorf("%d of its %d PEM blocks cannot be read, being cut off or altered: copy the file again", begun-len(blocks), begun)
+	}
+	return blocks, nil
+}
+
+// binaryFormat says how to convert a file in one of the binary formats, and "" for any other.
+func (f file) binaryFormat() string {
+	if bytes.HasPrefix(f.bytes, []byte("\xfe\xed\xfe\xed")) || bytes.HasPrefix(f.bytes, []byte("\xce\xce\xce\xce")) {
+		return fmt.Sprintf("it is a Java keystore (JKS), and only PEM is read: convert it with "+
+			"`keytool -importkeystore -srckeystore %s -destkeystore new.p12 -deststoretype PKCS12 && openssl pkcs12 -in new.p12 -nodes -out new.pem`", f.path)
+	}
+	var outer asn1.RawValue
+	rest, err := asn1.Unmarshal(f.bytes, &outer)
+	switch {
+	case bytes.HasPrefix(f.bytes, []byte("\x30\x80\x02\x01\x03")), // BER, without a length
+		err == nil && outer.Tag == asn1.TagSequence && bytes.HasPrefix(outer.Bytes, []byte("\x02\x01\x03")):
+		return fmt.Sprintf("it is a PKCS #12 keystore, and only PEM is read: convert it with `openssl pkcs12 -in %s -nodes -out new.pem`", f.path)
+	case err != nil || len(rest) > 0 || outer.Tag != asn1.TagSequence:
+		return ""
+	case f.role == "key":
+		return fmt.Sprintf("it is in the DER format, and only PEM is read: convert it with `openssl pkey -inform DER -in %s -out new.key`", f.path)
+	}
+	return fmt.Sprintf("it is in the DER format, and only PEM is read: convert it with `openssl x509 -inform DER -in %s -out new.pem`", f.path)
+}
+
+// decodeText returns the text of a file in UTF-8 or UTF-16, without byte order marks.
+func decodeText(b []byte) string {
+	var order binary.ByteOrder
+	switch {
+	case len(b) < 2:
+	case b[0] == 0xff && b[1] == 0xfe, b[0] != 0 && b[1] == 0:
+		order = binary.LittleEndian
+	case b[0] == 0xfe && b[1] == 0xff, b[0] == 0 && b[1] != 0:
+		order = binary.BigEndian
+	}
+	text := string(b)
+	if order != nil {
+		units := make([]uint16, len(b)/2)
+		for i := range units {
+			units[i] = order.Uint16(b[2*i:])
+		}
+		text = string(utf16.Decode(units))
+	}
+	return strings.ReplaceAll(text, "\ufeff", "")
+}
