@@ -23,7 +23,8 @@ import (
 // the reader, overlap.
 type conn struct {
 	listener *Listener
-	socket   net.Conn
+	socket   net.Conn // as accepted: for deadlines, options and Close, which never blocks on it
+	stream   net.Conn // what the reader reads: the socket, or TLS above it
 	session  Session
 	handler  SessionHandler
 	logger   *slog.Logger
@@ -56,7 +57,7 @@ type call struct {
 }
 
 func newConn(l *Listener, socket net.Conn) *conn {
-	c := &conn{listener: l, socket: socket, opened: time.Now(), calls: make(chan *call, l.config.MaxInFlight)}
+	c := &conn{listener: l, socket: socket, stream: socket, opened: time.Now(), calls: make(chan *call, l.config.MaxInFlight)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.session = Session{
 		Listener: l.config.Name, Principal: Anonymous,
@@ -73,6 +74,12 @@ func newConn(l *Listener, socket net.Conn) *conn {
 func (c *conn) drain() {
 	c.session.Account.Drain()
 	c.socket.SetReadDeadline(time.Unix(1, 0))
+}
+
+// abort gives the connection up and closes its socket, whatever it is doing.
+func (c *conn) abort(cause error) {
+	c.cancel(cause)
+	c.socket.Close()
 }
 
 // serve runs the connection, and returns when both of its goroutines have ended.
@@ -105,7 +112,7 @@ func isNormalEnd(err error) bool {
 // readLoop is the reader goroutine.
 func (c *conn) readLoop() (err error) {
 	defer c.recover(&err)
-	reader := bufio.NewReaderSize(c.socket, readBuffer)
+	reader := bufio.NewReaderSize(c.stream, readBuffer)
 	var ordered chan struct{} // call.done of the last request that later ones must not overtake
 	for idle := handshakeTimeout; ; idle = c.listener.config.IdleTimeout {
 		next, err := c.readCall(reader, idle)

@@ -160,8 +160,24 @@ func (l *Listener) Kill() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.mu.conns {
-		c.cancel(admission.ErrDraining)
-		c.socket.Close()
+		c.abort(admission.ErrDraining)
+	}
+}
+
+// CloseIf closes at once every connection whose session matches, and logs reason for each. It calls
+// match under the lock that guards the fields which a handshake or a login sets, so match must not
+// block. A login that ends later is not seen: it must check again after it has set those fields.
+func (l *Listener) CloseIf(match func(*Session) bool, reason string) {
+	var matched []*conn
+	l.mu.Lock()
+	for c := range l.mu.conns {
+		if match(&c.session) {
+			matched = append(matched, c)
+		}
+	}
+	l.mu.Unlock()
+	for _, c := range matched {
+		c.abort(errors.New(reason))
 	}
 }
 
