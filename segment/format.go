@@ -115,6 +115,9 @@ const (
 	// FormatLevel3 is cluster level 3: transactional and control batches, the void codes 7 to 10,
 	// the records of consumer groups (KIP-848), and command 26 of the metadata log with its state.
 	FormatLevel3 Format = 27
+	// FormatLevel4 is cluster level 4: the commands 31 to 39 of the metadata log with their state,
+	// and the security switches in node.json.
+	FormatLevel4 Format = 28
 
 	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches
 	// it only at the newest cluster level.

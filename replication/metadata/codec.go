@@ -51,7 +51,7 @@ func (c *coder) take(n int) []byte {
 	return b
 }
 
-func code8[T ~uint8](c *coder, v *T) {
+func code8[T ~uint8 | ~int8](c *coder, v *T) {
 	if c.decoding {
 		*v = T(c.take(1)[0])
 		return
@@ -115,6 +115,15 @@ func (c *coder) text(v *string) {
 	}
 	if b := c.take(int(n)); c.err == nil {
 		*v = string(b)
+	}
+}
+
+// bytes codes at most MaxString bytes, like a text. None decode as nil.
+func (c *coder) bytes(v *[]byte) {
+	text := string(*v)
+	c.text(&text)
+	if c.decoding && text != "" {
+		*v = []byte(text)
 	}
 }
 

@@ -40,6 +40,15 @@ const (
 	numberSetLevel             number = 24
 	numberConfirmLevel         number = 25
 	numberGroupConfigs         number = 26
+	numberAlterUsers           number = 31
+	numberBootstrapUser        number = 32
+	numberSetClusterSecret     number = 33
+	numberCreateACLs           number = 34
+	numberDeleteACLs           number = 35
+	numberAlterQuotas          number = 36
+	numberRevokeSerials        number = 37
+	numberSetSwitches          number = 38
+	numberSetListeners         number = 39
 )
 
 // Command is a change of the cluster's state. Its fields must not be changed
@@ -85,6 +94,15 @@ var commands = map[number]spec{
 	numberSetLevel:             {1, func() Command { return new(SetLevel) }},
 	numberConfirmLevel:         {1, func() Command { return new(ConfirmLevel) }},
 	numberGroupConfigs:         {1, func() Command { return new(ReplaceGroupConfigs) }},
+	numberAlterUsers:           {1, func() Command { return new(AlterUsers) }},
+	numberBootstrapUser:        {1, func() Command { return new(BootstrapUser) }},
+	numberSetClusterSecret:     {1, func() Command { return new(SetClusterSecret) }},
+	numberCreateACLs:           {1, func() Command { return new(CreateACLs) }},
+	numberDeleteACLs:           {1, func() Command { return new(DeleteACLs) }},
+	numberAlterQuotas:          {1, func() Command { return new(AlterQuotas) }},
+	numberRevokeSerials:        {1, func() Command { return new(RevokeSerials) }},
+	numberSetSwitches:          {1, func() Command { return new(SetSwitches) }},
+	numberSetListeners:         {1, func() Command { return new(SetListeners) }},
 }
 
 // The envelope of a command:

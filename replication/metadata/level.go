@@ -21,8 +21,10 @@ const (
 	TransactionsLevel Level = 3
 	// ConsumerGroupsLevel brings the consumer groups of KIP-848, and configurations of groups.
 	ConsumerGroupsLevel Level = 3
+	// SecurityLevel brings users, ACLs, quotas, revoked certificates, the switches and named listeners.
+	SecurityLevel Level = 4
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
-	NewestLevel Level = 3
+	NewestLevel Level = 4
 )
 
 // levelSpec is what one level brings.
@@ -73,6 +75,17 @@ var levels = [NewestLevel + 1]levelSpec{
 		snapshot:  11,
 		commands:  map[number]uint8{numberGroupConfigs: 1},
 		methods:   []uint8{50, 51},
+		frameKind: 6,
+		voidCode:  10,
+	},
+	4: {
+		format:   segment.FormatLevel4,
+		snapshot: 12,
+		commands: map[number]uint8{
+			numberAlterUsers: 1, numberBootstrapUser: 1, numberSetClusterSecret: 1, numberCreateACLs: 1,
+			numberDeleteACLs: 1, numberAlterQuotas: 1, numberRevokeSerials: 1, numberSetSwitches: 1,
+			numberSetListeners: 1,
+		},
 		frameKind: 6,
 		voidCode:  10,
 	},

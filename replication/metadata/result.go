@@ -67,6 +67,12 @@ const (
 	InvalidLevel Code = 24
 	// BrokerAway is an upgrade that cannot be finalized because a broker does not respond.
 	BrokerAway Code = 25
+	// UnknownCredential is a user, or a credential of one, that does not exist.
+	UnknownCredential Code = 26
+	// NeedsSuperuser is a change of a superuser by somebody who is none.
+	NeedsSuperuser Code = 27
+	// LimitReached is a user, ACL, quota or revoked certificate for which its table has no room.
+	LimitReached Code = 28
 )
 
 var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "topic exists", "unknown topic",
@@ -74,7 +80,7 @@ var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "
 	"duplicate node id", "retired incarnation", "rolled-back disk", "the cluster is being founded",
 	"drained broker", "unknown broker", "the broker holds replicas", "the replicas were changed", "the partition is being recovered",
 	"the configurations were changed", "cluster level too low", "cluster level not in force yet", "invalid cluster level",
-	"a broker is away"}
+	"a broker is away", "unknown credential", "needs a superuser", "limit reached"}
 
 // String returns the code in words.
 func (c Code) String() string {

@@ -12,7 +12,7 @@ import (
 // A snapshot is the whole state:
 //
 //	0   8  "MRMETA" and two zero bytes
-//	8   4  version: 9 at level 1, 10 at level 2, 11 at level 3
+//	8   4  version: 9 at level 1, 10 at level 2, 11 at level 3, 12 at level 4
 //	12  8  length of the body
 //	20     body
 //	    4  CRC32C of everything before
@@ -25,9 +25,10 @@ import (
 //	| version 7: configurations of brokers (i32 node, configs as in codeTopic)
 //	| version 10: i32 level in force, i32 target level, u64 incarnations that have confirmed it
 //	| version 11: configurations of groups (u32 length, group id, configs as in codeTopic)
+//	| version 12: see securityBody.code
 const (
 	snapshotMagic   = "MRMETA\x00\x00"
-	snapshotVersion = 11 // the newest
+	snapshotVersion = 12 // the newest
 	snapshotHeader  = 20
 )
 
@@ -124,6 +125,7 @@ type snapshotBody struct {
 	level, target  Level
 	confirmed      []Incarnation
 	groups         []groupConfigs
+	security       securityBody
 }
 
 func (p *snapshotBody) code(c *coder) {
@@ -152,11 +154,14 @@ func (p *snapshotBody) code(c *coder) {
 	if c.version >= 11 {
 		list(c, &p.groups, 4+4, codeGroupConfigs)
 	}
+	if c.version >= 12 {
+		p.security.code(c)
+	}
 }
 
 func (v *View) snapshotBody() snapshotBody {
 	p := snapshotBody{index: v.index, cluster: v.cluster, founders: v.founders, nextProducerID: v.nextProducerID,
-		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values())}
+		level: v.Level(), target: v.TargetLevel(), confirmed: slices.Collect(v.confirmed.values()), security: v.security.body()}
 	for b := range v.brokers.values() {
 		p.brokers = append(p.brokers, *b)
 	}
@@ -226,7 +231,7 @@ func (p *snapshotBody) view() (*View, error) {
 	for _, g := range p.groups {
 		d.setGroupConfigs(g.group, g.configs)
 	}
-	if d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
+	if !p.security.restore(&d) || d.groupConfigs.size() != len(p.groups) || d.brokers.size() != len(p.brokers) ||
 		d.names.size() != len(p.topics) || d.topics.size() != len(p.topics) ||
 		d.deletions.size() != len(p.deletions) || d.terms.size() != len(p.terms) || d.sessions.size() != len(p.sessions) ||
 		d.retired.size() != len(p.retired) || d.configs.size() != len(p.configs) || d.confirmed.size() != len(p.confirmed) {

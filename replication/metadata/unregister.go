@@ -42,6 +42,7 @@ func (u *UnregisterBroker) apply(d *draft) Result {
 	d.brokers = d.brokers.remove(nodeKey(u.Node))
 	d.sessions = d.sessions.remove(nodeKey(u.Node))
 	d.setConfigs(u.Node, nil)
+	d.setListeners(u.Node, nil)
 	for _, i := range append(slices.Clone(b.Retired), b.Incarnation) {
 		d.retired = d.retired.put(incarnationKey(i), i)
 	}

@@ -31,6 +31,7 @@ type View struct {
 	// confirmed holds the disks that have confirmed the target.
 	level, targetLevel Level
 	confirmed          table[Incarnation]
+	security           security
 }
 
 // draft is the next view while a command builds it.
