@@ -42,7 +42,7 @@ func Explain(err error) string {
 	if explanation := explainCertificate(err); explanation != "" {
 		return explanation
 	}
-	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && header.Conn != nil { // the first record
+	if IsPlaintext(err) {
 		return "the peer speaks plaintext, and this side TLS: turn TLS on there, or use a port without TLS"
 	}
 	for _, cause := range causes {
@@ -57,6 +57,12 @@ func Explain(err error) string {
 		return "the peer closed the connection during the TLS handshake: check that it uses TLS on this port and trusts this side's certificate; its log may say more"
 	}
 	return fmt.Sprintf("%.300s", err) // a stranger's lists of names or versions may be in it
+}
+
+// IsPlaintext reports whether a handshake failed because the peer does not speak TLS at all.
+func IsPlaintext(err error) bool {
+	header, ok := errors.AsType[tls.RecordHeaderError](err)
+	return ok && header.Conn != nil // set only for the first record
 }
 
 // explainCertificate explains why this side rejected the peer's certificate, or returns "".
