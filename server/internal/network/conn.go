@@ -25,6 +25,7 @@ type conn struct {
 	listener *Listener
 	socket   net.Conn // as accepted: for deadlines, options and Close, which never blocks on it
 	stream   net.Conn // what the reader reads: the socket, or TLS above it
+	sealer   *sealer  // nil without TLS
 	session  Session
 	handler  SessionHandler
 	logger   *slog.Logger
@@ -84,7 +85,11 @@ func (c *conn) abort(cause error) {
 
 // serve runs the connection, and returns when both of its goroutines have ended.
 func (c *conn) serve() {
-	defer hangUp(c.socket)
+	defer func() { hangUp(c.socket, c.sealer.farewell()) }()
+	if !c.secure() {
+		c.cancel(admission.ErrDraining)
+		return
+	}
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
@@ -97,7 +102,9 @@ func (c *conn) serve() {
 	close(c.calls)
 	<-written
 	c.cancel(admission.ErrDraining)
-	if err := context.Cause(c.ctx); !isNormalEnd(err) {
+	if err := context.Cause(c.ctx); errors.Is(err, errTLSOnPlaintext) {
+		c.rejectTLS()
+	} else if !isNormalEnd(err) {
 		c.listener.warn(c.logger, "closed a client connection", "err", err)
 	}
 }
@@ -154,6 +161,7 @@ func (c *conn) wait(done <-chan struct{}) bool {
 // writeLoop is the writer goroutine.
 func (c *conn) writeLoop() {
 	out := newResponseWriter(c.listener, c.socket, &c.session.Account)
+	out.sealer = c.sealer
 	failed := false
 	for next := range c.calls {
 		if failed {

@@ -25,6 +25,10 @@
 // asks for one response after the other, so responses keep the order of requests. A [Pipelined]
 // request starts its work in Begin, on the reader, while earlier ones still wait for the disk.
 //
+// On a listener with [TLS], the connection's goroutine runs the handshake before it starts the two.
+// The reader then reads through TLS, and the writer encrypts into a buffer and sends that. Deadlines
+// and Close always go to the socket itself.
+//
 // # Rules
 //
 // No length or count from the network is trusted. Frames are allocated as their bytes arrive, and

@@ -39,6 +39,8 @@ type Config struct {
 	// Memory is shared by all listeners of a broker.
 	Memory *admission.Memory
 	Logger *slog.Logger
+	// TLS is nil for a listener without TLS.
+	TLS *TLS
 
 	// MaxRequestBytes is socket.request.max.bytes.
 	MaxRequestBytes int32
@@ -65,7 +67,10 @@ type Listener struct {
 	arrivals      *rate.Limiter // see pace
 	sendfileSlots chan struct{} // a semaphore
 	frames        framePool
+	smallPieces   piecePool
+	largePieces   piecePool
 	warnings      logging.Limiter
+	handshakes    logging.Limiter                                                   // see warnHandshake
 	counters      struct{ rejected, received, sent, sendfile, copied atomic.Int64 } // see Stats
 
 	mu struct {
@@ -94,7 +99,9 @@ func NewListener(socket net.Listener, config Config) *Listener {
 	l := &Listener{
 		config: config, socket: socket, stop: make(chan struct{}),
 		arrivals: rate.NewLimiter(0, acceptBurst), sendfileSlots: make(chan struct{}, maxSendfileCalls),
-		warnings: logging.Limiter{Period: warningPeriod, Lines: warningLines},
+		warnings:    logging.Limiter{Period: warningPeriod, Lines: warningLines},
+		handshakes:  logging.Limiter{Period: warningPeriod, Lines: warningLines, OncePerSubject: true},
+		smallPieces: piecePool{piece: smallPiece}, largePieces: piecePool{piece: largePiece},
 	}
 	l.mu.conns = map[*conn]struct{}{}
 	l.mu.hosts = map[string]int{}

@@ -78,6 +78,9 @@ func (c *conn) readHead(reader *bufio.Reader, idle time.Duration) (size int, rou
 		return 0, Route{}, err
 	}
 	if size, err = wire.FrameLength([4]byte(prefix), c.listener.config.MaxRequestBytes); err != nil {
+		if c.sealer == nil && isTLSHello(prefix) {
+			err = errTLSOnPlaintext
+		}
 		return 0, Route{}, err
 	}
 	head, err := c.peek(reader, len(prefix)+2)

@@ -26,10 +26,16 @@ func limitUnsent(conn net.Conn, bytes int) {
 // connections takes the missing response for a failure: franz-go then backs off for a second,
 // whereas it retries at once what it could not write. So a reset follows the orderly shutdown,
 // which is all that a reading client sees. There is no reset while responses are in flight: it
-// would destroy them.
-func hangUp(conn net.Conn) {
+// would destroy them. farewell, if any, is written first, unless the client would not get it soon.
+func hangUp(conn net.Conn, farewell []byte) {
 	onSocket(conn, func(socket int) {
-		if unsent, err := unix.IoctlGetInt(socket, unix.SIOCOUTQ); err == nil && unsent == 0 && unix.Shutdown(socket, unix.SHUT_WR) == nil {
+		if unsent, err := unix.IoctlGetInt(socket, unix.SIOCOUTQ); err != nil || unsent > 0 {
+			return
+		}
+		if len(farewell) > 0 {
+			_, _ = unix.Write(socket, farewell) // the socket does not block
+		}
+		if unix.Shutdown(socket, unix.SHUT_WR) == nil {
 			_ = unix.SetsockoptLinger(socket, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 		}
 	})

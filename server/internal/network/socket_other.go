@@ -8,4 +8,4 @@ import "net"
 func limitUnsent(net.Conn, int) {}
 
 // hangUp closes a connection.
-func hangUp(conn net.Conn) { conn.Close() }
+func hangUp(conn net.Conn, _ []byte) { conn.Close() }

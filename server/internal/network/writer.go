@@ -41,9 +41,11 @@ type sendfiler interface {
 type responseWriter struct {
 	listener *Listener
 	conn     net.Conn
-	raw      sendfiler // nil if the connection cannot take files (TLS, pipes)
+	raw      sendfiler // nil if the connection cannot take files
+	sealer   *sealer   // nil without TLS
 	account  *admission.Account
 	held     []byte // small responses that go out with the next; see Response.More
+	reads    bool   // the client is known to read
 }
 
 func newResponseWriter(l *Listener, conn net.Conn, a *admission.Account) *responseWriter {
@@ -56,6 +58,9 @@ func (w *responseWriter) write(r *Response) error {
 	if r.More && int64(len(w.held))+r.size <= admission.Allowance {
 		w.held = append(w.held, r.parts[0].bytes...)
 		return nil
+	}
+	if w.sealer != nil {
+		return w.writeSealed(r)
 	}
 	var buffers net.Buffers
 	if w.held != nil {
@@ -159,6 +164,7 @@ func (w *responseWriter) sendAll(send func() (int64, error)) error {
 		progress.Observe(n)
 		if w.account.AddWritten(n) {
 			limitUnsent(w.conn, 0)
+			w.reads = true
 		}
 		switch {
 		case !errors.Is(err, os.ErrDeadlineExceeded):

@@ -70,7 +70,7 @@ func TestSendfileInSmallSteps(t *testing.T) {
 	}
 }
 
-// A connection that is no TCP socket, such as one under TLS, gets a copy.
+// A connection that is no TCP socket gets a copy.
 func TestFileRangeIsCopiedWithoutTCP(t *testing.T) {
 	served, client := net.Pipe()
 	if size, stats := sendFileRange(t, served, client); stats != (Stats{CopiedBytes: size}) {
