@@ -145,20 +145,42 @@ func (s *simulation) run(partitions int) error {
 		return err
 	}
 	s.load.start(s.seed)
-	if err := errors.Join(s.settled("the start"), m.run(3+s.rng.IntN(6))); err != nil {
+	if err := s.settled("the start"); err != nil {
 		return err
 	}
-	m.heal()
-	if err := m.startAll(); err != nil {
+	times := 3 + s.rng.IntN(6)
+	if s.cluster.whole && s.seed%3 == 1 { // a later fault might free a transaction that is stuck
+		if err := s.injectAndHeal(m, times/2, "half of the faults"); err != nil {
+			return err
+		}
+		times -= times / 2
+	}
+	if err := s.injectAndHeal(m, times, "the last fault"); err != nil {
 		return err
 	}
-	if err := errors.Join(s.settled("the last fault"), m.restoreReplicas()); err != nil {
+	if err := m.restoreReplicas(); err != nil {
 		return err
 	}
 	if err := errors.Join(s.endLoad(), s.withTransactions((*txnload.Load).Drain)); err != nil {
 		return err
 	}
 	return s.verify(m)
+}
+
+// injectAndHeal injects a number of faults and heals them. It then waits until the cluster has
+// settled, and the transactions that the faults left open have ended.
+func (s *simulation) injectAndHeal(m *nemesis, times int, name string) error {
+	if err := m.run(times); err != nil {
+		return err
+	}
+	m.heal()
+	if err := m.startAll(); err != nil {
+		return err
+	}
+	if err := s.settled(name); err != nil {
+		return err
+	}
+	return s.withTransactions((*txnload.Load).AwaitEnded)
 }
 
 // createOthers creates the topics beside the main one, and starts what writes to them.

@@ -3,7 +3,7 @@
 //
 //	load := txnload.Start(config, faults) // the topics of txnload.Topics exist
 //	defer load.Close()
-//	// Inject faults, and call load.AwaitCommits after them.
+//	// Inject faults, and call load.AwaitCommits and load.AwaitEnded whenever they are healed.
 //	err := load.Drain(ctx)
 //	err = load.Verify(ctx)
 //	// Look at faults.Err.

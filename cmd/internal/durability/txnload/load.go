@@ -216,18 +216,26 @@ func await(ctx context.Context, pending func() error) error {
 
 // AwaitCommits waits until every writer has committed another transaction.
 func (l *Load) AwaitCommits(ctx context.Context) error {
-	var before []int64
+	before := l.writerCommits()
+	return await(ctx, func() error { return l.allCommitted(before) })
+}
+
+// writerCommits returns how many transactions each writer has committed.
+func (l *Load) writerCommits() (commits []int64) {
 	for _, w := range l.writing {
-		before = append(before, w.commits.Load())
+		commits = append(commits, w.commits.Load())
 	}
-	return await(ctx, func() error {
-		for i, w := range l.writing {
-			if w.commits.Load() == before[i] {
-				return fmt.Errorf("%s commits no transaction", w.name)
-			}
+	return commits
+}
+
+// allCommitted returns an error if a writer has not committed since writerCommits returned before.
+func (l *Load) allCommitted(before []int64) error {
+	for i, w := range l.writing {
+		if w.commits.Load() == before[i] {
+			return fmt.Errorf("%s commits no transaction", w.name)
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // Drain ends the load in order. It waits until the open transactions have timed out, every input

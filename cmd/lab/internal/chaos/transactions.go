@@ -45,9 +45,19 @@ func (s *testbed) awaitCommits(ctx context.Context) error {
 	return s.transactions.AwaitCommits(waiting)
 }
 
+// awaitEnded waits until the open transactions have ended. The faults must be healed.
+func (s *testbed) awaitEnded(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, readLimit)
+	defer cancel()
+	return s.transactions.AwaitEnded(waiting)
+}
+
 // verifyTransactions ends the transactional load, and checks its history.
 func (s *testbed) verifyTransactions(ctx context.Context) error {
 	if err := s.awaitCommits(ctx); err != nil {
+		return err
+	}
+	if err := s.awaitEnded(ctx); err != nil {
 		return err
 	}
 	waiting, cancel := context.WithTimeout(ctx, readLimit)
@@ -82,7 +92,10 @@ func (s *testbed) killCoordinatorAtCommit(ctx context.Context, within time.Durat
 		return err
 	}
 	s.note("all producers commit after SIGKILL of a coordinator", time.Since(since))
-	return s.restart(ctx, n)
+	if err := s.restart(ctx, n); err != nil {
+		return err
+	}
+	return s.awaitEnded(ctx)
 }
 
 // killBetweenMarkers kills coordinators whose decision is durable while none or some of its markers
@@ -116,6 +129,9 @@ func killCoordinatorAndLeader(ctx context.Context, s *testbed) error {
 			return err
 		}
 		if err := s.awaitCommits(ctx); err != nil {
+			return err
+		}
+		if err := s.awaitEnded(ctx); err != nil {
 			return err
 		}
 	}

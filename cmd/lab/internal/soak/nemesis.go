@@ -21,6 +21,9 @@ const (
 	// maxDown and maxRest bound how long brokers stay down and are left alone.
 	maxDown = 1500 * time.Millisecond
 	maxRest = 2 * time.Second
+	// awaitEndedEvery is the number of faults between two looks for stuck transactions. It is above
+	// one, so that faults also meet the transactions that an earlier fault left open.
+	awaitEndedEvery = 3
 )
 
 // fault is something that the nemesis does to brokers.
@@ -52,7 +55,7 @@ func (s *soak) runNemesis(ctx context.Context) error {
 	}
 	report := time.NewTicker(progressInterval)
 	defer report.Stop()
-	for !s.enough() {
+	for injected := 1; !s.enough(); injected++ {
 		select {
 		case <-report.C:
 			s.progress()
@@ -66,9 +69,22 @@ func (s *soak) runNemesis(ctx context.Context) error {
 		if err := s.inject(ctx, s.draw()); err != nil {
 			return err
 		}
+		if injected%awaitEndedEvery == 0 {
+			if err := s.awaitEnded(ctx); err != nil {
+				return err
+			}
+		}
 		s.sleepUpTo(ctx, maxRest)
 	}
 	return nil
+}
+
+// awaitEnded holds the next fault back until the open transactions have ended, because it might
+// free one that is stuck.
+func (s *soak) awaitEnded(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, readLimit)
+	defer cancel()
+	return s.transactions.AwaitEnded(waiting)
 }
 
 // enough reports whether the run has reached all three minimums.

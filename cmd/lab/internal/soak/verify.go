@@ -20,7 +20,8 @@ func (s *soak) drain(ctx context.Context) ([]int64, error) {
 	}
 	s.load.WaitRead(waiting, ends, s.crowd.Readers, s.crowd.Group)
 	s.load.Close()
-	for _, step := range []func(context.Context) error{s.transactions.AwaitCommits, s.transactions.Drain, s.transactions.Verify} {
+	t := s.transactions
+	for _, step := range []func(context.Context) error{t.AwaitCommits, t.AwaitEnded, t.Drain, t.Verify} {
 		if err := step(waiting); err != nil {
 			return nil, err
 		}
