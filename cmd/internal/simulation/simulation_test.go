@@ -38,6 +38,9 @@ const (
 	minTransactions = 20
 	// manySeeds is the number of runs within which each kind of fault must occur.
 	manySeeds = 100
+	// manyTransactionalRuns is the same for the moves of the transactional load. Any manySeeds
+	// seeds in a row have that many runs with transactions.
+	manyTransactionalRuns = manySeeds / 11 * 3
 	// minLongest is how many operations porcupine must have explained in one history.
 	minLongest = 10_000
 )
@@ -139,6 +142,9 @@ func TestFreshSeeds(t *testing.T) {
 	if seeds >= manySeeds && !*txnFlag {
 		total.enough(t)
 	}
+	if total.transactionalRuns >= manyTransactionalRuns {
+		total.enoughMoves(t)
+	}
 }
 
 // TestIdleRunsProveNothing: however few the runs are.
@@ -229,12 +235,19 @@ func (s *tally) enough(t *testing.T) {
 	for _, step := range steps {
 		names = append(names, step.name)
 	}
-	for _, move := range txnload.Moves {
-		names = append(names, string(move))
-	}
 	for _, name := range names {
 		if s.steps[name] == 0 {
 			t.Errorf("in %d runs never: %s", s.runs, name)
+		}
+	}
+}
+
+// enoughMoves fails the test if many runs with transactions left out a move, or fenced no zombie.
+func (s *tally) enoughMoves(t *testing.T) {
+	t.Helper()
+	for _, move := range append(slices.Clone(txnload.Moves), txnload.ZombieFenced) {
+		if s.steps[string(move)] == 0 {
+			t.Errorf("in %d runs with transactions never: %s", s.transactionalRuns, move)
 		}
 	}
 }

@@ -45,13 +45,15 @@ func (c *copier) run(ctx, until context.Context) {
 		if len(owned) < len(before) && c.oneIn(2) {
 			// The member misses its rebalance timeout, and goes on with what it had.
 			sleep(until, rebalanceTimeout+time.Duration(c.rng.IntN(200)-50)*time.Millisecond)
-			c.copy(ctx, before[c.rng.IntN(len(before))], epoch)
+			if memberFenced(c.copy(ctx, before[c.rng.IntN(len(before))], epoch)) {
+				c.count(ZombieFenced)
+			}
 		}
 		if c.epoch != epoch || !slices.Equal(owned, before) {
 			clear(c.positions)
 		}
 		if len(owned) > 0 && c.ready(until) {
-			c.copy(ctx, owned[c.rng.IntN(len(owned))], c.epoch)
+			_ = c.copy(ctx, owned[c.rng.IntN(len(owned))], c.epoch) // the next round tries again
 		}
 	}
 }
@@ -101,22 +103,22 @@ func (c *copier) leave(ctx context.Context) {
 }
 
 // copy copies what an input partition has after the committed offset, in one transaction.
-func (c *copier) copy(ctx context.Context, partition, memberEpoch int32) {
+func (c *copier) copy(ctx context.Context, partition, memberEpoch int32) error {
 	from, known := c.positions[partition]
 	delete(c.positions, partition)
 	if !known {
 		var err error
 		if from, err = c.committed(ctx, partition); err != nil {
-			return
+			return err
 		}
 	}
 	inputs, next, err := c.fetch(ctx, checker.Partition{Topic: InputTopic, Number: partition}, from, copyBytes, 0)
 	if err != nil {
-		return
+		return err
 	}
 	if len(inputs) == 0 {
 		c.positions[partition] = next
-		return
+		return nil
 	}
 	var outputs []checker.Write
 	for _, input := range inputs {
@@ -132,4 +134,5 @@ func (c *copier) copy(ctx context.Context, partition, memberEpoch int32) {
 		c.positions[partition] = next
 		c.history.Reached(committedName(partition), next)
 	}
+	return err
 }

@@ -208,12 +208,14 @@ func (t *transaction) commitOffset(ctx context.Context, member string, memberEpo
 		}},
 	}
 	_, err := t.request(ctx, groupCoordinator(), req)
-	if is(err, kerr.UnknownMemberID, kerr.IllegalGeneration) {
-		t.count(memberFenced)
+	if memberFenced(err) {
 		return err
 	}
 	return t.check(req, err)
 }
+
+// memberFenced reports whether the group has rejected an offset commit because of its member.
+func memberFenced(err error) bool { return is(err, kerr.UnknownMemberID, kerr.IllegalGeneration) }
 
 func (t *transaction) endRequest(commit bool) *kmsg.EndTxnRequest {
 	return &kmsg.EndTxnRequest{Version: t.endTxn, TransactionalID: t.identity.name, ProducerID: t.id, ProducerEpoch: t.epoch, Commit: commit}

@@ -28,8 +28,9 @@ const (
 	// Deadline commits at about the time at which the coordinator aborts (K6).
 	Deadline Move = "a commit races the timeout"
 
-	// memberFenced is no move, but is counted like one.
-	memberFenced Move = "a member's offset commit is rejected"
+	// ZombieFenced is no move, but is counted like one: a member has missed its rebalance timeout,
+	// gone on with its old partitions, and the group has rejected its offset commit (KIP-447).
+	ZombieFenced Move = "a zombie member is fenced"
 )
 
 // Moves lists all moves.

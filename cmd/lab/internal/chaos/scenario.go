@@ -80,7 +80,7 @@ var scenarios = []scenario{
 	{number: "M9", title: "five replicas, three, one, three and five again", brokers: 5, play: changingFactor},
 	{number: "M11", title: "a broker of another cluster answers at a known address", play: foreignBroker},
 	{number: "M12", title: "a broker starts with a full disk, and again with space", volumes: true, play: startWithFullDisk},
-	{number: "K3", title: "fenced instances go on, while coordinators are killed", rate: 200, transactional: true, favor: txnload.Successor, play: repeatMove},
+	{number: "K3", title: "fenced instances go on, while coordinators are killed", rate: 200, transactional: true, favor: txnload.Successor, play: fenceInstancesAndMembers},
 	{number: "K4", title: "EndTxn arrives during the next transaction", rate: 200, transactional: true, favor: txnload.LateEnd, play: repeatMove},
 	{number: "K5", title: "SIGKILL of a transaction's coordinator and of a leader at once", rate: 200, transactional: true, play: killCoordinatorAndLeader},
 	{number: "K6", title: "commits race the transaction's timeout", rate: 200, transactional: true, favor: txnload.Deadline, play: repeatMove},

@@ -152,3 +152,18 @@ func repeatMove(ctx context.Context, s *testbed) error {
 	s.tell(string(s.scenario.favor), "%d times", made())
 	return nil
 }
+
+// fenceInstancesAndMembers is repeatMove, and goes on until the group has fenced a zombie too.
+func fenceInstancesAndMembers(ctx context.Context, s *testbed) error {
+	if err := repeatMove(ctx, s); err != nil {
+		return err
+	}
+	fenced := func() int { return s.transactions.Moves()[txnload.ZombieFenced] }
+	for fenced() == 0 {
+		if !command.Sleep(ctx, time.Second) {
+			return fmt.Errorf("never: %s", txnload.ZombieFenced)
+		}
+	}
+	s.tell(string(txnload.ZombieFenced), "%d times", fenced())
+	return nil
+}

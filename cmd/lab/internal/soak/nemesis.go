@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 )
 
 const (
@@ -24,6 +25,8 @@ const (
 	// awaitEndedEvery is the number of faults between two looks for stuck transactions. It is above
 	// one, so that faults also meet the transactions that an earlier fault left open.
 	awaitEndedEvery = 3
+	// longRun is the -duration from which a run goes on until a zombie member was fenced.
+	longRun = 5 * time.Minute
 )
 
 // fault is something that the nemesis does to brokers.
@@ -87,8 +90,12 @@ func (s *soak) awaitEnded(ctx context.Context) error {
 	return s.transactions.AwaitEnded(waiting)
 }
 
-// enough reports whether the run has reached all three minimums.
+// enough reports whether the run has reached all three minimums. A long run must also have fenced
+// a zombie.
 func (s *soak) enough() bool {
+	if s.duration >= longRun && s.transactions.Moves()[txnload.ZombieFenced] == 0 {
+		return false
+	}
 	return time.Since(s.began) >= s.duration && s.kills >= s.options.kills && s.ledger.Counts().Acknowledged >= s.records
 }
 

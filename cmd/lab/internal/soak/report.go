@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/durability/txnload"
 )
 
 // progressInterval is how often a line of progress is printed.
@@ -37,7 +38,7 @@ func (s *soak) summary(counts durability.Counts) string {
 		fmt.Printf("  %4d times  %-58s writes went on after %5d ms (median), %5d ms (longest)\n",
 			len(took), name, took[len(took)/2].Milliseconds(), longest.Milliseconds())
 	}
-	fmt.Printf("  transactions: %s\n", s.transactions)
+	fmt.Printf("  transactions: %s; %d zombie members fenced\n", s.transactions, s.transactions.Moves()[txnload.ZombieFenced])
 	return fmt.Sprintf("soak: ok seed=%d seconds=%d kills=%d acknowledged=%d refused=%d unknown=%d lost=0 duplicated=0 conflicting=0 slowest_resume_ms=%d longest_gap_ms=%d transactions=%d",
 		s.seed, int(time.Since(s.began).Seconds()), s.kills, counts.Acknowledged, counts.Refused, counts.Unknown,
 		slowest.Milliseconds(), s.load.Gaps().Longest().Milliseconds(), s.transactions.Counts().Committed)
