@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/millrace/millrace/cmd/internal/durability"
 	"github.com/millrace/millrace/segment/planted"
 )
 
@@ -13,7 +14,7 @@ import (
 const enoughForBugs = 400
 
 // TestPlantedBugIsFound runs seeds with the bug that MILLRACE_PLANTED_BUG names switched on, and
-// expects one to fail. The oracle is unchanged.
+// expects one to fail. The oracle is unchanged. A bug in transactions must violate property TX.
 func TestPlantedBugIsFound(t *testing.T) {
 	bug := os.Getenv(planted.Variable)
 	if !planted.Chosen() {
@@ -24,7 +25,11 @@ func TestPlantedBugIsFound(t *testing.T) {
 		if planted.InTransactions() && !transactional(first+i) {
 			continue
 		}
-		if r := run(t, first+i); r.Err != nil {
+		switch r := run(t, first+i); {
+		case r.Err == nil:
+		case planted.InTransactions() && r.Violations[durability.TX] == 0:
+			t.Logf("seed %d fails, but does not violate %s:\n%v", first+i, durability.TX, r.Err)
+		default:
 			t.Logf("%s is found after %d seeds:\n%v", bug, i+1, r.Err)
 			return
 		}

@@ -40,6 +40,8 @@ type Result struct {
 	Steps map[string]int
 	// Trace has a line for each event.
 	Trace string
+	// Violations counts the violations by their marks. It leaves out what porcupine finds.
+	Violations map[durability.Mark]int
 	// Err joins every violation that was found. It is nil if there was none.
 	Err error
 
@@ -72,7 +74,7 @@ func simulate(seed uint64) *Result {
 	s.steps[requestHeld] = int(s.cluster.disorder.held.Load())
 	s.steps[requestRepeated] = int(s.cluster.disorder.repeated.Load())
 	r := &Result{
-		Counts: s.ledger.Counts(), Trace: s.trace.String(), Err: err,
+		Counts: s.ledger.Counts(), Trace: s.trace.String(), Violations: s.faults.Counts(), Err: err,
 		Steps: s.steps, histories: s.load.histories, positions: s.load.positions, logs: s.logs,
 	}
 	if load := s.cluster.transactions; load != nil {
