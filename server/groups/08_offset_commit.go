@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // OffsetCommit, key 8.
@@ -107,7 +108,7 @@ func (c *Coordinator) checkCommits(r *kmsg.OffsetCommitRequest, client ClientInf
 				commits = append(commits, commit{
 					target: topicPartition{topic.Name, p.Partition}, code: &result.ErrorCode,
 					offsetEntry: offsetEntry{
-						offset: segment.Offset(p.Offset), epoch: p.LeaderEpoch, metadata: text(p.Metadata),
+						offset: segment.Offset(p.Offset), epoch: p.LeaderEpoch, metadata: wire.Text(p.Metadata),
 						at: now, created: topic.Created, connection: client.Connection,
 					},
 				})

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // OffsetFetch, key 9.
@@ -78,7 +80,7 @@ func fetchedSize(g *kmsg.OffsetFetchResponseGroup) int {
 	for _, t := range g.Topics {
 		n += entryBytes + len(t.Topic)
 		for _, p := range t.Partitions {
-			n += entryBytes + len(text(p.Metadata))
+			n += entryBytes + len(wire.Text(p.Metadata))
 		}
 	}
 	return max(n, repeatBytes/256)
@@ -103,7 +105,7 @@ func fetchTopics(asked []kmsg.OffsetFetchRequestGroupTopic, repeated *repeats, f
 			none := ""
 			p := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: &none}
 			fill(&t, &p)
-			sizes[at] = entryBytes + len(text(p.Metadata))
+			sizes[at] = entryBytes + len(wire.Text(p.Metadata))
 			out.Partitions = append(out.Partitions, p)
 		}
 		topics = append(topics, out)

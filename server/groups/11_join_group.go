@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // JoinGroup, key 11.
@@ -49,7 +51,7 @@ func (c *Coordinator) joinGroup(ctx context.Context, r *kmsg.JoinGroupRequest, c
 	resp := r.ResponseKind().(*kmsg.JoinGroupResponse)
 	resp.ErrorCode, resp.MemberID, resp.Generation = result.code, result.memberID, result.generation
 	resp.LeaderID, resp.SkipAssignment, resp.Members = result.leader, result.skip, result.members
-	resp.ProtocolType, resp.Protocol = nullable(result.protocolType), nullable(result.protocol)
+	resp.ProtocolType, resp.Protocol = wire.Nullable(result.protocolType), wire.Nullable(result.protocol)
 	if r.Version < 7 {
 		resp.Protocol = &result.protocol
 	}
@@ -123,7 +125,7 @@ func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (jo
 		needID:  r.Version >= 4 && r.InstanceID == nil,
 		canSkip: r.Version >= 9,
 	}
-	reason := text(r.Reason)
+	reason := wire.Text(r.Reason)
 	j.reason = new(strings.Clone(reason[:min(len(reason), maxReason)]))
 	j.rebalance = time.Duration(r.RebalanceTimeoutMillis) * time.Millisecond
 	if r.Version == 0 || r.RebalanceTimeoutMillis < 0 {
@@ -134,7 +136,7 @@ func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (jo
 		return j, codeInvalidGroup
 	case j.session < c.cfg.MinSessionTimeout || j.session > c.cfg.MaxSessionTimeout:
 		return j, codeInvalidSession
-	case len(r.MemberID) > maxName || len(text(r.InstanceID)) > maxName || len(r.ProtocolType) > maxName:
+	case len(r.MemberID) > maxName || len(wire.Text(r.InstanceID)) > maxName || len(r.ProtocolType) > maxName:
 		return j, codeInvalidRequest
 	}
 	for _, p := range r.Protocols {
@@ -148,7 +150,7 @@ func (c *Coordinator) checkJoin(r *kmsg.JoinGroupRequest, client ClientInfo) (jo
 
 // because appends the client's reason, if it gave one, to the cause of a rebalance.
 func because(what string, reason *string) string {
-	if text(reason) == "" {
+	if wire.Text(reason) == "" {
 		return what
 	}
 	return what + ": " + (*reason)[:min(len(*reason), maxReason)]

@@ -1,6 +1,10 @@
 package groups
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
+)
 
 // DescribeGroups, key 15.
 //
@@ -38,7 +42,7 @@ func describeEach[G any](ids []string, describe func(string) G, size func(*G) in
 func describedSize(g *kmsg.DescribeGroupsResponseGroup) int {
 	n := entryBytes + len(g.Group) + len(g.ProtocolType) + len(g.Protocol)
 	for _, m := range g.Members {
-		n += entryBytes + len(m.MemberID) + len(text(m.InstanceID)) + len(m.ClientID) + len(m.ClientHost)
+		n += entryBytes + len(m.MemberID) + len(wire.Text(m.InstanceID)) + len(m.ClientID) + len(m.ClientHost)
 		n += len(m.ProtocolMetadata) + len(m.MemberAssignment)
 	}
 	return n
@@ -62,9 +66,9 @@ func (c *Coordinator) describeGroup(id string, version int16) kmsg.DescribeGroup
 		out.State = string(Dead)
 		if version >= 6 {
 			out.ErrorCode = codeGroupNotFound
-			out.ErrorMessage = nullable("Group " + id + " not found.")
+			out.ErrorMessage = wire.Nullable("Group " + id + " not found.")
 			if g != nil {
-				out.ErrorMessage = nullable("Group " + id + " is a consumer group, not a classic group; use ConsumerGroupDescribe.")
+				out.ErrorMessage = wire.Nullable("Group " + id + " is a consumer group, not a classic group; use ConsumerGroupDescribe.")
 			}
 		}
 		return out

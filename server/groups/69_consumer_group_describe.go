@@ -1,6 +1,10 @@
 package groups
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
+)
 
 // ConsumerGroupDescribe, key 69 (KIP-848). A classic group gets GROUP_ID_NOT_FOUND, on which clients
 // ask again with DescribeGroups.
@@ -16,10 +20,10 @@ func (c *Coordinator) describeConsumerGroups(r *kmsg.ConsumerGroupDescribeReques
 
 // consumerGroupSize is what a group's part of the response counts as in repeats.
 func consumerGroupSize(g *kmsg.ConsumerGroupDescribeResponseGroup) int {
-	n := entryBytes + len(g.Group) + len(text(g.ErrorMessage))
+	n := entryBytes + len(g.Group) + len(wire.Text(g.ErrorMessage))
 	for _, m := range g.Members {
-		n += entryBytes + len(m.MemberID) + len(text(m.InstanceID)) + len(text(m.RackID)) + len(m.ClientID) + len(m.ClientHost)
-		n += len(text(m.SubscribedTopicRegex))
+		n += entryBytes + len(m.MemberID) + len(wire.Text(m.InstanceID)) + len(wire.Text(m.RackID)) + len(m.ClientID) + len(m.ClientHost)
+		n += len(wire.Text(m.SubscribedTopicRegex))
 		for _, name := range m.SubscribedTopics {
 			n += 1 + len(name)
 		}
@@ -36,7 +40,7 @@ func (c *Coordinator) describeConsumerGroup(id string) kmsg.ConsumerGroupDescrib
 	out := kmsg.NewConsumerGroupDescribeResponseGroup()
 	out.Group = id
 	if !validGroup(id) {
-		out.ErrorCode, out.ErrorMessage = codeInvalidGroup, nullable("a group id has 1 to 32767 bytes")
+		out.ErrorCode, out.ErrorMessage = codeInvalidGroup, wire.Nullable("a group id has 1 to 32767 bytes")
 		return out
 	}
 	s, code := c.runtime.Lock(id)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/consumergroup"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // A consumer group (KIP-848) is a group whose field consumer is set. Package consumergroup has its
@@ -122,7 +123,7 @@ func (g *group) classic() consumergroup.ClassicGroup {
 		}
 		c.Members = append(c.Members, consumergroup.AssignedMember{
 			ClassicMember: consumergroup.ClassicMember{
-				ID: m.id, Instance: text(m.instance), Client: consumergroup.Client{ID: m.clientID, Host: m.host},
+				ID: m.id, Instance: wire.Text(m.instance), Client: consumergroup.Client{ID: m.clientID, Host: m.host},
 				Session: m.session, Rebalance: m.rebalance, Protocols: consumerProtocols(m.protocols),
 			},
 			Generation: cmp.Or(m.formerGeneration, g.generation), Assignment: m.assignment,
@@ -142,7 +143,7 @@ func consumerProtocols(protocols []protocol) []consumergroup.Protocol {
 // joinConsumerGroup handles a JoinGroup request for a consumer group with members.
 func (g *group) joinConsumerGroup(j joinRequest) {
 	m := consumergroup.ClassicMember{
-		ID: j.memberID, Instance: text(j.instance), Client: consumergroup.Client{ID: j.client.ID, Host: j.client.Host},
+		ID: j.memberID, Instance: wire.Text(j.instance), Client: consumergroup.Client{ID: j.client.ID, Host: j.client.Host},
 		Session: j.session, Rebalance: j.rebalance, Protocols: consumerProtocols(j.protocols),
 	}
 	if !g.consumer.CanOffer(j.protocolType, m.Protocols) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // catalog is the topics of consumer groups in a test. A topic's id starts with its name.
@@ -149,7 +150,7 @@ func (d *driver) beat(a args) {
 	}
 	send(d, r, 1, func(resp *kmsg.ConsumerGroupHeartbeatResponse) string {
 		if resp.ErrorCode != codeNone {
-			return strings.TrimSpace(fmt.Sprintf("%s: %s %s", m.name, codeName(resp.ErrorCode), text(resp.ErrorMessage)))
+			return strings.TrimSpace(fmt.Sprintf("%s: %s %s", m.name, codeName(resp.ErrorCode), wire.Text(resp.ErrorMessage)))
 		}
 		if a.values["lose"] == "" {
 			m.generation = resp.MemberEpoch
@@ -178,7 +179,7 @@ func (d *driver) show(a args) {
 	send(d, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{a.get("group", "g")}}, 1, func(resp *kmsg.ConsumerGroupDescribeResponse) string {
 		g := resp.Groups[0]
 		if g.ErrorCode != codeNone {
-			return fmt.Sprintf("show %s %s", codeName(g.ErrorCode), text(g.ErrorMessage))
+			return fmt.Sprintf("show %s %s", codeName(g.ErrorCode), wire.Text(g.ErrorMessage))
 		}
 		line := fmt.Sprintf("show %s epoch=%d target=%d %s", g.State, g.Epoch, g.AssignmentEpoch, g.AssignorName)
 		for _, m := range g.Members {

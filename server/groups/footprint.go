@@ -3,6 +3,8 @@ package groups
 import (
 	"cmp"
 	"sync/atomic"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // A member's subscription and assignment stay in memory for as long as its session lasts: half an
@@ -31,7 +33,7 @@ type footprints struct{ bytes atomic.Int64 }
 
 // footprint returns the bytes that a member of the group takes.
 func (g *group) footprint(m *member) int {
-	n := g.pendingFootprint() + len(m.id) + len(text(m.instance)) + len(m.clientID) + len(m.host)
+	n := g.pendingFootprint() + len(m.id) + len(wire.Text(m.instance)) + len(m.clientID) + len(m.host)
 	for _, p := range m.protocols {
 		n += protocolOverhead + len(p.name) + len(p.metadata)
 	}
@@ -75,7 +77,7 @@ func (g *group) affordsJoin(j joinRequest) bool {
 	}
 	if m == nil {
 		// as long as the id that it will get
-		joined.id = newMemberID(cmp.Or(text(j.instance), j.client.ID))
+		joined.id = newMemberID(cmp.Or(wire.Text(j.instance), j.client.ID))
 	}
 	size := g.footprint(&joined)
 	return g.affords(size-before, size, m != nil)

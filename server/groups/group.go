@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/consumergroup"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // State is the state of a group in the rebalance protocol.
@@ -95,7 +96,7 @@ func newGroup(s *shard, id string) *group {
 // leader cannot continue, and rebalances.
 func (g *group) restore(v kmsg.GroupMetadataValue) {
 	g.protocolType, g.generation = v.ProtocolType, v.Generation
-	g.protocol, g.leader = text(v.Protocol), text(v.Leader)
+	g.protocol, g.leader = wire.Text(v.Protocol), wire.Text(v.Leader)
 	if at := time.UnixMilli(v.CurrentStateTimestamp); v.CurrentStateTimestamp >= 0 && at.Before(g.since) {
 		g.since = at // a future time is from another broker's clock
 	}
@@ -137,7 +138,7 @@ func (g *group) restoreMember(v *kmsg.GroupMetadataValueMember) {
 func (g *group) value(assign func(*member) []byte) kmsg.GroupMetadataValue {
 	v := kmsg.GroupMetadataValue{
 		Version: groupValueV3, ProtocolType: g.protocolType, Generation: g.generation,
-		Protocol: nullable(g.protocol), Leader: nullable(g.leader), CurrentStateTimestamp: g.since.UnixMilli(),
+		Protocol: wire.Nullable(g.protocol), Leader: wire.Nullable(g.leader), CurrentStateTimestamp: g.since.UnixMilli(),
 	}
 	for _, m := range g.ordered() {
 		v.Members = append(v.Members, kmsg.GroupMetadataValueMember{
@@ -242,20 +243,4 @@ func (g *group) subscribed() (topics map[string]bool, known bool) {
 		}
 	}
 	return topics, g.protocolType == consumerType
-}
-
-// text returns *s, or "" for nil.
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}
-
-// nullable returns &s, or nil for "".
-func nullable(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
 }

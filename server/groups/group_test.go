@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // TestRestore loads group metadata as other coordinators, and faults, leave it.
@@ -21,7 +22,7 @@ func TestRestore(t *testing.T) {
 	}{
 		{"stable", func(*kmsg.GroupMetadataValue) {}, Stable, "m-1"},
 		{"no members", func(v *kmsg.GroupMetadataValue) { v.Members = nil }, Empty, "m-1"},
-		{"a leader that is no member", func(v *kmsg.GroupMetadataValue) { v.Leader = nullable("gone") }, Preparing, "m-1"},
+		{"a leader that is no member", func(v *kmsg.GroupMetadataValue) { v.Leader = wire.Nullable("gone") }, Preparing, "m-1"},
 		{"no leader", func(v *kmsg.GroupMetadataValue) { v.Leader = nil }, Preparing, "m-1"},
 		{"no protocol", func(v *kmsg.GroupMetadataValue) { v.Protocol = nil }, Preparing, "m-1"},
 		{"too many members", func(v *kmsg.GroupMetadataValue) {

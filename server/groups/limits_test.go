@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // checkCounts compares the coordinator's counts with the groups and offsets that it holds.
@@ -190,7 +192,7 @@ func TestLongestNamesAreStored(t *testing.T) {
 		synctest.Wait()
 		g := c.describeGroup(name, 6)
 		if len(g.Members) != 1 || g.Protocol != name || g.ProtocolType != name ||
-			text(g.Members[0].InstanceID) != name || g.Members[0].ClientID != name {
+			wire.Text(g.Members[0].InstanceID) != name || g.Members[0].ClientID != name {
 			t.Errorf("join: %s; the next coordinator has %d members, or other names", codeName(joined.ErrorCode), len(g.Members))
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // Versions of keys and values in __consumer_offsets. They are Kafka's: never
@@ -249,10 +250,10 @@ func offsetRecordSize(group string, target topicPartition, p offsetEntry) int {
 
 // groupValueSize is the encoded length of a group value of version 3.
 func groupValueSize(v *kmsg.GroupMetadataValue) int {
-	n := 2 + 2 + len(v.ProtocolType) + 4 + 2 + len(text(v.Protocol)) + 2 + len(text(v.Leader)) + 8 + 4
+	n := 2 + 2 + len(v.ProtocolType) + 4 + 2 + len(wire.Text(v.Protocol)) + 2 + len(wire.Text(v.Leader)) + 8 + 4
 	for i := range v.Members {
 		m := &v.Members[i]
-		n += 4*2 + len(m.MemberID) + len(text(m.InstanceID)) + len(m.ClientID) + len(m.ClientHost)
+		n += 4*2 + len(m.MemberID) + len(wire.Text(m.InstanceID)) + len(m.ClientID) + len(m.ClientHost)
 		n += 4*4 + len(m.Subscription) + len(m.Assignment)
 	}
 	return n

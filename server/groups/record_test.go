@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 var commitTime = time.UnixMilli(1_700_000_000_123)
@@ -25,7 +26,7 @@ func goldenOffset() offsetEntry {
 func goldenGroup() kmsg.GroupMetadataValue {
 	instance := "i-1"
 	return kmsg.GroupMetadataValue{
-		Version: groupValueV3, ProtocolType: "consumer", Generation: 12, Protocol: nullable("range"), Leader: nullable("m-1"),
+		Version: groupValueV3, ProtocolType: "consumer", Generation: 12, Protocol: wire.Nullable("range"), Leader: wire.Nullable("m-1"),
 		CurrentStateTimestamp: commitTime.UnixMilli(),
 		Members: []kmsg.GroupMetadataValueMember{
 			{MemberID: "m-1", InstanceID: &instance, ClientID: "app", ClientHost: "/10.0.0.1", RebalanceTimeoutMillis: 60000,

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // txnStore is a memStore with transactions, and the transaction coordinator. A record of a
@@ -161,11 +162,11 @@ func (d *driver) txnCommit(a args) {
 	}
 	r := kmsg.NewPtrTxnOffsetCommitRequest()
 	r.Group, r.MemberID, r.Generation = a.get("group", "g"), m.id, int32(a.int("gen", int(m.generation)))
-	r.ProducerID, r.InstanceID = int64(a.int("producer", 1)), nullable(a.get("instance", ""))
+	r.ProducerID, r.InstanceID = int64(a.int("producer", 1)), wire.Nullable(a.get("instance", ""))
 	for _, word := range a.words[1:] {
 		name, offset, _ := strings.Cut(word, "=")
 		target := parseTarget(name)
-		p := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: target.partition, LeaderEpoch: 7, Metadata: nullable(a.get("metadata", ""))}
+		p := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: target.partition, LeaderEpoch: 7, Metadata: wire.Nullable(a.get("metadata", ""))}
 		if _, err := fmt.Sscan(offset, &p.Offset); err != nil {
 			d.t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // A classic member of a consumer group rebalances alone. Its generation is its member epoch, and no
@@ -142,7 +143,7 @@ func (g *Group) Join(c ClassicMember, fresh bool, respond func(JoinResult)) {
 
 // classicSender returns the classic member that sent a request in a generation, or an error code.
 func (g *Group) classicSender(id string, instance *string, generation int32) (*member, int16) {
-	switch m, failure := g.find(id, text(instance)); {
+	switch m, failure := g.find(id, wire.Text(instance)); {
 	case failure != nil:
 		return nil, failure.Code
 	case m.classic == nil:
@@ -218,7 +219,7 @@ func (g *Group) mustJoin(m *member) bool {
 func (g *Group) Leave(members []kmsg.LeaveGroupRequestMember) []int16 {
 	codes, before := make([]int16, len(members)), len(g.members)
 	for i, leaving := range members {
-		id, instance := leaving.MemberID, text(leaving.InstanceID)
+		id, instance := leaving.MemberID, wire.Text(leaving.InstanceID)
 		if m := g.static[instance]; m != nil && id == "" {
 			id = m.id
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // ClassicGroup is a classic group with members.
@@ -126,7 +127,7 @@ func (g *Group) downgrade() bool {
 	for _, m := range members {
 		offer := slices.IndexFunc(m.classic.protocols, func(p Protocol) bool { return p.Name == protocol })
 		value.Members = append(value.Members, kmsg.GroupMetadataValueMember{
-			MemberID: m.id, InstanceID: nullable(m.instance), ClientID: m.client.ID, ClientHost: m.client.Host,
+			MemberID: m.id, InstanceID: wire.Nullable(m.instance), ClientID: m.client.ID, ClientHost: m.client.Host,
 			RebalanceTimeoutMillis: int32(m.rebalance.Milliseconds()), SessionTimeoutMillis: int32(m.classic.session.Milliseconds()),
 			Subscription: m.classic.protocols[offer].Metadata, Assignment: encodeAssignment(m, topics),
 		})

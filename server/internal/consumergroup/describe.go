@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // The states of a group, as ConsumerGroupDescribe and ListGroups name them.
@@ -44,7 +46,7 @@ func (g *Group) Describe(out *kmsg.ConsumerGroupDescribeResponseGroup) {
 	topics := g.cfg.Topics()
 	for _, m := range g.ordered() {
 		d := kmsg.ConsumerGroupDescribeResponseGroupMember{
-			MemberID: m.id, InstanceID: nullable(m.instance), RackID: nullable(m.rack), MemberEpoch: m.epoch,
+			MemberID: m.id, InstanceID: wire.Nullable(m.instance), RackID: wire.Nullable(m.rack), MemberEpoch: m.epoch,
 			ClientID: m.client.ID, ClientHost: m.client.Host, MemberType: consumerMemberType,
 			SubscribedTopics: m.subscription.names, SubscribedTopicRegex: new(m.subscription.pattern.text),
 			Assignment:       describeSet(newSet(slices.Concat(m.assigned, m.revoked)), topics),

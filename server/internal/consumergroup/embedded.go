@@ -3,6 +3,8 @@ package consumergroup
 import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // Classic members embed subscriptions and assignments in their requests, in the formats of Kafka's
@@ -39,7 +41,7 @@ func decodeSubscription(b []byte, topics Topics) (s embeddedSubscription, ok boo
 		r.Int32() // generation
 	}
 	if s.version >= 3 {
-		s.rack = text(r.NullableString())
+		s.rack = wire.Text(r.NullableString())
 	}
 	return s, r.ok() && s.version >= 0
 }

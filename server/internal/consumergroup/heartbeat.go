@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/assignor"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // The member epochs that have a meaning of their own in a heartbeat.
@@ -48,8 +49,8 @@ func NewHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest, client Client, connecti
 		return nil, apierror.New(kerr.InvalidRequest, problem)
 	}
 	h := &Heartbeat{
-		member: r.MemberID, epoch: r.MemberEpoch, instance: text(r.InstanceID), rack: text(r.RackID), client: client,
-		rebalance: millis(r.RebalanceTimeoutMillis), assignor: text(r.ServerAssignor),
+		member: r.MemberID, epoch: r.MemberEpoch, instance: wire.Text(r.InstanceID), rack: wire.Text(r.RackID), client: client,
+		rebalance: millis(r.RebalanceTimeoutMillis), assignor: wire.Text(r.ServerAssignor),
 		names: sortedNames(slices.Clone(r.SubscribedTopicNames)), connection: connection,
 	}
 	if _, known := assignor.Named(h.assignor); !known && r.ServerAssignor != nil {
@@ -282,22 +283,6 @@ func (g *Group) leave(m *member, epoch int32) {
 		g.advance(m, progress{epoch: pauseEpoch, previous: m.epoch, assigned: m.assigned})
 		g.flush()
 	}
-}
-
-// text returns *s, or "" for nil.
-func text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}
-
-// nullable returns &s, or nil for "".
-func nullable(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
 }
 
 func millis(n int32) time.Duration { return time.Duration(n) * time.Millisecond }

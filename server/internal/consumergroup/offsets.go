@@ -4,6 +4,8 @@ import (
 	"iter"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // Committer is the sender of an OffsetCommit or a TxnOffsetCommit that names a member.
@@ -56,7 +58,7 @@ func (g *Group) CheckFetch(member *string, epoch int32) int16 {
 	if member == nil && epoch < 0 {
 		return 0
 	}
-	switch m := g.members[text(member)]; {
+	switch m := g.members[wire.Text(member)]; {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
 	case epoch != m.epoch:

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/wire"
 )
 
 // The types of records in __consumer_offsets. They are Kafka's: never change one. A key is the type
@@ -100,11 +101,11 @@ func appendSubscription(b []byte, names []string, pattern string) []byte {
 }
 
 func encodeProfile(p *profile) []byte {
-	b := kbin.AppendCompactNullableString(newValue(), nullable(p.instance))
-	b = kbin.AppendCompactNullableString(b, nullable(p.rack))
+	b := kbin.AppendCompactNullableString(newValue(), wire.Nullable(p.instance))
+	b = kbin.AppendCompactNullableString(b, wire.Nullable(p.rack))
 	b = kbin.AppendCompactString(kbin.AppendCompactString(b, p.client.ID), p.client.Host)
 	b = kbin.AppendInt32(append(b, p.subscription.key...), int32(p.rebalance.Milliseconds()))
-	b = kbin.AppendCompactNullableString(b, nullable(p.assignor))
+	b = kbin.AppendCompactNullableString(b, wire.Nullable(p.assignor))
 	if p.classic == nil {
 		return appendTag(b, nil)
 	}
@@ -199,13 +200,13 @@ func (r *reader) epoch() epochValue {
 }
 
 func (r *reader) profile() *profile {
-	p := &profile{instance: text(r.CompactNullableString()), rack: text(r.CompactNullableString())}
+	p := &profile{instance: wire.Text(r.CompactNullableString()), rack: wire.Text(r.CompactNullableString())}
 	p.client = Client{r.CompactString(), r.CompactString()}
 	var names []string
 	r.repeat(r.CompactArrayLen(), func() { names = append(names, r.CompactString()) })
 	// Only the last profile of a member needs its pattern compiled, so Restore does that.
-	p.subscription = newSubscription(sortedNames(names), pattern{text: text(r.CompactNullableString())})
-	p.rebalance, p.assignor = millis(r.Int32()), text(r.CompactNullableString())
+	p.subscription = newSubscription(sortedNames(names), pattern{text: wire.Text(r.CompactNullableString())})
+	p.rebalance, p.assignor = millis(r.Int32()), wire.Text(r.CompactNullableString())
 	r.tags(func(r *reader) {
 		if r.Uvarint() == 0 { // null
 			return
