@@ -2,16 +2,9 @@ package consumergroup
 
 import (
 	"context"
-	"fmt"
-	"regexp"
-	"regexp/syntax"
 	"slices"
-)
 
-// Limits on a pattern. They bound its memory, and the time to match it against all topics.
-const (
-	maxPatternBytes = 4096
-	maxPatternSize  = 2 * maxPatternBytes // see patternSize
+	"github.com/millrace/millrace/server/internal/namepattern"
 )
 
 // subscription is a set of topics, by name and by pattern. Members with equal subscriptions share
@@ -28,8 +21,7 @@ type subscription struct {
 // pattern is a regular expression in RE2's syntax. The zero value matches nothing.
 type pattern struct {
 	text string
-	re   *regexp.Regexp
-	size int // see patternSize
+	re   *namepattern.Pattern
 }
 
 // matches lists the topics that a pattern matched in one version of the topics.
@@ -53,7 +45,7 @@ func newSubscription(names []string, p pattern) *subscription {
 func (s *subscription) footprint() int {
 	n := 2*len(s.key) + nameBytes*(len(s.names)+len(s.matches.names))
 	if s.pattern.re != nil {
-		n += 1<<10 + 128*s.pattern.size
+		n += s.pattern.re.Footprint()
 	}
 	return n
 }
@@ -63,45 +55,11 @@ func compilePattern(text string) (pattern, error) {
 	if text == "" {
 		return pattern{}, nil
 	}
-	if len(text) > maxPatternBytes {
-		return pattern{}, fmt.Errorf("it has %d bytes, and the limit is %d", len(text), maxPatternBytes)
-	}
-	tree, err := syntax.Parse(text, syntax.Perl)
+	re, err := namepattern.Compile(text)
 	if err != nil {
 		return pattern{}, err
 	}
-	size := patternSize(tree)
-	if size > maxPatternSize {
-		return pattern{}, fmt.Errorf("its repetitions expand to %d elements, and the limit is %d", size, maxPatternSize)
-	}
-	re, err := regexp.Compile(text)
-	if err != nil {
-		return pattern{}, err
-	}
-	re.Longest()
-	return pattern{text, re, size}, nil
-}
-
-// patternSize estimates the instructions of a compiled pattern, in which x{n} takes n copies of x.
-func patternSize(re *syntax.Regexp) int {
-	n := len(re.Rune)
-	if re.Op == syntax.OpCharClass {
-		n /= 8 // its ranges are bytes, not instructions
-	}
-	for _, sub := range re.Sub {
-		n += patternSize(sub)
-	}
-	if re.Op == syntax.OpRepeat {
-		n *= max(re.Min, re.Max, 1)
-	}
-	return n + 1
-}
-
-// matchesWhole reports whether the pattern matches all of a name, as Kafka requires. The longest
-// match tells; anchors around the text would change the meaning of an unterminated \Q.
-func (p pattern) matchesWhole(name string) bool {
-	at := p.re.FindStringIndex(name)
-	return at != nil && at[0] == 0 && at[1] == len(name)
+	return pattern{text, re}, nil
 }
 
 // match returns the matches in topics. It tries only the topics that are newer than before. If ctx
@@ -123,7 +81,7 @@ func (p pattern) match(ctx context.Context, topics Topics, before matches) match
 		if ctx.Err() != nil {
 			break
 		}
-		if p.matchesWhole(name) {
+		if p.re.Matches(name) {
 			now.names = append(now.names, name)
 		}
 	}

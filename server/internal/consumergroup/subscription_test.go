@@ -3,6 +3,8 @@ package consumergroup
 import (
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/server/internal/namepattern"
 )
 
 func TestPatternsMatchWholeNames(t *testing.T) {
@@ -19,12 +21,12 @@ func TestPatternsMatchWholeNames(t *testing.T) {
 		{`\Qa.b`, "axb", false},
 		{"^a$", "a", true},
 		{".*(?:(?:^x)|(?:y)).*", "ayb", true}, // as franz-go sends its patterns
-		{strings.Repeat("a-topic-name|", maxPatternBytes/13), "a-topic-name", true},
+		{strings.Repeat("a-topic-name|", namepattern.MaxBytes/13), "a-topic-name", true},
 	} {
 		p, err := compilePattern(c.pattern)
 		if err != nil {
 			t.Errorf("%.40q: %v", c.pattern, err)
-		} else if got := p.matchesWhole(c.name); got != c.want {
+		} else if got := p.re.Matches(c.name); got != c.want {
 			t.Errorf("%.40q matches %q: %t", c.pattern, c.name, got)
 		}
 	}

@@ -3,14 +3,12 @@ package transactions
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
 
-// maxPatternBytes bounds the pattern of a ListTransactions request.
-const maxPatternBytes = 4096
+	"github.com/millrace/millrace/server/internal/namepattern"
+)
 
 // ListTransactions serves key 66: the transactional ids that this broker coordinates (KIP-664).
 // Version 1 adds a filter by the time since a transaction began (KIP-994), and 2 one by a pattern,
@@ -116,16 +114,9 @@ func compilePattern(pattern *string) (matches func(string) bool, ok bool) {
 	if pattern == nil || *pattern == "" {
 		return func(string) bool { return true }, true
 	}
-	if len(*pattern) > maxPatternBytes {
-		return nil, false
-	}
-	re, err := regexp.Compile(*pattern)
+	p, err := namepattern.Compile(*pattern)
 	if err != nil {
 		return nil, false
 	}
-	re.Longest() // anchors around the text would change the meaning of some patterns
-	return func(id string) bool {
-		at := re.FindStringIndex(id)
-		return at != nil && at[0] == 0 && at[1] == len(id)
-	}, true
+	return p.Matches, true
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/namepattern"
 )
 
 // TestEveryRequestInEveryState has producer 7 in epoch 5. Each row gives the responses to one
@@ -272,7 +274,8 @@ func TestListTransactions(t *testing.T) {
 		}
 		for pattern, want := range map[string]string{
 			"": "x:Ongoing xy:Empty", "x|xy": "x:Ongoing xy:Empty", "y": "", `\Qxy`: "xy:Empty", "x.*?": "x:Ongoing xy:Empty",
-			"x)(y": "INVALID_REGULAR_EXPRESSION", strings.Repeat("x", maxPatternBytes+1): "INVALID_REGULAR_EXPRESSION",
+			"x)(y": "INVALID_REGULAR_EXPRESSION", strings.Repeat("x", namepattern.MaxBytes+1): "INVALID_REGULAR_EXPRESSION",
+			strings.Repeat("x{1000}", 9): "INVALID_REGULAR_EXPRESSION",
 		} {
 			f.want(list(pattern), want)
 		}
