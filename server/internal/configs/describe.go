@@ -22,7 +22,7 @@ const effectivePrefix = "millrace.effective."
 func (s *Broker) DescribeTopic(t *metadata.Topic) (all []Description) {
 	for i := range topicKeys {
 		key := &topicKeys[i]
-		resolved := effective(key, t.Configs, s)
+		resolved := effective(key, t.Configs, kmsg.ConfigSourceDynamicTopicConfig, s)
 		if key.hidden && resolved.source == kmsg.ConfigSourceDefaultConfig {
 			continue
 		}

@@ -41,17 +41,14 @@ func (s *Broker) parseGroup(configs map[string]string) GroupSettings {
 // groupNumber returns the effective value of a numeric group key.
 func (s *Broker) groupNumber(configs map[string]string, name string) int64 {
 	key, _ := findKey(groupKeys, name)
-	return key.number(effective(key, configs, s).value)
+	return key.number(effective(key, configs, kmsg.ConfigSourceGroupConfig, s).value)
 }
 
 // DescribeGroup lists the keys of a group that has these configs.
 func (s *Broker) DescribeGroup(configs map[string]string) (all []Description) {
 	for i := range groupKeys {
 		key := &groupKeys[i]
-		resolved := effective(key, configs, s)
-		if resolved.source == kmsg.ConfigSourceDynamicTopicConfig {
-			resolved.source, resolved.chain[0].source = kmsg.ConfigSourceGroupConfig, kmsg.ConfigSourceGroupConfig
-		}
+		resolved := effective(key, configs, kmsg.ConfigSourceGroupConfig, s)
 		all = append(all, describeKey(key, resolved, false))
 	}
 	return all

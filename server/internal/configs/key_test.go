@@ -44,7 +44,7 @@ func TestDefaultsAgree(t *testing.T) {
 		return fmt.Sprint(k.kind, low, k.high, k.oneOf, k.ignored(), k.number(maxInt))
 	}
 	for i, key := range topicKeys {
-		if got := effective(&topicKeys[i], nil, &Broker{}).value; got != key.value {
+		if got := effective(&topicKeys[i], nil, kmsg.ConfigSourceDynamicTopicConfig, &Broker{}).value; got != key.value {
 			t.Errorf("%s is %s, by the broker's key %s", key.name, key.value, got)
 		}
 		if len(key.broker) == 0 {

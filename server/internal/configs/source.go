@@ -71,14 +71,15 @@ func defaultOf(name string) (*configKey, int) {
 	return nil, -1
 }
 
-// effective resolves a topic key: the topic's own value, else the broker's.
-func effective(key *configKey, configs map[string]string, broker *Broker) setting {
+// effective resolves a key of a topic or a group: its own value in configs, whose source is own,
+// else the broker's.
+func effective(key *configKey, configs map[string]string, own kmsg.ConfigSource, broker *Broker) setting {
 	s := setting{chain: broker.chain(key.broker)}
 	if len(s.chain) == 0 && !key.noDefault() {
 		s.chain = []sourced{{key.name, key.value, kmsg.ConfigSourceDefaultConfig}}
 	}
 	if value, ok := configs[key.name]; ok {
-		s.chain = slices.Insert(s.chain, 0, sourced{key.name, key.canonical(value), kmsg.ConfigSourceDynamicTopicConfig})
+		s.chain = slices.Insert(s.chain, 0, sourced{key.name, key.canonical(value), own})
 	}
 	if len(s.chain) == 0 {
 		return setting{source: kmsg.ConfigSourceDefaultConfig}

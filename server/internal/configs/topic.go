@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -126,7 +128,7 @@ func topicValue(name string, configs map[string]string, broker *Broker) string {
 	if !ok {
 		return ""
 	}
-	value := effective(key, configs, broker).value
+	value := effective(key, configs, kmsg.ConfigSourceDynamicTopicConfig, broker).value
 	if key.check(value) != nil {
 		return key.value
 	}
