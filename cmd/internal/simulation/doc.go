@@ -85,11 +85,11 @@
 //	a replica counted before it is seeded       22    6    7
 //
 // (The incarnation check was only tried from seed 1000.) The bugs in transactions only take the
-// seeds that have some. From seed 1 on, these were the first to find them:
+// seeds that have some. From seed 1 on, these were the first to violate TX:
 //
-//	a marker's stamp is not checked             65
+//	a marker's stamp is not checked             41
 //	aborts are left out of the checkpoint       42
-//	markers are not sent again after a load      8
+//	markers are not sent again after a load      9
 //
 // It also found bugs that were not planted. The failure detector replaces a live leader whose
 // connections are all reset and refused before that leader's lease is over, and such a leader
