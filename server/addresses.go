@@ -14,7 +14,11 @@ import (
 // cleanAddresses normalizes the addresses: it trims white space and turns "*" into the wildcard
 // host. It drops empty entries of Join, as after a trailing comma.
 func (c *Config) cleanAddresses() {
-	for _, address := range []*string{&c.KafkaAddr, &c.RPCAddr, &c.HTTPAddr, &c.Advertise, &c.RPCAdvertise, &c.FoundWithout} {
+	addresses := []*string{&c.KafkaAddr, &c.RPCAddr, &c.HTTPAddr, &c.Advertise, &c.RPCAdvertise, &c.FoundWithout}
+	for i := range c.listeners {
+		addresses = append(addresses, &c.listeners[i].Address, &c.listeners[i].Advertised)
+	}
+	for _, address := range addresses {
 		*address = strings.TrimSpace(*address)
 		if strings.HasPrefix(*address, "*:") {
 			*address = (*address)[1:]
@@ -39,13 +43,15 @@ func (c *Config) addressFaults() (faults []error) {
 			faults = append(faults, fmt.Errorf("%s %q (%s): %w", what, text, flag, err))
 		}
 	}
-	check("--kafka-addr", "Kafka address", c.KafkaAddr, true)
+	for _, l := range c.listeners {
+		check(listenFlag(l), "Kafka address", l.Address, true)
+		if l.Advertised != "" {
+			check(c.advertiseFlag(l), "advertised address", l.Advertised, false)
+		}
+	}
 	check("--rpc-addr", "RPC address", c.RPCAddr, true)
 	if c.HTTPAddr != noHTTP {
 		check("--http-addr", "HTTP address", c.HTTPAddr, true)
-	}
-	if c.Advertise != "" {
-		check("--advertise", "advertised address", c.Advertise, false)
 	}
 	if c.RPCAdvertise != "" {
 		check("--rpc-advertise", "advertised RPC address", c.RPCAdvertise, false)

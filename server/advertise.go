@@ -39,7 +39,7 @@ func newAdvertiser(ctx context.Context, c *Config, s *sockets) *advertiser {
 	a.hostnameResolves = sync.OnceValue(func() bool { return len(a.resolve(ctx, a.hostname)) > 0 })
 	a.rpc, _ = a.given("--rpc-advertise", c.RPCAdvertise, c.RPCAddr, s.rpc)
 	var typed bool
-	if a.kafka, typed = a.given("--advertise", c.Advertise, c.KafkaAddr, s.kafka); typed {
+	if a.kafka, typed = a.given(c.advertiseFlag(c.listeners[0]), c.listeners[0].Advertised, c.listeners[0].Address, s.kafka[0]); typed {
 		a.named = a.kafka
 	}
 	local := func(address string) bool { return routing.IsLoopback(hostOf(address)) || isWildcard(hostOf(address)) }

@@ -14,7 +14,6 @@ import (
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/httpapi"
 	"github.com/millrace/millrace/server/internal/metrics"
-	"github.com/millrace/millrace/server/internal/network"
 )
 
 const (
@@ -28,15 +27,15 @@ const (
 
 // Broker is a running broker. All methods may be called concurrently.
 type Broker struct {
-	config   Config
-	host     *replication.Host
-	router   *routing.Router
-	api      *api.Dispatcher
-	listener *network.Listener
-	http     *httpapi.Server
-	meters   *metrics.Meters
-	info     Info
-	opened   time.Time
+	config    Config
+	host      *replication.Host
+	router    *routing.Router
+	api       *api.Dispatcher
+	listeners *listeners
+	http      *httpapi.Server
+	meters    *metrics.Meters
+	info      Info
+	opened    time.Time
 
 	advertiser *advertiser
 
@@ -62,7 +61,8 @@ type Info struct {
 	Node int32
 	// Cluster is the cluster id, empty until the broker belongs to one.
 	Cluster string
-	// Kafka is the bound address for clients, host:port.
+	// Kafka is the bound address for clients, host:port. Of several listeners it is that of
+	// the main one: PLAINTEXT, else the first with that protocol, else the first.
 	Kafka string
 	// RPC is the bound address for other brokers.
 	RPC string
@@ -70,6 +70,9 @@ type Info struct {
 	HTTP string
 	// Took is how long it took from Open until the broker was ready, 0 before.
 	Took time.Duration
+	// Listeners are the bound addresses of all listeners for clients, as NAME://host:port with
+	// commas between them. See also [Broker.ListenerAddr].
+	Listeners string
 }
 
 // Open starts a broker. It uses no global state, so any number of brokers can run in one process.
@@ -114,9 +117,9 @@ func (b *Broker) begin() {
 		case <-time.After(retryPause):
 		}
 	}
-	if err := b.listener.Start(); err != nil {
+	if err := b.listeners.start(); err != nil {
 		select {
-		case b.fatal <- fmt.Errorf("listen on --kafka-addr: %w", err):
+		case b.fatal <- err:
 		default:
 		}
 		return
@@ -142,7 +145,7 @@ func (b *Broker) watchFatal() {
 	case err := <-b.fatal:
 		b.failure.Store(&err)
 		b.stop()
-		b.listener.Kill()
+		b.listeners.kill()
 		b.config.OnFatal(err)
 		_ = b.close(false) // OnFatal has reported the cause
 	}
@@ -163,7 +166,7 @@ func (b *Broker) Info() Info {
 	return info
 }
 
-// KafkaAddr returns the address at which Kafka clients connect.
+// KafkaAddr returns the address at which Kafka clients connect. See [Info.Kafka].
 func (b *Broker) KafkaAddr() string { return b.info.Kafka }
 
 // Close stops the broker gracefully. The broker stops being ready, transfers its leaderships,
@@ -181,11 +184,11 @@ func (b *Broker) close(graceful bool) error {
 		if graceful {
 			b.closeErr = b.closeGracefully()
 		} else {
-			b.listener.Kill()
+			b.listeners.kill()
 			b.cancel()
 			b.closeErr = b.host.Close()
 		}
-		b.listener.Wait()
+		b.listeners.wait()
 		b.closeErr = errors.Join(b.closeErr, b.api.Close())
 		if b.http != nil {
 			b.http.Close()
@@ -204,20 +207,20 @@ func (b *Broker) closeGracefully() error {
 	defer cancel()
 	b.host.HandOverAll(ctx)
 	b.host.HandOverAll(ctx) // retry those whose followers were busy, while clients can still be redirected
-	b.router.AwaitRedirects(ctx, b.listener.Connections)
+	b.router.AwaitRedirects(ctx, b.listeners.group.Connections)
 	b.drain()
-	b.listener.Drain(drainGrace)
+	b.listeners.drain(drainGrace)
 	b.cancel()
 	return b.host.Shutdown(ctx)
 }
 
 // ReadyLine returns the line that announces a broker. It starts with "ready" and has node=,
-// cluster=, kafka=, rpc=, http= and took=.
+// cluster=, kafka=, rpc=, http=, took= and listeners=.
 func (i Info) ReadyLine() string {
 	http := i.HTTP
 	if http == "" {
 		http = noHTTP
 	}
 	return strings.Join([]string{"ready", fmt.Sprintf("node=%d", i.Node), "cluster=" + i.Cluster, "kafka=" + i.Kafka,
-		"rpc=" + i.RPC, "http=" + http, "took=" + i.Took.Round(time.Microsecond).String()}, " ")
+		"rpc=" + i.RPC, "http=" + http, "took=" + i.Took.Round(time.Microsecond).String(), "listeners=" + i.Listeners}, " ")
 }

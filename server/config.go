@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"slices"
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment/vfs"
@@ -24,7 +25,8 @@ type Config struct {
 	// value is broker 0; the command line's default is 1.
 	NodeID int32
 	// KafkaAddr is where Kafka clients connect, host:port; port 0 takes a free
-	// one. Default 127.0.0.1:9092.
+	// one. Default 127.0.0.1:9092. It and Advertise are the short form for one listener. For
+	// several, use the Settings listeners and advertised.listeners instead.
 	KafkaAddr string
 	// Advertise is the address that clients get for this broker, host:port. A wildcard counts as
 	// not given. Default: KafkaAddr, with a name kept as it is. If that has no name, this broker
@@ -51,6 +53,18 @@ type Config struct {
 	Settings map[string]string
 	// Version is the program's version, as /version and the metadata show it.
 	Version string
+
+	// CertsDir is a directory with the PEM files ca.crt, node.crt and node.key. It makes the
+	// listener of KafkaAddr SASL_SSL, and turns on TLS for HTTP and between brokers.
+	CertsDir string
+	// RPCTLS says whether brokers use mutual TLS among each other: "off", "optional" or "required".
+	// Default: "required" with a certificate, otherwise "off".
+	RPCTLS string
+	// PlainHTTP serves HTTP without TLS although the broker has a certificate, as behind a proxy.
+	PlainHTTP bool
+	// BootstrapUserFile is a file with the name of a superuser and a verifier or password. The
+	// cluster applies the same content only once.
+	BootstrapUserFile string
 
 	// FinalizeUpgrades makes this broker raise the cluster level as soon as all brokers are up and
 	// support a higher one, as "millrace cluster upgrade finalize" does. After that, no earlier
@@ -79,6 +93,8 @@ type Config struct {
 	// else should exit with an error at once. Default: nothing.
 	OnFatal func(error)
 
+	merged    configs.Startup                                              // from withSettings; its Setting reads keys of the whole broker
+	listeners []configs.Listener                                           // for clients, the main one first
 	reserve   func(network, address string) (net.Listener, error)          // Listen for clients
 	ownListen bool                                                         // Listen is the caller's, and resolves names itself
 	lookup    func(ctx context.Context, name string) ([]net.IPAddr, error) // tests replace DNS
@@ -92,12 +108,13 @@ const noHTTP = "none"
 // its default must agree with its key.
 func (c Config) withSettings() (Config, error) {
 	s, err := c.startup().Merge(c.Settings, Config{}.withDefaults().startup())
-	c.NodeID, c.DataDir, c.KafkaAddr, c.Advertise, c.Rack = s.NodeID, s.DataDir, s.KafkaAddr, s.Advertise, s.Rack
+	c.NodeID, c.DataDir, c.Rack, c.listeners, c.merged = s.NodeID, s.DataDir, s.Rack, s.Listeners, s
 	return c, err
 }
 
 func (c Config) startup() configs.Startup {
-	return configs.Startup{NodeID: c.NodeID, DataDir: c.DataDir, KafkaAddr: c.KafkaAddr, Advertise: c.Advertise, Rack: c.Rack, Joins: len(c.Join) > 0}
+	return configs.Startup{NodeID: c.NodeID, DataDir: c.DataDir, KafkaAddr: c.KafkaAddr, Advertise: c.Advertise, Rack: c.Rack,
+		CertsDir: c.CertsDir, RPCTLS: c.RPCTLS, Joins: len(c.Join) > 0, BootstrapsUser: c.BootstrapUserFile != ""}
 }
 
 // withDefaults copies the configuration and fills it in.
@@ -107,9 +124,14 @@ func (c Config) withDefaults() Config {
 			*s = value
 		}
 	}
+	c.listeners = slices.Clone(c.listeners)
 	c.cleanAddresses()
 	text(&c.DataDir, "./millrace-data")
 	text(&c.KafkaAddr, "127.0.0.1:9092")
+	if c.listeners == nil { // withSettings has failed or was not called
+		c.listeners = []configs.Listener{{Name: string(configs.Plaintext), Protocol: configs.Plaintext, Address: c.KafkaAddr, Advertised: c.Advertise}}
+	}
+	text(&c.listeners[0].Address, c.KafkaAddr)
 	text(&c.RPCAddr, "127.0.0.1:33145")
 	text(&c.HTTPAddr, "127.0.0.1:9644")
 	text(&c.Version, "unknown")
@@ -149,6 +171,12 @@ func (c *Config) validate() (*configs.Broker, error) {
 		faults = append(faults, fmt.Errorf("node id %d: want 0 or more", c.NodeID))
 	}
 	faults = append(faults, c.addressFaults()...)
+	if !slices.Contains([]string{"", "off", "optional", "required"}, c.RPCTLS) {
+		faults = append(faults, fmt.Errorf("--rpc-tls %q: want off, optional or required", c.RPCTLS))
+	}
+	for _, l := range c.listeners {
+		faults = append(faults, checkProtocol(l))
+	}
 	settings, err := configs.NewBroker(c.Settings)
 	if err != nil {
 		faults = append(faults, err)

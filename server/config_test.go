@@ -14,19 +14,14 @@ func TestStartupKeys(t *testing.T) {
 		settings, want string
 	}{
 		{Config{NodeID: 1}, both + "node.id=7 log.dirs=/d broker.rack=a advertised.listeners=PLAINTEXT://h:1,CONTROLLER://h:2 process.roles=broker,controller",
-			"7 /d :9192 h:1 a"},
+			"7 /d a"},
 		{Config{DataDir: "./millrace-data"}, "log.dir=/d broker.id=3", "3 /d"},
 		{Config{NodeID: 2, DataDir: "/d"}, "node.id=2 broker.id=-1 log.dirs=/d log.dir=/e", "2 /d"},
-		{Config{}, "listeners=in://:1,out://:2 inter.broker.listener.name=IN listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT", "0  :2"},
 		{Config{Join: []string{"a:1"}}, "process.roles=broker controller.quorum.voters=1@a:1,2@b:1", "0"},
 		{Config{NodeID: 2}, "node.id=3", "node.id is 3, but --node-id is 2"},
 		{Config{}, "node.id=0 broker.id=3", "broker.id is 3, but node.id is 0"},
 		{Config{DataDir: "/d"}, "log.dirs=/e", `but --data-dir is "/d"`},
 		{Config{}, "log.dirs=/d,/e", "2 folders"},
-		{Config{}, "listeners=SSL://:9093", "no TLS"},
-		{Config{}, both + "listener.security.protocol.map=CONTROLLER:SSL", "no TLS"},
-		{Config{}, "listeners=A://:1", "A is not in listener.security.protocol.map"},
-		{Config{}, "listeners=PLAINTEXT://:1,B://:2 listener.security.protocol.map=B:PLAINTEXT", "keep one"},
 		{Config{}, "listeners=localhost:9092", "want NAME://host:port"},
 		{Config{}, "controller.quorum.voters=1@a:1,2@b:1", "--join"},
 		{Config{}, "process.roles=broker", "--join"},
@@ -38,7 +33,7 @@ func TestStartupKeys(t *testing.T) {
 			row.config.Settings[key] = value
 		}
 		c, err := row.config.withSettings()
-		got := strings.TrimSpace(fmt.Sprintln(c.NodeID, c.DataDir, c.KafkaAddr, c.Advertise, c.Rack))
+		got := strings.TrimSpace(fmt.Sprintln(c.NodeID, c.DataDir, c.Rack))
 		if err == nil && got != row.want || err != nil && (!strings.Contains(err.Error(), row.want) || row.want == "0") {
 			t.Errorf("%s: %q, %v; want %s", row.settings, got, err, row.want)
 		}

@@ -18,7 +18,10 @@ const (
 )
 
 // sockets are the listeners of a broker.
-type sockets struct{ kafka, rpc, http net.Listener }
+type sockets struct {
+	kafka     []net.Listener // in the order of Config.listeners
+	rpc, http net.Listener
+}
 
 // endpoint is an address to listen on.
 type endpoint struct {
@@ -29,12 +32,12 @@ type endpoint struct {
 
 // listen binds all listeners, or none.
 func listen(ctx context.Context, c *Config) (*sockets, error) {
-	s := &sockets{}
-	endpoints := []endpoint{
-		{"--kafka-addr", c.KafkaAddr, c.reserve, &s.kafka},
-		{"--rpc-addr", c.RPCAddr, c.Listen, &s.rpc},
-		{"--http-addr", c.HTTPAddr, c.Listen, &s.http},
+	s := &sockets{kafka: make([]net.Listener, len(c.listeners))}
+	var endpoints []endpoint
+	for i, l := range c.listeners {
+		endpoints = append(endpoints, endpoint{listenFlag(l), l.Address, c.reserve, &s.kafka[i]})
 	}
+	endpoints = append(endpoints, endpoint{"--rpc-addr", c.RPCAddr, c.Listen, &s.rpc}, endpoint{"--http-addr", c.HTTPAddr, c.Listen, &s.http})
 	for i, e := range endpoints {
 		if e.address == noHTTP {
 			continue
@@ -151,7 +154,7 @@ func cause(err error) error {
 }
 
 func (s *sockets) close() {
-	for _, l := range []net.Listener{s.kafka, s.rpc, s.http} {
+	for _, l := range append([]net.Listener{s.rpc, s.http}, s.kafka...) {
 		if l != nil {
 			l.Close()
 		}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/replication"
@@ -49,9 +50,13 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	cluster, logger := hostCluster{b.host}, b.config.Logger
 	settings.LogIneffective(logger)
-	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka.Addr().String(), RPC: s.rpc.Addr().String()}
-	startup := b.config.startup()
-	startup.KafkaAddr, startup.Advertise = b.info.Kafka, b.advertiser.named
+	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka[0].Addr().String(), RPC: s.rpc.Addr().String()}
+	startup := b.config.merged
+	startup.DataDir, startup.Listeners = b.config.DataDir, slices.Clone(b.config.listeners)
+	for i := range startup.Listeners {
+		startup.Listeners[i].Address = s.kafka[i].Addr().String()
+	}
+	startup.Listeners[0].Advertised = b.advertiser.named
 	if absolute, err := filepath.Abs(startup.DataDir); err == nil { // clients do not know the working directory
 		startup.DataDir = absolute
 	}
@@ -62,7 +67,8 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 		Meter:  b.meters, Logger: logger, Startup: startup, Process: b.process, Stopping: b.stopping, Draining: b.draining,
 	}
 	b.api = api.New(deps)
-	b.listener = network.NewListener(s.kafka, api.ListenerConfig(b.api, deps))
+	b.listeners = b.newListeners(s.kafka, deps)
+	b.info.Listeners = b.listeners.String()
 	if s.http != nil {
 		b.info.HTTP = s.http.Addr().String()
 		b.http = httpapi.New(b.context, b.httpConfig(deps.Configs, deps.Memory))
@@ -79,7 +85,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 
 // process returns the broker's part of the status for "millrace doctor".
 func (b *Broker) process() api.Process {
-	p := api.Process{Version: b.config.Version, Started: b.opened, HTTP: b.info.HTTP, Connections: b.listener.Connections()}
+	p := api.Process{Version: b.config.Version, Started: b.opened, HTTP: b.info.HTTP, Connections: b.listeners.group.Connections()}
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)
 	}
@@ -94,7 +100,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		MaxNames:       int(live.Static().Number(httpapi.MaxNamesKey)),
 		Ready:          b.ready, Stopping: b.stopping.Done(),
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
-		Listeners:     map[string]httpapi.Listener{"plaintext": b.listener},
+		Listeners:     b.listeners.byLabel(),
 		RequestMemory: memory.InUse,
 		MinInSync: func(t *metadata.Topic, needed int) int {
 			return configs.EffectiveMinInSync(live.Topic(t).MinInSync, needed)

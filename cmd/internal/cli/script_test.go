@@ -101,7 +101,7 @@ func (b *safeBuffer) String() string {
 // running are the brokers of scripts, by their work folder.
 var running sync.Map
 
-var readyLine = regexp.MustCompile(`(?m)^ready node=\d+ cluster=\S+ kafka=(\S+) rpc=\S+ http=(\S+) took=(\S+)$`)
+var readyLine = regexp.MustCompile(`(?m)^ready node=\d+ cluster=\S+ kafka=(\S+) rpc=\S+ http=(\S+) took=(\S+) listeners=\S+$`)
 
 func serve(ts *testscript.TestScript, neg bool, args []string) {
 	work := ts.Getenv("WORK")

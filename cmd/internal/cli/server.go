@@ -21,6 +21,7 @@ type serverOptions struct {
 	app       *app
 	config    server.Config
 	settings  pairs
+	httpTLS   bool
 	logLevel  string
 	logFormat string
 }
@@ -68,6 +69,11 @@ and SIGINT stop it gracefully; a second one stops it at once.`,
 	flags.StringSliceVar(&o.config.Join, "join", nil, "RPC addresses of all nodes of the cluster, this one's included")
 	flags.StringVar(&o.config.FoundWithout, "found-without", "", "the RPC address of a founder that will never come")
 	flags.StringVar(&o.config.Rack, "rack", "", "the failure domain of this node")
+	flags.StringVar(&o.config.CertsDir, "certs-dir", "", "the folder of ca.crt, node.crt and node.key: TLS on all ports, and login at --kafka-addr")
+	flags.StringVar(&o.config.RPCTLS, "rpc-tls", "", "mutual TLS between brokers: off, optional or required (default: required with a certificate)")
+	flags.BoolVar(&o.httpTLS, "http-tls", true, "serve HTTPS if the broker has a certificate; false: plain HTTP, as behind a proxy")
+	flags.StringVar(&o.config.BootstrapUserFile, "bootstrap-user-file", "", "a file with the name and the verifier or password of the first superuser")
+	relativeToConfigFile(flags, "certs-dir", "bootstrap-user-file")
 	flags.VarP(&o.settings, "broker-config", "c", "a configuration of the broker, such as log.retention.ms=7d, repeatable")
 	flags.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error")
 	flags.StringVar(&o.logFormat, "log-format", "auto", "text or json; auto: text if standard error is a terminal")
@@ -87,6 +93,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 	relaxTimers()
 	failed := make(chan error, 1)
 	o.config.Settings = o.settings.values
+	o.config.PlainHTTP = !o.httpTLS
 	o.config.Version = Version()
 	o.config.Logger = logger
 	o.config.OnFatal = func(err error) { failed <- err }
@@ -160,7 +167,7 @@ func adviseNewer(err error) error {
 
 // portFlag is the flag that the message names, for the hint.
 func portFlag(err error) string {
-	flags := []string{"--kafka-addr", "--rpc-addr", "--http-addr"}
+	flags := []string{"--kafka-addr", "--rpc-addr", "--http-addr", "listeners"}
 	if i := slices.IndexFunc(flags, func(f string) bool { return strings.Contains(err.Error(), f) }); i >= 0 {
 		return flags[i]
 	}

@@ -71,7 +71,7 @@ func (a *app) loadSettings(cmd *cobra.Command) (*settings, error) {
 	if err := cluster.settle(); err != nil {
 		return nil, err
 	}
-	for _, l := range []layer{variables.layer, file.layer} {
+	for _, l := range []layer{variables.layer, file.resolvePaths(file.layer)} {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			if err == nil && !slices.Contains(questions, f.Name) && f.Annotations[notASetting] == nil {
 				err = s.apply(f, l)

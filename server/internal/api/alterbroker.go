@@ -119,7 +119,11 @@ func checkDynamic(c *client, name string, after *configs.Broker) *apierror.Error
 	if !configs.LimitsConnections(name) {
 		return nil
 	}
-	if key, limit := after.ConnectionLimit(c.Host(), leastConnections-1, leastConnections-1); key != "" {
+	key, limit := after.ConnectionLimit(c.Host(), leastConnections-1, leastConnections-1)
+	if own, ownKey, _ := after.ListenerLimits(c.Listener); own < leastConnections {
+		key, limit = ownKey, own
+	}
+	if key != "" {
 		return apierror.New(kerr.InvalidConfig, fmt.Sprintf("%s would allow %d connections from %s: want at least %d, or you could not connect to take it back",
 			key, limit, c.Host(), leastConnections))
 	}

@@ -136,13 +136,22 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 func ListenerConfig(handler network.Handler, deps Deps) network.Config {
 	live, static := deps.Configs, deps.Configs.Static()
 	return network.Config{
-		Name: "PLAINTEXT", Handler: handler, Memory: deps.Memory, Logger: deps.Logger,
+		Name: "PLAINTEXT", Protocol: "PLAINTEXT", Handler: handler, Memory: deps.Memory, Logger: deps.Logger,
 		MaxRequestBytes: static.RequestMaxBytes, MaxInFlight: static.InFlight, IdleTimeout: static.Idle,
 		ConnectionLimit: func(host string, total, fromHost int) (string, int) {
 			return live.Broker().ConnectionLimit(host, total, fromHost)
 		},
 		CreationRate: func() int { return live.Broker().CreationRate },
+		OwnLimits:    ListenerLimits("PLAINTEXT", deps),
 		FileLimit:    network.FileLimit,
+	}
+}
+
+// ListenerLimits returns network.Config.OwnLimits for the listener with that name.
+func ListenerLimits(name string, deps Deps) func() network.Limits {
+	return func() (l network.Limits) {
+		l.Connections, l.ConnectionsKey, l.CreationRate = deps.Configs.Broker().ListenerLimits(name)
+		return l
 	}
 }
 

@@ -53,7 +53,7 @@ func NewBroker(set map[string]string) (*Broker, error) {
 	set = maps.Clone(set)
 	for _, name := range sortedKeys(set) {
 		set[name] = trimValue(set[name])
-		key, ok := findKey(brokerKeys, name)
+		key, ok := staticKey(name)
 		switch {
 		case !ok:
 			faults = append(faults, unknownKey(brokerKeys, "broker", name))
@@ -79,7 +79,7 @@ func NewBroker(set map[string]string) (*Broker, error) {
 // LogIneffective logs each static setting that has no effect or is capped.
 func (s *Broker) LogIneffective(logger *slog.Logger) {
 	for _, name := range sortedKeys(s.static) {
-		key, _ := findKey(brokerKeys, name)
+		key, _ := staticKey(name)
 		if key.ignored() {
 			logger.Warn("a setting has no effect", "config", name, "reason", key.whyIgnored())
 		} else if inForce, differs := key.capped(s.static[name]); differs {
@@ -109,8 +109,8 @@ func (s *Broker) parse() {
 	s.ProducerCheck = s.duration("producer.id.expiration.check.interval.ms")
 	s.Scrub = replication.Scrub{Interval: s.duration("millrace.scrub.interval.ms"), Rate: s.Number("millrace.scrub.rate")}
 	s.seedRate = s.Number("millrace.seeding.rate")
-	s.CreationRate = int(min(s.Number(creationRateKey), s.Number(OwnListener+creationRateKey)))
-	s.maxConnections = int(min(s.Number("max.connections"), s.Number(OwnListener+"max.connections")))
+	s.CreationRate = int(s.Number(creationRateKey))
+	s.maxConnections = int(s.Number(connectionsKey))
 	s.maxPerAddress = int(s.Number("max.connections.per.ip"))
 	s.addressLimits, _ = parseOverrides(s.text(OverridesKey)) // it was checked
 	s.group = s.parseGroup(nil)

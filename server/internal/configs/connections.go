@@ -2,6 +2,7 @@ package configs
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 const (
 	// OverridesKey sets connection limits for single addresses.
 	OverridesKey    = "max.connections.per.ip.overrides"
+	connectionsKey  = "max.connections"
 	creationRateKey = "max.connection.creation.rate"
 )
 
@@ -41,9 +43,26 @@ func (s *Broker) ConnectionLimit(host string, all, ofHost int) (key string, limi
 	case ofHost >= limit:
 		return key, limit
 	case all >= s.maxConnections:
-		return "max.connections", s.maxConnections
+		return connectionsKey, s.maxConnections
 	}
 	return "", 0
+}
+
+// ListenerLimits returns the most connections of the listener with that name, the key that says so,
+// and how many it may accept in a second. They hold beside the limits of the whole broker.
+func (s *Broker) ListenerLimits(name string) (connections int, key string, rate int) {
+	l := Listener{Name: name}
+	number := func(name string) int {
+		for _, values := range []map[string]string{s.perBroker, s.clusterWide, s.static} {
+			if value, ok := values[name]; ok {
+				key, _ := staticKey(name)
+				return int(key.number(key.canonical(value)))
+			}
+		}
+		return math.MaxInt32
+	}
+	key = l.Key(connectionsKey)
+	return number(key), key, number(l.Key(creationRateKey))
 }
 
 func checkOverrides(value string) error {

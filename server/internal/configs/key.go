@@ -50,6 +50,9 @@ type configKey struct {
 	shared bool
 	// dynamic marks a broker key that is read from Live.Broker at each use.
 	dynamic bool
+	// perListener marks a broker key that can also be given as listener.name.NAME.KEY at startup.
+	// See Listener.Setting.
+	perListener bool
 	// level is the cluster level that is needed to store the key in the metadata; 0 for none. A
 	// static value needs no level.
 	level metadata.Level
@@ -216,20 +219,10 @@ func findKey(keys []configKey, name string) (*configKey, bool) {
 	return &keys[i], true
 }
 
-// listenerPrefix begins the name of a broker key that Kafka applies to one listener.
-const listenerPrefix = "listener.name."
-
-// OwnListener is the prefix of the keys for the broker's only listener.
-const OwnListener = listenerPrefix + "plaintext."
-
 // unknownKey returns the error for an unknown name, which suggests the nearest key.
 func unknownKey(keys []configKey, what, name string) error {
-	if rest, ok := strings.CutPrefix(name, listenerPrefix); ok && what == "broker" {
-		_, base, _ := strings.Cut(rest, ".")
-		if key, ok := findKey(keys, base); ok && key.unsupported == "" {
-			return fmt.Errorf("%.160q cannot be set: a broker has one listener; set %s", name, base)
-		}
-		return fmt.Errorf("%.160q cannot be set: %s; leave it out", name, lacksSecurity)
+	if strings.HasPrefix(name, listenerPrefix) && what == "broker" {
+		return unknownListenerKey(name)
 	}
 	text := fmt.Sprintf("unknown %s configuration %.80q", what, name)
 	if what == "topic" { // Kafka's words, which scripts look for

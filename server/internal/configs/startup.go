@@ -3,7 +3,7 @@ package configs
 import (
 	"errors"
 	"fmt"
-	"net"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,16 +11,16 @@ import (
 
 // startupKeys are Kafka's keys for a broker's identity, data directory and addresses. See Startup.
 var startupKeys = []configKey{
-	{name: "advertised.listeners", kind: typeList, fixed: true, nullable: true, doc: "Where clients reach this broker, as --advertise: PLAINTEXT://host:port."},
+	{name: "advertised.listeners", kind: typeList, fixed: true, nullable: true, doc: "Where clients reach this broker, for each listener: NAME://host:port,... --advertise is the short form."},
 	{name: "broker.id", kind: typeInt, fixed: true, low: anyNumber, doc: "As node.id, for older tools."},
 	{name: "broker.rack", kind: typeString, fixed: true, nullable: true, doc: "The rack of this broker, its failure domain, as --rack."},
 	{name: "controller.listener.names", kind: typeList, nullable: true, doc: "Entries of listeners and advertised.listeners that are left out, since brokers reach each other at --rpc-addr."},
 	{name: "controller.quorum.bootstrap.servers", kind: typeList, doc: quorumDoc},
 	{name: "controller.quorum.voters", kind: typeList, doc: quorumDoc},
-	{name: "inter.broker.listener.name", kind: typeString, nullable: true, doc: "An entry of listeners and advertised.listeners that is left out if there is another one for clients."},
+	{name: "inter.broker.listener.name", kind: typeString, nullable: true, doc: "Accepted for files made for Kafka. Brokers reach each other at --rpc-addr, and this listener serves clients like any other."},
 	{name: "listener.security.protocol.map", kind: typeString, value: "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
-		validate: checkProtocolMap, dynamic: true, doc: "The security protocols of listeners, by name. Every listener in use must have PLAINTEXT."},
-	{name: "listeners", kind: typeList, fixed: true, nullable: true, doc: "Where this broker listens for clients, as --kafka-addr: PLAINTEXT://host:port. There is one such listener."},
+		validate: checkProtocolMap, dynamic: true, doc: "The security protocols of listeners, by name. A listener that it leaves out is PLAINTEXT if nothing about security is configured."},
+	{name: "listeners", kind: typeList, fixed: true, nullable: true, doc: "Where this broker listens for clients: NAME://host:port,... --kafka-addr is the short form for one listener."},
 	{name: "log.dir", kind: typeList, fixed: true, nullable: true, doc: "As log.dirs, unless that is set."},
 	{name: "log.dirs", kind: typeList, fixed: true, nullable: true, doc: "The data folder, as --data-dir. There is one."},
 	{name: "node.id", kind: typeInt, fixed: true, doc: "The id of this broker, as --node-id."},
@@ -30,20 +30,35 @@ var startupKeys = []configKey{
 
 const quorumDoc = noEffect + "--join names the brokers of a cluster, and must be given if this key names more than one."
 
-// plaintext is the only security protocol, and the usual name of a listener that has it.
-const plaintext = "PLAINTEXT"
-
-// Startup holds what a broker can be given both by a flag and by one of Kafka's keys.
+// Startup holds what a broker can be given both by a flag and by one of Kafka's keys, and the flags
+// on which the meaning of those keys depends.
 type Startup struct {
 	NodeID                              int32
 	DataDir, KafkaAddr, Advertise, Rack string
+	CertsDir, RPCTLS                    string
 	Joins                               bool // the broker was given --join
+	BootstrapsUser                      bool // the broker was given --bootstrap-user-file
+	// Listeners are those for clients, the main one first. Merge makes them of KafkaAddr, Advertise
+	// and the keys.
+	Listeners []Listener
+
+	static map[string]string
 }
+
+// Setting is [Listener.Setting] for the whole broker. c must come from Merge.
+func (c Startup) Setting(key string) (value string, set bool) {
+	l := c.listener("", "", "")
+	value, _ = l.Setting(key)
+	return value, l.IsSet(key)
+}
+
+func (c Startup) get(name string) string { return trimValue(c.static[name]) }
 
 // Merge returns c with the values that the static configs give. A field that differs from its value
 // in defaults must agree with its key.
 func (c Startup) Merge(static map[string]string, defaults Startup) (Startup, error) {
-	get := func(name string) string { return trimValue(static[name]) }
+	c.static = maps.Clone(static)
+	get := c.get
 	var faults []error
 	fill := func(field *string, standard, flag, key, value string, err error) {
 		switch {
@@ -62,10 +77,8 @@ func (c Startup) Merge(static map[string]string, defaults Startup) (Startup, err
 	}
 	dir, err := oneDir(get(dirs))
 	fill(&c.DataDir, defaults.DataDir, "--data-dir", dirs, dir, err)
-	address, err := clientListener(get("listeners"), get)
-	fill(&c.KafkaAddr, defaults.KafkaAddr, "--kafka-addr", "listeners", address, err)
-	address, err = clientListener(get("advertised.listeners"), get)
-	fill(&c.Advertise, "", "--advertise", "advertised.listeners", address, err)
+	c.Listeners, err = c.planListeners(defaults.KafkaAddr)
+	faults = append(faults, err)
 	fill(&c.Rack, "", "--rack", "broker.rack", get("broker.rack"), nil)
 
 	chosen, by := c.NodeID > 1, "--node-id"
@@ -91,10 +104,18 @@ func (c Startup) value(name string) string {
 		return c.Rack
 	case "log.dirs", "log.dir":
 		return c.DataDir
-	case "listeners":
-		return "PLAINTEXT://" + c.KafkaAddr
-	case "advertised.listeners":
-		return "PLAINTEXT://" + c.Advertise
+	case listenersKey, advertisedKey:
+		var entries []string
+		for _, l := range c.Listeners {
+			address := l.Address
+			if name == advertisedKey {
+				address = l.Advertised
+			}
+			if address != "" {
+				entries = append(entries, l.Name+"://"+address)
+			}
+		}
+		return strings.Join(entries, ",")
 	}
 	return ""
 }
@@ -124,69 +145,6 @@ func checkRoles(get func(name string) string, joins bool) error {
 	for _, key := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
 		if n := len(SplitList(get(key))); n > 1 {
 			return fmt.Errorf("%s names %d nodes, but this broker would be a cluster of its own; %s", key, n, join)
-		}
-	}
-	return nil
-}
-
-// clientListener finds the address for clients in a list of NAME://host:port; empty if it has none.
-func clientListener(list string, get func(name string) string) (string, error) {
-	protocols := protocolMap(get("listener.security.protocol.map"))
-	controllers := SplitList(strings.ToUpper(get("controller.listener.names")))
-	addresses := map[string]string{}
-	for _, item := range SplitList(list) {
-		name, address, ok := strings.Cut(item, "://")
-		if _, _, err := net.SplitHostPort(address); !ok || err != nil {
-			return "", fmt.Errorf("%.80q: want NAME://host:port, such as PLAINTEXT://:9092", item)
-		}
-		name = strings.ToUpper(name)
-		controller := slices.Contains(controllers, name)
-		protocol, mapped := protocols[name]
-		if !mapped && (name == "SSL" || strings.HasPrefix(name, "SASL_")) {
-			protocol, mapped = name, true
-		}
-		switch {
-		case mapped && protocol != plaintext:
-			return "", fmt.Errorf("%.80s has the protocol %.80s, but %s; use PLAINTEXT", name, protocol, lacksSecurity)
-		case !mapped && !controller && name != plaintext:
-			return "", fmt.Errorf("%.80s is not in listener.security.protocol.map or controller.listener.names", name)
-		case !controller:
-			addresses[name] = address
-		}
-	}
-	if len(addresses) > 1 {
-		delete(addresses, strings.ToUpper(get("inter.broker.listener.name")))
-	}
-	names := sortedKeys(addresses)
-	switch len(names) {
-	case 0:
-		return "", nil
-	case 1:
-		return addresses[names[0]], nil
-	}
-	return "", fmt.Errorf("%s are all for clients, but a broker has one such listener; keep one", strings.Join(names, ", "))
-}
-
-// protocolMap reads a value of listener.security.protocol.map.
-func protocolMap(value string) map[string]string {
-	protocols := map[string]string{}
-	for _, item := range SplitList(strings.ToUpper(value)) {
-		name, protocol, _ := strings.Cut(item, ":")
-		protocols[trimValue(name)] = trimValue(protocol)
-	}
-	return protocols
-}
-
-// checkProtocolMap accepts entries for secured listeners, which Kafka's sample configuration has
-// and does not use.
-func checkProtocolMap(value string) error {
-	protocols := protocolMap(value)
-	for _, name := range sortedKeys(protocols) {
-		switch protocol := protocols[name]; {
-		case !slices.Contains([]string{plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol):
-			return fmt.Errorf("listener.security.protocol.map: %.80q: want NAME:PROTOCOL, such as INTERNAL:PLAINTEXT", name)
-		case name == plaintext && protocol != plaintext:
-			return fmt.Errorf("listener.security.protocol.map gives PLAINTEXT the protocol %s, but %s", protocol, lacksSecurity)
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func newConn(l *Listener, socket net.Conn) *conn {
 	c := &conn{listener: l, socket: socket, stream: socket, opened: time.Now(), calls: make(chan *call, l.config.MaxInFlight)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.session = Session{
-		Listener: l.config.Name, Principal: Anonymous,
+		Listener: l.config.Name, Protocol: l.config.Protocol, Principal: Anonymous,
 		LocalAddr: socket.LocalAddr().String(), RemoteAddr: socket.RemoteAddr().String(),
 		Backlogged: func() bool { return c.inFlight.Load() > 1 },
 		Drain:      c.drain,

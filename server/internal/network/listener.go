@@ -23,18 +23,21 @@ const (
 	acceptBackoffMax = time.Second
 	// acceptBurst is how many connections are accepted at once after a quiet time.
 	acceptBurst = 32
-	// maxSendfileCalls bounds the sendfile calls that a listener has in flight.
+	// maxSendfileCalls bounds the sendfile calls that a group of listeners has in flight.
 	maxSendfileCalls = 64
 	// At most warningLines lines of one message are logged in each warningPeriod.
 	warningLines  = 20
 	warningPeriod = 10 * time.Second
 )
 
-// Config is what a Listener needs. All fields must be set. The functions are called again and
-// again, since what they return can change while the broker runs, and must not block.
+// Config is what a Listener needs. All fields must be set, unless they say otherwise. The functions
+// are called again and again, since what they return can change while the broker runs, and must not
+// block.
 type Config struct {
-	// Name is Kafka's name of the listener, such as PLAINTEXT.
-	Name    string
+	// Name is Kafka's name of the listener, and Protocol its security protocol, such as SASL_SSL.
+	Name, Protocol string
+	// Group has the other listeners of the broker; nil if there are none.
+	Group   *Group
 	Handler Handler
 	// Memory is shared by all listeners of a broker.
 	Memory *admission.Memory
@@ -50,10 +53,12 @@ type Config struct {
 	IdleTimeout time.Duration
 
 	// ConnectionLimit returns the configuration key, and its value, that forbids another connection
-	// from host, given how many are open in all and from that host. The key is "" if none does.
+	// from host, given how many the group has in all and from that host. The key is "" if none does.
 	ConnectionLimit func(host string, total, fromHost int) (key string, limit int)
-	// CreationRate returns how many connections may be accepted in a second.
+	// CreationRate returns how many connections the group may accept in a second.
 	CreationRate func() int
+	// OwnLimits returns the limits of this listener alone; nil for none.
+	OwnLimits func() Limits
 	// FileLimit is [FileLimit], except in tests. prlimit can change it while the process runs.
 	FileLimit func() int64
 }
@@ -63,20 +68,19 @@ type Config struct {
 type Listener struct {
 	config Config
 	socket net.Listener
+	group  *Group
 
-	arrivals      *rate.Limiter // see pace
-	sendfileSlots chan struct{} // a semaphore
-	frames        framePool
-	smallPieces   piecePool
-	largePieces   piecePool
-	warnings      logging.Limiter
-	handshakes    logging.Limiter                                                   // see warnHandshake
-	counters      struct{ rejected, received, sent, sendfile, copied atomic.Int64 } // see Stats
+	arrivals    *rate.Limiter // see pace
+	frames      framePool
+	smallPieces piecePool
+	largePieces piecePool
+	warnings    logging.Limiter
+	handshakes  logging.Limiter                                                   // see warnHandshake
+	counters    struct{ rejected, received, sent, sendfile, copied atomic.Int64 } // see Stats
 
 	mu struct {
 		sync.Mutex
 		conns    map[*conn]struct{}
-		hosts    map[string]int // the number of connections by remote host
 		stopping bool
 	}
 	wg   sync.WaitGroup // the accept loop and every connection
@@ -97,14 +101,16 @@ type Stats struct {
 // NewListener takes over socket, which may come from [Reserve]. It accepts nothing until Start.
 func NewListener(socket net.Listener, config Config) *Listener {
 	l := &Listener{
-		config: config, socket: socket, stop: make(chan struct{}),
-		arrivals: rate.NewLimiter(0, acceptBurst), sendfileSlots: make(chan struct{}, maxSendfileCalls),
+		config: config, socket: socket, group: config.Group, stop: make(chan struct{}),
+		arrivals:    rate.NewLimiter(0, acceptBurst),
 		warnings:    logging.Limiter{Period: warningPeriod, Lines: warningLines},
 		handshakes:  logging.Limiter{Period: warningPeriod, Lines: warningLines, OncePerSubject: true},
 		smallPieces: piecePool{piece: smallPiece}, largePieces: piecePool{piece: largePiece},
 	}
 	l.mu.conns = map[*conn]struct{}{}
-	l.mu.hosts = map[string]int{}
+	if l.group == nil {
+		l.group = NewGroup()
+	}
 	return l
 }
 
@@ -222,7 +228,7 @@ func (l *Listener) acceptLoop() {
 		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 			message = "file descriptors are running out: new clients wait; raise the limit (ulimit -n, LimitNOFILE)"
 		}
-		l.warn(l.config.Logger, message, "err", err, "connections", l.Connections(), "again_in", backoff)
+		l.warn(l.config.Logger, message, "err", err, "connections", l.group.Connections(), "again_in", backoff)
 		select {
 		case <-time.After(backoff):
 		case <-l.stop:
@@ -234,7 +240,7 @@ func (l *Listener) acceptLoop() {
 
 // accept accepts a connection, unless that would take a descriptor that is meant for storage.
 func (l *Listener) accept() (net.Conn, error) {
-	if limit := l.config.FileLimit(); l.Connections() >= MaxConnections(limit) {
+	if limit := l.config.FileLimit(); l.group.Connections() >= MaxConnections(limit) {
 		return nil, fmt.Errorf("%w: clients have their share of %d", syscall.EMFILE, limit)
 	}
 	return l.socket.Accept()
@@ -244,8 +250,13 @@ func (l *Listener) accept() (net.Conn, error) {
 // once, each with its first request, would compete for the CPUs with the clients that are at work.
 // The price is that a good new client waits behind them in the system's queue.
 func (l *Listener) pace() {
-	l.arrivals.SetLimit(rate.Limit(l.config.CreationRate()))
-	if wait := l.arrivals.Reserve().Delay(); wait > 0 {
+	l.group.arrivals.SetLimit(rate.Limit(l.config.CreationRate()))
+	wait := l.group.arrivals.Reserve().Delay()
+	if l.config.OwnLimits != nil {
+		l.arrivals.SetLimit(rate.Limit(l.config.OwnLimits().CreationRate))
+		wait = max(wait, l.arrivals.Reserve().Delay())
+	}
+	if wait > 0 {
 		select {
 		case <-time.After(wait):
 		case <-l.stop:
@@ -258,11 +269,13 @@ func (l *Listener) admit(socket net.Conn) bool {
 	c := newConn(l, socket)
 	host := c.session.Host()
 	l.mu.Lock()
-	key, limit := l.config.ConnectionLimit(host, len(l.mu.conns), l.mu.hosts[host])
+	key, limit := "", 0
+	if !l.mu.stopping {
+		key, limit = l.count(host)
+	}
 	reject := l.mu.stopping || key != ""
 	if !reject {
 		l.mu.conns[c] = struct{}{}
-		l.mu.hosts[host]++
 		l.wg.Add(1)
 	}
 	l.mu.Unlock()
@@ -288,9 +301,7 @@ func (l *Listener) forget(c *conn, host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.mu.conns, c)
-	if l.mu.hosts[host]--; l.mu.hosts[host] == 0 {
-		delete(l.mu.hosts, host)
-	}
+	l.group.remove(host)
 }
 
 // warn logs a constant message that clients can cause, at a limited rate.

@@ -50,7 +50,7 @@ type responseWriter struct {
 
 func newResponseWriter(l *Listener, conn net.Conn, a *admission.Account) *responseWriter {
 	limitUnsent(conn, untrustedUnsent)
-	return &responseWriter{listener: l, conn: conn, raw: newSendfiler(conn, l.sendfileSlots), account: a}
+	return &responseWriter{listener: l, conn: conn, raw: newSendfiler(conn, l.group.sendfileSlots), account: a}
 }
 
 // write sends a whole response, or holds a small one back if the next is ready.
