@@ -26,7 +26,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	under("server/internal", "certs", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
+	under("server/internal", "certs", "sasl", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
 	under("server/internal", "txnrpc", "consumergroup"),
 	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network", "transactions")),
 	under("server/internal", "api/routing"),

@@ -1,0 +1,108 @@
+package sasl
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/sha512"
+	"errors"
+	"fmt"
+	"hash"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+const (
+	// DefaultIterations and SaltBytes are what Millrace's own tools give a credential. The false
+	// credential of an unknown user has the same, so that it does not stand out.
+	DefaultIterations = metadata.MinIterations
+	SaltBytes         = 32
+)
+
+// scramKind is what differs between the two SCRAM mechanisms.
+type scramKind struct {
+	id   metadata.Mechanism
+	name string
+	hash func() hash.Hash
+	size int // of the hash, and so of keys and proofs
+}
+
+// scramKinds has the cheaper one first.
+var scramKinds = [...]scramKind{
+	{metadata.ScramSHA256, ScramSHA256, sha256.New, sha256.Size},
+	{metadata.ScramSHA512, ScramSHA512, sha512.New, sha512.Size},
+}
+
+// checkedKind returns the kind of a credential that has a known mechanism and allowed iterations.
+func checkedKind(m metadata.Mechanism, iterations int32) (*scramKind, error) {
+	if iterations < metadata.MinIterations || iterations > metadata.MaxIterations {
+		return nil, fmt.Errorf("%d iterations: want %d to %d", iterations, metadata.MinIterations, metadata.MaxIterations)
+	}
+	for i := range scramKinds {
+		if scramKinds[i].id == m {
+			return &scramKinds[i], nil
+		}
+	}
+	return nil, fmt.Errorf("unknown SCRAM mechanism %d: want %s or %s", int8(m), ScramSHA256, ScramSHA512)
+}
+
+// NewCredential returns the verifier of a password, with a random salt. As in Kafka, the password
+// counts as its UTF-8 bytes, without SASLprep.
+func NewCredential(m metadata.Mechanism, password string, iterations int32) (metadata.Credential, error) {
+	kind, err := checkedKind(m, iterations)
+	switch {
+	case err != nil:
+		return metadata.Credential{}, err
+	case password == "":
+		return metadata.Credential{}, errors.New("the password is empty")
+	case !utf8.ValidString(password) || strings.ContainsRune(password, 0):
+		return metadata.Credential{}, errors.New("the password is not UTF-8 text, so clients could not send it")
+	}
+	salt := make([]byte, SaltBytes)
+	rand.Read(salt)
+	salted, err := kind.salted(password, salt, iterations)
+	if err != nil {
+		return metadata.Credential{}, err
+	}
+	return FromSaltedPassword(m, salt, salted, iterations)
+}
+
+// FromSaltedPassword returns the verifier of a password that a client has salted, as in
+// AlterUserScramCredentials. The result shares no memory with the arguments.
+func FromSaltedPassword(m metadata.Mechanism, salt, salted []byte, iterations int32) (metadata.Credential, error) {
+	kind, err := checkedKind(m, iterations)
+	switch {
+	case err != nil:
+		return metadata.Credential{}, err
+	case len(salt) == 0 || len(salt) > metadata.MaxSalt:
+		return metadata.Credential{}, fmt.Errorf("the salt has %d bytes: want 1 to %d", len(salt), metadata.MaxSalt)
+	case len(salted) != kind.size:
+		return metadata.Credential{}, fmt.Errorf("the salted password has %d bytes: %s needs %d", len(salted), kind.name, kind.size)
+	}
+	return metadata.Credential{Mechanism: m, Iterations: iterations, Salt: bytes.Clone(salt),
+		StoredKey: kind.storedKey(salted), ServerKey: kind.mac(salted, "Server Key")}, nil
+}
+
+// salted returns RFC 5802's SaltedPassword.
+func (k *scramKind) salted(password string, salt []byte, iterations int32) ([]byte, error) {
+	return pbkdf2.Key(k.hash, password, salt, int(iterations), k.size)
+}
+
+// storedKey returns RFC 5802's StoredKey.
+func (k *scramKind) storedKey(salted []byte) []byte { return k.sum(k.mac(salted, "Client Key")) }
+
+func (k *scramKind) mac(key []byte, message string) []byte {
+	h := hmac.New(k.hash, key)
+	h.Write([]byte(message))
+	return h.Sum(nil)
+}
+
+func (k *scramKind) sum(b []byte) []byte {
+	h := k.hash()
+	h.Write(b)
+	return h.Sum(nil)
+}
