@@ -23,6 +23,10 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	return &Host{inner}, nil
 }
 
+// AwaitApplied returns when every reachable broker has applied an index of the metadata log, and
+// after 2 seconds at most. Below [metadata.SecurityLevel] it returns at once.
+func (h *Host) AwaitApplied(ctx context.Context, index uint64) { h.inner.Meta.AwaitApplied(ctx, index) }
+
 // Backlogs returns how many records follow each committed offset, asking the partitions' leaders.
 // With dated it also looks up the timestamp of the first of them.
 func (h *Host) Backlogs(ctx context.Context, positions []Position, dated bool) map[Position]Backlog {
@@ -124,6 +128,10 @@ func (h *Host) Shutdown(ctx context.Context) error { return h.inner.Shutdown(ctx
 func (h *Host) Survivors(ctx context.Context, topic segment.TopicID, partition int32) (*Survivors, error) {
 	return h.inner.Recovery.Candidates(ctx, topic, partition)
 }
+
+// Switches returns the stricter of the security switches in the metadata and those that the data
+// directory remembers, which hold before the metadata is read. It neither locks nor allocates.
+func (h *Host) Switches() metadata.Switches { return h.inner.Meta.Switches() }
 
 // TornTails counts the logs whose incomplete last write was truncated when they were opened.
 func (h *Host) TornTails() int64 { return h.inner.Store.TornTails() }

@@ -68,6 +68,9 @@ func (h hostCluster) Change(ctx context.Context, cmd metadata.Command) (metadata
 	return result, err
 }
 
+// AwaitApplied implements api.Cluster.
+func (h hostCluster) AwaitApplied(ctx context.Context, index uint64) { h.host.AwaitApplied(ctx, index) }
+
 // Call implements api.Cluster.
 func (h hostCluster) Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error) {
 	return h.host.Call(ctx, node, class, method, body)

@@ -66,6 +66,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 		Memory: admission.New(settings.RequestMemory, network.MaxOpenSegments(network.FileLimit())),
 		Meter:  b.meters, Logger: logger, Startup: startup, Process: b.process, Stopping: b.stopping, Draining: b.draining,
 	}
+	deps.Switches = b.switchesInForce(settings)
 	b.api = api.New(deps)
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()

@@ -110,6 +110,8 @@ const (
 	MethodVerifyTxn Method = 50
 	// MethodTxnMarkers asks the leader of partitions to append a transaction's marker.
 	MethodTxnMarkers Method = 51
+	// MethodApplied asks a node to respond once it has applied an index of the metadata log.
+	MethodApplied Method = 52
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -124,7 +126,7 @@ var methodNames = [...]string{
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats",
-	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers",
+	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied",
 }
 
 // String names the method in logs.

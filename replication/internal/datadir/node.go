@@ -176,6 +176,15 @@ func (n *Node) RecordClock(now time.Time) error {
 	return n.update(func(f *NodeFile) { f.Clock = now.UnixMilli() })
 }
 
+// Switches returns the cluster's security switches as last saved. They are saved before the view
+// that has them is published.
+func (n *Node) Switches() metadata.Switches { return n.State().Switches.Switches }
+
+// SaveSwitches saves the cluster's security switches. FORMAT must be at metadata.SecurityLevel.
+func (n *Node) SaveSwitches(s SavedSwitches) error {
+	return n.update(func(f *NodeFile) { f.Switches = s })
+}
+
 // IsMember reports whether DATA/metadata belongs to this incarnation and cluster.
 func (n *Node) IsMember() bool { return n.State().Member }
 

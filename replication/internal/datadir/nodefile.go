@@ -19,7 +19,8 @@ import (
 // DATA/node.json is one JSON object, replaced atomically (vfs.WriteFile):
 //
 //	{
-//	  "format": 12,                       segment.FormatNode2; absent in FormatNode1
+//	  "format": 12,                       segment.FormatNode2; absent in FormatNode1;
+//	                                      FormatLevel4 with "switches"
 //	  "node": 1,                          node id
 //	  "incarnation": "9f3c01d2a4b5c6d7",  of the disk, 16 hexadecimal digits
 //	  "cluster": "kOq2Fv9sTbW3...",       empty: in no cluster yet
@@ -34,6 +35,8 @@ import (
 //	  "clock": 1700000000000,             last trusted wall clock, in ms since 1970; absent if none
 //	  "peers": [{"node": 2, "incarnation": "...", "address": "host:port", "starts": 7,
 //	             "session": "..."}],
+//	  "switches": {"version": 2, "authorizer": "enforce", "rpc_tls_required": true},
+//	                                      see SavedSwitches; absent if they were never set
 //	  "checksum": "1c291ca3"              CRC32C of this object in compact form with "checksum": ""
 //	}
 //
@@ -59,6 +62,13 @@ type NodeFile struct {
 	StartUnused   bool
 	Clock         int64
 	Peers         []Peer
+	Switches      SavedSwitches
+}
+
+// SavedSwitches are the cluster's security switches as last known.
+type SavedSwitches struct {
+	metadata.Switches
+	Version uint64 // their metadata.View.SwitchesVersion; 0 if they were never set
 }
 
 // Peer is another broker as last known.
@@ -110,7 +120,14 @@ type nodeJSON struct {
 	StartUnused   bool           `json:"start_unused,omitempty"`
 	Clock         int64          `json:"clock,omitempty"` // files without it stay readable
 	Peers         []peerJSON     `json:"peers"`
+	Switches      switchesJSON   `json:"switches,omitzero"`
 	Checksum      string         `json:"checksum"`
+}
+
+type switchesJSON struct {
+	Version        uint64                  `json:"version"`
+	Authorizer     metadata.AuthorizerMode `json:"authorizer"`
+	RPCTLSRequired bool                    `json:"rpc_tls_required"`
 }
 
 type peerJSON struct {
@@ -156,6 +173,9 @@ func checkNodeFile(data []byte) error {
 func (f NodeFile) encode() (data []byte, err error) {
 	j := nodeJSON{Format: segment.FormatNode2, Node: int32(f.Node), Incarnation: HexNumber(f.Incarnation), Cluster: f.Cluster, Member: f.Member, Boot: f.Boot,
 		Clean: f.Clean, MetadataIndex: f.MetadataIndex, Unmade: f.Unmade, Starts: f.Starts, StartUnused: f.StartUnused, Clock: f.Clock, Peers: []peerJSON{}}
+	if s := f.Switches; s != (SavedSwitches{}) {
+		j.Format, j.Switches = segment.FormatLevel4, switchesJSON{s.Version, s.Authorizer, s.RPCTLSRequired}
+	}
 	for _, p := range f.Peers {
 		j.Peers = append(j.Peers, peerJSON{int32(p.Node), HexNumber(p.Incarnation), p.Address, p.Starts, HexNumber(p.Session)})
 	}
@@ -199,6 +219,7 @@ func decodeNodeFile(data []byte) (NodeFile, error) {
 	}
 	f := NodeFile{Node: metadata.NodeID(j.Node), Incarnation: metadata.Incarnation(j.Incarnation), Cluster: j.Cluster, Member: j.Member,
 		Boot: j.Boot, Clean: j.Clean, MetadataIndex: j.MetadataIndex, Unmade: j.Unmade, Starts: j.Starts, StartUnused: j.StartUnused, Clock: j.Clock}
+	f.Switches = SavedSwitches{metadata.Switches{Authorizer: j.Switches.Authorizer, RPCTLSRequired: j.Switches.RPCTLSRequired}, j.Switches.Version}
 	if len(f.Unmade) == 0 {
 		f.Unmade = nil
 	}

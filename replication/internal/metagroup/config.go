@@ -42,6 +42,11 @@ type Config struct {
 	// Advertise, if not nil, chooses both addresses instead. self is the address of Join at which
 	// this node reached itself, or empty if it has not. It may block to resolve names.
 	Advertise func(ctx context.Context, self string) (rpc, kafka string)
+	// Listeners returns the listeners that the broker publishes as soon as the cluster's level allows.
+	// It is called whenever the metadata changes and must not block. If nil, there are none.
+	Listeners func() []metadata.Listener
+	// BootstrapSwitches are the security switches of a cluster that this node bootstraps.
+	BootstrapSwitches metadata.Switches
 	// Rack is the failure domain, empty for none.
 	Rack string
 	// Version is the program's version.

@@ -37,7 +37,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	}
 	result, err := f.state.Apply(entry.Index, entry.Data)
 	if err == nil {
-		err = f.group.followLevel(f.state.View())
+		err = f.prepare(f.state.View())
 	}
 	if err != nil {
 		return applyResponse{err: f.stop(err)}
@@ -48,6 +48,14 @@ func (f *fsm) Apply(entry *raft.Log) any {
 		f.commitMoved()
 	}
 	return applyResponse{result: result}
+}
+
+// prepare writes what the data directory must hold before a view is published.
+func (f *fsm) prepare(view *metadata.View) error {
+	if err := f.group.followLevel(view); err != nil {
+		return err
+	}
+	return f.group.followSwitches(view)
 }
 
 // stop rejects all further entries, and stops the node unless that is closing anyway.
@@ -81,7 +89,7 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 		err = fmt.Errorf("%w (it lacks partitions of topic %s; started again, this broker keeps their folders in quarantine/)", ErrLeaderLacksHistory, topic)
 	}
 	if err == nil {
-		err = f.group.followLevel(f.state.View())
+		err = f.prepare(f.state.View())
 	}
 	if err != nil {
 		return f.stop(err)

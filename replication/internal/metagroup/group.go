@@ -52,6 +52,8 @@ type Group struct {
 	diskVoters atomic.Pointer[[]raft.ServerID]
 	// view is the last published view. It is stored under mu and read without it.
 	view atomic.Pointer[metadata.View]
+	// switches are those in node.json. The state machine stores them before it publishes their view.
+	switches atomic.Pointer[datadir.SavedSwitches]
 
 	mu          sync.Mutex    // guards the fields below; never held during I/O
 	instance    *instance     // nil while Raft does not run
@@ -83,6 +85,7 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	m.registering = semaphore.NewWeighted(allRegistrations)
 	m.session.Store(newSession())
 	m.view.Store(&metadata.View{})
+	m.switches.Store(new(m.node.State().Switches))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.registerHandlers()
 	config.Mux.Start()
@@ -97,6 +100,8 @@ func Open(ctx context.Context, config Config) (*Group, error) {
 	m.work.Go(newPeerSyncer(m).run)
 	m.work.Go(m.findPeers)
 	m.work.Go(m.confirmLevels)
+	m.work.Go(m.restoreSwitches)
+	m.work.Go(m.publishListeners)
 	m.work.Go(m.raiseStartsHourly)
 	m.work.Go(func() { m.run(first) })
 	m.work.Go(m.logWaiting)

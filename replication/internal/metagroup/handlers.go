@@ -41,6 +41,7 @@ func (m *Group) Handlers() map[transport.Method]transport.Handler {
 		},
 		transport.MethodReadIndex: func(r *transport.Request) { m.serve(r, m.serveReadIndex) },
 		transport.MethodQuorum:    func(r *transport.Request) { m.serve(r, m.serveQuorum) },
+		transport.MethodApplied:   func(r *transport.Request) { m.serve(r, m.serveApplied) },
 	}
 }
 

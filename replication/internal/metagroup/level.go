@@ -3,6 +3,7 @@ package metagroup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"sync"
 
@@ -149,13 +150,13 @@ func (m *Group) setLevel(ctx context.Context, in *instance, level metadata.Level
 	if err := view.CheckUpgrade(level, up); err != nil || level == view.TargetLevel() {
 		return err
 	}
-	return m.commitLevel(ctx, in, level)
+	return m.commitOwn(ctx, in, &metadata.SetLevel{Level: level})
 }
 
-// commitLevel appends SetLevel outside of any session, where the state machine cannot fence it. A
-// second copy changes nothing.
-func (m *Group) commitLevel(ctx context.Context, in *instance, level metadata.Level) error {
-	command, err := m.View().EncodeCommand(metadata.Origin{}, &metadata.SetLevel{Level: level})
+// commitOwn appends a command of the leader outside of any session, where the state machine cannot
+// fence it. A second copy of it must do no harm.
+func (m *Group) commitOwn(ctx context.Context, in *instance, cmd metadata.Command) error {
+	command, err := m.View().EncodeCommand(metadata.Origin{}, cmd)
 	if err != nil {
 		return err
 	}
@@ -167,13 +168,20 @@ func (m *Group) commitLevel(ctx context.Context, in *instance, level metadata.Le
 }
 
 // bootstrapAlone gives a cluster that one broker bootstraps the newest level. The leader calls it
-// before it admits any registration, its own included, so a crash in between is made up for.
+// before it admits any registration, its own included, so a crash in between is made up for. A
+// cluster that starts with security switches gets its level here too, however many brokers
+// bootstrap it: the switches need the level, and must hold before any broker serves.
 func (m *Group) bootstrapAlone(in *instance) error {
 	view, level := m.View(), highestLevel(m.config.Version)
-	if view.BrokerCount() > 0 || view.Founders() > 0 || level <= view.TargetLevel() {
+	if view.BrokerCount() > 0 || view.Founders() > 0 && m.config.BootstrapSwitches == (metadata.Switches{}) {
 		return nil
 	}
-	return m.commitLevel(m.ctx, in, level)
+	if level > view.TargetLevel() {
+		if err := m.commitOwn(m.ctx, in, &metadata.SetLevel{Level: level}); err != nil {
+			return err
+		}
+	}
+	return m.bootstrapSwitches(in)
 }
 
 // bootstrapTogether gives a cluster that several brokers bootstrap the highest level that all
@@ -202,20 +210,28 @@ func (m *Group) followLevel(view *metadata.View) error {
 	if err := level.CheckVersion(m.node.ID(), m.config.Version); err != nil || level <= m.node.Level() {
 		return err
 	}
+	failure := fmt.Sprintf("the data directory cannot be raised to cluster level %d", level)
+	err := m.writePatiently(failure, func() error { return m.node.RaiseLevel(level) })
+	if err == nil {
+		m.logger.Info("the data directory was raised to the cluster level", "cluster_level", int(level))
+	}
+	return err
+}
+
+// writePatiently calls write, and retries while the disk lacks space. Meanwhile Waiting returns
+// failure and the cause.
+func (m *Group) writePatiently(failure string, write func() error) error {
 	defer m.clearWaiting()
 	backoff := syncutil.Backoff{Min: minRetry, Max: maxRetry}
 	for {
-		err := m.node.RaiseLevel(level)
-		if err == nil {
-			m.logger.Info("the data directory was raised to the cluster level", "cluster_level", int(level))
-		}
+		err := write()
 		if err == nil || !diskerr.Transient(err) {
 			return err
 		}
 		if m.config.MakeRoom != nil {
 			m.config.MakeRoom()
 		}
-		m.setWaiting("the data directory cannot be raised to cluster level %d: %v", level, err)
+		m.setWaiting("%s: %v", failure, err)
 		if m.pause(backoff.Next()) != nil {
 			return raftutil.ErrClosed
 		}

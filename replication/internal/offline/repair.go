@@ -212,7 +212,12 @@ func (r *FolderRepair) planNodeFile(covered map[string]bool) {
 	for _, a := range r.assigned { // none may be recreated empty
 		next.MetadataIndex = max(next.MetadataIndex, a.Since())
 	}
-	r.replaceOwn(datadir.NodeFileName, func() error { return r.own.Replace(next) })
+	r.replaceOwn(datadir.NodeFileName, func() (err error) {
+		if next.Switches, err = r.keptSwitches(r.store.Cluster, r.view); err != nil {
+			return err
+		}
+		return r.own.Replace(next)
+	})
 }
 
 // planVotes plans to rebuild a votes.log that is missing, or lacks a replica that was created.

@@ -146,13 +146,17 @@ func (r *NodeReset) findPeers() {
 // Do resets the directory, durably. Afterwards the reset can only be closed.
 func (r *NodeReset) Do() error {
 	n := r.own
-	if err := n.RaiseFormat(); err != nil {
+	err := n.RaiseFormat()
+	if err != nil {
 		return err
 	}
 	if err := keepCopy(n.FS(), n.Path(datadir.NodeFileName), r.Quarantine); err != nil {
 		return fmt.Errorf("keep node.json: %w", err)
 	}
 	next := datadir.NodeFile{Node: r.Node, Incarnation: datadir.NewIncarnation(), Cluster: r.Cluster, Member: r.Cluster != "", Peers: r.peers}
+	if next.Switches, err = r.keptSwitches(r.Cluster, r.view); err != nil {
+		return err
+	}
 	if err := n.Replace(next); err != nil {
 		return err
 	}

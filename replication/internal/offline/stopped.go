@@ -83,3 +83,18 @@ func keepCopy(fsys vfs.FS, path, dir string) error {
 	defer file.Close()
 	return vfs.CopyFile(fsys, filepath.Join(dir, filepath.Base(path)), io.NewSectionReader(file, 0, file.Size))
 }
+
+// keptSwitches returns the security switches for a new node.json: the later of those in the old one,
+// if that is of the cluster, and those of view, which may be nil. It raises FORMAT for them.
+func (d *stoppedDir) keptSwitches(cluster string, view *metadata.View) (kept datadir.SavedSwitches, err error) {
+	if file := d.own.State(); file.Cluster == cluster {
+		kept = file.Switches
+	}
+	if view != nil && view.SwitchesVersion() > kept.Version {
+		kept = datadir.SavedSwitches{Switches: view.Switches(), Version: view.SwitchesVersion()}
+	}
+	if kept.Version == 0 {
+		return kept, nil
+	}
+	return kept, d.own.RaiseLevel(metadata.SecurityLevel)
+}

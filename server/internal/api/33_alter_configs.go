@@ -9,7 +9,8 @@ import (
 )
 
 // alterConfigs handles AlterConfigs (key 33). Version 2 adds flexible encoding. Keys that the
-// request does not name return to their defaults, except for read-only ones and millrace.drained.
+// request does not name return to their defaults, except for read-only ones, millrace.drained and
+// the security marks.
 func (h *configHandlers) alterConfigs(ctx context.Context, r *request) (kmsg.Response, error) {
 	body := r.Body.(*kmsg.AlterConfigsRequest)
 	all := make([]alteration, len(body.Resources))

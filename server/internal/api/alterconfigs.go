@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -117,7 +118,11 @@ func (h *configHandlers) alter(ctx context.Context, c *client, a alteration) *ap
 // applyAlteration proposes the commands in order, and logs which client asked for them.
 func (h *configHandlers) applyAlteration(ctx context.Context, c *client, a alteration, commands []metadata.Command) error {
 	for _, cmd := range commands {
-		if _, err := h.meta.Change(ctx, cmd); err != nil {
+		change := h.meta.Change
+		if a.kind == kmsg.ConfigResourceTypeBroker && slices.ContainsFunc(a.edits, editsMark) {
+			change = h.meta.changeEverywhere
+		}
+		if _, err := change(ctx, cmd); err != nil {
 			return err
 		}
 		logger := h.logger.With("resource", strings.TrimSpace(strings.ToLower(a.kind.String())+" "+a.name))
@@ -127,6 +132,10 @@ func (h *configHandlers) applyAlteration(ctx context.Context, c *client, a alter
 				logger = logger.With("topic", a.name)
 			}
 			logger.Info("altered configurations", "before", r.Seen, "after", r.Configs, "client", c.RemoteAddr)
+		case *metadata.SetSwitches:
+			logger.Info("altered the security switches", "authorizer", r.Switches.Authorizer, "rpc_tls_required", r.Switches.RPCTLSRequired, "client", c.RemoteAddr, "principal", c.Principal)
+		case *metadata.RevokeSerials:
+			logger.Info("altered the revoked certificates", "added", r.Add, "removed", r.Remove, "client", c.RemoteAddr, "principal", c.Principal)
 		case *metadata.ReplaceGroupConfigs:
 			logger.Info("altered configurations", "group", a.name, "before", r.Seen, "after", r.Configs, "client", c.RemoteAddr)
 		}
@@ -140,7 +149,7 @@ func (h *configHandlers) planAlteration(c *client, a alteration) ([]metadata.Com
 	case kmsg.ConfigResourceTypeTopic:
 		return h.planTopicConfigs(h.meta.View(), a)
 	case kmsg.ConfigResourceTypeBroker:
-		return h.planBrokerConfigs(h.meta.View(), c, a)
+		return h.planBroker(h.meta.View(), c, a)
 	case kmsg.ConfigResourceTypeGroupConfig:
 		return h.planGroupConfigs(h.meta.View(), a)
 	}

@@ -53,6 +53,9 @@ type Deps struct {
 	Logger  *slog.Logger
 	// Startup is what DescribeConfigs and DescribeLogDirs report. DataDir must be absolute.
 	Startup configs.Startup
+	// Switches returns the security switches in force on this broker: the strictest of the metadata,
+	// the data directory and -c. It neither locks nor allocates.
+	Switches func() metadata.Switches
 	// Process returns the broker's part of its status. It must not touch the disk.
 	Process func() Process
 	// Stopping is done once the broker begins to stop. It ends the waits that would delay that, such

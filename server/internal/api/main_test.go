@@ -34,7 +34,8 @@ func newNode(t testing.TB, o apitest.Options, wrapper Cluster) *testNode {
 	o.Wrapper = wrapper
 	n := &testNode{Node: apitest.NewNode(t, o)}
 	deps := Deps{
-		Cluster: cmp.Or[Cluster](wrapper, n.Cluster), Router: n.Router, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(Names()),
+		Switches: n.Switches,
+		Cluster:  cmp.Or[Cluster](wrapper, n.Cluster), Router: n.Router, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(Names()),
 		Logger: n.Logger, Startup: configs.Startup{NodeID: 1, DataDir: "/data",
 			Listeners: []configs.Listener{{Name: "PLAINTEXT", Protocol: configs.Plaintext, Address: "127.0.0.1:9092", Advertised: o.Advertised}}},
 		Process: func() Process { return Process{} }, Stopping: n.Stopping, Draining: n.Draining,

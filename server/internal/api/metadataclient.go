@@ -26,6 +26,8 @@ type Metadata interface {
 	// Change proposes a command through the leader, and returns once View shows its effect. A
 	// rejection is a *metadata.Refusal.
 	Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error)
+	// AwaitApplied returns once every reachable broker has applied an index, or after 2 seconds.
+	AwaitApplied(ctx context.Context, index uint64)
 	// WatchMetadata sends to ch, without blocking, whenever View has changed.
 	WatchMetadata(ch chan<- struct{}) (cancel func())
 }
@@ -37,6 +39,16 @@ type metadataClient struct {
 	stopping context.Context
 	// brokersDeadline is when awaitBrokers stops waiting; nil before its first wait.
 	brokersDeadline atomic.Pointer[time.Time]
+}
+
+// changeEverywhere is Change for what a client may rely on at another broker right afterward, such
+// as a password or an ACL: it also waits until the reachable brokers have applied the command.
+func (m *metadataClient) changeEverywhere(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
+	result, err := m.Change(ctx, cmd)
+	if err == nil {
+		m.AwaitApplied(ctx, result.Index)
+	}
+	return result, err
 }
 
 // catchUpWait bounds how long recentView waits for the metadata to catch up.

@@ -59,6 +59,8 @@ func NewBroker(set map[string]string) (*Broker, error) {
 			faults = append(faults, unknownKey(brokerKeys, "broker", name))
 		case name == DrainedKey && key.canonical(set[name]) != key.value, name == CordonedKey && set[name] != "":
 			faults = append(faults, errors.New(name+" cannot be set here: the cluster keeps it; when the broker runs, use: millrace cluster drain"))
+		case name == RevokedKey && set[name] != "":
+			faults = append(faults, errors.New(name+" cannot be set here: the cluster keeps it; when the broker runs, use: millrace security revoke"))
 		default:
 			if err := key.check(set[name]); err != nil {
 				faults = append(faults, err)

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -68,7 +69,8 @@ func (s *Broker) DescribeNewTopic(configs map[string]string, internal bool) (all
 
 // DescribeClusterWide lists the dynamic configs of all brokers, as they were typed, as Kafka does.
 func DescribeClusterWide(view *metadata.View) (all []Description) {
-	altered := view.BrokerConfigs(metadata.EveryBroker)
+	altered := markValues(view)
+	maps.Copy(altered, view.BrokerConfigs(metadata.EveryBroker))
 	for _, name := range sortedKeys(altered) {
 		if key, ok := findKey(brokerKeys, name); ok {
 			all = append(all, describeKey(key, settingOf(sourced{name, altered[name], kmsg.ConfigSourceDynamicDefaultBrokerConfig}), false))
@@ -89,6 +91,8 @@ func (s *Broker) Describe(view *metadata.View, id metadata.NodeID, startup Start
 			continue
 		case key.fixed && unset && startup.value(key.name) != "":
 			resolved = settingOf(sourced{key.name, startup.value(key.name), kmsg.ConfigSourceStaticBrokerConfig})
+		case IsSecurityMark(key.name):
+			resolved = s.resolveMark(key, view)
 		case key.name == DrainedKey && view.Drained(id):
 			resolved = settingOf(sourced{key.name, "true", kmsg.ConfigSourceDynamicBrokerConfig}, resolved.chain[0])
 		}

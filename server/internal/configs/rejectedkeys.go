@@ -14,7 +14,6 @@ func rejected(why string, keys []configKey) []configKey {
 // operator who sets one relies on it, so the broker accepts only values that ask for nothing.
 var rejectedBrokerKeys = slices.Concat(
 	rejected(lacksSecurity, []configKey{
-		{name: "authorizer.class.name", kind: typeString},
 		{name: "delegation.token.secret.key", kind: typePassword},
 		{name: "principal.builder.class", kind: typeClass, value: "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", dynamic: true},
 		{name: "sasl.client.callback.handler.class", kind: typeClass},

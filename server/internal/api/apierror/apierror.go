@@ -157,6 +157,9 @@ var rejectionCodes = map[metadata.Code]*kerr.Error{
 	metadata.LevelPending:      kerr.RequestTimedOut,
 	metadata.InvalidLevel:      kerr.InvalidUpdateVersion,
 	metadata.BrokerAway:        kerr.FeatureUpdateFailed,
+	metadata.UnknownCredential: kerr.ResourceNotFound,
+	metadata.NeedsSuperuser:    kerr.ClusterAuthorizationFailed,
+	metadata.LimitReached:      kerr.PolicyViolation,
 }
 
 // FromLevel maps the error of [metadata.View.Require], and nil to nil. The code is retriable if the

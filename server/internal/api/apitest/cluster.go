@@ -80,6 +80,8 @@ func (c *Cluster) View() *metadata.View  { return c.state.View() }
 
 func (c *Cluster) CaughtUp(ctx context.Context) error { return ctx.Err() }
 
+func (c *Cluster) AwaitApplied(context.Context, uint64) {}
+
 func (c *Cluster) Controller() (metadata.NodeID, bool) { return 1, true }
 
 func (c *Cluster) Leader(topic segment.TopicID, number int32) (replication.LeaderInfo, bool) {

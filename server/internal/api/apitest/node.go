@@ -162,6 +162,11 @@ func (n *Node) Topic(t testing.TB, name string, partitions int, configs map[stri
 	return n.Cluster.createTopic(name, partitions, configs, nodes...)
 }
 
+// Switches returns the stricter of the security switches in the metadata and in the settings.
+func (n *Node) Switches() metadata.Switches {
+	return n.Cluster.View().Switches().Stricter(n.Configs.Static().StaticSwitches())
+}
+
 // Log returns what was logged so far.
 func (n *Node) Log() string {
 	n.mu.Lock()

@@ -1,0 +1,46 @@
+package metagroup
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+)
+
+// appliedWait bounds AwaitApplied.
+const appliedWait = 2 * time.Second
+
+// AwaitApplied returns when every connected broker has applied an index of the log, or after
+// appliedWait. A broker that is cut off goes by what it knew last, so there is no error. Below
+// metadata.SecurityLevel it returns at once.
+func (m *Group) AwaitApplied(ctx context.Context, index uint64) {
+	view := m.View()
+	if view.Level() < metadata.SecurityLevel {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, appliedWait)
+	defer cancel()
+	body := binary.BigEndian.AppendUint64(nil, index)
+	var calls sync.WaitGroup
+	for b := range view.Brokers() {
+		switch {
+		case b.Node == m.node.ID():
+			calls.Go(func() { _, _ = m.serveApplied(ctx, body) })
+		case m.connected(brokerID(b)):
+			calls.Go(func() { _, _ = m.config.Mux.Call(ctx, b.Node, transport.Control, transport.MethodApplied, body) })
+		}
+	}
+	calls.Wait()
+}
+
+// serveApplied responds, with no body, once this node has applied the index (u64) of the request.
+func (m *Group) serveApplied(ctx context.Context, body []byte) ([]byte, error) {
+	if len(body) != 8 {
+		return nil, &transport.RemoteError{Code: transport.CodeBadRequest, Message: "the request holds no index"}
+	}
+	index := binary.BigEndian.Uint64(body)
+	return nil, m.WaitView(ctx, func(v *metadata.View) bool { return v.Index() >= index })
+}

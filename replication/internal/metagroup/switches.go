@@ -1,0 +1,63 @@
+package metagroup
+
+import (
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// A broker needs the security switches before it has read the metadata, and a recovery of the
+// metadata may lose their last change. So node.json has a copy, with the version at which it was
+// taken. A copy follows every view of that version or a higher one. If it is still ahead when the
+// broker has caught up, the metadata has lost a change, and the broker restores it.
+
+// Switches returns the stricter of the switches in the metadata and those in node.json. It neither
+// locks nor allocates.
+func (m *Group) Switches() metadata.Switches {
+	return m.View().Switches().Stricter(m.switches.Load().Switches)
+}
+
+// followSwitches saves the switches of a view that is about to be published. followLevel has raised
+// FORMAT by then, so no release that does not know them opens this node.json.
+func (m *Group) followSwitches(view *metadata.View) error {
+	if view.SwitchesVersion() == 0 {
+		return nil
+	}
+	saved := *m.switches.Load()
+	next := datadir.SavedSwitches{Switches: view.Switches(), Version: view.SwitchesVersion()}
+	next.RPCTLSRequired = next.RPCTLSRequired || saved.RPCTLSRequired
+	if next.Version < saved.Version || next == saved {
+		return nil
+	}
+	err := m.writePatiently("the security switches cannot be saved", func() error { return m.node.SaveSwitches(next) })
+	if err == nil {
+		m.switches.Store(&next)
+		m.logger.Info("the cluster's security switches", "authorizer", next.Authorizer, "rpc_tls_required", next.RPCTLSRequired)
+	}
+	return err
+}
+
+// restoreSwitches sets the switches of node.json whenever the metadata has lost them, until Close.
+func (m *Group) restoreSwitches() {
+	var restore *metadata.SetSwitches
+	lost := func(view *metadata.View) bool {
+		saved := m.switches.Load() // after the view, so it is not older
+		restore = &metadata.SetSwitches{Switches: saved.Switches, Restores: max(saved.Version, view.SwitchesVersion()+1)}
+		return m.registeredIn(view) && view.Level() >= metadata.SecurityLevel &&
+			(saved.Version > view.SwitchesVersion() || saved.Switches != view.Switches())
+	}
+	for m.WaitView(m.ctx, lost) == nil {
+		if _, _, err := m.Change(m.ctx, restore); err != nil && m.pause(maxRetry) != nil {
+			return
+		}
+	}
+}
+
+// bootstrapSwitches commits Config.BootstrapSwitches. No broker has registered, so no client has
+// seen the cluster without them.
+func (m *Group) bootstrapSwitches(in *instance) error {
+	view := m.View()
+	if m.config.BootstrapSwitches == (metadata.Switches{}) || view.SwitchesVersion() > 0 || view.Level() < metadata.SecurityLevel {
+		return nil
+	}
+	return m.commitOwn(m.ctx, in, &metadata.SetSwitches{Switches: m.config.BootstrapSwitches})
+}
