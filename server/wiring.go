@@ -40,6 +40,9 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 			}
 		},
 	}
+	if c.CertsDir != "" {
+		config.BootstrapSwitches.Authorizer = metadata.AuthorizerEnforce
+	}
 	if b.advertiser.hasChoice() {
 		config.Advertise, config.Dial = b.advertiser.choose, b.advertiser.dial
 	}
