@@ -158,7 +158,7 @@ func TestAdvertisedAddresses(t *testing.T) {
 		a := newAdvertiser(t.Context(), config, s)
 		a.outbound.Store(new("10.0.0.1"))
 		rpc, kafka := a.choose(t.Context(), row.self)
-		if got := rpc + " " + kafka + " " + a.named; got != row.want {
+		if got := rpc + " " + kafka + " " + a.clients[0].named; got != row.want {
 			t.Errorf("%s: %q, want %q", row.name, got, row.want)
 		}
 		if warned := strings.Count(logged.String(), "advertise is ignored") == 2; warned != strings.HasSuffix(row.name, ":9") {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/routing"
 )
 
@@ -20,11 +21,10 @@ const lookupTimeout = 2 * time.Second
 // user typed is kept, names included. Only a wildcard leaves a choice.
 type advertiser struct {
 	config *Config
-	// rpc and kafka are the addresses as given, with the bound ports. Their hosts may be wildcards.
-	rpc, kafka string
-	// named is kafka if this broker also gives that address to its own clients. Otherwise it is
-	// empty, and each client gets the address at which it connected.
-	named string
+	// rpc is the address as given, with the bound port. Its host may be a wildcard.
+	rpc     string
+	clients []*clientAddress                    // in the order of Config.listeners
+	chosen  atomic.Pointer[[]metadata.Listener] // by defaults, then by choose
 
 	hostname         string
 	hostnameResolves func() bool
@@ -38,9 +38,13 @@ func newAdvertiser(ctx context.Context, c *Config, s *sockets) *advertiser {
 	}
 	a.hostnameResolves = sync.OnceValue(func() bool { return len(a.resolve(ctx, a.hostname)) > 0 })
 	a.rpc, _ = a.given("--rpc-advertise", c.RPCAdvertise, c.RPCAddr, s.rpc)
-	var typed bool
-	if a.kafka, typed = a.given(c.advertiseFlag(c.listeners[0]), c.listeners[0].Advertised, c.listeners[0].Address, s.kafka[0]); typed {
-		a.named = a.kafka
+	for i, l := range c.listeners {
+		client := &clientAddress{listener: l, bound: s.kafka[i].Addr().String()}
+		var typed bool
+		if client.given, typed = a.given(c.advertiseFlag(l), l.Advertised, l.Address, s.kafka[i]); typed {
+			client.named = client.given
+		}
+		a.clients = append(a.clients, client)
 	}
 	local := func(address string) bool { return routing.IsLoopback(hostOf(address)) || isWildcard(hostOf(address)) }
 	if routing.IsLoopback(hostOf(a.rpc)) && c.RPCAdvertise == "" && len(c.Join) > 0 && !slices.ContainsFunc(c.Join, local) {
@@ -75,7 +79,7 @@ func (a *advertiser) isLocalName(host string) bool {
 // defaults returns the addresses to use without any knowledge of the network: a wildcard becomes
 // the machine's name, as in Kafka.
 func (a *advertiser) defaults() (rpc, kafka string) {
-	return replaceWildcard(a.rpc, a.hostname), replaceWildcard(a.kafka, a.hostname)
+	return replaceWildcard(a.rpc, a.hostname), a.chooseForClients(func(string) string { return a.hostname })
 }
 
 // replaceWildcard puts a host in the place of a wildcard.
@@ -88,7 +92,7 @@ func replaceWildcard(address, host string) string {
 
 // hasChoice reports whether a wildcard has to be replaced.
 func (a *advertiser) hasChoice() bool {
-	return isWildcard(hostOf(a.rpc)) || isWildcard(hostOf(a.kafka))
+	return isWildcard(hostOf(a.rpc)) || slices.ContainsFunc(a.clients, func(c *clientAddress) bool { return isWildcard(hostOf(c.given)) })
 }
 
 // choose implements replication.Config.Advertise. The name of a container or a pod often resolves
@@ -105,17 +109,19 @@ func (a *advertiser) choose(ctx context.Context, self string) (rpc, kafka string
 	default:
 		rpc = replaceWildcard(rpc, a.hostname)
 	}
-	if a.prefersHostname(rpc) {
-		return rpc, replaceWildcard(a.kafka, a.hostname)
-	}
-	return rpc, replaceWildcard(a.kafka, hostOf(rpc))
+	return rpc, a.chooseForClients(func(kafka string) string {
+		if a.prefersHostname(rpc, kafka) {
+			return a.hostname
+		}
+		return hostOf(rpc)
+	})
 }
 
 // prefersHostname reports whether clients should get the machine's name instead of the host of the
 // RPC address, which may be on a network for brokers only.
-func (a *advertiser) prefersHostname(rpc string) bool {
+func (a *advertiser) prefersHostname(rpc, kafka string) bool {
 	switch host := hostOf(rpc); {
-	case !isWildcard(hostOf(a.kafka)), strings.HasPrefix(host, a.hostname+"."): // the same name, qualified
+	case !isWildcard(hostOf(kafka)), strings.HasPrefix(host, a.hostname+"."): // the same name, qualified
 		return false
 	case routing.IsLoopback(host), !isWildcard(hostOf(a.rpc)):
 		return a.hostnameResolves()
@@ -147,11 +153,12 @@ func (a *advertiser) alwaysLeadsHere(ctx context.Context, host string) bool {
 
 // namesOneMachine reports whether a host has at most one address of each IP version.
 func (a *advertiser) namesOneMachine(ctx context.Context, host string) bool {
-	if !isName(host) {
-		return true
-	}
+	return !isName(host) || oneMachine(a.resolve(ctx, host))
+}
+
+func oneMachine(ips []net.IPAddr) bool {
 	var v4, v6 int
-	for _, ip := range a.resolve(ctx, host) {
+	for _, ip := range ips {
 		if ip.IP.To4() != nil {
 			v4++
 		} else {

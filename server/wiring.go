@@ -56,14 +56,13 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.info = Info{Node: b.config.NodeID, Kafka: s.kafka[0].Addr().String(), RPC: s.rpc.Addr().String()}
 	startup := b.config.merged
 	startup.DataDir, startup.Listeners = b.config.DataDir, slices.Clone(b.config.listeners)
-	for i := range startup.Listeners {
-		startup.Listeners[i].Address = s.kafka[i].Addr().String()
+	for i, c := range b.advertiser.clients {
+		startup.Listeners[i].Address, startup.Listeners[i].Advertised = c.bound, c.named
 	}
-	startup.Listeners[0].Advertised = b.advertiser.named
 	if absolute, err := filepath.Abs(startup.DataDir); err == nil { // clients do not know the working directory
 		startup.DataDir = absolute
 	}
-	b.router = routing.New(b.stopping, cluster, b.advertiser.named, logger)
+	b.router = routing.New(b.stopping, cluster, b.advertiser.routes(), logger)
 	deps := api.Deps{
 		Cluster: cluster, Router: b.router, Configs: configs.NewLive(cluster.Node(), settings, cluster.View),
 		Memory: admission.New(settings.RequestMemory, network.MaxOpenSegments(network.FileLimit())),

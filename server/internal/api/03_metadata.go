@@ -45,7 +45,7 @@ func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Respo
 	h.meta.awaitBrokers(ctx)
 	id := h.meta.ClusterID()
 	resp.ClusterID = &id
-	resp.ControllerID = h.router.ControllerID()
+	resp.ControllerID = h.router.ControllerID(r.client.Session)
 	resp.AuthorizedOperations = math.MinInt32
 	if body.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = clusterOperations
@@ -79,6 +79,7 @@ func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Respo
 	}
 	resp.Topics = topics
 	view := h.meta.View()
+	h.router.HideUnreachable(view, r.client.Session, body.Version, resp.Topics)
 	fenced := h.router.Fenced(view)
 	for _, a := range h.router.Addresses(view, r.client.Session) {
 		if fenced[a.Node] {

@@ -101,5 +101,9 @@ func (h *metadataHandlers) coordinatorOf(ctx context.Context, c *client, kind in
 	if !ok {
 		return routing.Address{}, apierror.New(kerr.CoordinatorNotAvailable, "")
 	}
-	return h.router.Address(b, c.Session), nil
+	a, ok := h.router.Address(h.meta.View(), b, c.Session)
+	if !ok {
+		return a, apierror.New(kerr.CoordinatorNotAvailable, fmt.Sprintf("the coordinator, broker %d, has no listener %s; see: millrace cluster health", b.Node, c.Listener))
+	}
+	return a, nil
 }

@@ -41,7 +41,7 @@ func (h *clusterHandlers) describeCluster(ctx context.Context, r *request) (kmsg
 	h.meta.awaitBrokers(ctx)
 	view := h.meta.View()
 	resp.ClusterID = h.meta.ClusterID()
-	resp.ControllerID = h.router.ControllerID()
+	resp.ControllerID = h.router.ControllerID(r.client.Session)
 	fenced := h.router.Fenced(view)
 	for _, a := range h.router.Addresses(view, r.client.Session) {
 		if fenced[a.Node] && !body.IncludeFencedBrokers {

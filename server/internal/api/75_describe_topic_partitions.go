@@ -38,6 +38,7 @@ func (h *metadataHandlers) describeTopicPartitions(ctx context.Context, r *reque
 		return resp, nil
 	}
 	room := max(min(body.ResponsePartitionLimit, int32(h.configs.Static().Number("max.request.partition.size.limit"))), 1)
+	unreachable := h.router.Unreachable(view, r.client.Session)
 	for _, name := range names[at:] {
 		t, ok := view.TopicNamed(name)
 		if !ok {
@@ -56,7 +57,7 @@ func (h *metadataHandlers) describeTopicPartitions(ctx context.Context, r *reque
 		}
 		to := from + min(room, end-from)
 		if room > 0 {
-			resp.Topics = append(resp.Topics, h.describePage(t, from, to))
+			resp.Topics = append(resp.Topics, h.describePage(t, from, to, unreachable))
 		}
 		if room -= to - from; to < end {
 			resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: to}
@@ -87,12 +88,15 @@ func undescribed(name string, why *kerr.Error) kmsg.DescribeTopicPartitionsRespo
 }
 
 // describePage returns a topic's entry with the partitions [from, to). Unlike in Metadata, a
-// partition without a leader has no error.
-func (h *metadataHandlers) describePage(t *metadata.Topic, from, to int32) kmsg.DescribeTopicPartitionsResponseTopic {
+// partition without a leader, or with an unreachable one, has no error.
+func (h *metadataHandlers) describePage(t *metadata.Topic, from, to int32, unreachable []int32) kmsg.DescribeTopicPartitionsResponseTopic {
 	entry := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	entry.Topic, entry.TopicID, entry.IsInternal, entry.AuthorizedOperations = &t.Name, t.ID, internalTopic(t), topicOperations
 	for number := from; number < to; number++ {
 		p := h.describePartition(t, number)
+		if slices.Contains(unreachable, p.Leader) {
+			p.Leader = -1
+		}
 		entry.Partitions = append(entry.Partitions, kmsg.DescribeTopicPartitionsResponseTopicPartition{
 			Partition: number, LeaderID: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, OfflineReplicas: p.OfflineReplicas,
 			// The schema allows null, and the Java client does not expect it.

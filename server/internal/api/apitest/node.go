@@ -42,6 +42,18 @@ type Options struct {
 	Settings map[string]string
 	// Advertised is the value of --advertise.
 	Advertised string
+	// Listeners are the names of the broker's listeners, all plaintext. Default: PLAINTEXT.
+	Listeners []string
+}
+
+func (o Options) routes() (all []routing.Listener) {
+	if o.Listeners == nil {
+		o.Listeners = []string{routing.Plaintext}
+	}
+	for _, name := range o.Listeners {
+		all = append(all, routing.Listener{Name: name, Protocol: routing.Plaintext, Address: func(local string) string { return cmp.Or(o.Advertised, local) }})
+	}
+	return all
 }
 
 // Node holds the dependencies of a broker's handlers. It stops when its test ends, and fails the
@@ -83,7 +95,7 @@ func NewNode(t testing.TB, o Options) *Node {
 	static.LogIneffective(n.Logger)
 	n.Draining, n.Drain = context.WithCancel(t.Context())
 	n.Stopping, n.Stop = context.WithCancel(n.Draining)
-	n.Router = routing.New(n.Stopping, cluster, o.Advertised, n.Logger)
+	n.Router = routing.New(n.Stopping, cluster, o.routes(), n.Logger)
 	n.Configs = configs.NewLive(cluster.Node(), static, cluster.View)
 	var wg sync.WaitGroup
 	wg.Go(func() { n.Router.Run(t.Context()) })

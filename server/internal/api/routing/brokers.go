@@ -2,6 +2,7 @@ package routing
 
 import (
 	"net"
+	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -16,18 +17,19 @@ type Address struct {
 	Rack *string
 }
 
-// Address returns a broker's address for the client of a session. Without --advertise, this
-// broker's own address is the one at which the client's connection arrived. That is right on a
-// machine with several addresses, whichever one the client used. If addresses or ports are
-// translated on the way (NAT, a container's published port, a proxy or a tunnel), it is the inner
-// address, which the client cannot reach, and --advertise is needed.
-func (r *Router) Address(b *metadata.Broker, s *network.Session) Address {
-	text := b.KafkaAddress
+// Address returns a broker's address for the client of a session, or false if the broker lacks the
+// client's listener. Unless it advertises one, this broker's own address is the one at which the
+// client's connection arrived. That is right on a machine with several addresses, whichever one the
+// client used. If addresses or ports are translated on the way (NAT, a container's published port,
+// a proxy or a tunnel), it is the inner address, which the client cannot reach.
+func (r *Router) Address(view *metadata.View, b *metadata.Broker, s *network.Session) (Address, bool) {
+	i := r.listenerOf(s)
+	theirs, found := r.counterpart(view, b, i)
+	text := theirs.Address
 	if b.Node == r.cluster.Node() {
-		text = r.advertised
-		if text == "" {
-			text = s.LocalAddr
-		}
+		text = r.listeners[i].Address(s.LocalAddr)
+	} else if !found {
+		return Address{}, false
 	}
 	a := Address{Node: b.Node}
 	host, port, err := net.SplitHostPort(text)
@@ -37,13 +39,13 @@ func (r *Router) Address(b *metadata.Broker, s *network.Session) Address {
 	}
 	if IsLoopback(host) && !IsLoopback(s.Host()) {
 		r.loopback.Do(func() {
-			r.logger.Warn("a remote client is told a loopback address, which it cannot reach; set --advertise", "peer", b.Node, "address", text, "client", s.RemoteAddr)
+			r.logger.Warn("a remote client is told a loopback address, which it cannot reach; set --advertise or advertised.listeners", "peer", b.Node, "listener", s.Listener, "address", text, "client", s.RemoteAddr)
 		})
 	}
 	if b.Rack != "" {
 		a.Rack = &b.Rack
 	}
-	return a
+	return a, true
 }
 
 // IsLoopback reports whether only this machine can reach a host.
@@ -55,21 +57,25 @@ func IsLoopback(host string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
-// Addresses returns the address of every registered broker.
+// Addresses returns the address of every registered broker that has the session's listener.
 func (r *Router) Addresses(view *metadata.View, s *network.Session) []Address {
 	all := make([]Address, 0, view.BrokerCount())
 	for b := range view.Brokers() {
-		all = append(all, r.Address(b, s))
+		if a, found := r.Address(view, b, s); found {
+			all = append(all, a)
+		}
 	}
 	return all
 }
 
-// Endpoints returns the addresses of the hinted leaders.
+// Endpoints returns the addresses of the hinted leaders that have the session's listener.
 func (r *Router) Endpoints(view *metadata.View, s *network.Session, hints map[int32]struct{}) []Address {
 	var all []Address
 	for b := range view.Brokers() {
 		if _, ok := hints[int32(b.Node)]; ok {
-			all = append(all, r.Address(b, s))
+			if a, found := r.Address(view, b, s); found {
+				all = append(all, a)
+			}
 		}
 	}
 	return all
@@ -101,10 +107,16 @@ func (r *Router) Fenced(view *metadata.View) map[metadata.NodeID]bool {
 }
 
 // ControllerID returns the leader of the metadata group, which is Kafka's controller, or -1. It
-// never returns a dead broker, since clients look up the address in a list that omits it.
-func (r *Router) ControllerID() int32 {
-	if leader, ok := r.cluster.Controller(); ok && r.Alive(leader) {
-		return int32(leader)
+// never returns a dead broker, since clients look up the address in a list that omits it. For
+// the same reason this broker, which forwards what it must, stands in for a leader that lacks the
+// session's listener.
+func (r *Router) ControllerID(s *network.Session) int32 {
+	leader, ok := r.cluster.Controller()
+	switch {
+	case !ok || !r.Alive(leader):
+		return -1
+	case slices.Contains(r.Unreachable(r.View(), s), int32(leader)):
+		return int32(r.Node())
 	}
-	return -1
+	return int32(leader)
 }

@@ -25,26 +25,29 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/logging"
 )
 
 // Router knows which broker serves each partition, and where clients reach it. It is safe for
 // concurrent use.
 type Router struct {
-	cluster    Cluster
-	advertised string          // this broker's address for clients; see Address
-	stopping   context.Context // done once the broker begins to stop
-	logger     *slog.Logger
+	cluster   Cluster
+	listeners []Listener      // this broker's, the main one first
+	stopping  context.Context // done once the broker begins to stop
+	logger    *slog.Logger
 
 	watchers     notifier
 	leaderless   leaderWaiter
 	lastRedirect atomic.Pointer[time.Time] // when Hint last named a leader
-	loopback     sync.Once                 // warns of an address that remote clients cannot use
+	warnings     logging.Limiter
+	loopback     sync.Once // warns of an address that remote clients cannot use
 }
 
-// New returns a Router. advertised is the value of --advertise, or "". stopping must be done once
+// New returns a Router. listeners are this broker's, the main one first. stopping must be done once
 // the broker begins to stop.
-func New(stopping context.Context, cluster Cluster, advertised string, logger *slog.Logger) *Router {
-	return &Router{cluster: cluster, advertised: advertised, stopping: stopping, logger: logger}
+func New(stopping context.Context, cluster Cluster, listeners []Listener, logger *slog.Logger) *Router {
+	return &Router{cluster: cluster, listeners: listeners, stopping: stopping, logger: logger,
+		warnings: logging.Limiter{Period: time.Minute, Lines: 16, OncePerSubject: true}}
 }
 
 // Node returns this broker's id.

@@ -24,7 +24,7 @@ func TestManyLeadersAreAwaitedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 300
 		counted := &countedCluster{Cluster: apitest.NewCluster(t, 3)}
-		router := routing.New(t.Context(), counted, "", slog.New(slog.DiscardHandler))
+		router := routing.New(t.Context(), counted, nil, slog.New(slog.DiscardHandler))
 		topic := counted.LeaderlessTopic(0, count)
 		partitions := func() map[routing.PartitionID]segment.Term {
 			all := map[routing.PartitionID]segment.Term{}
