@@ -41,6 +41,8 @@ type Health struct {
 	// IdleThrottle is the throttle, in bytes per second, that an interrupted move has left on a
 	// healthy cluster in which nothing moves. It is 0 otherwise.
 	IdleThrottle int64
+	// Warnings are those of the brokers that are up.
+	Warnings []Warning
 }
 
 // DiskFaults is what brokers report about their disks.
@@ -109,6 +111,7 @@ func (s *Service) Health(ctx context.Context) (Health, error) {
 	slices.Sort(h.BrokersDown)
 	h.BrokersDown = slices.Compact(h.BrokersDown)
 	h.DiskFaults = s.DiskFaults(ctx, without(listed, h.BrokersDown...))
+	h.Warnings = s.warnings(ctx, without(listed, h.BrokersDown...))
 	h.Healthy = h.Leaderless+h.UnderReplicated+len(h.BrokersDown)+len(h.Full)+len(h.Corrupt) == 0
 	if h.Healthy && h.Moving == 0 && len(brokers) > 0 {
 		h.IdleThrottle = s.throttle(ctx, brokers[0])

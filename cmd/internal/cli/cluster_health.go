@@ -37,10 +37,19 @@ type healthOutput struct {
 	BrokersDown     []int32          `json:"brokers_down"`
 	DisksFull       []lowDisk        `json:"disks_full,omitempty"`
 	Damaged         []damagedReplica `json:"damaged,omitempty"`
+	Warnings        []healthWarning  `json:"warnings,omitempty"`
 	FewReplicas     int              `json:"few_replicas"` // topics with fewer than usualReplicas, though there are brokers for more
 	systemFew       bool             // the system's own topics have fewer, too
 	systemGrows     bool             // and are getting more
 	throttle        int64            // bytes a second at which replicas are copied though nothing moves; 0: no throttle was left behind
+}
+
+// healthWarning is something that a broker asks its operator to correct.
+type healthWarning struct {
+	Broker  int32  `json:"broker"`
+	Name    string `json:"name"`
+	Message string `json:"message"`
+	Hint    string `json:"hint"`
 }
 
 func newClusterHealthCmd(a *app) *cobra.Command {
@@ -198,6 +207,9 @@ func (o *clusterHealthOptions) print(out healthOutput) error {
 		if len(out.Damaged) > 0 {
 			fmt.Fprintln(o.app.Err, "note: "+hintDamage)
 		}
+		for _, warning := range out.Warnings {
+			fmt.Fprintf(o.app.Err, "warning: broker %d: %s\n", warning.Broker, escape(warning.Message+"; "+warning.Hint))
+		}
 		if out.FewReplicas > 0 {
 			fmt.Fprintf(o.app.Err, "note: topics with fewer replicas than there are brokers for: %d; give them more with: millrace topic alter NAME... -r %d\n", out.FewReplicas, usualReplicas)
 		}
@@ -226,6 +238,9 @@ func health(ctx context.Context, c *client.Client) (healthOutput, error) {
 	}
 	for _, d := range h.Full {
 		out.DisksFull = append(out.DisksFull, toLowDisk(d))
+	}
+	for _, warning := range h.Warnings {
+		out.Warnings = append(out.Warnings, healthWarning(warning))
 	}
 	for _, r := range h.Corrupt {
 		out.Damaged = append(out.Damaged, toDamagedReplica(r))

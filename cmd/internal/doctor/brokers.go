@@ -49,6 +49,7 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 		case p.status != nil:
 			told = append(told, member{node, p})
 			checks = append(checks, checkFileLimit(node, p.status))
+			checks = append(checks, checkWarnings(node, p.status)...)
 		case timedOut(p.statusErr):
 			silent = append(silent, node)
 		default:
@@ -70,6 +71,23 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 		if nodes := unknown(mute); len(nodes) > 0 {
 			checks = append(checks, c.is(NotChecked, "%s: Kafka and Millrace 0.1.0 do not tell this", brokerList(nodes)))
 		}
+	}
+	return checks
+}
+
+// checkWarnings passes on a broker's own warnings, and says so if none is about its certificates.
+func checkWarnings(node int32, s *brokerStatus) (checks []Check) {
+	const expiry = "certificates"
+	for _, w := range s.Warnings {
+		status := Warning
+		if w.Failure {
+			status = Failure
+		}
+		checks = append(checks, newCheck(areaHealth, w.Name).of(node).is(status, "broker %d: %s", node, w.Message).hint("%s", w.Hint))
+	}
+	if !s.CertificatesExpire.IsZero() && !slices.ContainsFunc(s.Warnings, func(w warning) bool { return w.Name == expiry }) {
+		checks = append(checks, newCheck(areaHealth, expiry).of(node).
+			is(OK, "the certificates of broker %d are valid until %s", node, s.CertificatesExpire.Format(time.DateOnly)))
 	}
 	return checks
 }

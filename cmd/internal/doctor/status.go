@@ -1,5 +1,7 @@
 package doctor
 
+import "time"
+
 // What a broker sends in tagged fields of DescribeCluster (server/internal/api/status.go), as far as the doctor
 // reads it. TestBrokerSendsEveryFieldThatIsRead holds the two sides together.
 
@@ -29,6 +31,18 @@ type brokerStatus struct {
 	Limits       []limit  `json:"limits"`
 	HungDisks    []string `json:"hung_disks"` // directories in which a write does not return
 	Brokers      []peer   `json:"brokers"`    // all registered ones, this one included
+
+	Warnings []warning `json:"warnings,omitempty"`
+	// CertificatesExpire is when the first certificate or CA in force expires; zero without TLS.
+	CertificatesExpire time.Time `json:"certificates_expire,omitzero"`
+}
+
+// warning is something that a broker asks its operator to correct.
+type warning struct {
+	Name    string `json:"name"`
+	Message string `json:"message"`
+	Hint    string `json:"hint"`
+	Failure bool   `json:"failure"` // clients or brokers are affected already
 }
 
 // limit is a count and the setting that bounds it.

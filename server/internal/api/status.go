@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/tags"
 	"github.com/millrace/millrace/server/internal/transactions"
 )
 
@@ -22,7 +23,7 @@ import (
 // names may change.
 const (
 	// statusTag asks for a brokerStatus, as JSON.
-	statusTag uint32 = 10_000
+	statusTag = tags.Status
 	// clockTag asks for the wall clock, as RFC 3339 text. It has a tag of its own so that the time
 	// to gather a status does not count as round trip.
 	clockTag uint32 = 10_001
@@ -43,7 +44,8 @@ type brokerStatus struct {
 	TargetLevel metadata.Level `json:"target_level"`
 	MaxLevel    metadata.Level `json:"max_level"`
 
-	HTTP string `json:"http"` // the address to listen on; empty for none
+	HTTP  string `json:"http"` // the address to listen on; empty for none
+	HTTPS bool   `json:"https"`
 	// Local and Remote are the ends of the asking connection as the broker sees them. They tell
 	// the client whether addresses are translated on the way.
 	Local  string `json:"local"`
@@ -55,6 +57,10 @@ type brokerStatus struct {
 	Limits       []statusLimit `json:"limits"`
 	HungDisks    []string      `json:"hung_disks"`
 	Brokers      []statusPeer  `json:"brokers"` // all registered ones, this one included
+
+	Warnings []tags.Warning `json:"warnings,omitempty"`
+	// CertificatesExpire is when the first certificate or CA in force expires.
+	CertificatesExpire time.Time `json:"certificates_expire,omitzero"`
 }
 
 // statusLimit is a count and the config that bounds it.
@@ -88,6 +94,10 @@ type Process struct {
 	HTTP        string   // the HTTP listener's address, or ""
 	Connections int      // open client connections
 	HungDisks   []string // the directories whose disks hang
+
+	HTTPS              bool
+	CertificatesExpire time.Time // zero without certificates
+	Warnings           []tags.Warning
 }
 
 // statusReporter builds the brokerStatus.
@@ -122,6 +132,7 @@ func (r *statusReporter) status(c *client) brokerStatus {
 		CPUs: runtime.GOMAXPROCS(0), Started: process.Started.UTC(), HTTP: process.HTTP, Local: c.LocalAddr, Remote: c.RemoteAddr,
 		FileLimit: files, OpenSegments: network.MaxOpenSegments(files), HungDisks: append([]string{}, process.HungDisks...),
 		Level: view.Level(), TargetLevel: view.TargetLevel(), MaxLevel: metadata.NewestLevel,
+		HTTPS: process.HTTPS, CertificatesExpire: process.CertificatesExpire, Warnings: process.Warnings,
 	}
 	for other := range view.Brokers() {
 		release, highest := metadata.SplitVersion(other.Version)

@@ -105,11 +105,27 @@ type Expiry struct {
 	Certificate *x509.Certificate
 }
 
-// Expiries returns an entry for the certificate file and one for the CA file, as they are in force.
-// A CA does not count if the file also has its renewal: the same name and key with a later end.
-func (s *Store) Expiries() (all []Expiry) {
+// Expiries returns an entry for each certificate file and each CA file of some stores, as they are
+// in force, the earliest first.
+func Expiries(stores []*Store) (all []Expiry) {
+	for _, s := range stores {
+		all = append(all, s.expiries()...)
+	}
+	slices.SortStableFunc(all, func(a, b Expiry) int { return byEnd(a.Certificate, b.Certificate) })
+	seen := map[Expiry]bool{} // stores may share a file
+	return slices.DeleteFunc(all, func(e Expiry) bool {
+		e.Certificate = nil
+		again := seen[e]
+		seen[e] = true
+		return again
+	})
+}
+
+func byEnd(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+
+// expiries leaves out a CA whose renewal is in the file too: the same name and key with a later end.
+func (s *Store) expiries() (all []Expiry) {
 	b := s.Bundle()
-	byEnd := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 	if len(b.chain) > 0 {
 		all = append(all, Expiry{File: s.files.Certificate, Certificate: slices.MinFunc(b.chain, byEnd)})
 	}

@@ -2,12 +2,14 @@ package httpapi
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/transactions"
@@ -22,6 +24,8 @@ type Config struct {
 	MaxConnections int
 	// MaxNames is the value of MaxNamesKey.
 	MaxNames int
+	// TLS returns the configuration for one handshake. It is nil for plain HTTP.
+	TLS func() *tls.Config
 
 	// Ready is closed when the broker can serve, and Stopping when it begins to stop.
 	Ready, Stopping <-chan struct{}
@@ -34,6 +38,8 @@ type Config struct {
 	Meters       *metrics.Meters
 	// Listeners are the listeners for Kafka clients, by the value of their label.
 	Listeners map[string]Listener
+	// Certificates are all sets of TLS files that the broker has loaded.
+	Certificates []*certs.Store
 	// RequestMemory returns the bytes that requests and responses hold now.
 	RequestMemory func() int64
 	// MinInSync returns the min.insync.replicas in force for a partition of a topic that needs so

@@ -23,6 +23,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 	return []*metricSource{
 		{name: "requests", read: b.requestMetrics},
 		{name: "connections", read: b.connectionMetrics},
+		{name: "tls", read: b.tlsMetrics},
 		{name: "cluster", read: b.clusterMetrics},
 		{name: "replicas", read: b.replicaMetrics},
 		{name: "damage", read: b.corruptionMetrics},

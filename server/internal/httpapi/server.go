@@ -58,6 +58,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.server.Ha
 
 // Serve accepts connections until Close, and logs any other reason to stop.
 func (s *Server) Serve(socket net.Listener) {
+	if s.config.TLS != nil {
+		socket = newTLSListener(socket, &s.config)
+	}
 	if err := s.server.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
 		s.config.Logger.Error("the HTTP listener failed", "err", err)
 	}
