@@ -37,7 +37,8 @@ type Broker struct {
 	info      Info
 	opened    time.Time
 
-	advertiser *advertiser
+	advertiser   *advertiser
+	certificates *certificates
 
 	ready     chan struct{}   // closed when the broker can serve
 	took      atomic.Int64    // nanoseconds from Open to ready
@@ -86,6 +87,9 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	b.config = config.withDefaults()
 	settings, err := b.config.validate()
 	if err = errors.Join(keysErr, err); err != nil {
+		return nil, fmt.Errorf("configuration: %w", err)
+	}
+	if b.certificates, err = loadCertificates(&b.config); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	sockets, err := listen(ctx, &b.config)

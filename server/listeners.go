@@ -40,6 +40,7 @@ func (b *Broker) newListeners(sockets []net.Listener, deps api.Deps) *listeners 
 // listenerConfig returns the configuration of one listener. Open has checked its settings.
 func (b *Broker) listenerConfig(l configs.Listener, deps api.Deps) network.Config {
 	config := api.ListenerConfig(b.api, deps)
+	config.TLS = b.networkTLS(l)
 	config.Name, config.Protocol = l.Name, string(l.Protocol)
 	config.OwnLimits = api.ListenerLimits(l.Name, deps)
 
@@ -48,9 +49,6 @@ func (b *Broker) listenerConfig(l configs.Listener, deps api.Deps) network.Confi
 
 // checkProtocol rejects a listener whose protocol the broker cannot serve.
 func checkProtocol(l configs.Listener) error {
-	if l.Protocol.TLS() {
-		return fmt.Errorf("listener %s has the protocol %s, but this version has no TLS", l.Name, l.Protocol)
-	}
 
 	// A listener must never serve with less than its protocol promises.
 

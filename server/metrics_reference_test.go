@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/server/internal/certs/certstest"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/referencetest"
 )
@@ -29,6 +30,7 @@ Each broker serves these metrics at ~/metrics~ on its HTTP address, in Prometheu
   others describe that broker's share.
 - A series with the label ~topic~ appears on the brokers that hold a replica of the topic, and one
   with the label ~group~ on the group's coordinator.
+- The ~millrace_tls_*~ metrics appear on a broker that has certificates.
 - A histogram has the series ~_bucket~, ~_sum~ and ~_count~.
 - The Prometheus client library adds its usual ~go_*~ and ~process_*~ metrics.
 
@@ -40,7 +42,10 @@ Each broker serves these metrics at ~/metrics~ on its HTTP address, in Prometheu
 // metrics have no series before that.
 func TestReferenceMetrics(t *testing.T) {
 	s := scraper{t, &sync.Map{}, &sync.Map{}}
-	b := openBroker(t, s.config())
+	config := s.config()
+	files := certstest.NewCA(t, "CA").Issue(certstest.Spec{}).Write(t.TempDir())
+	config.RPCTLS, config.Settings["ssl.keystore.location"], config.Settings["millrace.ssl.key.location"] = "off", files.Certificate, files.Key
+	b := openBroker(t, config)
 	s.create(b, "t", []int32{1})
 	s.write(b, "t", 0, hourly(time.Now(), 1))
 	s.commit(b, "g", 1)

@@ -79,6 +79,8 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	}
 	b.workers.Go(func() { b.router.Run(b.context) })
 	b.workers.Go(func() { b.api.Run(b.context) })
+	b.workers.Go(func() { b.certificates.run(b.context) })
+	b.workers.Go(func() { b.closeRevoked(b.context) })
 	b.workers.Go(b.begin)
 	if b.config.FinalizeUpgrades {
 		b.workers.Go(func() { b.finalizeUpgrades(b.stopping) })
@@ -89,6 +91,8 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 // process returns the broker's part of the status for "millrace doctor".
 func (b *Broker) process() api.Process {
 	p := api.Process{Version: b.config.Version, Started: b.opened, HTTP: b.info.HTTP, Connections: b.listeners.group.Connections()}
+	p.HTTPS, p.CertificatesExpire = b.httpTLS() != nil, b.certificates.firstExpiry()
+	p.Warnings = b.certificates.warnings(time.Now())
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)
 	}
@@ -103,7 +107,8 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		MaxNames:       int(live.Static().Number(httpapi.MaxNamesKey)),
 		Ready:          b.ready, Stopping: b.stopping.Done(),
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
-		Listeners:     b.listeners.byLabel(),
+		Listeners: b.listeners.byLabel(),
+		TLS:       b.httpTLS(), Certificates: b.certificates.all,
 		RequestMemory: memory.InUse,
 		MinInSync: func(t *metadata.Topic, needed int) int {
 			return configs.EffectiveMinInSync(live.Topic(t).MinInSync, needed)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"sync"
@@ -42,7 +44,8 @@ yet is waited for. With --rpc-addr 0.0.0.0:PORT a node advertises the --join add
 which it reaches itself.
 
 It prints one line that begins with "ready" on standard error when it can serve. SIGTERM
-and SIGINT stop it gracefully; a second one stops it at once.`,
+and SIGINT stop it gracefully; a second one stops it at once. SIGHUP makes it read its TLS
+files again.`,
 		Example: `  millrace server
   millrace server --data-dir /var/lib/millrace --kafka-addr 10.0.0.1:9092 -c num.partitions=6
   millrace server --node-id 2 --join 10.0.0.1:33145,10.0.0.2:33145,10.0.0.3:33145 \
@@ -97,6 +100,11 @@ func (o *serverOptions) run(ctx context.Context) error {
 	o.config.Version = Version()
 	o.config.Logger = logger
 	o.config.OnFatal = func(err error) { failed <- err }
+	hangups := make(chan os.Signal, 1)
+	if o.app.Notify != nil { // before Open, which may take long
+		o.app.Notify(hangups, syscall.SIGHUP)
+		defer signal.Stop(hangups)
+	}
 	broker, err := server.Open(ctx, o.config)
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) { // a signal has ended the wait for a name
 		return &silent{exitOK}
@@ -115,6 +123,9 @@ func (o *serverOptions) run(ctx context.Context) error {
 		case <-ready:
 			fmt.Fprintln(o.app.Err, broker.Info().ReadyLine())
 			ready = nil
+		case <-hangups:
+			logger.Info("SIGHUP: reading the TLS files again, if there are any")
+			_ = broker.ReloadCertificates() // the broker logs it
 		case err := <-failed:
 			// Not the disk: another broker waited with the same port, or the folder is not for this one.
 			if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, segment.ErrNewerFormat) || errors.Is(err, replication.ErrOwnFile) {

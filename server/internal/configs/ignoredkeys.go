@@ -48,8 +48,6 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", kind: typeLong, value: "10000", low: anyNumber},
 		{name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", kind: typeLong, value: "100", low: anyNumber},
 		{name: "sasl.server.max.receive.size", kind: typeInt, value: "524288", low: anyNumber},
-		{name: "ssl.allow.dn.changes", kind: typeBoolean, value: "false"},
-		{name: "ssl.allow.san.changes", kind: typeBoolean, value: "false"},
 	}),
 	ignored(lacksTieredStorage, []configKey{
 		{name: "follower.fetch.last.tiered.offset.enable", kind: typeBoolean, value: "false", dynamic: true},

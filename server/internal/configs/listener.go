@@ -34,13 +34,13 @@ const (
 	// that can be altered while a broker runs.
 	OwnListener = listenerPrefix + "plaintext."
 
-	keystoreKey   = "ssl.keystore.location"
-	privateKeyKey = "millrace.ssl.key.location"
-	truststoreKey = "ssl.truststore.location"
+	KeystoreKey   = "ssl.keystore.location"
+	PrivateKeyKey = "millrace.ssl.key.location"
+	TruststoreKey = "ssl.truststore.location"
 )
 
 // certsDirFiles are the files of --certs-dir, by the key whose default each is.
-var certsDirFiles = map[string]string{keystoreKey: "node.crt", privateKeyKey: "node.key", truststoreKey: "ca.crt"}
+var certsDirFiles = map[string]string{KeystoreKey: "node.crt", PrivateKeyKey: "node.key", TruststoreKey: "ca.crt"}
 
 // Listener is one address at which a broker serves clients. See [Startup.Merge].
 type Listener struct {
@@ -65,7 +65,7 @@ func (l Listener) Key(key string) string { return listenerPrefix + strings.ToLow
 // certificate, whose file is then expected to hold both.
 func (l Listener) Setting(key string) (value string, own bool) {
 	value, source := l.lookup(key)
-	if _, certificate := l.lookup(keystoreKey); key == privateKeyKey && certificate > source {
+	if _, certificate := l.lookup(KeystoreKey); key == PrivateKeyKey && certificate > source {
 		return "", false
 	}
 	return value, source == fromListener

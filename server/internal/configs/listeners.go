@@ -253,7 +253,7 @@ func (p *listenerPlan) checkOwnKeys(all []Listener) error {
 // checkBetweenBrokers rejects a secure protocol on Kafka's listeners between nodes if the RPC port,
 // which takes their place, would be open without anybody having said so.
 func (p *listenerPlan) checkBetweenBrokers() error {
-	if certificate, _ := p.Setting(keystoreKey); !p.Joins || certificate != "" || p.RPCTLS != "" {
+	if certificate, _ := p.Setting(KeystoreKey); !p.Joins || certificate != "" || p.RPCTLS != "" {
 		return nil
 	}
 	for _, key := range []string{controllersKey, interBrokerKey} {
