@@ -64,8 +64,9 @@ func (m *Mux) handshakeAccepted(nc net.Conn, from origin) {
 	err := nc.SetDeadline(time.Now().Add(handshakeTimeout))
 	var peer Peer
 	var class Class
+	var secured net.Conn
 	if err == nil {
-		peer, class, err = m.serverHandshake(nc, own)
+		secured, peer, class, err = m.secureHandshake(nc, own)
 	}
 	if err == nil {
 		err = nc.SetDeadline(time.Time{})
@@ -80,7 +81,7 @@ func (m *Mux) handshakeAccepted(nc net.Conn, from origin) {
 		}
 		return
 	}
-	c := m.newConn(nc, peer, own, class, false)
+	c := m.newConn(secured, peer, own, class, false)
 	c.from = from
 	m.acceptedLocked(c)
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace/millrace/replication/internal/rpctls"
 )
 
 // connections numbers the connections of this process.
@@ -32,6 +34,8 @@ type conn struct {
 	limits limits
 	from   origin      // of an accepted connection
 	member atomic.Bool // accepted, and its incarnation is the one in the metadata
+
+	fallback error // why a dialed connection has no TLS, if that was tried
 
 	out    *outbox
 	budget *budget // of an accepted connection
@@ -167,6 +171,7 @@ func (c *conn) fail(err error) {
 func (c *conn) write() {
 	var batch []*outFrame
 	var b batcher
+	secure, _ := c.net.(*rpctls.Conn)
 	for {
 		select {
 		case <-c.out.wake:
@@ -175,7 +180,12 @@ func (c *conn) write() {
 		}
 		batch = c.out.take(batch[:0])
 		buffers := b.build(batch)
-		_, err := buffers.WriteTo(c.net)
+		var err error
+		if secure != nil {
+			err = secure.WriteBuffers(buffers)
+		} else {
+			_, err = buffers.WriteTo(c.net)
+		}
 		b.clear()
 		var cost int64
 		for _, f := range batch {

@@ -33,8 +33,8 @@
 //     when the commit index may have moved.
 //   - Close each GroupTransport before it waits for raft's shutdown (see [GroupTransport.Close]),
 //     and close the Router and the Mux at the end.
-//   - Keep the port on a private network. The handshake detects misconfiguration, but does not
-//     authenticate.
+//   - Require TLS (Config.TLS), or keep the port on a private network. The handshake detects
+//     misconfiguration, but does not authenticate.
 //
 // # The mux
 //
@@ -57,6 +57,7 @@
 //
 //   - Nothing is read into memory before the peer has identified itself. A connection in its
 //     handshake costs 512 bytes and a goroutine for at most 5 s, and there are at most 128 of them.
+//     The handshake of TLS counts toward both, and may take 64 KiB.
 //   - No byte that was corrupted in transit is acted on. The head and the body of each frame have a
 //     CRC32C, and the first bad frame closes the connection.
 //   - Memory is bounded for each peer, according to how much is known about it. Lengths are checked

@@ -3,6 +3,8 @@ package transport
 import (
 	"errors"
 	"fmt"
+
+	"github.com/millrace/millrace/replication/internal/rpctls"
 )
 
 // Errors of a call. Test with errors.Is.
@@ -56,6 +58,8 @@ type RefusedError struct {
 	Own Identity
 	// ByPeer is true if the other side rejected us, false if we rejected it.
 	ByPeer bool
+
+	cause *rpctls.Error // of RefusedTLS, unless the peer sent the text
 }
 
 // Error implements error.

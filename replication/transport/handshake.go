@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -83,6 +84,9 @@ const (
 	RefusedVersion Refusal = 4
 	// RefusedNode is a node with another id than the dialing side looked for.
 	RefusedNode Refusal = 5
+	// RefusedTLS is a node without the TLS or the certificate that the other side requires. Neither
+	// side learns the other's identity.
+	RefusedTLS Refusal = 6
 )
 
 // String names the reason in logs.
@@ -98,6 +102,8 @@ func (r Refusal) String() string {
 		return "newer protocol"
 	case RefusedNode:
 		return "wrong node"
+	case RefusedTLS:
+		return "TLS"
 	}
 	return fmt.Sprintf("refusal(%d)", uint8(r))
 }
@@ -252,6 +258,14 @@ func (m *Mux) clientHandshake(nc net.Conn, class Class, own Identity, want metad
 	if err != nil {
 		return Peer{}, fmt.Errorf("read the answer to hello: %w", err)
 	}
+	if answer.refusal == RefusedTLS {
+		return Peer{}, &RefusedError{Reason: RefusedTLS, Text: answer.text, Own: own, ByPeer: true}
+	}
+	if err := rpctls.CheckNode(nc, answer.peer.Node); err != nil && answer.version == helloVersion {
+		msg.kind, msg.refusal, msg.text = kindConfirm, RefusedTLS, err.Error()
+		_, _ = nc.Write(msg.append(nil)) // the connection is closed either way
+		return Peer{}, err
+	}
 	if answer.refusal != 0 {
 		return answer.peer, &RefusedError{Reason: answer.refusal, Text: answer.text, Peer: answer.peer, Own: own, ByPeer: true}
 	}
@@ -274,6 +288,10 @@ func (m *Mux) serverHandshake(nc net.Conn, own Identity) (Peer, Class, error) {
 	h, err := readHello(nc, kindHello)
 	if err != nil {
 		return Peer{}, 0, fmt.Errorf("read hello: %w", err)
+	}
+	if err := rpctls.CheckNode(nc, h.peer.Node); err != nil && h.version == helloVersion {
+		rejectUnverified(nc, err.Error())
+		return h.peer, h.class, err
 	}
 	refusal, text := checkIdentity(own, m.instance, h, m.isRetired)
 	answer := hello{version: helloVersion, kind: kindResponse, class: h.class, refusal: refusal, peer: own, instance: m.instance, text: text}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// trustLevel says how much is known about a peer, which limits what the peer may cost. The port
-// does not authenticate, but an unknown peer cannot take the resources that members need.
+// trustLevel says how much is known about a peer, which limits what the peer may cost. Without
+// TLS anybody may connect, but an unknown peer cannot take the resources that members need.
 //
 //	level         who                               connections   request body  memory
 //	(handshaking) has not finished its handshake    128, for 5 s  none          512 bytes

@@ -112,6 +112,8 @@ const (
 	MethodTxnMarkers Method = 51
 	// MethodApplied asks a node to respond once it has applied an index of the metadata log.
 	MethodApplied Method = 52
+	// MethodLinks asks a node which of its links have TLS.
+	MethodLinks Method = 54
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -125,7 +127,7 @@ var methodNames = [...]string{
 	MethodSeedDescribe: "SeedDescribe", MethodSeedRead: "SeedRead",
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodFrames: "Frames", MethodVouch: "Vouch",
-	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats",
+	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats", MethodLinks: "Links",
 	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied",
 }
 

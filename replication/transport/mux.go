@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -37,6 +38,8 @@ type Config struct {
 	// alone. Responses to admitted requests may exceed the limit by two frames, beyond which the
 	// connection is closed. 0 means 64 MiB.
 	PeerMemory int64
+	// TLS decides which connections must have TLS, and verifies their peers. Nil: plaintext.
+	TLS *rpctls.Guard
 }
 
 // Limits and defaults of a mux.
@@ -151,6 +154,7 @@ func (m *Mux) Start() {
 		m.spawnLocked(m.accept)
 	}
 	m.spawnLocked(m.watch)
+	m.spawnLocked(m.upgradeLinks)
 	for _, p := range m.peers {
 		m.spawnLocked(func() { m.keepControl(p) })
 	}

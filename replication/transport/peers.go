@@ -433,26 +433,29 @@ func (l *link) delayLocked() {
 	l.retryAt = time.Now().Add(l.backoff)
 }
 
-// dialPeer dials a connection and runs its handshake. want is the expected node, and hurry is as in
-// connect. It returns the peer's identity if that is known, even with an error.
-func (m *Mux) dialPeer(ctx context.Context, address string, class Class, want metadata.NodeID, hurry <-chan struct{}) (*conn, Peer, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	nc, err := m.connect(ctx, address, hurry)
+// dialOnce is one attempt of dialPeer, with TLS or without.
+func (m *Mux) dialOnce(ctx context.Context, address string, class Class, want metadata.NodeID, hurry <-chan struct{}, secure bool) (*conn, Peer, error) {
+	raw, err := m.connect(ctx, address, hurry)
 	if err != nil {
 		return nil, Peer{}, fmt.Errorf("dial %s: %w", address, err)
 	}
-	stop := context.AfterFunc(ctx, func() { nc.Close() })
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
+	nc, peer := raw, Peer{}
+	if secure {
+		nc, err = m.config.TLS.Dial(raw)
+	}
 	own := m.config.Identity()
-	peer, err := m.clientHandshake(nc, class, own, want)
-	if !stop() && err == nil {
+	if err == nil {
+		peer, err = m.clientHandshake(nc, class, own, want)
+	}
+	if !stop() && (err == nil || secure) { // this node's own close is no failure of TLS
 		err = ctx.Err()
 	}
 	if err != nil {
-		nc.Close()
-		err = fmt.Errorf("handshake with %s: %w", address, err)
-		if errors.Is(err, ErrRefusedIdentity) || errors.Is(err, ErrFrame) {
-			m.logLimited("handshake failed", peer, class, nc, err)
+		raw.Close()
+		err = fmt.Errorf("handshake with %s: %w", address, asRefusal(err, own))
+		if errors.Is(err, ErrRefusedIdentity) || errors.Is(err, ErrFrame) || tlsFailure(err) != nil {
+			m.logLimited("handshake failed", peer, class, raw, err)
 		}
 		return nil, peer, err
 	}

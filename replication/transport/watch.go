@@ -81,7 +81,10 @@ func (m *Mux) inspect(c *conn, own Identity, tick int) {
 		limit *= idlePings
 	}
 	silence := c.silence()
-	switch {
+	switch unfit := m.config.TLS.Recheck(c.net); {
+	case unfit != nil:
+		m.logLimited("connection closed", c.peer, c.class, c.net, unfit)
+		c.fail(asRefusal(unfit, own))
 	case c.own != own:
 		c.fail(errOutdated)
 	case silence > limit && urgent:
@@ -149,6 +152,9 @@ func (m *Mux) logLimited(what string, p Peer, class Class, nc net.Conn, err erro
 	host, _, splitErr := net.SplitHostPort(address)
 	if splitErr != nil {
 		host = address
+	}
+	if failure := tlsFailure(err); failure != nil {
+		what, err = what+": "+failure.Kind, failure
 	}
 	kind := what
 	var refused *RefusedError

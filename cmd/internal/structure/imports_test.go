@@ -16,9 +16,10 @@ var layers = [][]string{
 	{"log"},
 
 	slices.Concat(under("replication", "metadata", "witness"), under("replication/internal", "syncutil")),
+	under("replication/internal", "rpctls"),
 	under("replication", "transport", "metadb"),
 	under("replication", "votes"),
-	slices.Concat(under("replication", "seeding"), under("replication/internal", "rpccode", "diskerr", "raftutil", "datadir", "diskspace")),
+	slices.Concat(under("replication", "seeding"), under("replication/internal", "rpccode", "diskerr", "raftutil", "datadir", "diskspace", "links")),
 	under("replication/internal", "replica", "metagroup"),
 	under("replication/internal", "leaders", "replicaset"),
 	under("replication/internal", "replicastore"),

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/repair"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -29,6 +30,11 @@ type Config struct {
 	Listener net.Listener
 	// Dial connects to a broker's RPC address; TCP if nil.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// TLSMode says whether brokers use mutual TLS. Once the cluster requires it, that holds instead.
+	TLSMode rpctls.Mode
+	// TLSCredentials returns the node's certificate and the CAs that it trusts. It is called at each
+	// handshake and must not block; nil if the node has none.
+	TLSCredentials rpctls.Credentials
 	// RPCAddress is what other brokers dial to reach this one, host:port.
 	RPCAddress string
 	// KafkaAddress is what clients of other brokers are told, host:port.

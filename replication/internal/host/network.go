@@ -2,13 +2,16 @@ package host
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/failover"
 	"github.com/millrace/millrace/replication/internal/leaders"
+	"github.com/millrace/millrace/replication/internal/links"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -18,13 +21,17 @@ import (
 type Network struct {
 	Mux    *transport.Mux
 	Router *transport.Router
+	// Guard decides who may use the RPC port, and Links reports the outcome.
+	Guard *rpctls.Guard
+	Links *links.Reporter
 	// Throttle bounds what replicas copy from and to this node.
 	Throttle *replica.Throttle
 	Detector *failover.Detector
 	Leaders  *leaders.Tracker
 	Meta     *metagroup.Group
 
-	heartbeats *transport.Heartbeats // of the partitions
+	heartbeats *transport.Heartbeats           // of the partitions
+	opened     atomic.Pointer[metagroup.Group] // Meta; see knownView
 }
 
 // openNetwork opens the metadata group, which starts the mux. From then on peers can call the
@@ -33,7 +40,12 @@ type Network struct {
 // their callers get transport.CodeUnknownMethod.
 func (h *Host) openNetwork(ctx context.Context) (err error) {
 	c := &h.config
-	h.Mux = transport.New(transport.Config{Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.Node.Identity})
+	if h.Guard, err = h.newGuard(); err != nil {
+		return err
+	}
+	h.Mux = transport.New(transport.Config{Listener: c.Listener, Dial: c.Dial, Logger: h.logger, Identity: h.Node.Identity, TLS: h.Guard})
+	h.Links = links.New(links.Config{Node: h.Node.ID(), Peers: h.Mux, Guard: h.Guard})
+	h.Mux.Handle(transport.MethodLinks, h.Links.Handler(h.knownView))
 	h.Router = transport.NewRouter(transport.RouterConfig{Server: h.Mux, OnGroupUp: func(from metadata.NodeID, up transport.GroupUp) {
 		h.Leaders.HandleGroupUp(from, up) // Leaders is set below, before the mux starts
 	}})
@@ -58,6 +70,7 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 		Listeners: c.Listeners, BootstrapSwitches: c.BootstrapSwitches,
 		Logger: h.logger, Fatal: h.fatal, MakeRoom: h.Space.ReleaseSpare,
 	})
+	h.opened.Store(h.Meta)
 	return err
 }
 

@@ -62,7 +62,13 @@ func decide(self transport.Identity, list []string, without string, results []pr
 		return d
 	}
 	if self.Cluster != "" {
-		return decision{reasons: []string{fmt.Sprintf("no broker of cluster %s answers at %s", self.Cluster, strings.Join(list, ", "))}}
+		reasons := []string{fmt.Sprintf("no broker of cluster %s answers at %s", self.Cluster, strings.Join(list, ", "))}
+		for _, a := range results {
+			if text := tlsRejection(a.err); text != "" {
+				reasons = append(reasons, a.address+": "+text)
+			}
+		}
+		return decision{reasons: reasons}
 	}
 	var reasons []string
 	ids := map[metadata.NodeID]probeResult{}
@@ -75,7 +81,7 @@ func decide(self transport.Identity, list []string, without string, results []pr
 			reasons = append(reasons, problem)
 		}
 	}
-	if !met && !slices.ContainsFunc(results, probeResult.unresolved) { // such a name may be its own
+	if !met && !slices.ContainsFunc(results, probeResult.unidentified) { // that may be its own
 		reasons = append(reasons, "none of the --join addresses is this node itself (node "+fmt.Sprint(self.Node)+"): to found a cluster, the list must hold its own --rpc-addr or --rpc-advertise")
 	}
 	if len(reasons) > 0 {

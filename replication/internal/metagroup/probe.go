@@ -27,6 +27,17 @@ type probeResult struct {
 // unresolved reports whether the probe failed because the address's name does not resolve.
 func (a probeResult) unresolved() bool { return errors.As(a.err, new(*net.DNSError)) }
 
+// tlsRejection returns why a handshake failed if the cause is TLS, and otherwise "".
+func tlsRejection(err error) string {
+	if rejected, ok := errors.AsType[*transport.RefusedError](err); ok && rejected.Reason == transport.RefusedTLS {
+		return rejected.Text
+	}
+	return ""
+}
+
+// unidentified reports whether the probe failed in a way that leaves open whose address it is.
+func (a probeResult) unidentified() bool { return a.unresolved() || tlsRejection(a.err) != "" }
+
 // normalize trims, sorts and deduplicates a list of addresses, whose order has no meaning.
 func normalize(list []string) []string {
 	var clean []string

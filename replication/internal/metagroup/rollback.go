@@ -52,7 +52,11 @@ func (m *Group) checkDiskWithPeers(stores datadir.MetaStores) error {
 		if alone && (silent == 0 || time.Since(began) > soleVoterWait) {
 			return nil
 		}
-		m.setWaiting("%s; no member answers: %s", m.quorumStatus(), describeFailures(results))
+		if slices.ContainsFunc(results, func(a probeResult) bool { return tlsRejection(a.err) != "" }) {
+			m.setWaiting("no member answers: %s", describeFailures(results)) // the status would repeat it
+		} else {
+			m.setWaiting("%s; no member answers: %s", m.quorumStatus(), describeFailures(results))
+		}
 		if err := m.pause(backoff.Next()); err != nil {
 			return err
 		}

@@ -137,6 +137,9 @@ func (m *Group) describeVoter(id raft.ServerID) string {
 		if errors.As(status.Err, new(*net.DNSError)) {
 			return fmt.Sprintf("node %d at %s (the name does not resolve)", node, status.Address)
 		}
+		if text := tlsRejection(status.Err); text != "" {
+			return fmt.Sprintf("node %d at %s (%s)", node, status.Address, text)
+		}
 		return fmt.Sprintf("node %d at %s", node, status.Address)
 	}
 	return fmt.Sprintf("node %d", node)
