@@ -109,7 +109,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
 		Listeners: b.listeners.byLabel(),
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
-		RequestMemory: memory.InUse,
+		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),
 		MinInSync: func(t *metadata.Topic, needed int) int {
 			return configs.EffectiveMinInSync(live.Topic(t).MinInSync, needed)
 		},

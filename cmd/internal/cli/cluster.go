@@ -11,6 +11,6 @@ func newClusterCmd(a *app) *cobra.Command {
 	}
 	c.AddCommand(newClusterInfoCmd(a), newClusterHealthCmd(a), newClusterBrokersCmd(a), newClusterPartitionsCmd(a), newClusterLeadersCmd(a),
 		newClusterDrainCmd(a), newClusterUndrainCmd(a), newClusterMoveCmd(a), newClusterBalanceCmd(a), newClusterDecommissionCmd(a),
-		newClusterConfigCmd(a), newClusterUpgradeCmd(a))
+		newClusterConfigCmd(a), newClusterQuotasCmd(a), newClusterUpgradeCmd(a))
 	return c
 }

@@ -47,7 +47,7 @@ func measureOf(key string) (measure, bool) {
 	endsIn := func(ends ...string) bool {
 		return slices.ContainsFunc(ends, func(end string) bool { return strings.HasSuffix(key, end) })
 	}
-	if endsIn(".bytes.per.second", ".throttled.rate", ".scrub.rate", ".seeding.rate") {
+	if endsIn(".bytes.per.second", ".throttled.rate", ".scrub.rate", ".seeding.rate", "_byte_rate") {
 		return measure{name: "bytes a second", rate: true}, true
 	}
 	return measure{name: "bytes"}, slices.Contains(words, "bytes") || endsIn(".buffer.size", ".disk.reserve")

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/quota"
 )
 
 // metadataHandlers serves the APIs with which clients find topics, leaders and coordinators.
@@ -67,7 +68,7 @@ func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Respo
 		}
 		if !seen[ref] {
 			seen[ref] = true
-			topics = append(topics, h.requestedTopic(ctx, body, ref, mayCreate))
+			topics = append(topics, h.requestedTopic(ctx, r, ref, mayCreate))
 		}
 	}
 	if h.router.AwaitLeaders(ctx, h.leaderless(topics), routing.LeaderWait, r.client.Backlogged) {
@@ -118,13 +119,16 @@ func (h *metadataHandlers) leaderless(topics []kmsg.MetadataResponseTopic) map[r
 }
 
 // requestedTopic describes a topic that the request names, after creating it if that is allowed.
-func (h *metadataHandlers) requestedTopic(ctx context.Context, body *kmsg.MetadataRequest, ref routing.TopicRef, mayCreate bool) kmsg.MetadataResponseTopic {
+func (h *metadataHandlers) requestedTopic(ctx context.Context, r *request, ref routing.TopicRef, mayCreate bool) kmsg.MetadataResponseTopic {
+	body := r.Body.(*kmsg.MetadataRequest)
 	t, failure := routing.FindTopic(h.meta.View(), ref)
 	if failure != nil && ref.ID.IsZero() {
 		if err := metadata.CheckTopicName(ref.Name); err != nil {
 			failure = apierror.New(kerr.InvalidTopicException, "")
-		} else if mayCreate {
-			t, failure = h.creator.automatic(ctx, ref.Name)
+		} else if mayCreate && !r.usage.Exceeded(quota.Mutations) { // else the client asks again
+			if t, failure = h.creator.automatic(ctx, ref.Name); failure == nil && !t.Internal {
+				r.usage.Charge(quota.Mutations, float64(len(t.Partitions)))
+			}
 		}
 	}
 	if failure == nil {

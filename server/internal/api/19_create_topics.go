@@ -46,7 +46,12 @@ func (h *topicHandlers) createTopics(ctx context.Context, r *request) (kmsg.Resp
 			failure = errDuplicateTopic
 		}
 		if failure == nil {
-			failure = h.createTopic(ctx, want, body.ValidateOnly, &entry)
+			failure = r.mutate(6, func() (int, *apierror.Error) {
+				if failure := h.createTopic(ctx, want, body.ValidateOnly, &entry); failure != nil || body.ValidateOnly {
+					return 0, failure
+				}
+				return int(entry.NumPartitions), nil
+			})
 		}
 		if failure != nil {
 			entry.ErrorCode, entry.ErrorMessage = failure.Code, failure.Text()

@@ -44,7 +44,12 @@ func (h *topicHandlers) deleteTopics(ctx context.Context, r *request) (kmsg.Resp
 		entry.Topic, entry.TopicID = want.Topic, want.TopicID
 		failure := errDuplicateTopic
 		if !repeated {
-			failure = h.deleteTopic(ctx, view, body.Version, &entry)
+			failure = r.mutate(5, func() (int, *apierror.Error) {
+				if failure := h.deleteTopic(ctx, view, body.Version, &entry); failure != nil {
+					return 0, failure
+				}
+				return partitionsOf(view, *entry.Topic), nil
+			})
 		}
 		if failure != nil {
 			entry.ErrorCode, entry.ErrorMessage = failure.Code, failure.Text()

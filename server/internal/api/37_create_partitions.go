@@ -28,7 +28,13 @@ func (h *topicHandlers) createPartitions(ctx context.Context, r *request) (kmsg.
 	for want, repeated := range wire.Distinct(body.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic }) {
 		failure := errDuplicateTopic
 		if !repeated {
-			failure = h.addPartitions(ctx, want, body.ValidateOnly)
+			failure = r.mutate(3, func() (int, *apierror.Error) {
+				had := partitionsOf(h.meta.View(), want.Topic)
+				if failure := h.addPartitions(ctx, want, body.ValidateOnly); failure != nil || body.ValidateOnly {
+					return 0, failure
+				}
+				return max(int(want.Count)-had, 0), nil
+			})
 		}
 		wanted, failures = append(wanted, want), append(failures, failure)
 	}
@@ -45,6 +51,14 @@ func (h *topicHandlers) createPartitions(ctx context.Context, r *request) (kmsg.
 		resp.Topics = append(resp.Topics, entry)
 	}
 	return resp, nil
+}
+
+// partitionsOf returns how many partitions a topic has, or 0 if there is no such topic.
+func partitionsOf(view *metadata.View, name string) int {
+	if t, ok := view.TopicNamed(name); ok {
+		return len(t.Partitions)
+	}
+	return 0
 }
 
 // addPartitions adds the new partitions of one topic to the metadata, or only validates them.

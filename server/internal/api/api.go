@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/quota"
 	"github.com/millrace/millrace/server/internal/transactions"
 	"github.com/millrace/millrace/server/internal/txnrpc"
 )
@@ -74,6 +75,7 @@ type Dispatcher struct {
 	groups       *groupHandlers
 	transactions *transactionHandlers
 	deletions    *deletionWatcher
+	quotas       *quota.Manager
 }
 
 // New returns a Dispatcher, whose coordinators lead nothing until Run.
@@ -97,12 +99,14 @@ type handlers struct {
 	logDirs      *logDirHandler
 	transactions *transactionHandlers
 	versions     *versionsHandler
+	quotas       *quotaHandlers
 }
 
 func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d := &Dispatcher{chain: newChain(deps.Meter)}
 	router, live, logger := deps.Router, deps.Configs, deps.Logger
 	meta := &metadataClient{Metadata: deps.Cluster, stopping: deps.Stopping}
+	d.quotas = quota.New(meta.View, logger)
 	rpc := txnrpc.New(deps.Cluster, logger)
 	creator := newTopicCreator(meta, router, live, logger)
 	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
@@ -126,6 +130,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		logDirs:      &logDirHandler{router: router, storage: deps.Cluster, dataDir: deps.Startup.DataDir},
 		transactions: d.transactions,
 		versions:     &versionsHandler{meta: meta},
+		quotas:       &quotaHandlers{meta: meta},
 	}
 	h.markers = newMarkerHandler(router, meta, d.groups.coordinator, logger)
 	rpc.Serve(txnrpc.Handlers{Verify: d.transactions.coordinator.Verify, WriteMarkers: h.markers.Write})
@@ -135,16 +140,17 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	return d, h
 }
 
-// ListenerConfig returns the configuration of a client listener whose requests go to handler.
-func ListenerConfig(handler network.Handler, deps Deps) network.Config {
+// ListenerConfig returns the configuration of a client listener whose requests go to d.
+func ListenerConfig(d *Dispatcher, deps Deps) network.Config {
 	live, static := deps.Configs, deps.Configs.Static()
 	return network.Config{
-		Name: "PLAINTEXT", Protocol: "PLAINTEXT", Handler: handler, Memory: deps.Memory, Logger: deps.Logger,
+		Name: "PLAINTEXT", Protocol: "PLAINTEXT", Handler: d, Memory: deps.Memory, Logger: deps.Logger,
 		MaxRequestBytes: static.RequestMaxBytes, MaxInFlight: static.InFlight, IdleTimeout: static.Idle,
 		ConnectionLimit: func(host string, total, fromHost int) (string, int) {
 			return live.Broker().ConnectionLimit(host, total, fromHost)
 		},
 		CreationRate: func() int { return live.Broker().CreationRate },
+		AddressQuota: d.quotas.Accept,
 		OwnLimits:    ListenerLimits("PLAINTEXT", deps),
 		FileLimit:    network.FileLimit,
 	}
@@ -169,6 +175,9 @@ func (d *Dispatcher) Run(ctx context.Context) {
 
 // Groups returns the group coordinator, for metrics.
 func (d *Dispatcher) Groups() *groups.Coordinator { return d.groups.coordinator }
+
+// Quotas returns the quotas of this broker's clients, for metrics.
+func (d *Dispatcher) Quotas() *quota.Manager { return d.quotas }
 
 // TransactionStats describes the transaction coordinator, for metrics.
 func (d *Dispatcher) TransactionStats() transactions.Stats { return d.transactions.coordinator.Stats() }

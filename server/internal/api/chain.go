@@ -2,11 +2,13 @@ package api
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/quota"
 )
 
 // link is one step of the chain that wraps every handler.
@@ -25,7 +27,7 @@ type chain []link
 
 // newChain returns the broker's chain. Produce and Fetch pass through it, so a link must not
 // allocate or lock for a request that it admits.
-func newChain(m Meter) chain { return chain{authenticate{}, authorize{}, throttle{}, meter{m}} }
+func newChain(m Meter) chain { return chain{authenticate{}, throttle{}, authorize{}, meter{m}} }
 
 // admit returns the first rejection. The links after the one that rejects are not asked.
 func (c chain) admit(r *request) (kmsg.Response, error) {
@@ -69,10 +71,22 @@ func (authorize) admit(r *request) (kmsg.Response, error) {
 
 func (authorize) done(*request, *network.Response, error) {}
 
-// throttle is the place of client quotas. There are none, so all requests pass.
+// throttle begins to count a request against its client's quotas. It rejects nothing: a client that
+// is over a quota gets its response, and then its connection is not read for a time. Produce is
+// charged here, on the reader, so that no further request is read ahead.
 type throttle struct{}
 
-func (throttle) admit(*request) (kmsg.Response, error)   { return nil, nil }
+func (throttle) admit(r *request) (kmsg.Response, error) {
+	if r.row.preAuth {
+		return nil, nil
+	}
+	r.usage = r.client.quotas.Begin(strings.TrimPrefix(r.client.Principal, "User:"), r.ClientID)
+	if r.Key == int16(kmsg.Produce) {
+		r.usage.Charge(quota.ProducedBytes, float64(r.Size))
+	}
+	return nil, nil
+}
+
 func (throttle) done(*request, *network.Response, error) {}
 
 // meter counts every request by its first error code, and measures its duration.

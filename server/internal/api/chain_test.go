@@ -140,7 +140,7 @@ func TestChainOrder(t *testing.T) {
 	for _, l := range newChain(nil) {
 		names = append(names, reflect.TypeOf(l).Name())
 	}
-	if got := strings.Join(names, " "); got != "authenticate authorize throttle meter" {
+	if got := strings.Join(names, " "); got != "authenticate throttle authorize meter" {
 		t.Errorf("the chain is %s", got)
 	}
 }

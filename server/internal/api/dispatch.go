@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/server/internal/api/produce"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/quota"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
@@ -24,7 +25,9 @@ func (d *Dispatcher) Route(key int16) network.Route {
 
 // Connect implements network.Handler.
 func (d *Dispatcher) Connect(s *network.Session) network.SessionHandler {
-	return &client{Session: s, dispatcher: d, number: d.accepted.Add(1)}
+	c := &client{Session: s, dispatcher: d, number: d.accepted.Add(1), quotas: d.quotas.Connection()}
+	s.Throttled = c.quotas.Delay
+	return c
 }
 
 // client is the handlers' state of one connection.
@@ -36,6 +39,7 @@ type client struct {
 	// software is the name that the client gave in ApiVersions. Only the connection's writer uses it.
 	software string
 	pipeline produce.Pipeline
+	quotas   *quota.Connection
 }
 
 // request is a request that has begun.
@@ -44,6 +48,7 @@ type request struct {
 	row     *row
 	client  *client
 	produce *produce.Request // set by the begin of Produce
+	usage   quota.Usage      // set by the chain
 
 	// rejection or err is set if the chain has rejected the request.
 	rejection kmsg.Response

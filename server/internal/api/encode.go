@@ -30,6 +30,11 @@ func encode(r *request, body kmsg.Response) *network.Response {
 	if r.Body == nil { // an unsupported version of ApiVersions
 		h.Version = 0
 	}
+	if millis := r.usage.ThrottleMillis(); millis > 0 {
+		if throttled, ok := body.(kmsg.SetThrottleResponse); ok {
+			throttled.SetThrottle(millis)
+		}
+	}
 	response := &network.Response{ErrorCode: apierror.FirstCode(body)}
 	response.AddBytes(wire.EncodeResponse(h, body))
 	return response

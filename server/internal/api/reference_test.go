@@ -46,6 +46,8 @@ var apiPurposes = map[string]string{
 	"ElectLeaders":                "Move leadership to preferred replicas. There are no unclean elections.",
 	"IncrementalAlterConfigs":     "Alter single keys of a topic or broker, or the level of a logger.",
 	"AlterPartitionReassignments": "Move replicas to other brokers, or cancel a move.",
+	"DescribeClientQuotas":        "List [client quotas](../security/quotas.md).",
+	"AlterClientQuotas":           "Set and remove client quotas.",
 	"ListPartitionReassignments":  "List the moves in progress.",
 	"OffsetDelete":                "Delete some committed offsets of a group.",
 	"DescribeQuorum":              "Show the Raft state of the cluster's metadata.",
@@ -66,7 +68,6 @@ var missingAPIs = []struct {
 }{
 	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
 	{"Authorization", []int16{29, 30, 31}},
-	{"Client quotas", []int16{48, 49}},
 	{"Share groups", []int16{76, 77, 78, 79, 90, 91, 92}},
 	{"Streams groups", []int16{88, 89}},
 	{"Client metrics", []int16{71, 72}},

@@ -122,7 +122,7 @@ func newTable(h handlers) table {
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: encoded(h.metadata.describeTopicPartitions),
 			acl: acl{{opDescribe, onTopic}}, idempotent: true},
 	}
-	t = slices.Concat(t, consumerGroupRows(h), transactionRows(h))
+	t = slices.Concat(t, consumerGroupRows(h), transactionRows(h), quotaRows(h))
 	slices.SortFunc(t, func(a, b row) int { return cmp.Compare(a.key, b.key) })
 	return t
 }
@@ -156,6 +156,16 @@ func transactionRows(h handlers) table {
 			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
 		{key: 66, name: "ListTransactions", min: 0, max: 2, handle: encoded(h.transactions.listTransactions),
 			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
+	}
+}
+
+// quotaRows returns the rows of the APIs of client quotas.
+func quotaRows(h handlers) table {
+	return table{
+		{key: 48, name: "DescribeClientQuotas", min: 0, max: 1, handle: encoded(h.quotas.describeClientQuotas),
+			acl: acl{{opDescribeConfigs, onCluster}}, idempotent: true, level: metadata.SecurityLevel},
+		{key: 49, name: "AlterClientQuotas", min: 0, max: 1, handle: encoded(h.quotas.alterClientQuotas),
+			acl: acl{{opAlterConfigs, onCluster}}, level: metadata.SecurityLevel},
 	}
 }
 

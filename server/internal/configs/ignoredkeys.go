@@ -155,7 +155,7 @@ var ignoredBrokerKeys = slices.Concat(
 		{name: "share.coordinator.write.timeout.ms", kind: typeInt, value: "5000", low: 1},
 		{name: "share.fetch.purgatory.purge.interval.requests", kind: typeInt, value: "1000", low: anyNumber},
 	}),
-	ignored("there are no client quotas, and replication throttles have no windows", []configKey{
+	ignored("quotas and replication throttles use token buckets, which have no windows", []configKey{
 		{name: "alter.log.dirs.replication.quota.window.num", kind: typeInt, value: "11", low: 1},
 		{name: "alter.log.dirs.replication.quota.window.size.seconds", kind: typeInt, value: "1", low: 1},
 		{name: "controller.quota.window.num", kind: typeInt, value: "11", low: 1},

@@ -3,7 +3,9 @@ package httpapi
 import (
 	"context"
 	"crypto/tls"
+	"iter"
 	"log/slog"
+	"time"
 
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
@@ -35,7 +37,9 @@ type Config struct {
 	Groups  Groups
 	// Transactions describes the transactional ids that are coordinated here.
 	Transactions func() transactions.Stats
-	Meters       *metrics.Meters
+	// Throttled yields the sum of the throttle times of each kind of client quota.
+	Throttled iter.Seq2[string, time.Duration]
+	Meters    *metrics.Meters
 	// Listeners are the listeners for Kafka clients, by the value of their label.
 	Listeners map[string]Listener
 	// Certificates are all sets of TLS files that the broker has loaded.

@@ -30,6 +30,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "disk", read: b.diskMetrics},
 		{name: "groups", read: b.groupMetrics},
 		{name: "transactions", read: b.transactionMetrics},
+		{name: "quotas", read: b.quotaMetrics},
 		{name: "lag_records", read: lag.records},
 		{name: "lag_seconds", read: lag.seconds},
 	}

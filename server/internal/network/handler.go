@@ -94,6 +94,9 @@ type Session struct {
 	Backlogged func() bool
 	// Drain closes the connection once the requests already read from it have had their responses.
 	Drain func()
+	// Throttled returns for how much longer the connection must not be read. Handler.Connect may set
+	// it. It is called before each request, and must not block.
+	Throttled func() time.Duration
 	// Account is what claims for the connection's responses are charged to.
 	Account admission.Account
 }

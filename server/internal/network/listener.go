@@ -57,6 +57,9 @@ type Config struct {
 	ConnectionLimit func(host string, total, fromHost int) (key string, limit int)
 	// CreationRate returns how many connections the group may accept in a second.
 	CreationRate func() int
+	// AddressQuota charges a new connection to its host. The connection is served after the delay, or
+	// closed if ok is false. nil means no such quota.
+	AddressQuota func(host string) (delay time.Duration, ok bool)
 	// OwnLimits returns the limits of this listener alone; nil for none.
 	OwnLimits func() Limits
 	// FileLimit is [FileLimit], except in tests. prlimit can change it while the process runs.
@@ -268,6 +271,10 @@ func (l *Listener) pace() {
 func (l *Listener) admit(socket net.Conn) bool {
 	c := newConn(l, socket)
 	host := c.session.Host()
+	delay, ok := l.chargeAddress(c)
+	if !ok {
+		return false
+	}
 	l.mu.Lock()
 	key, limit := "", 0
 	if !l.mu.stopping {
@@ -291,7 +298,7 @@ func (l *Listener) admit(socket net.Conn) bool {
 	c.handler = l.config.Handler.Connect(&c.session)
 	go func() {
 		defer l.wg.Done()
-		c.serve()
+		c.serveAfter(delay)
 		l.forget(c, host)
 	}()
 	return true

@@ -44,6 +44,9 @@ var errSlowRequest = errors.New("the client began a request and did not send the
 func (c *conn) readCall(reader *bufio.Reader, idle time.Duration) (*call, error) {
 	buffered := reader.Buffered() > 0
 	size, route, err := c.readHead(reader, idle)
+	if err == nil {
+		err = c.awaitQuota()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +112,7 @@ func (c *conn) awaitFrame(reader *bufio.Reader, idle time.Duration) ([]byte, err
 		if err == nil {
 			return prefix, nil
 		}
-		if left = idle; c.inFlight.Load() == 0 {
+		if left = idle; c.inFlight.Load() == 0 && c.throttled() == 0 {
 			left -= time.Since(c.opened) - time.Duration(c.lastDone.Load())
 		}
 		if left <= 0 || !errors.Is(err, os.ErrDeadlineExceeded) {

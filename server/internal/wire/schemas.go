@@ -85,6 +85,8 @@ var requestSchemas = [...]requestSchema{
 	kmsg.AlterPartitionAssignments:  {num(4), since(1, num(1)), array(text, array(num(4), plain(num(4))))},
 	kmsg.ListPartitionReassignments: {num(4), array(text, plain(num(4)))},
 	kmsg.OffsetDelete:               {text, array(text, array(num(4)))},
+	kmsg.DescribeClientQuotas:       {array(text, num(1), text), num(1)},
+	kmsg.AlterClientQuotas:          {array(array(text, text), array(text, num(8), num(1))), num(1)},
 	kmsg.DescribeQuorum:             {array(text, array(num(4)))},
 	kmsg.UpdateFeatures:             {num(4), array(text, num(2), num(1)), since(1, num(1))},
 	kmsg.DescribeCluster:            {num(1), since(1, num(1)), since(2, num(1))},

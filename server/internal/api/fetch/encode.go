@@ -16,11 +16,12 @@ import (
 
 // fetchResponse is the content of a response before it is encoded.
 type fetchResponse struct {
-	code    int16
-	session int32
-	topics  []fetchTopic
-	brokers []routing.Address
-	release func()
+	code     int16
+	session  int32
+	throttle int32 // milliseconds
+	topics   []fetchTopic
+	brokers  []routing.Address
+	release  func()
 }
 
 // fetchTopic is one topic's part of a response.
@@ -56,7 +57,7 @@ type fetchEncoder struct {
 func encodeFetch(h wire.Header, r *fetchResponse) *network.Response {
 	e := &fetchEncoder{out: &network.Response{Release: r.release, ErrorCode: r.code}, version: h.Version, flexible: h.Version >= 12}
 	e.b = wire.AppendResponseHeader(make([]byte, 0, 512), h.CorrelationID, e.flexible)
-	e.i32(0) // throttle time
+	e.i32(r.throttle)
 	if e.version >= 7 {
 		e.i16(r.code)
 		e.i32(r.session)

@@ -44,6 +44,11 @@ type request struct {
 	claimed int64
 	failed  bool                    // a result has an error
 	memory  admission.ResponseClaim // of results
+
+	// throttled says that the client is over its quota, so it gets a response at once, without
+	// records. Otherwise quotaBytes limits the response like max_bytes.
+	throttled  bool
+	quotaBytes int64
 }
 
 // fetchPartition is a partition that a client wants, as named by a request or
@@ -154,7 +159,7 @@ func (f *request) poll(ctx context.Context) error {
 // enough reports whether to respond now. As in Kafka, a fetch with min_bytes 0 does not wait. Nor
 // does one that has run out of memory.
 func (f *request) enough() bool {
-	return f.failed || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
+	return f.failed || f.throttled || f.memory.Needed() > 0 || len(f.wanted) == 0 || f.claimed >= int64(f.body.MinBytes)
 }
 
 // logs returns the logs whose high watermarks the fetch waits for. A marker moves the last stable
@@ -177,7 +182,7 @@ func (f *request) logs() []routing.Log {
 func (f *request) collect(ctx context.Context) {
 	f.view = f.handler.router.View()
 	f.results, f.bytes, f.claimed, f.failed = f.results[:0], 0, 0, false
-	left := f.handler.configs.Static().FetchMaxBytes
+	left := min(f.handler.configs.Static().FetchMaxBytes, f.quotaBytes)
 	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
 		left = int64(max(f.body.MaxBytes, 0))
 	}
@@ -234,7 +239,7 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 	if committed {
 		end = result.stable
 	}
-	if want.offset >= end || limit <= 0 && f.bytes > 0 || f.memory.Needed() > 0 {
+	if want.offset >= end || limit <= 0 && f.bytes > 0 || f.memory.Needed() > 0 || f.throttled {
 		return nil
 	}
 	slice, aborted, err := f.readSlice(records, committed, want.offset, end, limit)

@@ -2,7 +2,7 @@
 // and encodes responses whose record sets stay in their segment files.
 //
 //	handler := fetch.New(deps)
-//	response, err := handler.Handle(ctx, request, session, "kgo")
+//	response, err := handler.Handle(ctx, request, session, "kgo", usage)
 //
 // A fetch waits until min_bytes are available, a partition has an error, or its time is up. Records
 // are served only by a ready leader, and never from above the high watermark. The first partition
@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/quota"
 )
 
 // Meter counts what consumers read.
@@ -66,13 +67,14 @@ func New(d Deps) *Handler {
 
 // Handle serves a request. software is the client's name from ApiVersions, or "". An error closes the
 // connection. The caller must release the response, which holds memory and open files.
-func (h *Handler) Handle(ctx context.Context, r *network.Request, client *network.Session, software string) (*network.Response, error) {
+func (h *Handler) Handle(ctx context.Context, r *network.Request, client *network.Session, software string, usage *quota.Usage) (*network.Response, error) {
 	body := r.Body.(*kmsg.FetchRequest)
 	session, code := h.sessions.open(body, time.Now())
 	if code != 0 {
-		return encodeFetch(r.Header, &fetchResponse{code: code}), nil
+		return encodeFetch(r.Header, &fetchResponse{code: code, throttle: usage.ThrottleMillis()}), nil
 	}
 	f := &request{handler: h, body: body, client: client, software: software, wanted: session.wanted}
+	f.throttled, f.quotaBytes = usage.Exceeded(quota.FetchedBytes), usage.FetchLimit()
 	f.memory = h.memory.NewResponseClaim(&client.Account)
 	if err := f.gather(ctx); err != nil {
 		f.release()
@@ -89,5 +91,8 @@ func (h *Handler) Handle(ctx context.Context, r *network.Request, client *networ
 		f.release()
 		f.collect(ctx)
 	}
-	return encodeFetch(r.Header, f.response(session)), nil
+	usage.Charge(quota.FetchedBytes, float64(f.bytes))
+	response := f.response(session)
+	response.throttle = usage.ThrottleMillis()
+	return encodeFetch(r.Header, response), nil
 }

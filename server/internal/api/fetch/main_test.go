@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/quota"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -29,7 +30,9 @@ func newNode(t testing.TB, o apitest.Options) *testNode {
 	n.handler = New(Deps{Router: n.Router, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(nil), Logger: n.Logger, Draining: n.Draining})
 	n.listener = n.SingleAPI(kmsg.Fetch, network.LongPoll, func(s *network.Session) apitest.Begin {
 		return func(_ context.Context, in *network.Request) apitest.Respond {
-			return func(ctx context.Context) (*network.Response, error) { return n.handler.Handle(ctx, in, s, "") }
+			return func(ctx context.Context) (*network.Response, error) {
+				return n.handler.Handle(ctx, in, s, "", &quota.Usage{})
+			}
 		}
 	})
 	return n

@@ -42,6 +42,7 @@ type Request struct {
 	size     int // of the request
 	items    []*produceItem
 	grown    atomic.Int64 // the bytes that it holds of the recompression budget
+	worked   atomic.Int64 // the time.Duration for which its batches held processor slots
 
 	pooled *network.PooledFrame // the request's buffer if it is pooled, else nil
 	batch  *produceBatch
@@ -208,7 +209,9 @@ func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
 		return
 	}
 	defer func() { <-p.handler.processors }()
-	batch, f := prepareBatch(item.frame, p.handler.configs.Topic(item.topic), time.Now())
+	began := time.Now()
+	batch, f := prepareBatch(item.frame, p.handler.configs.Topic(item.topic), began)
+	p.worked.Add(int64(time.Since(began)))
 	item.header, item.record = batch.header, batch.record
 	if item.failure = f; f != nil || !item.reserveGrowth(int64(len(batch.frame)-len(item.frame))) {
 		return
@@ -220,6 +223,9 @@ func (p *Request) prepareItem(ctx context.Context, item *produceItem) {
 		item.frame = bytes.Clone(item.frame)
 	}
 }
+
+// Worked returns how long the request's batches took to check and compress. It is valid after Finish.
+func (p *Request) Worked() time.Duration { return time.Duration(p.worked.Load()) }
 
 func (p *Request) key(item *produceItem) rejectionKey {
 	return rejectionKey{item.ref, item.number, item.header.ProducerID}
