@@ -78,6 +78,15 @@ func (c *clientAddress) uncertified() string {
 
 const hintUncertified = "advertise a host of the certificate (--advertise, advertised.listeners), or issue one for the advertised host"
 
+// certifyListeners tells the advertiser the certificates of the listeners that have TLS.
+func (b *Broker) certifyListeners(ctx context.Context) {
+	for i, l := range b.config.listeners {
+		if t := b.certificates.listeners[l.Name]; t != nil {
+			b.advertiser.certify(ctx, i, func() *x509.Certificate { return t.store.Bundle().Certificate.Leaf })
+		}
+	}
+}
+
 // certify makes listener i advertise a host of its certificate, unless the operator has said what
 // to advertise, and warns if clients will reject the certificate.
 func (a *advertiser) certify(ctx context.Context, i int, certificate func() *x509.Certificate) {

@@ -100,6 +100,7 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	b.stopping, b.stop = context.WithCancel(b.context)
 	b.draining, b.drain = context.WithCancel(b.context)
 	b.advertiser = newAdvertiser(b.context, &b.config, sockets)
+	b.certifyListeners(ctx)
 	if b.host, err = b.config.OpenHost(ctx, b.hostConfig(sockets, settings)); err != nil {
 		b.cancel()
 		sockets.close()

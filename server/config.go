@@ -180,6 +180,8 @@ func (c *Config) validate() (*configs.Broker, error) {
 	settings, err := configs.NewBroker(c.Settings)
 	if err != nil {
 		faults = append(faults, err)
+	} else {
+		faults = append(faults, c.checkEnforcement(settings))
 	}
 	return settings, errors.Join(faults...)
 }

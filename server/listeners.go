@@ -98,6 +98,15 @@ func (ls *listeners) String() string {
 	return strings.Join(entries, ",")
 }
 
+// connections returns the number of open connections by the name of their listener.
+func (ls *listeners) connections() map[string]int {
+	counts := map[string]int{}
+	for _, l := range ls.all {
+		counts[l.config.Name] = l.Connections()
+	}
+	return counts
+}
+
 // byLabel returns the listeners by the value of their label in metrics.
 func (ls *listeners) byLabel() map[string]httpapi.Listener {
 	labeled := map[string]httpapi.Listener{}

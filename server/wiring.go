@@ -22,7 +22,7 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 	live := configs.NewDynamic(metadata.NodeID(c.NodeID), settings)
 	config := replication.Config{
 		FS: c.FS, DataDir: c.DataDir, Node: metadata.NodeID(c.NodeID), Listener: s.rpc, Dial: c.Dial,
-		RPCAddress: rpc, KafkaAddress: kafka, Rack: c.Rack, Version: c.Version,
+		RPCAddress: rpc, KafkaAddress: kafka, Listeners: b.advertiser.published, Rack: c.Rack, Version: c.Version,
 		Join: c.Join, FoundWithout: c.FoundWithout, MetaStores: c.MetaStores, Timings: c.Timings,
 		OpenFiles: network.MaxOpenSegments(network.FileLimit()), Balance: settings.Balance, Rebalance: settings.Rebalance, Scrub: settings.Scrub, Logger: c.Logger,
 		Policy:            func(v *metadata.View, t *metadata.Topic) replication.Policy { return live.At(v).Policy(t) },
@@ -69,6 +69,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 		Meter:  b.meters, Logger: logger, Startup: startup, Process: b.process, Stopping: b.stopping, Draining: b.draining,
 	}
 	deps.Switches = b.switchesInForce(settings)
+	b.config.warnOfOpenPorts(s, deps.Switches())
 	b.api = api.New(deps)
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
@@ -93,6 +94,8 @@ func (b *Broker) process() api.Process {
 	p := api.Process{Version: b.config.Version, Started: b.opened, HTTP: b.info.HTTP, Connections: b.listeners.group.Connections()}
 	p.HTTPS, p.CertificatesExpire = b.httpTLS() != nil, b.certificates.firstExpiry()
 	p.Warnings = b.certificates.warnings(time.Now())
+	p.ByListener = b.listeners.connections()
+	p.Warnings = append(p.Warnings, b.listenerWarnings()...)
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)
 	}

@@ -86,15 +86,15 @@ func newGenerateComposeCmd(a *app) *cobra.Command {
 		Short:   "Print a Compose file for a cluster on one machine",
 		Long: `Print a Compose file for a cluster on one machine.
 
-A broker has one advertised address, so it serves either clients on the host or clients in containers of the same file. No image is published: build it from cmd/millrace/Dockerfile.`,
+It serves clients on the host, clients in containers of the same file, or with two listeners both. No image is published: build it from cmd/millrace/Dockerfile.`,
 		Example: `  millrace generate compose > compose.yaml
   millrace generate compose --nodes 1 --clients-in containers`,
 	}, func() (generate.File, error) { return o.Generate() })
 	c.Flags().IntVar(&o.Nodes, "nodes", o.Nodes, "how many brokers")
 	c.Flags().StringVar(&o.Image, "image", o.Image, "the container image")
 	c.Flags().IntVar(&o.Port, "port", o.Port, "the first broker's port on the host; each further one adds 1000")
-	c.Flags().StringVar(&o.Clients, "clients-in", o.Clients, "where the clients run: host or containers")
-	completeFlag(c, "clients-in", oneOf(generate.OnHost, generate.InContainers))
+	c.Flags().StringVar(&o.Clients, "clients-in", o.Clients, "where the clients run: host, containers or both")
+	completeFlag(c, "clients-in", oneOf(generate.OnHost, generate.InContainers, generate.OnBoth))
 	return c
 }
 

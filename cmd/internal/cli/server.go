@@ -43,15 +43,21 @@ Host names are kept as typed and resolved at each connection; a name that does n
 yet is waited for. With --rpc-addr 0.0.0.0:PORT a node advertises the --join address at
 which it reaches itself.
 
+For several listeners, give Kafka's keys listeners and advertised.listeners with -c, in
+place of --kafka-addr and --advertise.
+
 It prints one line that begins with "ready" on standard error when it can serve. SIGTERM
 and SIGINT stop it gracefully; a second one stops it at once. SIGHUP makes it read its TLS
 files again.`,
 		Example: `  millrace server
   millrace server --data-dir /var/lib/millrace --kafka-addr 10.0.0.1:9092 -c num.partitions=6
+  millrace server -c listeners=IN://:9092,OUT://:19092 \
+    -c advertised.listeners=IN://m1:9092,OUT://localhost:19092
   millrace server --node-id 2 --join 10.0.0.1:33145,10.0.0.2:33145,10.0.0.3:33145 \
     --rpc-addr 10.0.0.2:33145 --kafka-addr 10.0.0.2:9092`,
 		Args: exactly(0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.dropImageAddress(cmd.Flags())
 			if err := checkFlagsAgainstKeys(cmd.Flags(), o.settings.values); err != nil {
 				return err
 			}
@@ -92,6 +98,7 @@ func (o *serverOptions) run(ctx context.Context) error {
 	if o.config.DataDir == "" {
 		return usagef("--data-dir is empty").withHint("name the folder of all data, such as --data-dir ./millrace-data")
 	}
+	o.warnOfKafkaVariables(logger)
 	limitHeapGrowth()
 	relaxTimers()
 	failed := make(chan error, 1)

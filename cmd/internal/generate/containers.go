@@ -18,6 +18,7 @@ const (
 const (
 	OnHost       = "host"
 	InContainers = "containers"
+	OnBoth       = "both"
 )
 
 // Compose is a cluster on one machine, for Docker Compose.
@@ -25,7 +26,7 @@ type Compose struct {
 	Nodes   int
 	Image   string
 	Port    int    // that the first broker publishes
-	Clients string // OnHost or InContainers
+	Clients string // OnHost, InContainers or OnBoth
 }
 
 // DefaultCompose is three brokers for clients on the host.
@@ -37,7 +38,7 @@ func DefaultCompose() Compose {
 func (c Compose) Generate() (File, error) {
 	var f faults
 	f.image(c.Image)
-	f.match("clients-in", c.Clients, OnHost+"|"+InContainers, OnHost+" or "+InContainers)
+	f.match("clients-in", c.Clients, OnHost+"|"+InContainers+"|"+OnBoth, OnHost+", "+InContainers+" or "+OnBoth)
 	nodes, port := f.between("nodes", c.Nodes, 1, maxNodes), f.between("port", c.Port, 1, 65535)
 	if last := c.Port + (c.Nodes-1)*portStep; nodes && port && last > 65535 {
 		f.addf("--port %d and --nodes %d: the last broker would need port %d, and ports end at 65535", c.Port, c.Nodes, last)
@@ -59,7 +60,7 @@ func (c Compose) Generate() (File, error) {
 		services, join, bootstrap = append(services, s), append(join, s.Name+":33145"), append(bootstrap, s.Advertise)
 	}
 	return f.render("compose.yaml", YAML, map[string]any{
-		"Image": c.Image, "Publish": c.Clients == OnHost, "Services": services,
+		"Image": c.Image, "Publish": c.Clients != InContainers, "Both": c.Clients == OnBoth, "Services": services,
 		"Join": strings.Join(join, ","), "Bootstrap": strings.Join(bootstrap, ","),
 	})
 }

@@ -111,7 +111,7 @@ func TestAllMistakesAreNamed(t *testing.T) {
 		want []string
 	}{
 		{Systemd{Binary: "millrace", ConfigFile: "/etc/../home/a.yaml", DataDir: "/"}, []string{"--binary", "hides /home", "--data-dir", "--user"}},
-		{Compose{Nodes: 0, Image: "Millrace", Port: 0, Clients: "both"}, []string{"--nodes", "--image", "--port", "--clients-in"}},
+		{Compose{Nodes: 0, Image: "Millrace", Port: 0, Clients: "all"}, []string{"--nodes", "--image", "--port", "--clients-in"}},
 		{Compose{Nodes: 3, Image: "m", Port: 65000, Clients: InContainers}, []string{"port 67000", "contradict"}},
 		{Kubernetes{Nodes: 1 << 30, Name: "1a", Namespace: "A", Storage: "100GB", Memory: "2"}, []string{"--nodes", "--image", "--name ", "--namespace", "--storage", "--memory"}},
 	} {

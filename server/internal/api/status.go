@@ -91,9 +91,10 @@ type statusPeer struct {
 type Process struct {
 	Version     string
 	Started     time.Time
-	HTTP        string   // the HTTP listener's address, or ""
-	Connections int      // open client connections
-	HungDisks   []string // the directories whose disks hang
+	HTTP        string         // the HTTP listener's address, or ""
+	Connections int            // open client connections
+	ByListener  map[string]int // Connections by the name of their listener
+	HungDisks   []string       // the directories whose disks hang
 
 	HTTPS              bool
 	CertificatesExpire time.Time // zero without certificates
@@ -146,11 +147,11 @@ func (r *statusReporter) status(c *client) brokerStatus {
 		return statusLimit{Key: key, Of: of, Used: int64(used), Max: settings.Number(key)}
 	}
 	connections := limit("max.connections", "connections", process.Connections)
-	if own := limit(configs.OwnListener+"max.connections", "connections", int(connections.Used)); own.Max < connections.Max {
-		connections = own
+	if own, key, _ := settings.ListenerLimits(c.Listener); int64(own) < connections.Max {
+		connections.Key, connections.Used, connections.Max = key, int64(process.ByListener[c.Listener]), int64(own)
 	}
 	if byFiles := int64(network.MaxConnections(files)); byFiles < connections.Max {
-		connections.Key, connections.Max = fileLimitKey, byFiles
+		connections.Key, connections.Used, connections.Max = fileLimitKey, int64(process.Connections), byFiles
 	}
 	groups, offsets := r.groups.Counts()
 	ids, open := r.transactions.Counts()

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -89,7 +90,7 @@ func (s *Broker) Describe(view *metadata.View, id metadata.NodeID, startup Start
 		switch unset := resolved.source == kmsg.ConfigSourceDefaultConfig; {
 		case key.hidden && unset:
 			continue
-		case key.fixed && unset && startup.value(key.name) != "":
+		case unset && startup.value(key.name) != "":
 			resolved = settingOf(sourced{key.name, startup.value(key.name), kmsg.ConfigSourceStaticBrokerConfig})
 		case IsSecurityMark(key.name):
 			resolved = s.resolveMark(key, view)
@@ -98,6 +99,13 @@ func (s *Broker) Describe(view *metadata.View, id metadata.NodeID, startup Start
 		}
 		all = append(all, describeKey(key, resolved, !key.alterable()))
 	}
+	for _, name := range sortedKeys(s.static) { // those of single listeners
+		if _, listed := findKey(brokerKeys, name); !listed {
+			key, _ := staticKey(name)
+			all = append(all, describeKey(key, settingOf(sourced{name, key.canonical(s.static[name]), kmsg.ConfigSourceStaticBrokerConfig}), true))
+		}
+	}
+	slices.SortFunc(all, func(a, b Description) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 

@@ -66,8 +66,8 @@ not do. A password is rejected with any value, and is never stored, logged or re
 const otherRejections = `
 Also rejected:
 
-- Keys that begin with 'listener.name.', other than those above. A broker has one listener for clients.
-- Listeners that use TLS or SASL, a second listener for clients, and a second folder in 'log.dirs'.
+- Keys that begin with 'listener.name.', other than the [settings of one listener](../security/listeners.md#settings-of-one-listener).
+- A second folder in 'log.dirs'.
 - Host names in 'max.connections.per.ip.overrides'. Use IP addresses.
 - A limit on connections that would keep the client that sets it from connecting again.
 - Another 'cleanup.policy' for an internal topic. Its other keys can be set, and these have an effect: %s.

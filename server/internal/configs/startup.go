@@ -19,7 +19,7 @@ var startupKeys = []configKey{
 	{name: "controller.quorum.voters", kind: typeList, doc: quorumDoc},
 	{name: "inter.broker.listener.name", kind: typeString, nullable: true, doc: "Accepted for files made for Kafka. Brokers reach each other at --rpc-addr, and this listener serves clients like any other."},
 	{name: "listener.security.protocol.map", kind: typeString, value: "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
-		validate: checkProtocolMap, dynamic: true, doc: "The security protocols of listeners, by name. A listener that it leaves out is PLAINTEXT if nothing about security is configured."},
+		validate: checkProtocolMap, doc: "The security protocols of listeners, by name. A listener that it leaves out is PLAINTEXT if nothing about security is configured."},
 	{name: "listeners", kind: typeList, fixed: true, nullable: true, doc: "Where this broker listens for clients: NAME://host:port,... --kafka-addr is the short form for one listener."},
 	{name: "log.dir", kind: typeList, fixed: true, nullable: true, doc: "As log.dirs, unless that is set."},
 	{name: "log.dirs", kind: typeList, fixed: true, nullable: true, doc: "The data folder, as --data-dir. There is one."},
@@ -95,7 +95,7 @@ func (c Startup) Merge(static map[string]string, defaults Startup) (Startup, err
 	return c, errors.Join(append(faults, checkRoles(get, c.Joins))...)
 }
 
-// value returns the value of a fixed key.
+// value returns the value in force of a key that is not set, if the flags or other keys decide it.
 func (c Startup) value(name string) string {
 	switch name {
 	case "node.id", "broker.id":
@@ -116,6 +116,18 @@ func (c Startup) value(name string) string {
 			}
 		}
 		return strings.Join(entries, ",")
+	case protocolMapKey:
+		var entries []string
+		for _, l := range c.Listeners {
+			entries = append(entries, l.Name+":"+string(l.Protocol))
+		}
+		if slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name != string(l.Protocol) }) {
+			return strings.Join(entries, ",")
+		}
+	}
+	if _, ofCertsDir := certsDirFiles[name]; ofCertsDir {
+		file, _ := c.Setting(name)
+		return file
 	}
 	return ""
 }

@@ -1,5 +1,8 @@
 # Made by "millrace generate compose". Clients bootstrap from [[.Bootstrap]].
-# Millrace has no TLS or authentication: let only trusted programs reach it.
+[[- if .Both]]
+# Those in containers of this file bootstrap from m1:9092.
+[[- end]]
+# It sets up no TLS or login: let only trusted programs reach it.
 
 x-broker: &broker
   image: [[quote .Image]]
@@ -14,9 +17,17 @@ services:
 [[- range .Services]]
   [[.Name]]:
     <<: *broker
+    [[- if $.Both]]
+    command: >-
+      server --node-id [[.ID]] --rpc-advertise [[.Name]]:33145
+      -c listeners=IN://:9092,OUT://:19092
+      -c advertised.listeners=IN://[[.Name]]:9092,OUT://[[.Advertise]]
+    ports: ["[[.Advertise]]:19092"]
+    [[- else]]
     command: server --node-id [[.ID]] --rpc-advertise [[.Name]]:33145 --advertise [[.Advertise]]
     [[- if $.Publish]]
     ports: ["[[.Advertise]]:9092"]
+    [[- end]]
     [[- end]]
     volumes: ["[[.Name]]:/var/lib/millrace"]
 [[- end]]

@@ -7,7 +7,7 @@ metadata:
 [[- end -]]
 # Made by "millrace generate kubernetes", for Kubernetes 1.28 or later and a node for each broker.
 # Clients bootstrap from [[.Name]].[[or .Namespace "NAMESPACE"]].svc:9092.
-# Millrace has no TLS or authentication: limit who reaches it with a NetworkPolicy.
+# It sets up no TLS or login: limit who reaches it with a NetworkPolicy.
 apiVersion: v1
 kind: Service
 [[template "metadata" .]]

@@ -6,7 +6,7 @@ data-dir: /var/lib/millrace
 # Unique in the cluster. The data directory is tied to it from the first start on.
 node-id: 1
 
-# There is no TLS or authentication: listen only where trusted programs connect.
+# Without certs-dir there is no TLS or login: listen only where trusted programs connect.
 kafka-addr: 127.0.0.1:9092 # clients
 rpc-addr: 127.0.0.1:33145 # other brokers
 http-addr: 127.0.0.1:9644 # health checks and metrics

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+const hintSecure = `keep others out with a firewall, or set up security: millrace security init --help`
+
+// hasCertificate reports whether the settings name a certificate for the whole broker.
+func (c *Config) hasCertificate() bool {
+	file, _ := c.merged.Setting(configs.KeystoreKey)
+	return file != ""
+}
+
+// checkEnforcement rejects ACLs that anybody could get around by joining as a broker, unless the
+// operator has said that the RPC port is protected otherwise. Only static settings count: a switch
+// that was set in the cluster must not keep a broker from starting again.
+func (c *Config) checkEnforcement(settings *configs.Broker) error {
+	enforced := settings.StaticSwitches().Authorizer == metadata.AuthorizerEnforce
+	if !enforced || c.RPCTLS != "" || c.hasCertificate() || routing.IsLoopback(hostOf(c.RPCAddr)) {
+		return nil
+	}
+	return fmt.Errorf("ACLs are enforced, but anybody who reaches --rpc-addr %s can join as a broker and get around them; "+
+		"give --certs-dir, or --rpc-tls=off if only brokers can reach that port", c.RPCAddr)
+}
+
+// beyondLoopback reports whether other machines may reach a socket.
+func beyondLoopback(socket net.Listener) bool {
+	address, ok := socket.Addr().(*net.TCPAddr)
+	return ok && !address.IP.IsLoopback()
+}
+
+// warnOfOpenPorts logs each port that other machines may reach without the protection of TLS and a
+// login. Earlier versions had no other kind, so that is no error.
+func (c *Config) warnOfOpenPorts(s *sockets, switches metadata.Switches) {
+	warn := func(socket net.Listener, port, risk string) {
+		if socket != nil && risk != "" && beyondLoopback(socket) {
+			c.Logger.Warn(fmt.Sprintf("%s is open to the network: %s; %s", port, risk, hintSecure), "address", socket.Addr().String())
+		}
+	}
+	for i, l := range c.listeners {
+		warn(s.kafka[i], "listener "+l.Name, listenerRisk(l, switches.Authorizer == metadata.AuthorizerEnforce))
+	}
+	if mutual := switches.RPCTLSRequired || c.RPCTLS == "required" || c.RPCTLS == "" && c.hasCertificate(); !mutual {
+		warn(s.rpc, "--rpc-addr", "anybody who reaches it can join as a broker, and read and change everything")
+	}
+	if c.PlainHTTP || !c.hasCertificate() {
+		warn(s.http, "--http-addr", "it shows the names of topics and groups without TLS")
+	}
+}
+
+// listenerRisk says what a listener leaves unprotected, or returns "".
+func listenerRisk(l configs.Listener, enforced bool) string {
+	clientAuth, _ := l.Setting(configs.ClientAuthKey)
+	identified := l.Protocol.SASL() || l.Protocol.TLS() && clientAuth == "required"
+	switch {
+	case !identified && !enforced:
+		return "anybody who reaches it can read, write and delete everything"
+	case !l.Protocol.TLS():
+		return "records travel without encryption"
+	}
+	return ""
+}

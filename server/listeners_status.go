@@ -1,0 +1,47 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+// listenerWarnings returns what "cluster health" and "doctor" say about the broker's listeners.
+func (b *Broker) listenerWarnings() (all []tags.Warning) {
+	view := b.host.Meta().View()
+	for _, gap := range b.router.Gaps(view) {
+		name := gap.Listener.Name
+		switch {
+		case view.Level() < metadata.SecurityLevel:
+			all = append(all, tags.Warning{Name: "listeners",
+				Message: fmt.Sprintf("clients of listener %s cannot reach the other brokers below cluster level %d", name, metadata.SecurityLevel),
+				Hint:    "when all brokers run this version, run: millrace cluster upgrade finalize"})
+		case len(gap.Missing) > 0:
+			all = append(all, tags.Warning{Name: "listeners",
+				Message: fmt.Sprintf("listener %s is missing on %s, which its clients therefore cannot use", name, nameBrokers(gap.Missing)),
+				Hint:    "start all brokers with the same names in listeners"})
+		}
+		if len(gap.Different) > 0 {
+			all = append(all, tags.Warning{Name: "listeners",
+				Message: fmt.Sprintf("listener %s is %s here, but not on %s", name, gap.Listener.Protocol, nameBrokers(gap.Different)),
+				Hint:    "start all brokers with the same listener.security.protocol.map"})
+		}
+	}
+	for _, c := range b.advertiser.clients {
+		if problem := c.uncertified(); problem != "" {
+			all = append(all, tags.Warning{Name: "advertised_certificate", Message: problem, Hint: hintUncertified})
+		}
+	}
+	return all
+}
+
+// nameBrokers returns "broker 1" or "brokers 1, 2".
+func nameBrokers(ids []int32) string {
+	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ", ")
+	if len(ids) == 1 {
+		return "broker " + list
+	}
+	return "brokers " + list
+}
