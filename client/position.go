@@ -45,7 +45,10 @@ func Time(t time.Time) Position { return Position{origin: atTime, delta: t.UnixM
 // AfterStart is n records after the start.
 func AfterStart(n int64) Position { return Position{delta: n} }
 
-// BeforeEnd is n records before the end: the last n of each partition.
+// BeforeEnd is n records before the end: the last n of each partition. A subscription counts the
+// records that it would hand out, and so no markers of transactions and no aborted records. It
+// counts offsets beyond 10,000 records, and where it cannot read them in time. [Client.Offsets] and
+// a group's seek always count offsets.
 func BeforeEnd(n int64) Position { return Position{origin: atEnd, delta: -n} }
 
 // clockSkew is how far a time may lie in the future and still be taken for the present.

@@ -118,7 +118,7 @@ func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription
 	}
 	var opts []kgo.Opt
 	if cfg.until != nil {
-		ends, err := resolve(ctx, adm, *cfg.until, within, of)
+		ends, err := c.resolveRecords(ctx, *cfg.until, within, of, cfg.committed)
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +139,7 @@ func (c *Client) plan(ctx context.Context, cfg *subscribeConfig, s *Subscription
 		}
 		return append(opts, cfg.groupOptions(s, within)...), nil
 	}
-	from, err := resolve(ctx, adm, cfg.from, within, of)
+	from, err := c.resolveRecords(ctx, cfg.from, within, of, cfg.committed)
 	if err != nil {
 		return nil, err
 	}
