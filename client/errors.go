@@ -54,6 +54,8 @@ var (
 	ErrFenced = errors.New("fenced by a newer instance")
 	// ErrAborted: nothing of the transaction was committed.
 	ErrAborted = errors.New("aborted")
+	// ErrCommitted: the transaction was committed before it could be aborted.
+	ErrCommitted = errors.New("already committed")
 	// ErrUnknownTransaction: no such transactional id, or no open transaction at that offset.
 	ErrUnknownTransaction = errors.New("unknown transaction")
 )

@@ -219,7 +219,8 @@ func TestExactlyOnceThroughFaults(t *testing.T) {
 		during(func() {
 			all, _ := c.Admin().Transactions(limited(t))
 			for _, info := range all {
-				if err := c.Admin().AbortTransaction(limited(t), info.ID); err != nil {
+				err := c.Admin().AbortTransaction(limited(t), info.ID) // it fences, even if a commit is faster
+				if err != nil && !errors.Is(err, client.ErrCommitted) && !errors.Is(err, client.ErrOutcomeUnknown) {
 					t.Error(err)
 				}
 			}

@@ -102,3 +102,28 @@ func TestCallbacksSendInTheTransaction(t *testing.T) {
 	}
 	wantLines(t, readAll(t, c, out), "second", "second")
 }
+
+// TestAbortAfterCommits aborts a transaction that its producer has committed since it was described.
+func TestAbortAfterCommits(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	topic := newTopic(t, c, 1)
+	for later, want := range []error{client.ErrCommitted, client.ErrOutcomeUnknown} {
+		id := topic + string(rune('a'+later))
+		tr := transactor(t, c, id)
+		var found []client.TransactionInfo
+		mustTransact(t, tr, func(ctx context.Context) (err error) {
+			if err = sending(c, topic, "first", nil)(ctx); err == nil {
+				found, err = c.Admin().Transactions(ctx, id)
+			}
+			return err
+		})
+		for range later {
+			mustTransact(t, tr, sending(c, topic, "later", nil))
+		}
+		if err := c.Admin().AbortDescribed(limited(t), found[0]); !errors.Is(err, want) {
+			t.Errorf("after %d more: %v", later, err)
+		}
+		wantOutcome(t, tr.Transact(limited(t), sending(c, topic, "fenced", nil)), client.ErrFenced)
+	}
+}

@@ -18,13 +18,20 @@ type transactorFunc func(*transactorConfig)
 
 func (f transactorFunc) applyTransactor(c *transactorConfig) { f(c) }
 
-type transactorConfig struct{ timeout time.Duration }
+type transactorConfig struct{ timeout, commitTimeout time.Duration }
 
 // TransactionTimeout bounds each transaction; default one minute, and the cluster allows at most
 // its transaction.max.timeout.ms. It is also how long readers wait for the transaction of a program
 // that crashed and does not come back. Kafka property: transaction.timeout.ms.
 func TransactionTimeout(d time.Duration) TransactorOption {
 	return transactorFunc(func(c *transactorConfig) { c.timeout = d })
+}
+
+// CommitTimeout bounds the wait for the response to a commit, after which the error matches
+// [ErrOutcomeUnknown]. Giving up takes at most a second more. By default, and with 0, a commit may
+// take until five seconds after the end of the context or of the [TransactionTimeout].
+func CommitTimeout(d time.Duration) TransactorOption {
+	return transactorFunc(func(c *transactorConfig) { c.commitTimeout = d })
 }
 
 // Transactor runs transactions under one transactional id; [Client.Transactor] makes one. Its
@@ -55,13 +62,14 @@ func (c *Client) Transactor(ctx context.Context, id string, options ...Transacto
 	faults.addIf(len(id) > math.MaxInt16, "the transactional id has %d bytes, more than %d", len(id), math.MaxInt16)
 	faults.addIf(cfg.timeout == 0 || cfg.timeout.Milliseconds() > math.MaxInt32, "TransactionTimeout(%s) is not between 1ms and 24 days", cfg.timeout)
 	faults.checkDuration("TransactionTimeout", cfg.timeout)
+	faults.checkDuration("CommitTimeout", cfg.commitTimeout)
 	if err := errors.Join(faults...); err != nil {
 		return nil, fmt.Errorf("transactor: %w", err)
 	}
 	if c.isClosed() {
 		return nil, ErrClosed
 	}
-	t := &Transactor{producer: &txnProducer{client: c, id: id, timeout: cfg.timeout}, turn: make(chan struct{}, 1)}
+	t := &Transactor{producer: &txnProducer{client: c, id: id, timeout: cfg.timeout, commitTimeout: cfg.commitTimeout}, turn: make(chan struct{}, 1)}
 	if err := t.producer.open(ctx); err != nil {
 		return nil, fmt.Errorf("transactor %q: %w", id, err)
 	}

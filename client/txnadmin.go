@@ -121,17 +121,63 @@ func (t TransactionInfo) isOpen() bool {
 }
 
 // AbortTransaction aborts the open transaction of a transactional id in all its partitions, and
-// fences its producer, also if none is open. A commit that the coordinator has accepted is not
-// undone. For an id that does not exist the error matches [ErrUnknownTransaction].
+// fences its producer, also if none is open. For an id that does not exist the error matches
+// [ErrUnknownTransaction]; the others are those of [Admin.AbortDescribed].
 func (a *Admin) AbortTransaction(ctx context.Context, id string) error {
 	found, err := a.Transactions(ctx, id)
 	if len(found) == 0 {
 		return cmp.Or(err, errLeftOut)
 	}
-	if _, err := a.client.initProducer(ctx, id, found[0].Timeout, -1, -1); err != nil {
-		return fmt.Errorf("abort the transaction of %q: %w", id, err)
+	return a.AbortDescribed(ctx, found[0])
+}
+
+// AbortDescribed is [Admin.AbortTransaction] for a transaction that [Admin.Transactions] has just
+// described. Its producer may be faster, and is fenced all the same: the error matches
+// [ErrCommitted] if it has committed the transaction, and [ErrOutcomeUnknown] if it has gone on so
+// far that the coordinator no longer knows.
+//
+// A producer from before KIP-890 has one epoch for all its transactions. If it commits this one and
+// begins another, that one is aborted and the result is nil.
+func (a *Admin) AbortDescribed(ctx context.Context, t TransactionInfo) error {
+	if a.client.isClosed() {
+		return ErrClosed
+	}
+	fenced, err := a.client.initProducer(ctx, t.ID, t.Timeout, -1, -1)
+	switch {
+	case err != nil:
+	case t.State == "PrepareCommit":
+		err = ErrCommitted
+	case t.State == "Ongoing":
+		err = a.confirmAbort(ctx, t, fenced)
+	}
+	if err != nil {
+		return fmt.Errorf("abort the transaction of %q: %w", t.ID, err)
 	}
 	return nil
+}
+
+// confirmAbort finds out what became of a transaction whose producer has just been fenced. It sends
+// that producer's commit, which can no longer change anything: the coordinator remembers the last
+// commit of a fenced producer, confirms that one, and rejects any other.
+func (a *Admin) confirmAbort(ctx context.Context, t TransactionInfo, fenced *kmsg.InitProducerIDResponse) error {
+	_, err := retry(ctx, func(ctx context.Context) (struct{}, error) {
+		request := kmsg.EndTxnRequest{TransactionalID: t.ID, ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, Commit: true}
+		response, err := request.RequestWith(ctx, a.client.kgo)
+		if err == nil {
+			err = kerr.ErrorForCode(response.ErrorCode)
+		}
+		return struct{}{}, Typed(err)
+	})
+	const ownEpochs = 2 // one ends the transaction, and one fences
+	switch {
+	case err == nil:
+		return ErrCommitted
+	case fenced.ProducerID != t.ProducerID || int(fenced.ProducerEpoch)-int(t.ProducerEpoch) > ownEpochs:
+		return fmt.Errorf("%w: its producer is fenced and has nothing open, but may have committed it before", ErrOutcomeUnknown)
+	case errors.Is(err, kerr.ProducerFenced), errors.Is(err, kerr.InvalidProducerEpoch):
+		return nil
+	}
+	return fmt.Errorf("%w: its producer is fenced, but the coordinator has not said whether it committed before: %v", ErrOutcomeUnknown, err)
 }
 
 // Producers describes the producers that these partitions know, or those of all topics, sorted by

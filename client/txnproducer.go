@@ -19,6 +19,8 @@ import (
 const (
 	// endGrace is how long a commit, an abort or a change of epoch may outlast its context.
 	endGrace = 5 * time.Second
+	// giveUpGrace replaces endGrace once a producer with a CommitTimeout has given up on a commit.
+	giveUpGrace = time.Second
 	// settlePause is the pause between two looks at whether a commit has reached its partitions.
 	settlePause = 2 * time.Millisecond
 	// minBatchBytes is the smallest batch size that franz-go takes.
@@ -32,9 +34,10 @@ const (
 //
 // One goroutine at a time may call open, transact, connect and disconnect.
 type txnProducer struct {
-	client  *Client
-	id      string
-	timeout time.Duration
+	client        *Client
+	id            string
+	timeout       time.Duration
+	commitTimeout time.Duration // 0: none
 
 	session    *kgo.GroupTransactSession // nil when it is to be replaced
 	registered bool                      // the coordinator has given out producerID and epoch
@@ -249,6 +252,11 @@ func (p *txnProducer) commit(ctx context.Context, tx *transaction) (err error) {
 	// To give up now would leave the outcome unknown.
 	ending, cancel := withGrace(ctx)
 	defer cancel()
+	if p.commitTimeout > 0 {
+		ending, cancel = context.WithTimeout(ending, p.commitTimeout)
+		defer cancel()
+		p.identify(ending) // for giveUp; if this fails, so does the commit
+	}
 	before := p.ends.Load()
 	if offsets := tx.onlyOffsets(); offsets != nil {
 		err = p.endOffsets(ending, offsets)
@@ -262,7 +270,12 @@ func (p *txnProducer) commit(ctx context.Context, tx *transaction) (err error) {
 	// The rejection of a second attempt says nothing about the first.
 	code, rejected := errors.AsType[*kerr.Error](err)
 	rejected = rejected && !code.Retriable && code != kerr.UnknownServerError && p.ends.Load()-before <= 1
-	if p.reset(ctx); rejected {
+	if !rejected && p.commitTimeout > 0 {
+		p.giveUp(ctx)
+	} else {
+		p.reset(ctx)
+	}
+	if rejected {
 		return p.notCommitted(Typed(err))
 	}
 	return p.failed(ErrOutcomeUnknown, Typed(err))
@@ -304,6 +317,16 @@ func (p *txnProducer) reset(ctx context.Context) {
 	if id, epoch, _ := p.session.Client().ProducerID(ctx); id >= 0 && ctx.Err() == nil {
 		p.producerID, p.epoch = id, epoch
 	}
+	p.disconnect()
+	p.batchBytes.Clear()
+	p.renew(ctx) // if this fails, connect does it
+}
+
+// giveUp is reset after a commit without a response. It renews the epoch once where reset does so
+// twice, so the coordinator goes on describing the transaction as committed or aborted.
+func (p *txnProducer) giveUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveUpGrace)
+	defer cancel()
 	p.disconnect()
 	p.batchBytes.Clear()
 	p.renew(ctx) // if this fails, connect does it

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -77,6 +78,48 @@ type app struct {
 	settings *settings     // what the environment and the file say; set before a command runs
 	command  string        // the path of the command that runs, for hints
 	left     time.Duration // of timeout, less what the command has waited for the cluster
+
+	signals, pipes chan os.Signal          // Main reads the first, and nobody the second
+	parting        atomic.Pointer[parting] // nil: a second signal ends the command without a word
+}
+
+// parting is how a command ends if a second signal gives up on it.
+type parting struct {
+	code int
+	say  func()
+}
+
+// partingWithin bounds the wait for standard error, which may be what hangs.
+const partingWithin = time.Second
+
+// giveUp returns the exit code after a second signal.
+func (a *app) giveUp() int {
+	p := a.parting.Load()
+	if p == nil {
+		return exitInterrupted
+	}
+	said := make(chan struct{})
+	go func() {
+		defer close(said)
+		p.say()
+	}()
+	select {
+	case <-said:
+	case <-time.After(partingWithin):
+	}
+	return p.code
+}
+
+// outliveTerminal keeps a hangup and a closed pipe from killing the process for the rest of the
+// run. SIGHUP then cancels the command's context, and a write to the pipe fails.
+func (a *app) outliveTerminal() {
+	if a.Notify == nil {
+		return
+	}
+	a.Notify(a.pipes, syscall.SIGPIPE)
+	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+		a.Notify(a.signals, syscall.SIGHUP)
+	}
 }
 
 // errInterrupted is the cause of the context when SIGINT came.
@@ -97,10 +140,11 @@ func Main(args []string, env Environment) int {
 	a.Err = escapingWriter{env.Err}
 	ctx, cancel := context.WithCancelCause(env.Context)
 	defer cancel(nil)
-	signals := make(chan os.Signal, 2)
+	a.signals, a.pipes = make(chan os.Signal, 2), make(chan os.Signal, 1)
 	if env.Notify != nil {
-		env.Notify(signals, os.Interrupt, syscall.SIGTERM)
-		defer signal.Stop(signals)
+		env.Notify(a.signals, os.Interrupt, syscall.SIGTERM)
+		defer signal.Stop(a.signals)
+		defer signal.Stop(a.pipes)
 	}
 	result := make(chan int, 1)
 	go func() {
@@ -122,12 +166,16 @@ func Main(args []string, env Environment) int {
 		select {
 		case code := <-result:
 			return code
-		case s := <-signals:
+		case s := <-a.signals:
+			if s == syscall.SIGHUP { // never a second signal: the kernel and the shell each send one
+				cancel(errHangup)
+				continue
+			}
 			if time.Since(first) < echoWithin {
 				continue
 			}
 			if !first.IsZero() {
-				return exitInterrupted // the process ends with whatever hangs
+				return a.giveUp() // the process ends with whatever hangs
 			}
 			first = time.Now()
 			cause := errTerminated

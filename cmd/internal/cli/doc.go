@@ -13,7 +13,8 @@
 //     renamed; produce and consume give and take one object a record.
 //   - Exit codes: 0 done, 1 error (also: any item of several failed), 2 wrong
 //     usage, 3 nobody reachable or no answer in time, 4 denied, 130 interrupted;
-//     consume also 129 after SIGHUP and 141 when its pipe is closed.
+//     consume also 129 after SIGHUP and 141 when its pipe is closed, and
+//     produce --transactional 129 after SIGHUP.
 //     exit.go is the only place that knows them.
 //   - Errors are two lines, "error: what" and "hint: what next".
 //   - Control characters in names are escaped, and those in records too when standard

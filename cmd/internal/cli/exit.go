@@ -118,6 +118,11 @@ func (a *app) report(ctx context.Context, err error) int {
 		}
 		return exitInterrupted
 	}
+	return a.explain(err)
+}
+
+// explain prints an error and gives its exit code, whether or not a signal came.
+func (a *app) explain(err error) int {
 	code, name := classify(err)
 	message := oneLine(err)
 	if code == exitUsage {

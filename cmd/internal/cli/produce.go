@@ -51,7 +51,8 @@ unknown outcome: they were sent and may have been written. A signal ends it with
 
 With --transactional, consumers get all of the input or none of it: a record that cannot be read
 or written, a signal, or --transaction-timeout aborts the transaction. -o then prints after the
-commit.`
+commit. The exit code is 0 if it was committed, even after a signal. It is 3 with "outcome
+unknown" if the commit gets no response within --timeout.`
 
 type produceOptions struct {
 	app            *app

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,7 +56,7 @@ func (t *produceTransaction) check(cmd *cobra.Command) error {
 // transact produces the input in one transaction, and says what became of it.
 func (o *produceOptions) transact(ctx context.Context, p *production, produce func(context.Context) error) error {
 	limited, done := o.app.limit(ctx)
-	transactor, err := p.client.Transactor(limited, o.transaction.id, client.TransactionTimeout(o.transaction.timeout))
+	transactor, err := p.client.Transactor(limited, o.transaction.id, client.TransactionTimeout(o.transaction.timeout), client.CommitTimeout(o.app.timeout))
 	done()
 	if errors.Is(err, kerr.InvalidTransactionTimeout) {
 		return advise(fmt.Errorf("--transaction-timeout %s: %w", o.transaction.timeout, errors.Unwrap(err)),
@@ -66,6 +67,9 @@ func (o *produceOptions) transact(ctx context.Context, p *production, produce fu
 	var receipts bytes.Buffer // an offset means nothing until it is committed
 	var own error
 	p.out = &receipts
+	o.app.outliveTerminal()
+	uncommitted := &parting{exitInterrupted, o.sayLeftOpen}
+	o.app.parting.Store(uncommitted)
 	err = transactor.Transact(ctx, func(within context.Context) error {
 		if own = produce(within); own == nil {
 			o.awaitSignal(within)
@@ -73,23 +77,74 @@ func (o *produceOptions) transact(ctx context.Context, p *production, produce fu
 		if ctx.Err() == nil && within.Err() != nil && (own == nil || errors.As(own, new(*silent))) {
 			own = o.timedOut()
 		}
+		if own == nil && within.Err() == nil { // the commit follows
+			o.app.parting.Store(o.unknown(p, errors.New("a second signal ended the wait for the commit")))
+		}
 		return own
 	})
-	transactor.Close() // waits until consumers can read what was committed
-	sent, _ := p.counts()
 	switch {
 	case err == nil:
-		fmt.Fprintf(o.app.Err, "produced %s in one transaction\n", count(sent, "record"))
-		if receipts.Len() == 0 {
-			return nil
-		}
-		return o.app.write(receipts.Bytes())
+		o.committed(p, transactor, receipts.Bytes())
+		return nil
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		fmt.Fprintf(o.app.Err, "%s: outcome unknown\n", count(sent, "record"))
-		return advise(err, "all of the records were committed, or none; look with millrace consume before you produce them again")
+		unknown := o.unknown(p, noResponse(err))
+		o.app.parting.Store(unknown)
+		unknown.say()
+		return &silent{unknown.code}
 	}
+	o.app.parting.Store(uncommitted)
+	transactor.Close() // waits until consumers can go on
 	fmt.Fprintln(o.app.Err, "produced 0 records: the transaction was aborted")
-	return o.explainAbort(err, own)
+	if err = o.explainAbort(err, own); errors.Is(context.Cause(ctx), errHangup) && errors.As(err, new(*silent)) {
+		return &silent{exitHangup}
+	}
+	return err
+}
+
+// noResponse words the error of a commit. It wraps nothing, since the cause may be a definite error
+// of a second attempt.
+func noResponse(err error) error {
+	if last := lastAnswer(err); last != nil {
+		return fmt.Errorf("the commit was not confirmed: %s", oneLine(last))
+	}
+	return errors.New("the commit got no response in time")
+}
+
+// committed says that the transaction is committed. Nothing that fails now may change the exit
+// code, or a script would produce the records again.
+func (o *produceOptions) committed(p *production, transactor *client.Transactor, receipts []byte) {
+	sent, _ := p.counts()
+	say := sync.OnceFunc(func() { fmt.Fprintf(o.app.Err, "produced %s in one transaction\n", count(sent, "record")) })
+	const incomplete = "the transaction is committed, but the output of -o is incomplete: %s"
+	o.app.parting.Store(&parting{exitOK, func() {
+		if say(); len(receipts) > 0 {
+			o.app.notef(incomplete, "a second signal came")
+		}
+	}})
+	transactor.Close() // waits until consumers can read what was committed
+	if say(); len(receipts) > 0 {
+		if err := o.app.write(receipts); err != nil {
+			o.app.notef(incomplete, oneLine(err))
+		}
+	}
+	o.app.parting.Store(&parting{exitOK, say})
+}
+
+// unknown is the end of a run that may have committed, with or without a signal.
+func (o *produceOptions) unknown(p *production, why error) *parting {
+	sent, _ := p.counts()
+	hint := "all of the records are committed, or none; before you produce them again, see: " + txnCommand("describe", o.transaction.id) +
+		" (PrepareCommit or CompleteCommit: all; PrepareAbort or CompleteAbort: none; Ongoing: not decided yet)"
+	return &parting{exitUnreachable, sync.OnceFunc(func() {
+		fmt.Fprintf(o.app.Err, "%s: outcome unknown\n", count(sent, "record"))
+		o.app.explain(advise(fmt.Errorf("%w: %w", client.ErrOutcomeUnknown, why), hint))
+	})}
+}
+
+// sayLeftOpen is for a second signal that does not wait for the abort.
+func (o *produceOptions) sayLeftOpen() {
+	fmt.Fprintln(o.app.Err, "produced 0 records: the transaction was not committed")
+	o.app.notef("consumers may wait for it until its timeout of %s; end it now with: %s", o.transaction.timeout, abortCommand(o.transaction.id))
 }
 
 // awaitSignal gives a signal the time to arrive. Ctrl-C also ends the program that writes to the
@@ -119,7 +174,7 @@ func (o *produceOptions) explainAbort(err, own error) error {
 		return late{errors.Join(errStalled, lastAnswer(own))}
 	case own != nil:
 		return own
-	case errors.Is(err, errInterrupted), errors.Is(err, errTerminated):
+	case errors.Is(err, errInterrupted), errors.Is(err, errTerminated), errors.Is(err, errHangup):
 		return &silent{exitInterrupted}
 	}
 	return err

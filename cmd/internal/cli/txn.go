@@ -114,11 +114,14 @@ func oldestFirst(a, b client.TransactionInfo) int {
 }
 
 // abortCommand ends the transaction of an id.
-func abortCommand(id string) string {
+func abortCommand(id string) string { return txnCommand("abort", id) }
+
+// txnCommand is the command line of a subcommand of txn for an id.
+func txnCommand(name, id string) string {
 	if strings.HasPrefix(id, "-") {
-		return "millrace txn abort -- " + shellWord(id)
+		name += " --"
 	}
-	return "millrace txn abort " + shellWord(id)
+	return "millrace txn " + name + " " + shellWord(id)
 }
 
 // abortHangingCommand ends a hanging transaction.

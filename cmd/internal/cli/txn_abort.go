@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,6 +19,7 @@ records.
 
 With a transactional id, the transaction is aborted in all its partitions, and its producer is
 fenced: it fails, and has to be started again. An id without an open transaction is left as it is.
+If the producer commits first, the command says so and fails.
 
 The second form is for a hanging transaction, which no coordinator will end; txn list and debug
 repair print it. It aborts the transaction in that partition alone, also if it was committed in its
@@ -111,7 +113,14 @@ func (o *txnAbortOptions) abortByID(ctx context.Context, id string) error {
 			return advise(fmt.Errorf("the transaction of %q has ended meanwhile; nothing was changed", id),
 				"see what is open now: millrace txn list").named(kerr.InvalidTxnState.Message)
 		}
-		return c.Admin().AbortTransaction(ctx, id)
+		switch err = c.Admin().AbortDescribed(ctx, now); {
+		case errors.Is(err, client.ErrCommitted):
+			return advise(fmt.Errorf("the transaction of %q was committed before the abort arrived, and consumers get its records", id),
+				"its producer is fenced all the same, and has to be started again").named(kerr.InvalidTxnState.Message)
+		case errors.Is(err, client.ErrOutcomeUnknown):
+			return advise(err, "look for its records with millrace consume; its producer has to be started again")
+		}
+		return err
 	})
 }
 
