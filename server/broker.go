@@ -92,6 +92,9 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	if b.certificates, err = loadCertificates(&b.config); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
+	if err := b.checkRPCTLS(settings); err != nil {
+		return nil, fmt.Errorf("configuration: %w", err)
+	}
 	sockets, err := listen(ctx, &b.config)
 	if err != nil {
 		return nil, err
@@ -106,6 +109,7 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 		sockets.close()
 		return nil, fmt.Errorf("open broker %d: %w", b.config.NodeID, err)
 	}
+	b.guardRPCCertificate()
 	b.assemble(settings, sockets)
 	return b, nil
 }

@@ -43,6 +43,7 @@ func (b *Broker) hostConfig(s *sockets, settings *configs.Broker) replication.Co
 	if c.CertsDir != "" {
 		config.BootstrapSwitches.Authorizer = metadata.AuthorizerEnforce
 	}
+	b.configureRPCTLS(&config, settings)
 	if b.advertiser.hasChoice() {
 		config.Advertise, config.Dial = b.advertiser.choose, b.advertiser.dial
 	}
@@ -70,6 +71,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	}
 	deps.Switches = b.switchesInForce(settings)
 	b.config.warnOfOpenPorts(s, deps.Switches())
+	deps.CheckLinks = b.host.CheckLinks
 	b.api = api.New(deps)
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
@@ -96,6 +98,8 @@ func (b *Broker) process() api.Process {
 	p.Warnings = b.certificates.warnings(time.Now())
 	p.ByListener = b.listeners.connections()
 	p.Warnings = append(p.Warnings, b.listenerWarnings()...)
+	p.Security = b.security()
+	p.Warnings = append(p.Warnings, linkWarnings(p.Security.RPC)...)
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)
 	}
@@ -113,6 +117,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		Listeners: b.listeners.byLabel(),
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
 		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),
+		Links: b.host.Links,
 		MinInSync: func(t *metadata.Topic, needed int) int {
 			return configs.EffectiveMinInSync(live.Topic(t).MinInSync, needed)
 		},

@@ -25,6 +25,8 @@ type configHandlers struct {
 	startup configs.Startup
 	logger  *slog.Logger
 	levels  *logging.Levels // those of logger
+
+	checkLinks func(context.Context) error
 }
 
 // maxDescriptions is how often a request may name one resource: a few bytes of request cost

@@ -67,9 +67,13 @@ func (h *configHandlers) alterAll(ctx context.Context, c *client, all []alterati
 		case behind() != nil:
 			failures[i] = behind()
 		case validate:
-			_, failures[i] = h.planAlteration(c, a)
+			if _, failures[i] = h.planAlteration(c, a); failures[i] == nil {
+				failures[i] = h.checkRequiringTLS(ctx, c, a)
+			}
 		default:
-			failures[i] = h.alter(ctx, c, a)
+			if failures[i] = h.checkRequiringTLS(ctx, c, a); failures[i] == nil {
+				failures[i] = h.alter(ctx, c, a)
+			}
 		}
 	}
 	return failures

@@ -57,6 +57,8 @@ type Deps struct {
 	// Switches returns the security switches in force on this broker: the strictest of the metadata,
 	// the data directory and -c. It neither locks nor allocates.
 	Switches func() metadata.Switches
+	// CheckLinks returns why the cluster cannot require TLS between brokers yet, or nil.
+	CheckLinks func(context.Context) error
 	// Process returns the broker's part of its status. It must not touch the disk.
 	Process func() Process
 	// Stopping is done once the broker begins to stop. It ends the waits that would delay that, such
@@ -113,7 +115,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d.groups = newGroupHandlers(deps, meta, rpc, nextConnection)
 	d.transactions = newTransactionHandlers(deps, creator, rpc, nextConnection)
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
-	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator, process: deps.Process}
+	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator, process: deps.Process, switches: deps.Switches}
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
@@ -125,7 +127,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		groups:       d.groups,
 		topics:       &topicHandlers{meta: meta, router: router, configs: live, creator: creator},
 		partitions:   &partitionHandlers{meta: meta, router: router, leadership: deps.Cluster},
-		configs:      &configHandlers{meta: meta, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger)},
+		configs:      &configHandlers{meta: meta, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger), checkLinks: deps.CheckLinks},
 		cluster:      &clusterHandlers{meta: meta, router: router, quorum: deps.Cluster.Quorum, status: status},
 		logDirs:      &logDirHandler{router: router, storage: deps.Cluster, dataDir: deps.Startup.DataDir},
 		transactions: d.transactions,

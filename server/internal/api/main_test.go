@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"sync"
 	"testing"
 	"time"
@@ -38,7 +39,8 @@ func newNode(t testing.TB, o apitest.Options, wrapper Cluster) *testNode {
 		Cluster:  cmp.Or[Cluster](wrapper, n.Cluster), Router: n.Router, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(Names()),
 		Logger: n.Logger, Startup: configs.Startup{NodeID: 1, DataDir: "/data",
 			Listeners: []configs.Listener{{Name: "PLAINTEXT", Protocol: configs.Plaintext, Address: "127.0.0.1:9092", Advertised: o.Advertised}}},
-		Process: func() Process { return Process{} }, Stopping: n.Stopping, Draining: n.Draining,
+		CheckLinks: func(context.Context) error { return nil },
+		Process:    func() Process { return Process{} }, Stopping: n.Stopping, Draining: n.Draining,
 	}
 	n.dispatcher, n.h = newDispatcher(deps)
 	n.listener = ListenerConfig(n.dispatcher, deps)

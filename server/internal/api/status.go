@@ -58,6 +58,7 @@ type brokerStatus struct {
 	HungDisks    []string      `json:"hung_disks"`
 	Brokers      []statusPeer  `json:"brokers"` // all registered ones, this one included
 
+	Security Security       `json:"security"`
 	Warnings []tags.Warning `json:"warnings,omitempty"`
 	// CertificatesExpire is when the first certificate or CA in force expires.
 	CertificatesExpire time.Time `json:"certificates_expire,omitzero"`
@@ -96,6 +97,7 @@ type Process struct {
 	ByListener  map[string]int // Connections by the name of their listener
 	HungDisks   []string       // the directories whose disks hang
 
+	Security           Security
 	HTTPS              bool
 	CertificatesExpire time.Time // zero without certificates
 	Warnings           []tags.Warning
@@ -108,6 +110,7 @@ type statusReporter struct {
 	groups       *groups.Coordinator
 	transactions *transactions.Coordinator
 	process      func() Process
+	switches     func() metadata.Switches
 	counted      sharedCounts
 }
 
@@ -135,6 +138,7 @@ func (r *statusReporter) status(c *client) brokerStatus {
 		Level: view.Level(), TargetLevel: view.TargetLevel(), MaxLevel: metadata.NewestLevel,
 		HTTPS: process.HTTPS, CertificatesExpire: process.CertificatesExpire, Warnings: process.Warnings,
 	}
+	s.Security = r.completeSecurity(process.Security, view)
 	for other := range view.Brokers() {
 		release, highest := metadata.SplitVersion(other.Version)
 		s.Brokers = append(s.Brokers, statusPeer{Node: int32(other.Node), Version: release, RPC: other.RPCAddress,

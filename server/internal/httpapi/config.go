@@ -44,6 +44,8 @@ type Config struct {
 	Listeners map[string]Listener
 	// Certificates are all sets of TLS files that the broker has loaded.
 	Certificates []*certs.Store
+	// Links describes the connections with other brokers.
+	Links func() replication.LinkReport
 	// RequestMemory returns the bytes that requests and responses hold now.
 	RequestMemory func() int64
 	// MinInSync returns the min.insync.replicas in force for a partition of a topic that needs so

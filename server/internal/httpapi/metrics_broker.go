@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -52,6 +53,11 @@ func (b brokerMetrics) requestMetrics(s *sample) {
 
 func (b brokerMetrics) connectionMetrics(s *sample) {
 	s.gauge("kafka_request_memory_bytes", "What requests and answers hold of the broker's budget for them.", b.RequestMemory())
+	const rpc = "Open connections with other brokers, in both directions, by whether they have TLS."
+	links := b.Links()
+	s.gauge("rpc_connections", rpc, int64(links.TLS), "protocol", "tls")
+	s.gauge("rpc_connections", rpc, int64(links.Plaintext), "protocol", "plaintext")
+	s.gauge("rpc_tls_required", "1 if this broker accepts only TLS on its RPC port.", oneIf(links.Mode == replication.TLSRequired.String()))
 	for name, l := range b.Listeners {
 		stats := l.Stats()
 		s.gauge("kafka_connections", "Open connections of clients.", int64(l.Connections()), "listener", name)
