@@ -250,6 +250,7 @@ func newRootCmd(a *app) *cobra.Command {
 	)
 	root.AddCommand(newTopCmd(a), newTxnCmd(a))
 	root.AddCommand(newDoctorCmd(a), newGenerateCmd(a))
+	root.AddCommand(newSecurityCmd(a))
 	for _, c := range allCommands(root) {
 		c.DisableFlagsInUseLine = true
 		c.Flags().VisitAll(readDecimal)

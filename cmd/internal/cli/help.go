@@ -23,6 +23,7 @@ var rootGroups = []struct {
 	{"Run brokers", []string{"dev", "server"}},
 	{"Work with data", []string{"topic", "produce", "consume", "group", "txn"}},
 	{"Operate a cluster", []string{"top", "cluster", "doctor", "bench", "debug", "generate"}},
+	{"Secure a cluster", []string{"security", "user", "acl"}},
 	{"Set up this program", []string{"profile", "completion", "version", "help"}},
 }
 

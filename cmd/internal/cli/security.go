@@ -1,0 +1,13 @@
+package cli
+
+import "github.com/spf13/cobra"
+
+func newSecurityCmd(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "security",
+		Short: "Set up TLS, logins and ACLs, and see what is protected",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  runGroup,
+	}
+	return c
+}
