@@ -116,6 +116,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
 		Listeners: b.listeners.byLabel(),
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
+		Denials:       b.api.Authorizer().Counts,
 		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),
 		Links: b.host.Links,
 		MinInSync: func(t *metadata.Topic, needed int) int {

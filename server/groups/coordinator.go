@@ -40,6 +40,9 @@ type ClientInfo struct {
 	// coordinator has then copied the request's protocols and counts them in Config.MaxMemberBytes,
 	// so the caller may free them, and the reason too.
 	Copied func()
+	// MayDescribe, while ACLs are enforced, reports whether the client may describe a topic. The
+	// coordinator keeps it for a member that subscribes by pattern, and calls it from any goroutine.
+	MayDescribe func(topic string) bool
 }
 
 // New returns a coordinator that leads nothing yet. Config.Store and Config.Partitions must be set.

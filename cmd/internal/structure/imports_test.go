@@ -28,10 +28,10 @@ var layers = [][]string{
 	{"replication"},
 
 	under("server/internal", "certs", "sasl", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
-	under("server/internal", "txnrpc", "consumergroup", "quota"),
+	under("server/internal", "txnrpc", "consumergroup", "acl", "quota"),
 	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network", "transactions")),
-	under("server/internal", "api/routing"),
-	under("server/internal", "api/produce", "api/fetch", "api/markers"),
+	under("server/internal", "api/routing", "api/access"),
+	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls"),
 	under("server/internal", "api", "httpapi"),
 	{"server"},
 }

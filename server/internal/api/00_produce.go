@@ -16,7 +16,7 @@ import (
 type produceHandler struct{ *produce.Handler }
 
 func (h produceHandler) begin(ctx context.Context, r *request) {
-	r.produce = h.Begin(ctx, &r.client.pipeline, r.Request)
+	r.produce = h.Begin(ctx, &r.client.pipeline, r.Request, r.client.caller)
 }
 
 func (h produceHandler) finish(ctx context.Context, r *request) (*network.Response, error) {

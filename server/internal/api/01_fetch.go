@@ -15,5 +15,5 @@ import (
 type fetchHandler struct{ *fetch.Handler }
 
 func (h fetchHandler) fetch(ctx context.Context, r *request) (*network.Response, error) {
-	return h.Handle(ctx, r.Request, r.client.Session, r.client.software, &r.usage)
+	return h.Handle(ctx, r.Request, r.client.Session, r.client.caller, r.client.software, &r.usage)
 }

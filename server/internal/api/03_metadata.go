@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
@@ -49,12 +50,14 @@ func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Respo
 	resp.ControllerID = h.router.ControllerID(r.client.Session)
 	resp.AuthorizedOperations = math.MinInt32
 	if body.IncludeClusterAuthorizedOperations {
-		resp.AuthorizedOperations = clusterOperations
+		resp.AuthorizedOperations = r.client.caller.Operations(acl.Cluster, acl.ClusterName)
 	}
 	var topics []kmsg.MetadataResponseTopic
 	if body.Topics == nil || body.Version == 0 && len(body.Topics) == 0 {
 		for t := range h.meta.View().Topics() {
-			topics = append(topics, h.describeTopic(t, body.IncludeTopicAuthorizedOperations))
+			if r.client.caller.Sees(t.Name) {
+				topics = append(topics, h.describeTopic(t))
+			}
 		}
 	}
 	mayCreate := h.configs.Static().AutoCreate && (body.Version < 4 || body.AllowAutoTopicCreation)
@@ -74,8 +77,13 @@ func (h *metadataHandlers) metadata(ctx context.Context, r *request) (kmsg.Respo
 	if h.router.AwaitLeaders(ctx, h.leaderless(topics), routing.LeaderWait, r.client.Backlogged) {
 		for i := range topics {
 			if t, ok := h.meta.View().Topic(topics[i].TopicID); ok && topics[i].ErrorCode == 0 {
-				topics[i] = h.describeTopic(t, body.IncludeTopicAuthorizedOperations)
+				topics[i] = h.describeTopic(t)
 			}
+		}
+	}
+	for i := range topics {
+		if t := &topics[i]; body.IncludeTopicAuthorizedOperations && t.Topic != nil && t.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+			t.AuthorizedOperations = r.client.caller.Operations(acl.Topic, *t.Topic)
 		}
 	}
 	resp.Topics = topics
@@ -120,11 +128,14 @@ func (h *metadataHandlers) leaderless(topics []kmsg.MetadataResponseTopic) map[r
 
 // requestedTopic describes a topic that the request names, after creating it if that is allowed.
 func (h *metadataHandlers) requestedTopic(ctx context.Context, r *request, ref routing.TopicRef, mayCreate bool) kmsg.MetadataResponseTopic {
-	body := r.Body.(*kmsg.MetadataRequest)
 	t, failure := routing.FindTopic(h.meta.View(), ref)
-	if failure != nil && ref.ID.IsZero() {
+	if denial := r.client.caller.DescribeFound(t, ref.Name, ref.ID); denial != nil {
+		failure = denial
+	} else if failure != nil && ref.ID.IsZero() {
 		if err := metadata.CheckTopicName(ref.Name); err != nil {
 			failure = apierror.New(kerr.InvalidTopicException, "")
+		} else if denial := creationDenial(r, ref.Name, mayCreate); denial != nil {
+			failure = denial
 		} else if mayCreate && !r.usage.Exceeded(quota.Mutations) { // else the client asks again
 			if t, failure = h.creator.automatic(ctx, ref.Name); failure == nil && !t.Internal {
 				r.usage.Charge(quota.Mutations, float64(len(t.Partitions)))
@@ -132,28 +143,30 @@ func (h *metadataHandlers) requestedTopic(ctx context.Context, r *request, ref r
 		}
 	}
 	if failure == nil {
-		return h.describeTopic(t, body.IncludeTopicAuthorizedOperations)
+		return h.describeTopic(t)
 	}
 	entry := kmsg.NewMetadataResponseTopic()
 	entry.ErrorCode, entry.TopicID = failure.Code, ref.ID
 	entry.AuthorizedOperations = math.MinInt32
-	if body.IncludeTopicAuthorizedOperations && ref.ID.IsZero() {
-		entry.AuthorizedOperations = topicOperations
-	}
 	if ref.ID.IsZero() {
 		entry.Topic = &ref.Name
 	}
 	return entry
 }
 
+// creationDenial checks the permission for a topic that the request would create.
+func creationDenial(r *request, name string, creates bool) *apierror.Error {
+	if !creates {
+		return nil
+	}
+	return r.client.caller.CreateTopic(name)
+}
+
 // describeTopic returns a topic's entry.
-func (h *metadataHandlers) describeTopic(t *metadata.Topic, operations bool) kmsg.MetadataResponseTopic {
+func (h *metadataHandlers) describeTopic(t *metadata.Topic) kmsg.MetadataResponseTopic {
 	entry := kmsg.NewMetadataResponseTopic()
 	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, internalTopic(t)
 	entry.AuthorizedOperations = math.MinInt32
-	if operations {
-		entry.AuthorizedOperations = topicOperations
-	}
 	entry.Partitions = make([]kmsg.MetadataResponseTopicPartition, t.Announced())
 	for i := range entry.Partitions {
 		entry.Partitions[i] = h.describePartition(t, int32(i))

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/acl"
 )
 
 // describeGroups handles DescribeGroups (key 15), which returns the state and members of groups.
@@ -13,7 +15,7 @@ func (h *groupHandlers) describeGroups(ctx context.Context, r *request) (kmsg.Re
 	if described, ok := resp.(*kmsg.DescribeGroupsResponse); ok && r.Body.(*kmsg.DescribeGroupsRequest).IncludeAuthorizedOperations {
 		for i := range described.Groups {
 			if g := &described.Groups[i]; g.ErrorCode == 0 {
-				g.AuthorizedOperations = groupOperations
+				g.AuthorizedOperations = r.client.caller.Operations(acl.Group, g.Group)
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication"
+	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/routing"
 )
 
@@ -53,7 +54,7 @@ func (h *clusterHandlers) describeCluster(ctx context.Context, r *request) (kmsg
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	if body.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = clusterOperations
+		resp.ClusterAuthorizedOperations = r.client.caller.Operations(acl.Cluster, acl.ClusterName)
 	}
 	h.status.addTags(&body.UnknownTags, &resp.UnknownTags, r.client)
 	return resp, nil

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/acl"
 )
 
 // consumerGroupDescribe handles ConsumerGroupDescribe (key 69), which returns the state and members
@@ -14,7 +16,7 @@ func (h *groupHandlers) consumerGroupDescribe(ctx context.Context, r *request) (
 	if described, ok := resp.(*kmsg.ConsumerGroupDescribeResponse); ok && r.Body.(*kmsg.ConsumerGroupDescribeRequest).IncludeAuthorizedOperations {
 		for i := range described.Groups {
 			if g := &described.Groups[i]; g.ErrorCode == 0 {
-				g.AuthorizedOperations = groupOperations
+				g.AuthorizedOperations = r.client.caller.Operations(acl.Group, g.Group)
 			}
 		}
 	}

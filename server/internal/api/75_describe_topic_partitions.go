@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/access"
 )
 
 // describeTopicPartitions handles DescribeTopicPartitions (key 75, KIP-966).
@@ -19,7 +21,7 @@ func (h *metadataHandlers) describeTopicPartitions(ctx context.Context, r *reque
 	body := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	view := h.meta.recentView(ctx)
-	names := namesToDescribe(view, body)
+	names := namesToDescribe(view, body, r.client.caller)
 	var cursor kmsg.DescribeTopicPartitionsRequestCursor
 	if body.Cursor != nil {
 		cursor = *body.Cursor
@@ -40,15 +42,17 @@ func (h *metadataHandlers) describeTopicPartitions(ctx context.Context, r *reque
 	room := max(min(body.ResponsePartitionLimit, int32(h.configs.Static().Number("max.request.partition.size.limit"))), 1)
 	unreachable := h.router.Unreachable(view, r.client.Session)
 	for _, name := range names[at:] {
+		if r.client.caller.DescribeTopic(name) != nil {
+			resp.Topics = append(resp.Topics, undescribed(name, kerr.TopicAuthorizationFailed))
+			continue
+		}
 		t, ok := view.TopicNamed(name)
 		if !ok {
 			code := kerr.UnknownTopicOrPartition
 			if metadata.CheckTopicName(name) != nil {
 				code = kerr.InvalidTopicException
 			}
-			missing := undescribed(name, code)
-			missing.AuthorizedOperations = topicOperations
-			resp.Topics = append(resp.Topics, missing)
+			resp.Topics = append(resp.Topics, undescribed(name, code))
 			continue
 		}
 		from, end := int32(0), int32(t.Announced())
@@ -64,17 +68,24 @@ func (h *metadataHandlers) describeTopicPartitions(ctx context.Context, r *reque
 			break
 		}
 	}
+	for i := range resp.Topics {
+		if t := &resp.Topics[i]; t.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+			t.AuthorizedOperations = r.client.caller.Operations(acl.Topic, *t.Topic)
+		}
+	}
 	return resp, nil
 }
 
 // namesToDescribe returns the topics of all pages, sorted and without duplicates.
-func namesToDescribe(view *metadata.View, body *kmsg.DescribeTopicPartitionsRequest) (names []string) {
+func namesToDescribe(view *metadata.View, body *kmsg.DescribeTopicPartitionsRequest, caller *access.Caller) (names []string) {
 	for i := range body.Topics {
 		names = append(names, body.Topics[i].Topic)
 	}
 	if len(names) == 0 {
 		for t := range view.Topics() { // in which '.' sorts as '_'
-			names = append(names, t.Name)
+			if caller.Sees(t.Name) {
+				names = append(names, t.Name)
+			}
 		}
 	}
 	slices.Sort(names)
@@ -91,7 +102,7 @@ func undescribed(name string, why *kerr.Error) kmsg.DescribeTopicPartitionsRespo
 // partition without a leader, or with an unreachable one, has no error.
 func (h *metadataHandlers) describePage(t *metadata.Topic, from, to int32, unreachable []int32) kmsg.DescribeTopicPartitionsResponseTopic {
 	entry := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	entry.Topic, entry.TopicID, entry.IsInternal, entry.AuthorizedOperations = &t.Name, t.ID, internalTopic(t), topicOperations
+	entry.Topic, entry.TopicID, entry.IsInternal = &t.Name, t.ID, internalTopic(t)
 	for number := from; number < to; number++ {
 		p := h.describePartition(t, number)
 		if slices.Contains(unreachable, p.Leader) {

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/fetch"
 	"github.com/millrace/millrace/server/internal/api/produce"
@@ -77,6 +78,8 @@ type Dispatcher struct {
 	groups       *groupHandlers
 	transactions *transactionHandlers
 	deletions    *deletionWatcher
+	authorizer   *acl.Authorizer
+	meta         *metadataClient
 	quotas       *quota.Manager
 }
 
@@ -91,6 +94,7 @@ type handlers struct {
 	produce      produceHandler
 	fetch        fetchHandler
 	markers      markerHandler
+	acls         aclHandlers
 	logs         *logHandlers
 	metadata     *metadataHandlers
 	groups       *groupHandlers
@@ -109,6 +113,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	router, live, logger := deps.Router, deps.Configs, deps.Logger
 	meta := &metadataClient{Metadata: deps.Cluster, stopping: deps.Stopping}
 	d.quotas = quota.New(meta.View, logger)
+	d.authorizer, d.meta = newAuthorizer(deps), meta
 	rpc := txnrpc.New(deps.Cluster, logger)
 	creator := newTopicCreator(meta, router, live, logger)
 	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
@@ -135,6 +140,7 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		quotas:       &quotaHandlers{meta: meta},
 	}
 	h.markers = newMarkerHandler(router, meta, d.groups.coordinator, logger)
+	h.acls = newACLHandlers(deps, d.authorizer, meta)
 	rpc.Serve(txnrpc.Handlers{Verify: d.transactions.coordinator.Verify, WriteMarkers: h.markers.Write})
 	d.table = newTable(h)
 	d.table.requireLevels(meta)
@@ -171,6 +177,7 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.deletions.run(ctx) })
+	wg.Go(func() { d.runAuthorizer(ctx) })
 	wg.Go(func() { d.transactions.run(ctx) })
 	d.groups.run(ctx)
 }

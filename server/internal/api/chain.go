@@ -58,13 +58,13 @@ func (authenticate) admit(r *request) (kmsg.Response, error) {
 
 func (authenticate) done(*request, *network.Response, error) {}
 
-// authorize applies a row's acl. There are no ACLs, so every principal has every permission, and
-// only a row that declares no acl is denied.
+// authorize denies an API whose row has no access rule. The rule itself is applied when the request's
+// turn has come (see encoded), so that it sees the ACLs and topics that earlier requests have changed.
 type authorize struct{}
 
 func (authorize) admit(r *request) (kmsg.Response, error) {
-	if len(r.row.acl) == 0 {
-		return nil, fmt.Errorf("%s is denied: its row in the API table declares no acl", r.row.name)
+	if r.row.access == nil {
+		return nil, fmt.Errorf("%s is denied: its row in the API table has no access rule", r.row.name)
 	}
 	return nil, nil
 }

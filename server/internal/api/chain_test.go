@@ -174,7 +174,7 @@ func TestOnlyPreAuthAPIsPassWithoutAPrincipal(t *testing.T) {
 func TestRowWithoutACLIsDenied(t *testing.T) {
 	r := newRequest(kmsg.NewPtrMetadataRequest())
 	r.row = &row{name: "Metadata"}
-	if _, err := newChain(nil).admit(r); err == nil || !strings.Contains(err.Error(), "declares no acl") {
+	if _, err := newChain(nil).admit(r); err == nil || !strings.Contains(err.Error(), "has no access rule") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // consumerSettings connects consumer groups to the broker's metadata and configuration.
-func consumerSettings(live *configs.Live, meta Metadata) consumergroup.Settings {
+func consumerSettings(live *configs.Live, meta Metadata, switches func() metadata.Switches) consumergroup.Settings {
 	s := live.Static()
 	upgrade, downgrade := s.GroupMigration()
 	return consumergroup.Settings{
@@ -20,6 +20,7 @@ func consumerSettings(live *configs.Live, meta Metadata) consumergroup.Settings 
 			g := live.Group(group)
 			return g.SessionTimeout, g.HeartbeatInterval
 		},
+		HidesTopics:   func() bool { return switches().Authorizer == metadata.AuthorizerEnforce },
 		HeartbeatRate: int(s.Number("millrace.group.heartbeat.rate")),
 		MaxSize:       int(s.Number("group.consumer.max.size")),
 		Upgrade:       upgrade,

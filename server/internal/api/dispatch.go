@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/produce"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/quota"
@@ -25,7 +26,7 @@ func (d *Dispatcher) Route(key int16) network.Route {
 
 // Connect implements network.Handler.
 func (d *Dispatcher) Connect(s *network.Session) network.SessionHandler {
-	c := &client{Session: s, dispatcher: d, number: d.accepted.Add(1), quotas: d.quotas.Connection()}
+	c := &client{Session: s, dispatcher: d, number: d.accepted.Add(1), caller: access.NewCaller(d.authorizer, s, d.meta.recentView), quotas: d.quotas.Connection()}
 	s.Throttled = c.quotas.Delay
 	return c
 }
@@ -34,6 +35,7 @@ func (d *Dispatcher) Connect(s *network.Session) network.SessionHandler {
 type client struct {
 	*network.Session
 	dispatcher *Dispatcher
+	caller     *access.Caller
 	// number counts the broker's connections in the order in which they were accepted, from 1.
 	number uint64
 	// software is the name that the client gave in ApiVersions. Only the connection's writer uses it.
@@ -75,6 +77,9 @@ func (r *request) Respond(ctx context.Context) (*network.Response, error) {
 	case r.err != nil:
 		return nil, r.err
 	case r.rejection != nil:
+		if body, ok := r.Body.(*kmsg.ProduceRequest); ok && body.Acks == 0 {
+			return nil, produce.ErrAcksZero // the client would take a response for that of its next request
+		}
 		return encode(r, r.rejection), nil
 	}
 	return r.row.handle(ctx, r)

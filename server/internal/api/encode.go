@@ -10,10 +10,10 @@ import (
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
-// encoded adapts a handler whose response is one kmsg message.
+// encoded adapts a handler whose response is one kmsg message, and applies the row's access rule.
 func encoded(handle func(context.Context, *request) (kmsg.Response, error)) handler {
 	return func(ctx context.Context, r *request) (*network.Response, error) {
-		body, err := handle(ctx, r)
+		body, err := r.authorized(ctx, handle)
 		if err != nil {
 			return nil, err
 		}

@@ -70,7 +70,7 @@ func newGroupHandlers(d Deps, meta *metadataClient, rpc *txnrpc.Client, nextConn
 		MaxGroupStateBytes:    int(s.Number("millrace.group.state.max.bytes")),
 		MaxMetadataBytes:      metadataBytes,
 		MaxAppendBytes:        maxGroupWrite,
-		Consumer:              consumerSettings(d.Configs, meta),
+		Consumer:              consumerSettings(d.Configs, meta, d.Switches),
 		Retention:             time.Duration(max(s.Number("offsets.retention.minutes"), 0)) * time.Minute,
 	})}
 }
@@ -87,7 +87,7 @@ func coordinatedTopic(t *metadata.Topic, found bool) (groups.Topic, bool) {
 func (h *groupHandlers) forward(ctx context.Context, r *request) (kmsg.Response, error) {
 	return h.coordinator.Handle(ctx, r.Body, groups.ClientInfo{
 		ID: r.ClientID, Host: "/" + r.client.Host(), Connection: r.client.number, Renew: r.client.Drain,
-		Copied: r.free,
+		Copied: r.free, MayDescribe: r.client.caller.Viewer(),
 	}), nil
 }
 

@@ -27,7 +27,7 @@ import (
 // --dry-run.
 
 // RecoverElection is the election type of a recovery.
-const RecoverElection int8 = 100
+const RecoverElection = tags.RecoverElection
 
 // RecoverRequest holds the operator's decisions. It names brokers by id.
 type RecoverRequest struct {

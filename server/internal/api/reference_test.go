@@ -1,12 +1,15 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/referencetest"
 )
 
@@ -38,6 +41,9 @@ var apiPurposes = map[string]string{
 	"OffsetForLeaderEpoch":        "Find where a leader epoch ended.",
 	"TxnOffsetCommit":             "Commit a group's offsets as a part of a transaction.",
 	"WriteTxnMarkers":             "Abort a [hanging transaction](../internals/transactions.md#hanging-transactions). Commits are rejected.",
+	"DescribeAcls":                "List [ACLs](../security/acls.md).",
+	"CreateAcls":                  "Create ACLs, in every mode of the authorizer.",
+	"DeleteAcls":                  "Delete the ACLs that filters select.",
 	"DescribeConfigs":             "Read the [configuration](configuration.md) of topics, brokers and loggers.",
 	"AlterConfigs":                "Replace the configuration of a topic or broker.",
 	"DescribeLogDirs":             "Show the sizes of replicas and of the volume. A drained broker's folder is cordoned.",
@@ -67,7 +73,6 @@ var missingAPIs = []struct {
 	keys    []int16
 }{
 	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
-	{"Authorization", []int16{29, 30, 31}},
 	{"Share groups", []int16{76, 77, 78, 79, 90, 91, 92}},
 	{"Streams groups", []int16{88, 89}},
 	{"Client metrics", []int16{71, 72}},
@@ -75,14 +80,26 @@ var missingAPIs = []struct {
 	{"Choosing the voters of the metadata quorum", []int16{80, 81}},
 }
 
+// needsOf returns an access rule in words.
+func needsOf(rule *access.Rule) string {
+	var needs []string
+	for _, p := range rule.Needs {
+		needs = append(needs, acl.OperationName(p.Operation)+" on the "+acl.TypeName(p.Type))
+	}
+	return strings.TrimSpace(cmp.Or(strings.Join(needs, ", "), "Nothing") + ". " + rule.Note)
+}
+
 func TestReferenceKafkaAPIs(t *testing.T) {
 	p := referencetest.NewPage("Kafka APIs")
 	p.Line(`
 A broker serves the APIs and versions below, and any broker accepts the administrative ones.
 [Coming from Kafka](../coming-from-kafka.md) lists where a response differs from Kafka's.
+The last column says what a request needs where [ACLs](../security/acls.md) are enforced: the
+operations apply to each resource that it names, and a filtered list leaves out what the client may
+not describe.
 
 ## Served`)
-	p.Table("Key", "API", "Versions", "Used to")
+	p.Table("Key", "API", "Versions", "Used to", "Needs")
 	for _, a := range apis {
 		versions, purpose := fmt.Sprintf("%d to %d", max(a.min, a.served), a.max), apiPurposes[a.name]
 		if a.min == a.max {
@@ -94,7 +111,7 @@ A broker serves the APIs and versions below, and any broker accepts the administ
 		if a.served > a.min {
 			purpose += fmt.Sprintf(" As in Kafka, versions from %d are advertised, and those below %d close the connection.", a.min, a.served)
 		}
-		p.Row(fmt.Sprint(a.key), a.name, versions, purpose)
+		p.Row(fmt.Sprint(a.key), a.name, versions, purpose, needsOf(a.access))
 	}
 	p.Line(`
 ## Not served

@@ -219,6 +219,11 @@ func (s *scene) act(line string) error {
 		s.fake.Up[4], s.fake.Up[5] = true, true
 		s.fake.Mu.Unlock()
 		s.fake.MustChange(&metadata.SetLevel{Level: metadata.ConsumerGroupsLevel})
+	case "security": // its level
+		s.fake.Mu.Lock()
+		s.fake.Up[4], s.fake.Up[5] = true, true
+		s.fake.Mu.Unlock()
+		s.fake.MustChange(&metadata.SetLevel{Level: metadata.SecurityLevel})
 	case "took": // the last response
 		if s.took.String() != argument {
 			return fmt.Errorf("it took %v", s.took)
@@ -259,7 +264,7 @@ func (s *scene) act(line string) error {
 		ctx, cancel := context.WithCancel(s.t.Context())
 		cancel()
 		r := newRequest(commit)
-		r.client.number = 2
+		r.client.number, r.client.caller = 2, s.node.Caller(r.client.Session)
 		_, err := s.node.h.groups.forward(ctx, r)
 		return err
 	default:

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -22,8 +23,9 @@ type row struct {
 	// level is the lowest cluster level at which the API is advertised and served; 0 means every level.
 	level metadata.Level
 
-	// acl is what a principal needs for the request. Every row must declare it.
-	acl acl
+	// access is what a principal needs for the request. Every row must have it. A handler that is not
+	// wrapped by encoded must ask the connection's access.Caller itself.
+	access *access.Rule
 	// preAuth allows the request before the client has authenticated.
 	preAuth bool
 	// idempotent says that handling the request twice is as good as once. A connection that has no
@@ -52,77 +54,77 @@ type table []row
 func newTable(h handlers) table {
 	t := table{
 		{key: 0, name: "Produce", min: 0, max: 13, served: 3, begin: h.produce.begin, handle: h.produce.finish,
-			acl: acl{{opWrite, onTopic}}, large: true, mode: network.Pipelined},
+			access: access.Produce, large: true, mode: network.Pipelined},
 		{key: 1, name: "Fetch", min: 4, max: 18, handle: h.fetch.fetch,
-			acl: acl{{opRead, onTopic}}, mode: network.LongPoll},
+			access: access.Fetch, mode: network.LongPoll},
 		{key: 2, name: "ListOffsets", min: 1, max: 11, handle: encoded(h.logs.listOffsets),
-			acl: acl{{opDescribe, onTopic}}, idempotent: true},
+			access: access.ListOffsets, idempotent: true},
 		{key: 3, name: "Metadata", min: 0, max: 13, handle: encoded(h.metadata.metadata),
-			acl: acl{{opDescribe, onTopic}}, idempotent: true},
+			access: access.Metadata, idempotent: true},
 		{key: 8, name: "OffsetCommit", min: 2, max: 10, handle: encoded(h.groups.offsetCommit),
-			acl: acl{{opRead, onGroup}, {opRead, onTopic}}, large: true},
+			access: access.OffsetCommit, large: true},
 		{key: 9, name: "OffsetFetch", min: 1, max: 10, handle: encoded(h.groups.offsetFetch),
-			acl: acl{{opDescribe, onGroup}, {opDescribe, onTopic}}, idempotent: true},
+			access: access.OffsetFetch, idempotent: true},
 		{key: 10, name: "FindCoordinator", min: 0, max: 6, handle: encoded(h.metadata.findCoordinator),
-			acl: acl{{opDescribe, onGroup}}},
+			access: access.FindCoordinator},
 		{key: 11, name: "JoinGroup", min: 0, max: 9, handle: encoded(h.groups.joinGroup),
-			acl: acl{{opRead, onGroup}}, large: true},
+			access: access.JoinGroup, large: true},
 		{key: 12, name: "Heartbeat", min: 0, max: 4, handle: encoded(h.groups.heartbeat),
-			acl: acl{{opRead, onGroup}}},
+			access: access.Heartbeat},
 		{key: 13, name: "LeaveGroup", min: 0, max: 5, handle: encoded(h.groups.leaveGroup),
-			acl: acl{{opRead, onGroup}}},
+			access: access.LeaveGroup},
 		{key: 14, name: "SyncGroup", min: 0, max: 5, handle: encoded(h.groups.syncGroup),
-			acl: acl{{opRead, onGroup}}, large: true},
+			access: access.SyncGroup, large: true},
 		{key: 15, name: "DescribeGroups", min: 0, max: 6, handle: encoded(h.groups.describeGroups),
-			acl: acl{{opDescribe, onGroup}}, idempotent: true},
+			access: access.DescribeGroups, idempotent: true},
 		{key: 16, name: "ListGroups", min: 0, max: 5, handle: encoded(h.groups.listGroups),
-			acl: acl{{opDescribe, onCluster}}, idempotent: true},
+			access: access.ListGroups, idempotent: true},
 		{key: 18, name: "ApiVersions", min: 0, max: 5, handle: encoded(h.versions.apiVersions),
-			acl: anyone, preAuth: true},
+			access: access.Anyone, preAuth: true},
 		{key: 19, name: "CreateTopics", min: 2, max: 7, handle: encoded(h.topics.createTopics),
-			acl: acl{{opCreate, onTopic}}},
+			access: access.CreateTopics},
 		{key: 20, name: "DeleteTopics", min: 1, max: 6, handle: encoded(h.topics.deleteTopics),
-			acl: acl{{opDelete, onTopic}}},
+			access: access.DeleteTopics},
 		{key: 21, name: "DeleteRecords", min: 0, max: 2, handle: encoded(h.logs.deleteRecords),
-			acl: acl{{opDelete, onTopic}}},
+			access: access.DeleteRecords},
 		{key: 22, name: "InitProducerId", min: 0, max: 5, handle: encoded(h.transactions.initProducerID),
-			acl: acl{{opIdempotentWrite, onCluster}}},
+			access: access.InitProducerID},
 		{key: 23, name: "OffsetForLeaderEpoch", min: 2, max: 4, handle: encoded(h.logs.offsetForLeaderEpoch),
-			acl: acl{{opDescribe, onTopic}}},
+			access: access.OffsetForLeaderEpoch},
 		{key: 32, name: "DescribeConfigs", min: 1, max: 4, handle: encoded(h.configs.describeConfigs),
-			acl: acl{{opDescribeConfigs, onTopic}}, idempotent: true},
+			access: access.DescribeConfigs, idempotent: true},
 		{key: 33, name: "AlterConfigs", min: 0, max: 2, handle: encoded(h.configs.alterConfigs),
-			acl: acl{{opAlterConfigs, onTopic}}},
+			access: access.AlterConfigs},
 		{key: 35, name: "DescribeLogDirs", min: 1, max: 5, handle: encoded(h.logDirs.describeLogDirs),
-			acl: acl{{opDescribe, onCluster}}, idempotent: true},
+			access: access.DescribeLogDirs, idempotent: true},
 		{key: 37, name: "CreatePartitions", min: 0, max: 3, handle: encoded(h.topics.createPartitions),
-			acl: acl{{opAlter, onTopic}}},
+			access: access.CreatePartitions},
 		{key: 42, name: "DeleteGroups", min: 0, max: 2, handle: encoded(h.groups.deleteGroups),
-			acl: acl{{opDelete, onGroup}}},
+			access: access.DeleteGroups},
 		{key: 43, name: "ElectLeaders", min: 0, max: 2, handle: encoded(h.partitions.electLeaders),
-			acl: acl{{opAlter, onCluster}}},
+			access: access.ElectLeaders},
 		{key: 44, name: "IncrementalAlterConfigs", min: 0, max: 1, handle: encoded(h.configs.incrementalAlterConfigs),
-			acl: acl{{opAlterConfigs, onTopic}}},
+			access: access.IncrementalAlterConfigs},
 		{key: 45, name: "AlterPartitionReassignments", min: 0, max: 1, handle: encoded(h.partitions.alterPartitionReassignments),
-			acl: acl{{opAlter, onCluster}}},
+			access: access.AlterPartitionReassignments},
 		{key: 46, name: "ListPartitionReassignments", min: 0, max: 0, handle: encoded(h.partitions.listPartitionReassignments),
-			acl: acl{{opDescribe, onCluster}}, idempotent: true},
+			access: access.ListPartitionReassignments, idempotent: true},
 		{key: 47, name: "OffsetDelete", min: 0, max: 0, handle: encoded(h.groups.offsetDelete),
-			acl: acl{{opDelete, onGroup}, {opRead, onTopic}}},
+			access: access.OffsetDelete},
 		{key: 55, name: "DescribeQuorum", min: 0, max: 2, handle: encoded(h.cluster.describeQuorum),
-			acl: acl{{opDescribe, onCluster}}, idempotent: true},
+			access: access.DescribeQuorum, idempotent: true},
 		{key: 57, name: "UpdateFeatures", min: 0, max: 2, handle: encoded(h.cluster.updateFeatures),
-			acl: acl{{opAlter, onCluster}}},
+			access: access.UpdateFeatures},
 		{key: 60, name: "DescribeCluster", min: 0, max: 2, handle: encoded(h.cluster.describeCluster),
-			acl: anyone, idempotent: true},
+			access: access.DescribeCluster, idempotent: true},
 		{key: 64, name: "UnregisterBroker", min: 0, max: 0, handle: encoded(h.cluster.unregisterBroker),
-			acl: acl{{opAlter, onCluster}}},
+			access: access.UnregisterBroker},
 		{key: 74, name: "ListConfigResources", min: 0, max: 1, handle: encoded(h.configs.listConfigResources),
-			acl: acl{{opDescribeConfigs, onCluster}}, idempotent: true},
+			access: access.ListConfigResources, idempotent: true},
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: encoded(h.metadata.describeTopicPartitions),
-			acl: acl{{opDescribe, onTopic}}, idempotent: true},
+			access: access.DescribeTopicPartitions, idempotent: true},
 	}
-	t = slices.Concat(t, consumerGroupRows(h), transactionRows(h), quotaRows(h))
+	t = slices.Concat(t, consumerGroupRows(h), aclRows(h), transactionRows(h), quotaRows(h))
 	slices.SortFunc(t, func(a, b row) int { return cmp.Compare(a.key, b.key) })
 	return t
 }
@@ -131,9 +133,21 @@ func newTable(h handlers) table {
 func consumerGroupRows(h handlers) table {
 	return table{
 		{key: 68, name: "ConsumerGroupHeartbeat", min: 0, max: 1, handle: encoded(h.groups.consumerGroupHeartbeat),
-			acl: acl{{opRead, onGroup}, {opDescribe, onTopic}}, level: metadata.ConsumerGroupsLevel},
+			access: access.ConsumerGroupHeartbeat, level: metadata.ConsumerGroupsLevel},
 		{key: 69, name: "ConsumerGroupDescribe", min: 0, max: 1, handle: encoded(h.groups.consumerGroupDescribe),
-			acl: acl{{opDescribe, onGroup}, {opDescribe, onTopic}}, idempotent: true, level: metadata.ConsumerGroupsLevel},
+			access: access.ConsumerGroupDescribe, idempotent: true, level: metadata.ConsumerGroupsLevel},
+	}
+}
+
+// aclRows returns the rows of the APIs about ACLs.
+func aclRows(h handlers) table {
+	return table{
+		{key: 29, name: "DescribeAcls", min: 1, max: 3, handle: encoded(h.acls.describeACLs),
+			access: access.DescribeACLs, idempotent: true, level: metadata.SecurityLevel},
+		{key: 30, name: "CreateAcls", min: 1, max: 3, handle: encoded(h.acls.createACLs),
+			access: access.CreateACLs, level: metadata.SecurityLevel},
+		{key: 31, name: "DeleteAcls", min: 1, max: 3, handle: encoded(h.acls.deleteACLs),
+			access: access.DeleteACLs, level: metadata.SecurityLevel},
 	}
 }
 
@@ -141,21 +155,21 @@ func consumerGroupRows(h handlers) table {
 func transactionRows(h handlers) table {
 	return table{
 		{key: 24, name: "AddPartitionsToTxn", min: 0, max: 3, handle: encoded(h.transactions.addPartitionsToTxn),
-			acl: acl{{opWrite, onTransactionalID}, {opWrite, onTopic}}, level: metadata.TransactionsLevel},
+			access: access.AddPartitionsToTxn, level: metadata.TransactionsLevel},
 		{key: 25, name: "AddOffsetsToTxn", min: 0, max: 4, handle: encoded(h.transactions.addOffsetsToTxn),
-			acl: acl{{opWrite, onTransactionalID}, {opRead, onGroup}}, level: metadata.TransactionsLevel},
+			access: access.AddOffsetsToTxn, level: metadata.TransactionsLevel},
 		{key: 26, name: "EndTxn", min: 0, max: 5, handle: encoded(h.transactions.endTxn),
-			acl: acl{{opWrite, onTransactionalID}}, level: metadata.TransactionsLevel},
+			access: access.EndTxn, level: metadata.TransactionsLevel},
 		{key: 27, name: "WriteTxnMarkers", min: 1, max: 2, level: metadata.TransactionsLevel, handle: encoded(h.markers.writeTxnMarkers),
-			acl: acl{{opAlter, onCluster}}},
+			access: access.WriteTxnMarkers},
 		{key: 28, name: "TxnOffsetCommit", min: 0, max: 5, handle: encoded(h.groups.txnOffsetCommit),
-			acl: acl{{opWrite, onTransactionalID}, {opRead, onGroup}, {opRead, onTopic}}, large: true, level: metadata.TransactionsLevel},
+			access: access.TxnOffsetCommit, large: true, level: metadata.TransactionsLevel},
 		{key: 61, name: "DescribeProducers", min: 0, max: 0, level: metadata.TransactionsLevel, handle: encoded(h.logs.describeProducers),
-			acl: acl{{opRead, onTopic}}},
+			access: access.DescribeProducers},
 		{key: 65, name: "DescribeTransactions", min: 0, max: 0, handle: encoded(h.transactions.describeTransactions),
-			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
+			access: access.DescribeTransactions, idempotent: true, level: metadata.TransactionsLevel},
 		{key: 66, name: "ListTransactions", min: 0, max: 2, handle: encoded(h.transactions.listTransactions),
-			acl: acl{{opDescribe, onTransactionalID}}, idempotent: true, level: metadata.TransactionsLevel},
+			access: access.ListTransactions, idempotent: true, level: metadata.TransactionsLevel},
 	}
 }
 
@@ -163,9 +177,9 @@ func transactionRows(h handlers) table {
 func quotaRows(h handlers) table {
 	return table{
 		{key: 48, name: "DescribeClientQuotas", min: 0, max: 1, handle: encoded(h.quotas.describeClientQuotas),
-			acl: acl{{opDescribeConfigs, onCluster}}, idempotent: true, level: metadata.SecurityLevel},
+			access: access.DescribeClientQuotas, idempotent: true, level: metadata.SecurityLevel},
 		{key: 49, name: "AlterClientQuotas", min: 0, max: 1, handle: encoded(h.quotas.alterClientQuotas),
-			acl: acl{{opAlterConfigs, onCluster}}, level: metadata.SecurityLevel},
+			access: access.AlterClientQuotas, level: metadata.SecurityLevel},
 	}
 }
 

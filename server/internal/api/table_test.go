@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -71,13 +72,10 @@ func TestEveryVersionIsServed(t *testing.T) {
 }
 
 func TestEveryRowDeclaresItsPolicy(t *testing.T) {
-	// The operations that Kafka defines for each type of resource.
-	defined := map[kmsg.ACLResourceType]int{onTopic: topicOperations, onGroup: groupOperations, onCluster: clusterOperations,
-		onTransactionalID: 1<<opWrite | 1<<opDescribe}
 	var open []string
 	for _, row := range apis {
-		if len(row.acl) == 0 {
-			t.Errorf("%s declares no acl", row.name)
+		if row.access == nil {
+			t.Fatalf("%s has no access rule", row.name)
 		}
 		if row.level > metadata.NewestLevel {
 			t.Errorf("%s needs level %d, which no cluster can reach", row.name, row.level)
@@ -86,19 +84,19 @@ func TestEveryRowDeclaresItsPolicy(t *testing.T) {
 		if row.idempotent && row.mode != network.Ordered {
 			t.Errorf("%s cannot be idempotent in mode %d", row.name, row.mode)
 		}
-		if slices.Equal(row.acl, anyone) {
+		if len(row.access.Needs) == 0 {
 			open = append(open, row.name)
 			continue
 		}
 		if row.preAuth {
 			t.Errorf("%s needs a permission, but is allowed before there is a principal", row.name)
 		}
-		for _, p := range row.acl {
-			if defined[p.resource]&(1<<p.operation) == 0 {
-				t.Errorf("%s: Kafka has no operation %v on %v", row.name, p.operation, p.resource)
+		for _, p := range row.access.Needs {
+			if !slices.Contains(acl.Operations(p.Type), p.Operation) {
+				t.Errorf("%s: Kafka has no operation %v on %v", row.name, p.Operation, p.Type)
 			}
-			if row.idempotent && p.operation != opDescribe && p.operation != opDescribeConfigs {
-				t.Errorf("%s needs %v, so it is probably not idempotent", row.name, p.operation)
+			if row.idempotent && p.Operation != acl.Describe && p.Operation != acl.DescribeConfigs {
+				t.Errorf("%s needs %v, so it is probably not idempotent", row.name, p.Operation)
 			}
 		}
 	}

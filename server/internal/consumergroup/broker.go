@@ -37,6 +37,9 @@ type Settings struct {
 	Topics func() Topics
 	// Timeouts returns a group's session timeout and its longest heartbeat interval.
 	Timeouts func(group string) (session, interval time.Duration)
+	// HidesTopics, unless nil, reports whether ACLs are enforced. A pattern then matches only the
+	// topics that its member may describe. The Version of the topics must rise when ACLs change.
+	HidesTopics func() bool
 	// HeartbeatRate is the number of heartbeats a second up to which the broker shortens the
 	// interval (millrace.group.heartbeat.rate). With 0 it never does.
 	HeartbeatRate int

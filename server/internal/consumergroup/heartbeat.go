@@ -30,6 +30,10 @@ const maxString = math.MaxInt16
 // Heartbeat is a checked ConsumerGroupHeartbeat request. A field that is empty has not changed since
 // the member's last heartbeat.
 type Heartbeat struct {
+	// MayDescribe reports whether the sender may describe a topic. The caller sets it while
+	// Settings.HidesTopics.
+	MayDescribe func(topic string) bool
+
 	member         string
 	epoch          int32
 	instance, rack string
@@ -189,6 +193,7 @@ func (g *Group) Heartbeat(h *Heartbeat, reply chan<- Result) (accepted bool) {
 		respond(Result{Failure: failure})
 		return false
 	}
+	g.noteViewer(m, h)
 	g.afterTarget(m, func(failure *apierror.Error) {
 		if failure != nil {
 			reply <- Result{Failure: failure}

@@ -33,8 +33,9 @@ type member struct {
 	session      *coordinator.Timer // fires at or before expires
 	deadline     *coordinator.Timer // for a revocation, or for a classic member's next join or sync
 	held         *heldRequest
-	connection   uint64 // of its last heartbeat that got a result, or 0 after a load
-	toldToJoin   bool   // a classic member was told to join, and has not yet
+	connection   uint64  // of its last heartbeat that got a result, or 0 after a load
+	viewer       *viewer // nil until a heartbeat has brought one
+	toldToJoin   bool    // a classic member was told to join, and has not yet
 }
 
 // profile is what a member has said about itself. An empty string stands for none.

@@ -46,6 +46,8 @@ type planner struct {
 	version    uint64
 	partitions int // in the target
 	targets    int64
+	viewers    uint64 // counts the changes of members' viewers
+	hidden     uint64 // run.hidden of the target; not stored
 }
 
 // plan schedules a run if the group or the topics have changed. It reports whether the run has
@@ -117,14 +119,17 @@ func (g *Group) locked(f func()) {
 type run struct {
 	topics   Topics
 	epoch    int32
-	stale    bool // the group has changed, so it needs a target even for the same topics
-	patterns bool // some subscription has one
+	stale    bool   // the group has changed, so it needs a target even for the same topics
+	patterns bool   // some subscription has one
+	hides    bool   // see Settings.HidesTopics
+	viewers  uint64 // see planner.viewers
 	assignor assignor.Func
 	members  []plannedMember
 
 	// compute updates these, and the members' targets if it sets assigned.
 	matches    map[*subscription]matches
 	hash       int64
+	hidden     uint64 // identifies the matches that members may not describe; 0 for none
 	assigned   bool
 	partitions int
 	tooWide    bool // see maxPairs
@@ -135,17 +140,19 @@ type plannedMember struct {
 	member       *member // not read without the lock
 	id, instance string
 	subscription *subscription
+	viewer       *viewer
 	target       partitionSet
 }
 
 func (g *Group) newRun() *run {
 	r := &run{
 		topics: g.cfg.Topics(), epoch: g.epoch, stale: g.epoch > g.targetEpoch, hash: g.topicsHash,
+		hides: g.cfg.HidesTopics != nil && g.cfg.HidesTopics(), viewers: g.planner.viewers, hidden: g.planner.hidden,
 		members: make([]plannedMember, 0, len(g.members)), matches: make(map[*subscription]matches, len(g.subscriptions)),
 	}
 	r.assignor, _ = assignor.Named(g.assignorName())
 	for _, m := range g.members {
-		r.members = append(r.members, plannedMember{m, m.id, m.instance, m.subscription, m.target})
+		r.members = append(r.members, plannedMember{m, m.id, m.instance, m.subscription, m.viewer, m.target})
 		r.matches[m.subscription] = m.subscription.matches
 		r.patterns = r.patterns || m.subscription.pattern.re != nil
 	}
@@ -194,24 +201,25 @@ func (r *run) resolve(ctx context.Context) (subscribed map[*subscription][]segme
 // compute resolves the subscriptions, and calls the assignor if anything has changed.
 func (r *run) compute(ctx context.Context) {
 	subscribed, counts := r.resolve(ctx)
+	slices.SortFunc(r.members, func(a, b plannedMember) int { return strings.Compare(a.id, b.id) })
+	visible, hidden := r.hide(subscribed, counts)
 	hash := hashTopics(counts)
 	for _, n := range counts {
 		r.partitions += int(n)
 	}
-	if !r.stale && hash == r.hash || r.tooWide || ctx.Err() != nil {
+	if !r.stale && hash == r.hash && hidden == r.hidden || r.tooWide || ctx.Err() != nil {
 		return
 	}
-	slices.SortFunc(r.members, func(a, b plannedMember) int { return strings.Compare(a.id, b.id) })
 	members := make([]assignor.Member, len(r.members))
 	for i, m := range r.members {
 		members[i] = assignor.Member{
-			ID: m.id, InstanceID: m.instance, Topics: subscribed[m.subscription], Current: maps.Collect(m.target.topics()),
+			ID: m.id, InstanceID: m.instance, Topics: visible[i], Current: maps.Collect(m.target.topics()),
 		}
 	}
 	for i, assignment := range r.assignor(members, counts) {
 		r.members[i].target = setOf(assignment)
 	}
-	r.hash, r.assigned = hash, true
+	r.hash, r.hidden, r.assigned = hash, hidden, true
 }
 
 // hashTopics returns a hash of topic ids and partition counts; 0 for no topics, as in Kafka.
@@ -243,7 +251,7 @@ func (g *Group) apply(r *run) {
 			s.matches = matches
 		}
 	}
-	p.compared, p.version = true, r.topics.Version()
+	p.compared, p.version, p.hidden = r.viewers == p.viewers, r.topics.Version(), r.hidden
 	if r.assigned {
 		pause := time.Duration(len(g.members))*pausePerMember + time.Duration(r.partitions)*pausePerPartition
 		p.notBefore = g.cfg.Now().Add(max(min(pause, maxPause), r.took))

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
+	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
@@ -39,7 +40,9 @@ type Config struct {
 	Transactions func() transactions.Stats
 	// Throttled yields the sum of the throttle times of each kind of client quota.
 	Throttled iter.Seq2[string, time.Duration]
-	Meters    *metrics.Meters
+	// Denials counts what the authorizer has denied.
+	Denials func() acl.Counts
+	Meters  *metrics.Meters
 	// Listeners are the listeners for Kafka clients, by the value of their label.
 	Listeners map[string]Listener
 	// Certificates are all sets of TLS files that the broker has loaded.

@@ -25,6 +25,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "requests", read: b.requestMetrics},
 		{name: "connections", read: b.connectionMetrics},
 		{name: "tls", read: b.tlsMetrics},
+		{name: "acls", read: b.aclMetrics},
 		{name: "cluster", read: b.clusterMetrics},
 		{name: "replicas", read: b.replicaMetrics},
 		{name: "damage", read: b.corruptionMetrics},

@@ -7,6 +7,9 @@
 // Kafka's own. A number is unique only within its message.
 package tags
 
+// RecoverElection is the election type of an ElectLeaders request that has the field Recover.
+const RecoverElection int8 = 100
+
 const (
 	// Recover holds the request and the report of a forced recovery in ElectLeaders, as JSON.
 	Recover uint32 = 10_000

@@ -25,7 +25,9 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment/vfs"
+	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
@@ -177,6 +179,12 @@ func (n *Node) Topic(t testing.TB, name string, partitions int, configs map[stri
 // Switches returns the stricter of the security switches in the metadata and in the settings.
 func (n *Node) Switches() metadata.Switches {
 	return n.Cluster.View().Switches().Stricter(n.Configs.Static().StaticSwitches())
+}
+
+// Caller returns the Caller of a connection, with an authorizer of its own.
+func (n *Node) Caller(s *network.Session) *access.Caller {
+	mode := func() metadata.AuthorizerMode { return n.Switches().Authorizer }
+	return access.NewCaller(acl.New(acl.Config{View: n.Cluster.View, Mode: mode, Logger: n.Logger}), s, nil)
 }
 
 // Log returns what was logged so far.

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/network"
@@ -34,6 +35,7 @@ type request struct {
 	handler  *Handler
 	body     *kmsg.FetchRequest
 	client   *network.Session
+	caller   *access.Caller
 	software string // the client's name from ApiVersions
 	view     *metadata.View
 	wanted   []*fetchPartition
@@ -204,6 +206,9 @@ func (f *request) collect(ctx context.Context) {
 // read reads one partition.
 func (f *request) read(ctx context.Context, result *fetchResult, left int64) *apierror.Error {
 	want := result.want
+	if failure := f.caller.ReadTopic(f.view, want.ref.Name, want.ref.ID); failure != nil {
+		return failure
+	}
 	committed, failure := routing.ReadsCommitted(f.body.IsolationLevel)
 	if failure != nil {
 		return failure

@@ -306,7 +306,7 @@ func TestStoppingBrokerHoldsFetches(t *testing.T) {
 			req := apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0))
 			req.MaxWaitMillis, req.MinBytes = int32(patience.Milliseconds()), 1
 			begin := time.Now()
-			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, &network.Session{}, "", &quota.Usage{}); err != nil {
+			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, &network.Session{}, n.Caller(&network.Session{}), "", &quota.Usage{}); err != nil {
 				t.Error(err)
 			}
 			if took := time.Since(begin); took != want {
@@ -333,7 +333,7 @@ func TestStoppingBrokerRedirectsAConsumerOnce(t *testing.T) {
 			req := apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0, 1))
 			req.MaxWaitMillis = 5000
 			begin := time.Now()
-			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, &network.Session{}, "", &quota.Usage{}); err != nil {
+			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, &network.Session{}, n.Caller(&network.Session{}), "", &quota.Usage{}); err != nil {
 				t.Error(err)
 			}
 			if took := time.Since(begin); took != want {

@@ -2,7 +2,7 @@
 // and encodes responses whose record sets stay in their segment files.
 //
 //	handler := fetch.New(deps)
-//	response, err := handler.Handle(ctx, request, session, "kgo", usage)
+//	response, err := handler.Handle(ctx, request, session, caller, "kgo", usage)
 //
 // A fetch waits until min_bytes are available, a partition has an error, or its time is up. Records
 // are served only by a ready leader, and never from above the high watermark. The first partition
@@ -22,6 +22,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/network"
@@ -67,13 +68,13 @@ func New(d Deps) *Handler {
 
 // Handle serves a request. software is the client's name from ApiVersions, or "". An error closes the
 // connection. The caller must release the response, which holds memory and open files.
-func (h *Handler) Handle(ctx context.Context, r *network.Request, client *network.Session, software string, usage *quota.Usage) (*network.Response, error) {
+func (h *Handler) Handle(ctx context.Context, r *network.Request, client *network.Session, caller *access.Caller, software string, usage *quota.Usage) (*network.Response, error) {
 	body := r.Body.(*kmsg.FetchRequest)
-	session, code := h.sessions.open(body, time.Now())
+	session, code := h.sessions.open(body, client.Principal, time.Now())
 	if code != 0 {
 		return encodeFetch(r.Header, &fetchResponse{code: code, throttle: usage.ThrottleMillis()}), nil
 	}
-	f := &request{handler: h, body: body, client: client, software: software, wanted: session.wanted}
+	f := &request{handler: h, body: body, client: client, caller: caller, software: software, wanted: session.wanted}
 	f.throttled, f.quotaBytes = usage.Exceeded(quota.FetchedBytes), usage.FetchLimit()
 	f.memory = h.memory.NewResponseClaim(&client.Account)
 	if err := f.gather(ctx); err != nil {

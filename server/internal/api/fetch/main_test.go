@@ -29,9 +29,10 @@ func newNode(t testing.TB, o apitest.Options) *testNode {
 	n := &testNode{Node: apitest.NewNode(t, o)}
 	n.handler = New(Deps{Router: n.Router, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(nil), Logger: n.Logger, Draining: n.Draining})
 	n.listener = n.SingleAPI(kmsg.Fetch, network.LongPoll, func(s *network.Session) apitest.Begin {
+		caller := n.Caller(s)
 		return func(_ context.Context, in *network.Request) apitest.Respond {
 			return func(ctx context.Context) (*network.Response, error) {
-				return n.handler.Handle(ctx, in, s, "", &quota.Usage{})
+				return n.handler.Handle(ctx, in, s, caller, "", &quota.Usage{})
 			}
 		}
 	})

@@ -44,8 +44,9 @@ type sessionCache struct {
 // storedSession is a session between requests; guarded by the cache.
 type storedSession struct {
 	id    int32
-	epoch int32 // of the next request
-	byIDs bool  // names topics by id
+	epoch int32  // of the next request
+	owner string // the principal; for every other one the session does not exist
+	byIDs bool   // names topics by id
 	used  time.Time
 	order *list.List // of *fetchPartition, in the order in which they are served
 	keys  map[sessionKey]*list.Element
@@ -71,16 +72,16 @@ func newSessionCache(slots int) *sessionCache {
 
 // open finds or creates the session of a request, and applies the request's partitions to it. A
 // nonzero code is the error for the whole request.
-func (c *sessionCache) open(body *kmsg.FetchRequest, now time.Time) (fetchSession, int16) {
+func (c *sessionCache) open(body *kmsg.FetchRequest, principal string, now time.Time) (fetchSession, int16) {
 	if body.Version < 7 || body.SessionEpoch == fetchFinal || body.SessionEpoch == fetchInitial {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if body.Version >= 7 && body.SessionID != 0 {
+		if _, own := c.ownLocked(body.SessionID, principal); own && body.Version >= 7 {
 			c.removeLocked(body.SessionID)
 		}
 		s := fetchSession{wanted: requested(body)}
 		if body.Version >= 7 && body.SessionEpoch == fetchInitial {
-			s.id = c.storeLocked(body, s.wanted, now)
+			s.id = c.storeLocked(body, principal, s.wanted, now)
 			s.cache = c
 			if s.id != 0 { // the session keeps its own copy
 				s.wanted = c.snapshotLocked(s.id)
@@ -88,14 +89,20 @@ func (c *sessionCache) open(body *kmsg.FetchRequest, now time.Time) (fetchSessio
 		}
 		return s, 0
 	}
-	return c.resume(body, now)
+	return c.resume(body, principal, now)
+}
+
+// ownLocked finds a session of a principal.
+func (c *sessionCache) ownLocked(id int32, principal string) (*list.Element, bool) {
+	place, ok := c.byID[id]
+	return place, ok && place.Value.(*storedSession).owner == principal
 }
 
 // resume continues a session.
-func (c *sessionCache) resume(body *kmsg.FetchRequest, now time.Time) (fetchSession, int16) {
+func (c *sessionCache) resume(body *kmsg.FetchRequest, principal string, now time.Time) (fetchSession, int16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	place, ok := c.byID[body.SessionID]
+	place, ok := c.ownLocked(body.SessionID, principal)
 	if !ok {
 		return fetchSession{}, kerr.FetchSessionIDNotFound.Code
 	}
@@ -174,7 +181,7 @@ func requested(body *kmsg.FetchRequest) []*fetchPartition {
 }
 
 // storeLocked creates a session and returns its id, or 0 if the cache is full.
-func (c *sessionCache) storeLocked(body *kmsg.FetchRequest, wanted []*fetchPartition, now time.Time) int32 {
+func (c *sessionCache) storeLocked(body *kmsg.FetchRequest, principal string, wanted []*fetchPartition, now time.Time) int32 {
 	for c.byUse.Len() >= c.slots || c.partitions+len(wanted) > maxSessionPartitions {
 		if !c.evictLocked(now) {
 			return 0
@@ -184,7 +191,7 @@ func (c *sessionCache) storeLocked(body *kmsg.FetchRequest, wanted []*fetchParti
 	for c.byID[id] != nil {
 		id = rand.Int32N(math.MaxInt32-1) + 1
 	}
-	s := &storedSession{id: id, epoch: 1, byIDs: body.Version >= 13, used: now, order: list.New(), keys: map[sessionKey]*list.Element{}}
+	s := &storedSession{id: id, epoch: 1, owner: principal, byIDs: body.Version >= 13, used: now, order: list.New(), keys: map[sessionKey]*list.Element{}}
 	c.byID[id] = c.byUse.PushBack(s)
 	for _, p := range wanted {
 		if !c.putLocked(s, p, now) {

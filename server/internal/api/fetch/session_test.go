@@ -51,7 +51,7 @@ func TestSessionsWithoutRoom(t *testing.T) {
 	open := func(id, epoch int32, topic string) (int32, int16) {
 		req := apitest.FetchRequest(12, apitest.FetchTopic(topic, [16]byte{}, 0))
 		req.SessionID, req.SessionEpoch = id, epoch
-		s, code := c.open(req, now)
+		s, code := c.open(req, "User:a", now)
 		return s.id, code
 	}
 	if id, _ := open(0, fetchInitial, strings.Repeat("x", 1000)); id != 0 {
@@ -118,11 +118,11 @@ func TestSessionsReleaseForgottenPartitions(t *testing.T) {
 	}
 	cache, before := newSessionCache(sessions), heap()
 	for range sessions {
-		opened, _ := cache.open(&kmsg.FetchRequest{Version: 12, SessionEpoch: fetchInitial}, time.Now())
+		opened, _ := cache.open(&kmsg.FetchRequest{Version: 12, SessionEpoch: fetchInitial}, "User:a", time.Now())
 		request := apitest.FetchRequest(12, apitest.FetchTopic("t", [16]byte{}, numbers...))
 		request.SessionID, request.SessionEpoch = opened.id, 1
 		request.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: numbers[1:]}}
-		if s, code := cache.open(request, time.Now()); code != 0 || len(s.wanted) != 1 {
+		if s, code := cache.open(request, "User:a", time.Now()); code != 0 || len(s.wanted) != 1 {
 			t.Fatalf("code %d, %d partitions", code, len(s.wanted))
 		}
 	}
@@ -190,7 +190,7 @@ func TestFetchSessionCacheIsBounded(t *testing.T) {
 	open := func() int32 {
 		req := apitest.FetchRequest(12, apitest.FetchTopic("t", segment.TopicID{}, 0, 1))
 		req.SessionEpoch = fetchInitial
-		s, code := c.open(req, now)
+		s, code := c.open(req, "User:a", now)
 		if code != 0 || len(s.wanted) != 2 {
 			t.Fatalf("code %d, %d partitions", code, len(s.wanted))
 		}

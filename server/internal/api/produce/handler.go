@@ -4,7 +4,7 @@
 //	var pipeline produce.Pipeline // one for each connection
 //
 //	// On the connection's reader:
-//	request := handler.Begin(ctx, &pipeline, in)
+//	request := handler.Begin(ctx, &pipeline, in, caller)
 //
 //	// On its writer, in the same order:
 //	response, err := request.Finish(ctx, session)

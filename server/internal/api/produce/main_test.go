@@ -29,8 +29,9 @@ func newNode(t testing.TB, o apitest.Options) *testNode {
 		Coordinators: &n.coordinator, CaughtUp: n.Cluster.CaughtUp})
 	n.listener = n.SingleAPI(kmsg.Produce, network.Pipelined, func(s *network.Session) apitest.Begin {
 		var pipeline Pipeline
+		caller := n.Caller(s)
 		return func(ctx context.Context, in *network.Request) apitest.Respond {
-			request := n.handler.Begin(ctx, &pipeline, in)
+			request := n.handler.Begin(ctx, &pipeline, in, caller)
 			return func(ctx context.Context) (*network.Response, error) {
 				body, err := request.Finish(ctx, s)
 				if body == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
@@ -28,9 +29,9 @@ const (
 	parallelBytes = 64 << 10
 )
 
-// errAcksZero closes the connection of a producer whose batch with acks=0 cannot be written. As in
+// ErrAcksZero closes the connection of a producer whose batch with acks=0 cannot be written. As in
 // Kafka, that is the only way to tell it.
-var errAcksZero = errors.New("a batch sent with acks=0 was refused")
+var ErrAcksZero = errors.New("a batch sent with acks=0 was refused")
 
 // Request is a Produce request in flight.
 type Request struct {
@@ -70,18 +71,26 @@ type produceItem struct {
 	proposal  routing.Proposal
 	result    replication.Result
 	failure   *apierror.Error
-	record    int // the index of the invalid record, or -1
+	denied    bool // by the ACLs
+	record    int  // the index of the invalid record, or -1
 }
 
-// Begin starts a request on its connection's reader. The Pipeline is that connection's.
-func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Request) *Request {
+// Begin starts a request on its connection's reader. The Pipeline and the Caller are that connection's.
+func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Request, caller *access.Caller) *Request {
 	body := in.Body.(*kmsg.ProduceRequest)
 	p := &Request{handler: h, pipeline: pipeline, body: body, view: h.router.View(), at: in.Received, size: in.Size, pooled: in.Pooled}
+	var deniedAll *apierror.Error
+	if p.transactional() {
+		deniedAll = caller.WriteTransaction(*body.TransactionID)
+	}
 	for i := range body.Topics {
-		t := &body.Topics[i]
+		t, denial := &body.Topics[i], deniedAll
+		if denial == nil {
+			denial = caller.WriteTopic(p.view, t.Topic, t.TopicID)
+		}
 		for j := range t.Partitions {
 			p.items = append(p.items, &produceItem{of: p, ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: t.Partitions[j].Partition,
-				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1})
+				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1, failure: denial, denied: denial != nil})
 		}
 	}
 	pipeline.send(ctx, p, h.configs.Broker().Linger)
@@ -127,6 +136,9 @@ func (p *Request) enqueue(ctx context.Context, item *produceItem) {
 
 // find resolves the partition of an item, and adds it to named.
 func (p *Request) find(item *produceItem, named map[routing.PartitionID]bool) {
+	if item.denied {
+		return
+	}
 	if item.topic, item.failure = routing.FindTopic(p.view, item.ref); item.failure != nil {
 		return
 	}
@@ -233,6 +245,9 @@ func (p *Request) key(item *produceItem) rejectionKey {
 
 // remember records that a batch of an idempotent producer was rejected.
 func (p *Request) remember(item *produceItem) {
+	if item.denied {
+		return // its sender must not affect the producers that may write
+	}
 	if len(item.ref.Name) > metadata.MaxTopicName {
 		return // no topic has such a name, and it is too long to keep
 	}

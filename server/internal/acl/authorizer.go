@@ -1,0 +1,202 @@
+package acl
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/logging"
+)
+
+// Config configures an Authorizer. Its functions must neither lock nor allocate.
+type Config struct {
+	// View returns this broker's copy of the metadata.
+	View func() *metadata.View
+	// Mode returns the mode in force on this broker.
+	Mode func() metadata.AuthorizerMode
+	// SuperUsers are the principals of super.users.
+	SuperUsers []string
+	// AllowIfNoACL is allow.everyone.if.no.acl.found.
+	AllowIfNoACL bool
+	Logger       *slog.Logger
+}
+
+// Authorizer decides for all connections of a broker. It is safe for concurrent use.
+type Authorizer struct {
+	config Config
+	index  atomic.Pointer[index]
+
+	missing        missingTable
+	lines          logging.Limiter
+	denied, logged atomic.Int64
+}
+
+// New returns an Authorizer. It decides correctly without Run, but slowly once the ACLs have changed.
+func New(config Config) *Authorizer {
+	a := &Authorizer{config: config, lines: logging.Limiter{Period: time.Minute, Lines: 20, OncePerSubject: true}}
+	a.index.Store(newIndex(config.View()))
+	return a
+}
+
+// Run rebuilds the index when the ACLs have changed, until ctx ends. The caller must send to changed
+// after each change of the metadata.
+func (a *Authorizer) Run(ctx context.Context, changed <-chan struct{}) {
+	for {
+		a.refresh()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (a *Authorizer) refresh() {
+	if view := a.config.View(); view.ACLsVersion() != a.index.Load().version {
+		a.index.Store(newIndex(view))
+		a.Missing() // makes room: it drops what is allowed now
+	}
+}
+
+// View returns the metadata by which the Authorizer decides.
+func (a *Authorizer) View() *metadata.View { return a.config.View() }
+
+// Mode returns the mode in force.
+func (a *Authorizer) Mode() metadata.AuthorizerMode { return a.config.Mode() }
+
+// Version identifies all that decisions depend on. A decision holds while the Version is equal.
+type Version struct {
+	Mode        metadata.AuthorizerMode
+	acls, users uint64
+}
+
+// Version returns the current version. A caller that keeps a decision must read it first.
+func (a *Authorizer) Version() Version {
+	view := a.View()
+	return Version{a.Mode(), view.ACLsVersion(), view.UsersVersion()}
+}
+
+// IsSuperuser reports whether the subject is in super.users, or is a stored superuser who has logged
+// in by password.
+func (a *Authorizer) IsSuperuser(s Subject) bool {
+	if slices.Contains(a.config.SuperUsers, s.Principal) {
+		return true
+	}
+	name, isUser := strings.CutPrefix(s.Principal, userPrefix)
+	if !isUser || !s.ByPassword {
+		return false
+	}
+	user, exists := a.View().User(name)
+	return exists && user.Superuser
+}
+
+// HasSuperuser reports whether anybody can be a superuser on this broker.
+func (a *Authorizer) HasSuperuser() bool {
+	return len(a.config.SuperUsers) > 0 || a.View().HasSuperuser()
+}
+
+// Decide returns what the ACLs say, whatever the mode. It reports nothing.
+func (a *Authorizer) Decide(s Subject, action Action) Decision {
+	switch {
+	case s.Principal == "":
+		return Decision{Reason: NotAllowed}
+	case a.IsSuperuser(s):
+		return Decision{Allowed: true, Reason: BySuperuser}
+	}
+	var v verdict
+	if x, view := a.index.Load(), a.View(); x.version == view.ACLsVersion() {
+		v = x.search(&s, action)
+	} else {
+		v = scan(view, s, action)
+	}
+	switch {
+	case v.decided:
+		return Decision{Allowed: v.acl.Permission == allow, Reason: ByACL, ACL: v.acl}
+	case !v.found && a.config.AllowIfNoACL:
+		return Decision{Allowed: true, Reason: ByDefault}
+	}
+	return Decision{Reason: NotAllowed}
+}
+
+// AllowsSome reports whether the ACLs allow an operation on at least one resource of a type, which
+// need not exist. Like Decide, it ignores the mode.
+func (a *Authorizer) AllowsSome(s Subject, op kmsg.ACLOperation, resourceType kmsg.ACLResourceType) bool {
+	// No resource has this in its name, so only a prefix or the wildcard matches it.
+	const other = "\x00"
+	if a.Decide(s, Action{op, resourceType, other}).Allowed {
+		return true
+	}
+	for acl := range a.View().ACLs() {
+		if acl.ResourceType != int8(resourceType) || acl.Permission != allow || !covers(&acl, op) ||
+			acl.Principal != s.Principal && acl.Principal != everyone {
+			continue
+		}
+		name := acl.Resource
+		if acl.PatternType == prefixed || name == Wildcard {
+			name += other
+		}
+		if a.Decide(s, Action{op, resourceType, name}).Allowed {
+			return true
+		}
+	}
+	return false
+}
+
+// Allowed reports whether an action passes in the mode in force. It reports nothing, so it is for
+// filtering lists.
+func (a *Authorizer) Allowed(s Subject, action Action) bool {
+	return a.Mode() < metadata.AuthorizerEnforce || a.Decide(s, action).Allowed
+}
+
+// Authorize returns nil if an action that a client asks for passes in the mode in force. It reports
+// what the ACLs deny, also in mode log.
+func (a *Authorizer) Authorize(s Subject, action Action) *Denial {
+	return a.authorize(s, action, a.Mode())
+}
+
+// Guard is Authorize for users and ACLs. Once there is a superuser, it enforces the ACLs in every
+// mode: otherwise anybody could prepare rights for the day on which they are enforced.
+func (a *Authorizer) Guard(s Subject, action Action) *Denial {
+	if a.HasSuperuser() {
+		return a.authorize(s, action, metadata.AuthorizerEnforce)
+	}
+	return a.Authorize(s, action)
+}
+
+func (a *Authorizer) authorize(s Subject, action Action, mode metadata.AuthorizerMode) *Denial {
+	if mode == metadata.AuthorizerOff {
+		return nil
+	}
+	decision := a.Decide(s, action)
+	if decision.Allowed {
+		return nil
+	}
+	d := &Denial{Subject: s, Action: action, Decision: decision, Enforced: mode >= metadata.AuthorizerEnforce}
+	if a.report(d); !d.Enforced {
+		return nil
+	}
+	return d
+}
+
+// Privileged reports whether the subject may do what needs a superuser. While a cluster has none and
+// enforces no ACLs, everybody may.
+func (a *Authorizer) Privileged(s Subject) bool {
+	return a.IsSuperuser(s) || !a.HasSuperuser() && a.Mode() < metadata.AuthorizerEnforce
+}
+
+// RequireSuperuser returns nil if the subject is Privileged, and otherwise reports the denial. what
+// is a verb with its object, such as "recover a partition".
+func (a *Authorizer) RequireSuperuser(s Subject, what string) *Denial {
+	if a.Privileged(s) {
+		return nil
+	}
+	d := &Denial{Subject: s, Action: OnCluster(Alter), Decision: Decision{Reason: NotAllowed}, Privilege: what, Enforced: true}
+	a.report(d)
+	return d
+}

@@ -1,0 +1,48 @@
+package acl
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// Question asks what the ACLs say about an action. It travels as JSON in tags.CheckACL.
+type Question struct {
+	Principal string `json:"principal"`
+	// Host is the client's address. Without one, only the ACLs for all hosts count.
+	Host string `json:"host,omitempty"`
+	Action
+}
+
+// Answer is the response to a Question.
+type Answer struct {
+	Decision
+	Mode metadata.AuthorizerMode `json:"mode"`
+}
+
+// maxQuestion bounds the JSON of a Question.
+const maxQuestion = 64 << 10
+
+// Check answers the JSON of a Question. A stored user counts as logged in by password.
+func (a *Authorizer) Check(question []byte) (Answer, error) {
+	var q Question
+	if len(question) > maxQuestion || json.Unmarshal(question, &q) != nil {
+		return Answer{}, errors.New("the question is not one of this version: use the millrace command of the broker's release")
+	}
+	if err := CheckPrincipal(q.Principal); err != nil {
+		return Answer{}, err
+	}
+	s := Subject{Principal: q.Principal, Host: ParseHost(q.Host), ByPassword: true}
+	switch {
+	case q.Host != "" && q.Host != Wildcard && !s.Host.IsValid():
+		return Answer{}, fmt.Errorf("host %.80q: want an IP address", q.Host)
+	case !slices.Contains(Operations(q.Type), q.Operation):
+		return Answer{}, fmt.Errorf("no request needs %s on a resource of type %s", OperationName(q.Operation), TypeName(q.Type))
+	case q.Type == Cluster:
+		q.Name = ClusterName
+	}
+	return Answer{a.Decide(s, q.Action), a.Mode()}, nil
+}

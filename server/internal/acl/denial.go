@@ -1,0 +1,207 @@
+package acl
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// Denial is an action that a client asked for and that the ACLs do not allow.
+type Denial struct {
+	Subject  Subject
+	Action   Action
+	Decision Decision
+	// Privilege is set if the action needs a superuser, and says what it is.
+	Privilege string
+	// Enforced is false if the action passed because of mode log.
+	Enforced bool
+}
+
+// Message returns one line for the client, with the principal, the operation and the resource.
+func (d *Denial) Message() string { return d.MessageAbout(d.Action.String()) }
+
+// MessageAbout is Message with other words for the action, for a client that may not learn the name
+// of the resource.
+func (d *Denial) MessageAbout(action string) string {
+	who := d.Subject.Principal
+	if who == anonymous {
+		who += " (a client that has not logged in)"
+	}
+	switch {
+	case d.Privilege != "":
+		return fmt.Sprintf("%s may not %s: that needs a superuser (see --bootstrap-user-file and super.users)", who, d.Privilege)
+	case d.Decision.Reason == ByACL:
+		return fmt.Sprintf("%s is denied %s by an ACL; millrace acl check names it", who, action)
+	}
+	return fmt.Sprintf("%s lacks %s; an administrator can allow it with millrace acl", who, action)
+}
+
+// report is the one place that every denial passes.
+func (a *Authorizer) report(d *Denial) {
+	now, message := time.Now(), "denied a request"
+	if d.Enforced {
+		a.denied.Add(1)
+	} else {
+		a.logged.Add(1)
+		message = "allowed a request that the ACLs would deny"
+	}
+	if d.Privilege == "" {
+		a.missing.add(d, now)
+	}
+	action := cmp.Or(d.Privilege, d.Action.String())
+	args := []any{"principal", d.Subject.Principal, "action", action, "reason", d.reason(), "client", d.Subject.Client, "listener", d.Subject.Listener}
+	if args, ok := a.lines.Allow(now, message, d.Subject.Principal+" "+action, args); ok {
+		a.config.Logger.Warn(message, args...)
+	}
+}
+
+func (d *Denial) reason() string {
+	switch {
+	case d.Privilege != "":
+		return "it needs a superuser"
+	case d.Decision.Reason == ByACL:
+		return "ACL: " + Format(d.Decision.ACL)
+	}
+	return "no ACL allows it"
+}
+
+// Counts is how many actions were denied, and how many passed only because of mode log.
+type Counts struct{ Denied, Logged int64 }
+
+// Counts returns the counts since the broker started.
+func (a *Authorizer) Counts() Counts { return Counts{a.denied.Load(), a.logged.Load()} }
+
+// Limits of the table of missing permissions. The second keeps one principal that tries many names
+// from crowding out the others.
+const (
+	maxMissing          = 10_000
+	maxMissingPerSender = 2_000
+)
+
+// Missing is an action that a principal has asked for without the permission.
+type Missing struct {
+	Principal string `json:"principal"`
+	Action
+	// Host is where the last request came from, and Last when.
+	Host string    `json:"host"`
+	Last time.Time `json:"last"`
+	// DeniedBy is the ACL that denies it, if there is one. An allow would not help then.
+	DeniedBy metadata.ACL `json:"denied_by,omitzero"`
+}
+
+// Report is a broker's table of missing permissions.
+type Report struct {
+	Mode    metadata.AuthorizerMode `json:"mode"`
+	Missing []Missing               `json:"missing"`
+	// Dropped counts the denials since the broker started for which the table had no room.
+	Dropped int64 `json:"dropped"`
+}
+
+type missingKey struct {
+	principal string
+	action    Action
+}
+
+type sighting struct {
+	subject Subject
+	at      time.Time
+}
+
+// missingTable holds the denied actions of each principal.
+type missingTable struct {
+	mu          sync.Mutex // a leaf
+	seen        map[missingKey]sighting
+	byPrincipal map[string]int
+	dropped     int64
+}
+
+func (t *missingTable) add(d *Denial, now time.Time) {
+	key := missingKey{d.Subject.Principal, d.Action}
+	if key.action.Name == "" || len(key.action.Name) > metadata.MaxACLText || key.action.Name == Wildcard {
+		return // no ACL can name just this resource
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, known := t.seen[key]; !known {
+		if len(t.seen) >= maxMissing || t.byPrincipal[key.principal] >= maxMissingPerSender {
+			t.dropped++
+			return
+		}
+		if t.seen == nil {
+			t.seen, t.byPrincipal = map[missingKey]sighting{}, map[string]int{}
+		}
+		t.byPrincipal[key.principal]++
+	}
+	t.seen[key] = sighting{d.Subject, now}
+}
+
+func (t *missingTable) remove(key missingKey) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, known := t.seen[key]; known {
+		delete(t.seen, key)
+		if t.byPrincipal[key.principal]--; t.byPrincipal[key.principal] == 0 {
+			delete(t.byPrincipal, key.principal)
+		}
+	}
+}
+
+// Missing returns, sorted, what this broker has denied or would have, and forgets what the ACLs
+// allow by now.
+func (a *Authorizer) Missing() Report {
+	a.missing.mu.Lock()
+	seen, dropped := maps.Clone(a.missing.seen), a.missing.dropped
+	a.missing.mu.Unlock()
+	report := Report{Mode: a.Mode(), Dropped: dropped}
+	for key, last := range seen {
+		decision := a.Decide(last.subject, key.action)
+		if decision.Allowed || key.action.Operation == IdempotentWrite && a.AllowsSome(last.subject, Write, Topic) {
+			a.missing.remove(key)
+			continue
+		}
+		m := Missing{Principal: key.principal, Action: key.action, Last: last.at.UTC(), DeniedBy: decision.ACL}
+		if last.subject.Host.IsValid() {
+			m.Host = last.subject.Host.String()
+		}
+		report.Missing = append(report.Missing, m)
+	}
+	slices.SortFunc(report.Missing, compareMissing)
+	return report
+}
+
+func compareMissing(a, b Missing) int {
+	return cmp.Or(strings.Compare(a.Principal, b.Principal), cmp.Compare(a.Type, b.Type), strings.Compare(a.Name, b.Name),
+		cmp.Compare(a.Operation, b.Operation))
+}
+
+// Reduce merges the tables of several brokers, and leaves out what allowing the rest includes.
+func Reduce(all []Missing) (needed []Missing) {
+	latest, writers := map[missingKey]Missing{}, map[string]bool{}
+	for _, m := range all {
+		if key := (missingKey{m.Principal, m.Action}); !latest[key].Last.After(m.Last) {
+			latest[key] = m
+		}
+		if m.Type == Topic && m.Operation == Write && m.DeniedBy == (metadata.ACL{}) {
+			writers[m.Principal] = true
+		}
+	}
+	for key, m := range latest {
+		included := slices.ContainsFunc(Operations(m.Type), func(op kmsg.ACLOperation) bool {
+			other, asked := latest[missingKey{key.principal, Action{op, m.Type, m.Name}}]
+			return asked && other.DeniedBy == (metadata.ACL{}) && m.DeniedBy == (metadata.ACL{}) && includes(op, m.Operation)
+		})
+		if !included && (m.Operation != IdempotentWrite || !writers[m.Principal]) {
+			needed = append(needed, m)
+		}
+	}
+	slices.SortFunc(needed, compareMissing)
+	return needed
+}

@@ -1,0 +1,162 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// Caller asks the authorizer on behalf of one connection. A method that returns an *apierror.Error
+// returns nil if the action passes, and has otherwise reported the denial.
+type Caller struct {
+	authorizer *acl.Authorizer
+	session    *network.Session
+	host       netip.Addr
+	recentView func(context.Context) *metadata.View
+
+	writes       grants // of the connection's reader
+	transactions grants // likewise
+	reads        grants // of its writer
+}
+
+// NewCaller returns the Caller of a connection, which need not have logged in yet. recentView
+// returns the metadata after a short wait for its latest changes; only DeleteTopics calls it.
+func NewCaller(authorizer *acl.Authorizer, session *network.Session, recentView func(context.Context) *metadata.View) *Caller {
+	return &Caller{authorizer: authorizer, session: session, host: acl.ParseHost(session.Host()), recentView: recentView}
+}
+
+func (c *Caller) subject() acl.Subject {
+	s := c.session
+	return acl.Subject{Principal: s.Principal, Host: c.host, ByPassword: s.ByPassword, Client: s.RemoteAddr, Listener: s.Listener}
+}
+
+// unrestricted reports whether no ACL needs to be consulted.
+func (c *Caller) unrestricted() bool {
+	return c.authorizer.Mode() == metadata.AuthorizerOff || c.authorizer.IsSuperuser(c.subject())
+}
+
+// failure returns a denial with Kafka's code for its type of resource.
+func failure(d *acl.Denial) *apierror.Error {
+	if d == nil {
+		return nil
+	}
+	code := kerr.ClusterAuthorizationFailed
+	switch d.Action.Type {
+	case acl.Topic:
+		code = kerr.TopicAuthorizationFailed
+	case acl.Group:
+		code = kerr.GroupAuthorizationFailed
+	case acl.TransactionalID:
+		code = kerr.TransactionalIDAuthorizationFailed
+	}
+	return apierror.New(code, d.Message())
+}
+
+func (c *Caller) need(op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) *apierror.Error {
+	return failure(c.authorizer.Authorize(c.subject(), acl.Action{Operation: op, Type: t, Name: name}))
+}
+
+func (c *Caller) cluster(op kmsg.ACLOperation) *apierror.Error {
+	return c.need(op, acl.Cluster, acl.ClusterName)
+}
+
+// hasOnCluster reports whether the ACLs allow an operation on the cluster that replaces another
+// permission. It ignores the mode, so that mode log goes on to record the other one.
+func (c *Caller) hasOnCluster(op kmsg.ACLOperation) bool {
+	return c.authorizer.Decide(c.subject(), acl.OnCluster(op)).Allowed
+}
+
+func (c *Caller) may(op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
+	return c.authorizer.Allowed(c.subject(), acl.Action{Operation: op, Type: t, Name: name})
+}
+
+// Sees reports whether a list may show a topic. It reports no denial.
+func (c *Caller) Sees(topic string) bool { return c.may(acl.Describe, acl.Topic, topic) }
+
+// Viewer returns Sees as a function that may outlive the connection, or nil if no ACLs are enforced.
+func (c *Caller) Viewer() func(topic string) bool {
+	if c.authorizer.Mode() < metadata.AuthorizerEnforce {
+		return nil
+	}
+	authorizer, subject := c.authorizer, c.subject()
+	return func(topic string) bool {
+		return authorizer.Allowed(subject, acl.Action{Operation: acl.Describe, Type: acl.Topic, Name: topic})
+	}
+}
+
+// DescribeTopic checks Describe on a topic that the request names.
+func (c *Caller) DescribeTopic(name string) *apierror.Error {
+	return c.need(acl.Describe, acl.Topic, name)
+}
+
+// DescribeFound checks Describe on a topic that the handler has looked up, by id unless that is zero.
+// found is nil if there is none. An unknown id passes, to be rejected as such.
+func (c *Caller) DescribeFound(found *metadata.Topic, name string, id segment.TopicID) *apierror.Error {
+	if found != nil {
+		name = found.Name
+	} else if !id.IsZero() {
+		return nil
+	}
+	return c.resolved(acl.Describe, name, id)
+}
+
+// CreateTopic checks Create on the cluster or on the topic.
+func (c *Caller) CreateTopic(name string) *apierror.Error {
+	if c.unrestricted() || c.hasOnCluster(acl.Create) {
+		return nil
+	}
+	return c.need(acl.Create, acl.Topic, name)
+}
+
+// topic checks an operation on a topic that a request names, by id unless that is zero.
+func (c *Caller) topic(op kmsg.ACLOperation, name string, id segment.TopicID) *apierror.Error {
+	if id.IsZero() {
+		return c.need(op, acl.Topic, name)
+	}
+	t, known := c.authorizer.View().Topic(id)
+	if !known {
+		return apierror.New(kerr.UnknownTopicID, "")
+	}
+	return c.resolved(op, t.Name, id)
+}
+
+// resolved checks an operation on a topic whose name is known. If the request had only its id, the
+// message tells the name only to a caller who may describe the topic.
+func (c *Caller) resolved(op kmsg.ACLOperation, name string, id segment.TopicID) *apierror.Error {
+	d := c.authorizer.Authorize(c.subject(), acl.Action{Operation: op, Type: acl.Topic, Name: name})
+	if d != nil && !id.IsZero() && !c.Sees(name) {
+		return apierror.New(kerr.TopicAuthorizationFailed, d.MessageAbout(fmt.Sprintf("%s on the topic with id %s", acl.OperationName(op), id)))
+	}
+	return failure(d)
+}
+
+// Operations returns the authorized operations on a resource, as Kafka's bit set. Those on the
+// cluster are told only to a caller who may describe it.
+func (c *Caller) Operations(t kmsg.ACLResourceType, name string) (set int32) {
+	if t == acl.Cluster && !c.may(acl.Describe, t, name) {
+		return 0
+	}
+	for _, op := range acl.Operations(t) {
+		if c.may(op, t, name) {
+			set |= 1 << op
+		}
+	}
+	return set
+}
+
+// Superuser reports whether the caller may do what needs a superuser. It reports no denial.
+func (c *Caller) Superuser() bool { return c.authorizer.Privileged(c.subject()) }
+
+// RequireSuperuser checks that the caller may do what needs a superuser, such as "recover a partition".
+func (c *Caller) RequireSuperuser(what string) *apierror.Error {
+	return failure(c.authorizer.RequireSuperuser(c.subject(), what))
+}

@@ -1,0 +1,105 @@
+package access
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+var (
+	describeCluster = Permission{acl.Describe, acl.Cluster}
+	alterCluster    = Permission{acl.Alter, acl.Cluster}
+)
+
+// The rules of the APIs that operate the cluster.
+var (
+	DescribeCluster = whole(describeStatus, "The authorized operations and a broker's status need Describe on the cluster.")
+
+	DescribeLogDirs            = onCluster(acl.Describe)
+	ListPartitionReassignments = onCluster(acl.Describe)
+	DescribeQuorum             = onCluster(acl.Describe)
+	UpdateFeatures             = onCluster(acl.Alter)
+	UnregisterBroker           = onCluster(acl.Alter)
+	DescribeClientQuotas       = onCluster(acl.DescribeConfigs)
+
+	ElectLeaders                = inEveryMode(newRule(electLeaders, "Recovering a partition needs a superuser.", alterCluster))
+	AlterPartitionReassignments = newRule(alterPartitionReassignments, "", alterCluster)
+	AlterReplicaLogDirs         = newRule(alterReplicaLogDirs, "", alterCluster)
+	AlterClientQuotas           = newRule(alterClientQuotas, "", Permission{acl.AlterConfigs, acl.Cluster})
+)
+
+// describeStatus guards the status, which tells the RPC addresses and the limits in use.
+func describeStatus(c *Caller, body *kmsg.DescribeClusterRequest) (failure *apierror.Error) {
+	body.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == tags.Status {
+			failure = c.cluster(acl.Describe)
+		}
+	})
+	return failure
+}
+
+func electLeaders(c *call[kmsg.ElectLeadersRequest, *kmsg.ElectLeadersResponse]) *kmsg.ElectLeadersResponse {
+	var f *apierror.Error
+	if c.body.ElectionType == tags.RecoverElection {
+		f = c.RequireSuperuser("recover a partition")
+	} else {
+		f = c.cluster(acl.Alter)
+	}
+	if f == nil {
+		return c.serve()
+	}
+	c.blank.ErrorCode = f.Code
+	c.blank.Topics = each(c.body.Topics, func(t *kmsg.ElectLeadersRequestTopic) kmsg.ElectLeadersResponseTopic {
+		message := firstOnly(f)
+		return kmsg.ElectLeadersResponseTopic{Topic: t.Topic, Partitions: each(t.Partitions, func(number *int32) kmsg.ElectLeadersResponseTopicPartition {
+			return kmsg.ElectLeadersResponseTopicPartition{Partition: *number, ErrorCode: f.Code, ErrorMessage: message()}
+		})}
+	})
+	return c.blank
+}
+
+func alterPartitionReassignments(c *call[kmsg.AlterPartitionAssignmentsRequest, *kmsg.AlterPartitionAssignmentsResponse]) *kmsg.AlterPartitionAssignmentsResponse {
+	f := c.cluster(acl.Alter)
+	if f == nil {
+		return c.serve()
+	}
+	c.blank.ErrorCode, c.blank.ErrorMessage = f.Code, f.Text()
+	c.blank.Topics = each(c.body.Topics, func(t *kmsg.AlterPartitionAssignmentsRequestTopic) kmsg.AlterPartitionAssignmentsResponseTopic {
+		return kmsg.AlterPartitionAssignmentsResponseTopic{Topic: t.Topic, Partitions: each(t.Partitions,
+			func(p *kmsg.AlterPartitionAssignmentsRequestTopicPartition) kmsg.AlterPartitionAssignmentsResponseTopicPartition {
+				return kmsg.AlterPartitionAssignmentsResponseTopicPartition{Partition: p.Partition, ErrorCode: f.Code}
+			})}
+	})
+	return c.blank
+}
+
+func alterReplicaLogDirs(c *call[kmsg.AlterReplicaLogDirsRequest, *kmsg.AlterReplicaLogDirsResponse]) *kmsg.AlterReplicaLogDirsResponse {
+	f := c.cluster(acl.Alter)
+	if f == nil {
+		return c.serve()
+	}
+	for _, dir := range c.body.Dirs {
+		c.blank.Topics = append(c.blank.Topics, each(dir.Topics, func(t *kmsg.AlterReplicaLogDirsRequestDirTopic) kmsg.AlterReplicaLogDirsResponseTopic {
+			return kmsg.AlterReplicaLogDirsResponseTopic{Topic: t.Topic, Partitions: each(t.Partitions, func(number *int32) kmsg.AlterReplicaLogDirsResponseTopicPartition {
+				return kmsg.AlterReplicaLogDirsResponseTopicPartition{Partition: *number, ErrorCode: f.Code}
+			})}
+		})...)
+	}
+	return c.blank
+}
+
+func alterClientQuotas(c *call[kmsg.AlterClientQuotasRequest, *kmsg.AlterClientQuotasResponse]) *kmsg.AlterClientQuotasResponse {
+	f := c.cluster(acl.AlterConfigs)
+	if f == nil {
+		return c.serve()
+	}
+	c.blank.Entries = each(c.body.Entries, func(e *kmsg.AlterClientQuotasRequestEntry) kmsg.AlterClientQuotasResponseEntry {
+		return kmsg.AlterClientQuotasResponseEntry{ErrorCode: f.Code, ErrorMessage: f.Text(), Entity: each(e.Entity,
+			func(part *kmsg.AlterClientQuotasRequestEntryEntity) kmsg.AlterClientQuotasResponseEntryEntity {
+				return kmsg.AlterClientQuotasResponseEntryEntity{Type: part.Type, Name: part.Name}
+			})}
+	})
+	return c.blank
+}

@@ -1,0 +1,101 @@
+package access
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+const (
+	configsNote = "For a group, the same on that; for a broker or its loggers, on the cluster."
+	alterNote   = configsNote + " Draining a broker also needs Alter on the cluster. The security switches and revocations need a superuser."
+)
+
+// The rules of the APIs about configs.
+var (
+	DescribeConfigs         = newRule(describeConfigs, configsNote, Permission{acl.DescribeConfigs, acl.Topic})
+	AlterConfigs            = inEveryMode(newRule(alterConfigs, alterNote, Permission{acl.AlterConfigs, acl.Topic}))
+	IncrementalAlterConfigs = inEveryMode(newRule(incrementalAlterConfigs, alterNote, Permission{acl.AlterConfigs, acl.Topic}))
+	ListConfigResources     = onCluster(acl.DescribeConfigs)
+)
+
+// configs checks an operation on a resource that has configs.
+func (c *Caller) configs(op kmsg.ACLOperation, kind kmsg.ConfigResourceType, name string) *apierror.Error {
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
+		return c.need(op, acl.Topic, name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return c.need(op, acl.Group, name)
+	}
+	return c.cluster(op)
+}
+
+// alter checks an alteration of the keys of one resource.
+func (c *Caller) alter(kind kmsg.ConfigResourceType, name string, keys []string) *apierror.Error {
+	if kind != kmsg.ConfigResourceTypeBroker {
+		return c.configs(acl.AlterConfigs, kind, name)
+	}
+	if i := slices.IndexFunc(keys, configs.IsSecurityMark); i >= 0 && !c.Superuser() {
+		return c.RequireSuperuser("alter " + keys[i])
+	}
+	if failure := c.cluster(acl.AlterConfigs); failure != nil {
+		return failure
+	}
+	if slices.Contains(keys, configs.DrainedKey) || slices.Contains(keys, configs.CordonedKey) { // a cordon drains too
+		return c.cluster(acl.Alter)
+	}
+	return nil
+}
+
+func describeConfigs(c *call[kmsg.DescribeConfigsRequest, *kmsg.DescribeConfigsResponse]) *kmsg.DescribeConfigsResponse {
+	passed, denied := split(c.body.Resources,
+		func(r *kmsg.DescribeConfigsRequestResource) *apierror.Error {
+			return c.configs(acl.DescribeConfigs, r.ResourceType, r.ResourceName)
+		},
+		func(r *kmsg.DescribeConfigsRequestResource, f *apierror.Error) kmsg.DescribeConfigsResponseResource {
+			return kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: f.Code, ErrorMessage: f.Text()}
+		})
+	c.body.Resources = passed
+	resp := c.serve()
+	resp.Resources = append(resp.Resources, denied...)
+	return resp
+}
+
+func alterConfigs(c *call[kmsg.AlterConfigsRequest, *kmsg.AlterConfigsResponse]) *kmsg.AlterConfigsResponse {
+	passed, denied := split(c.body.Resources,
+		func(r *kmsg.AlterConfigsRequestResource) *apierror.Error {
+			keys := each(r.Configs, func(e *kmsg.AlterConfigsRequestResourceConfig) string { return e.Name })
+			id, err := strconv.ParseInt(r.ResourceName, 10, 32)
+			if err == nil && configs.PerBroker(c.authorizer.View(), metadata.NodeID(id))[configs.CordonedKey] != "" {
+				keys = append(keys, configs.CordonedKey) // leaving it out ends the drain
+			}
+			return c.alter(r.ResourceType, r.ResourceName, keys)
+		},
+		func(r *kmsg.AlterConfigsRequestResource, f *apierror.Error) kmsg.AlterConfigsResponseResource {
+			return kmsg.AlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: f.Code, ErrorMessage: f.Text()}
+		})
+	c.body.Resources = passed
+	resp := c.serve()
+	resp.Resources = append(resp.Resources, denied...)
+	return resp
+}
+
+func incrementalAlterConfigs(c *call[kmsg.IncrementalAlterConfigsRequest, *kmsg.IncrementalAlterConfigsResponse]) *kmsg.IncrementalAlterConfigsResponse {
+	passed, denied := split(c.body.Resources,
+		func(r *kmsg.IncrementalAlterConfigsRequestResource) *apierror.Error {
+			return c.alter(r.ResourceType, r.ResourceName, each(r.Configs, func(e *kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return e.Name }))
+		},
+		func(r *kmsg.IncrementalAlterConfigsRequestResource, f *apierror.Error) kmsg.IncrementalAlterConfigsResponseResource {
+			return kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: f.Code, ErrorMessage: f.Text()}
+		})
+	c.body.Resources = passed
+	resp := c.serve()
+	resp.Resources = append(resp.Resources, denied...)
+	return resp
+}

@@ -1,0 +1,96 @@
+package access
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+)
+
+// The rules of the two APIs that carry records.
+var (
+	Produce = inHandler("With a transactional id, also Write on that.", Permission{acl.Write, acl.Topic})
+	Fetch   = inHandler("", Permission{acl.Read, acl.Topic})
+)
+
+// A connection keeps this many grants of each kind. Beyond that it asks the authorizer each time.
+const (
+	maxTopicGrants       = 1024
+	maxTransactionGrants = 4
+)
+
+// grants holds the names on which one operation has passed in one version of the ACLs.
+type grants struct {
+	version acl.Version
+	names   map[string]struct{}
+}
+
+// has reports whether a name needs no check. It forgets all names of an earlier version.
+func (g *grants) has(authorizer *acl.Authorizer, name string) bool {
+	if version := authorizer.Version(); version != g.version {
+		g.version = version
+		clear(g.names)
+	}
+	_, granted := g.names[name]
+	return granted
+}
+
+// add keeps a name that has passed since has was called.
+func (g *grants) add(name string, limit int) {
+	if g.names == nil {
+		g.names = map[string]struct{}{}
+	}
+	if len(g.names) < limit {
+		g.names[name] = struct{}{}
+	}
+}
+
+// WriteTopic checks Write on a topic, named by id unless that is zero. The handler must use the same
+// view: an id that is not in it passes, to be rejected as unknown. Only the connection's reader may
+// call it. Once a topic has passed, it neither locks nor allocates.
+func (c *Caller) WriteTopic(view *metadata.View, name string, id segment.TopicID) *apierror.Error {
+	return c.cached(&c.writes, acl.Write, view, name, id)
+}
+
+// ReadTopic is WriteTopic for Read. Only the connection's writer may call it.
+func (c *Caller) ReadTopic(view *metadata.View, name string, id segment.TopicID) *apierror.Error {
+	return c.cached(&c.reads, acl.Read, view, name, id)
+}
+
+func (c *Caller) cached(g *grants, op kmsg.ACLOperation, view *metadata.View, name string, id segment.TopicID) *apierror.Error {
+	if c.authorizer.Mode() == metadata.AuthorizerOff {
+		return nil
+	}
+	if !id.IsZero() {
+		t, known := view.Topic(id)
+		if !known {
+			return nil
+		}
+		name = t.Name
+	}
+	if g.has(c.authorizer, name) {
+		return nil
+	}
+	if failure := c.resolved(op, name, id); failure != nil {
+		return failure
+	}
+	if t, exists := view.TopicNamed(name); exists { // its name takes no memory of the connection
+		g.add(t.Name, maxTopicGrants)
+	}
+	return nil
+}
+
+// WriteTransaction checks Write on the transactional id of a Produce request. Only the connection's
+// reader may call it.
+func (c *Caller) WriteTransaction(id string) *apierror.Error {
+	if c.authorizer.Mode() == metadata.AuthorizerOff || c.transactions.has(c.authorizer, id) {
+		return nil
+	}
+	failure := c.need(acl.Write, acl.TransactionalID, id)
+	if failure == nil && len(id) <= metadata.MaxACLText {
+		c.transactions.add(id, maxTransactionGrants)
+	}
+	return failure
+}

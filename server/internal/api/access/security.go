@@ -1,0 +1,61 @@
+package access
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+)
+
+const guardedNote = "In every mode, once there is a superuser."
+
+// The rules of the APIs about ACLs and users.
+var (
+	DescribeACLs                 = inEveryMode(whole(describeGuarded, guardedNote, describeCluster))
+	DescribeUserSCRAMCredentials = inEveryMode(whole(describeGuarded, guardedNote, describeCluster))
+	CreateACLs                   = inEveryMode(newRule(createACLs, guardedNote, alterCluster))
+	DeleteACLs                   = inEveryMode(newRule(deleteACLs, guardedNote, alterCluster))
+	// The metadata's state machine protects superusers, since a user may become one at any moment.
+	AlterUserSCRAMCredentials = inEveryMode(newRule(alterUsers, guardedNote+" Changing or making a superuser needs a superuser.", alterCluster))
+)
+
+func (c *Caller) guarded(op kmsg.ACLOperation) *apierror.Error {
+	return failure(c.authorizer.Guard(c.subject(), acl.OnCluster(op)))
+}
+
+func describeGuarded(c *Caller, _ kmsg.Request) *apierror.Error { return c.guarded(acl.Describe) }
+
+func createACLs(c *call[kmsg.CreateACLsRequest, *kmsg.CreateACLsResponse]) *kmsg.CreateACLsResponse {
+	f := c.guarded(acl.Alter)
+	if f == nil {
+		return c.serve()
+	}
+	c.blank.Results = slices.Repeat([]kmsg.CreateACLsResponseResult{{ErrorCode: f.Code, ErrorMessage: f.Text()}}, len(c.body.Creations))
+	return c.blank
+}
+
+func deleteACLs(c *call[kmsg.DeleteACLsRequest, *kmsg.DeleteACLsResponse]) *kmsg.DeleteACLsResponse {
+	f := c.guarded(acl.Alter)
+	if f == nil {
+		return c.serve()
+	}
+	c.blank.Results = slices.Repeat([]kmsg.DeleteACLsResponseResult{{ErrorCode: f.Code, ErrorMessage: f.Text()}}, len(c.body.Filters))
+	return c.blank
+}
+
+func alterUsers(c *call[kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.AlterUserSCRAMCredentialsResponse]) *kmsg.AlterUserSCRAMCredentialsResponse {
+	f := c.guarded(acl.Alter)
+	if f == nil {
+		return c.serve()
+	}
+	names := slices.Concat(
+		each(c.body.Deletions, func(d *kmsg.AlterUserSCRAMCredentialsRequestDeletion) string { return d.Name }),
+		each(c.body.Upsertions, func(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) string { return u.Name }))
+	slices.Sort(names)
+	c.blank.Results = each(slices.Compact(names), func(name *string) kmsg.AlterUserSCRAMCredentialsResponseResult {
+		return kmsg.AlterUserSCRAMCredentialsResponseResult{User: *name, ErrorCode: f.Code, ErrorMessage: f.Text()}
+	})
+	return c.blank
+}

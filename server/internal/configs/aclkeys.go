@@ -1,0 +1,46 @@
+package configs
+
+import (
+	"fmt"
+	"strings"
+)
+
+const (
+	superUsersKey   = "super.users"
+	allowIfNoACLKey = "allow.everyone.if.no.acl.found"
+)
+
+// aclKeys are the broker keys of the authorizer, besides its mode.
+var aclKeys = []configKey{
+	{name: allowIfNoACLKey, kind: typeBoolean, value: "false", doc: "Whether everybody may use a resource that no ACL of anybody matches. Give all brokers the same value."},
+	{name: superUsersKey, kind: typeString, validate: checkSuperUsers, doc: "Principals that pass every ACL, separated by semicolons: User:alice;User:CN=ops,O=Acme. Give all brokers the same value."},
+}
+
+func splitSuperUsers(value string) (principals []string) {
+	for principal := range strings.SplitSeq(value, ";") {
+		if principal = trimValue(principal); principal != "" {
+			principals = append(principals, principal)
+		}
+	}
+	return principals
+}
+
+func checkSuperUsers(value string) error {
+	for _, principal := range splitSuperUsers(value) {
+		switch name, ok := strings.CutPrefix(principal, "User:"); {
+		case !ok || name == "" || name != trimValue(name):
+			return fmt.Errorf("%s: %.80q is no principal: want User:NAME", superUsersKey, principal)
+		case name == "*":
+			return fmt.Errorf("%s: User:* is no wildcard here: name each superuser", superUsersKey)
+		case strings.Contains(strings.ReplaceAll(name, " ", ""), ",User:"):
+			return fmt.Errorf("%s=%.80q: separate principals by semicolons, since the name in a certificate has commas", superUsersKey, value)
+		}
+	}
+	return nil
+}
+
+// SuperUsers returns the principals of super.users.
+func (s *Broker) SuperUsers() []string { return splitSuperUsers(s.static[superUsersKey]) }
+
+// AllowsIfNoACL returns allow.everyone.if.no.acl.found.
+func (s *Broker) AllowsIfNoACL() bool { return s.text(allowIfNoACLKey) == "true" }
