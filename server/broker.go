@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/metrics"
 )
 
@@ -32,6 +33,7 @@ type Broker struct {
 	router    *routing.Router
 	api       *api.Dispatcher
 	listeners *listeners
+	logins    *login.Service
 	http      *httpapi.Server
 	meters    *metrics.Meters
 	info      Info

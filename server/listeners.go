@@ -44,16 +44,17 @@ func (b *Broker) listenerConfig(l configs.Listener, deps api.Deps) network.Confi
 	config.Name, config.Protocol = l.Name, string(l.Protocol)
 	config.OwnLimits = api.ListenerLimits(l.Name, deps)
 
+	if l.Protocol.SASL() {
+		config.SASL = b.saslConfig(l)
+	}
 	return config
 }
 
 // checkProtocol rejects a listener whose protocol the broker cannot serve.
 func checkProtocol(l configs.Listener) error {
-
-	// A listener must never serve with less than its protocol promises.
-
 	if l.Protocol.SASL() {
-		return fmt.Errorf("listener %s has the protocol %s, but this version has no SASL", l.Name, l.Protocol)
+		_, err := l.SASL()
+		return err
 	}
 	return nil
 }
@@ -80,6 +81,13 @@ func (ls *listeners) drain(grace time.Duration) {
 func (ls *listeners) kill() {
 	for _, l := range ls.all {
 		l.Kill()
+	}
+}
+
+// closeIf closes the connections of all listeners whose sessions match.
+func (ls *listeners) closeIf(match func(*network.Session) bool, reason string) {
+	for _, l := range ls.all {
+		l.CloseIf(match, reason)
 	}
 }
 

@@ -45,6 +45,7 @@ func TestReferenceMetrics(t *testing.T) {
 	config := s.config()
 	files := certstest.NewCA(t, "CA").Issue(certstest.Spec{}).Write(t.TempDir())
 	config.RPCTLS, config.Settings["ssl.keystore.location"], config.Settings["millrace.ssl.key.location"] = "off", files.Certificate, files.Key
+	config.KafkaAddr, config.Settings["listeners"] = "", "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"
 	b := openBroker(t, config)
 	s.create(b, "t", []int32{1})
 	s.write(b, "t", 0, hourly(time.Now(), 1))

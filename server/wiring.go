@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -73,6 +74,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.config.warnOfOpenPorts(s, deps.Switches())
 	deps.CheckLinks = b.host.CheckLinks
 	b.api = api.New(deps)
+	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining})
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
 	if s.http != nil {
@@ -84,6 +86,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.workers.Go(func() { b.api.Run(b.context) })
 	b.workers.Go(func() { b.certificates.run(b.context) })
 	b.workers.Go(func() { b.closeRevoked(b.context) })
+	b.workers.Go(func() { b.logins.Run(b.context, b.listeners.closeIf) })
 	b.workers.Go(b.begin)
 	if b.config.FinalizeUpgrades {
 		b.workers.Go(func() { b.finalizeUpgrades(b.stopping) })
@@ -117,6 +120,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		Listeners: b.listeners.byLabel(),
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
 		Denials:       b.api.Authorizer().Counts,
+		Logins:        b.logins.Counts,
 		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),
 		Links: b.host.Links,
 		MinInSync: func(t *metadata.Topic, needed int) int {

@@ -45,8 +45,8 @@ func (c chain) done(r *request, response *network.Response, err error) {
 	}
 }
 
-// authenticate allows only the preAuth APIs on a connection without a principal. Every listener
-// gives its connections the principal network.Anonymous, so all requests pass.
+// authenticate allows only the preAuth APIs on a connection without a principal. The connection
+// passes on no others before the login, so this is a second guard.
 type authenticate struct{}
 
 func (authenticate) admit(r *request) (kmsg.Response, error) {

@@ -17,13 +17,14 @@ import (
 )
 
 // TestNewAPIsHaveALevel freezes what level 1 advertises: the table of 0.1.0, and UpdateFeatures. A
-// client that learns an API from one broker uses it at all of them.
+// client that learns an API from one broker uses it at all of them, except for those of a login.
 func TestNewAPIsHaveALevel(t *testing.T) {
 	const want = "0:13 1:18 2:11 3:13 8:10 9:10 10:6 11:9 12:4 13:5 14:5 15:6 16:5 18:5 19:7 20:6 21:2 22:5 23:4 " +
 		"32:4 33:2 35:5 37:3 42:2 43:2 44:1 45:1 46:0 47:0 55:2 57:2 60:2 64:0 74:1 75:0"
 	var got []string
 	for _, row := range apis {
 		switch {
+		case loginRows().lookup(row.key) != nil:
 		case row.level <= metadata.BaseLevel:
 			got = append(got, fmt.Sprintf("%d:%d", row.key, row.max))
 		case row.level > metadata.NewestLevel || row.mode == network.Pipelined:

@@ -28,6 +28,8 @@ var apiPurposes = map[string]string{
 	"SyncGroup":                   "Distribute a group's assignment.",
 	"DescribeGroups":              "Show the state, members, assignment and authorized operations of groups.",
 	"ListGroups":                  "List the groups that a broker coordinates.",
+	"SaslHandshake":               "Choose the mechanism of a login. After version 0 the tokens have no header.",
+	"SaslAuthenticate":            "Log in, or authenticate again before a login expires.",
 	"ApiVersions":                 "List the versions in this table.",
 	"CreateTopics":                "Create topics.",
 	"DeleteTopics":                "Delete topics.",
@@ -72,7 +74,7 @@ var missingAPIs = []struct {
 	feature string
 	keys    []int16
 }{
-	{"Authentication", []int16{17, 36, 38, 39, 40, 41, 50, 51}},
+	{"Authentication", []int16{38, 39, 40, 41, 50, 51}},
 	{"Share groups", []int16{76, 77, 78, 79, 90, 91, 92}},
 	{"Streams groups", []int16{88, 89}},
 	{"Client metrics", []int16{71, 72}},

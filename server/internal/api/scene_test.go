@@ -202,6 +202,10 @@ func (s *scene) act(line string) error {
 		s.fake.Up[4], s.fake.Up[5] = true, true
 	case "transaction-coordinator": // at its level, for every id
 		s.node.coordinateTransactions(s.t)
+	case "sasl": // a new connection, to a listener with PLAIN for alice and logins of an hour
+		s.conn.Close()
+		s.node.Listener.Drain(0)
+		s.conn = s.node.listenWithLogin(s.t, s.fake.Cluster).Dial().Conn
 	case "wait":
 		d, err := time.ParseDuration(argument)
 		time.Sleep(d)

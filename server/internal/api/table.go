@@ -124,7 +124,7 @@ func newTable(h handlers) table {
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: encoded(h.metadata.describeTopicPartitions),
 			access: access.DescribeTopicPartitions, idempotent: true},
 	}
-	t = slices.Concat(t, consumerGroupRows(h), aclRows(h), transactionRows(h), quotaRows(h))
+	t = slices.Concat(t, consumerGroupRows(h), aclRows(h), transactionRows(h), quotaRows(h), loginRows())
 	slices.SortFunc(t, func(a, b row) int { return cmp.Compare(a.key, b.key) })
 	return t
 }

@@ -100,7 +100,7 @@ func TestEveryRowDeclaresItsPolicy(t *testing.T) {
 			}
 		}
 	}
-	if want := []string{"ApiVersions", "DescribeCluster"}; !slices.Equal(open, want) {
+	if want := []string{"SaslHandshake", "ApiVersions", "SaslAuthenticate", "DescribeCluster"}; !slices.Equal(open, want) {
 		t.Errorf("anyone may send %v, want %v", open, want)
 	}
 }

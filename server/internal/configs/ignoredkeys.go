@@ -7,7 +7,6 @@ const noEffect = "Has no effect: "
 
 // Features of Kafka that several keys belong to.
 const (
-	lacksSecurity      = "Millrace has no TLS, authentication or authorization"
 	lacksTieredStorage = "Millrace has no tiered storage"
 )
 
@@ -22,32 +21,8 @@ func ignored(why string, keys []configKey) []configKey {
 // ignoredBrokerKeys are the broker keys of Kafka 4.3 that tune what Millrace does not have. The
 // broker accepts, stores and describes them, so that tools and files made for Kafka work.
 var ignoredBrokerKeys = slices.Concat(
-	ignored(lacksSecurity, []configKey{
-		{name: "connection.failed.authentication.delay.ms", kind: typeInt, value: "100"},
-		{name: "connections.max.reauth.ms", kind: typeLong, value: "0", low: anyNumber},
-		{name: "delegation.token.expiry.check.interval.ms", kind: typeLong, value: "3600000", low: 1},
-		{name: "delegation.token.expiry.time.ms", kind: typeLong, value: "86400000", low: 1},
-		{name: "delegation.token.max.lifetime.ms", kind: typeLong, value: "604800000", low: 1},
-		{name: "sasl.kerberos.min.time.before.relogin", kind: typeLong, value: "60000", low: anyNumber, dynamic: true},
-		{name: "sasl.kerberos.ticket.renew.jitter", kind: typeDouble, value: "0.05", low: anyNumber, dynamic: true},
-		{name: "sasl.kerberos.ticket.renew.window.factor", kind: typeDouble, value: "0.8", low: anyNumber, dynamic: true},
+	ignored("a broker opens all its listeners once it has the metadata", []configKey{
 		{name: "early.start.listeners", kind: typeList, nullable: true},
-		{name: "sasl.login.connect.timeout.ms", kind: typeInt, low: anyNumber},
-		{name: "sasl.login.read.timeout.ms", kind: typeInt, low: anyNumber},
-		{name: "sasl.login.refresh.buffer.seconds", kind: typeShort, value: "300", low: anyNumber, dynamic: true},
-		{name: "sasl.login.refresh.min.period.seconds", kind: typeShort, value: "60", low: anyNumber, dynamic: true},
-		{name: "sasl.login.refresh.window.factor", kind: typeDouble, value: "0.8", low: anyNumber, dynamic: true},
-		{name: "sasl.login.refresh.window.jitter", kind: typeDouble, value: "0.05", low: anyNumber, dynamic: true},
-		{name: "sasl.login.retry.backoff.max.ms", kind: typeLong, value: "10000", low: anyNumber},
-		{name: "sasl.login.retry.backoff.ms", kind: typeLong, value: "100", low: anyNumber},
-		{name: "sasl.oauthbearer.assertion.claim.exp.seconds", kind: typeInt, value: "300", high: 86400},
-		{name: "sasl.oauthbearer.assertion.claim.jti.include", kind: typeBoolean, value: "false"},
-		{name: "sasl.oauthbearer.assertion.claim.nbf.seconds", kind: typeInt, value: "60", high: 3600},
-		{name: "sasl.oauthbearer.clock.skew.seconds", kind: typeInt, value: "30", low: anyNumber},
-		{name: "sasl.oauthbearer.jwks.endpoint.refresh.ms", kind: typeLong, value: "3600000", low: anyNumber},
-		{name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", kind: typeLong, value: "10000", low: anyNumber},
-		{name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", kind: typeLong, value: "100", low: anyNumber},
-		{name: "sasl.server.max.receive.size", kind: typeInt, value: "524288", low: anyNumber},
 	}),
 	ignored(lacksTieredStorage, []configKey{
 		{name: "follower.fetch.last.tiered.offset.enable", kind: typeBoolean, value: "false", dynamic: true},

@@ -53,6 +53,8 @@ type configKey struct {
 	// perListener marks a broker key that can also be given as listener.name.NAME.KEY at startup.
 	// See Listener.Setting.
 	perListener bool
+	// perMechanism marks one of those that can be given as listener.name.NAME.MECHANISM.KEY too.
+	perMechanism bool
 	// level is the cluster level that is needed to store the key in the metadata; 0 for none. A
 	// static value needs no level.
 	level metadata.Level

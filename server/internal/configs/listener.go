@@ -115,7 +115,7 @@ func staticKey(name string) (*configKey, bool) {
 		return key, true
 	}
 	listener, base, ok := splitListenerKey(name)
-	key, known := findKey(brokerKeys, base)
+	key, known := findKey(brokerKeys, cutMechanism(base))
 	if !ok || !known || !key.perListener || key.unsupported != "" || listener == "" {
 		return nil, false
 	}

@@ -243,7 +243,7 @@ func (p *listenerPlan) checkOwnKeys(all []Listener) error {
 			faults = append(faults, fmt.Errorf("%.160s is for no listener: the broker's listeners are %s; correct the name, or leave the key out", name, listenerNames(all)))
 		case name != all[i].Key(key):
 			faults = append(faults, fmt.Errorf("%.160s: write the listener's name in lower case: %s", name, all[i].Key(key)))
-		case strings.Contains("."+key, ".ssl.") && !all[i].Protocol.TLS(), strings.HasPrefix(key, "sasl.") && !all[i].Protocol.SASL():
+		case strings.Contains("."+key, ".ssl.") && !all[i].Protocol.TLS(), strings.Contains("."+key, ".sasl.") && !all[i].Protocol.SASL():
 			faults = append(faults, fmt.Errorf("%s would have no effect, since the protocol of %s is %s; change that in %s, or leave the key out", name, all[i].Name, all[i].Protocol, protocolMapKey))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/certs"
+	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/transactions"
@@ -49,6 +50,8 @@ type Config struct {
 	Certificates []*certs.Store
 	// Links describes the connections with other brokers.
 	Links func() replication.LinkReport
+	// Logins counts the logins by their outcome; nil for none.
+	Logins func() map[login.Series]int64
 	// RequestMemory returns the bytes that requests and responses hold now.
 	RequestMemory func() int64
 	// MinInSync returns the min.insync.replicas in force for a partition of a topic that needs so

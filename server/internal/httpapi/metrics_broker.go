@@ -31,6 +31,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "damage", read: b.corruptionMetrics},
 		{name: "disk", read: b.diskMetrics},
 		{name: "groups", read: b.groupMetrics},
+		{name: "logins", read: b.loginMetrics},
 		{name: "transactions", read: b.transactionMetrics},
 		{name: "quotas", read: b.quotaMetrics},
 		{name: "lag_records", read: lag.records},

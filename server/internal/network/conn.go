@@ -42,6 +42,11 @@ type conn struct {
 	// recentControl holds call.done of the last requests that are not Pipelined. Reader only.
 	recentControl [freeCalls]chan struct{}
 	pacer         admission.Pacer // writer only
+
+	// loginValid says that the client is logged in, and loginUntil until when; zero for ever. Reader
+	// only.
+	loginValid bool
+	loginUntil time.Time
 }
 
 // call is a request on its way through a connection. It belongs to the reader until it is queued,
@@ -66,6 +71,9 @@ func newConn(l *Listener, socket net.Conn) *conn {
 		Backlogged: func() bool { return c.inFlight.Load() > 1 },
 		Drain:      c.drain,
 	}
+	if l.config.SASL != nil {
+		c.session.Principal, c.session.Login = "", l.config.SASL.Connect(&c.session)
+	}
 	c.logger = l.config.Logger.With("client", c.session.RemoteAddr)
 	c.pacer = l.config.Memory.NewPacer(&c.session.Account, c.session.Backlogged)
 	return c
@@ -88,6 +96,7 @@ func (c *conn) serve() {
 	defer func() { hangUp(c.socket, c.sealer.farewell()) }()
 	if !c.secure() {
 		c.cancel(admission.ErrDraining)
+		c.reportEnd(context.Cause(c.ctx))
 		return
 	}
 	written := make(chan struct{})
@@ -104,8 +113,8 @@ func (c *conn) serve() {
 	c.cancel(admission.ErrDraining)
 	if err := context.Cause(c.ctx); errors.Is(err, errTLSOnPlaintext) {
 		c.rejectTLS()
-	} else if !isNormalEnd(err) {
-		c.listener.warn(c.logger, "closed a client connection", "err", err)
+	} else {
+		c.reportEnd(err)
 	}
 }
 
@@ -121,7 +130,11 @@ func (c *conn) readLoop() (err error) {
 	defer c.recover(&err)
 	reader := bufio.NewReaderSize(c.stream, readBuffer)
 	var ordered chan struct{} // call.done of the last request that later ones must not overtake
-	for idle := handshakeTimeout; ; idle = c.listener.config.IdleTimeout {
+	idle, err := c.logIn(reader)
+	if err != nil {
+		return err
+	}
+	for ; ; idle = c.listener.config.IdleTimeout {
 		next, err := c.readCall(reader, idle)
 		if err != nil {
 			return err
@@ -144,6 +157,11 @@ func (c *conn) readLoop() (err error) {
 		case <-c.ctx.Done():
 			c.abandon(next)
 			return context.Cause(c.ctx)
+		}
+		if next.request.Key == saslHandshake {
+			if err := c.logInAgain(reader, next); err != nil {
+				return err
+			}
 		}
 	}
 }

@@ -29,6 +29,10 @@
 // The reader then reads through TLS, and the writer encrypts into a buffer and sends that. Deadlines
 // and Close always go to the socket itself.
 //
+// On a listener with SASL the reader first serves the login, one small request at a time and outside
+// the memory budgets. Until then, or until its TLS handshake has ended, a connection is a stranger:
+// it has ten seconds, and gives way to new connections when a limit is reached.
+//
 // # Rules
 //
 // No length or count from the network is trusted. Frames are allocated as their bytes arrive, and

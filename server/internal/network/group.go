@@ -14,6 +14,8 @@ type Group struct {
 	mu    sync.Mutex // taken after Listener.mu
 	total int
 	hosts map[string]int // the number of connections by remote host
+
+	strangers strangers // guarded by mu
 }
 
 // NewGroup returns a group without listeners. They join it through Config.Group.

@@ -72,19 +72,21 @@ const (
 // Anonymous is the principal of a client that has not authenticated.
 const Anonymous = "User:ANONYMOUS"
 
-// Session describes one client connection. The listener sets its fields before Handler.Connect and
-// does not change them.
+// Session describes one client connection. The listener sets its fields before Handler.Connect,
+// except for those that a TLS handshake or a login sets, once, before the first request that needs them.
 type Session struct {
 	// Listener is the Config.Name of the listener that accepted the connection.
 	Listener string
 	// Protocol is that listener's security protocol, such as SASL_SSL.
 	Protocol string
-	// Principal is who the client is, as in Kafka's ACLs.
+	// Principal is who the client is, as in Kafka's ACLs. It is "" until a SASL login has succeeded.
 	Principal string
 	// Mechanism is the SASL mechanism of the client's login, or "" if there was none.
 	Mechanism string
 	// ByPassword says that the client has proved the password of a stored user.
 	ByPassword bool
+	// Login is nil on a listener without SASL.
+	Login Login
 	// Serial is the serial number of the client's certificate in hexadecimal, or "" if it has none.
 	Serial string
 	// LocalAddr is the host:port at which the connection arrived, and RemoteAddr the client's.
@@ -116,6 +118,9 @@ type Request struct {
 	// Body is nil for a version of ApiVersions that the broker does not serve. Its byte slices
 	// point into the request's frame.
 	Body kmsg.Request
+	// Bare says that the frame was a SASL token without a header, which Body presents as a
+	// SaslAuthenticate request. Its response is a token with a length, and no header either.
+	Bare bool
 	// Size is the length of the frame in bytes.
 	Size int
 	// Received is when the request had been read and decoded.

@@ -44,6 +44,8 @@ type Config struct {
 	Logger *slog.Logger
 	// TLS is nil for a listener without TLS.
 	TLS *TLS
+	// SASL is nil for a listener without a login.
+	SASL *SASL
 
 	// MaxRequestBytes is socket.request.max.bytes.
 	MaxRequestBytes int32
@@ -243,7 +245,7 @@ func (l *Listener) acceptLoop() {
 
 // accept accepts a connection, unless that would take a descriptor that is meant for storage.
 func (l *Listener) accept() (net.Conn, error) {
-	if limit := l.config.FileLimit(); l.group.Connections() >= MaxConnections(limit) {
+	if limit := l.config.FileLimit(); l.group.Connections() >= MaxConnections(limit) && !l.group.hasStrangers() {
 		return nil, fmt.Errorf("%w: clients have their share of %d", syscall.EMFILE, limit)
 	}
 	return l.socket.Accept()
@@ -275,6 +277,7 @@ func (l *Listener) admit(socket net.Conn) bool {
 	if !ok {
 		return false
 	}
+	l.makeRoom(host)
 	l.mu.Lock()
 	key, limit := "", 0
 	if !l.mu.stopping {
@@ -284,6 +287,9 @@ func (l *Listener) admit(socket net.Conn) bool {
 	if !reject {
 		l.mu.conns[c] = struct{}{}
 		l.wg.Add(1)
+		if l.beginsAsStranger() {
+			l.group.addStranger(c, host)
+		}
 	}
 	l.mu.Unlock()
 	if key != "" {
@@ -304,11 +310,15 @@ func (l *Listener) admit(socket net.Conn) bool {
 	return true
 }
 
+// forget stops counting a connection. A second call does nothing.
 func (l *Listener) forget(c *conn, host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.mu.conns, c)
-	l.group.remove(host)
+	if _, counted := l.mu.conns[c]; counted {
+		delete(l.mu.conns, c)
+		l.group.removeStranger(c, host)
+		l.group.remove(host)
+	}
 }
 
 // warn logs a constant message that clients can cause, at a limited rate.

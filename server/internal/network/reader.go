@@ -91,6 +91,9 @@ func (c *conn) readHead(reader *bufio.Reader, idle time.Duration) (size int, rou
 		return 0, Route{}, err
 	}
 	key := int16(binary.BigEndian.Uint16(head[len(prefix):]))
+	if err = c.checkLogin(key, size); err != nil {
+		return 0, Route{}, err
+	}
 	if route = c.listener.config.Handler.Route(key); size > maxOrdinaryFrame && !route.Large {
 		return 0, Route{}, fmt.Errorf("%w: %d for a request with API key %d, allowed are %d",
 			wire.ErrFrameLength, size, key, maxOrdinaryFrame)

@@ -56,9 +56,11 @@ var requestSchemas = [...]requestSchema{
 	kmsg.SyncGroup: {
 		text, num(4), text, since(3, text), since(5, text), since(5, text), array(text, blob),
 	},
-	kmsg.DescribeGroups: {plain(text), since(3, num(1))},
-	kmsg.ListGroups:     {since(4, plain(text)), since(5, plain(text))},
-	kmsg.ApiVersions:    {since(3, text), since(3, text), since(5, text), since(5, num(4))},
+	kmsg.DescribeGroups:   {plain(text), since(3, num(1))},
+	kmsg.ListGroups:       {since(4, plain(text)), since(5, plain(text))},
+	kmsg.ApiVersions:      {since(3, text), since(3, text), since(5, text), since(5, num(4))},
+	kmsg.SASLHandshake:    {text},
+	kmsg.SASLAuthenticate: {blob},
 	kmsg.CreateTopics: {
 		array(text, num(4), num(2), array(num(4), plain(num(4))), array(text, text)),
 		num(4), since(1, num(1)),

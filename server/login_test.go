@@ -1,0 +1,82 @@
+package server
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/sasl"
+)
+
+// loginConfig configures a broker whose only listener has SASL, without TLS.
+func loginConfig(t *testing.T, settings ...string) Config {
+	config := testConfig(t)
+	config.KafkaAddr, config.Settings = "", map[string]string{"listeners": "SASL_PLAINTEXT://127.0.0.1:0"}
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		config.Settings[key] = value
+	}
+	return config
+}
+
+// changeUser gives a user a password for SCRAM-SHA-256, or with "" deletes the user.
+func changeUser(t *testing.T, b *Broker, name, password string) {
+	t.Helper()
+	change := metadata.UserChange{Name: name, Remove: []metadata.Mechanism{metadata.ScramSHA256}}
+	if password != "" {
+		credential, err := sasl.NewCredential(metadata.ScramSHA256, password, sasl.DefaultIterations)
+		apitest.Must(t, err)
+		change = metadata.UserChange{Name: name, Set: []metadata.Credential{credential}}
+	}
+	_, err := hostCluster{b.host}.Change(t.Context(), &metadata.AlterUsers{Changes: []metadata.UserChange{change}})
+	apitest.Must(t, err)
+}
+
+func TestLoginOfAClient(t *testing.T) {
+	b := openBroker(t, loginConfig(t, "listener.name.sasl_plaintext.sasl.enabled.mechanisms=scram-sha-256,PLAIN",
+		"listener.name.sasl_plaintext.plain.connections.max.reauth.ms=5000", "connection.failed.authentication.delay.ms=0"))
+	changeUser(t, b, "alice", "secret")
+	as := func(password string) *kgo.Client {
+		return apitest.NewClient(t, []string{b.KafkaAddr()}, kgo.SASL(scram.Auth{User: "alice", Pass: password}.AsSha256Mechanism()), kgo.ConsumeTopics("t"))
+	}
+	c := as("secret")
+	createTopic1(t, c, "t", 1, 1)
+	apitest.Must(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("hello")}).FirstErr())
+	if records := c.PollFetches(t.Context()).Records(); len(records) != 1 || string(records[0].Value) != "hello" {
+		t.Errorf("read %v", records)
+	}
+	if err := as("guess").Ping(t.Context()); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		t.Errorf("a wrong password: %v", err)
+	}
+
+	w := apitest.Dial(t, b.KafkaAddr())
+	defer w.Close()
+	w.Request(t, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: sasl.Plain})
+	resp := w.Request(t, &kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte("\x00alice\x00secret")}).(*kmsg.SASLAuthenticateResponse)
+	if resp.ErrorCode != 0 || resp.SessionLifetimeMillis <= 0 || resp.SessionLifetimeMillis > 5000 {
+		t.Errorf("PLAIN: %+v", resp)
+	}
+	changeUser(t, b, "alice", "")
+	w.ExpectClosed(t) // S13
+}
+
+func TestLoginSettingsAreChecked(t *testing.T) {
+	for setting, want := range map[string]string{
+		"sasl.enabled.mechanisms=PLAIN":                                        "accept that with listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN",
+		"sasl.enabled.mechanisms=SCRAM":                                        `unknown mechanism "SCRAM"`,
+		"sasl.enabled.mechanisms=GSSAPI,PLAIN":                                 "no Kerberos",
+		"listener.name.sasl_plaintext.plain.sasl.jaas.config=hunter2":          "millrace user create",
+		"listener.name.sasl_plaintext.plain.sasl.server.max.receive.size=2000": "cannot be set for one mechanism",
+	} {
+		if _, err := Open(t.Context(), loginConfig(t, setting)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+}
