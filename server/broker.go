@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/server/internal/httpapi"
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/metrics"
+	"github.com/millrace/millrace/server/internal/users"
 )
 
 const (
@@ -39,8 +40,9 @@ type Broker struct {
 	info      Info
 	opened    time.Time
 
-	advertiser   *advertiser
-	certificates *certificates
+	advertiser    *advertiser
+	bootstrapUser *users.Bootstrap // of Config.BootstrapUserFile, or nil
+	certificates  *certificates
 
 	ready     chan struct{}   // closed when the broker can serve
 	took      atomic.Int64    // nanoseconds from Open to ready
@@ -97,6 +99,9 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 	if err := b.checkRPCTLS(settings); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
+	if b.bootstrapUser, err = b.config.readBootstrapUser(); err != nil {
+		return nil, fmt.Errorf("configuration: %w", err)
+	}
 	sockets, err := listen(ctx, &b.config)
 	if err != nil {
 		return nil, err
@@ -120,13 +125,16 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 // cluster (see network.Reserve), and marks the broker ready when every replica is. A partition
 // without a majority keeps the broker from being ready, but not from serving other partitions. A
 // bootstrap broker that has not joined yet also keeps topics from being created.
-func (b *Broker) begin() {
+func (b *Broker) begin(deps api.Deps) {
 	for b.host.Meta().CaughtUp(b.context) != nil {
 		select {
 		case <-b.context.Done():
 			return
 		case <-time.After(retryPause):
 		}
+	}
+	if !b.awaitBootstrapUser(deps) {
+		return
 	}
 	if err := b.listeners.start(); err != nil {
 		select {

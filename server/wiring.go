@@ -73,6 +73,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	deps.Switches = b.switchesInForce(settings)
 	b.config.warnOfOpenPorts(s, deps.Switches())
 	deps.CheckLinks = b.host.CheckLinks
+	deps.RPCTLSOptional, deps.BootstrapUser = b.config.RPCTLS == "optional", b.bootstrapUser
 	b.api = api.New(deps)
 	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining})
 	b.listeners = b.newListeners(s.kafka, deps)
@@ -87,7 +88,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.workers.Go(func() { b.certificates.run(b.context) })
 	b.workers.Go(func() { b.closeRevoked(b.context) })
 	b.workers.Go(func() { b.logins.Run(b.context, b.listeners.closeIf) })
-	b.workers.Go(b.begin)
+	b.workers.Go(func() { b.begin(deps) })
 	if b.config.FinalizeUpgrades {
 		b.workers.Go(func() { b.finalizeUpgrades(b.stopping) })
 	}

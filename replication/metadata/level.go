@@ -152,8 +152,16 @@ func (v *View) Require(level Level, what string) error {
 		return reject(LevelPending, "%s needs cluster level %d, which not all brokers have confirmed yet; "+
 			"see: millrace cluster upgrade status", what, level).Err()
 	}
+	return v.Level().Require(level, what)
+}
+
+// Require is [View.Require] for a caller that knows only the level in force, l.
+func (l Level) Require(level Level, what string) error {
+	if level <= l {
+		return nil
+	}
 	return reject(LevelTooLow, "%s needs cluster level %d, and the cluster is at level %d; "+
-		"upgrade all brokers, then run: millrace cluster upgrade finalize", what, level, v.Level()).Err()
+		"upgrade all brokers, then run: millrace cluster upgrade finalize", what, level, l).Err()
 }
 
 // EncodeCommand encodes a command in the layout of the cluster's level. It returns the error of

@@ -73,6 +73,10 @@ const (
 	NeedsSuperuser Code = 27
 	// LimitReached is a user, ACL, quota or revoked certificate for which its table has no room.
 	LimitReached Code = 28
+	// UserExists is a user that is created a second time.
+	UserExists Code = 29
+	// LastSuperuser is a change that would leave no superuser.
+	LastSuperuser Code = 30
 )
 
 var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "topic exists", "unknown topic",
@@ -80,7 +84,8 @@ var codeNames = [...]string{"ok", "ignored", "fenced", "expired", "malformed", "
 	"duplicate node id", "retired incarnation", "rolled-back disk", "the cluster is being founded",
 	"drained broker", "unknown broker", "the broker holds replicas", "the replicas were changed", "the partition is being recovered",
 	"the configurations were changed", "cluster level too low", "cluster level not in force yet", "invalid cluster level",
-	"a broker is away", "unknown credential", "needs a superuser", "limit reached"}
+	"a broker is away", "unknown credential", "needs a superuser", "limit reached",
+	"user exists", "the last superuser"}
 
 // String returns the code in words.
 func (c Code) String() string {

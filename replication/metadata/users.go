@@ -180,15 +180,20 @@ type UserChange struct {
 	Remove []Mechanism
 	// Superuser is what happens to the mark.
 	Superuser Mark
+	// MustExist rejects the change unless the user exists, and MustBeNew if it does.
+	MustExist, MustBeNew bool
 }
 
 // AlterUsers changes users, all or none.
 //
-//	u8 unprivileged | u32 n, n x (u32 length, name | u32 n, n x credential | u32 n, n x i8 mechanism | u8 mark)
+//	u8 unprivileged | u8 keep superuser | u32 n, n x (u32 length, name | u32 n, n x credential |
+//	u32 n, n x i8 mechanism | u8 mark | u8 must exist | u8 must be new)
 type AlterUsers struct {
 	// Unprivileged is set if the sender may neither change a superuser nor make one. The state
 	// machine checks that, because the user may have become one since the sender looked.
 	Unprivileged bool
+	// KeepSuperuser rejects the command if it would take the cluster's last superuser away.
+	KeepSuperuser bool
 	// Changes are applied in order.
 	Changes []UserChange
 }
@@ -197,11 +202,14 @@ func (*AlterUsers) number() number { return numberAlterUsers }
 
 func (a *AlterUsers) fields(c *coder) {
 	c.bool(&a.Unprivileged)
-	list(c, &a.Changes, 3*4+1, func(c *coder, u *UserChange) {
+	c.bool(&a.KeepSuperuser)
+	list(c, &a.Changes, 3*4+3, func(c *coder, u *UserChange) {
 		c.text(&u.Name)
 		list(c, &u.Set, credentialSize, codeCredential)
 		list(c, &u.Remove, 1, code8[Mechanism])
 		code8(c, &u.Superuser)
+		c.bool(&u.MustExist)
+		c.bool(&u.MustBeNew)
 	})
 }
 
@@ -209,6 +217,7 @@ func (a *AlterUsers) apply(d *draft) Result {
 	if r := d.needSecurity("a user"); r.Code != OK {
 		return r
 	}
+	had := d.HasSuperuser()
 	for _, change := range a.Changes {
 		if user, ok := d.User(change.Name); a.Unprivileged && (ok && user.Superuser || change.Superuser == SetMark) {
 			return reject(NeedsSuperuser, "only a superuser may change or make a superuser")
@@ -216,6 +225,9 @@ func (a *AlterUsers) apply(d *draft) Result {
 		if r := d.changeUser(change); r.Code != OK {
 			return r
 		}
+	}
+	if a.KeepSuperuser && had && !d.HasSuperuser() {
+		return reject(LastSuperuser, "the cluster would be left without a superuser: make another one first")
 	}
 	return Result{}
 }
@@ -226,7 +238,12 @@ func (d *draft) changeUser(change UserChange) Result {
 	}
 	next := User{Name: change.Name, Created: d.index}
 	present, exists := d.User(change.Name)
-	if exists {
+	switch {
+	case exists && change.MustBeNew:
+		return reject(UserExists, "the user exists already")
+	case !exists && (change.MustExist || len(change.Set) == 0):
+		return reject(UnknownCredential, "the user does not exist")
+	case exists:
 		next = *present
 		next.Credentials = slices.Clone(present.Credentials)
 	}
@@ -249,8 +266,6 @@ func (d *draft) changeUser(change UserChange) Result {
 	switch {
 	case change.Superuser > ClearMark:
 		return reject(Malformed, "the superuser mark %d", change.Superuser)
-	case !exists && len(next.Credentials) == 0:
-		return reject(UnknownCredential, "the user does not exist")
 	case !exists && d.security.users.size() >= MaxUsers:
 		return reject(LimitReached, "the cluster has %d users, which is the limit: delete some", MaxUsers)
 	case change.Superuser != KeepMark:

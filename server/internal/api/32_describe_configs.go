@@ -15,12 +15,14 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/users"
 )
 
 // configHandlers serves the APIs that describe and alter the configs of topics, brokers,
 // groups and loggers.
 type configHandlers struct {
 	meta    *metadataClient
+	users   *users.Service
 	configs *configs.Live
 	startup configs.Startup
 	logger  *slog.Logger

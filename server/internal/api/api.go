@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/server/internal/quota"
 	"github.com/millrace/millrace/server/internal/transactions"
 	"github.com/millrace/millrace/server/internal/txnrpc"
+	"github.com/millrace/millrace/server/internal/users"
 )
 
 // Cluster is the replication layer. Each group of handlers gets only its own part of it.
@@ -60,6 +61,10 @@ type Deps struct {
 	Switches func() metadata.Switches
 	// CheckLinks returns why the cluster cannot require TLS between brokers yet, or nil.
 	CheckLinks func(context.Context) error
+	// RPCTLSOptional is set if the broker was started with --rpc-tls=optional.
+	RPCTLSOptional bool
+	// BootstrapUser is the content of --bootstrap-user-file; may be nil.
+	BootstrapUser *users.Bootstrap
 	// Process returns the broker's part of its status. It must not touch the disk.
 	Process func() Process
 	// Stopping is done once the broker begins to stop. It ends the waits that would delay that, such
@@ -81,6 +86,7 @@ type Dispatcher struct {
 	authorizer   *acl.Authorizer
 	meta         *metadataClient
 	quotas       *quota.Manager
+	users        *users.Service
 }
 
 // New returns a Dispatcher, whose coordinators lead nothing until Run.
@@ -104,6 +110,7 @@ type handlers struct {
 	cluster      *clusterHandlers
 	logDirs      *logDirHandler
 	transactions *transactionHandlers
+	users        *userHandlers
 	versions     *versionsHandler
 	quotas       *quotaHandlers
 }
@@ -121,6 +128,8 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	d.transactions = newTransactionHandlers(deps, creator, rpc, nextConnection)
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
 	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator, process: deps.Process, switches: deps.Switches}
+	d.users = users.New(users.Config{Cluster: deps.Cluster, Switches: deps.Switches, RPCTLSOptional: deps.RPCTLSOptional,
+		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Logger: logger})
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
@@ -132,10 +141,11 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 		groups:       d.groups,
 		topics:       &topicHandlers{meta: meta, router: router, configs: live, creator: creator},
 		partitions:   &partitionHandlers{meta: meta, router: router, leadership: deps.Cluster},
-		configs:      &configHandlers{meta: meta, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger), checkLinks: deps.CheckLinks},
+		configs:      &configHandlers{meta: meta, users: d.users, configs: live, startup: deps.Startup, logger: logger, levels: logging.LevelsOf(logger), checkLinks: deps.CheckLinks},
 		cluster:      &clusterHandlers{meta: meta, router: router, quorum: deps.Cluster.Quorum, status: status},
 		logDirs:      &logDirHandler{router: router, storage: deps.Cluster, dataDir: deps.Startup.DataDir},
 		transactions: d.transactions,
+		users:        &userHandlers{meta: meta, service: d.users},
 		versions:     &versionsHandler{meta: meta},
 		quotas:       &quotaHandlers{meta: meta},
 	}
@@ -187,6 +197,9 @@ func (d *Dispatcher) Groups() *groups.Coordinator { return d.groups.coordinator 
 
 // Quotas returns the quotas of this broker's clients, for metrics.
 func (d *Dispatcher) Quotas() *quota.Manager { return d.quotas }
+
+// Users returns the service that applies the bootstrap user.
+func (d *Dispatcher) Users() *users.Service { return d.users }
 
 // TransactionStats describes the transaction coordinator, for metrics.
 func (d *Dispatcher) TransactionStats() transactions.Stats { return d.transactions.coordinator.Stats() }

@@ -38,7 +38,7 @@ type SecurityListener struct {
 func (r *statusReporter) completeSecurity(s Security, view *metadata.View) Security {
 	static := r.configs.Static()
 	s.RPCTLSRecorded, s.Authorizer = view.Switches().RPCTLSRequired, r.switches().Authorizer
-	s.HasSuperuser = view.HasSuperuser() || static.NamesSuperusers()
+	s.HasSuperuser = view.HasSuperuser() || len(static.SuperUsers()) > 0
 	return s
 }
 

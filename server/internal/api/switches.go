@@ -49,9 +49,9 @@ func (h *configHandlers) planBroker(view *metadata.View, c *client, a alteration
 // checkSwitches rejects new positions of the switches that would lock somebody out.
 func (h *configHandlers) checkSwitches(view *metadata.View, after metadata.Switches) *apierror.Error {
 	enforces := after.Authorizer == metadata.AuthorizerEnforce && view.Switches().Authorizer != metadata.AuthorizerEnforce
-	if enforces && !view.HasSuperuser() && !h.configs.Static().NamesSuperusers() {
+	if enforces && !view.HasSuperuser() && len(h.configs.Static().SuperUsers()) == 0 {
 		return apierror.New(kerr.InvalidConfig, configs.AuthorizerKey+"=enforce would lock everybody out, because there is no superuser: "+
-			"first restart a broker with --bootstrap-user-file, or all with -c super.users=User:NAME")
+			"first make one with millrace user create --superuser, --bootstrap-user-file or -c super.users=User:NAME")
 	}
 	return nil
 }

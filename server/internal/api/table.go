@@ -124,7 +124,7 @@ func newTable(h handlers) table {
 		{key: 75, name: "DescribeTopicPartitions", min: 0, max: 0, handle: encoded(h.metadata.describeTopicPartitions),
 			access: access.DescribeTopicPartitions, idempotent: true},
 	}
-	t = slices.Concat(t, consumerGroupRows(h), aclRows(h), transactionRows(h), quotaRows(h), loginRows())
+	t = slices.Concat(t, consumerGroupRows(h), userRows(h), aclRows(h), transactionRows(h), quotaRows(h), loginRows())
 	slices.SortFunc(t, func(a, b row) int { return cmp.Compare(a.key, b.key) })
 	return t
 }
@@ -148,6 +148,23 @@ func aclRows(h handlers) table {
 			access: access.CreateACLs, level: metadata.SecurityLevel},
 		{key: 31, name: "DeleteAcls", min: 1, max: 3, handle: encoded(h.acls.deleteACLs),
 			access: access.DeleteACLs, level: metadata.SecurityLevel},
+	}
+}
+
+// userRows returns the rows of the APIs of users, and of those that only give a fixed error.
+func userRows(h handlers) table {
+	const level = metadata.SecurityLevel
+	return table{
+		{key: 34, name: "AlterReplicaLogDirs", min: 1, max: 2, handle: encoded(h.logDirs.alterReplicaLogDirs),
+			access: access.AlterReplicaLogDirs, level: level},
+		{key: 38, name: "CreateDelegationToken", min: 1, max: 3, handle: encoded(createDelegationToken), access: access.Anyone, level: level},
+		{key: 39, name: "RenewDelegationToken", min: 1, max: 2, handle: encoded(renewDelegationToken), access: access.Anyone, level: level},
+		{key: 40, name: "ExpireDelegationToken", min: 1, max: 2, handle: encoded(expireDelegationToken), access: access.Anyone, level: level},
+		{key: 41, name: "DescribeDelegationToken", min: 1, max: 3, handle: encoded(describeDelegationToken), access: access.Anyone, level: level},
+		{key: 50, name: "DescribeUserScramCredentials", min: 0, max: 0, handle: encoded(h.users.describeUsers),
+			access: access.DescribeUserSCRAMCredentials, idempotent: true, level: level},
+		{key: 51, name: "AlterUserScramCredentials", min: 0, max: 0, handle: encoded(h.users.alterUsers),
+			access: access.AlterUserSCRAMCredentials, level: level},
 	}
 }
 

@@ -100,7 +100,8 @@ func TestEveryRowDeclaresItsPolicy(t *testing.T) {
 			}
 		}
 	}
-	if want := []string{"SaslHandshake", "ApiVersions", "SaslAuthenticate", "DescribeCluster"}; !slices.Equal(open, want) {
+	if want := []string{"SaslHandshake", "ApiVersions", "SaslAuthenticate", "CreateDelegationToken", "RenewDelegationToken",
+		"ExpireDelegationToken", "DescribeDelegationToken", "DescribeCluster"}; !slices.Equal(open, want) {
 		t.Errorf("anyone may send %v, want %v", open, want)
 	}
 }

@@ -97,7 +97,7 @@ func (s *Broker) Describe(view *metadata.View, id metadata.NodeID, startup Start
 		case key.name == DrainedKey && view.Drained(id):
 			resolved = settingOf(sourced{key.name, "true", kmsg.ConfigSourceDynamicBrokerConfig}, resolved.chain[0])
 		}
-		all = append(all, describeKey(key, resolved, !key.alterable()))
+		all = append(all, describeKey(key, resolved, !key.alterable() || IsSecurityMark(key.name))) // not for one broker
 	}
 	for _, name := range sortedKeys(s.static) { // those of single listeners
 		if _, listed := findKey(brokerKeys, name); !listed {

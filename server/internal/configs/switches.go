@@ -63,9 +63,6 @@ func (s *Broker) StaticSwitches() (switches metadata.Switches) {
 	return switches
 }
 
-// NamesSuperusers reports whether super.users is set.
-func (s *Broker) NamesSuperusers() bool { return s.static["super.users"] != "" }
-
 // switchValues returns the switches that are not in their default position, as keys.
 func switchValues(s metadata.Switches) map[string]string {
 	values := map[string]string{}

@@ -53,22 +53,28 @@ func checkedKind(m metadata.Mechanism, iterations int32) (*scramKind, error) {
 // NewCredential returns the verifier of a password, with a random salt. As in Kafka, the password
 // counts as its UTF-8 bytes, without SASLprep.
 func NewCredential(m metadata.Mechanism, password string, iterations int32) (metadata.Credential, error) {
-	kind, err := checkedKind(m, iterations)
-	switch {
-	case err != nil:
-		return metadata.Credential{}, err
-	case password == "":
-		return metadata.Credential{}, errors.New("the password is empty")
-	case !utf8.ValidString(password) || strings.ContainsRune(password, 0):
-		return metadata.Credential{}, errors.New("the password is not UTF-8 text, so clients could not send it")
-	}
-	salt := make([]byte, SaltBytes)
-	rand.Read(salt)
-	salted, err := kind.salted(password, salt, iterations)
+	salt, salted, err := SaltPassword(m, password, iterations)
 	if err != nil {
 		return metadata.Credential{}, err
 	}
 	return FromSaltedPassword(m, salt, salted, iterations)
+}
+
+// SaltPassword returns a random salt and the salted password, as AlterUserScramCredentials has them.
+func SaltPassword(m metadata.Mechanism, password string, iterations int32) (salt, salted []byte, err error) {
+	kind, err := checkedKind(m, iterations)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case password == "":
+		return nil, nil, errors.New("the password is empty")
+	case !utf8.ValidString(password) || strings.ContainsRune(password, 0):
+		return nil, nil, errors.New("the password is not UTF-8 text, so clients could not send it")
+	}
+	salt = make([]byte, SaltBytes)
+	rand.Read(salt)
+	salted, err = kind.salted(password, salt, iterations)
+	return salt, salted, err
 }
 
 // FromSaltedPassword returns the verifier of a password that a client has salted, as in

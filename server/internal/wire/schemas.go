@@ -31,7 +31,14 @@ var requestSchemas = [...]requestSchema{
 	kmsg.WriteTxnMarkers: {
 		array(num(8), num(2), num(1), array(text, plain(num(4))), num(4), since(2, num(1))),
 	},
-	kmsg.DescribeProducers: {array(text, plain(num(4)))},
+	kmsg.AlterReplicaLogDirs:          {array(text, array(text, plain(num(4))))},
+	kmsg.CreateDelegationToken:        {since(3, text), since(3, text), array(text, text), num(8)},
+	kmsg.RenewDelegationToken:         {blob, num(8)},
+	kmsg.ExpireDelegationToken:        {blob, num(8)},
+	kmsg.DescribeDelegationToken:      {array(text, text)},
+	kmsg.DescribeUserSCRAMCredentials: {array(text)},
+	kmsg.AlterUserSCRAMCredentials:    {array(text, num(1)), array(text, num(1), num(4), blob, blob)},
+	kmsg.DescribeProducers:            {array(text, plain(num(4)))},
 	kmsg.Metadata: {
 		array(since(10, num(16)), text),
 		since(4, num(1)), within(8, 10, num(1)), since(8, num(1)),

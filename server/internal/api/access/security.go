@@ -1,12 +1,14 @@
 package access
 
 import (
+	"encoding/json"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/tags"
 )
 
 const guardedNote = "In every mode, once there is a superuser."
@@ -53,6 +55,11 @@ func alterUsers(c *call[kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.AlterUserSC
 	names := slices.Concat(
 		each(c.body.Deletions, func(d *kmsg.AlterUserSCRAMCredentialsRequestDeletion) string { return d.Name }),
 		each(c.body.Upsertions, func(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) string { return u.Name }))
+	c.body.UnknownTags.Each(func(tag uint32, value []byte) {
+		if options := new(tags.UserOptions); tag == tags.AlterUser && json.Unmarshal(value, options) == nil {
+			names = append(names, options.Name)
+		}
+	})
 	slices.Sort(names)
 	c.blank.Results = each(slices.Compact(names), func(name *string) kmsg.AlterUserSCRAMCredentialsResponseResult {
 		return kmsg.AlterUserSCRAMCredentialsResponseResult{User: *name, ErrorCode: f.Code, ErrorMessage: f.Text()}

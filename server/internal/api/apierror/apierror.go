@@ -159,6 +159,8 @@ var rejectionCodes = map[metadata.Code]*kerr.Error{
 	metadata.BrokerAway:        kerr.FeatureUpdateFailed,
 	metadata.UnknownCredential: kerr.ResourceNotFound,
 	metadata.NeedsSuperuser:    kerr.ClusterAuthorizationFailed,
+	metadata.UserExists:        kerr.DuplicateResource,
+	metadata.LastSuperuser:     kerr.PolicyViolation,
 	metadata.LimitReached:      kerr.PolicyViolation,
 }
 

@@ -1,0 +1,110 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+// Switches returns the cluster's security switches. A broker that was started with stricter
+// settings goes by those.
+func (s *Service) Switches(ctx context.Context) (metadata.Switches, error) {
+	values, err := s.clusterWide(ctx, configs.AuthorizerKey, configs.RPCTLSKey)
+	switches := metadata.Switches{RPCTLSRequired: values[configs.RPCTLSKey] == configs.RPCTLSRequired}
+	if mode, set := values[configs.AuthorizerKey]; set {
+		err = switches.Authorizer.UnmarshalText([]byte(mode))
+	}
+	return switches, err
+}
+
+// SetAuthorizer sets what all brokers do with ACLs, and returns once the reachable ones follow it.
+// They reject [metadata.AuthorizerEnforce] while there is no superuser.
+func (s *Service) SetAuthorizer(ctx context.Context, mode metadata.AuthorizerMode) error {
+	return s.alterMark(ctx, "set the authorizer", configs.AuthorizerKey, kmsg.IncrementalAlterConfigOpSet, mode.String())
+}
+
+// RevokedSerials returns the serial numbers of the revoked certificates, in lower-case hexadecimal.
+func (s *Service) RevokedSerials(ctx context.Context) ([]string, error) {
+	values, err := s.clusterWide(ctx, configs.RevokedKey)
+	return configs.SplitList(values[configs.RevokedKey]), err
+}
+
+// Revoke makes all brokers reject the certificates with these serial numbers, and close their
+// connections. [metadata.ParseSerial] says how they may be spelled.
+func (s *Service) Revoke(ctx context.Context, serials ...string) error {
+	return s.alterMark(ctx, "revoke certificates", configs.RevokedKey, kmsg.IncrementalAlterConfigOpAppend, strings.Join(serials, ","))
+}
+
+// Unrevoke takes serial numbers off the list of revoked certificates.
+func (s *Service) Unrevoke(ctx context.Context, serials ...string) error {
+	return s.alterMark(ctx, "unrevoke certificates", configs.RevokedKey, kmsg.IncrementalAlterConfigOpSubtract, strings.Join(serials, ","))
+}
+
+// alterMark edits one security mark of the cluster.
+func (s *Service) alterMark(ctx context.Context, op, key string, how kmsg.IncrementalAlterConfigOp, value string) error {
+	rejection, err := s.alterBroker(ctx, "", false, configs.Edit{Name: key, Op: how, Value: &value})
+	switch {
+	case err != nil:
+		return failed(op, err)
+	case rejection != nil:
+		return rejected(op, "", rejection.ErrorCode, rejection.ErrorMessage)
+	}
+	return nil
+}
+
+// clusterWide returns those of the keys that are set for all brokers.
+func (s *Service) clusterWide(ctx context.Context, keys ...string) (map[string]string, error) {
+	const op = "describe the cluster's configuration"
+	brokers, _, err := s.describeCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ConfigNames: keys}}
+	response, err := request.RequestWith(ctx, s.toAnyOf(brokers))
+	if err != nil {
+		return nil, failed(op, err)
+	}
+	values := map[string]string{}
+	for _, r := range response.Resources {
+		if r.ErrorCode != 0 {
+			return nil, rejected(op, "", r.ErrorCode, r.ErrorMessage)
+		}
+		for _, c := range r.Configs {
+			if c.Value != nil {
+				values[c.Name] = *c.Value
+			}
+		}
+	}
+	return values, nil
+}
+
+// failedAtLevel is failed for an API of metadata.SecurityLevel. Brokers do not offer those below the
+// level, and the transport can only say that they are too old, so this asks for the level and says
+// what to do. what names the feature.
+func (s *Service) failedAtLevel(ctx context.Context, op, what string, cause error) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	request := kmsg.NewPtrApiVersionsRequest()
+	request.ClientSoftwareName, request.ClientSoftwareVersion = "millrace", "admin"
+	response, err := request.RequestWith(ctx, s.routed())
+	if err != nil || response.ErrorCode != 0 {
+		return failed(op, cause)
+	}
+	level := metadata.BaseLevel // release 0.1.0 names none
+	for _, f := range response.FinalizedFeatures {
+		if f.Name == "millrace.version" {
+			level = metadata.Level(f.MaxVersionLevel)
+		}
+	}
+	if tooLow, ok := errors.AsType[*metadata.Refusal](level.Require(metadata.SecurityLevel, what)); ok {
+		return &Error{Op: op, Code: kerr.UnsupportedVersion, Message: tooLow.Detail}
+	}
+	return failed(op, cause)
+}

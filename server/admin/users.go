@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/sasl"
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+// User is somebody who can log in with a password.
+type User struct {
+	// Name is the principal without "User:".
+	Name string
+	// Superuser is true if no ACL restricts the user after a login by password.
+	Superuser bool
+	// Credentials are the mechanisms for which the user has a password.
+	Credentials []Credential
+}
+
+// Credential describes a stored password, and tells nothing of it.
+type Credential struct {
+	// Mechanism is the SCRAM mechanism. Its String method returns the name.
+	Mechanism metadata.Mechanism
+	// Iterations is how often the password is hashed.
+	Iterations int32
+}
+
+// UserOptions control [Service.CreateUser]. The zero value is valid.
+type UserOptions struct {
+	// Superuser makes the user a superuser. Once there is one, only a superuser may do that.
+	Superuser bool
+}
+
+// Users returns the named users, or all in order of their names if none is named. An unknown name is
+// an [*Error] with the code RESOURCE_NOT_FOUND.
+func (s *Service) Users(ctx context.Context, names ...string) ([]User, error) {
+	const op = "describe users"
+	request := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	for _, name := range names {
+		request.Users = append(request.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
+	}
+	response, err := request.RequestWith(ctx, s.routed())
+	if err != nil {
+		return nil, s.failedAtLevel(ctx, op, "a user", err)
+	}
+	if response.ErrorCode != 0 {
+		return nil, rejected(op, "", response.ErrorCode, response.ErrorMessage)
+	}
+	var users []User
+	for _, r := range response.Results {
+		if r.ErrorCode != 0 {
+			return nil, rejected(fmt.Sprintf("user %q", r.User), "", r.ErrorCode, r.ErrorMessage)
+		}
+		user := User{Name: r.User}
+		r.UnknownTags.Each(func(tag uint32, _ []byte) { user.Superuser = user.Superuser || tag == tags.Superuser })
+		for _, c := range r.CredentialInfos {
+			user.Credentials = append(user.Credentials, Credential{metadata.Mechanism(c.Mechanism), c.Iterations})
+		}
+		users = append(users, user)
+	}
+	return users, nil
+}
+
+// CreateUser creates a user with a password for both SCRAM mechanisms, which also serves PLAIN. An
+// existing user is an [*Error] with the code DUPLICATE_RESOURCE. The password is salted here, but
+// what is sent is enough to log in: use TLS.
+func (s *Service) CreateUser(ctx context.Context, name, password string, options UserOptions) error {
+	return s.setPassword(ctx, "create", password, tags.UserOptions{Name: name, Exists: new(false), Superuser: &options.Superuser})
+}
+
+// SetPassword replaces the password of a user, for both SCRAM mechanisms. The user's connections
+// stay open. An unknown user is an [*Error] with the code RESOURCE_NOT_FOUND.
+func (s *Service) SetPassword(ctx context.Context, name, password string) error {
+	return s.setPassword(ctx, "alter", password, tags.UserOptions{Name: name, Exists: new(true)})
+}
+
+func (s *Service) setPassword(ctx context.Context, verb, password string, options tags.UserOptions) error {
+	request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	for _, m := range []metadata.Mechanism{metadata.ScramSHA256, metadata.ScramSHA512} {
+		salt, salted, err := sasl.SaltPassword(m, password, sasl.DefaultIterations)
+		if err != nil {
+			return fmt.Errorf("%s user %q: %w", verb, options.Name, err)
+		}
+		request.Upsertions = append(request.Upsertions, kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+			Name: options.Name, Mechanism: int8(m), Iterations: sasl.DefaultIterations, Salt: salt, SaltedPassword: salted})
+	}
+	return s.alterUser(ctx, verb, request, options)
+}
+
+// SetSuperuser makes an existing user a superuser, or an ordinary one. The last superuser stays one,
+// unless the brokers have super.users.
+func (s *Service) SetSuperuser(ctx context.Context, name string, superuser bool) error {
+	return s.alterUser(ctx, "alter", kmsg.NewPtrAlterUserSCRAMCredentialsRequest(), tags.UserOptions{Name: name, Superuser: &superuser})
+}
+
+// DeleteUser deletes a user, and the brokers close its connections. Its ACLs and quotas stay. The
+// last superuser cannot be deleted, unless the brokers have super.users.
+func (s *Service) DeleteUser(ctx context.Context, name string) error {
+	users, err := s.Users(ctx, name)
+	if err != nil {
+		return err
+	}
+	request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	for _, user := range users {
+		for _, c := range user.Credentials {
+			request.Deletions = append(request.Deletions, kmsg.AlterUserSCRAMCredentialsRequestDeletion{Name: name, Mechanism: int8(c.Mechanism)})
+		}
+	}
+	return s.alterUser(ctx, "delete", request, tags.UserOptions{Name: name})
+}
+
+func (s *Service) alterUser(ctx context.Context, verb string, request *kmsg.AlterUserSCRAMCredentialsRequest, options tags.UserOptions) error {
+	op := fmt.Sprintf("%s user %q", verb, options.Name)
+	if err := metadata.CheckUserName(options.Name); err != nil { // JSON would alter what is not UTF-8
+		return &Error{Op: op, Code: kerr.UnacceptableCredential, Message: err.Error()}
+	}
+	tag, _ := json.Marshal(options) // text and truth values cannot fail
+	request.UnknownTags.Set(tags.AlterUser, tag)
+	response, err := request.RequestWith(ctx, s.routed())
+	if err != nil {
+		return s.failedAtLevel(ctx, op, "a user", err)
+	}
+	if len(response.Results) == 0 {
+		return failed(op, errors.New("the response has no result"))
+	}
+	if r := response.Results[0]; r.ErrorCode != 0 {
+		return rejected(op, "", r.ErrorCode, r.ErrorMessage)
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// retryPause is the pause after the metadata group has failed to apply the bootstrap user.
+const retryPause = 100 * time.Millisecond
+
+// RunBootstrap applies the bootstrap file as soon as the cluster allows, and returns then or when
+// ctx ends. The view must have caught up. It closes settled once clients need not wait for it: the
+// file is applied, or an operator has to act first, through a listener.
+func (s *Service) RunBootstrap(ctx context.Context, settled chan<- struct{}) {
+	settle := func() {
+		if settled != nil {
+			close(settled)
+			settled = nil
+		}
+	}
+	defer settle()
+	changed := make(chan struct{}, 1)
+	defer s.config.Cluster.WatchMetadata(changed)()
+	for logged := ""; ; {
+		view := s.config.Cluster.View()
+		var retry <-chan time.Time
+		switch obstacle := s.obstacle(view); {
+		case obstacle == "":
+			err := s.ApplyBootstrap(ctx)
+			if err == nil {
+				return
+			}
+			if rejected, ok := errors.AsType[*metadata.Refusal](err); ok && rejected.Code != metadata.Fenced {
+				s.config.Logger.Error("the cluster rejects --bootstrap-user-file", "err", rejected.Detail)
+				return
+			}
+			retry = time.After(retryPause)
+		case view.Founders() > 0 && view.Level() < metadata.SecurityLevel: // the level comes by itself
+		case obstacle != logged:
+			logged = obstacle
+			s.config.Logger.Warn("--bootstrap-user-file is not applied yet", "reason", obstacle)
+			settle()
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-retry:
+		}
+	}
+}
+
+// obstacle says why no user can be made now, or returns "".
+func (s *Service) obstacle(view *metadata.View) string {
+	if rejected, ok := errors.AsType[*metadata.Refusal](view.Require(metadata.SecurityLevel, "a user")); ok {
+		return rejected.Detail
+	}
+	if failure := s.checkRPC(); failure != nil {
+		return failure.Message
+	}
+	return ""
+}
+
+// ApplyBootstrap makes the superuser of the bootstrap file, unless there is no file, the cluster
+// does not allow it yet, or has applied the same content before.
+func (s *Service) ApplyBootstrap(ctx context.Context) error {
+	b, view := s.config.Bootstrap, s.config.Cluster.View()
+	if b == nil || s.obstacle(view) != "" {
+		return nil
+	}
+	fingerprint, err := b.fingerprint(view.ClusterID())
+	if err != nil {
+		return err
+	}
+	if view.Bootstrapped(fingerprint) {
+		s.config.Logger.Info("--bootstrap-user-file was applied before, and changes nothing; to reset the password, put a new one there", "user", b.Name)
+		return nil
+	}
+	if err := s.change(ctx, &metadata.BootstrapUser{Fingerprint: fingerprint, Name: b.Name, Credentials: b.Credentials}, true); err != nil {
+		return err
+	}
+	s.config.Logger.Info("--bootstrap-user-file has made a superuser", "user", b.Name)
+	return nil
+}

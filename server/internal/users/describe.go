@@ -1,0 +1,51 @@
+package users
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/tags"
+)
+
+// Describe responds to DescribeUserScramCredentials: one result for each distinct name, or for
+// every user if the request names none. It tells nothing that helps to guess a password.
+func Describe(view *metadata.View, req *kmsg.DescribeUserSCRAMCredentialsRequest) *kmsg.DescribeUserSCRAMCredentialsResponse {
+	resp := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
+	if len(req.Users) == 0 {
+		for user := range view.Users() {
+			resp.Results = append(resp.Results, describeUser(user))
+		}
+	}
+	place := map[string]int{}
+	for _, want := range req.Users {
+		result := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
+		result.User = want.Name
+		if i, twice := place[want.Name]; twice {
+			result.ErrorCode, result.ErrorMessage = kerr.DuplicateResource.Code, new("the request names the user more than once")
+			resp.Results[i] = result
+			continue
+		}
+		if user, ok := view.User(want.Name); ok {
+			result = describeUser(user)
+		} else {
+			result.ErrorCode, result.ErrorMessage = kerr.ResourceNotFound.Code, new("the user does not exist")
+		}
+		place[want.Name], resp.Results = len(resp.Results), append(resp.Results, result)
+	}
+	return resp
+}
+
+func describeUser(user *metadata.User) kmsg.DescribeUserSCRAMCredentialsResponseResult {
+	result := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
+	result.User = user.Name
+	for _, c := range user.Credentials {
+		info := kmsg.NewDescribeUserSCRAMCredentialsResponseResultCredentialInfo()
+		info.Mechanism, info.Iterations = int8(c.Mechanism), c.Iterations
+		result.CredentialInfos = append(result.CredentialInfos, info)
+	}
+	if user.Superuser {
+		result.UnknownTags.Set(tags.Superuser, []byte{1})
+	}
+	return result
+}

@@ -1,0 +1,44 @@
+package server
+
+import (
+	"fmt"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api"
+	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/users"
+)
+
+// switchesInForce returns api.Deps.Switches.
+func (b *Broker) switchesInForce(settings *configs.Broker) func() metadata.Switches {
+	host, static := b.host, settings.StaticSwitches()
+	return func() metadata.Switches { return host.Switches().Stricter(static) }
+}
+
+// readBootstrapUser returns the content of BootstrapUserFile, or nil if there is none.
+func (c *Config) readBootstrapUser() (*users.Bootstrap, error) {
+	if c.BootstrapUserFile == "" {
+		return nil, nil
+	}
+	user, err := users.ReadFile(c.BootstrapUserFile)
+	if err != nil {
+		return nil, fmt.Errorf("--bootstrap-user-file: %w", err)
+	}
+	return user, nil
+}
+
+// awaitBootstrapUser returns once the listeners need not wait for the bootstrap user, and reports
+// whether the broker still runs. The metadata must have caught up.
+func (b *Broker) awaitBootstrapUser(deps api.Deps) bool {
+	if b.bootstrapUser != nil {
+		settled := make(chan struct{})
+		b.workers.Go(func() { b.api.Users().RunBootstrap(b.context, settled) })
+		<-settled
+		return b.context.Err() == nil
+	}
+	if deps.Switches().Authorizer == metadata.AuthorizerEnforce && !deps.Cluster.View().HasSuperuser() && len(deps.Configs.Static().SuperUsers()) == 0 {
+		b.config.Logger.Warn("ACLs are enforced and there is no superuser, so nobody can create the first user or ACL: " +
+			"start a broker with --bootstrap-user-file, or all with -c super.users=User:NAME")
+	}
+	return true
+}
