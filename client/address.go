@@ -32,14 +32,17 @@ func parseAddresses(arguments []string, withTLS bool) (addresses []string, fault
 
 func parseAddress(item string, withTLS bool) (string, error) {
 	address := item
-	if scheme, rest, ok := strings.Cut(item, "://"); ok && !strings.Contains(rest, "@") {
+	if at := strings.LastIndex(item, "@"); at >= 0 && strings.Contains(item[:at], ":") { // a URL, or user:password@
+		return "", fmt.Errorf("broker address %q is not host:port: a user and a password do not belong into it", "..."+item[at:])
+	}
+	if scheme, rest, ok := strings.Cut(item, "://"); ok {
 		switch strings.ToLower(scheme) {
-		case "ssl", "tls", "kafka+ssl":
+		case "ssl", "tls", "kafka+ssl", "sasl_ssl":
 			if !withTLS {
 				return "", fmt.Errorf("broker address %q asks for TLS: use WithTLS", item)
 			}
 			fallthrough
-		case "kafka", "millrace", "plaintext", "tcp":
+		case "kafka", "millrace", "plaintext", "sasl_plaintext", "tcp":
 			address = strings.TrimSuffix(rest, "/")
 		}
 	}

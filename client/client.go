@@ -77,7 +77,8 @@ type Client struct {
 // "kafka://" or "PLAINTEXT://", and one string may hold several, separated by commas.
 //
 // Open returns once a broker has answered. When none does within 5 seconds (or ctx's earlier
-// deadline) the error is an [*UnreachableError]; faulty options are reported all at once.
+// deadline) the error is an [*UnreachableError]; faulty options are reported all at once. A
+// failure of TLS or of the login is a [*SecurityError], and comes without that wait.
 func Open(ctx context.Context, addresses []string, options ...Option) (*Client, error) {
 	cfg := defaultConfig()
 	cfg.addresses = addresses
@@ -94,7 +95,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 		closeTimeout: closeTimeout, ended: make(chan struct{}), subscriptions: map[*Subscription]struct{}{},
 		transactors: map[*Transactor]struct{}{},
 	}
-	c.config.connections = &connections{warner: c.warner, hook: cfg.hooks.Connection, brokers: map[string]brokerState{}}
+	c.config.connections = &connections{warner: c.warner, hook: cfg.hooks.Connection, login: cfg.login, brokers: map[string]brokerState{}}
 	c.dialer = newDialer(cfg.addresses, cfg.tls)
 	cfg.warn(c.warner)
 	if err := c.openProducer(); err != nil {
@@ -134,19 +135,27 @@ func (c *Client) openProducer() (err error) {
 }
 
 // Ping asks for an answer from any broker, within 5 seconds or ctx's earlier
-// deadline. Its error is an [*UnreachableError], or ctx's when that was cancelled.
+// deadline. Its error is an [*UnreachableError] or a [*SecurityError], or ctx's when that was
+// cancelled.
 func (c *Client) Ping(ctx context.Context) error {
 	if c.isClosed() {
 		return ErrClosed
 	}
 	limited, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
+	begun := time.Now()
 	err := c.ping(limited)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
+	}
+	if rejected := c.rejection(limited, begun); rejected != nil {
+		return rejected
+	}
+	if failed, ok := errors.AsType[tokenError](err); ok {
+		return failed
 	}
 	if typed := convert(err, "", -1); errors.As(typed, new(*KafkaError)) {
 		return typed // a broker answered, and refused

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // briefDial is how long a connection may take before its time-out says something about the broker,
@@ -24,11 +25,40 @@ const briefDial = time.Second
 type connections struct {
 	warner *warner
 	hook   func(ConnectionEvent)
+	login  login
 	opened atomic.Bool // Open has succeeded; a failure before that is its error
 	lost   lostResponses
 
 	mu      sync.Mutex
 	brokers map[string]brokerState // by address
+	// rejected and hungUp are the last failures of their kinds, which explain a failed ping.
+	rejected, hungUp connectionFailure
+}
+
+type connectionFailure struct {
+	address string
+	err     error
+	at      time.Time
+}
+
+// rejectedSince returns the last failure of TLS or of a login since a time, and the last Metadata
+// request that a broker did not respond to. Either may be missing.
+func (c *connections) rejectedSince(begun time.Time) (rejected *SecurityError, hungUp connectionFailure) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if last := c.rejected; last.err != nil && !last.at.Before(begun) {
+		rejected = asRejection(last.err, last.address, c.login)
+	}
+	if !c.hungUp.at.Before(begun) {
+		hungUp = c.hungUp
+	}
+	return rejected, hungUp
+}
+
+func (c *connections) remember(last *connectionFailure, address string, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	*last = connectionFailure{address, err, time.Now()}
 }
 
 type brokerState struct {
@@ -54,6 +84,10 @@ func (c *connections) OnBrokerConnect(broker kgo.BrokerMetadata, took time.Durat
 	case errors.Is(err, context.Canceled), errors.Is(err, kgo.ErrClientClosed):
 	case errors.Is(err, context.DeadlineExceeded) && took < briefDial:
 	default:
+		if rejected := asRejection(err, address, c.login); rejected != nil {
+			c.remember(&c.rejected, address, err)
+			err = rejected
+		}
 		if c.hook != nil {
 			c.hook(ConnectionEvent{Address: address, Err: err})
 		}
@@ -73,6 +107,9 @@ func (c *connections) OnBrokerDisconnect(broker kgo.BrokerMetadata, _ net.Conn) 
 func (c *connections) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, request kgo.BrokerE2E) {
 	c.lost.note(key, request)
 	err := request.Err()
+	if err != nil && key == int16(kmsg.Metadata) {
+		c.remember(&c.hungUp, addressOf(broker), err)
+	}
 	if err == nil || errors.Is(err, net.ErrClosed) || !c.opened.Load() {
 		return
 	}

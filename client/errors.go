@@ -28,7 +28,8 @@ var (
 	// ErrInvalidTopic: the name, the number of partitions or of replicas, or a
 	// configuration is not allowed.
 	ErrInvalidTopic = errors.New("topic is not valid")
-	// ErrDenied: authentication failed, or the user lacks a permission.
+	// ErrDenied: TLS or the login failed (the error is a *SecurityError), or the user lacks a
+	// permission.
 	ErrDenied = errors.New("denied")
 	// ErrUnknownGroup: no such group.
 	ErrUnknownGroup = errors.New("unknown group")
@@ -191,6 +192,9 @@ var kinds = map[int16]kind{
 // Hint says what a person could do about an error of this package; empty if
 // there is nothing better to say than the error itself.
 func Hint(err error) string {
+	if rejected, ok := errors.AsType[*SecurityError](err); ok {
+		return rejected.hint
+	}
 	var unreachable *UnreachableError
 	if errors.As(err, &unreachable) {
 		return "is the cluster running and the address right? start one with: millrace dev"
@@ -238,7 +242,7 @@ var abortable = []error{
 
 // transient is Retryable by the rules of the protocol, where an unknown topic may be a new one.
 func transient(err error) bool {
-	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, ErrClosed) || errors.Is(err, ErrOutcomeUnknown) {
+	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, ErrClosed) || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrDenied) {
 		return false
 	}
 	var answered *KafkaError
@@ -255,11 +259,14 @@ func transient(err error) bool {
 
 // convert gives errors of franz-go this package's types; nil stays nil.
 func convert(err error, topic string, partition int32) error {
-	if err == nil || errors.As(err, new(*KafkaError)) {
+	if err == nil || errors.As(err, new(*KafkaError)) || errors.As(err, new(*SecurityError)) {
 		return err
 	}
 	if errors.Is(err, kgo.ErrClientClosed) {
 		return ErrClosed
+	}
+	if rejected := asRejection(err, "", login{}); rejected != nil {
+		return rejected
 	}
 	var coded *kerr.Error
 	if !errors.As(err, &coded) {

@@ -58,6 +58,7 @@ type config struct {
 	linger    time.Duration
 	tls       *tls.Config
 	nilTLS    bool // WithTLS was given nil
+	login     login
 	logger    *slog.Logger
 	hooks     Hooks
 	longWait  time.Duration
@@ -83,7 +84,8 @@ func WithCompression(codec Codec) Option { return optionFunc(func(c *config) { c
 // do not wait for it. Kafka property: linger.ms.
 func WithLinger(d time.Duration) Option { return optionFunc(func(c *config) { c.linger = d }) }
 
-// WithTLS makes all connections use TLS; default none.
+// WithTLS makes all connections use TLS; default none. A cluster with a CA of its own needs that in
+// RootCAs, and a listener that asks for a client certificate needs Certificates.
 func WithTLS(t *tls.Config) Option {
 	return optionFunc(func(c *config) { c.tls, c.nilTLS = t.Clone(), t == nil })
 }
@@ -121,6 +123,9 @@ func (c *config) validate() error {
 	if c.linger < 0 || c.linger > time.Minute {
 		faults = append(faults, fmt.Errorf("linger %s is not between 0 and 1m", c.linger))
 	}
+	if c.login.fault != nil {
+		faults = append(faults, c.login.fault)
+	}
 	if len(faults) == 0 {
 		return nil
 	}
@@ -136,6 +141,9 @@ func (c *config) warn(w *warner) {
 	}
 	if c.nilTLS {
 		w.warn("WithTLS(nil) leaves TLS off; for TLS with the system's certificates pass &tls.Config{}")
+	}
+	if c.login.inClear && c.tls == nil && len(c.extra) == 0 { // franz-go's options may add TLS
+		w.warn("this mechanism sends the secret itself, and the client has no TLS; add WithTLS", "mechanism", c.login.mechanism.Name())
 	}
 	if c.clientID == "" {
 		w.warn(`WithClientID("") leaves the client without a name`)
@@ -174,6 +182,9 @@ func (c *config) base() []kgo.Opt {
 	}
 	if c.tls != nil {
 		opts = append(opts, tlsOption{kgo.DialTLSConfig(c.tls)})
+	}
+	if c.login.mechanism != nil {
+		opts = append(opts, kgo.SASL(c.login.mechanism))
 	}
 	return opts
 }

@@ -168,7 +168,7 @@ func TestHTTPFollowsNoRedirect(t *testing.T) {
 	}))
 	defer web.Close()
 	want := map[string]string{"b/readyz.json": "not ready\n<nil>", "b/heap.pprof": "on its machine", "b/metrics.txt": "302"}
-	for _, item := range HTTP("b", web.Listener.Addr().String()) {
+	for _, item := range HTTP("b", Site{Address: web.Listener.Addr().String()}) {
 		if text, err := item.Collect(t.Context()); !strings.Contains(fmt.Sprint(string(text), err), want[item.Name]) {
 			t.Errorf("%s: got %q, %v", item.Name, text, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -13,33 +14,59 @@ import (
 	"net/url"
 	"os"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/credentials"
 )
+
+// Site is the HTTP address of a broker.
+type Site struct {
+	Address string
+	// HTTPS says to try TLS first, with a certificate for Host, or else for the address.
+	HTTPS bool
+	Host  string
+	// Credentials give the CA and the login, which is sent only over TLS.
+	Credentials credentials.Credentials
+}
 
 // HTTP are the items of one broker's HTTP address, in the directory dir. The profiles hold stacks
 // and counts, but no memory. That is why goroutines are asked for without their arguments, and the
 // command line, which may hold secrets, not at all.
-func HTTP(dir, address string) (items []Item) {
+func HTTP(dir string, site Site) (items []Item) {
 	for _, page := range [][2]string{
 		{"version.json", "/version"}, {"healthz.json", "/healthz"}, {"readyz.json", "/readyz?verbose"},
 		{"metrics.txt", "/metrics"}, {"goroutines.txt", "/debug/pprof/goroutine?debug=1"}, {"heap.pprof", "/debug/pprof/heap"},
 	} {
-		items = append(items, Item{dir + "/" + page[0], func(ctx context.Context) ([]byte, error) { return get(ctx, address, page[1]) }})
+		items = append(items, Item{dir + "/" + page[0], func(ctx context.Context) ([]byte, error) { return site.get(ctx, page[1]) }})
 	}
 	return items
 }
 
-// direct goes to the address that it is given and to no other: it knows no proxy and no redirect.
-var direct = &http.Client{
-	Transport:     &http.Transport{DisableKeepAlives: true},
-	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+// direct returns a client that goes to the address that it is given and to no other: it knows no
+// proxy and no redirect.
+func (s Site) direct() *http.Client {
+	secure := cmp.Or(s.Credentials.TLS, &tls.Config{}).Clone()
+	secure.ServerName = s.Host
+	return &http.Client{
+		Transport:     &http.Transport{DisableKeepAlives: true, TLSClientConfig: secure},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 }
 
-func get(ctx context.Context, address, path string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
+func (s Site) get(ctx context.Context, path string) ([]byte, error) {
+	scheme, address := "http://", s.Address
+	if s.HTTPS {
+		scheme = "https://"
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+address+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	response, err := direct.Do(request)
+	s.Credentials.Authorize(request)
+	response, err := s.direct().Do(request)
+	if errors.Is(err, http.ErrSchemeMismatch) { // a broker with --http-tls=false
+		s.HTTPS = false
+		return s.get(ctx, path)
+	}
 	if dial, ok := errors.AsType[*net.OpError](err); ok {
 		return nil, fmt.Errorf("%s: %w", address, dial.Err)
 	} else if failed, ok := errors.AsType[*url.Error](err); ok {
@@ -49,6 +76,8 @@ func get(ctx context.Context, address, path string) ([]byte, error) {
 	switch code := response.StatusCode; {
 	case code == http.StatusOK, code == http.StatusServiceUnavailable && request.URL.Path == "/readyz":
 		return io.ReadAll(io.LimitReader(response.Body, maxFileBytes+1))
+	case code == http.StatusUnauthorized, code == http.StatusForbidden && request.Header.Get("Authorization") != "":
+		return nil, fmt.Errorf("%s answers %s: it needs a login over HTTPS, and for profiles that of a superuser", address, response.Status)
 	case code == http.StatusForbidden:
 		return nil, errors.New("a broker gives profiles only over its loopback interface: run this on its machine, with --http-addr 127.0.0.1:PORT")
 	}

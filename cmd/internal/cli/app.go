@@ -16,10 +16,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/term"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/credentials"
 )
 
 // Environment is all that a command gets from outside.
@@ -43,6 +45,11 @@ type Environment struct {
 	Now func() time.Time
 	// Notify asks for signals to be sent to the channel, as signal.Notify does.
 	Notify func(chan<- os.Signal, ...os.Signal)
+	// ReadPassword reads a line from the terminal without showing it. It is nil without a terminal.
+	ReadPassword func(context.Context) (string, error)
+
+	// inherited are the credentials of the command that runs this one.
+	inherited credentialSource
 }
 
 // System is the process's own environment.
@@ -58,6 +65,8 @@ func System() Environment {
 		Environ:     os.Environ(),
 		Now:         time.Now,
 		Notify:      signal.Notify,
+
+		ReadPassword: passwordReader(),
 	}
 }
 
@@ -72,6 +81,10 @@ type app struct {
 	bootstrap   []string // --bootstrap-server, which prepare copies to brokers
 	profileName string   // --profile
 	profile     string   // the profile that brokers came from, if any
+
+	login      loginFlags
+	loggedIn   credentialSource // set before a command runs
+	completing bool             // the shell waits, so nothing may ask or block
 
 	throttle throttle // of commands that move partitions
 
@@ -223,10 +236,15 @@ func newRootCmd(a *app) *cobra.Command {
 		RunE:          runGroup,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Name() == cobra.ShellCompRequestCmd {
+				a.completing = true
 				prepareCompletion(cmd.Root())
 				return nil
 			}
-			return a.prepare(cmd)
+			if err := a.prepare(cmd); err != nil {
+				return err
+			}
+			a.askAhead(cmd)
+			return nil
 		},
 	}
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
@@ -242,6 +260,7 @@ func newRootCmd(a *app) *cobra.Command {
 	flags.StringVar(&a.format, "format", "text", "output: text, json or yaml")
 	flags.DurationVar(&a.timeout, "timeout", 10*time.Second, "how long to wait for the cluster")
 	flags.StringVar(&a.config, "config", "", "YAML file with a key for each flag")
+	a.login.add(root)
 	root.SetHelpFunc(a.writeHelp)
 	root.AddCommand(newProfileCmd(a), newCompletionCmd(a))
 	root.AddCommand(
@@ -279,7 +298,7 @@ func (a *app) prepare(cmd *cobra.Command) error {
 		return usagef("--timeout must be more than 0")
 	}
 	a.left = a.timeout
-	return nil
+	return a.prepareLogin(cmd)
 }
 
 // runGroup is for commands that only hold others: it shows their help, or says
@@ -304,6 +323,11 @@ func runGroup(cmd *cobra.Command, args []string) error {
 // flagError makes errors of flags usage errors, with the flag that was meant.
 func flagError(cmd *cobra.Command, err error) error {
 	e := usagef("%s", plain(err))
+	if missing, ok := errors.AsType[*pflag.NotExistError](err); ok && loginHints[missing.GetSpecifiedName()] != "" {
+		// pflag repeats what is joined to a short flag, and that may be a password.
+		name, _, _ := strings.Cut(e.message, " in -")
+		return usagef("%s", name).withHint(loginHints[missing.GetSpecifiedName()])
+	}
 	unknown, ok := strings.CutPrefix(err.Error(), "unknown flag: --")
 	if !ok {
 		return e.withHint("see: " + cmd.CommandPath() + " --help")
@@ -367,8 +391,16 @@ func (a *app) limit(ctx context.Context) (context.Context, func()) {
 
 // open connects; a dead address is known after at most five seconds.
 func (a *app) open(ctx context.Context, options ...client.Option) (*client.Client, error) {
+	own, err := a.credentials()
+	if err != nil {
+		return nil, err
+	}
+	return a.openAs(ctx, own, options...)
+}
+
+func (a *app) openAs(ctx context.Context, as credentials.Credentials, options ...client.Option) (*client.Client, error) {
 	quiet := client.WithLogger(slog.New(slog.DiscardHandler)) // the commands word their own notes
-	options = append([]client.Option{client.WithClientID("millrace-cli"), quiet}, options...)
+	options = slices.Concat([]client.Option{client.WithClientID("millrace-cli"), quiet}, as.Options(), options)
 	c, err := client.Open(ctx, a.brokers, options...)
 	if err != nil && !errors.Is(err, client.ErrUnreachable) && ctx.Err() == nil && !isTyped(err) {
 		return nil, usagef("%s", strings.ReplaceAll(strings.TrimPrefix(err.Error(), "client options: "), "\n", "; "))

@@ -33,6 +33,7 @@ type debugBundleOptions struct {
 	logFiles  []string
 	unit      string
 	httpAddrs []string
+	https     bool // one of them began with https://
 }
 
 // debugBundleOutput is the JSON of debug bundle.
@@ -128,7 +129,9 @@ func (o *debugBundleOptions) check() error {
 	}
 	o.httpAddrs = slices.DeleteFunc(o.httpAddrs, func(address string) bool { return address == "none" })
 	for i, address := range o.httpAddrs {
-		host, port, err := net.SplitHostPort(strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(address), "http://"), "/"))
+		bare, https := strings.CutPrefix(strings.TrimPrefix(strings.TrimSpace(address), "http://"), "https://")
+		o.https = o.https || https
+		host, port, err := net.SplitHostPort(strings.TrimSuffix(bare, "/"))
 		if err != nil || port == "" || strings.Trim(port, "0123456789") != "" || strings.ContainsAny(host, `/\@?# `) {
 			faults = append(faults, fmt.Sprintf("--http-addr %q: want host:port, such as 127.0.0.1:9644", address))
 		} else if host == "" || host == "*" || net.ParseIP(host).IsUnspecified() {
@@ -223,6 +226,7 @@ func (o *debugBundleOptions) clusterItems(report doctor.Report) []bundle.Item {
 
 func (o *debugBundleOptions) brokerItems(report doctor.Report) (items []bundle.Item) {
 	named := slices.Clone(o.httpAddrs)
+	as, _ := o.app.credentials() // the doctor has used them
 	for _, b := range report.Brokers {
 		dir := fmt.Sprint("broker-", b.Node)
 		if b.Kafka == "" {
@@ -237,11 +241,13 @@ func (o *debugBundleOptions) brokerItems(report doctor.Report) (items []bundle.I
 			items = append(items, bundle.Unavailable(dir+"/metrics.txt", b.NoHTTP+"; --http-addr names one for metrics and profiles"))
 			continue
 		}
-		items = append(items, bundle.HTTP(dir, b.HTTP)...)
+		host, _, _ := net.SplitHostPort(b.Kafka) // b.HTTP has an IP address, which the certificate may lack
+		items = append(items, bundle.HTTP(dir, bundle.Site{Address: b.HTTP, HTTPS: b.HTTPS, Host: host, Credentials: as})...)
 		named = slices.DeleteFunc(named, func(address string) bool { return address == b.HTTP })
 	}
 	for _, address := range named {
-		items = append(items, bundle.HTTP("http-"+portableName(address), address)...)
+		site := bundle.Site{Address: address, HTTPS: o.https || as.TLS != nil, Credentials: as}
+		items = append(items, bundle.HTTP("http-"+portableName(address), site)...)
 	}
 	return items
 }
@@ -255,7 +261,7 @@ func (o *debugBundleOptions) command(name string, brokers []string, args ...stri
 	}
 	return bundle.Item{Name: name, Collect: func(ctx context.Context) ([]byte, error) {
 		var out, complaints bytes.Buffer
-		Main(args, Environment{Context: ctx, In: strings.NewReader(""), Out: &out, Err: &complaints, Now: o.app.Now})
+		Main(args, Environment{Context: ctx, In: strings.NewReader(""), Out: &out, Err: &complaints, Now: o.app.Now, inherited: o.app.credentials})
 		// The exit code does not tell: cluster health exits with 1 when it has most to say.
 		for line := range bytes.Lines(complaints.Bytes()) {
 			var said struct{ Error *struct{ Message string } }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -30,7 +31,7 @@ func newDoctorCmd(a *app) *cobra.Command {
 
 It contacts the addresses in --brokers and those that their cluster advertises, and changes nothing there. With --data-dir it also checks a directory on this machine, in which it writes and removes one small file.
 
-The exit code is 0 if no check failed, even with warnings, 1 if one failed, and 3 if no broker answered.`,
+The exit code is 0 if no check failed, even with warnings, 1 if one failed, 3 if no broker answered, and 4 if none accepted TLS or the login.`,
 		Example: `  millrace doctor -b 10.0.0.1:9092
   millrace doctor --local --data-dir /var/lib/millrace`,
 		Args: exactly(0, "no argument"),
@@ -53,6 +54,8 @@ func (o *doctorOptions) run(ctx context.Context) error {
 	switch err := o.app.print(report, func(w io.Writer) { writeDoctorReport(w, report, width) }); {
 	case err != nil:
 		return err
+	case report.Rejected && len(report.Route.Seeds) == 0:
+		return &silent{exitDenied}
 	case !o.local && len(report.Route.Seeds) == 0:
 		o.app.notef("no broker answered; name another with --brokers, or check only this machine with --local")
 		return &silent{exitUnreachable}
@@ -71,15 +74,38 @@ func (o *doctorOptions) examine(ctx context.Context) (report doctor.Report, err 
 		if options.Bootstrap, err = profile.ParseBrokers(o.app.brokers); err != nil {
 			return report, usagef("%s", err)
 		}
+		if options.Credentials, err = o.app.credentials(); err != nil {
+			return report, err
+		}
+		options.Rejection = o.rejection
 	}
 	return doctor.Run(ctx, options), ctx.Err()
+}
+
+// rejection lets the SDK say why TLS or the login fails at an address.
+func (o *doctorOptions) rejection(ctx context.Context, address string) *doctor.Finding {
+	one := *o.app
+	one.brokers = []string{address}
+	c, err := one.open(ctx)
+	if err == nil {
+		c.Close()
+	}
+	if rejected, ok := errors.AsType[*client.SecurityError](err); ok {
+		return &doctor.Finding{Message: rejected.Error(), Hint: one.rejectionHint(rejected)}
+	}
+	return nil
 }
 
 // requestVia is request for a cluster that the doctor has seen. It may be called concurrently.
 func (a *app) requestVia(ctx context.Context, route doctor.Route, f func(context.Context, *client.Client) error) error {
 	routed := *a
 	routed.brokers = route.Seeds
-	c, err := routed.open(ctx, client.WithKgo(kgo.RetryBackoffFn(questionPause), kgo.Dialer(route.Dial)))
+	as, err := a.credentials()
+	if err != nil {
+		return err
+	}
+	as.TLS = nil // the route adds it
+	c, err := routed.openAs(ctx, as, client.WithKgo(kgo.RetryBackoffFn(questionPause), kgo.Dialer(route.Dial)))
 	if err != nil {
 		return err
 	}

@@ -128,7 +128,7 @@ func (a *app) explain(err error) int {
 	if code == exitUsage {
 		message += a.settings.origins(message)
 	}
-	if code == exitUnreachable && a.profile != "" {
+	if (code == exitUnreachable || code == exitDenied) && a.profile != "" {
 		message += fmt.Sprintf(" (profile %s)", a.profile)
 	}
 	a.printError(name, message, a.hintFor(err))
@@ -142,6 +142,7 @@ func classify(err error) (code int, name string) {
 	var advised *hinted
 	var answered *client.KafkaError
 	var network *net.OpError
+	var rejected *client.SecurityError
 	switch {
 	case errors.As(err, &usage):
 		return exitUsage, codeUsage
@@ -149,6 +150,8 @@ func classify(err error) (code int, name string) {
 		return exitError, codeDeclined
 	case errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrDenied):
 		return exitUnreachable, codeUnknown
+	case errors.As(err, &rejected):
+		return exitDenied, rejectionName(rejected)
 	case errors.As(err, &advised) && advised.code != "":
 		return exitError, advised.code
 	case errors.As(err, &answered):
@@ -182,11 +185,14 @@ func outOfTime(err error) bool {
 func (a *app) hintFor(err error) string {
 	var usage *usageError
 	var advised *hinted
+	var rejected *client.SecurityError
 	switch {
 	case errors.As(err, &usage) && usage.hint != "":
 		return usage.hint
 	case errors.As(err, &usage):
 		return "see: " + a.command + " --help"
+	case errors.As(err, &rejected):
+		return a.rejectionHint(rejected)
 	case strings.Contains(err.Error(), " needs cluster level "), strings.Contains(err.Error(), " need cluster level "): // whichever command met it
 		return "see where the upgrade stands: " + seeUpgrade
 	case errors.As(err, &advised) && advised.hint != "":

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/millrace/millrace/cmd/internal/helptext"
+	"github.com/millrace/millrace/cmd/internal/profile"
 )
 
 // rootGroups are the headings of the top-level help, with the commands under each. A command that
@@ -59,12 +60,27 @@ func (a *app) writeHelp(c *cobra.Command, _ []string) {
 		parts = append(parts, "Flags:"+flagList(c.LocalFlags(), width))
 	}
 	if c.HasAvailableInheritedFlags() {
-		parts = append(parts, "Global Flags:"+flagList(c.InheritedFlags(), width))
+		parts = append(parts, "Global Flags:"+flagList(withoutLogin(c.InheritedFlags()), width))
+	}
+	if takesProfile(c) {
+		parts = append(parts, helptext.Row("", `For TLS and the login (--tls-ca, --user and others), see "millrace --help".`, width))
 	}
 	if c.HasAvailableSubCommands() {
 		parts = append(parts, helptext.Row("", fmt.Sprintf(`Use "%s [command] --help" for more about a command.`, c.CommandPath()), width))
 	}
 	fmt.Fprintln(c.OutOrStdout(), strings.Join(parts, "\n\n"))
+}
+
+// withoutLogin leaves out the flags for TLS and the login, which would double the help of most
+// commands.
+func withoutLogin(all *pflag.FlagSet) *pflag.FlagSet {
+	shown := pflag.NewFlagSet("", pflag.ContinueOnError)
+	all.VisitAll(func(f *pflag.Flag) {
+		if !slices.Contains(profile.SecurityKeys, f.Name) {
+			shown.AddFlag(f)
+		}
+	})
+	return shown
 }
 
 // commandLists are the commands within c, each list with its heading.

@@ -20,6 +20,8 @@ type profileOutput struct {
 	Timeout     string   `json:"timeout"` // empty: not set
 	Description string   `json:"description"`
 	Error       string   `json:"error,omitempty"` // why it cannot be used
+	// Security has the keys for TLS and the login that are set, named as their flags.
+	Security map[string]string `json:"security,omitempty"`
 }
 
 // profileListOutput is the JSON of profile list.
@@ -39,12 +41,15 @@ A command connects to the first of these that is given: -b, -P, MILLRACE_BROKERS
 MILLRACE_PROFILE, the file of --config, the current profile, 127.0.0.1:9092. Profiles have no
 effect on server and dev.
 
+A profile also keeps the flags for TLS and the login, with the path of a password file and never
+a password. With -b they count only if -P names the profile too.
+
 They are kept in $XDG_CONFIG_HOME/millrace/profiles.yaml, or else in
 ~/.config/millrace/profiles.yaml. You may edit that file; these commands keep your comments.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: runGroup,
 	}
-	c.AddCommand(newProfileCreateCmd(a), newProfileSetCmd(a), newProfileUseCmd(a), newProfileDeleteCmd(a), &cobra.Command{
+	c.AddCommand(newProfileCreateCmd(a), newProfileImportCmd(a), newProfileSetCmd(a), newProfileUseCmd(a), newProfileDeleteCmd(a), &cobra.Command{
 		Use:   "list",
 		Short: "List the profiles; * marks the current one",
 		Example: `  millrace profile list
@@ -63,8 +68,9 @@ They are kept in $XDG_CONFIG_HOME/millrace/profiles.yaml, or else in
 	return c
 }
 
-func toProfileOutput(file *profile.File, p profile.Profile) profileOutput {
+func (a *app) toProfileOutput(file *profile.File, p profile.Profile) profileOutput {
 	out := profileOutput{Name: p.Name, Current: p.Name == file.Current, Brokers: orEmpty(p.Brokers), Description: p.Description}
+	out.Security = file.Resolved(p, a.home())
 	if p.Timeout > 0 {
 		out.Timeout = p.Timeout.String()
 	}
@@ -82,7 +88,7 @@ func (a *app) listProfiles() error {
 	out := profileListOutput{File: file.Path, Current: file.Current, Profiles: []profileOutput{}}
 	t := newTable("CURRENT", "NAME", "BROKERS", "DESCRIPTION")
 	for _, p := range file.Profiles {
-		shown, mark := toProfileOutput(file, p), ""
+		shown, mark := a.toProfileOutput(file, p), ""
 		if shown.Current {
 			mark = "*"
 		}
@@ -126,16 +132,23 @@ func (a *app) showProfile(_ *cobra.Command, args []string) error {
 	if err := file.Check(p); err != nil {
 		return profileError(err)
 	}
-	out := toProfileOutput(file, p)
+	out := a.toProfileOutput(file, p)
 	if len(args) == 0 {
 		defer a.noteOverride(name)
 	}
 	return a.print(out, func(w io.Writer) {
-		for _, row := range [][2]string{
+		rows := [][2]string{
 			{"NAME", out.Name}, {"CURRENT", fmt.Sprint(out.Current)}, {"BROKERS", join(out.Brokers)},
-			{"TIMEOUT", out.Timeout}, {"DESCRIPTION", out.Description}, {"FILE", file.Path},
-		} {
-			fmt.Fprintf(w, "%-11s  %s\n", row[0], cmp.Or(escape(row[1]), "-"))
+			{"TIMEOUT", out.Timeout}, {"DESCRIPTION", out.Description},
+		}
+		width := len("DESCRIPTION")
+		for _, key := range profile.SecurityKeys {
+			if value := out.Security[key]; value != "" {
+				rows, width = append(rows, [2]string{strings.ToUpper(key), value}), max(width, len(key))
+			}
+		}
+		for _, row := range append(rows, [2]string{"FILE", file.Path}) {
+			fmt.Fprintf(w, "%-*s  %s\n", width, row[0], cmp.Or(escape(row[1]), "-"))
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -35,15 +36,19 @@ type profileDeleteOutput struct {
 	Current string   `json:"current"`
 }
 
+// optionalKeys are those that a profile can do without.
+var optionalKeys = append([]string{"timeout", "description"}, profile.SecurityKeys...)
+
 func newProfileCreateCmd(a *app) *cobra.Command {
 	o := profileOptions{app: a}
 	c := &cobra.Command{
 		Use:   "create NAME -b HOST:PORT,... [--timeout TIME] [--description TEXT] [--use]",
 		Short: "Create a profile",
-		Long: `Create a profile from the -b and --timeout of this command line. The cluster need not be
-running. The profile becomes the current one only with --use.`,
+		Long: `Create a profile from this command line: -b, --timeout, and the flags for TLS and the
+login, such as --tls-ca, --user and --password-file. The cluster need not be running. The profile becomes the current one only with --use.`,
 		Example: `  millrace profile create local -b 127.0.0.1:9092 --use
-  millrace profile create prod -b 10.0.0.1:9092,10.0.0.2:9092 --timeout 30s`,
+  millrace profile create prod -b 10.0.0.1:9092,10.0.0.2:9092 --timeout 30s
+  millrace profile create shop -b shop:9092 --tls-ca ca.crt --user alice`,
 		Args: exactly(1, "the name of a profile"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.create(cmd, args[0]) },
 	}
@@ -58,6 +63,7 @@ func newProfileSetCmd(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set NAME [-b HOST:PORT,...] [--timeout TIME] [--description TEXT] [--unset KEY]...",
 		Short: "Change a profile",
+		Long:  "Change a profile. It also takes the flags for TLS and the login, such as --tls-ca and --user.",
 		Example: `  millrace profile set prod -b 10.0.0.1:9092,10.0.0.4:9092
   millrace profile set prod --description 'the shop' --unset timeout`,
 		Args:              exactly(1, "the name of a profile"),
@@ -65,9 +71,9 @@ func newProfileSetCmd(a *app) *cobra.Command {
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.set(cmd, args[0]) },
 	}
 	c.Flags().StringVar(&o.description, "description", "", "what the cluster is for")
-	c.Flags().StringSliceVar(&o.unset, "unset", nil, "timeout or description: take it out of the profile")
+	c.Flags().StringSliceVar(&o.unset, "unset", nil, "a key to take out of the profile, such as timeout or user")
 	commandLineOnly(c, "description", "unset")
-	completeFlag(c, "unset", oneOf("timeout", "description"))
+	completeFlag(c, "unset", oneOf(optionalKeys...))
 	return c
 }
 
@@ -87,24 +93,14 @@ func (o *profileOptions) create(cmd *cobra.Command, name string) error {
 	if err != nil {
 		return err
 	}
-	if o.use {
-		defer o.app.noteOverride(name)
-	}
-	return o.app.print(out, func(w io.Writer) {
-		fmt.Fprintf(w, "created profile %s: %s\n", name, join(out.Brokers))
-		if o.use {
-			fmt.Fprintf(w, "now using profile %s\n", name)
-		} else {
-			fmt.Fprintf(w, "use it with -P %s, or from now on with: millrace profile use %[1]s\n", name)
-		}
-	})
+	return o.app.printCreated(out)
 }
 
 func (o *profileOptions) set(cmd *cobra.Command, name string) error {
 	var both []string
 	for _, key := range o.unset {
-		if key != "timeout" && key != "description" {
-			return usagef("--unset takes timeout or description, not %q", key)
+		if !slices.Contains(optionalKeys, key) {
+			return usagef("--unset takes %s, not %q", strings.Join(optionalKeys, ", "), key)
 		}
 		if o.typed(key) {
 			both = append(both, fmt.Sprintf("--%s contradicts --unset %[1]s", key))
@@ -113,8 +109,8 @@ func (o *profileOptions) set(cmd *cobra.Command, name string) error {
 	if len(both) > 0 {
 		return usagef("%s", strings.Join(both, "; ")).withHint("leave one of them out")
 	}
-	if len(o.unset) == 0 && !o.typed("brokers") && !o.typed("timeout") && !o.typed("description") {
-		return usagef("profile set needs something to change").withHint("-b HOST:PORT,..., --timeout TIME, --description TEXT or --unset KEY")
+	if len(o.unset) == 0 && !o.typed("brokers") && !slices.ContainsFunc(optionalKeys, o.typed) {
+		return usagef("profile set needs something to change").withHint("-b HOST:PORT,..., --timeout TIME, --description TEXT, --user NAME, --tls-ca FILE or --unset KEY")
 	}
 	out, err := o.put(cmd, func(file *profile.File) (profile.Profile, error) {
 		p, exists := file.Find(name)
@@ -135,6 +131,7 @@ func (o *profileOptions) set(cmd *cobra.Command, name string) error {
 	if out.Error != "" {
 		o.app.notef("%s", out.Error)
 	}
+	o.app.noteMissingFiles(out)
 	return o.app.print(out, func(w io.Writer) { fmt.Fprintf(w, "changed profile %s: %s\n", name, join(out.Brokers)) })
 }
 
@@ -168,6 +165,9 @@ func (o *profileOptions) put(cmd *cobra.Command, base func(*profile.File) (profi
 		if o.typed("description") {
 			p.Description = o.description
 		}
+		if p.Security, err = o.security(cmd, p.Security); err != nil {
+			return err
+		}
 		file.Put(p)
 		if name = p.Name; o.use {
 			file.Use(name)
@@ -178,7 +178,37 @@ func (o *profileOptions) put(cmd *cobra.Command, base func(*profile.File) (profi
 		return profileOutput{}, err
 	}
 	p, _ := file.Find(name)
-	return toProfileOutput(file, p), nil
+	return a.toProfileOutput(file, p), nil
+}
+
+// security returns a profile's keys for TLS and the login, with what the command line says of them.
+func (o *profileOptions) security(cmd *cobra.Command, old map[string]string) (values map[string]string, err error) {
+	values = map[string]string{}
+	for _, key := range profile.SecurityKeys {
+		value := old[key]
+		if o.typed(key) {
+			if value = cmd.Flag(key).Value.String(); strings.Contains(value, "-----BEGIN") {
+				return nil, usagef("--%s takes the path of a file, and not its content", key)
+			}
+			if value != "" && slices.Contains(profile.PathKeys, key) {
+				if value, err = filepath.Abs(value); err != nil {
+					return nil, err
+				}
+			}
+		}
+		if value != "" && !slices.Contains(o.unset, key) {
+			values[key] = value
+		}
+	}
+	kept := loginFlags{
+		tls: values["tls"] != "false", ca: values["tls-ca"], certificate: values["tls-cert"], key: values["tls-key"], user: values["user"],
+		passwordFile: values["password-file"], mechanism: values["sasl-mechanism"], tokenFile: values["token-file"],
+	}
+	if strings.Contains(kept.user, ":") && kept.passwordFile == "" {
+		return nil, errUserAlone()
+	}
+	_, err = kept.check(true)
+	return values, err
 }
 
 // updateProfiles changes the file, and gives it as it then is.

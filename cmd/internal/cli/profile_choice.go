@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/millrace/millrace/cmd/internal/profile"
 )
@@ -30,6 +32,7 @@ func takesProfile(cmd *cobra.Command) bool {
 type connection struct {
 	app         *app
 	cmd         *cobra.Command
+	settings    *settings
 	haveBrokers bool
 	haveProfile bool
 	ownTimeout  bool // the profile gave --timeout
@@ -46,6 +49,7 @@ func (c *connection) settle() error {
 		}
 		a.brokers, brokers.Changed = a.bootstrap, true
 	}
+	elsewhere := c.haveBrokers // a stronger source has named a cluster, which may be another
 	c.haveBrokers = brokers.Changed
 	if named := flags.Lookup("profile"); c.haveProfile || !named.Changed || !takesProfile(c.cmd) {
 		return nil
@@ -59,7 +63,7 @@ func (c *connection) settle() error {
 	if err != nil {
 		return err
 	}
-	return c.use(file, a.profileName)
+	return c.use(file, a.profileName, !elsewhere)
 }
 
 // finish falls back on the current profile, if nothing else has named a cluster.
@@ -72,7 +76,7 @@ func (c *connection) finish() error {
 		case file.Fault != nil:
 			return profileError(file.Fault)
 		case file.Current != "":
-			if err := c.use(file, file.Current); err != nil {
+			if err := c.use(file, file.Current, true); err != nil {
 				return err
 			}
 		}
@@ -84,8 +88,9 @@ func (c *connection) finish() error {
 	return nil
 }
 
-// use takes from a profile what no stronger source has set.
-func (c *connection) use(file *profile.File, name string) error {
+// use takes from a profile what no stronger source has set. Its credentials go only to its own
+// addresses, and to those that are named beside it.
+func (c *connection) use(file *profile.File, name string, withCredentials bool) error {
 	a, flags := c.app, c.cmd.Root().PersistentFlags()
 	p, ok := file.Find(name)
 	if !ok {
@@ -101,8 +106,25 @@ func (c *connection) use(file *profile.File, name string) error {
 	if timeout := flags.Lookup("timeout"); p.Timeout > 0 && !timeout.Changed {
 		a.timeout, timeout.Changed, c.ownTimeout = p.Timeout, true, true
 	}
+	if !withCredentials {
+		return nil
+	}
+	values := file.Resolved(p, a.home())
+	from := a.login.withoutOverridden(flags, func(f *pflag.Flag) ([]setting, error) {
+		if values[f.Name] == "" {
+			return nil, nil
+		}
+		return []setting{{source: "profile " + name, text: spellBool(f, values[f.Name])}}, nil
+	})
+	for _, key := range profile.SecurityKeys {
+		if err := c.settings.apply(flags.Lookup(key), from); err != nil {
+			return err
+		}
+	}
 	return nil
 }
+
+func (a *app) home() string { return cmp.Or(a.getenv("HOME"), a.getenv("USERPROFILE")) }
 
 func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 

@@ -74,7 +74,7 @@ func TestWhichClusterIsMeant(t *testing.T) {
 profiles:
   a: {brokers: ["a:1"], timeout: 1m}
   b: {brokers: "b:1, b:2", timeout: 2m}
-  secure: {brokers: "s:1", tls: true}
+  secure: {brokers: "s:1", proxy: true}
 `)
 	u.write("brokers.yaml", "brokers: file:1\n")
 	u.write("profile.yaml", "profile: b\n")
@@ -96,7 +96,7 @@ profiles:
 		"MILLRACE_PROFILE= topic list":                            "a:1 1m0s false a",
 		"topic list --profile=":                                   "--profile is empty",
 		"topic list -P c":                                         `there is no profile "c"`,
-		"topic list -P secure":                                    `DIR/millrace/profiles.yaml:5: profile "secure": unknown key "tls": a profile has brokers, timeout and description`,
+		"topic list -P secure":                                    `DIR/millrace/profiles.yaml:5: profile "secure": unknown key "proxy": a profile has brokers, timeout, description, tls, tls-ca, tls-cert, tls-key, user, password-file, sasl-mechanism, token-file`,
 		"server":                                                  "127.0.0.1:9092 10s false ",
 		"MILLRACE_PROFILE=c dev":                                  "127.0.0.1:9092 10s false ",
 		"debug repair -P b":                                       "127.0.0.1:9092 10s false ",

@@ -66,12 +66,14 @@ func (a *app) loadSettings(cmd *cobra.Command) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, cluster := &settings{}, connection{app: a, cmd: cmd}
+	s, global := &settings{}, cmd.Root().PersistentFlags()
+	cluster := connection{app: a, cmd: cmd, settings: s}
 	cmd.Flags().Visit(func(f *pflag.Flag) { s.typed = append(s.typed, f.Name) })
 	if err := cluster.settle(); err != nil {
 		return nil, err
 	}
 	for _, l := range []layer{variables.layer, file.resolvePaths(file.layer)} {
+		l = a.login.withoutOverridden(global, l)
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			if err == nil && !slices.Contains(questions, f.Name) && f.Annotations[notASetting] == nil {
 				err = s.apply(f, l)
@@ -80,6 +82,7 @@ func (a *app) loadSettings(cmd *cobra.Command) (*settings, error) {
 		if err != nil {
 			return nil, err
 		}
+		a.login.takePassword(global, a.getenv(passwordVariable))
 		if err := cluster.settle(); err != nil {
 			var usage *usageError
 			if errors.As(err, &usage) {

@@ -29,6 +29,8 @@ func (s *survey) checkAddresses() (checks []Check) {
 func (s *survey) checkBootstrap(p *probe) Check {
 	c := newCheck(areaAddresses, "bootstrap")
 	switch {
+	case p.rejection != nil:
+		return c.is(Failure, "%s", p.rejection.Message).hint("%s", p.rejection.Hint)
 	case p.err != nil:
 		return c.is(Failure, "%s: %s", p.address, cause(p)).hint("%s", remedy(p))
 	case !s.isMember(p):
@@ -46,6 +48,8 @@ func (s *survey) checkAdvertised(e endpoint) Check {
 	ip, _ := netip.ParseAddr(host)
 	loopback := ip.IsLoopback() || strings.EqualFold(host, "localhost")
 	switch {
+	case p.rejection != nil:
+		return c.is(Failure, "%s", p.rejection.Message).hint("%s", p.rejection.Hint)
 	case loopback && !s.first.isLocal() && !s.works(e):
 		return c.is(Failure, "broker %d advertises %s, which leads clients on other machines to themselves", e.node, e.address).
 			hint(hintAdvertise, e.node)
@@ -119,6 +123,8 @@ func cause(p *probe) string {
 	var name *net.DNSError
 	var errno syscall.Errno
 	switch {
+	case p.rejection != nil:
+		return p.rejection.Message
 	case errors.As(p.err, &name):
 		return "the name does not resolve (" + name.Err + ")"
 	case p.stalls():
@@ -141,7 +147,7 @@ func remedy(p *probe) string {
 	case p.stalls():
 		return "is that the port of --kafka-addr, and not of --http-addr? if so, the broker may be paused, overloaded or out of open files: see its log"
 	case p.remote.IsValid():
-		return "name the port of --kafka-addr, not that of --http-addr or --rpc-addr, and none with TLS; a broker at max.connections also hangs up"
+		return "name the port of --kafka-addr, not that of --http-addr or --rpc-addr; a broker at max.connections also hangs up"
 	case timedOut(p.err), errors.Is(p.err, syscall.ENETUNREACH), errors.Is(p.err, syscall.EHOSTUNREACH):
 		return "check that the machine is up, that a route leads there, and that no firewall is in the way"
 	}

@@ -13,6 +13,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/credentials"
 )
 
 // Status is the verdict of a check.
@@ -79,6 +82,8 @@ type Report struct {
 
 	// Route leads to the brokers that answered. It has no seeds if none did.
 	Route Route `json:"-"`
+	// Rejected says that TLS or the login failed at an address.
+	Rejected bool `json:"-"`
 	// Brokers are those that answered, by id.
 	Brokers []Broker `json:"-"`
 }
@@ -87,21 +92,31 @@ type Report struct {
 type Route struct {
 	Seeds []string
 	dead  map[string]error
+	as    credentials.Credentials
 }
 
-// Dial connects, but fails at once for an address that did not work, where a client would wait
-// again.
+// Dial connects, with TLS if the run had it, but fails at once for an address that did not work,
+// where a client would wait again.
 func (r Route) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if err := r.dead[address]; err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, err)}
 	}
-	return new(net.Dialer).DialContext(ctx, network, address)
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return r.as.Secure(ctx, conn, address)
 }
 
 // Options say what to check.
 type Options struct {
 	// Bootstrap are addresses of brokers. Without any, only this machine is checked.
 	Bootstrap []string
+	// Credentials are used at every address.
+	Credentials credentials.Credentials
+	// Rejection returns why the broker at an address does not accept them, or nil if it failed for
+	// another reason. It may be nil.
+	Rejection func(ctx context.Context, address string) *Finding
 	// DataDir is a directory on this machine; empty for none.
 	DataDir string
 	// Version is that of this program.
@@ -127,8 +142,9 @@ func Run(ctx context.Context, o Options) Report {
 
 	var r Report
 	if len(o.Bootstrap) > 0 {
-		s := takeSurvey(ctx, o.Bootstrap, o.Timeout/4)
+		s := takeSurvey(ctx, o)
 		r.Route, r.Brokers = s.route(), s.brokers()
+		r.Route.as, r.Rejected = o.Credentials, s.rejected()
 		r.Checks = s.checkAddresses()
 		if len(r.Route.Seeds) == 0 {
 			for _, area := range areas[1:] {
@@ -166,6 +182,8 @@ func (r *Report) sum() {
 func checkHealth(problems []string, err error) Check {
 	c := newCheck(areaHealth, "cluster")
 	switch {
+	case errors.Is(err, client.ErrDenied):
+		return c.is(NotChecked, "%v", err).hint("%s", client.Hint(err))
 	case err != nil:
 		return c.is(Failure, "the cluster did not tell its health: %v", err).
 			hint("correct the addresses that failed; if none did, see the brokers' logs")

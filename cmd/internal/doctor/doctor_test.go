@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace/millrace/cmd/internal/credentials"
 	"github.com/millrace/millrace/server"
 )
 
@@ -78,7 +79,7 @@ func TestSoundBroker(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 
-	p := runProbe(t.Context(), b.KafkaAddr(), patient)
+	p := runProbe(t.Context(), b.KafkaAddr(), credentials.Credentials{}, patient)
 	if p.clock.offset.Abs() > p.clock.margin+time.Millisecond {
 		t.Errorf("one clock differs from itself: %+v", p.clock)
 	}
@@ -94,7 +95,7 @@ func TestSoundBroker(t *testing.T) {
 func TestBrokerSendsEveryFieldThatIsRead(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, server.Config{})
-	p := runProbe(t.Context(), b.KafkaAddr(), patient)
+	p := runProbe(t.Context(), b.KafkaAddr(), credentials.Credentials{}, patient)
 	if p.status == nil || p.clock == nil || len(p.status.Limits) == 0 || len(p.status.Brokers) == 0 {
 		t.Fatalf("the broker sent the clock %v and the status %s", p.clock, p.statusText)
 	}
@@ -143,7 +144,7 @@ func TestLimitsAndFullDisk(t *testing.T) {
 	r := examine(t, b.KafkaAddr())
 	expect(t, r.Checks, "failure: topics: 2 of 2", "raise millrace.max.topics", "warning: partitions: 5 of 6",
 		"ok: groups: 1 of", "ok: committed offsets: 2 of 10", "ok: transactional ids: 0 of", "ok: open transactions: 0 of")
-	if r.OK || r.Failures != 1 || runProbe(t.Context(), b.KafkaAddr(), patient).status.Replicas != 5 {
+	if r.OK || r.Failures != 1 || runProbe(t.Context(), b.KafkaAddr(), credentials.Credentials{}, patient).status.Replicas != 5 {
 		t.Errorf("got %+v", r)
 	}
 
@@ -172,7 +173,7 @@ func TestAddressesWithoutBroker(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	mute := listen(t, func(c net.Conn) { io.Copy(io.Discard, c) })
-	if p := runProbe(t.Context(), mute, 50*time.Millisecond); !strings.Contains(cause(p), "in time") {
+	if p := runProbe(t.Context(), mute, credentials.Credentials{}, 50*time.Millisecond); !strings.Contains(cause(p), "in time") {
 		t.Errorf("a listener that never answers: %s (%v)", cause(p), p.err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/cmd/internal/credentials"
 	"github.com/millrace/millrace/server"
 )
 
@@ -30,6 +31,8 @@ const (
 type probe struct {
 	address string
 	err     error // nil if a broker answered
+	// rejection explains err if TLS or the login has failed.
+	rejection *Finding
 	// local and remote are the ends of the connection; not valid if none was made.
 	local, remote netip.AddrPort
 
@@ -62,7 +65,7 @@ type volume struct {
 }
 
 // runProbe asks the broker at an address, for at most patience.
-func runProbe(ctx context.Context, address string, patience time.Duration) *probe {
+func runProbe(ctx context.Context, address string, as credentials.Credentials, patience time.Duration) *probe {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	p := &probe{address: address, node: unknownNode}
@@ -72,13 +75,14 @@ func runProbe(ctx context.Context, address string, patience time.Duration) *prob
 		resolved.Store(true)
 		return nil
 	}}
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID("millrace-cli"), kgo.DisableClientMetrics(),
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID("millrace-cli"), kgo.DisableClientMetrics(), as.Login(),
 		kgo.Dialer(func(_ context.Context, network, address string) (net.Conn, error) {
 			conn, err := dialer.DialContext(ctx, network, address)
-			if err == nil {
-				dialed.Store(&conn)
+			if err != nil {
+				return nil, err
 			}
-			return conn, err
+			dialed.Store(&conn)
+			return as.Secure(ctx, conn, address)
 		}))
 	if err != nil {
 		p.err = err

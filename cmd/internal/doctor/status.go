@@ -19,7 +19,8 @@ type brokerStatus struct {
 	Level    int `json:"level"`
 	MaxLevel int `json:"max_level"`
 
-	HTTP string `json:"http"` // the address to listen on; empty for none
+	HTTP  string `json:"http"` // the address to listen on; empty for none
+	HTTPS bool   `json:"https"`
 	// Local and Remote are the ends of our connection as the broker sees them.
 	Local  string `json:"local"`
 	Remote string `json:"remote"`

@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"time"
 )
 
 // advertisedRounds is how often the survey follows advertised addresses. Once is not enough: a
@@ -26,8 +25,25 @@ type survey struct {
 	endpoints []endpoint
 }
 
-func takeSurvey(ctx context.Context, bootstrap []string, patience time.Duration) *survey {
-	return surveyWith(bootstrap, func(address string) *probe { return runProbe(ctx, address, patience) })
+func takeSurvey(ctx context.Context, o Options) *survey {
+	return surveyWith(o.Bootstrap, func(address string) *probe {
+		p := runProbe(ctx, address, o.Credentials, o.Timeout/4)
+		if p.err != nil && p.remote.IsValid() && !p.stalls() && o.Rejection != nil {
+			limited, cancel := context.WithTimeout(ctx, o.Timeout/4)
+			defer cancel()
+			p.rejection = o.Rejection(limited, address)
+		}
+		return p
+	})
+}
+
+func (s *survey) rejected() bool {
+	for _, p := range s.probes {
+		if p.rejection != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func surveyWith(bootstrap []string, ask func(address string) *probe) *survey {
@@ -143,6 +159,8 @@ type Broker struct {
 	Status json.RawMessage
 	// HTTP is where this machine reaches its HTTP listener. If it is empty, NoHTTP says why.
 	HTTP, NoHTTP string
+	// HTTPS says that the HTTP listener has TLS.
+	HTTPS bool
 }
 
 func (s *survey) brokers() (all []Broker) {
@@ -151,6 +169,7 @@ func (s *survey) brokers() (all []Broker) {
 		if p := s.probeOf(node); p != nil {
 			b.Kafka, b.Status = p.address, p.statusText
 			b.HTTP, b.NoHTTP = p.httpAddress()
+			b.HTTPS = p.status != nil && p.status.HTTPS
 		}
 		all = append(all, b)
 	}

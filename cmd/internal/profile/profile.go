@@ -6,6 +6,9 @@
 //	    description: the shop
 //	    brokers: [10.0.0.1:9092, 10.0.0.2:9092]
 //	    timeout: 30s
+//	    tls-ca: /etc/millrace/ca.crt
+//	    user: alice
+//	    password-file: ~/prod.password
 //
 // People edit the file too. A change keeps their comments, and a fault in one profile leaves the
 // others usable.
@@ -27,6 +30,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/credentials"
 )
 
 // Profile is how to reach one cluster.
@@ -35,6 +39,8 @@ type Profile struct {
 	Description string
 	Brokers     []string
 	Timeout     time.Duration // 0: not set
+	// Security has the values of SecurityKeys that are set, as they are in the file.
+	Security map[string]string
 	// Fault is why the profile cannot be used. A key that this version does not know is one: it may
 	// ask for TLS, and must not be passed over.
 	Fault error
@@ -76,6 +82,10 @@ func CheckName(name string) error {
 // ParseBrokers returns the addresses as a client reads them, or the error with which it rejects
 // them. Given no time, Open contacts nobody and names the addresses in its error.
 func ParseBrokers(addresses []string) ([]string, error) {
+	addresses = slices.Clone(addresses)
+	for i, address := range addresses {
+		addresses[i], _ = credentials.WithoutScheme(address)
+	}
 	over, cancel := context.WithDeadline(context.Background(), time.Time{})
 	defer cancel()
 	noDial := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, over.Err() })
@@ -88,7 +98,7 @@ func ParseBrokers(addresses []string) ([]string, error) {
 
 // readProfile reads one entry under "profiles".
 func (f *File) readProfile(name, body *yaml.Node) Profile {
-	p := Profile{Name: name.Value}
+	p := Profile{Name: name.Value, Security: map[string]string{}}
 	fault := func(n *yaml.Node, format string, args ...any) {
 		if p.Fault == nil {
 			p.Fault = f.errorAt(n, "profile %q: %s", p.Name, fmt.Sprintf(format, args...))
@@ -114,7 +124,17 @@ func (f *File) readProfile(name, body *yaml.Node) Profile {
 				fault(key, "timeout %q is not a time such as 30s", text)
 			}
 		default:
-			fault(key, "unknown key %q: a profile has brokers, timeout and description", key.Value)
+			switch {
+			case !slices.Contains(SecurityKeys, key.Value):
+				fault(key, "%s", unknownKey(key.Value))
+			case !isText:
+				fault(key, "%s takes one value", key.Value)
+			case text == "":
+			case checkSecurity(key.Value, text) != "":
+				fault(key, "%s", checkSecurity(key.Value, text))
+			default:
+				p.Security[key.Value] = text
+			}
 		}
 	}
 	if len(p.Brokers) == 0 {

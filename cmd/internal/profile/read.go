@@ -46,16 +46,22 @@ func Load(path string) (*File, error) {
 		return parse(path, nil)
 	case err != nil:
 		return nil, err
+	}
+	text, err := readRegular(path, info)
+	if err != nil {
+		return nil, err
+	}
+	return parse(path, text)
+}
+
+func readRegular(path string, info fs.FileInfo) ([]byte, error) {
+	switch {
 	case !info.Mode().IsRegular():
 		return nil, &Error{path, 1, "this is not a regular file"}
 	case info.Size() > maxBytes:
 		return nil, &Error{path, 1, fmt.Sprintf("the file is larger than %d bytes", maxBytes)}
 	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	return parse(path, text)
+	return os.ReadFile(path)
 }
 
 // Find gives the profile of that name.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,7 +50,8 @@ func Update(ctx context.Context, path string, change func(*File) error) (*File, 
 }
 
 func sameValues(a, b Profile) bool {
-	return a.Name == b.Name && a.Description == b.Description && a.Timeout == b.Timeout && slices.Equal(a.Brokers, b.Brokers)
+	return a.Name == b.Name && a.Description == b.Description && a.Timeout == b.Timeout && slices.Equal(a.Brokers, b.Brokers) &&
+		maps.Equal(a.Security, b.Security)
 }
 
 func lock(ctx context.Context, name string) (io.Closer, error) {
@@ -85,6 +87,14 @@ func (f *File) Put(p Profile) {
 		put(body, "timeout", nil)
 	case p.Timeout != old.Timeout:
 		put(body, "timeout", text(p.Timeout.String()))
+	}
+	for _, key := range SecurityKeys {
+		if value := text(p.Security[key]); p.Security[key] != old.Security[key] {
+			if key == "tls" && value != nil {
+				value.Tag = "" // true, without quotes
+			}
+			put(body, key, value)
+		}
 	}
 	if exists {
 		f.Profiles[slices.Index(f.Names(), p.Name)] = p

@@ -1,0 +1,105 @@
+package credentials
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// maxSecretBytes is the most that a broker reads of a login by default.
+const maxSecretBytes = 64 << 10
+
+// ReadFile returns the password or token in a file, which may be a pipe. No error quotes it.
+func ReadFile(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", withoutPath(err)
+	}
+	defer file.Close()
+	return Read(file)
+}
+
+func withoutPath(err error) error {
+	if named, ok := errors.AsType[*fs.PathError](err); ok {
+		return named.Err
+	}
+	return err
+}
+
+// Read returns the only line of a text, however it was saved. It keeps spaces, which a password may
+// have.
+func Read(r io.Reader) (string, error) {
+	saved, err := io.ReadAll(io.LimitReader(r, maxSecretBytes+1))
+	if err != nil {
+		return "", withoutPath(err)
+	}
+	if len(saved) > maxSecretBytes {
+		return "", fmt.Errorf("it is larger than %d KiB", maxSecretBytes>>10)
+	}
+	var lines []string
+	for line := range strings.FieldsFuncSeq(decode(saved), func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if strings.TrimSpace(line) != "" {
+			lines = append(lines, line)
+		}
+	}
+	switch {
+	case len(lines) == 0:
+		return "", errors.New("it is empty")
+	case strings.Contains(lines[0], "\x00"):
+		return "", errors.New("it has zero bytes, as UTF-16 without a byte order mark has: save it as UTF-8")
+	case !utf8.ValidString(lines[0]):
+		return "", errors.New("it is not UTF-8: save it as UTF-8")
+	case len(lines) > 1:
+		return "", fmt.Errorf("it has %d lines, and must have one with nothing else on it", len(lines))
+	case strings.ContainsFunc(lines[0], func(r rune) bool { return unicode.IsControl(r) && r != '\t' }):
+		return "", errors.New("it has a control character")
+	}
+	return lines[0], nil
+}
+
+// decode returns a text without its byte order marks. Windows PowerShell saves UTF-16.
+func decode(saved []byte) string {
+	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
+		if bytes.HasPrefix(saved, []byte(mark)) && len(saved)%2 == 0 {
+			units := make([]uint16, len(saved)/2)
+			for i := range units {
+				units[i] = order.Uint16(saved[2*i:])
+			}
+			return strings.TrimLeft(string(utf16.Decode(units)), "\ufeff")
+		}
+	}
+	return strings.TrimLeft(string(saved), "\ufeff")
+}
+
+// Token returns the token of a line, which people often copy with the word before it.
+func Token(line string) (string, error) {
+	words := strings.Fields(line)
+	if len(words) == 2 && strings.EqualFold(words[0], "Bearer") {
+		words = words[1:]
+	}
+	if len(words) != 1 || strings.ContainsAny(words[0], `{"`) {
+		return "", errors.New("it must hold the token alone; from a provider's JSON take it with: jq -r .access_token")
+	}
+	return words[0], nil
+}
+
+// Oddity says what about a rejected password may have come in by mistake, or returns "".
+func Oddity(password string) string {
+	switch first, last := password[:min(len(password), 1)], password[max(len(password)-1, 0):]; {
+	case strings.TrimSpace(password) != password:
+		return "begins or ends with a space"
+	case len(password) > 1 && first == last && strings.Contains(`"'`, first):
+		return "is in quotes, which count as a part of it"
+	case strings.HasPrefix(strings.ToLower(password), "password="), strings.HasPrefix(strings.ToLower(password), "password: "):
+		return "begins with the name of a setting, which counts as a part of it"
+	}
+	return ""
+}
