@@ -34,7 +34,7 @@ func tagged(kind string, tag int, value string) attributeSET {
 
 func part(kind, value string) attributeSET { return tagged(kind, asn1.TagUTF8String, value) }
 
-// subjects has what X500Principal.getName of Java gives, which is Kafka's principal.
+// subjects has what X500Principal.getName of Java 25 gives, which is Kafka's principal.
 var subjects = map[string]*x509.Certificate{
 	"CN=alice,OU=b,OU=a,O=Example,L=Rome,ST=Lazio,C=IT": named(tagged("C", asn1.TagPrintableString, "IT"), part("ST", "Lazio"),
 		part("L", "Rome"), part("O", "Example"), part("OU", "a"), part("OU", "b"), part("CN", "alice")),

@@ -27,8 +27,7 @@ var (
 	special = regexp.MustCompile(`\\.|\$(?:\d+|\{\w+\})?`)
 )
 
-// ParseRules parses a list of DEFAULT and RULE:pattern/replacement/ with an optional L or U. Kafka
-// skips a rule that it cannot parse; here that is an error, since a later rule would then apply.
+// ParseRules parses a list of DEFAULT and RULE:pattern/replacement/ with an optional L or U.
 func ParseRules(text string) (Rules, error) {
 	var rules Rules
 	for {
