@@ -43,6 +43,10 @@ type proxy struct {
 	ends    sync.WaitGroup
 }
 
+// proxyPort is the port of the first broker's proxy. It is below the ports that Linux gives to
+// outgoing connections, such as the load's, since one of those would keep the proxy from listening.
+const proxyPort = 23145
+
 // newProxy listens on one address and forwards to target.
 func newProxy(listen, target string) (*proxy, error) {
 	l, err := net.Listen("tcp", listen)

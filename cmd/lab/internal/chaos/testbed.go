@@ -115,7 +115,7 @@ func (s *testbed) build(o options) (err error) {
 	for i := 1; i <= n; i++ {
 		ports = append(ports, localcluster.Ports{Kafka: 9092, RPC: 33145, HTTP: 9644})
 		hosts = append(hosts, s.network.address(i))
-		rpc = append(rpc, fmt.Sprintf("%s:%d", s.network.hostAddress(), 33145+i))
+		rpc = append(rpc, fmt.Sprintf("%s:%d", s.network.hostAddress(), proxyPort+i))
 	}
 	config := localcluster.Config{Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Args: slices.Concat(txnload.BrokerArgs, s.scenario.args), Wrap: s.network.wrap}
 	if s.scenario.proxied {
