@@ -54,12 +54,16 @@ func (c *Config) warnOfOpenPorts(s *sockets, switches metadata.Switches) {
 	}
 }
 
+// identifiesClients reports whether every client of a listener must log in or show a certificate.
+func identifiesClients(l configs.Listener) bool {
+	clientAuth, _ := l.Setting(configs.ClientAuthKey)
+	return l.Protocol.SASL() || l.Protocol.TLS() && clientAuth == "required"
+}
+
 // listenerRisk says what a listener leaves unprotected, or returns "".
 func listenerRisk(l configs.Listener, enforced bool) string {
-	clientAuth, _ := l.Setting(configs.ClientAuthKey)
-	identified := l.Protocol.SASL() || l.Protocol.TLS() && clientAuth == "required"
 	switch {
-	case !identified && !enforced:
+	case !identifiesClients(l) && !enforced:
 		return "anybody who reaches it can read, write and delete everything"
 	case !l.Protocol.TLS():
 		return "records travel without encryption"

@@ -80,9 +80,10 @@ func (b *Broker) guardRPCCertificate() {
 
 // security returns the broker's part of "millrace security status".
 func (b *Broker) security() api.Security {
-	s := api.Security{RPC: b.host.Links(), RPCAddress: b.info.RPC}
+	s := api.Security{RPC: b.host.Links()}
 	for _, l := range b.listeners.all {
-		s.Listeners = append(s.Listeners, api.SecurityListener{Name: l.config.Name, Protocol: string(l.config.Protocol), Address: l.bound, Connections: l.Connections()})
+		s.Listeners = append(s.Listeners, api.SecurityListener{Name: l.config.Name, Protocol: string(l.config.Protocol), Address: l.bound,
+			Login: identifiesClients(l.config), Connections: l.Connections()})
 	}
 	return s
 }

@@ -105,20 +105,25 @@ type levelReport struct {
 // askLevels returns the report of every registered broker, or nil for one that does not respond.
 // It needs no metadata quorum.
 func askLevels(ctx context.Context, c *client.Client) (map[int32]*levelReport, error) {
+	return askEach(ctx, c, askLevel)
+}
+
+// askEach calls ask for all brokers that are up, at once. The result has nil for the others.
+func askEach[T any](ctx context.Context, c *client.Client, ask func(context.Context, *client.Client, int32) *T) (map[int32]*T, error) {
 	brokers, err := service(c).Brokers(ctx)
 	if err != nil {
 		return nil, explainAdmin(ctx, c, err)
 	}
 	probing, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	reports := map[int32]*levelReport{}
+	reports := map[int32]*T{}
 	var mu sync.Mutex
 	var probes sync.WaitGroup
 	for _, b := range brokers {
 		probes.Go(func() {
-			var report *levelReport
+			var report *T
 			if b.Up {
-				report = askLevel(probing, c, b.ID)
+				report = ask(probing, c, b.ID)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -135,23 +140,28 @@ func askLevels(ctx context.Context, c *client.Client) (map[int32]*levelReport, e
 }
 
 func askLevel(ctx context.Context, c *client.Client, node int32) *levelReport {
+	base := metadata.BaseLevel
+	report := &levelReport{Version: firstRelease, Level: base, TargetLevel: base, MaxLevel: base}
+	if askStatus(ctx, c, node, report) != nil {
+		return nil
+	}
+	return report
+}
+
+// askStatus decodes a broker's status into report, which stays as it is if the broker sends none.
+func askStatus(ctx context.Context, c *client.Client, node int32, report any) error {
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.UnknownTags.Set(statusTag, nil)
 	response, err := request.RequestWith(ctx, c.Kgo().Broker(int(node)))
 	if err != nil {
-		return nil
+		return err
 	}
-	base := metadata.BaseLevel
-	report := &levelReport{Version: firstRelease, Level: base, TargetLevel: base, MaxLevel: base}
 	response.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == statusTag {
 			err = json.Unmarshal(value, report)
 		}
 	})
-	if err != nil {
-		return nil
-	}
-	return report
+	return err
 }
 
 // summarizeUpgrade merges the brokers' reports. Levels never fall, so the highest ones are the

@@ -9,5 +9,6 @@ func newSecurityCmd(a *app) *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}
+	c.AddCommand(newSecurityStatusCmd(a), newSecurityEnforceCmd(a), newSecurityAuthorizerCmd(a))
 	return c
 }

@@ -168,3 +168,42 @@ func TestWritesAreGathered(t *testing.T) {
 		t.Errorf("a megabyte took %d writes: %v", counted.writes.Load(), err)
 	}
 }
+
+// BenchmarkLink sends frames of 1 MiB over loopback, and reads them as the transport does.
+func BenchmarkLink(b *testing.B) {
+	for _, name := range []string{"plaintext", "tls"} {
+		b.Run(name, func(b *testing.B) {
+			listener, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer listener.Close()
+			out, err := net.Dial("tcp", listener.Addr().String())
+			if err != nil {
+				b.Fatal(err)
+			}
+			in, err := listener.Accept()
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer in.Close()
+			defer out.Close()
+			send := func(buffers net.Buffers) error { _, err := buffers.WriteTo(out); return err }
+			if name == "tls" {
+				sender, receiver := pair(b, out, in)
+				in, send = receiver, sender.WriteBuffers
+			}
+			head, body, arrived := make([]byte, 24), make([]byte, 1<<20), make([]byte, 24+1<<20)
+			go func() {
+				for send(net.Buffers{head, body}) == nil {
+				}
+			}()
+			b.SetBytes(int64(len(arrived)))
+			for b.Loop() {
+				if _, err := io.ReadFull(in, arrived); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

@@ -14,9 +14,8 @@ import (
 
 // Security is the part of a broker's status that "millrace security status" shows.
 type Security struct {
-	Listeners  []SecurityListener     `json:"listeners"`
-	RPC        replication.LinkReport `json:"rpc"`
-	RPCAddress string                 `json:"rpc_address"` // the bound one
+	Listeners []SecurityListener     `json:"listeners"`
+	RPC       replication.LinkReport `json:"rpc"`
 
 	// The statusReporter fills in the rest.
 
@@ -31,14 +30,14 @@ type SecurityListener struct {
 	Name        string `json:"name"`
 	Protocol    string `json:"protocol"`
 	Address     string `json:"address"` // the bound one
+	Login       bool   `json:"login"`   // every client has logged in, or shown a certificate
 	Connections int    `json:"connections"`
 }
 
 // completeSecurity adds what the metadata and the settings say.
 func (r *statusReporter) completeSecurity(s Security, view *metadata.View) Security {
-	static := r.configs.Static()
 	s.RPCTLSRecorded, s.Authorizer = view.Switches().RPCTLSRequired, r.switches().Authorizer
-	s.HasSuperuser = view.HasSuperuser() || len(static.SuperUsers()) > 0
+	s.HasSuperuser = view.HasSuperuser() || len(r.configs.Static().SuperUsers()) > 0
 	return s
 }
 
@@ -52,7 +51,7 @@ func (h *configHandlers) checkRequiringTLS(ctx context.Context, c *client, a alt
 	for _, cmd := range commands {
 		if set, ok := cmd.(*metadata.SetSwitches); ok && set.Switches.RPCTLSRequired && !h.meta.View().Switches().RPCTLSRequired {
 			if err := h.checkLinks(ctx); err != nil {
-				return apierror.New(kerr.InvalidConfig, "TLS between brokers cannot be required yet: "+err.Error())
+				return apierror.New(kerr.InvalidConfig, "not all links have TLS: "+err.Error())
 			}
 		}
 	}

@@ -1,0 +1,208 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/replication/metadata"
+)
+
+// switchOptions are those of the commands that set one of the cluster's security switches.
+type switchOptions struct {
+	app         *app
+	yes, dryRun bool
+}
+
+// switchOutput is the JSON of security enforce and security authorizer.
+type switchOutput struct {
+	DryRun   bool   `json:"dry_run"`
+	Key      string `json:"key"`
+	Previous string `json:"previous"`
+	Value    string `json:"value"`
+}
+
+// command completes c with the flags that all these commands have.
+func (o *switchOptions) command(c *cobra.Command) *cobra.Command {
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would change")
+	return c
+}
+
+func newSecurityEnforceCmd(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "enforce",
+		Short: "Require TLS between brokers, or enforce the ACLs",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  runGroup,
+	}
+	o := &switchOptions{app: a}
+	c.AddCommand(o.command(&cobra.Command{
+		Use:   "rpc [-y] [--dry-run]",
+		Short: "Require TLS between brokers, with no way back",
+		Long: `Require TLS between brokers, with no way back.
+
+Every broker must be up, and all links between them must have TLS already. The
+command lists the brokers first, since anybody could join until now. Afterwards
+no broker accepts plaintext on its RPC port, whatever its --rpc-tls says, and
+none starts without certificates. Nothing restarts, and clients are not
+interrupted.`,
+		Example: `  millrace security enforce rpc --dry-run
+  millrace security enforce rpc -y`,
+		Args: exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.enforceRPC(cmd.Context()) },
+	}), o.command(&cobra.Command{
+		Use:   "acls [-y] [--dry-run]",
+		Short: "Deny clients what no ACL allows",
+		Long: `Deny clients what no ACL allows.
+
+The cluster needs a superuser. The command first lists the listeners that still
+have clients without a login. To go back: millrace security authorizer log`,
+		Example: `  millrace security enforce acls --dry-run
+  millrace security enforce acls -y`,
+		Args: exactly(0, "no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return o.setAuthorizer(cmd.Context(), metadata.AuthorizerEnforce)
+		},
+	}))
+	return c
+}
+
+func newSecurityAuthorizerCmd(a *app) *cobra.Command {
+	o := &switchOptions{app: a}
+	return o.command(&cobra.Command{
+		Use:   "authorizer off|log|enforce [-y] [--dry-run]",
+		Short: "Set what brokers do with ACLs",
+		Long: `Set what brokers do with ACLs.
+
+With off they allow everything. With log they also record what they would deny,
+and with enforce they deny it. The command asks before it begins or stops to
+enforce. A broker whose own settings are stricter goes by those.`,
+		Example: `  millrace security authorizer log
+  millrace security authorizer off -y`,
+		Args:              exactly(1, "one of off, log and enforce"),
+		ValidArgsFunction: oneOf("off", "log", "enforce"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var mode metadata.AuthorizerMode
+			if err := mode.UnmarshalText([]byte(args[0])); err != nil {
+				return usagef("%v", err).withHint("usage: " + cmd.UseLine())
+			}
+			return o.setAuthorizer(cmd.Context(), mode)
+		},
+	})
+}
+
+// survey returns the cluster's switches and what its brokers report.
+func (o *switchOptions) survey(ctx context.Context) (switches metadata.Switches, status securityOutput, err error) {
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		if switches, err = service(c).Switches(ctx); err != nil {
+			return explainAdmin(ctx, c, err)
+		}
+		status, err = askSecurity(ctx, c)
+		return err
+	})
+	return switches, status, err
+}
+
+func (o *switchOptions) enforceRPC(ctx context.Context) error {
+	switches, status, err := o.survey(ctx)
+	if err != nil {
+		return err
+	}
+	out := switchOutput{DryRun: o.dryRun, Key: "millrace.rpc.tls", Value: "required"}
+	if switches.RPCTLSRequired {
+		out.Previous = out.Value
+		return o.app.print(out, func(w io.Writer) { fmt.Fprintln(w, "the cluster requires TLS between brokers already") })
+	}
+	require := func(validateOnly bool) error {
+		return o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+			if err := service(c).RequireRPCTLS(ctx, validateOnly); err != nil {
+				return advise(explainAdmin(ctx, c, err), "see where it stands: "+seeSecurity)
+			}
+			return nil
+		})
+	}
+	if err := require(true); err != nil {
+		return err
+	}
+	if o.app.format == "text" {
+		status.writeBrokers(o.app.Err)
+		fmt.Fprint(o.app.Err, "Check that all these brokers are yours: until now, anybody could join. There is no way back\nto plaintext, and no broker will start without certificates.\n")
+	}
+	if !o.dryRun {
+		if err := o.app.confirm(o.yes, "Require TLS between brokers?"); err != nil {
+			return err
+		}
+		if err := require(false); err != nil {
+			return err
+		}
+	}
+	return o.app.print(out, func(w io.Writer) {
+		writeOutcome(w, o.dryRun, "require", "the cluster now requires", "TLS between brokers")
+	})
+}
+
+func (o *switchOptions) setAuthorizer(ctx context.Context, mode metadata.AuthorizerMode) error {
+	switches, status, err := o.survey(ctx)
+	if err != nil {
+		return err
+	}
+	before := switches.Authorizer
+	out := switchOutput{DryRun: o.dryRun, Key: "millrace.authorizer", Previous: before.String(), Value: mode.String()}
+	question := ""
+	switch {
+	case mode == before:
+	case mode == metadata.AuthorizerEnforce && status.HasSuperuser: // without one, the broker says no
+		question = "Deny clients what no ACL allows?"
+	case before == metadata.AuthorizerEnforce:
+		question = "Let every client read, write and delete everything?"
+	}
+	if o.app.format == "text" {
+		status.writeAuthorizerNotes(o.app.Err, before, mode)
+	}
+	if mode != before {
+		if err := o.app.confirm(o.yes || o.dryRun || question == "", question); err != nil {
+			return err
+		}
+		err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+			if o.dryRun {
+				return explainAdmin(ctx, c, service(c).CheckAuthorizer(ctx, mode))
+			}
+			return explainAdmin(ctx, c, service(c).SetAuthorizer(ctx, mode))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return o.app.print(out, func(w io.Writer) {
+		if mode == before {
+			fmt.Fprintf(w, "the authorizer is set to %s already\n", mode)
+			return
+		}
+		writeOutcome(w, o.dryRun, "set", "set", fmt.Sprintf("the authorizer from %s to %s", before, mode))
+	})
+}
+
+// writeAuthorizerNotes says what a change of the authorizer would leave open, or whom it may stop.
+func (s securityOutput) writeAuthorizerNotes(w io.Writer, before, after metadata.AuthorizerMode) {
+	if s.Authorizer > max(before, after) {
+		fmt.Fprintf(w, "note: the brokers go on with %s, which their own settings ask for\n", s.Authorizer)
+	}
+	if after != metadata.AuthorizerEnforce || before == after || !s.HasSuperuser {
+		return
+	}
+	if s.RPCTLS != "required" {
+		fmt.Fprintln(w, "note: whoever reaches an RPC port can still get around the ACLs; see "+seeSecurity)
+	}
+	for _, b := range s.Brokers {
+		for _, l := range b.Listeners {
+			if !l.Login && l.Connections > 0 {
+				fmt.Fprintf(w, "note: listener %s of broker %d has %s; without a login, a client may do only what User:ANONYMOUS may\n",
+					escape(l.Name), b.Node, count(l.Connections, "connection"))
+			}
+		}
+	}
+}
