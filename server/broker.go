@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/server/internal/httpapi"
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/metrics"
+	"github.com/millrace/millrace/server/internal/oauth"
 	"github.com/millrace/millrace/server/internal/users"
 )
 
@@ -35,6 +36,7 @@ type Broker struct {
 	api       *api.Dispatcher
 	listeners *listeners
 	logins    *login.Service
+	verifiers map[string]*oauth.Verifier // by listener
 	http      *httpapi.Server
 	meters    *metrics.Meters
 	info      Info
@@ -100,6 +102,9 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	if b.bootstrapUser, err = b.config.readBootstrapUser(); err != nil {
+		return nil, fmt.Errorf("configuration: %w", err)
+	}
+	if b.verifiers, err = newVerifiers(&b.config); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	sockets, err := listen(ctx, &b.config)

@@ -1,12 +1,49 @@
 package server
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/oauth"
+	"github.com/millrace/millrace/server/internal/sasl"
+	"github.com/millrace/millrace/server/internal/tags"
 )
+
+// newVerifiers returns the verifier of each listener that has OAUTHBEARER, by the listener's name.
+// The caller has checked the settings.
+func newVerifiers(c *Config) (map[string]*oauth.Verifier, error) {
+	verifiers := map[string]*oauth.Verifier{}
+	for _, l := range c.listeners {
+		if settings, _ := l.SASL(); !l.Protocol.SASL() || !slices.Contains(settings.Mechanisms, sasl.OAuthBearer) {
+			continue
+		}
+		verifier, err := newVerifier(l, c)
+		if err != nil {
+			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+		verifiers[l.Name] = verifier
+	}
+	return verifiers, nil
+}
+
+func newVerifier(l configs.Listener, c *Config) (*oauth.Verifier, error) {
+	o := l.OAuth()
+	config := oauth.Config{Issuer: o.Issuer, Audiences: o.Audiences, KeysURL: o.KeysURL, Refresh: o.Refresh,
+		SubjectClaim: o.SubjectClaim, ClockSkew: o.ClockSkew, Logger: c.Logger.With("listener", l.Name)}
+	if o.CAFile != "" {
+		bundle, err := certs.Load(certs.Files{CA: o.CAFile})
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", configs.ProviderCAKey, err)
+		}
+		config.Roots = bundle.Roots
+	}
+	return oauth.New(config)
+}
 
 // saslConfig returns the login of a listener whose protocol has one. Open has checked its settings.
 func (b *Broker) saslConfig(l configs.Listener) *network.SASL {
@@ -17,7 +54,38 @@ func (b *Broker) saslConfig(l configs.Listener) *network.SASL {
 	}
 	o := login.Options{Listener: l.Name, MaxBytes: settings.MaxBytes, FailureDelay: settings.FailureDelay}
 	for _, name := range settings.Mechanisms {
-		o.Offers = append(o.Offers, login.Offer{Mechanism: b.logins.ByPassword(name), MaxLifetime: l.MaxLifetime(name)})
+		mechanism := b.logins.ByPassword(name)
+		if name == sasl.OAuthBearer {
+			mechanism = b.verifiers[l.Name]
+		}
+		o.Offers = append(o.Offers, login.Offer{Mechanism: mechanism, MaxLifetime: l.MaxLifetime(name)})
 	}
 	return b.logins.ForListener(o)
+}
+
+// runLogins starts the goroutines that the logins need.
+func (b *Broker) runLogins() {
+	b.workers.Go(func() { b.logins.Run(b.context, b.listeners.closeIf) })
+	for _, verifier := range b.verifiers {
+		b.workers.Go(func() { verifier.Run(b.context) })
+	}
+}
+
+// providerWarnings returns a warning for each listener that cannot get the keys for its tokens.
+func (b *Broker) providerWarnings() (warnings []tags.Warning) {
+	for _, l := range b.config.listeners {
+		verifier := b.verifiers[l.Name]
+		if verifier == nil {
+			continue
+		}
+		if hasKeys, err := verifier.Trouble(); err != nil {
+			hint := "check the provider and its URL; the broker rejects all tokens meanwhile"
+			if hasKeys {
+				hint = "check the provider and its URL; the broker goes by the keys that it got last"
+			}
+			warnings = append(warnings, tags.Warning{Name: "token_provider", Failure: !hasKeys, Hint: hint,
+				Message: fmt.Sprintf("listener %s cannot get the keys for tokens: %v", l.Name, err)})
+		}
+	}
+	return warnings
 }

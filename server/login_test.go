@@ -2,17 +2,20 @@ package server
 
 import (
 	"errors"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/sasl"
+	"github.com/millrace/millrace/server/oauthtest"
 )
 
 // loginConfig configures a broker whose only listener has SASL, without TLS.
@@ -67,9 +70,50 @@ func TestLoginOfAClient(t *testing.T) {
 	w.ExpectClosed(t) // S13
 }
 
+func TestLoginWithAToken(t *testing.T) {
+	provider := oauthtest.Start()
+	defer provider.Close()
+	const own = "listener.name.sasl_plaintext."
+	b := openBroker(t, loginConfig(t, own+"sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.expected.issuer="+provider.Issuer,
+		own+"oauthbearer.sasl.oauthbearer.expected.audience=other,"+oauthtest.Audience, own+"sasl.oauthbearer.sub.claim.name=email",
+		"connection.failed.authentication.delay.ms=0"))
+	ping := func(claims map[string]any) error {
+		return apitest.NewClient(t, []string{b.KafkaAddr()}, kgo.SASL(oauth.Auth{Token: provider.Token("id", claims)}.AsMechanism())).Ping(t.Context())
+	}
+	apitest.Must(t, ping(map[string]any{"email": "alice@example.com"}))
+	if err := ping(nil); !errors.Is(err, kerr.SaslAuthenticationFailed) || !strings.Contains(err.Error(), `claim "email"`) {
+		t.Errorf("a token without the claim: %v", err)
+	}
+	scraped := httptest.NewRecorder()
+	b.http.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
+	for _, want := range []string{`kafka_logins_total{listener="sasl_plaintext",mechanism="OAUTHBEARER"}`, `kafka_login_failures_total{listener="sasl_plaintext",reason="credentials"}`} {
+		if text := scraped.Body.String(); !strings.Contains(text, want) || strings.Contains(text, want+" 0") {
+			t.Errorf("%s has not counted", want)
+		}
+	}
+	if warnings := b.providerWarnings(); warnings != nil {
+		t.Error(warnings)
+	}
+}
+
+// S8: with its provider down a broker starts, rejects tokens, and says so.
+func TestBrokerStartsWithoutItsProvider(t *testing.T) {
+	provider := oauthtest.Start()
+	defer provider.Close()
+	provider.Down.Store(true)
+	b := openBroker(t, loginConfig(t, "listener.name.sasl_plaintext.sasl.enabled.mechanisms=OAUTHBEARER",
+		"sasl.oauthbearer.expected.issuer="+provider.Issuer, "sasl.oauthbearer.expected.audience="+oauthtest.Audience))
+	_, err := b.verifiers["SASL_PLAINTEXT"].Verify(t.Context(), provider.Token("alice", nil))
+	if w := b.providerWarnings(); err == nil || len(w) != 1 || !w[0].Failure || !strings.Contains(w[0].Message, "HTTP status 503") {
+		t.Errorf("%v; warnings: %+v", err, w)
+	}
+}
+
+// S8, among others.
 func TestLoginSettingsAreChecked(t *testing.T) {
 	for setting, want := range map[string]string{
 		"sasl.enabled.mechanisms=PLAIN":                                        "accept that with listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN",
+		"listener.name.sasl_plaintext.sasl.enabled.mechanisms=OAUTHBEARER":     "OAUTHBEARER needs sasl.oauthbearer.expected.issuer",
 		"sasl.enabled.mechanisms=SCRAM":                                        `unknown mechanism "SCRAM"`,
 		"sasl.enabled.mechanisms=GSSAPI,PLAIN":                                 "no Kerberos",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config=hunter2":          "millrace user create",

@@ -87,7 +87,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.workers.Go(func() { b.api.Run(b.context) })
 	b.workers.Go(func() { b.certificates.run(b.context) })
 	b.workers.Go(func() { b.closeRevoked(b.context) })
-	b.workers.Go(func() { b.logins.Run(b.context, b.listeners.closeIf) })
+	b.runLogins()
 	b.workers.Go(func() { b.begin(deps) })
 	if b.config.FinalizeUpgrades {
 		b.workers.Go(func() { b.finalizeUpgrades(b.stopping) })
@@ -104,6 +104,7 @@ func (b *Broker) process() api.Process {
 	p.Warnings = append(p.Warnings, b.listenerWarnings()...)
 	p.Security = b.security()
 	p.Warnings = append(p.Warnings, linkWarnings(p.Security.RPC)...)
+	p.Warnings = append(p.Warnings, b.providerWarnings()...)
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)
 	}

@@ -28,7 +28,7 @@ var layers = [][]string{
 	{"replication"},
 
 	under("server/internal", "certs", "sasl", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
-	under("server/internal", "txnrpc", "users", "consumergroup", "acl", "quota"),
+	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "acl", "quota"),
 	slices.Concat(under("server", "groups", "admin"), under("server/internal", "network", "transactions")),
 	under("server/internal", "api/routing", "login", "api/access"),
 	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls"),
@@ -40,7 +40,7 @@ var layers = [][]string{
 var testSupport = []string{
 	"segment/paired", "segment/vfs/crashfs", "replication/metamodel", "replication/transport/transporttest",
 	"replication/internal/testutil", "replication/internal/hosttest", "server/internal/api/apitest", "server/internal/referencetest",
-	"server/internal/certs/certstest",
+	"server/internal/certs/certstest", "server/oauthtest",
 }
 
 // forbidden are imports that the layers would allow.

@@ -13,6 +13,9 @@ const (
 	reauthKey       = "connections.max.reauth.ms"
 	loginBytesKey   = "sasl.server.max.receive.size"
 	failureDelayKey = "connection.failed.authentication.delay.ms"
+	oauthPrefix     = "sasl.oauthbearer."
+	// ProviderCAKey names the CAs of the provider of tokens.
+	ProviderCAKey = "millrace." + oauthPrefix + "ca.location"
 
 	defaultMechanisms = "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN"
 )
@@ -23,6 +26,13 @@ var saslKeys = []configKey{
 	{name: reauthKey, kind: typeLong, value: "0", low: anyNumber, perListener: true, perMechanism: true, doc: "How long a login lasts before the client must authenticate again, in milliseconds; 0 or less: for ever, or until its token expires."},
 	{name: mechanismsKey, kind: typeList, value: defaultMechanisms, validate: checkMechanisms, perListener: true, doc: "The mechanisms with which clients can log in: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, OAUTHBEARER. Without TLS, the last two count only in the listener's own key."},
 	{name: loginBytesKey, kind: typeInt, value: "65536", low: anyNumber, least: capAt(1 << 10), most: capAt(1 << 20), perListener: true, doc: "The longest request of a client that has not logged in, in bytes."},
+	{name: ProviderCAKey, kind: typeString, nullable: true, perListener: true, perMechanism: true, doc: "A PEM file with the CAs of the HTTPS certificate of the provider of tokens. Default: the system's CAs."},
+	{name: oauthPrefix + "clock.skew.seconds", kind: typeInt, value: "30", low: anyNumber, least: capAt(0), perListener: true, perMechanism: true, doc: "By how many seconds the clocks of the broker and of the provider of tokens may differ."},
+	{name: oauthPrefix + "expected.audience", kind: typeList, perListener: true, perMechanism: true, doc: "The audiences of which a token's claim aud must have one. OAUTHBEARER needs it."},
+	{name: oauthPrefix + "expected.issuer", kind: typeString, nullable: true, perListener: true, perMechanism: true, doc: "What a token's claim iss must be. OAUTHBEARER needs it."},
+	{name: oauthPrefix + "jwks.endpoint.refresh.ms", kind: typeLong, value: "3600000", low: anyNumber, least: capAt(10_000), most: capAt(maxDuration.Milliseconds()), perListener: true, perMechanism: true, doc: "How often the broker fetches the keys of the provider of tokens, in milliseconds. A token with an unknown key makes it fetch them sooner."},
+	{name: oauthPrefix + "jwks.endpoint.url", kind: typeString, nullable: true, perListener: true, perMechanism: true, doc: "The https, http or file URL of the keys of the provider of tokens. Default: found from the issuer by OpenID Connect Discovery."},
+	{name: oauthPrefix + "sub.claim.name", kind: typeString, value: "sub", perListener: true, perMechanism: true, doc: "The claim of a token that holds the user's name."},
 }
 
 // checkMechanisms accepts Kafka's default GSSAPI too, which matters only to a listener with SASL.
@@ -52,8 +62,6 @@ func (l Listener) SASL() (SASL, error) {
 		switch {
 		case name == "GSSAPI":
 			return s, fmt.Errorf("%s of listener %s has GSSAPI: %s; take it out", mechanismsKey, l.Name, lacksKerberos)
-		case name == "OAUTHBEARER":
-			return s, fmt.Errorf("%s of listener %s has OAUTHBEARER, which this version lacks", mechanismsKey, l.Name)
 		case slices.Contains(s.Mechanisms, name):
 		case strings.HasPrefix(name, "SCRAM-") || l.Protocol.TLS() || own && list != "":
 			s.Mechanisms = append(s.Mechanisms, name)
@@ -66,6 +74,25 @@ func (l Listener) SASL() (SASL, error) {
 			l.Name, strings.Join(s.Withheld, ","), l.Key(mechanismsKey))
 	}
 	return s, nil
+}
+
+// OAuth has the values of a listener's sasl.oauthbearer keys.
+type OAuth struct {
+	Issuer, KeysURL, SubjectClaim, CAFile string
+	Audiences                             []string
+	Refresh, ClockSkew                    time.Duration
+}
+
+// OAuth returns the settings of OAUTHBEARER, whether or not they are complete.
+func (l Listener) OAuth() OAuth {
+	const mechanism = "oauthbearer"
+	text := func(key string) string { return l.mechanismSetting(mechanism, oauthPrefix+key) }
+	return OAuth{
+		Issuer: text("expected.issuer"), KeysURL: text("jwks.endpoint.url"), SubjectClaim: text("sub.claim.name"),
+		CAFile: l.mechanismSetting(mechanism, ProviderCAKey), Audiences: SplitList(text("expected.audience")),
+		Refresh:   milliseconds(l.number(mechanism, oauthPrefix+"jwks.endpoint.refresh.ms")),
+		ClockSkew: time.Duration(l.number(mechanism, oauthPrefix+"clock.skew.seconds")) * time.Second,
+	}
 }
 
 // MaxLifetime returns connections.max.reauth.ms of a mechanism; 0 for no limit.

@@ -45,16 +45,6 @@ var unusedSASLKeys = slices.Concat(
 	rejected("Millrace grants access by a token's subject and the ACLs, not by its scope", []configKey{
 		{name: "sasl.oauthbearer.scope.claim.name", kind: typeString, value: "scope"},
 	}),
-	rejected("Millrace has no OAUTHBEARER", []configKey{
-		{name: "sasl.oauthbearer.expected.audience", kind: typeList},
-		{name: "sasl.oauthbearer.expected.issuer", kind: typeString, nullable: true},
-		{name: "sasl.oauthbearer.jwks.endpoint.url", kind: typeString, nullable: true},
-		{name: "sasl.oauthbearer.sub.claim.name", kind: typeString, value: "sub"},
-	}),
-	ignored("Millrace has no OAUTHBEARER", []configKey{
-		{name: "sasl.oauthbearer.clock.skew.seconds", kind: typeInt, value: "30", low: anyNumber},
-		{name: "sasl.oauthbearer.jwks.endpoint.refresh.ms", kind: typeLong, value: "3600000", low: anyNumber},
-	}),
 	ignored("after a failed request for the provider's keys, the broker tries again in 10 seconds", []configKey{
 		{name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", kind: typeLong, value: "10000", low: anyNumber},
 		{name: "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", kind: typeLong, value: "100", low: anyNumber},

@@ -1,0 +1,200 @@
+package oauth
+
+import (
+	"bytes"
+	"context"
+	"crypto/rsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+const (
+	// fetchTimeout leaves a login that waits for the keys the time to fail with a message.
+	fetchTimeout = 4 * time.Second
+	maxDocument  = 1 << 20
+	// maxKeys bounds the work for a token that names no key.
+	maxKeys      = 100
+	minRSABits   = 2048
+	maxRedirects = 5
+
+	keysURLKey = "sasl.oauthbearer.jwks.endpoint.url"
+)
+
+var errNoKeys = errors.New("it has no public key for signatures (RSA from 2048 bits, EC or Ed25519)")
+
+// keySource reads the provider's keys from where the configuration says.
+type keySource struct {
+	url    *url.URL
+	issuer string // set if url is that of the discovery document
+	client *http.Client
+}
+
+func newKeySource(c Config) (*keySource, error) {
+	s := &keySource{client: &http.Client{CheckRedirect: checkRedirect, Transport: &http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: c.Roots}, DisableKeepAlives: true}}}
+	address := c.KeysURL
+	if address == "" {
+		s.issuer, address = c.Issuer, strings.TrimSuffix(c.Issuer, "/")+"/.well-known/openid-configuration"
+	}
+	var err error
+	s.url, err = url.Parse(address)
+	switch {
+	case err == nil && s.url.User != nil:
+		return nil, errors.New("the provider's URL has a user name or password, which DescribeConfigs would show; its keys are public, so leave that out")
+	case err == nil && isWeb(s.url):
+		return s, nil
+	case s.issuer != "":
+		return nil, fmt.Errorf("OAUTHBEARER needs %s, because the issuer %.200q is no https URL at which to discover the keys", keysURLKey, c.Issuer)
+	case err != nil || s.url.Scheme != "file" || s.url.Host != "" || s.url.Path == "":
+		return nil, fmt.Errorf("%s: want https://HOST/PATH or file:///PATH", keysURLKey)
+	}
+	if _, err := s.fetch(context.Background()); err != nil {
+		return nil, fmt.Errorf("%s: %w", keysURLKey, err)
+	}
+	return s, nil
+}
+
+func isWeb(u *url.URL) bool { return (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" }
+
+// mayFollow reports whether a document may send the broker to another: never from TLS to plaintext,
+// and never to a file.
+func mayFollow(from, to *url.URL) bool {
+	return isWeb(to) && (to.Scheme == "https" || from.Scheme == "http")
+}
+
+func checkRedirect(next *http.Request, via []*http.Request) error {
+	if len(via) > maxRedirects || !mayFollow(via[len(via)-1].URL, next.URL) {
+		return errors.New("it redirects from https to http, or too often")
+	}
+	return nil
+}
+
+// unprotected reports whether the keys cross a network without TLS.
+func (s *keySource) unprotected() bool {
+	address, _ := netip.ParseAddr(s.url.Hostname())
+	return s.url.Scheme == "http" && s.url.Hostname() != "localhost" && !address.IsLoopback()
+}
+
+func (s *keySource) fetch(ctx context.Context) (keys []jose.JSONWebKey, err error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	at := s.url
+	if s.issuer != "" {
+		if at, err = s.discover(ctx); err != nil {
+			return nil, fmt.Errorf("%s: %w", s.url, err)
+		}
+	}
+	document, err := s.read(ctx, at)
+	if err == nil {
+		keys, err = parseKeys(document)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", at.Redacted(), err)
+	}
+	return keys, nil
+}
+
+// discover returns the URL of the keys by OpenID Connect Discovery.
+func (s *keySource) discover(ctx context.Context) (*url.URL, error) {
+	document, err := s.read(ctx, s.url)
+	if err != nil {
+		return nil, err
+	}
+	var d struct {
+		Issuer string `json:"issuer"`
+		Keys   string `json:"jwks_uri"`
+	}
+	if json.Unmarshal(document, &d) != nil || d.Keys == "" {
+		return nil, errors.New("it is no discovery document with a jwks_uri; check the issuer, or set " + keysURLKey)
+	}
+	if d.Issuer != s.issuer {
+		return nil, fmt.Errorf("the provider calls itself %.200q, but sasl.oauthbearer.expected.issuer is %q", d.Issuer, s.issuer)
+	}
+	at, err := url.Parse(d.Keys)
+	if err != nil || !mayFollow(s.url, at) {
+		return nil, fmt.Errorf("its jwks_uri %.200q is no https URL", d.Keys)
+	}
+	return at, nil
+}
+
+func (s *keySource) read(ctx context.Context, at *url.URL) ([]byte, error) {
+	body, err := s.open(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	document, err := io.ReadAll(io.LimitReader(body, maxDocument+1))
+	if len(document) > maxDocument {
+		return nil, errors.New("it is longer than 1 MiB")
+	}
+	return document, err
+}
+
+func (s *keySource) open(ctx context.Context, at *url.URL) (io.ReadCloser, error) {
+	if at.Scheme == "file" {
+		path := at.Path
+		if filepath.VolumeName(path[1:]) != "" { // file:///C:/keys.json
+			path = path[1:]
+		}
+		return os.Open(path)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Accept", "application/json, application/jwk-set+json")
+	resp, err := s.client.Do(req)
+	if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
+		return nil, errors.New("its certificate is from a CA that the broker does not trust; give that in millrace.sasl.oauthbearer.ca.location")
+	}
+	if err != nil {
+		return nil, errors.Unwrap(err) // a *url.Error, which would repeat the URL
+	}
+	if resp.StatusCode != http.StatusOK {
+		resp.Body.Close()
+		return nil, fmt.Errorf("HTTP status %d", resp.StatusCode)
+	}
+	return resp.Body, nil
+}
+
+// parseKeys returns the keys of a JSON Web Key Set that can check signatures. It skips the others,
+// as RFC 7517 asks. Its errors quote nothing, since a file may hold a private key by mistake.
+func parseKeys(document []byte) (keys []jose.JSONWebKey, err error) {
+	var set struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	switch err := json.Unmarshal(bytes.TrimPrefix(document, []byte("\uFEFF")), &set); {
+	case err != nil && bytes.IndexByte(document[:min(4, len(document))], 0) >= 0:
+		return nil, errors.New("it is UTF-16 text; save it as UTF-8")
+	case err != nil || set.Keys == nil:
+		return nil, errors.New(`it is no JSON Web Key Set: want {"keys": [...]}, as at the provider's jwks_uri`)
+	case len(set.Keys) > maxKeys:
+		return nil, fmt.Errorf("it has %d keys, allowed are %d", len(set.Keys), maxKeys)
+	}
+	for _, raw := range set.Keys {
+		var k jose.JSONWebKey
+		if k.UnmarshalJSON(raw) != nil || !k.IsPublic() || !k.Valid() || k.Use != "" && k.Use != "sig" {
+			continue
+		}
+		if key, ok := k.Key.(*rsa.PublicKey); !ok || key.N.BitLen() >= minRSABits {
+			keys = append(keys, k)
+		}
+	}
+	if len(keys) == 0 {
+		return nil, errNoKeys
+	}
+	return keys, nil
+}
