@@ -15,7 +15,7 @@ import (
 
 func saslAuthenticate(ctx context.Context, r *request) (*network.Response, error) {
 	if r.client.Login == nil {
-		message := "the listener " + r.client.Listener + " is " + r.client.Protocol + " and has no SASL login"
+		message := "the listener " + r.client.Listener + " has no SASL login"
 		return encode(r, &kmsg.SASLAuthenticateResponse{ErrorCode: kerr.IllegalSaslState.Code, ErrorMessage: &message}), nil
 	}
 	resp, err := r.client.Login.Authenticate(ctx, r.Body.(*kmsg.SASLAuthenticateRequest))

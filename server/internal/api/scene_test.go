@@ -202,10 +202,10 @@ func (s *scene) act(line string) error {
 		s.fake.Up[4], s.fake.Up[5] = true, true
 	case "transaction-coordinator": // at its level, for every id
 		s.node.coordinateTransactions(s.t)
-	case "sasl": // a new connection, to a listener with PLAIN for alice and logins of an hour
+	case "sasl": // a new connection, to the listener of a loginNode
 		s.conn.Close()
 		s.node.Listener.Drain(0)
-		s.conn = s.node.listenWithLogin(s.t, s.fake.Cluster).Dial().Conn
+		s.conn = s.node.listenWithLogin(s.t, 0).Dial().Conn
 	case "wait":
 		d, err := time.ParseDuration(argument)
 		time.Sleep(d)
