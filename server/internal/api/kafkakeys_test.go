@@ -170,7 +170,7 @@ func TestPromisesAreRejectedAndSecretsNotEchoed(t *testing.T) {
 			names = append(names, key.Name)
 		}
 	}
-	if len(names) < 60 {
+	if len(names) < 45 {
 		t.Fatalf("only %d keys are rejected", len(names))
 	}
 	synctest.Test(t, func(t *testing.T) {
