@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"log/slog"
@@ -129,6 +130,23 @@ func TestTLSListenerAdvertisesAHostOfItsCertificate(t *testing.T) {
 		if own := a.routes()[0].Address(row.arrival); own != row.own || others != row.others || strings.Contains(logged.String(), "its certificate is for") != row.warns {
 			t.Errorf("%+v: %s and %s; the log says: %s", row, own, others, logged)
 		}
+	}
+}
+
+// A client that checks the certificate can use the address that it is told, and the cluster's health
+// names the listener for which that fails.
+func TestClientsOfTLSListenersAreToldACertifiedHost(t *testing.T) {
+	t.Parallel()
+	ca := certstest.NewCA(t, "ca")
+	files := ca.Issue(certstest.Spec{Name: "node", Hosts: []string{"localhost"}}).Write(t.TempDir())
+	config := withKeys(testConfig(t), "listeners=SSL://127.0.0.1:0,OUT://127.0.0.1:0 listener.security.protocol.map=OUT:SSL advertised.listeners=OUT://127.0.0.1:1")
+	config.KafkaAddr, config.Settings[configs.KeystoreKey], config.Settings[configs.PrivateKeyKey] = "", files.Certificate, files.Key
+	b := openBroker(t, config)
+	c := apitest.NewClient(t, []string{withHost(b.KafkaAddr(), "localhost")}, kgo.DialTLSConfig(&tls.Config{RootCAs: ca.Pool()}))
+	h, err := admin.New(admin.KgoTransport(c)).Health(t.Context())
+	if err != nil || !h.Healthy || !strings.Contains(fmt.Sprint(h.Warnings), "listener OUT advertises 127.0.0.1, but its certificate is for localhost") ||
+		strings.Contains(fmt.Sprint(h.Warnings), "listener SSL") {
+		t.Errorf("%+v, %v", h, err)
 	}
 }
 
