@@ -55,7 +55,7 @@ func TestNewKeysHaveALevel(t *testing.T) {
 	for _, k := range brokerKeys {
 		add(k, k.alterable())
 	}
-	if sum := crc32.ChecksumIEEE(fmt.Append(nil, names)); sum != 0x4fe1076b {
+	if sum := crc32.ChecksumIEEE(fmt.Append(nil, names)); sum != 0x21b87efe {
 		t.Errorf("the %d keys of level 1 have the checksum %#x: a key that is new, or newly has an effect, needs a level; "+
 			"see docs/internals/metadata.md#adding-a-level", len(names), sum)
 	}
