@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"testing/iotest"
 
@@ -237,6 +239,7 @@ func TestSnapshotRefusesDoubles(t *testing.T) {
 		"term":   {terms: []lastTerm{{"a", 1}, {"a", 2}}},
 		"disk":   {retired: []Incarnation{7, 7}},
 		"config": {configs: []brokerConfigs{{1, map[string]string{"a": "1"}}, {1, map[string]string{"a": "2"}}}},
+		"acl":    {security: securityBody{acls: []ACL{someACL, someACL}}},
 		"hollow": {topics: []Topic{{Name: "a", ID: topicID(1), Partitions: make([]Partition, 1)}}},
 	}
 	for name, p := range rows {
@@ -337,6 +340,18 @@ func FuzzRestore(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(founding.Bytes())
+	s = NewState()
+	for i, cmd := range slices.Insert(slices.Collect(maps.Values(securityCommands)), 0, Command(&SetLevel{Level: SecurityLevel})) {
+		b, _ := EncodeCommand(Origin{}, cmd)
+		if _, err := s.Apply(uint64(i+1), b); err != nil {
+			f.Fatal(err)
+		}
+	}
+	var secured bytes.Buffer
+	if err := s.View().WriteSnapshot(&secured); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(secured.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) > snapshotHeader+checksumSize {
 			binary.BigEndian.PutUint64(b[12:], uint64(len(b)-snapshotHeader-checksumSize))

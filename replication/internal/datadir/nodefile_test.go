@@ -2,11 +2,13 @@ package datadir
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/millrace/millrace/replication/internal/testutil"
+	"github.com/millrace/millrace/replication/metadata"
 )
 
 func mustEncode(t *testing.T, f NodeFile) []byte {
@@ -36,6 +38,16 @@ func TestNodeFileGolden(t *testing.T) {
 		if diff := cmp.Diff(f, read); err != nil || diff != "" {
 			t.Errorf("%v (-want +got):\n%s", err, diff)
 		}
+	}
+}
+
+// The golden file shows that a node.json without switches is as earlier releases wrote it.
+func TestNodeFileWithSwitchesHasTheirFormat(t *testing.T) {
+	f := NodeFile{Node: 1, Incarnation: 2, Switches: SavedSwitches{metadata.Switches{Authorizer: metadata.AuthorizerLog, RPCTLSRequired: true}, 3}}
+	data := mustEncode(t, f)
+	read, err := decodeNodeFile(data)
+	if text := string(data); err != nil || read.Switches != f.Switches || !strings.Contains(text, `"format": 28`) || !strings.Contains(text, `"authorizer": "log"`) {
+		t.Errorf("%s is read as %v (%v)", data, read.Switches, err)
 	}
 }
 

@@ -53,6 +53,7 @@ type testNode struct {
 	version    string // "test" if empty
 	advertised string // --rpc-advertise; address if empty
 	advertise  func(context.Context, string) (rpc, kafka string)
+	configure  func(*Config) // may be nil
 
 	mu     sync.Mutex
 	node   *datadir.Node
@@ -140,11 +141,15 @@ func (n *testNode) tryStart() (err error) {
 	if stores == nil {
 		stores = modelStores
 	}
-	group, err := Open(context.Background(), Config{
+	config := Config{
 		FS: fsys, Dir: "/data/metadata", Node: node, Mux: mux, Router: router, Stores: stores, Join: n.list, FoundWithout: n.without,
 		RPCAddress: cmp.Or(n.advertised, n.address), Advertise: n.advertise, KafkaAddress: "k" + n.address, Version: cmp.Or(n.version, "test"), SnapshotEntries: 64, VoterPatience: n.net.patience,
 		Timings: n.net.timings, Logger: logger, Fatal: n.failed,
-	})
+	}
+	if n.configure != nil {
+		n.configure(&config)
+	}
+	group, err := Open(context.Background(), config)
 	if err != nil {
 		return errors.Join(err, mux.Close(), router.Close(), node.Close())
 	}
