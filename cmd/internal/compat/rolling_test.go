@@ -23,7 +23,7 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Parallel()
 		r := startRolling(t, released)
 		r.takeStateTopic()
-		r.rejectsFinalize("brokers 1, 2, 3 do not support level 3")
+		r.rejectsFinalize("brokers 1, 2, 3 do not support level 4")
 		r.roll(current, r.wipe, r.kill, r.stop)
 		r.rejectsFinalizeWithoutBroker(2)
 		r.roll(released, r.wipe, r.stop, r.kill)
@@ -31,6 +31,7 @@ func TestRollingUpgrade(t *testing.T) {
 		backup := r.backUp(3)
 		r.finalize()
 		r.rejectsOtherLevels()
+		r.createsUser()
 		r.rejectsRelease(3, backup)
 		r.runTransactions()
 		r.finish()
@@ -188,7 +189,7 @@ func (r *rolling) awaitAcknowledgements() {
 func (r *rolling) wantLevel(n int) {
 	r.t.Helper()
 	if r.finalized {
-		r.wantFormat(n, 27)
+		r.wantFormat(n, 28)
 	} else {
 		r.wantFormat(n, 23)
 	}
