@@ -9,6 +9,7 @@ import (
 	"hash/fnv"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -53,6 +54,9 @@ func Open(fsys vfs.FS, dir string) (db *DB, err error) {
 	} else if db, err = Read(fsys, dir); err != nil {
 		return nil, err
 	}
+	// The log and the snapshots hold the verifiers of passwords. A volume that has no modes, or a
+	// directory of another owner, stays as its operator has made it.
+	_ = os.Chmod(dir, 0o700)
 	if db.files, err = raft.NewFileSnapshotStoreWithLogger(dir, retainSnapshots, hclog.NewNullLogger()); err != nil {
 		return nil, err
 	}

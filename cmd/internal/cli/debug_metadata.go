@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -36,6 +37,22 @@ type debugMetadataOutput struct {
 	Missing int                          `json:"missing"`
 	Gone    []int32                      `json:"gone"`
 	Members []replication.MetadataMember `json:"members"`
+	// Review says what to check after the recovery of a cluster that uses security.
+	Review []string `json:"review,omitempty"`
+}
+
+// securityReview is what a recovery may have undone.
+var securityReview = []string{
+	"deleted users and old passwords may be back, and --bootstrap-user-file be applied again: millrace user list",
+	"deleted ACLs may be back, and new ones be gone: millrace acl list",
+	"recently revoked certificates may be accepted again: repeat millrace security revoke",
+	"the switches are the strictest that a returning broker remembers: millrace security status",
+}
+
+func writeReview(w io.Writer, review []string) {
+	if len(review) > 0 {
+		fmt.Fprintf(w, "review before clients return:\n  %s\n", strings.Join(review, "\n  "))
+	}
 }
 
 func newDebugMetadataCmd(a *app) *cobra.Command {
@@ -85,6 +102,9 @@ func (o *debugMetadataOptions) run() (err error) {
 	}
 	out := debugMetadataOutput{Cluster: s.Cluster, Node: int32(s.Node), LastTerm: int64(s.LastTerm), LastIndex: int64(s.LastIndex),
 		DryRun: o.dryRun, Missing: missing, Gone: orEmpty(o.gone), Members: s.Members}
+	if s.UsesSecurity() {
+		out.Review = securityReview
+	}
 	if o.dryRun {
 		return o.app.print(out, func(w io.Writer) { o.write(w, out) })
 	}
@@ -101,6 +121,7 @@ func (o *debugMetadataOptions) run() (err error) {
 	return o.app.print(out, func(w io.Writer) {
 		fmt.Fprintf(w, "the metadata goes on as broker %d has it: start that one now, and the others when it answers to: millrace cluster info\n", out.Node)
 		fmt.Fprintln(w, "see what else has to be recovered with: millrace cluster partitions --offline")
+		writeReview(w, out.Review)
 	})
 }
 
@@ -134,6 +155,7 @@ func (o *debugMetadataOptions) write(w io.Writer, out debugMetadataOutput) {
 	}
 	t.write(w)
 	fmt.Fprintln(w, "lost would be every change of the metadata that this broker has not heard of")
+	writeReview(w, out.Review)
 }
 
 // explain says what to do about a folder that does not serve.

@@ -106,6 +106,13 @@ func OpenMetadataSurvivor(fsys vfs.FS, dir string, stores datadir.StoreFactory) 
 	return s, nil
 }
 
+// UsesSecurity reports whether, as far as this broker knows, the cluster has ever had users, ACLs,
+// revoked certificates or security switches. A recovery may undo their last changes.
+func (s *MetadataSurvivor) UsesSecurity() bool {
+	v := s.view
+	return max(v.UsersVersion(), v.ACLsVersion(), v.RevokedVersion(), v.SwitchesVersion(), s.node.State().Switches.Version) > 0
+}
+
 // Close closes the stores and unlocks the directory.
 func (s *MetadataSurvivor) Close() error {
 	var err error

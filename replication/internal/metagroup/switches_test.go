@@ -61,7 +61,7 @@ func TestSwitchesHoldBeforeTheMetadataIsRead(t *testing.T) {
 // Trap 12: the survivor of a recovery has not heard of the last switches, and another broker has.
 func TestSwitchesHoldAfterARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, leader, others := newTrio(t)
+		_, leader, others := newTrio(t)
 		survivor, informed := others[0].stop(), others[1]
 		leader.setSwitches(strictest)
 		leader.stop()
