@@ -16,7 +16,7 @@ import (
 
 // withoutProfile are the commands that ask no cluster, with those within them. They never read the
 // file of profiles to connect, so a fault in it cannot stop a broker.
-var withoutProfile = []string{
+var withoutProfile = []string{"security init", "security cert", 
 	"server", "dev", "profile", "version", "help", "completion", "generate",
 	"debug dump-log", "debug verify", "debug repair", "debug reset-node", "debug recover-metadata",
 }

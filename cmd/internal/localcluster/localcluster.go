@@ -18,6 +18,7 @@ package localcluster
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -64,6 +65,9 @@ type Config struct {
 	Wrap func(n int, command []string) []string
 	// Detached lets the processes outlive this one.
 	Detached bool
+	// Secure starts the nodes with the files of "millrace security init": TLS on all ports, a login,
+	// and ACLs enforced. See [Cluster.ClientOptions].
+	Secure bool
 }
 
 // Cluster is some nodes on this machine. Nodes are counted from 1. Methods may be
@@ -72,6 +76,9 @@ type Cluster struct {
 	config Config
 	nodes  []*node
 	exits  chan Exit
+
+	tls      *tls.Config // nil unless it is secure
+	password string
 }
 
 // Exit reports that an attached node exited unexpectedly.
@@ -110,6 +117,11 @@ func New(c Config) (*Cluster, error) {
 	cl := &Cluster{config: c, exits: make(chan Exit, 4*len(c.Ports))}
 	for range c.Ports {
 		cl.nodes = append(cl.nodes, &node{})
+	}
+	if c.Secure {
+		if err := cl.prepareSecurity(); err != nil {
+			return nil, err
+		}
 	}
 	return cl, nil
 }
@@ -219,6 +231,9 @@ func (c *Cluster) arguments(n int) []string {
 	args := []string{
 		"server", "--data-dir", c.DataDir(n), "--node-id", strconv.Itoa(n),
 		"--kafka-addr", c.address(n, p.Kafka), "--rpc-addr", c.RPCAddr(n), "--http-addr", c.HTTPAddr(n),
+	}
+	if c.config.Secure {
+		args = append(args, "--config", c.SecurityDir().ConfigFile(int32(n)))
 	}
 	var join []string
 	for i := range c.nodes {

@@ -1,0 +1,191 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cmd/internal/profile"
+	"github.com/millrace/millrace/server/security"
+)
+
+// codeSecurityDir names a failure to read or write the directory of security init.
+const codeSecurityDir = "SECURITY_DIRECTORY"
+
+func newSecurityInitCmd(a *app) *cobra.Command {
+	var layout security.Layout
+	c := &cobra.Command{
+		Use:   "init DIR HOST...",
+		Short: "Write everything for a secure cluster and its clients",
+		Long: `Write everything for a secure cluster into the new directory DIR: a CA, a directory for the broker on each HOST, and the files with which clients log in as the superuser admin. The brokers use TLS on all ports, ask clients for a password, and enforce ACLs.
+
+A HOST is the name or IP address that clients and other brokers dial. Repeat it for several brokers on one machine. The command works offline and overwrites nothing.`,
+		Example: `  millrace security init secure localhost
+  millrace security init secure localhost localhost localhost
+  millrace security init secure m1.example.com m2.example.com m3.example.com`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("port") && layout.Port < 1 {
+				return usagef("--port %d: want 1 or more", layout.Port)
+			}
+			return a.initSecurity(args, layout)
+		},
+		ValidArgsFunction: completeFirstDir,
+	}
+	flags := c.Flags()
+	flags.IntVar(&layout.Port, "port", 0, "where clients connect; the other ports move with it (default 9092)")
+	flags.StringVar(&layout.DataDir, "data-dir", "", "the data directory of each broker (default ./millrace-data-ID)")
+	flags.StringSliceVar(&layout.ExtraHosts, "extra-host", nil, "a further name or address for all certificates, such as a load balancer's")
+	flags.BoolVar(&layout.ClientCertificates, "client-certs", false, "add a listener at the next port, for clients with a certificate")
+	commandLineOnly(c, "port", "data-dir")
+	return c
+}
+
+func completeFirstDir(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return completeDirs(cmd, args, typed)
+}
+
+func (a *app) initSecurity(args []string, layout security.Layout) error {
+	const example = "such as: millrace security init secure localhost"
+	switch {
+	case len(args) < 2 || args[0] == "":
+		return usagef("%s needs a directory, then a host for each broker", a.command).withHint(example)
+	case args[0] == "localhost" || net.ParseIP(args[0]) != nil || slices.Contains(args[1:], args[0]):
+		return usagef("the directory comes first, and %s looks like a host", args[0]).
+			withHint("such as: millrace security init secure " + shellWords(args))
+	}
+	brokers, err := security.Plan(args[1:], layout)
+	if err != nil {
+		return usagef("%s", err)
+	}
+	dir := security.Dir(args[0])
+	if err := dir.Init(brokers...); err != nil {
+		return explainInit(dir, err)
+	}
+	view := newInitView(dir, brokers)
+	return a.print(view, func(w io.Writer) {
+		view.writeSummary(w)
+		writeStarts(w, "1. ", dir, brokers)
+		fmt.Fprintf(w, "\n2. Log in as %s. The profile serves all later commands:\n\n", security.Admin)
+		fmt.Fprintf(w, "   %s\n   millrace cluster health --exit-when-healthy\n", importCommand(dir, view.Admin))
+		fmt.Fprint(w, "\n3. Give each application a user, its rights, and ", dir.CAFile(), ":\n\n",
+			"   millrace user create billing\n   millrace acl add billing --producer --topic orders\n")
+	})
+}
+
+func shellWords(words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = shellWord(word)
+	}
+	return strings.Join(quoted, " ")
+}
+
+// explainInit says what to do about a directory that was not written.
+func explainInit(dir security.Dir, err error) error {
+	hint := "nothing was written; name a directory that you can write"
+	if _, statErr := os.Stat(dir.CAFile()); statErr == nil && errors.Is(err, fs.ErrExist) {
+		hint = fmt.Sprintf("it has a CA already: add a broker with: millrace security cert node %s HOST; for another cluster, name a new directory", shellWord(string(dir)))
+	} else if errors.Is(err, fs.ErrExist) {
+		hint = "name a directory that does not exist yet, such as: secure"
+	}
+	return advise(err, hint).named(codeSecurityDir)
+}
+
+// initView is what security init has written.
+type initView struct {
+	Directory string               `json:"directory"`
+	CA        string               `json:"ca"`
+	Brokers   []initBrokerView     `json:"brokers"`
+	User      string               `json:"user"`
+	Admin     security.ClientFiles `json:"client_files"`
+}
+
+type initBrokerView struct {
+	Node    int32  `json:"node"`
+	Kafka   string `json:"kafka"`
+	RPC     string `json:"rpc"`
+	DataDir string `json:"data_dir"`
+	Config  string `json:"config"`
+}
+
+func newInitView(dir security.Dir, brokers []security.Broker) initView {
+	view := initView{Directory: string(dir), CA: dir.CAFile(), User: security.Admin, Admin: dir.AdminFiles()}
+	for _, b := range brokers {
+		view.Brokers = append(view.Brokers, newInitBrokerView(dir, b))
+	}
+	return view
+}
+
+func newInitBrokerView(dir security.Dir, b security.Broker) initBrokerView {
+	return initBrokerView{b.ID, b.Address("SASL_SSL"), cmp.Or(b.RPCAdvertise, b.RPCAddr), b.DataDir, dir.ConfigFile(b.ID)}
+}
+
+func (v initView) writeSummary(w io.Writer) {
+	fmt.Fprintf(w, "wrote %s: a CA, %s and the superuser %s\n\n", v.Directory, count(len(v.Brokers), "broker"), v.User)
+	writeInitBrokers(w, v.Brokers...)
+	fmt.Fprintf(w, "\nKeep %s (the CA's key) and %s (the password) to yourself; no broker needs them.\n\n",
+		filepath.Join(v.Directory, "ca"), filepath.Dir(v.Admin.CLI))
+}
+
+func writeInitBrokers(w io.Writer, brokers ...initBrokerView) {
+	t := newTable(">NODE", "KAFKA", "RPC", "DATA-DIR")
+	for _, b := range brokers {
+		t.add(b.Node, b.Kafka, b.RPC, b.DataDir)
+	}
+	t.write(w)
+}
+
+// onThisMachine reports whether a broker is dialed at a loopback address.
+func onThisMachine(b security.Broker) bool {
+	return b.Hosts[0] == "localhost" || net.ParseIP(b.Hosts[0]).IsLoopback()
+}
+
+// writeStarts says how to start brokers.
+func writeStarts(w io.Writer, step string, dir security.Dir, brokers []security.Broker) {
+	waits := plural(len(brokers), "", ". None is ready until all run")
+	if onThisMachine(brokers[0]) {
+		fmt.Fprintf(w, "%sStart %s%s:\n\n", step, plural(len(brokers), "the broker", "each broker in a terminal of its own"), waits)
+		for _, b := range brokers {
+			fmt.Fprintf(w, "   millrace server --config %s\n", shellWord(dir.ConfigFile(b.ID)))
+		}
+		return
+	}
+	fmt.Fprintf(w, "%sCopy %s directory to its host, and start it there%s:\n\n", step, plural(len(brokers), "the broker's", "each broker's"), waits)
+	writeCopies(w, dir, brokers)
+	for _, b := range brokers {
+		fmt.Fprintf(w, "   millrace server --config %s   # on %s\n", copiedConfig(dir, b), b.Hosts[0])
+	}
+}
+
+func writeCopies(w io.Writer, dir security.Dir, brokers []security.Broker) {
+	for _, b := range brokers {
+		fmt.Fprintf(w, "   scp -rp %s %s\n", shellWord(dir.Node(b.ID)), shellWord(net.JoinHostPort(b.Hosts[0], "")))
+	}
+}
+
+// copiedConfig is the path of a broker's file in a copy of its directory.
+func copiedConfig(dir security.Dir, b security.Broker) string {
+	return filepath.Base(dir.Node(b.ID)) + "/" + filepath.Base(dir.ConfigFile(b.ID))
+}
+
+// importCommand makes a profile that is named after the directory.
+func importCommand(dir security.Dir, files security.ClientFiles) string {
+	name := filepath.Base(string(dir))
+	if profile.CheckName(name) != nil {
+		name = "secure"
+	}
+	return fmt.Sprintf("millrace profile import %s %s --use", name, shellWord(files.CLI))
+}
