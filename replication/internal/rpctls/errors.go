@@ -45,7 +45,7 @@ var (
 		Text:   "the peer uses TLS between brokers, and this broker does not: start this one with --certs-dir, and --rpc-tls=optional while the cluster migrates",
 		Notice: "this port does not use TLS"}
 	errNoTLS = &Error{Kind: noTLS,
-		Text: "the peer does not use TLS between brokers: start it with --certs-dir and without --rpc-tls=off"}
+		Text: "the peer does not use TLS between brokers: start it with --certs-dir, and --rpc-tls=optional while the cluster migrates"}
 	errUnanswered = &Error{Kind: "no response to TLS", Unanswered: true,
 		Text: "the peer closed the connection in the TLS handshake: it is stopping, its version has no TLS, or this is not an RPC port"}
 	errOtherPort = &Error{Kind: "not an RPC port",
