@@ -165,7 +165,7 @@ func (s *Subscription) commit(ctx context.Context, records ...*Record) error {
 	} else {
 		err = s.kgo.CommitMarkedOffsets(ctx)
 	}
-	err = convertCommit(err, "", -1)
+	err = s.explainRead(convertCommit(err, "", -1))
 	s.noteCommit(err)
 	return err
 }
@@ -179,6 +179,7 @@ func (s *Subscription) noteCommit(err error) {
 // autoCommitted notes the outcome of a commit that no call waits for. It logs a failure unless a
 // later commit is likely to make up for it.
 func (s *Subscription) autoCommitted(err error) {
+	err = s.explainRead(err)
 	s.noteCommit(err)
 	s.observeCommit(err)
 	if err != nil && !transient(err) && !errors.Is(err, ErrLostPartitions) && !errors.Is(err, context.Canceled) && !s.isClosing() {

@@ -117,7 +117,7 @@ func (e *KafkaError) Error() string {
 	switch says := kinds[e.Code].says; {
 	case about != "" && says != "": // a broker's own text could only repeat it
 		return fmt.Sprintf("%s %s (%s)", about, says, e.Name)
-	case about != "" && !strings.Contains(e.Message, strconv.Quote(e.Topic)):
+	case about != "" && !strings.Contains(e.Message, strconv.Quote(e.Topic)) && !lacks.MatchString(e.Message):
 		about += ": "
 	default:
 		about = ""
@@ -144,7 +144,8 @@ type kind struct {
 const (
 	hintTopics      = "list topics with: millrace topic list"
 	hintGroups      = "list groups with: millrace group list"
-	hintCredentials = "check user, password and permissions"
+	hintCredentials = "check user, password and mechanism"
+	hintDenied      = "an administrator sees what is missing, and how to allow it, with: millrace acl suggest"
 	hintQuorum      = "too few replicas are up; see: millrace cluster health"
 	hintReplicas    = "too few replicas are up for the topic's min.insync.replicas; see: millrace topic describe"
 	hintMembers     = "stop its members first; see: millrace group describe"
@@ -159,9 +160,9 @@ var kinds = map[int16]kind{
 	kerr.InvalidPartitions.Code:                  {ErrInvalidTopic, "give the topic another number of partitions", ""},
 	kerr.InvalidReplicationFactor.Code:           {ErrInvalidTopic, "no more replicas than brokers; see: millrace cluster info", ""},
 	kerr.InvalidConfig.Code:                      {ErrInvalidTopic, "see the keys that there are, and their values, with: millrace topic describe NAME --all", ""},
-	kerr.TopicAuthorizationFailed.Code:           {ErrDenied, hintCredentials, ""},
-	kerr.GroupAuthorizationFailed.Code:           {ErrDenied, hintCredentials, ""},
-	kerr.ClusterAuthorizationFailed.Code:         {ErrDenied, hintCredentials, ""},
+	kerr.TopicAuthorizationFailed.Code:           {ErrDenied, hintDenied, ""},
+	kerr.GroupAuthorizationFailed.Code:           {ErrDenied, hintDenied, ""},
+	kerr.ClusterAuthorizationFailed.Code:         {ErrDenied, hintDenied, ""},
 	kerr.SaslAuthenticationFailed.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.UnsupportedSaslMechanism.Code:           {ErrDenied, hintCredentials, ""},
 	kerr.GroupIDNotFound.Code:                    {ErrUnknownGroup, hintGroups, ""},
@@ -184,7 +185,7 @@ var kinds = map[int16]kind{
 	kerr.LeaderNotAvailable.Code:                 {nil, hintQuorum, ""},
 	kerr.KafkaStorageError.Code:                  {nil, "a broker's disk is full or damaged; see its log, and: millrace cluster health", ""},
 	kerr.CoordinatorNotAvailable.Code:            {nil, hintQuorum, ""},
-	kerr.TransactionalIDAuthorizationFailed.Code: {ErrDenied, hintCredentials, ""},
+	kerr.TransactionalIDAuthorizationFailed.Code: {ErrDenied, hintDenied, ""},
 	kerr.TransactionalIDNotFound.Code:            {ErrUnknownTransaction, "list transactions with: millrace txn list", ""},
 	kerr.InvalidTransactionTimeout.Code:          {nil, "lower the transaction's timeout, or raise the brokers' transaction.max.timeout.ms", ""},
 }
@@ -209,6 +210,9 @@ func Hint(err error) string {
 	if errors.As(err, &answered) {
 		if kinds[answered.Code].sentinel == ErrFenced && !errors.Is(err, ErrFenced) {
 			return "" // the coordinator has raised the epoch itself, as it does at a timeout
+		}
+		if kinds[answered.Code].hint == hintDenied {
+			return denialHint(answered.Message)
 		}
 		return kinds[answered.Code].hint
 	}

@@ -91,7 +91,7 @@ type exactCommitter struct {
 // member whose partitions have moved (KIP-447).
 func (r *runner) newExactCommitter(ctx context.Context, group string) (*exactCommitter, error) {
 	e := &exactCommitter{
-		producer: &txnProducer{client: r.client, id: group + "-" + rand.Text(), timeout: exactTimeout},
+		producer: &txnProducer{client: r.client, id: group + "-" + rand.Text(), idPrefix: group + "-", timeout: exactTimeout},
 		maxBytes: r.config.maxBytes, fail: r.fail, cancel: func() {},
 		wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), partitions: map[dispatch.Partition]*heldPartition{},
 	}

@@ -280,7 +280,7 @@ func (c *Client) failure(err error, topic string, partition int32, begin time.Ti
 		err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, ErrClosed)
 	case !errors.Is(err, kgo.ErrRecordTimeout) && !errors.Is(err, kgo.ErrRecordRetries) && !errors.Is(err, ErrOutcomeUnknown) &&
 		!errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
-		return convert(err, topic, partition)
+		return c.explain(convert(err, topic, partition), access{operation: "Write", topic: topic})
 	}
 	if cause := c.refusals.since(topic, partition, begin); cause != nil {
 		return fmt.Errorf("%w; the last answer: %w", err, cause)

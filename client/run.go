@@ -206,7 +206,7 @@ func (r reader) poll(ctx context.Context) error {
 		r.observeFetches(fetches)
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) { r.admit(p.Records) })
 		r.kgo.AllowRebalance()
-		for err := range pollErrors(polling, fetches) {
+		for err := range r.pollErrors(polling, fetches) {
 			if endsRun(err) {
 				return err
 			}

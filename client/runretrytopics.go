@@ -94,6 +94,9 @@ func (r *runner) checkDeadLetter(ctx context.Context) error {
 	if topic == "" {
 		return nil
 	}
+	if err := r.client.checkWritable(ctx, topic); err != nil { // or the first failed record would stop its partition
+		return fmt.Errorf("DeadLetter: %w", err)
+	}
 	if _, err := r.client.Admin().Describe(ctx, topic); errors.Is(err, ErrUnknownTopic) {
 		return fmt.Errorf("DeadLetter: %w; %s", err, forwardHint(topic, err))
 	} else if err != nil {
@@ -143,6 +146,9 @@ func (r *runner) prepareRetryTopics(ctx context.Context) (map[string]stage, erro
 			if err := r.ensureRetryTopic(ctx, name, source, delay); err != nil {
 				return nil, fmt.Errorf("RetryTopics: %w", err)
 			}
+			if err := r.client.checkWritable(ctx, name); err != nil {
+				return nil, fmt.Errorf("RetryTopics: %w", err)
+			}
 			stages[name] = stage{source, i + 1}
 		}
 		next = append(next, stage{source, len(r.config.delays) + 1})
@@ -179,7 +185,7 @@ func (r *runner) ensureRetryTopic(ctx context.Context, name, source string, dela
 	admin := r.client.Admin()
 	like, err := admin.Describe(ctx, source)
 	if err != nil {
-		return err
+		return r.client.explain(err, access{operation: "Read"})
 	}
 	configs, err := r.configs(ctx, source)
 	if err != nil {
@@ -193,6 +199,7 @@ func (r *runner) ensureRetryTopic(ctx context.Context, name, source string, dela
 		spec.Configs["max.message.bytes"] = strconv.FormatInt(min(limit+forwardOverhead, math.MaxInt32), 10)
 	}
 	_, err = retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, admin.Create(ctx, spec) })
+	err = r.client.explain(err, access{operation: "Create"})
 	if err == nil {
 		return nil
 	}

@@ -65,7 +65,7 @@ func (c *Client) subscribe(ctx context.Context, cfg subscribeConfig, t tracker, 
 	c.settle(ctx)
 	plan, err := c.plan(ctx, &cfg, s)
 	if err != nil {
-		return nil, fmt.Errorf("subscribe: %w", err)
+		return nil, fmt.Errorf("subscribe: %w", c.explainSubscribe(ctx, err, &cfg))
 	}
 	opts = append(append(append(opts, plan...), c.config.extra...), cfg.extra...)
 	if cfg.group != "" {

@@ -224,7 +224,7 @@ func (s *Subscription) round(ctx, polling context.Context, yield func(*Record, e
 	s.mu.Unlock()
 	s.kgo.AllowRebalance()
 
-	for err := range pollErrors(polling, fetches) {
+	for err := range s.pollErrors(polling, fetches) {
 		if !yield(nil, err) || errors.Is(err, ErrClosed) {
 			return false
 		}
@@ -251,13 +251,13 @@ func (s *Subscription) countMarkersLocked() {
 
 // pollErrors yields the errors of a poll that time does not heal. The end of the poll's context is
 // none: the caller looks at that.
-func pollErrors(polling context.Context, fetches kgo.Fetches) iter.Seq[error] {
+func (s *Subscription) pollErrors(polling context.Context, fetches kgo.Fetches) iter.Seq[error] {
 	return func(yield func(error) bool) {
 		for _, f := range fetches.Errors() {
 			if polling.Err() != nil && errors.Is(f.Err, polling.Err()) {
 				continue
 			}
-			if !passing(f.Err) && !yield(convert(f.Err, f.Topic, f.Partition)) {
+			if !passing(f.Err) && !yield(s.explainRead(convert(f.Err, f.Topic, f.Partition))) {
 				return
 			}
 		}

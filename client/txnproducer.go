@@ -36,6 +36,7 @@ const (
 type txnProducer struct {
 	client        *Client
 	id            string
+	idPrefix      string // the part of id that an ACL can name, if the rest is random
 	timeout       time.Duration
 	commitTimeout time.Duration // 0: none
 
@@ -80,7 +81,12 @@ func (p *txnProducer) open(ctx context.Context) error {
 	if err := p.client.require(ctx, kmsg.EndTxn, "transactions"); err != nil {
 		return err
 	}
-	return p.connect(ctx)
+	return p.explain(p.connect(ctx))
+}
+
+// explain names the permission on the transactional id in a denial.
+func (p *txnProducer) explain(err error) error {
+	return p.client.explain(err, access{txnID: cmp.Or(p.idPrefix, p.id), txnPrefix: p.idPrefix != ""})
 }
 
 // connect makes a franz-go client if there is none. Once it has returned nil, the outcome of every
@@ -190,7 +196,7 @@ func (p *txnProducer) check(o *outgoing, later bool) error {
 	if later && Retryable(err) {
 		return nil
 	} else if err != nil {
-		return err
+		return p.client.explain(err, access{operation: "Write", topic: topic})
 	}
 	size := min(max((&topicQueue{limit: limit}).budget(), minBatchBytes), bufferedBytes)
 	if p.batchBytes.Store(topic, size); needed > size {
@@ -201,7 +207,7 @@ func (p *txnProducer) check(o *outgoing, later bool) error {
 
 // failed is the error of a transaction.
 func (p *txnProducer) failed(outcome, cause error) error {
-	return &transactionError{id: p.id, outcome: outcome, cause: cause}
+	return &transactionError{id: p.id, outcome: outcome, cause: p.explain(cause)}
 }
 
 // notCommitted is the error of a transaction that is known not to be committed.
@@ -375,7 +381,7 @@ func (tx *transaction) commitOffsets(ctx context.Context, request *kmsg.TxnOffse
 	tx.offsets = request
 	tx.mu.Unlock()
 	_, err = retry(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, sendOffsets(ctx, tx.kgo, request) })
-	return err
+	return tx.producer.client.explain(err, access{operation: "Read", group: request.Group})
 }
 
 func sendOffsets(ctx context.Context, to *kgo.Client, request *kmsg.TxnOffsetCommitRequest) error {

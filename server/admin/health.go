@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/tags"
@@ -43,6 +44,9 @@ type Health struct {
 	IdleThrottle int64
 	// Warnings are those of the brokers that are up.
 	Warnings []Warning
+	// Partial is true if the client lacks Describe on the cluster, and so learns nothing of disks,
+	// moves and warnings. Only the topics that it may describe count in any case.
+	Partial bool
 }
 
 // DiskFaults is what brokers report about their disks.
@@ -110,7 +114,7 @@ func (s *Service) Health(ctx context.Context) (Health, error) {
 	}
 	slices.Sort(h.BrokersDown)
 	h.BrokersDown = slices.Compact(h.BrokersDown)
-	h.DiskFaults = s.DiskFaults(ctx, without(listed, h.BrokersDown...))
+	h.DiskFaults, h.Partial = s.diskFaults(ctx, without(listed, h.BrokersDown...))
 	h.Warnings = s.warnings(ctx, without(listed, h.BrokersDown...))
 	h.Healthy = h.Leaderless+h.UnderReplicated+len(h.BrokersDown)+len(h.Full)+len(h.Corrupt) == 0
 	if h.Healthy && h.Moving == 0 && len(brokers) > 0 {
@@ -142,9 +146,13 @@ func (h *Health) addTopic(topic kmsg.MetadataResponseTopic, listed []int32, move
 // DiskFaults asks the given brokers about their disks, and returns the faults in the order of the
 // brokers. It omits a broker that does not respond within two seconds.
 func (s *Service) DiskFaults(ctx context.Context, brokers []int32) DiskFaults {
-	var faults DiskFaults
+	faults, _ := s.diskFaults(ctx, brokers)
+	return faults
+}
+
+func (s *Service) diskFaults(ctx context.Context, brokers []int32) (faults DiskFaults, denied bool) {
 	none := []kmsg.DescribeLogDirsRequestTopic{} // nil would ask for all
-	responses := s.describeLogDirs(ctx, brokers, none)
+	responses, denied := s.describeLogDirs(ctx, brokers, none)
 	for _, broker := range brokers {
 		for _, dir := range responses[broker] {
 			dir.UnknownTags.Each(func(tag uint32, content []byte) {
@@ -162,12 +170,12 @@ func (s *Service) DiskFaults(ctx context.Context, brokers []int32) DiskFaults {
 			})
 		}
 	}
-	return faults
+	return faults, denied
 }
 
 // describeLogDirs returns the directories of the brokers that respond. It asks all at once, so that
 // a broker that hangs does not use up the time of the others.
-func (s *Service) describeLogDirs(ctx context.Context, brokers []int32, topics []kmsg.DescribeLogDirsRequestTopic) map[int32][]kmsg.DescribeLogDirsResponseDir {
+func (s *Service) describeLogDirs(ctx context.Context, brokers []int32, topics []kmsg.DescribeLogDirsRequestTopic) (_ map[int32][]kmsg.DescribeLogDirsResponseDir, denied bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	dirs := map[int32][]kmsg.DescribeLogDirsResponseDir{}
@@ -177,13 +185,17 @@ func (s *Service) describeLogDirs(ctx context.Context, brokers []int32, topics [
 		requests.Go(func() {
 			request := kmsg.NewPtrDescribeLogDirsRequest()
 			request.Topics = topics
-			if response, err := request.RequestWith(ctx, s.to(broker)); err == nil && response.ErrorCode == 0 {
-				mu.Lock()
-				defer mu.Unlock()
+			response, err := request.RequestWith(ctx, s.to(broker))
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if denied = denied || response.ErrorCode == kerr.ClusterAuthorizationFailed.Code; response.ErrorCode == 0 {
 				dirs[broker] = response.Dirs
 			}
 		})
 	}
 	requests.Wait()
-	return dirs
+	return dirs, denied
 }

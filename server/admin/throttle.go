@@ -112,7 +112,8 @@ func (s *Service) replicaSizes(ctx context.Context, moves []Move) map[int32]map[
 	slices.Sort(involved)
 	involved = slices.DeleteFunc(slices.Compact(involved), brokers.down) // each would cost probeTimeout
 	sizes := map[int32]map[partitionID]int64{}
-	for broker, dirs := range s.describeLogDirs(ctx, involved, topics) {
+	described, _ := s.describeLogDirs(ctx, involved, topics)
+	for broker, dirs := range described {
 		sizes[broker] = map[partitionID]int64{}
 		for _, dir := range dirs {
 			for _, t := range dir.Topics {

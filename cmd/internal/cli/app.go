@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/term"
 
@@ -90,6 +89,7 @@ type app struct {
 
 	settings *settings     // what the environment and the file say; set before a command runs
 	command  string        // the path of the command that runs, for hints
+	args     []string      // its arguments
 	left     time.Duration // of timeout, less what the command has waited for the cluster
 
 	signals, pipes chan os.Signal          // Main reads the first, and nobody the second
@@ -234,7 +234,7 @@ func newRootCmd(a *app) *cobra.Command {
 		Version:       Version(),
 		Args:          cobra.ArbitraryArgs,
 		RunE:          runGroup,
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Name() == cobra.ShellCompRequestCmd {
 				a.completing = true
 				prepareCompletion(cmd.Root())
@@ -243,6 +243,7 @@ func newRootCmd(a *app) *cobra.Command {
 			if err := a.prepare(cmd); err != nil {
 				return err
 			}
+			a.args = args
 			a.askAhead(cmd)
 			return nil
 		},
@@ -268,6 +269,7 @@ func newRootCmd(a *app) *cobra.Command {
 		newGroupCmd(a), newClusterCmd(a), newBenchCmd(a), newDebugCmd(a), newVersionCmd(a),
 	)
 	root.AddCommand(newTopCmd(a), newTxnCmd(a))
+	root.AddCommand(newUserCmd(a), newACLCmd(a))
 	root.AddCommand(newDoctorCmd(a), newGenerateCmd(a))
 	root.AddCommand(newSecurityCmd(a))
 	for _, c := range allCommands(root) {
@@ -323,10 +325,8 @@ func runGroup(cmd *cobra.Command, args []string) error {
 // flagError makes errors of flags usage errors, with the flag that was meant.
 func flagError(cmd *cobra.Command, err error) error {
 	e := usagef("%s", plain(err))
-	if missing, ok := errors.AsType[*pflag.NotExistError](err); ok && loginHints[missing.GetSpecifiedName()] != "" {
-		// pflag repeats what is joined to a short flag, and that may be a password.
-		name, _, _ := strings.Cut(e.message, " in -")
-		return usagef("%s", name).withHint(loginHints[missing.GetSpecifiedName()])
+	if hinted := foreignFlag(err, loginHints); hinted != nil {
+		return hinted
 	}
 	unknown, ok := strings.CutPrefix(err.Error(), "unknown flag: --")
 	if !ok {

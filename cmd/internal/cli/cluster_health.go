@@ -38,7 +38,8 @@ type healthOutput struct {
 	DisksFull       []lowDisk        `json:"disks_full,omitempty"`
 	Damaged         []damagedReplica `json:"damaged,omitempty"`
 	Warnings        []healthWarning  `json:"warnings,omitempty"`
-	FewReplicas     int              `json:"few_replicas"` // topics with fewer than usualReplicas, though there are brokers for more
+	FewReplicas     int              `json:"few_replicas"`     // topics with fewer than usualReplicas, though there are brokers for more
+	Denied          []string         `json:"denied,omitempty"` // the permissions for lack of which something is left out
 	systemFew       bool             // the system's own topics have fewer, too
 	systemGrows     bool             // and are getting more
 	throttle        int64            // bytes a second at which replicas are copied though nothing moves; 0: no throttle was left behind
@@ -210,6 +211,9 @@ func (o *clusterHealthOptions) print(out healthOutput) error {
 		for _, warning := range out.Warnings {
 			fmt.Fprintf(o.app.Err, "warning: broker %d: %s\n", warning.Broker, escape(warning.Message+"; "+warning.Hint))
 		}
+		for _, permission := range out.Denied {
+			o.app.noteDenied("disks, moves and hidden topics were not checked", permission)
+		}
 		if out.FewReplicas > 0 {
 			fmt.Fprintf(o.app.Err, "note: topics with fewer replicas than there are brokers for: %d; give them more with: millrace topic alter NAME... -r %d\n", out.FewReplicas, usualReplicas)
 		}
@@ -235,6 +239,9 @@ func health(ctx context.Context, c *client.Client) (healthOutput, error) {
 		Healthy: h.Healthy, Leaderless: h.Leaderless, UnderReplicated: h.UnderReplicated, Moving: h.Moving,
 		BrokersDown: orEmpty(h.BrokersDown), FewReplicas: h.FewReplicas,
 		systemFew: h.InternalFewReplicas, systemGrows: h.InternalGrowing, throttle: h.IdleThrottle,
+	}
+	if h.Partial {
+		out.Denied = []string{describeOnCluster}
 	}
 	for _, d := range h.Full {
 		out.DisksFull = append(out.DisksFull, toLowDisk(d))

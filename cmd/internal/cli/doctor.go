@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -135,6 +136,9 @@ func (o *doctorOptions) health(ctx context.Context, route doctor.Route) (problem
 	}
 	if err == nil && !h.Healthy && len(problems) == 0 {
 		problems = []string{"the cluster is not healthy"}
+	}
+	if err == nil && len(h.Denied) > 0 {
+		err = fmt.Errorf("only the topics that may be described were checked: %w", o.app.lacks(kerr.ClusterAuthorizationFailed, h.Denied[0]))
 	}
 	return problems, err
 }

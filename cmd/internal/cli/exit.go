@@ -123,8 +123,9 @@ func (a *app) report(ctx context.Context, err error) int {
 
 // explain prints an error and gives its exit code, whether or not a signal came.
 func (a *app) explain(err error) int {
+	err = a.nameDenied(err)
 	code, name := classify(err)
-	message := oneLine(err)
+	message := strings.ReplaceAll(oneLine(err), brokersAdvice, "")
 	if code == exitUsage {
 		message += a.settings.origins(message)
 	}
@@ -202,7 +203,7 @@ func (a *app) hintFor(err error) string {
 	case errors.Is(err, client.ErrUnreachable) && a.profile != "" && !errors.Is(err, client.ErrOutcomeUnknown):
 		return "is that cluster running? choose another with -P or -b; " + listProfiles
 	}
-	hint := client.Hint(err)
+	hint := randomName.ReplaceAllString(client.Hint(err), "$1-prefix $2")
 	switch {
 	case errors.Is(err, client.ErrOutcomeUnknown) && !changesMetadata(a.command):
 		return strings.TrimPrefix(hint+"; ", "; ") + "the records may have been written, producing them again may write them twice"

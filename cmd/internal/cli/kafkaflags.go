@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -47,14 +48,31 @@ func addKafkaFlags(c *cobra.Command, hints map[string]string) *kafkaFlags {
 	k := &kafkaFlags{cmd: c}
 	c.Flags().StringArrayVarP(&k.topics, "topic", "t", nil, "the same as the argument TOPIC")
 	k.hide("topic")
-	c.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		var unknown *pflag.NotExistError
-		if errors.As(err, &unknown) && hints[unknown.GetSpecifiedName()] != "" {
-			return usagef("%s", err).withHint(hints[unknown.GetSpecifiedName()])
+	c.SetFlagErrorFunc(withFlagHints(hints))
+	return k
+}
+
+// withFlagHints is flagError for a command that knows what to type for flags of other programs.
+func withFlagHints(hints map[string]string) func(*cobra.Command, error) error {
+	return func(cmd *cobra.Command, err error) error {
+		if hinted := foreignFlag(err, hints); hinted != nil {
+			return hinted
 		}
 		return flagError(cmd, err)
-	})
-	return k
+	}
+}
+
+// foreignFlag returns the error for an unknown flag that has a hint, or nil.
+func foreignFlag(err error, hints map[string]string) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok || hints[unknown.GetSpecifiedName()] == "" {
+		return nil
+	}
+	message := err.Error()
+	if joined := unknown.GetSpecifiedShortnames(); len(joined) > 1 { // the rest may be a password
+		message = strings.TrimSuffix(message, joined[1:])
+	}
+	return usagef("%s", message).withHint(hints[unknown.GetSpecifiedName()])
 }
 
 func (k *kafkaFlags) addConsumerFlags() {

@@ -318,6 +318,9 @@ func (a *app) credentialsHint() string {
 	if err != nil || c.User == "" {
 		return "put a valid token into the file of --token-file; the broker's log says what is wrong with this one"
 	}
+	if slices.Contains(a.settings.typed, "password-file") && (a.command == "millrace user create" || a.command == "millrace user password") {
+		return "--password-file is for your own login; the new password comes from --new-password-file"
+	}
 	source := "the password"
 	if a.login.password != "" {
 		source += " in " + passwordVariable

@@ -64,6 +64,9 @@ func (o *topOptions) run(ctx context.Context) error {
 	if s == nil || ctx.Err() != nil {
 		return err
 	}
+	for _, permission := range s.Denied {
+		defer a.noteDenied("no sizes and disks", permission)
+	}
 	return errors.Join(a.print(s, func(w io.Writer) { writeSnapshot(w, s) }), err)
 }
 

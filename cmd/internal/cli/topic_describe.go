@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
 )
@@ -35,6 +37,8 @@ type topicDescribeOutput struct {
 	Records         int64             `json:"records"`          // offsets in all partitions; -1: not known now
 	Bytes           int64             `json:"bytes"`            // of the largest replica of each partition; -1: not known now
 	ReplicatedBytes int64             `json:"replicated_bytes"` // of all replicas that answered
+	// Denied are the permissions for lack of which something is left out.
+	Denied []string `json:"denied,omitempty"`
 }
 
 type partitionOutput struct {
@@ -90,10 +94,13 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		return aboutTopic(ctx, c, o.name, err, createTopic(o.name))
 	}
 	configs, err := admin.DescribeConfigs(ctx, client.TopicResource(o.name))
-	if err != nil {
+	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Partitions: []partitionOutput{}}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		out.Denied = append(out.Denied, fmt.Sprintf("DescribeConfigs on topic %q", o.name))
+		defer o.app.noteDenied("no configurations", out.Denied[0])
+	} else if err != nil {
 		return err
 	}
-	out := topicDescribeOutput{Name: topic.Name, ID: topic.ID, Partitions: []partitionOutput{}}
 	out.Configs, out.InForce, out.Set = map[string]string{}, map[string]string{}, map[string]string{}
 	for _, config := range configs {
 		out.Configs[config.Key] = config.Value
@@ -105,7 +112,11 @@ func (o *topicDescribeOptions) run(ctx context.Context, c *client.Client) error 
 		}
 	}
 	starts, ends := offsetsOf(ctx, admin.Kadm(), o.name)
-	dirs := dirsOf(ctx, admin.Kadm(), topic)
+	dirs, denied := dirsOf(ctx, admin.Kadm(), topic)
+	if denied {
+		out.Denied = append(out.Denied, describeOnCluster)
+		defer o.app.noteDenied("no sizes", describeOnCluster)
+	}
 	// It is asked for after the high watermark, so that it is lower only if a transaction is open.
 	stables, _ := admin.Kadm().ListCommittedOffsets(ctx, o.name)
 	write := func(w io.Writer, out topicDescribeOutput) { o.write(w, out, configs) }
@@ -162,12 +173,12 @@ func offsetOr(all kadm.ListedOffsets, topic string, partition int32) int64 {
 
 // dirsOf tells where the replicas are. A broker that does not answer, or cannot
 // answer this, leaves its part out.
-func dirsOf(ctx context.Context, adm *kadm.Client, topic client.Topic) map[int32][]dirOutput {
+func dirsOf(ctx context.Context, adm *kadm.Client, topic client.Topic) (_ map[int32][]dirOutput, denied bool) {
 	wanted := kadm.TopicsSet{}
 	for _, p := range topic.Partitions {
 		wanted.Add(topic.Name, p.ID)
 	}
-	all, _ := adm.DescribeAllLogDirs(ctx, wanted)
+	all, err := adm.DescribeAllLogDirs(ctx, wanted)
 	dirs := map[int32][]dirOutput{}
 	all.Each(func(d kadm.DescribedLogDir) {
 		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
@@ -178,7 +189,7 @@ func dirsOf(ctx context.Context, adm *kadm.Client, topic client.Topic) map[int32
 	for _, list := range dirs {
 		slices.SortFunc(list, func(a, b dirOutput) int { return int(a.Node - b.Node) })
 	}
-	return dirs
+	return dirs, errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
 
 // folderID is a topic id as folder names hold it: in hexadecimal.
@@ -205,8 +216,10 @@ func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, confi
 		}
 	}
 	slices.SortStableFunc(leading, func(a, b configRow) int { return cmp.Compare(a.config.Source, b.config.Source) })
-	writeConfigs(w, []string{"CONFIG", "VALUE", "SOURCE"}, leading, true)
-	fmt.Fprintln(w)
+	if len(configs) > 0 {
+		writeConfigs(w, []string{"CONFIG", "VALUE", "SOURCE"}, leading, true)
+		fmt.Fprintln(w)
+	}
 	headers := []string{">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR", ">LOG-START", ">HIGH-WATERMARK"}
 	unstable := slices.ContainsFunc(out.Partitions, func(p partitionOutput) bool { return p.LastStableOffset >= 0 && p.LastStableOffset < p.HighWatermark })
 	if unstable {
@@ -227,6 +240,9 @@ func (o *topicDescribeOptions) write(w io.Writer, out topicDescribeOutput, confi
 	fmt.Fprintln(w)
 	if unstable {
 		fmt.Fprintf(w, "consumers with read_committed wait at LAST-STABLE for an open transaction; see: %s\n", listInTopic(out.Name))
+	}
+	if len(configs) == 0 && len(dirs.rows) == 1 { // both were denied
+		return
 	}
 	if !o.all {
 		fmt.Fprintf(w, "--all adds the folders, and %s at %s default\n", count(len(rest), "key"), plural(len(rest), "its", "their"))
@@ -263,6 +279,8 @@ func writeTotals(w io.Writer, out topicDescribeOutput) {
 		records += " at most"
 	}
 	switch {
+	case slices.Contains(out.Denied, describeOnCluster):
+		size = "not known: denied"
 	case out.Bytes < 0:
 		size = "not known: a partition does not answer"
 	case out.ReplicatedBytes > out.Bytes:

@@ -2,11 +2,14 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/cmd/internal/printable"
 )
@@ -37,11 +40,15 @@ type member struct {
 // checkBrokers judges what the brokers told of themselves.
 func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 	var told []member
-	var silent, mute []int32
+	var silent, mute, denied []int32
 	for _, node := range nodesOf(s.endpoints) {
 		p := s.probeOf(node)
 		if p == nil {
 			silent = append(silent, node)
+			continue
+		}
+		if errors.Is(p.statusErr, kerr.ClusterAuthorizationFailed) {
+			denied = append(denied, node)
 			continue
 		}
 		checks = append(checks, checkVolumes(member{node, p})...)
@@ -67,6 +74,10 @@ func (s *survey) checkBrokers(ownVersion string) (checks []Check) {
 		c := newCheck(area, "brokers")
 		if nodes := unknown(silent); len(nodes) > 0 {
 			checks = append(checks, c.is(NotChecked, "no answer from %s", brokerList(nodes)))
+		}
+		if len(denied) > 0 {
+			checks = append(checks, c.is(NotChecked, "%s: this needs Describe on the cluster", brokerList(denied)).
+				hint("an administrator can allow it with: millrace acl add USER --operation describe --cluster"))
 		}
 		if nodes := unknown(mute); len(nodes) > 0 {
 			checks = append(checks, c.is(NotChecked, "%s: Kafka and Millrace 0.1.0 do not tell this", brokerList(nodes)))

@@ -182,13 +182,13 @@ func (r *Report) sum() {
 func checkHealth(problems []string, err error) Check {
 	c := newCheck(areaHealth, "cluster")
 	switch {
-	case errors.Is(err, client.ErrDenied):
+	case errors.Is(err, client.ErrDenied) && len(problems) == 0:
 		return c.is(NotChecked, "%v", err).hint("%s", client.Hint(err))
+	case len(problems) > 0:
+		return c.is(Failure, "%s", strings.Join(problems, ", ")).hint("see: millrace cluster health")
 	case err != nil:
 		return c.is(Failure, "the cluster did not tell its health: %v", err).
 			hint("correct the addresses that failed; if none did, see the brokers' logs")
-	case len(problems) > 0:
-		return c.is(Failure, "%s", strings.Join(problems, ", ")).hint("see: millrace cluster health")
 	}
 	return c.is(OK, "every partition has a leader and all its replicas")
 }

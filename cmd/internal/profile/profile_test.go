@@ -43,7 +43,7 @@ profiles:
     timeout: 30s # far away
   test:
     brokers: [t:1] # mine
-    tls: true
+    proxy: true
 `
 
 func TestChangesKeepCommentsHoweverTheFileWasSaved(t *testing.T) {
@@ -59,7 +59,7 @@ profiles:
   test:
     brokers: # mine
       - u:1
-    tls: true
+    proxy: true
   "010":
     description: 'a: b # c'
     brokers:

@@ -31,6 +31,7 @@ const (
 type sample struct {
 	brokers []Broker
 	topics  []Topic
+	denied  []string
 }
 
 // reader asks a cluster. A reading costs one broker two requests for metadata, and each broker
@@ -83,6 +84,9 @@ func (r *reader) read(ctx context.Context) (sample, error) {
 	asked.Wait()
 	for i := range s.brokers {
 		s.brokers[i].takeDirs(dirs[i], partitions)
+		if dirs[i] != nil && dirs[i].ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+			s.denied = []string{"Describe on the cluster"}
+		}
 	}
 	return s, nil
 }

@@ -16,6 +16,8 @@ type Snapshot struct {
 	Brokers []Broker  `json:"brokers"`
 	Topics  []Topic   `json:"topics"`
 	Groups  []Group   `json:"groups"`
+	// Denied are the permissions for lack of which sizes and disks are not known.
+	Denied []string `json:"denied,omitempty"`
 
 	history    []Number
 	groupsTime time.Time // of Groups, which are read apart from the rest

@@ -78,7 +78,7 @@ func extended(history []Number, value Number) []Number {
 // sizes, but not for the rates of brokers and of the cluster.
 func (t *tracker) addSample(at time.Time, s sample) {
 	old := t.snapshot
-	next := Snapshot{Time: at, Brokers: s.brokers, Topics: s.topics, Groups: old.Groups, groupsTime: old.groupsTime}
+	next := Snapshot{Time: at, Brokers: s.brokers, Topics: s.topics, Denied: s.denied, Groups: old.Groups, groupsTime: old.groupsTime}
 	histories := map[counterKey][]Number{}
 	for _, topic := range old.Topics {
 		histories[topic.key(0)] = topic.history

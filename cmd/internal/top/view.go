@@ -2,6 +2,7 @@ package top
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -218,6 +219,9 @@ func (m *model) healthLine() string {
 		}
 		state = (good + ";1").on("● healthy")
 		facts = []string{showRate(s.Rate) + " records/s", count(len(s.Brokers), "broker"), count(topics, "topic"), count(partitions, "partition"), count(len(s.Groups), "group")}
+	}
+	for _, permission := range s.Denied {
+		facts = slices.Insert(facts, min(len(facts), 1), "no sizes without "+permission)
 	}
 	return m.list(append([]string{" " + state}, facts...), faint.on(" · "), m.width)
 }

@@ -1,0 +1,157 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// access is what a call does, for the text of a denial: most responses have only a code.
+type access struct {
+	operation string // on the topic
+	topic     string // if the error names none
+	group     string
+	txnID     string
+	txnPrefix bool // txnID is the part that stays the same
+}
+
+// denial is an error in which the broker's response has got the words that a broker uses itself
+// where the protocol has room for them.
+type denial struct {
+	text      string
+	explained *KafkaError
+	err       error
+}
+
+func (e *denial) Error() string   { return e.text }
+func (e *denial) Unwrap() []error { return []error{e.explained, e.err} }
+
+// explain makes a denial name who lacks which permission. It returns any other error as it is.
+func (c *Client) explain(err error, a access) error {
+	if err == nil {
+		return nil
+	}
+	answered, ok := errors.AsType[*KafkaError](err)
+	if !ok || kinds[answered.Code].hint != hintDenied || lacks.MatchString(answered.Message) {
+		return err
+	}
+	var missing string
+	switch topic, code := cmp.Or(answered.Topic, a.topic), answered.Code; {
+	case code == kerr.GroupAuthorizationFailed.Code && a.group != "":
+		missing = fmt.Sprintf("Read on group %q", a.group)
+	case code == kerr.TransactionalIDAuthorizationFailed.Code && a.txnPrefix:
+		missing = fmt.Sprintf("Write on transactional id prefix %q", a.txnID)
+	case code == kerr.TransactionalIDAuthorizationFailed.Code && a.txnID != "":
+		missing = fmt.Sprintf("Write on transactional id %q", a.txnID)
+	case topic == "" || a.operation == "":
+		return err
+	case code == kerr.TopicAuthorizationFailed.Code,
+		code == kerr.ClusterAuthorizationFailed.Code && a.operation == "Write": // of InitProducerId, which Write on any topic allows
+		missing = fmt.Sprintf("%s on topic %q", a.operation, topic)
+	default:
+		return err
+	}
+	explained := *answered
+	explained.Message = "this client lacks " + missing
+	if user := c.config.login.user; user != "" {
+		explained.Message = "User:" + user + " lacks " + missing
+	}
+	if err == error(answered) {
+		return &explained
+	}
+	return &denial{strings.Replace(err.Error(), answered.Error(), explained.Error(), 1), &explained, err}
+}
+
+// explainRead is explain for a subscription.
+func (s *Subscription) explainRead(err error) error {
+	a := access{operation: "Read", group: s.config.group}
+	if len(s.config.topics) == 1 {
+		a.topic = s.config.topics[0]
+	}
+	return s.client.explain(err, a)
+}
+
+// explainSubscribe is explain for the lookups before a subscription starts. Package kadm reports a
+// denial without its topic, so this asks which one it is.
+func (c *Client) explainSubscribe(ctx context.Context, err error, cfg *subscribeConfig) error {
+	a := access{operation: "Read", group: cfg.group}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		if i := slices.IndexFunc(cfg.topics, func(topic string) bool { return !c.may(ctx, kmsg.ACLOperationRead, topic) }); i >= 0 {
+			a.topic = cfg.topics[i]
+		}
+	}
+	return c.explain(err, a)
+}
+
+// may reports false if the cluster says that the client is denied an operation on a topic.
+func (c *Client) may(ctx context.Context, operation kmsg.ACLOperation, topic string) bool {
+	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, IncludeTopicAuthorizedOperations: true}
+	response, err := request.RequestWith(ctx, c.kgo)
+	if err != nil || len(response.Topics) != 1 {
+		return true
+	}
+	t := response.Topics[0]
+	if t.ErrorCode != 0 || t.AuthorizedOperations <= 0 { // it has not told them
+		return t.ErrorCode != kerr.TopicAuthorizationFailed.Code
+	}
+	return t.AuthorizedOperations&(1<<operation|1<<kmsg.ACLOperationAll) != 0
+}
+
+// checkWritable fails if the client may not write to a topic, before it has a record for it.
+func (c *Client) checkWritable(ctx context.Context, topic string) error {
+	if c.may(ctx, kmsg.ACLOperationWrite, topic) {
+		return nil
+	}
+	return c.explain(convert(kerr.TopicAuthorizationFailed, topic, -1), access{operation: "Write"})
+}
+
+// lacks matches the message of a denial that an ACL would cure.
+var lacks = regexp.MustCompile(`^(?:User:(.+?)(?: \(a client that has not logged in\))?|this client) lacks (\w+) on ` +
+	`(?:the cluster|(topic|group|transactional id)( prefix)? ("(?:[^"\\]|\\.)*"))`)
+
+var wordStart = regexp.MustCompile(`\B[A-Z]`)
+
+// denialHint names the command that would cure a denial, as far as its message tells.
+func denialHint(message string) string {
+	m := lacks.FindStringSubmatch(message)
+	switch {
+	case m != nil:
+	case strings.Contains(message, "superuser"):
+		return "log in as a superuser"
+	default:
+		return hintDenied
+	}
+	principal, resource := "USER", "--cluster"
+	if strings.HasPrefix(m[1], "-") {
+		m[1] = "User:" + m[1]
+	}
+	if m[1] != "" {
+		principal = shellWord(m[1])
+	}
+	if m[3] != "" {
+		name, err := strconv.Unquote(m[5])
+		if err != nil {
+			return hintDenied
+		}
+		resource = "--" + strings.ReplaceAll(m[3]+m[4], " ", "-") + " " + shellWord(name)
+	}
+	operation := strings.ToLower(wordStart.ReplaceAllString(m[2], "-$0"))
+	return fmt.Sprintf("an administrator can allow it with: millrace acl add %s --operation %s %s", principal, operation, resource)
+}
+
+var plainWord = regexp.MustCompile(`^[\pL\pN._/:@,+-]+$`)
+
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

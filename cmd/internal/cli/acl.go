@@ -1,0 +1,321 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
+)
+
+type aclOptions struct {
+	app *app
+	aclFlags
+	yes, dryRun bool
+}
+
+// aclListOutput is the JSON of acl list.
+type aclListOutput struct {
+	ACLs []admin.ACL `json:"acls"`
+}
+
+// aclChangeOutput is the JSON of acl add and acl delete.
+type aclChangeOutput struct {
+	DryRun bool        `json:"dry_run"`
+	ACLs   []admin.ACL `json:"acls"`
+}
+
+func newACLCmd(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "acl",
+		Short: "Allow or deny users what they may do",
+		Long: `Allow or deny users what they may do.
+
+A principal is the name of a user, the subject of a certificate or of a token, or '*' for everybody; "User:" before it may be left out. It is an argument: --user says who you are. A deny wins over every allow, and no ACL restricts a superuser.`,
+		Args: cobra.ArbitraryArgs,
+		RunE: runGroup,
+	}
+	c.SetFlagErrorFunc(withFlagHints(aclHints))
+	c.AddCommand(newACLAddCmd(a), newACLListCmd(a), newACLDeleteCmd(a), newACLCheckCmd(a), newACLSuggestCmd(a))
+	return c
+}
+
+func newACLAddCmd(a *app) *cobra.Command {
+	o := aclOptions{app: a}
+	c := &cobra.Command{
+		Use:   "add PRINCIPAL... {--producer | --consumer | --operation OP,...} [--topic NAME]... [--group NAME]... [--deny]",
+		Short: "Allow or deny operations on topics, groups, transactional ids or the cluster",
+		Long: `Allow or deny operations on topics, groups, transactional ids or the cluster. It is in force when the command returns, also for open connections. An ACL that exists is no error.
+
+  --producer  topics: write, describe, create, describe-configs
+              transactional ids: write, describe
+  --consumer  topics: read, describe
+              groups: read`,
+		Example: `  millrace acl add billing --producer --topic orders
+  millrace acl add reports --consumer --topic-prefix shop. --group daily
+  millrace acl add monitor --operation describe --cluster --topic '*'
+  millrace acl add '*' --deny --operation delete --topic orders`,
+		Args:              namesSomebody(atLeastOne("a principal, such as the name of a user")),
+		ValidArgsFunction: a.completeUsers,
+		RunE:              func(cmd *cobra.Command, args []string) error { return o.create(cmd.Context(), args) },
+	}
+	o.add(c, true, true)
+	c.Flags().BoolVar(&o.deny, "deny", false, "deny it, whatever other ACLs allow")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show the ACLs")
+	commandLineOnly(c, "deny")
+	return c
+}
+
+func (o *aclOptions) create(ctx context.Context, args []string) error {
+	who, err := principals(args)
+	if err != nil {
+		return err
+	}
+	out := aclChangeOutput{DryRun: o.dryRun}
+	if out.ACLs, err = o.acls(who, false); err != nil {
+		return err
+	}
+	if o.dryRun {
+		return o.printChange(out, "add", "added")
+	}
+	return o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+		if err := service(c).CreateACLs(ctx, out.ACLs...); err != nil {
+			return explainAdmin(ctx, c, err)
+		}
+		defer o.noteMistakes(ctx, c, who, out.ACLs)
+		return o.printChange(out, "add", "added")
+	})
+}
+
+// noteMistakes tells of ACLs that are valid, but may not do what was meant.
+func (o *aclOptions) noteMistakes(ctx context.Context, c *client.Client, who []string, acls []admin.ACL) {
+	a, hasGroup := o.app, false
+	for i, acl := range acls {
+		hasGroup = hasGroup || acl.ResourceType == kmsg.ACLResourceTypeGroup
+		if stem, ok := strings.CutSuffix(acl.Resource, "*"); ok && stem != "" && (i == 0 || acls[i-1].Resource != acl.Resource) {
+			a.notef("the * in %q stands only for itself; for all that begin so write --%s-prefix %s", acl.Resource, dashed(acl.ResourceType), shellWord(stem))
+		}
+	}
+	if o.consumer && !o.deny && !hasGroup {
+		a.notef("a consumer in a group also needs --group NAME")
+	}
+	for _, principal := range who {
+		name := userName(principal)
+		if metadata.CheckUserName(name) != nil || strings.Contains(name, "=") { // everybody, or a certificate
+			continue
+		}
+		if _, err := service(c).Users(ctx, name); errors.Is(err, kerr.ResourceNotFound) {
+			a.notef("%s", strings.TrimSpace(fmt.Sprintf("there is no user %q yet, which is fine for a certificate or a token. %s", name, nearest(name, userNames(ctx, c)))))
+		}
+	}
+	question := admin.ACLQuestion{Principal: userPrefix + "ANONYMOUS", Operation: kmsg.ACLOperationDescribe, ResourceType: kmsg.ACLResourceTypeCluster}
+	if decision, err := service(c).CheckACL(ctx, question); err == nil { // unlike the switch, it knows of a stricter -c
+		a.noteNotEnforced(decision.Mode)
+	}
+}
+
+func (a *app) noteNotEnforced(mode metadata.AuthorizerMode) {
+	if mode != metadata.AuthorizerEnforce {
+		a.notef("ACLs are not enforced, since millrace.authorizer is %s; see: millrace security status", mode)
+	}
+}
+
+func (o *aclOptions) printChange(out aclChangeOutput, do, did string) error {
+	return o.app.print(out, func(w io.Writer) {
+		writeACLs(w, out.ACLs)
+		writeOutcome(w, out.DryRun, do, did, count(len(out.ACLs), "ACL"))
+	})
+}
+
+// writeACLs has one row for ACLs that follow each other and differ only in the operation.
+func writeACLs(w io.Writer, acls []admin.ACL) {
+	t := newTable("PRINCIPAL", "PERMISSION", "TYPE", "NAME", "HOST", "OPERATIONS")
+	var operations []string
+	for i, acl := range acls {
+		operations = append(operations, dashed(acl.Operation))
+		if i+1 < len(acls) {
+			if acl.Operation = acls[i+1].Operation; acl == acls[i+1] {
+				continue
+			}
+		}
+		permission, kind := "allow", dashed(acl.ResourceType)
+		if acl.Deny {
+			permission = "deny"
+		}
+		if acl.Prefixed {
+			kind += "-prefix"
+		}
+		t.add(acl.Principal, permission, kind, acl.Resource, acl.Host, join(operations))
+		operations = nil
+	}
+	t.write(w)
+}
+
+func newACLListCmd(a *app) *cobra.Command {
+	o := aclOptions{app: a}
+	c := &cobra.Command{
+		Use:   "list [PRINCIPAL...] [--topic NAME]... [--group NAME]...",
+		Short: "List all ACLs, or those that apply to some principals or resources",
+		Long:  "List all ACLs, or those that apply to some principals or resources. That includes the ACLs for everybody, for '*' and for a prefix of the name.",
+		Example: `  millrace acl list
+  millrace acl list billing
+  millrace acl list --topic orders --format json`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: a.completeUsers,
+		RunE:              func(cmd *cobra.Command, args []string) error { return o.list(cmd.Context(), args) },
+	}
+	o.add(c, true, false)
+	return c
+}
+
+func (o *aclOptions) list(ctx context.Context, args []string) error {
+	who, err := principals(args)
+	if err != nil {
+		return err
+	}
+	resources, err := o.resources()
+	if err != nil {
+		return err
+	}
+	acls, err := o.fetch(ctx, func(acl admin.ACL) bool {
+		return (len(who) == 0 || acl.Principal == everybody || slices.Contains(who, acl.Principal)) &&
+			(len(resources) == 0 || slices.ContainsFunc(resources, func(r aclResource) bool { return r.isCoveredBy(acl) }))
+	})
+	if err != nil {
+		return err
+	}
+	if len(acls) == 0 && o.app.format == "text" {
+		defer o.app.notef("there is no such ACL; add one with: %s", grantExample("NAME"))
+	}
+	return o.app.print(aclListOutput{orEmpty(acls)}, func(w io.Writer) { writeACLs(w, acls) })
+}
+
+// isCoveredBy reports whether an ACL applies to the resource, or to all with its prefix.
+func (r aclResource) isCoveredBy(acl admin.ACL) bool {
+	if acl.Prefixed {
+		return acl.ResourceType == r.kind && strings.HasPrefix(r.name, acl.Resource)
+	}
+	return acl.ResourceType == r.kind && (acl.Resource == "*" || acl.Resource == r.name && !r.prefixed)
+}
+
+// fetch returns the cluster's ACLs that are wanted.
+func (o *aclOptions) fetch(ctx context.Context, wanted func(admin.ACL) bool) (acls []admin.ACL, err error) {
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		acls, err = service(c).ACLs(ctx, admin.ACLFilter{})
+		return explainAdmin(ctx, c, err)
+	})
+	return slices.DeleteFunc(acls, func(acl admin.ACL) bool { return !wanted(acl) }), err
+}
+
+func newACLDeleteCmd(a *app) *cobra.Command {
+	o := aclOptions{app: a}
+	c := &cobra.Command{
+		Use:   "delete [PRINCIPAL...] [--producer | --consumer | --operation OP,...] [--topic NAME]... [-y] [--dry-run]",
+		Short: "Delete ACLs",
+		Long: `Delete ACLs. The arguments of an "acl add" delete what it has added. Without operations it deletes all ACLs on the resources, without resources all of the principals, and without principals those of anybody.
+
+Names are compared as they are: --topic orders leaves the ACLs for '*' and for prefixes alone.`,
+		Example: `  millrace acl delete billing --producer --topic orders
+  millrace acl delete billing --dry-run
+  millrace acl delete --topic old-orders -y`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: a.completeUsers,
+		RunE:              func(cmd *cobra.Command, args []string) error { return o.delete(cmd.Context(), args) },
+	}
+	o.add(c, true, true)
+	c.Flags().BoolVar(&o.deny, "deny", false, "only ACLs that deny")
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
+	commandLineOnly(c, "deny")
+	return c
+}
+
+// doomed returns the test for the ACLs that acl delete is about.
+func (o *aclOptions) doomed(args []string) (func(admin.ACL) bool, error) {
+	who, err := principals(args)
+	if err != nil {
+		return nil, err
+	}
+	resources, err := o.resources()
+	if err != nil {
+		return nil, err
+	}
+	if len(who)+len(resources) == 0 {
+		return nil, usagef("acl delete needs a principal or a resource").withHint("--user says who logs in; see what there is with: millrace acl list")
+	}
+	var exact []admin.ACL
+	if o.hasOperations() {
+		if exact, err = o.acls([]string{everybody}, false); err != nil {
+			return nil, err
+		}
+	}
+	return func(acl admin.ACL) bool {
+		switch {
+		case len(who) > 0 && !slices.Contains(who, acl.Principal), o.host != "" && !sameHost(acl.Host, o.host), o.deny && !acl.Deny:
+			return false
+		case exact != nil:
+			acl.Principal, acl.Host = everybody, exact[0].Host
+			return slices.Contains(exact, acl)
+		}
+		return len(resources) == 0 || slices.ContainsFunc(resources, func(r aclResource) bool {
+			return acl.ResourceType == r.kind && acl.Resource == r.name && acl.Prefixed == r.prefixed
+		})
+	}, nil
+}
+
+// sameHost compares addresses in any spelling, as a broker does.
+func sameHost(a, b string) bool {
+	ip := net.ParseIP(a)
+	return a == b || ip != nil && ip.Equal(net.ParseIP(b))
+}
+
+func (o *aclOptions) delete(ctx context.Context, args []string) error {
+	const filtersPerRequest = 1000
+	doomed, err := o.doomed(args)
+	if err != nil {
+		return err
+	}
+	acls, err := o.fetch(ctx, doomed)
+	switch {
+	case err != nil:
+		return err
+	case len(acls) == 0:
+		return advise(errors.New("there is no such ACL"), "see what there is with: millrace acl list").named(kerr.ResourceNotFound.Message)
+	case o.dryRun:
+		return o.printChange(aclChangeOutput{true, acls}, "delete", "deleted")
+	case !o.yes:
+		writeACLs(o.app.Err, acls)
+	}
+	if err := o.app.confirm(o.yes, "Delete "+count(len(acls), "ACL")+"?"); err != nil {
+		return err
+	}
+	var out aclChangeOutput
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+		for chunk := range slices.Chunk(acls, filtersPerRequest) { // exactly those that were shown
+			filters := make([]admin.ACLFilter, len(chunk))
+			for i, acl := range chunk {
+				filters[i] = acl.Filter()
+			}
+			deleted, err := service(c).DeleteACLs(ctx, filters...)
+			if out.ACLs = append(out.ACLs, deleted...); err != nil {
+				return explainAdmin(ctx, c, err)
+			}
+		}
+		return nil
+	})
+	if err != nil && len(out.ACLs) == 0 {
+		return err
+	}
+	out.ACLs = orEmpty(out.ACLs)
+	return errors.Join(err, o.printChange(out, "delete", "deleted"))
+}

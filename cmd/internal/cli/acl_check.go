@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// aclCheckOutput is the JSON of acl check.
+type aclCheckOutput struct {
+	Allowed bool                    `json:"allowed"` // all of them
+	Mode    metadata.AuthorizerMode `json:"mode"`
+	Checks  []aclCheck              `json:"checks"`
+}
+
+type aclCheck struct {
+	Principal    string               `json:"principal"`
+	Operation    kmsg.ACLOperation    `json:"operation"`
+	ResourceType kmsg.ACLResourceType `json:"resource_type"`
+	Resource     string               `json:"resource"`
+	Allowed      bool                 `json:"allowed"`
+	Reason       string               `json:"reason"`
+	ACL          *admin.ACL           `json:"acl"` // the deciding one, if there is one
+}
+
+func newACLCheckCmd(a *app) *cobra.Command {
+	o := aclOptions{app: a}
+	c := &cobra.Command{
+		Use:   "check PRINCIPAL {--producer | --consumer | --operation OP,...} [--topic NAME]... [--group NAME]...",
+		Short: "Tell whether a principal may do something, and which ACL decides; exit 1 if not",
+		Long:  "Tell whether a principal may do something, and which ACL decides; exit 1 if not.\n\nA broker decides as it would with ACLs enforced. Without --host, only the ACLs for all hosts count.",
+		Example: `  millrace acl check billing --producer --topic orders
+  millrace acl check reports --operation read --group daily --host 10.0.0.7`,
+		Args:              namesSomebody(exactly(1, "a principal, such as the name of a user")),
+		ValidArgsFunction: byPosition(a.completeUsers),
+		RunE:              func(cmd *cobra.Command, args []string) error { return o.check(cmd.Context(), args) },
+	}
+	o.add(c, false, true)
+	return c
+}
+
+func (o *aclOptions) check(ctx context.Context, args []string) error {
+	who, err := principals(args)
+	if err != nil {
+		return err
+	}
+	asked, err := o.acls(who, true)
+	if err != nil {
+		return err
+	}
+	for _, q := range asked {
+		if q.Operation == kmsg.ACLOperationAll {
+			return usagef("--operation all is for ACLs, and no request needs it").withHint("name the operations, such as --operation read,write")
+		}
+	}
+	out := aclCheckOutput{Allowed: true}
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+		for _, q := range asked {
+			d, err := service(c).CheckACL(ctx, admin.ACLQuestion{Principal: q.Principal, Host: o.host, Operation: q.Operation, ResourceType: q.ResourceType, Resource: q.Resource})
+			if err != nil {
+				return explainAdmin(ctx, c, err)
+			}
+			out.Allowed, out.Mode = out.Allowed && d.Allowed, d.Mode
+			out.Checks = append(out.Checks, aclCheck{q.Principal, q.Operation, q.ResourceType, q.Resource, d.Allowed, d.Reason, d.ACL})
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	t := newTable("RESULT", "OPERATION", "TYPE", "NAME", "REASON")
+	for _, c := range out.Checks {
+		t.add(map[bool]string{true: "allowed", false: "denied"}[c.Allowed], dashed(c.Operation), dashed(c.ResourceType), c.Resource, c.Reason)
+	}
+	if err := o.app.print(out, t.write); err != nil {
+		return err
+	}
+	for i, c := range out.Checks {
+		switch {
+		case c.Allowed || o.app.format != "text":
+		case c.ACL != nil:
+			o.app.notef("take the deny away with: millrace acl delete %s", aclArguments(*c.ACL))
+		default:
+			o.app.notef("allow it with: millrace acl add %s", aclArguments(asked[i]))
+		}
+	}
+	if o.app.noteNotEnforced(out.Mode); !out.Allowed {
+		return &silent{exitError}
+	}
+	return nil
+}
+
+func newACLSuggestCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "suggest",
+		Short: "Print the commands that would allow what clients were denied",
+		Long: `Print the commands that would allow what clients were denied, or in mode log would have been.
+
+Each broker remembers that since it started. Read the commands before you run them: they allow whatever any client has tried.`,
+		Example: "  millrace acl suggest\n  millrace acl suggest > grants.sh",
+		Args:    exactly(0, "no argument"),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), a.suggestACLs) },
+	}
+}
+
+func (a *app) suggestACLs(ctx context.Context, c *client.Client) error {
+	out, err := service(c).SuggestACLs(ctx)
+	if err != nil {
+		return explainAdmin(ctx, c, err)
+	}
+	if err := a.print(out, func(w io.Writer) { writeSuggestions(w, out.Suggestions) }); err != nil {
+		return err
+	}
+	switch {
+	case out.Mode == metadata.AuthorizerOff:
+		a.notef("nothing is recorded while millrace.authorizer is off; start with: millrace security authorizer log")
+	case len(out.Suggestions) == 0 && a.format == "text":
+		a.notef("no client has lacked a permission since the brokers started")
+	}
+	if out.Dropped > 0 {
+		a.notef("%s found no room in the brokers' tables; add these ACLs, and ask again later", count(out.Dropped, "denial"))
+	}
+	if n := len(out.Down); n > 0 {
+		a.notef("%s %s could not be asked, so some clients may be missing", plural(n, "broker", "brokers"), join(out.Down))
+	}
+	return nil
+}
+
+// writeSuggestions writes a script for a shell. Clients choose the names, so each is quoted, and
+// none has a line break.
+func writeSuggestions(w io.Writer, suggestions []admin.ACLSuggestion) {
+	for _, s := range suggestions {
+		command := "millrace acl add " + aclArguments(s.ACL)
+		switch {
+		case s.DeniedBy != nil:
+			fmt.Fprintf(w, "# %s\n#   has no effect before: millrace acl delete %s\n", escape(command), escape(aclArguments(*s.DeniedBy)))
+		case s.ACL.Validate() != nil || escape(command) != command:
+			fmt.Fprintf(w, "# not a valid name: %s\n", escape(command))
+		default:
+			fmt.Fprintln(w, command)
+		}
+	}
+}

@@ -1,0 +1,290 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/admin"
+)
+
+// userOutput is a user in the JSON of the user commands.
+type userOutput struct {
+	Name       string   `json:"name"`
+	Superuser  bool     `json:"superuser"`
+	Mechanisms []string `json:"mechanisms"`
+}
+
+// userListOutput is the JSON of user list.
+type userListOutput struct {
+	Users []userOutput `json:"users"`
+}
+
+// userDescribeOutput is the JSON of user describe.
+type userDescribeOutput struct {
+	userOutput
+	ACLs []admin.ACL `json:"acls"` // those of the user, and those of everybody
+}
+
+// userDeleteOutput is the JSON of user delete.
+type userDeleteOutput struct {
+	DryRun  bool     `json:"dry_run"`
+	Deleted []string `json:"deleted"` // in a dry run, those that would be
+}
+
+const listUsers = "list users with: millrace user list"
+
+func newUserCmd(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "user",
+		Short: "Manage the users who log in with a password",
+		Long: `Manage the users who log in with a password.
+
+The user to manage is an argument; --user and --password-file say who you are. A new user may do nothing until "millrace acl add" allows it.`,
+		Args: cobra.ArbitraryArgs,
+		RunE: runGroup,
+	}
+	c.AddCommand(newUserCreateCmd(a), newUserPasswordCmd(a), newUserAlterCmd(a), newUserDeleteCmd(a), &cobra.Command{
+		Use:     "list",
+		Short:   "List the users",
+		Example: "  millrace user list\n  millrace user list --format json",
+		Args:    exactly(0, "no argument"),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.request(cmd.Context(), a.listUsers) },
+	}, &cobra.Command{
+		Use:               "describe NAME",
+		Short:             "Show a user and the ACLs that apply to it",
+		Example:           "  millrace user describe alice\n  millrace user describe alice --format json",
+		Args:              namesSomebody(exactly(1, "the name of a user")),
+		ValidArgsFunction: byPosition(a.completeUsers),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.describeUser(ctx, c, userName(args[0])) })
+		},
+	})
+	return c
+}
+
+// namesSomebody wraps the check of arguments that name users, for people who have put the name
+// into --user.
+func namesSomebody(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		err := check(cmd, args)
+		if usage, ok := errors.AsType[*usageError](err); ok && len(args) == 0 && cmd.Flags().Changed("user") {
+			return usage.withHint("--user says who logs in; name whom the command is about as an argument: " + cmd.CommandPath() + " NAME")
+		}
+		return err
+	}
+}
+
+// userName takes a principal too.
+func userName(text string) string { return strings.TrimPrefix(text, userPrefix) }
+
+func (a *app) completeUsers(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	return offer(a.askCluster(cmd, userNames), args, typed)
+}
+
+// userNames are none if the cluster does not tell them.
+func userNames(ctx context.Context, c *client.Client) (names []string) {
+	users, _ := service(c).Users(ctx)
+	for _, u := range users {
+		names = append(names, u.Name)
+	}
+	return names
+}
+
+// aboutUser is explainAdmin for a request about a user. nil stays nil.
+func aboutUser(ctx context.Context, c *client.Client, name string, err error) error {
+	switch err = explainAdmin(ctx, c, err); {
+	case errors.Is(err, kerr.ResourceNotFound):
+		return advise(fmt.Errorf("there is no user %q", name), strings.TrimSpace(nearest(name, userNames(ctx, c))+" "+listUsers)).named(kerr.ResourceNotFound.Message)
+	case errors.Is(err, kerr.DuplicateResource):
+		return advise(err, "give it a new password with: millrace user password "+shellWord(name))
+	case errors.Is(err, kerr.UnacceptableCredential):
+		return advise(err, "choose another name")
+	case err != nil && strings.Contains(err.Error(), "without a superuser"):
+		return advise(err, "make one with: millrace user create NAME --superuser")
+	}
+	return err
+}
+
+func toUserOutput(u admin.User) userOutput {
+	out := userOutput{Name: u.Name, Superuser: u.Superuser, Mechanisms: []string{}}
+	for _, c := range u.Credentials {
+		out.Mechanisms = append(out.Mechanisms, c.Mechanism.String())
+	}
+	return out
+}
+
+func findUser(ctx context.Context, c *client.Client, name string) (userOutput, error) {
+	users, err := service(c).Users(ctx, name)
+	if err == nil && len(users) != 1 {
+		err = fmt.Errorf("describe user %q: the broker's response does not name it", name)
+	}
+	if err != nil {
+		return userOutput{}, aboutUser(ctx, c, name, err)
+	}
+	return toUserOutput(users[0]), nil
+}
+
+func (a *app) listUsers(ctx context.Context, c *client.Client) error {
+	users, err := service(c).Users(ctx)
+	if err != nil {
+		return explainAdmin(ctx, c, err)
+	}
+	out, t := userListOutput{Users: []userOutput{}}, newTable("NAME", "SUPERUSER", "MECHANISMS")
+	for _, u := range users {
+		shown := toUserOutput(u)
+		out.Users = append(out.Users, shown)
+		t.add(u.Name, u.Superuser, join(shown.Mechanisms))
+	}
+	if len(users) == 0 && a.format == "text" {
+		defer a.notef("there is no user yet; add one with: millrace user create NAME")
+	}
+	return a.print(out, t.write)
+}
+
+func (a *app) describeUser(ctx context.Context, c *client.Client, name string) (err error) {
+	out := userDescribeOutput{ACLs: []admin.ACL{}}
+	if out.userOutput, err = findUser(ctx, c, name); err != nil {
+		return err
+	}
+	for _, principal := range []string{userPrefix + name, everybody} {
+		acls, err := service(c).ACLs(ctx, admin.ACLFilter{Principal: principal})
+		if err != nil {
+			return explainAdmin(ctx, c, err)
+		}
+		out.ACLs = append(out.ACLs, acls...)
+	}
+	return a.print(out, func(w io.Writer) {
+		fmt.Fprintf(w, "NAME        %s\nSUPERUSER   %t\nMECHANISMS  %s\n\n", escape(name), out.Superuser, join(out.Mechanisms))
+		switch {
+		case out.Superuser:
+			fmt.Fprintln(w, "no ACL restricts a superuser")
+		case len(out.ACLs) == 0:
+			fmt.Fprintf(w, "no ACL applies to this user; add one with: %s\n", grantExample(name))
+		default:
+			writeACLs(w, out.ACLs)
+		}
+	})
+}
+
+func grantExample(name string) string {
+	return "millrace acl add " + principalWord(userPrefix+name) + " --producer --consumer --topic TOPIC --group GROUP"
+}
+
+func newUserAlterCmd(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:               "alter NAME --superuser[=false]",
+		Short:             "Make a user a superuser, or an ordinary one",
+		Example:           "  millrace user alter alice --superuser\n  millrace user alter alice --superuser=false",
+		Args:              namesSomebody(exactly(1, "the name of a user")),
+		ValidArgsFunction: byPosition(a.completeUsers),
+	}
+	superuser := c.Flags().Bool("superuser", false, "no ACL restricts the user")
+	commandLineOnly(c, "superuser")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		name := userName(args[0])
+		if !cmd.Flags().Changed("superuser") {
+			return usagef("user alter needs --superuser or --superuser=false").withHint("for a new password: millrace user password " + shellWord(name))
+		}
+		return a.request(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			out, err := findUser(ctx, c, name) // before the change, which may take the right to ask
+			if err != nil {
+				return err
+			}
+			if err := service(c).SetSuperuser(ctx, name, *superuser); err != nil {
+				return aboutUser(ctx, c, name, err)
+			}
+			out.Superuser = *superuser
+			return a.print(out, func(w io.Writer) {
+				fmt.Fprintf(w, "%s is %s\n", escape(name), map[bool]string{true: "a superuser", false: "an ordinary user"}[*superuser])
+			})
+		})
+	}
+	return c
+}
+
+type userDeleteOptions struct {
+	app         *app
+	yes, dryRun bool
+}
+
+func newUserDeleteCmd(a *app) *cobra.Command {
+	o := userDeleteOptions{app: a}
+	c := &cobra.Command{
+		Use:               "delete NAME... [-y] [--dry-run]",
+		Short:             "Delete users, and close their connections",
+		Long:              "Delete users, and close their connections. Their ACLs and quotas stay, and would apply to a new user of the same name.",
+		Example:           "  millrace user delete alice\n  millrace user delete alice bob -y",
+		Args:              namesSomebody(atLeastOne("the name of a user")),
+		ValidArgsFunction: a.completeUsers,
+		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), args) },
+	}
+	c.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be deleted")
+	return c
+}
+
+func (o *userDeleteOptions) run(ctx context.Context, args []string) error {
+	a, names := o.app, make([]string, len(args))
+	for i, arg := range args {
+		names[i] = userName(arg)
+	}
+	names = sortedSet(names)
+	if own := slices.Index(names, a.login.user); own >= 0 { // last, since it ends the command's own login
+		names = append(slices.Delete(names, own, own+1), a.login.user)
+	}
+	aclCount := map[string]int{}
+	err := a.request(ctx, func(ctx context.Context, c *client.Client) error {
+		for _, name := range names {
+			if _, err := findUser(ctx, c, name); err != nil {
+				return err
+			}
+			acls, _ := service(c).ACLs(ctx, admin.ACLFilter{Principal: userPrefix + name}) // only for a note
+			aclCount[name] = len(acls)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	out := userDeleteOutput{DryRun: o.dryRun, Deleted: names}
+	if !o.dryRun {
+		if err := a.confirm(o.yes, fmt.Sprintf("Delete %s %s?", plural(len(names), "user", "users"), strings.Join(names, ", "))); err != nil {
+			return err
+		}
+		if out.Deleted, err = o.delete(ctx, names); len(out.Deleted) == 0 {
+			return err
+		}
+	}
+	err = errors.Join(err, a.print(out, func(w io.Writer) {
+		for _, name := range out.Deleted {
+			writeOutcome(w, o.dryRun, "delete", "deleted", "user "+escape(name))
+		}
+	}))
+	for _, name := range out.Deleted {
+		if n := aclCount[name]; n > 0 {
+			a.notef("%s of %s %s; see: millrace acl delete %s", count(n, "ACL"), name, plural(n, "stays", "stay"), principalWord(userPrefix+name))
+		}
+	}
+	return err
+}
+
+func (o *userDeleteOptions) delete(ctx context.Context, names []string) (deleted []string, err error) {
+	err = o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+		for _, name := range names {
+			if err := service(c).DeleteUser(ctx, name); err != nil {
+				return aboutUser(ctx, c, name, err)
+			}
+			deleted = append(deleted, name)
+		}
+		return nil
+	})
+	return deleted, err
+}
