@@ -48,7 +48,10 @@ type inMemory struct{ http.Handler }
 func (h inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 	recorder := httptest.NewRecorder()
 	h.ServeHTTP(recorder, r)
-	return recorder.Result(), r.Context().Err()
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return recorder.Result(), nil
 }
 
 // start runs a verifier until the test ends. With a handler, all its requests go there.
