@@ -46,6 +46,7 @@ type Broker struct {
 	bootstrapUser *users.Bootstrap // of Config.BootstrapUserFile, or nil
 	certificates  *certificates
 
+	caughtUp  chan struct{}   // closed when the metadata has caught up
 	ready     chan struct{}   // closed when the broker can serve
 	took      atomic.Int64    // nanoseconds from Open to ready
 	stopping  context.Context // ends when a stop begins
@@ -87,7 +88,7 @@ type Info struct {
 // [Broker.WaitReady] waits until the broker can serve. If a listen address is a name that does not
 // resolve to this machine yet, Open waits for it. ctx bounds only Open.
 func Open(ctx context.Context, config Config) (*Broker, error) {
-	b := &Broker{opened: time.Now(), ready: make(chan struct{}), meters: metrics.New(api.Names()),
+	b := &Broker{opened: time.Now(), caughtUp: make(chan struct{}), ready: make(chan struct{}), meters: metrics.New(api.Names()),
 		closed: make(chan struct{}), fatal: make(chan error, 1)}
 	config, keysErr := config.withSettings()
 	b.config = config.withDefaults()
@@ -138,6 +139,7 @@ func (b *Broker) begin(deps api.Deps) {
 		case <-time.After(retryPause):
 		}
 	}
+	close(b.caughtUp)
 	if !b.awaitBootstrapUser(deps) {
 		return
 	}

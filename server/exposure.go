@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/routing"
@@ -51,6 +52,8 @@ func (c *Config) warnOfOpenPorts(s *sockets, switches metadata.Switches) {
 	}
 	if c.PlainHTTP || !c.hasCertificate() {
 		warn(s.http, "--http-addr", "it shows the names of topics and groups without TLS")
+	} else if value, _ := c.merged.Setting(configs.MetricsLoginKey); !strings.EqualFold(value, "true") {
+		warn(s.http, "--http-addr", "it shows the names of topics and groups to anybody, unless "+configs.MetricsLoginKey+" is true")
 	}
 }
 

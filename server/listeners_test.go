@@ -160,6 +160,7 @@ func (b boundTo) Addr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(b.ip), Po
 
 // S15: a port beyond loopback is protected, or the log says that it is not.
 func TestOpenPortsAreWarnedOf(t *testing.T) {
+	const guarded = "millrace.http.metrics.login=true"
 	enforce := metadata.Switches{Authorizer: metadata.AuthorizerEnforce}
 	for _, row := range []struct {
 		config             Config
@@ -169,11 +170,12 @@ func TestOpenPortsAreWarnedOf(t *testing.T) {
 		{Config{}, "", "127.0.0.1", "", metadata.Switches{}},
 		{Config{}, "", "::", "everything --rpc-addr --http-addr", metadata.Switches{}},
 		{Config{}, "listeners=SASL_PLAINTEXT://:1", "10.0.0.1", "encryption --rpc-addr --http-addr", enforce},
-		{Config{CertsDir: "c"}, "", "::", "", enforce},
-		{Config{CertsDir: "c"}, "listeners=SSL://:1", "::", "everything", metadata.Switches{}},
-		{Config{CertsDir: "c"}, "listeners=SSL://:1 ssl.client.auth=required", "::", "", metadata.Switches{}},
+		{Config{CertsDir: "c"}, "", "::", "metrics.login", enforce},
+		{Config{CertsDir: "c"}, guarded, "::", "", enforce},
+		{Config{CertsDir: "c"}, guarded + " listeners=SSL://:1", "::", "everything", metadata.Switches{}},
+		{Config{CertsDir: "c"}, guarded + " listeners=SSL://:1 ssl.client.auth=required", "::", "", metadata.Switches{}},
 		{Config{CertsDir: "c", RPCTLS: "optional", PlainHTTP: true}, "", "::", "--rpc-addr --http-addr", enforce},
-		{Config{CertsDir: "c", RPCTLS: "optional"}, "", "::", "", metadata.Switches{RPCTLSRequired: true}},
+		{Config{CertsDir: "c", RPCTLS: "optional"}, guarded, "::", "", metadata.Switches{RPCTLSRequired: true}},
 	} {
 		config, err := withKeys(row.config, row.settings).withSettings()
 		apitest.Must(t, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/httpapi"
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/network"
 	"github.com/millrace/millrace/server/internal/oauth"
@@ -61,6 +62,14 @@ func (b *Broker) saslConfig(l configs.Listener) *network.SASL {
 		o.Offers = append(o.Offers, login.Offer{Mechanism: mechanism, MaxLifetime: l.MaxLifetime(name)})
 	}
 	return b.logins.ForListener(o)
+}
+
+// httpAccess says who may use the HTTP address.
+func (b *Broker) httpAccess(settings *configs.Broker) *httpapi.Access {
+	a := &httpapi.Access{Logins: b.logins, Authorizer: b.api.Authorizer(), CaughtUp: b.caughtUp}
+	a.ForMetrics, a.FailureDelay = settings.HTTPLogin()
+	a.HasLogin = slices.ContainsFunc(b.config.listeners, identifiesClients)
+	return a
 }
 
 // runLogins starts the goroutines that the logins need.

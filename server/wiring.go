@@ -121,6 +121,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		Cluster: hostCluster{b.host}, Storage: b.host, Groups: b.api.Groups(), Transactions: b.api.TransactionStats, Meters: b.meters,
 		Listeners: b.listeners.byLabel(),
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
+		Access:        b.httpAccess(live.Static()),
 		Denials:       b.api.Authorizer().Counts,
 		Logins:        b.logins.Counts,
 		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),

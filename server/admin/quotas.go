@@ -61,7 +61,7 @@ func (s *Service) Quotas(ctx context.Context, filter QuotaEntity) ([]Quota, erro
 	}
 	response, err := request.RequestWith(ctx, s.routed())
 	if err != nil {
-		return nil, failed(op, err)
+		return nil, s.failedAtLevel(ctx, op, "a quota", err)
 	}
 	if response.ErrorCode != 0 {
 		return nil, rejected(op, "", response.ErrorCode, response.ErrorMessage)
@@ -115,7 +115,7 @@ func (s *Service) AlterQuotas(ctx context.Context, change QuotaChange) error {
 	response, err := request.RequestWith(ctx, s.routed())
 	switch {
 	case err != nil:
-		return failed(op, err)
+		return s.failedAtLevel(ctx, op, "a quota", err)
 	case len(response.Entries) != 1:
 		return failed(op, errors.New("the response does not name the entity"))
 	case response.Entries[0].ErrorCode != 0:

@@ -34,6 +34,7 @@ type Broker struct {
 // cluster that is being migrated gets them only in its final file.
 var secureSettings = []struct{ key, value, comment string }{
 	{configs.AuthorizerKey, "enforce", "Clients may do only what an ACL allows. With this line, no command can turn that off."},
+	{configs.MetricsLoginKey, "true", "/metrics names topics and groups, so it needs a user with Describe on the cluster."},
 }
 
 // files returns the content of the broker's directory, and its certificate.

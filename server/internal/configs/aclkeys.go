@@ -3,9 +3,13 @@ package configs
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 const (
+	// MetricsLoginKey is the key that puts /metrics behind a login.
+	MetricsLoginKey = "millrace.http.metrics.login"
+
 	superUsersKey   = "super.users"
 	allowIfNoACLKey = "allow.everyone.if.no.acl.found"
 )
@@ -13,7 +17,13 @@ const (
 // aclKeys are the broker keys of the authorizer, besides its mode.
 var aclKeys = []configKey{
 	{name: allowIfNoACLKey, kind: typeBoolean, value: "false", doc: "Whether everybody may use a resource that no ACL of anybody matches. Give all brokers the same value."},
+	{name: MetricsLoginKey, kind: typeBoolean, value: "false", doc: "Whether /metrics and /healthz need the name and password of a user with Describe on the cluster."},
 	{name: superUsersKey, kind: typeString, validate: checkSuperUsers, doc: "Principals that pass every ACL, separated by semicolons: User:alice;User:CN=ops,O=Acme. Give all brokers the same value."},
+}
+
+// HTTPLogin returns whether /metrics needs a login, and the delay of a first wrong password there.
+func (s *Broker) HTTPLogin() (forMetrics bool, failureDelay time.Duration) {
+	return s.text(MetricsLoginKey) == "true", time.Duration(s.Number(failureDelayKey)) * time.Millisecond
 }
 
 func splitSuperUsers(value string) (principals []string) {

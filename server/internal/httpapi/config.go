@@ -30,6 +30,8 @@ type Config struct {
 	MaxNames int
 	// TLS returns the configuration for one handshake. It is nil for plain HTTP.
 	TLS func() *tls.Config
+	// Access says who may use the routes; nil for a broker that has no users.
+	Access *Access
 
 	// Ready is closed when the broker can serve, and Stopping when it begins to stop.
 	Ready, Stopping <-chan struct{}

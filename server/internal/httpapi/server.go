@@ -36,17 +36,17 @@ func New(ctx context.Context, config Config) *Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") })
 	mux.HandleFunc("GET /readyz", s.readyz)
-	mux.HandleFunc("GET /healthz", s.healthz)
-	mux.Handle("GET /metrics", s.metrics)
+	mux.HandleFunc("GET /healthz", config.Access.forMonitoring(s.healthz))
+	mux.HandleFunc("GET /metrics", config.Access.forMonitoring(s.metrics.ServeHTTP))
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusOK, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n")
 	})
 	mux.HandleFunc("GET /version", s.version)
-	mux.HandleFunc("/debug/pprof/", onLoopback(pprof.Index))
-	mux.HandleFunc("/debug/pprof/cmdline", onLoopback(pprof.Cmdline))
-	mux.HandleFunc("/debug/pprof/profile", onLoopback(pprof.Profile))
-	mux.HandleFunc("/debug/pprof/symbol", onLoopback(pprof.Symbol))
-	mux.HandleFunc("/debug/pprof/trace", onLoopback(pprof.Trace))
+	mux.HandleFunc("/debug/pprof/", config.Access.forProfiles(pprof.Index))
+	mux.HandleFunc("/debug/pprof/cmdline", config.Access.forProfiles(pprof.Cmdline))
+	mux.HandleFunc("/debug/pprof/profile", config.Access.forProfiles(pprof.Profile))
+	mux.HandleFunc("/debug/pprof/symbol", config.Access.forProfiles(pprof.Symbol))
+	mux.HandleFunc("/debug/pprof/trace", config.Access.forProfiles(pprof.Trace))
 	s.server = &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes}
 	s.server.ConnState = limitConnections(config.MaxConnections)
 	s.server.ErrorLog = slog.NewLogLogger(config.Logger.Handler(), slog.LevelWarn)
@@ -77,19 +77,6 @@ func (s *Server) Close() {
 	s.metrics.close()
 }
 
-// onLoopback rejects clients on other machines: a profile shows what the broker does, and can slow
-// it down.
-func onLoopback(h http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		host, _, err := net.SplitHostPort(r.RemoteAddr)
-		if err != nil || !net.ParseIP(host).IsLoopback() {
-			writeText(w, http.StatusForbidden, "profiles are for clients on this machine\n")
-			return
-		}
-		h(w, r)
-	}
-}
-
 func (s *Server) version(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, map[string]string{"version": s.config.Version, "go": runtime.Version(),
 		"os": runtime.GOOS, "arch": runtime.GOARCH})
@@ -97,6 +84,7 @@ func (s *Server) version(w http.ResponseWriter, _ *http.Request) {
 
 func writeText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("X-Content-Type-Options", "nosniff") // a text may hold the name of a user
 	w.WriteHeader(status)
 	_, _ = w.Write([]byte(text)) // fails only if the client is gone
 }

@@ -1,0 +1,85 @@
+package server
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apitest"
+)
+
+// wantHTTP gets a path as "name:password", or with "" without a login.
+func wantHTTP(t *testing.T, b *Broker, path, as string, status int, text string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+b.Info().HTTP+path, nil)
+	apitest.Must(t, err)
+	request.Close = true
+	if name, password, ok := strings.Cut(as, ":"); ok {
+		request.SetBasicAuth(name, password)
+	}
+	response, err := http.DefaultClient.Do(request)
+	apitest.Must(t, err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	apitest.Must(t, err)
+	challenged := response.Header.Get("WWW-Authenticate") != ""
+	if response.StatusCode != status || !strings.Contains(string(body), text) || challenged != (status == http.StatusUnauthorized) {
+		t.Errorf("%s as %q: %s %.200q, want %d with %q", path, as, response.Status, body, status, text)
+	}
+}
+
+func httpLoginConfig(t *testing.T, settings ...string) Config {
+	config := loginConfig(t, append(settings, "connection.failed.authentication.delay.ms=0")...)
+	config.HTTPAddr = "127.0.0.1:0"
+	return config
+}
+
+// S15: with the key set, only probes are served without a login.
+func TestMetricsNeedALogin(t *testing.T) {
+	b := openBroker(t, httpLoginConfig(t, "millrace.http.metrics.login=true", "millrace.authorizer=enforce", "super.users=User:root"))
+	changeUser(t, b, "root", "r")
+	changeUser(t, b, "scraper", "s")
+	for _, path := range []string{"/livez", "/readyz", "/version"} {
+		wantHTTP(t, b, path, "", http.StatusOK, "")
+	}
+	for _, path := range []string{"/metrics", "/healthz", "/debug/pprof/cmdline"} {
+		wantHTTP(t, b, path, "", http.StatusUnauthorized, "curl --user")
+		wantHTTP(t, b, path, "root:guess", http.StatusUnauthorized, "wrong user name or password")
+		wantHTTP(t, b, path, "nobody:r", http.StatusUnauthorized, "wrong user name or password")
+		wantHTTP(t, b, path, "scraper:s", http.StatusForbidden, "User:scraper")
+		wantHTTP(t, b, path, "root:r", http.StatusOK, "")
+	}
+	describeCluster := metadata.ACL{ResourceType: 4, PatternType: 3, Resource: "kafka-cluster", Principal: "User:scraper", Host: "127.0.0.1", Operation: 8, Permission: 3}
+	_, err := hostCluster{b.host}.Change(t.Context(), &metadata.CreateACLs{ACLs: []metadata.ACL{describeCluster}})
+	apitest.Must(t, err)
+	wantHTTP(t, b, "/metrics", "scraper:s", http.StatusOK, `listener="http",reason="credentials"} 6`)
+	wantHTTP(t, b, "/debug/pprof/", "scraper:s", http.StatusForbidden, "superuser")
+	changeUser(t, b, "scraper", "")
+	wantHTTP(t, b, "/metrics", "scraper:s", http.StatusUnauthorized, "")
+}
+
+func TestProfilesNeedALoginOnceThereIsASuperuser(t *testing.T) {
+	b := openBroker(t, httpLoginConfig(t))
+	changeUser(t, b, "root", "r")
+	wantHTTP(t, b, "/debug/pprof/cmdline", "", http.StatusOK, "")
+	_, err := hostCluster{b.host}.Change(t.Context(), &metadata.AlterUsers{Changes: []metadata.UserChange{{Name: "root", Superuser: metadata.SetMark}}})
+	apitest.Must(t, err)
+	wantHTTP(t, b, "/debug/pprof/cmdline", "", http.StatusUnauthorized, "")
+	wantHTTP(t, b, "/debug/pprof/cmdline", "root:r", http.StatusOK, "")
+	wantHTTP(t, b, "/metrics", "", http.StatusOK, "")
+}
+
+// A broker without its metadata would find no superuser, and must not conclude that there is none.
+func TestNoLoginOverHTTPBeforeTheMetadata(t *testing.T) {
+	config := httpLoginConfig(t, "millrace.http.metrics.login=true")
+	config.RPCAddr = lastingAddress(t)
+	config.Join = []string{config.RPCAddr, lastingAddress(t), lastingAddress(t)}
+	b, err := Open(t.Context(), config)
+	apitest.Must(t, err)
+	defer b.Kill()
+	wantHTTP(t, b, "/debug/pprof/cmdline", "", http.StatusUnauthorized, "")
+	wantHTTP(t, b, "/metrics", "root:r", http.StatusServiceUnavailable, "caught up")
+	wantHTTP(t, b, "/livez", "", http.StatusOK, "")
+}
