@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/server/security"
 )
 
 func must(t *testing.T, err error) {
@@ -23,12 +24,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// scrape returns the metrics of a broker with a topic and a group, without which many have no
-// series.
+// scrape returns the metrics of a broker with a topic, a group and a certificate, without which
+// many have no series.
 func scrape(t *testing.T) string {
 	const free = "127.0.0.1:0"
-	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), KafkaAddr: free, RPCAddr: free, HTTPAddr: free,
-		Settings: map[string]string{"offsets.topic.num.partitions": "1"}})
+	files := security.Dir(t.TempDir())
+	must(t, files.Init(security.Broker{Hosts: []string{"localhost"}}))
+	broker, err := server.Open(t.Context(), server.Config{DataDir: t.TempDir(), RPCAddr: free, HTTPAddr: free, CertsDir: files.Node(0), PlainHTTP: true,
+		Settings: map[string]string{"offsets.topic.num.partitions": "1", "listeners": "PLAINTEXT://" + free, "super.users": "User:ANONYMOUS"}})
 	must(t, err)
 	defer broker.Close()
 	must(t, broker.WaitReady(t.Context()))

@@ -116,6 +116,8 @@ func alertCases() map[string][]series {
 		"ConnectionsRefused":       {{refused: "0+1x60"}, {refused: "0x10 100x50"}},
 		"ConsumerGroupFallsBehind": {{lag: "0+60x60"}, {lag: "9000-60x60"}, {lag: "0+1x60"}},
 		"TransactionHanging":       {{openFor: "0+60x60"}, {openFor: "0+60x15 0x45"}},
+		"CertificateExpiring":      {{`1 millrace_tls_expiry_seconds file="node.crt"`: "1000000-60x60"}, {`1 millrace_tls_expiry_seconds file="node.crt"`: "2000000-60x60"}},
+		"CertificateNotReloaded":   gauge("millrace_tls_reload_failing", 5),
 		"MetricsMissing":           append(gauge(`millrace_metrics_source_late source="disk"`, 10), gauge("millrace_metrics_dropped_series", 10)[1]),
 	}
 }

@@ -174,6 +174,22 @@ groups:
           summary: A transaction has been open for {{ $value | humanizeDuration }} in a partition of {{ $labels.instance }}.
           description: Consumers of committed records cannot read past it. "millrace txn list" finds it, and "millrace txn abort ID" ends it.
 
+      - alert: MillraceCertificateExpiring
+        expr: millrace_tls_expiry_seconds{[[.Job]]} < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The file {{ $labels.file }} of {{ $labels.instance }} has a certificate that expires in {{ $value | humanizeDuration }}.
+          description: Replace it, for example with "millrace security cert renew". The broker needs no restart.
+
+      - alert: MillraceCertificateNotReloaded
+        expr: millrace_tls_reload_failing{[[.Job]]} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The broker {{ $labels.instance }} cannot use its new TLS files, and would not start with them.
+          description: It goes on with the old ones. Its log says what is wrong.
+
       - alert: MillraceMetricsMissing
         expr: |-
           max by (job, instance) (millrace_metrics_source_late{[[.Job]]}) > 0
