@@ -39,8 +39,8 @@ demo: build ## 3 brokers, 50,000 real events, a killed leader, nothing lost
 	@$(GO) build -o bin/demo ./cmd/demo
 	@bin/demo -millrace bin/millrace
 
-cluster: build lab ## start three brokers, with their data under .cluster/
-	@bin/lab cluster -millrace bin/millrace -dir .cluster up
+cluster: build lab ## start three brokers, with their data under .cluster/; SECURE=1: with TLS and a login
+	@bin/lab cluster -millrace bin/millrace -dir .cluster $(if $(filter-out 0 no false,$(SECURE)),-secure) up
 
 cluster-down: lab ## stop the three brokers gracefully; their data stays
 	@bin/lab cluster -dir .cluster down

@@ -97,7 +97,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 
 // process returns the broker's part of the status for "millrace doctor".
 func (b *Broker) process() api.Process {
-	p := api.Process{Version: b.config.Version, Started: b.opened, HTTP: b.info.HTTP, Connections: b.listeners.group.Connections()}
+	p := api.Process{Version: b.config.Version, Started: b.opened, RPC: b.info.RPC, HTTP: b.info.HTTP, Connections: b.listeners.group.Connections()}
 	p.HTTPS, p.CertificatesExpire = b.httpTLS() != nil, b.certificates.firstExpiry()
 	p.Warnings = b.certificates.warnings(time.Now())
 	p.ByListener = b.listeners.connections()

@@ -17,6 +17,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -27,6 +28,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/client/millracetest/internal/inprocess"
+	"github.com/millrace/millrace/server/security"
 )
 
 const (
@@ -55,6 +57,7 @@ type options struct {
 	settings map[string]string
 	logger   *slog.Logger
 	timeout  time.Duration
+	secure   bool
 }
 
 // defaultSettings spare a test the waits that serve only a cluster in production.
@@ -88,12 +91,13 @@ type Cluster struct {
 	t       testing.TB
 	nodes   *inprocess.Cluster
 	timeout time.Duration
+	login   *login // nil unless it is secure
 }
 
 // For returns the same brokers for a subtest: failures are reported to t, and clients end with it.
 // Parallel subtests may each have one.
 func (c *Cluster) For(t testing.TB) *Cluster {
-	return &Cluster{t: t, nodes: c.nodes, timeout: c.timeout}
+	return &Cluster{t: t, nodes: c.nodes, timeout: c.timeout, login: c.login}
 }
 
 // Start starts brokers and returns when all can serve. They end with the test.
@@ -112,9 +116,17 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 		t.Fatalf("millracetest: Timeout(%s) is not more than 0", o.timeout)
 	}
 	dir := t.TempDir() // its removal is registered first, so it comes last
-	nodes, err := inprocess.Listen(inprocess.Config{Dir: dir, Nodes: o.nodes, Settings: o.settings, Logger: o.logger})
-	c := &Cluster{t: t, nodes: nodes, timeout: o.timeout}
+	c := &Cluster{t: t, timeout: o.timeout}
+	config := inprocess.Config{Dir: dir, Nodes: o.nodes, Settings: o.settings, Logger: o.logger}
+	if o.secure {
+		config.Security = security.Dir(filepath.Join(dir, "security"))
+		var err error
+		c.login, err = newLogin(config.Security, o.nodes)
+		c.check(err)
+	}
+	nodes, err := inprocess.Listen(config)
 	c.check(err)
+	c.nodes = nodes
 	t.Cleanup(func() { nodes.KillAll() })
 	ctx, cancel := context.WithTimeout(context.Background(), readyTimeout)
 	defer cancel()
@@ -135,9 +147,13 @@ func (c *Cluster) Addrs() []string { return c.nodes.KafkaAddrs() }
 
 // Client opens a client that is closed when the test ends, before the brokers. Unless the options
 // say otherwise, its group members notice a rebalance within 100 ms instead of 3 s, and its fetches
-// wait 50 ms for records instead of 500 ms.
+// wait 50 ms for records instead of 500 ms. In a [Secure] cluster it has TLS, and logs in as
+// the superuser unless an option such as [User.Login] names another.
 func (c *Cluster) Client(opts ...client.Option) *client.Client {
 	c.t.Helper()
+	if c.login != nil {
+		opts = append([]client.Option{client.WithTLS(c.login.tls)}, opts...)
+	}
 	cl := c.open(c.Addrs(), opts...)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl
@@ -146,6 +162,9 @@ func (c *Cluster) Client(opts ...client.Option) *client.Client {
 func (c *Cluster) open(addrs []string, opts ...client.Option) *client.Client {
 	c.t.Helper()
 	opts = append([]client.Option{client.WithKgo(kgo.HeartbeatInterval(heartbeatInterval), kgo.FetchMaxWait(fetchMaxWait))}, opts...)
+	if c.login != nil {
+		opts = append([]client.Option{c.login.admin.Login()}, opts...)
+	}
 	cl, err := client.Open(context.Background(), addrs, opts...)
 	c.check(err)
 	return cl
@@ -159,6 +178,9 @@ func (c *Cluster) connect() (_ context.Context, _ *client.Client, done func()) {
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		if !slices.Contains(c.bestAddrs(), address) {
 			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+		}
+		if c.login != nil {
+			return (&tls.Dialer{Config: c.login.tls}).DialContext(ctx, network, address)
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}

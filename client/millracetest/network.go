@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/millrace/millrace/client/millracetest/internal/inprocess"
 )
@@ -86,7 +87,7 @@ func (c *Cluster) Leader(topic string, partition int) int {
 				continue
 			}
 			running++
-			p, exists, err := askPartition(ctx, n, topic, partition)
+			p, exists, err := c.askPartition(ctx, n, topic, partition)
 			switch {
 			case err != nil:
 			case !exists:
@@ -107,9 +108,13 @@ func (c *Cluster) Leader(topic string, partition int) int {
 }
 
 // askPartition returns what one broker knows of a partition.
-func askPartition(ctx context.Context, n *inprocess.Node, topic string, partition int) (p kmsg.MetadataResponseTopicPartition, exists bool, err error) {
+func (c *Cluster) askPartition(ctx context.Context, n *inprocess.Node, topic string, partition int) (p kmsg.MetadataResponseTopicPartition, exists bool, err error) {
 	const patience = time.Second // a broker that has not caught up yet does not answer
-	cl, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka), kgo.RequestTimeoutOverhead(patience))
+	opts := []kgo.Opt{kgo.SeedBrokers(n.Kafka), kgo.RequestTimeoutOverhead(patience)}
+	if l := c.login; l != nil {
+		opts = append(opts, kgo.DialTimeout(patience), kgo.DialTLSConfig(l.tls), kgo.SASL(scram.Auth{User: l.admin.Name, Pass: l.admin.Password}.AsSha256Mechanism()))
+	}
+	cl, err := kgo.NewClient(opts...)
 	if err != nil {
 		return p, false, err
 	}

@@ -28,6 +28,10 @@ type Broker struct {
 	HTTPAddr              string
 	Join                  []string
 	Settings              map[string]string
+
+	// Migrating marks a broker of a running cluster without TLS. Its millrace.yaml rejects no old
+	// client or broker, and a second file has its settings for the end of the migration.
+	Migrating bool
 }
 
 // secureSettings go into the millrace.yaml of every broker, unless Broker.Settings has the key. A
@@ -37,7 +41,7 @@ var secureSettings = []struct{ key, value, comment string }{
 	{configs.MetricsLoginKey, "true", "/metrics names topics and groups, so it needs a user with Describe on the cluster."},
 }
 
-// files returns the content of the broker's directory, and its certificate.
+// files returns the content of the broker's directory, and its certificate. bootstrap may be nil.
 func (b Broker) files(ca *keyPair, bootstrap []byte) (tree, *keyPair, error) {
 	if b.ID < 0 {
 		return nil, nil, fmt.Errorf("node id %d: want 0 or more", b.ID)
@@ -53,17 +57,31 @@ func (b Broker) files(ca *keyPair, bootstrap []byte) (tree, *keyPair, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return tree{
-		caFile: {public, ca.certificatePEM}, "node.crt": {public, own.certificatePEM}, "node.key": {secret, own.keyPEM},
-		bootstrapFile: {secret, bootstrap}, configFile: {public, b.config()},
-	}, own, nil
+	all := tree{
+		caFile: {public, ca.certificatePEM}, nodeCertificate: {public, own.certificatePEM}, nodeKey: {secret, own.keyPEM},
+		configFile: {public, b.config(configFile, bootstrap != nil)},
+	}
+	if bootstrap != nil {
+		all[bootstrapFile] = file{secret, bootstrap}
+	}
+	if b.Migrating {
+		all[finalFile] = file{public, b.final().config(finalFile, bootstrap != nil)}
+	}
+	return all, own, nil
 }
 
 // listeners returns those that the broker will have, by the broker's own rules.
-func (b Broker) listeners() ([]configs.Listener, error) {
+func (b Broker) listeners() ([]configs.Listener, error) { return b.listenersWith(".") }
+
+// listenersWith returns the listeners that the broker has with a --certs-dir, or with none.
+func (b Broker) listenersWith(certsDir string) ([]configs.Listener, error) {
 	const standard = "127.0.0.1:9092"
-	startup := configs.Startup{NodeID: b.ID, KafkaAddr: cmp.Or(b.KafkaAddr, standard), Advertise: b.Advertise, CertsDir: "."}
+	// Joins and RPCTLS switch off the checks that are not about listeners.
+	startup := configs.Startup{NodeID: b.ID, KafkaAddr: cmp.Or(b.KafkaAddr, standard), Advertise: b.Advertise, CertsDir: certsDir, Joins: true, RPCTLS: "optional"}
 	merged, err := startup.Merge(b.Settings, configs.Startup{KafkaAddr: standard})
+	if err == nil && len(merged.Listeners) == 0 {
+		err = fmt.Errorf("%s is malformed: want a list of NAME:PROTOCOL", protocolsKey)
+	}
 	return merged.Listeners, err
 }
 
@@ -96,15 +114,15 @@ func addresses(brokers []Broker, protocol configs.Protocol) (all []string) {
 	return all
 }
 
-// config returns the broker's millrace.yaml.
-func (b Broker) config() []byte {
+// config returns the content of the broker's --config file with this name.
+func (b Broker) config(name string, bootstraps bool) []byte {
 	var text strings.Builder
 	line := func(key, value string) {
 		if value != "" {
 			fmt.Fprintf(&text, "%s: %s\n", key, yamlText(value))
 		}
 	}
-	fmt.Fprintf(&text, "# Start this broker with: millrace server --config %s/%s\n", nodeName(b.ID), configFile)
+	fmt.Fprintf(&text, "# Start this broker with: millrace server --config %s/%s\n", nodeName(b.ID), name)
 	text.WriteString("# Each key is a flag of that command. Flags and MILLRACE_* variables override this file.\n")
 	fmt.Fprintf(&text, "node-id: %d\n", b.ID)
 	line("rack", b.Rack)
@@ -121,15 +139,23 @@ func (b Broker) config() []byte {
 	if len(b.Join) > 0 {
 		fmt.Fprintf(&text, "join: %s\n", yamlList(b.Join))
 	}
-	text.WriteString("\n# TLS on all ports, a login for clients, and the first superuser. Both are relative to this file.\n")
-	text.WriteString("certs-dir: .\nbootstrap-user-file: " + bootstrapFile + "\n\nbroker-config:\n")
-	for _, s := range secureSettings {
-		fmt.Fprintf(&text, "  # %s\n", s.comment)
-		line("  "+s.key, cmp.Or(b.Settings[s.key], s.value))
+	text.WriteString("\n# The certificates for all ports, relative to this file.\ncerts-dir: .\n")
+	if bootstraps {
+		text.WriteString("# The first superuser. The cluster applies the same content only once.\n")
+		line("bootstrap-user-file", bootstrapFile)
 	}
+	if b.Migrating {
+		text.WriteString("# Brokers and probes without TLS keep working. " + finalFile + " ends that.\n")
+		text.WriteString("rpc-tls: optional\nhttp-tls: false\n")
+	}
+	text.WriteString("\nbroker-config:\n")
 	settings := maps.Clone(b.Settings)
 	for _, s := range secureSettings {
-		delete(settings, s.key)
+		if !b.Migrating {
+			fmt.Fprintf(&text, "  # %s\n", s.comment)
+			line("  "+s.key, cmp.Or(settings[s.key], s.value))
+			delete(settings, s.key)
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		fmt.Fprintf(&text, "  %s: %s\n", yamlText(key), yamlText(settings[key]))

@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -26,10 +27,24 @@ const (
 	clockSkew = time.Hour
 )
 
-// Certificate describes a certificate that was issued.
+// Kind is the role of a certificate's holder.
+type Kind string
+
+// The kinds of certificates.
+const (
+	KindCA     Kind = "ca"
+	KindBroker Kind = "broker"
+	KindClient Kind = "client"
+)
+
+// Certificate describes a certificate.
 type Certificate struct {
 	// File is its path.
 	File string `json:"file"`
+	// Kind says whose it is.
+	Kind Kind `json:"kind"`
+	// Subject is such as CN=alice.
+	Subject string `json:"subject"`
 	// Serial is its serial number in hexadecimal, by which it is revoked.
 	Serial string `json:"serial"`
 	// Expires is the end of its validity.
@@ -48,8 +63,29 @@ type keyPair struct {
 	certificatePEM, keyPEM []byte
 }
 
-func (p *keyPair) describe(file string) Certificate {
-	return Certificate{File: file, Serial: certs.Serial(p.certificate), Expires: p.certificate.NotAfter, Hosts: certs.Hosts(p.certificate)}
+func describe(c *x509.Certificate, file string) Certificate {
+	kind := KindClient
+	if slices.ContainsFunc(c.URIs, func(u *url.URL) bool { return u.Scheme == "millrace" && u.Host == "broker" }) {
+		kind = KindBroker
+	} else if c.IsCA {
+		kind = KindCA
+	}
+	return Certificate{File: file, Kind: kind, Subject: c.Subject.String(), Serial: certs.Serial(c), Expires: c.NotAfter, Hosts: certs.Hosts(c)}
+}
+
+// ReadCertificate describes the first certificate of a PEM file, even if it has expired. path may
+// also be the directory of a broker or a client.
+func ReadCertificate(path string) (Certificate, error) {
+	for _, name := range []string{nodeCertificate, clientCertificate} {
+		if _, err := os.Stat(filepath.Join(path, name)); err == nil {
+			path = filepath.Join(path, name)
+		}
+	}
+	c, err := certs.ReadCertificate(path)
+	if err != nil {
+		return Certificate{}, err
+	}
+	return describe(c, path), nil
 }
 
 // newCA makes a CA. Its name is unique, so that an error about a certificate from another CA does

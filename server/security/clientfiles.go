@@ -65,8 +65,8 @@ func (c clientSpec) files(dir string) (tree, error) {
 		fmt.Fprintf(&java, "security.protocol=SSL\nssl.keystore.type=PEM\nssl.keystore.certificate.chain=%s\nssl.keystore.key=%s\n",
 			oneLine(c.own.certificatePEM), oneLine(c.own.keyPEM))
 		fmt.Fprintf(&rd, "security.protocol=SSL\nssl.certificate.location=%s\nssl.key.location=%s\n",
-			filepath.Join(dir, "client.crt"), filepath.Join(dir, "client.key"))
-		all["client.crt"], all["client.key"] = file{public, c.own.certificatePEM}, file{secret, c.own.keyPEM}
+			filepath.Join(dir, clientCertificate), filepath.Join(dir, clientKey))
+		all[clientCertificate], all[clientKey] = file{public, c.own.certificatePEM}, file{secret, c.own.keyPEM}
 	}
 	all[cliFile] = file{public, []byte(cli.String())}
 	all[javaFile], all[librdkafkaFile] = file{secret, []byte(java.String())}, file{secret, []byte(rd.String())}

@@ -25,6 +25,11 @@ const (
 	configFile    = "millrace.yaml"
 	bootstrapFile = "admin.user"
 	passwordFile  = "admin.password"
+	finalFile     = "millrace-final.yaml"
+	clientsDir    = "clients"
+
+	nodeCertificate, nodeKey     = "node.crt", "node.key"
+	clientCertificate, clientKey = "client.crt", "client.key"
 )
 
 // Dir is the path of a directory that [Dir.Init] writes.
@@ -46,6 +51,9 @@ func (d Dir) Node(id int32) string { return d.path(nodeName(id)) }
 
 // ConfigFile is the --config of a broker.
 func (d Dir) ConfigFile(id int32) string { return d.path(nodeName(id), configFile) }
+
+// FinalConfigFile is the --config of a Migrating broker after the migration.
+func (d Dir) FinalConfigFile(id int32) string { return d.path(nodeName(id), finalFile) }
 
 // BootstrapUserFile is the --bootstrap-user-file of a broker. It has verifiers and no password.
 func (d Dir) BootstrapUserFile(id int32) string { return d.path(nodeName(id), bootstrapFile) }
@@ -100,6 +108,9 @@ func (d Dir) Init(brokers ...Broker) error {
 		all.add(nodeName(b.ID), files)
 	}
 	admin := clientSpec{name: Admin, brokers: addresses(brokers, configs.SASLSSL), ca: ca, password: password}
+	if len(admin.brokers) == 0 {
+		return errors.New("no broker has a SASL_SSL listener, so the superuser could not log in")
+	}
 	files, err := admin.files(d.path(Admin))
 	if err != nil {
 		return err

@@ -87,12 +87,7 @@ func (l Layout) broker(id int32, host string, before int, shared bool) (Broker, 
 	if err != nil {
 		return Broker{}, err
 	}
-	bound := "0.0.0.0"
-	if isLoopback(host) {
-		bound = dialed(host)
-	} else if strings.Contains(host, ":") {
-		bound = "::"
-	}
+	bound := boundFor(host)
 	b := Broker{
 		ID: id, Hosts: append([]string{host}, extra...), DataDir: l.DataDir,
 		KafkaAddr: address(bound, port), RPCAddr: address(bound, port+rpcOffset), HTTPAddr: address(bound, port+httpOffset),
@@ -104,17 +99,22 @@ func (l Layout) broker(id int32, host string, before int, shared bool) (Broker, 
 		b.DataDir = fmt.Sprintf("%s-%d", strings.TrimRight(cmp.Or(l.DataDir, "./millrace-data"), `/\`), id)
 	}
 	if l.ClientCertificates {
-		both := func(host string) string { return "SASL_SSL://" + address(host, port) + ",SSL://" + address(host, port+1) }
-		b.KafkaAddr, b.Advertise, b.Settings = "", "", map[string]string{
-			"listeners": both(bound), "advertised.listeners": both(dialed(host)),
-			"listener.name.ssl.ssl.client.auth": "required", "listener.name.ssl.ssl.principal.mapping.rules": nameRule,
-		}
+		b.Settings, b.KafkaAddr, b.Advertise = b.certificateSettings(), "", ""
 	}
 	return b, nil
 }
 
-// nameRule makes the certificate of the client NAME the principal User:NAME, as a password does.
-const nameRule = "RULE:^CN=([^,]*)$/$1/,DEFAULT"
+// boundFor returns where a broker on a host listens. All interfaces serve also where the host's
+// address is not one of them, as in a container or behind NAT.
+func boundFor(host string) string {
+	switch {
+	case isLoopback(host):
+		return dialed(host)
+	case strings.Contains(host, ":"):
+		return "::"
+	}
+	return "0.0.0.0"
+}
 
 func address(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
@@ -135,14 +135,23 @@ func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUns
 func parseHosts(texts []string) (hosts []string, err error) {
 	for _, list := range texts {
 		for text := range strings.SplitSeq(strings.TrimSuffix(list, ","), ",") {
-			host, err := parseHost(strings.TrimSpace(text))
+			host, err := parseNamedHost(text)
 			if err != nil {
-				return nil, fmt.Errorf("host %.260q: %w", text, err)
+				return nil, err
 			}
 			hosts = append(hosts, host)
 		}
 	}
 	return hosts, nil
+}
+
+// parseNamedHost is parseHost with an error that names the host.
+func parseNamedHost(text string) (string, error) {
+	host, err := parseHost(strings.TrimSpace(text))
+	if err != nil {
+		return "", fmt.Errorf("host %.260q: %w", text, err)
+	}
+	return host, nil
 }
 
 // label is one part of a host's name. Compose allows underscores.

@@ -126,3 +126,31 @@ func moveEntries(from, to string) error {
 	}
 	return err
 }
+
+// replace puts the files into the existing directory dir, each in one step and only after all are
+// written. A file keeps the mode and the owner of the one that it replaces.
+func (t tree) replace(dir string) error {
+	staging, err := os.MkdirTemp(dir, stagingPattern)
+	if err != nil {
+		return writeError(dir, err)
+	}
+	defer os.RemoveAll(staging)
+	if err := t.writeInto(staging); err != nil {
+		return writeError(dir, err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		from, to := filepath.Join(staging, name), filepath.Join(dir, name)
+		err := os.MkdirAll(filepath.Dir(to), 0o700)
+		if old, statErr := os.Stat(to); statErr == nil {
+			keepOwner(from, old)
+			err = os.Chmod(from, old.Mode().Perm())
+		}
+		if err == nil {
+			err = os.Rename(from, to)
+		}
+		if err != nil {
+			return writeError(to, err)
+		}
+	}
+	return nil
+}

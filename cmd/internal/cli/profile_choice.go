@@ -16,12 +16,15 @@ import (
 
 // withoutProfile are the commands that ask no cluster, with those within them. They never read the
 // file of profiles to connect, so a fault in it cannot stop a broker.
-var withoutProfile = []string{"security init", "security cert", 
+var withoutProfile = []string{"security init", "security cert",
 	"server", "dev", "profile", "version", "help", "completion", "generate",
 	"debug dump-log", "debug verify", "debug repair", "debug reset-node", "debug recover-metadata",
 }
 
 func takesProfile(cmd *cobra.Command) bool {
+	if existing, _ := cmd.Flags().GetBool("existing"); existing { // of security init, which then asks a cluster
+		return true
+	}
 	path := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ") + " "
 	return !cmd.HasSubCommands() && !slices.ContainsFunc(withoutProfile, func(p string) bool { return strings.HasPrefix(path, p+" ") })
 }

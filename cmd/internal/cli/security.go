@@ -9,7 +9,7 @@ func newSecurityCmd(a *app) *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE:  runGroup,
 	}
-	c.AddCommand(newSecurityInitCmd(a))
+	c.AddCommand(newSecurityInitCmd(a), newSecurityCertCmd(a), newSecurityRevokeCmd(a))
 	c.AddCommand(newSecurityStatusCmd(a), newSecurityEnforceCmd(a), newSecurityAuthorizerCmd(a))
 	return c
 }

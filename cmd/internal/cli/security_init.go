@@ -23,31 +23,47 @@ const codeSecurityDir = "SECURITY_DIRECTORY"
 
 func newSecurityInitCmd(a *app) *cobra.Command {
 	var layout security.Layout
+	var existing bool
 	c := &cobra.Command{
-		Use:   "init DIR HOST...",
+		Use:   "init DIR HOST... | DIR --existing",
 		Short: "Write everything for a secure cluster and its clients",
 		Long: `Write everything for a secure cluster into the new directory DIR: a CA, a directory for the broker on each HOST, and the files with which clients log in as the superuser admin. The brokers use TLS on all ports, ask clients for a password, and enforce ACLs.
 
-A HOST is the name or IP address that clients and other brokers dial. Repeat it for several brokers on one machine. The command works offline and overwrites nothing.`,
+A HOST is the name or IP address that clients and other brokers dial. Repeat it for several brokers on one machine. The command works offline and overwrites nothing.
+
+With --existing it asks a running cluster without TLS for its brokers, and writes settings with which they keep their data and all their clients. It changes nothing there, and prints the steps to take.`,
 		Example: `  millrace security init secure localhost
   millrace security init secure localhost localhost localhost
-  millrace security init secure m1.example.com m2.example.com m3.example.com`,
+  millrace security init secure m1.example.com m2.example.com m3.example.com
+  millrace security init secure --existing -b m1.example.com:9092`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("port") && layout.Port < 1 {
-				return usagef("--port %d: want 1 or more", layout.Port)
+			if err := checkPort(cmd, layout.Port); err != nil {
+				return err
+			}
+			if existing {
+				return a.initExisting(cmd.Context(), args, layout)
 			}
 			return a.initSecurity(args, layout)
 		},
 		ValidArgsFunction: completeFirstDir,
 	}
 	flags := c.Flags()
-	flags.IntVar(&layout.Port, "port", 0, "where clients connect; the other ports move with it (default 9092)")
+	flags.IntVar(&layout.Port, "port", 0, "where clients connect; the other ports move with it (default 9092; with --existing, the next free one)")
 	flags.StringVar(&layout.DataDir, "data-dir", "", "the data directory of each broker (default ./millrace-data-ID)")
 	flags.StringSliceVar(&layout.ExtraHosts, "extra-host", nil, "a further name or address for all certificates, such as a load balancer's")
 	flags.BoolVar(&layout.ClientCertificates, "client-certs", false, "add a listener at the next port, for clients with a certificate")
-	commandLineOnly(c, "port", "data-dir")
+	flags.BoolVar(&existing, "existing", false, "write settings for the running cluster of --brokers")
+	commandLineOnly(c, "port", "data-dir", "existing")
 	return c
+}
+
+// checkPort rejects a --port that security.Layout would take for the default.
+func checkPort(cmd *cobra.Command, port int) error {
+	if cmd.Flags().Changed("port") && port < 1 {
+		return usagef("--port %d: want 1 or more, since the files must name it", port)
+	}
+	return nil
 }
 
 func completeFirstDir(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
@@ -158,15 +174,20 @@ func writeStarts(w io.Writer, step string, dir security.Dir, brokers []security.
 	waits := plural(len(brokers), "", ". None is ready until all run")
 	if onThisMachine(brokers[0]) {
 		fmt.Fprintf(w, "%sStart %s%s:\n\n", step, plural(len(brokers), "the broker", "each broker in a terminal of its own"), waits)
-		for _, b := range brokers {
-			fmt.Fprintf(w, "   millrace server --config %s\n", shellWord(dir.ConfigFile(b.ID)))
-		}
-		return
+	} else {
+		fmt.Fprintf(w, "%sCopy %s directory to its host, and start it there%s:\n\n", step, plural(len(brokers), "the broker's", "each broker's"), waits)
+		writeCopies(w, dir, brokers)
 	}
-	fmt.Fprintf(w, "%sCopy %s directory to its host, and start it there%s:\n\n", step, plural(len(brokers), "the broker's", "each broker's"), waits)
-	writeCopies(w, dir, brokers)
+	writeServerCommands(w, dir, brokers)
+}
+
+func writeServerCommands(w io.Writer, dir security.Dir, brokers []security.Broker) {
 	for _, b := range brokers {
-		fmt.Fprintf(w, "   millrace server --config %s   # on %s\n", copiedConfig(dir, b), b.Hosts[0])
+		if onThisMachine(b) {
+			fmt.Fprintf(w, "   millrace server --config %s\n", shellWord(dir.ConfigFile(b.ID)))
+		} else {
+			fmt.Fprintf(w, "   millrace server --config %s   # on %s\n", copiedConfig(dir, b), b.Hosts[0])
+		}
 	}
 }
 

@@ -44,6 +44,8 @@ type brokerStatus struct {
 	TargetLevel metadata.Level `json:"target_level"`
 	MaxLevel    metadata.Level `json:"max_level"`
 
+	RPCListen string `json:"rpc_listen"` // the address at which it listens for brokers
+
 	HTTP  string `json:"http"` // the address to listen on; empty for none
 	HTTPS bool   `json:"https"`
 	// Local and Remote are the ends of the asking connection as the broker sees them. They tell
@@ -92,6 +94,7 @@ type statusPeer struct {
 type Process struct {
 	Version     string
 	Started     time.Time
+	RPC         string         // the address at which the broker listens for others
 	HTTP        string         // the HTTP listener's address, or ""
 	Connections int            // open client connections
 	ByListener  map[string]int // Connections by the name of their listener
@@ -136,7 +139,7 @@ func (r *statusReporter) status(c *client) brokerStatus {
 		CPUs: runtime.GOMAXPROCS(0), Started: process.Started.UTC(), HTTP: process.HTTP, Local: c.LocalAddr, Remote: c.RemoteAddr,
 		FileLimit: files, OpenSegments: network.MaxOpenSegments(files), HungDisks: append([]string{}, process.HungDisks...),
 		Level: view.Level(), TargetLevel: view.TargetLevel(), MaxLevel: metadata.NewestLevel,
-		HTTPS: process.HTTPS, CertificatesExpire: process.CertificatesExpire, Warnings: process.Warnings,
+		RPCListen: process.RPC, HTTPS: process.HTTPS, CertificatesExpire: process.CertificatesExpire, Warnings: process.Warnings,
 	}
 	s.Security = r.completeSecurity(process.Security, view)
 	for other := range view.Brokers() {

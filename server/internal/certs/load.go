@@ -156,3 +156,16 @@ func describe(c *x509.Certificate) string {
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// ReadCertificate returns the first certificate of a file, even if it has expired.
+func ReadCertificate(path string) (*x509.Certificate, error) {
+	f, err := readFile("certificate", path)
+	if err != nil {
+		return nil, err
+	}
+	all, err := f.certificates()
+	if err != nil {
+		return nil, err
+	}
+	return all[0], nil
+}

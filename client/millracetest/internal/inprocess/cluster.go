@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/server"
+	"github.com/millrace/millrace/server/security"
 )
 
 // Config says what [Listen] prepares.
@@ -24,6 +25,8 @@ type Config struct {
 	// Settings and Logger are those of every broker; see [server.Config].
 	Settings map[string]string
 	Logger   *slog.Logger
+	// Security, unless empty, has the certificates and the first superuser of every broker.
+	Security security.Dir
 }
 
 // Cluster is brokers, running or not. Its methods, and those of its nodes, may be called
@@ -129,6 +132,9 @@ func (n *Node) Start(ctx context.Context) error {
 		DataDir: filepath.Join(c.config.Dir, fmt.Sprintf("n%d", n.ID)), NodeID: int32(n.ID),
 		KafkaAddr: n.Kafka, RPCAddr: n.RPC, HTTPAddr: "none", Join: c.join, Dial: n.dial,
 		Settings: c.config.Settings, Logger: c.config.Logger, FS: unsyncedFS{vfs.OS()},
+	}
+	if dir := c.config.Security; dir != "" {
+		config.CertsDir, config.BootstrapUserFile = dir.Node(config.NodeID), dir.BootstrapUserFile(config.NodeID)
 	}
 	var err error
 	if n.broker, err = n.openLocked(ctx, config); err != nil {

@@ -1,10 +1,11 @@
 // Package cluster keeps three brokers running on this machine, with their data, logs and process
 // IDs in one directory. It is behind make cluster, make cluster-down and make cluster-clean:
 //
-//	lab cluster [-millrace bin/millrace] [-dir .cluster] up|down|clean
+//	lab cluster [-millrace bin/millrace] [-dir .cluster] [-secure] up|down|clean
 //
 // up starts the brokers that are not running and keeps all data. If it fails or is interrupted, it
 // stops those that it started. down stops the brokers gracefully. clean also removes the data.
+// With -secure a new cluster has TLS, a login and ACLs, and keeps them until clean.
 package cluster
 
 import (
@@ -14,6 +15,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/millrace/millrace/cmd/internal/localcluster"
@@ -33,10 +35,11 @@ func setup(flags *flag.FlagSet) command.Run {
 	var binary string
 	command.BinaryFlag(flags, &binary)
 	dir := flags.String("dir", ".cluster", "the `directory` of the cluster")
-	return func(ctx context.Context) error { return run(ctx, binary, *dir, flags.Args(), os.Stdout) }
+	secure := flags.Bool("secure", false, "give a new cluster TLS, a login and ACLs")
+	return func(ctx context.Context) error { return run(ctx, binary, *dir, *secure, flags.Args(), os.Stdout) }
 }
 
-func run(ctx context.Context, binary, dir string, args []string, out io.Writer) error {
+func run(ctx context.Context, binary, dir string, secure bool, args []string, out io.Writer) error {
 	if len(args) != 1 {
 		return fmt.Errorf("say one of up, down and clean")
 	}
@@ -46,8 +49,12 @@ func run(ctx context.Context, binary, dir string, args []string, out io.Writer) 
 			return nil
 		}
 	}
+	if _, err := os.Stat(filepath.Join(dir, "n1")); err == nil && args[0] == "up" && secure && !localcluster.IsSecure(dir) {
+		return fmt.Errorf("the cluster in %s is not secure: remove it and its data with make cluster-clean, then run this again", dir)
+	}
 	c, err := localcluster.New(localcluster.Config{
 		Binary: binary, Dir: dir, Ports: localcluster.StandardPorts(), Detached: true,
+		Secure: args[0] == "up" && (secure || localcluster.IsSecure(dir)),
 	})
 	if err != nil {
 		return err
@@ -91,16 +98,21 @@ func up(ctx context.Context, c *localcluster.Cluster, dir string, out io.Writer)
 		}
 		fmt.Fprintf(out, "%4d  %-15s  %-15s  %7d  %s\n", n, c.Addrs()[n-1], c.HTTPAddr(n), c.Pid(n), state)
 	}
-	fmt.Fprintf(out, `
-Data and logs are under %s. Try:
-
-  bin/millrace cluster info
+	fmt.Fprintf(out, "\nData and logs are under %s. ", dir)
+	if c.Secure() {
+		files := c.SecurityDir().AdminFiles()
+		fmt.Fprintf(out, "Clients need TLS and a login; the files for kcat and\nKafka's scripts are in %s. Try:\n\n", filepath.Dir(files.CLI))
+		fmt.Fprintf(out, "  export MILLRACE_CONFIG='%s'\n", files.CLI)
+	} else {
+		fmt.Fprint(out, "Try:\n\n")
+	}
+	fmt.Fprint(out, `  bin/millrace cluster info
   bin/millrace topic create orders -p 6
   echo hello | bin/millrace produce orders
   bin/millrace consume orders -e
   make cluster-down     stops the brokers, data stays
   make cluster-clean    removes the data
-`, dir)
+`)
 	return nil
 }
 

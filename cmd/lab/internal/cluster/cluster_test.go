@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -138,12 +139,59 @@ func TestUpThatFailsLeavesNothingRunning(t *testing.T) {
 
 func TestWrongWords(t *testing.T) {
 	for _, args := range [][]string{nil, {"up", "down"}, {"sideways"}} {
-		if err := run(t.Context(), "millrace", t.TempDir(), args, &bytes.Buffer{}); err == nil {
+		if err := run(t.Context(), "millrace", t.TempDir(), false, args, &bytes.Buffer{}); err == nil {
 			t.Errorf("%q: no error", args)
 		}
 	}
 	var out bytes.Buffer
-	if err := run(t.Context(), "millrace", filepath.Join(t.TempDir(), "none"), []string{"down"}, &out); err != nil || !strings.Contains(out.String(), "no cluster") {
+	if err := run(t.Context(), "millrace", filepath.Join(t.TempDir(), "none"), false, []string{"down"}, &out); err != nil || !strings.Contains(out.String(), "no cluster") {
 		t.Errorf("down where there is none: %v, %q", err, out.String())
+	}
+}
+
+// TestSecureCluster: the brokers want a login, and keep their CA and password from up to up.
+func TestSecureCluster(t *testing.T) {
+	binary := testbinary.Build(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	ports, err := localcluster.FreePorts(3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := localcluster.Config{Binary: binary, Dir: t.TempDir(), Ports: ports, Secure: true}
+	first, err := localcluster.New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := localcluster.New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close(ctx)
+	var out bytes.Buffer
+	if err := do(ctx, c, config.Dir, "up", &out); err != nil || !strings.Contains(out.String(), "export MILLRACE_CONFIG='"+c.CommandArgs()[1]) {
+		t.Fatalf("up: %v\n%s", err, &out)
+	}
+	admin, err := client.Open(ctx, c.Addrs(), first.ClientOptions()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	if err := admin.Admin().Create(ctx, client.TopicSpec{Name: "orders", Partitions: 1}); err != nil {
+		t.Error(err)
+	}
+	if _, err := client.Open(ctx, c.Addrs(), client.WithTLS(c.TLS())); !errors.Is(err, client.ErrLoginRequired) {
+		t.Errorf("without a login: %v", err)
+	}
+}
+
+func TestSecureOverPlaintextData(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "n1"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	err := run(t.Context(), filepath.Join(dir, "absent"), dir, true, []string{"up"}, &bytes.Buffer{})
+	if err == nil || !strings.Contains(err.Error(), "make cluster-clean") || localcluster.IsSecure(dir) {
+		t.Errorf("up: %v", err)
 	}
 }

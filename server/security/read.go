@@ -1,0 +1,106 @@
+package security
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// nodeID returns the id in the name of a broker's directory.
+func nodeID(name string) (int32, bool) {
+	id, err := strconv.ParseInt(strings.TrimPrefix(name, "node-"), 10, 32)
+	return int32(id), err == nil && id >= 0 && name == nodeName(int32(id))
+}
+
+// nodeIDs returns the ids of the brokers that have a directory, of which there is at least one.
+func (d Dir) nodeIDs() (ids []int32, err error) {
+	entries, err := os.ReadDir(string(d))
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if id, ok := nodeID(e.Name()); ok {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, fmt.Errorf("%s has no directory of a broker: copy node-1 and the others back into it", d)
+	}
+	slices.Sort(ids)
+	return ids, nil
+}
+
+// brokers reads the millrace.yaml of every broker, which the operator may have edited.
+func (d Dir) brokers() (all []Broker, err error) {
+	ids, err := d.nodeIDs()
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		text, err := os.ReadFile(d.ConfigFile(id))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%s does not exist: copy it back from its broker", d.ConfigFile(id))
+		} else if err != nil {
+			return nil, err
+		}
+		b, err := parseConfig(id, text)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", d.ConfigFile(id), err)
+		}
+		all = append(all, b)
+	}
+	return all, nil
+}
+
+// parseConfig reads from a millrace.yaml what a further broker or a client needs to know.
+func parseConfig(id int32, text []byte) (Broker, error) {
+	var keys struct {
+		DataDir      string    `yaml:"data-dir"`
+		KafkaAddr    string    `yaml:"kafka-addr"`
+		Advertise    string    `yaml:"advertise"`
+		RPCAddr      string    `yaml:"rpc-addr"`
+		RPCAdvertise string    `yaml:"rpc-advertise"`
+		HTTPAddr     string    `yaml:"http-addr"`
+		RPCTLS       string    `yaml:"rpc-tls"`
+		Settings     yaml.Node `yaml:"broker-config"`
+	}
+	if err := yaml.Unmarshal(text, &keys); err != nil {
+		return Broker{}, fmt.Errorf(`%s; want lines of "key: value" in UTF-8`, strings.Join(strings.Fields(err.Error()), " "))
+	}
+	b := Broker{ID: id, DataDir: keys.DataDir, KafkaAddr: keys.KafkaAddr, Advertise: keys.Advertise, Migrating: keys.RPCTLS == "optional",
+		RPCAddr: cmp.Or(keys.RPCAddr, "127.0.0.1:33145"), RPCAdvertise: keys.RPCAdvertise, HTTPAddr: cmp.Or(keys.HTTPAddr, "127.0.0.1:9644")}
+	var err error
+	if b.Settings, err = parseSettings(&keys.Settings); err != nil {
+		return Broker{}, err
+	}
+	listeners, err := b.listeners()
+	if err != nil {
+		return Broker{}, err
+	}
+	b.Hosts = b.knownHosts(listeners)
+	return b, nil
+}
+
+// parseSettings reads broker-config. A list as a value is joined with commas, as the broker does.
+func parseSettings(section *yaml.Node) (map[string]string, error) {
+	var nodes map[string]yaml.Node
+	if section.Decode(&nodes) != nil {
+		return nil, fmt.Errorf(`line %d: write broker-config as lines of "key: value", each key once`, section.Line)
+	}
+	settings := map[string]string{}
+	for key, node := range nodes {
+		items := make([]string, 1)
+		if node.Decode(&items[0]) != nil && node.Decode(&items) != nil {
+			return nil, fmt.Errorf("line %d: %.100q takes text or a list", node.Line, key)
+		}
+		settings[key] = strings.Join(items, ",")
+	}
+	return settings, nil
+}
