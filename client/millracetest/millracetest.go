@@ -15,6 +15,7 @@ package millracetest
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"path/filepath"

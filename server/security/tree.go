@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // The modes of what is written. A secret is closed by its own mode, which a copy keeps, and not by
@@ -46,7 +47,7 @@ func (t tree) create(dir string) error {
 	switch info, statErr := os.Stat(dir); {
 	case statErr == nil && !info.IsDir():
 		return fmt.Errorf("%s is a file: name a new directory (%w)", dir, fs.ErrExist)
-	case slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" && e.Name() != ".DS_Store" }):
+	case slices.ContainsFunc(entries, isContent):
 		return &notEmptyError{dir}
 	case errors.Is(err, fs.ErrNotExist):
 		parent = filepath.Dir(dir)
@@ -67,6 +68,12 @@ func (t tree) create(dir string) error {
 		return writeError(dir, moveEntries(staging, dir))
 	}
 	return writeError(dir, os.Rename(staging, dir))
+}
+
+// isContent is false for what a system puts into an empty directory, and for what a run that was
+// killed has left.
+func isContent(e fs.DirEntry) bool {
+	return e.Name() != "lost+found" && e.Name() != ".DS_Store" && !strings.HasPrefix(e.Name(), stagingPattern)
 }
 
 // notEmptyError is a directory that would be overwritten.

@@ -16,6 +16,10 @@ import (
 // threeBrokers is the comment with which a page asks for a cluster instead of a single broker.
 const threeBrokers = "\n<!-- test: three brokers -->"
 
+// ownBroker is the comment of a page that starts its broker itself, with "millrace security init"
+// and "millrace server".
+const ownBroker = "\n<!-- test: own broker -->"
+
 var packageMain = regexp.MustCompile(`(?m)^package main$`)
 
 func (b block) isProgram() bool { return b.language == "go" && packageMain.MatchString(b.text) }
@@ -42,7 +46,9 @@ func (p *page) runExamples(t *testing.T) {
 		brokers = 3
 	}
 	term := newTerminal(t, brokers)
-	check(t, term.newCluster(t, nil).Start(t.Context()))
+	if term.ownBroker = strings.Contains(p.source, ownBroker); !term.ownBroker {
+		check(t, term.newCluster(t, nil).Start(t.Context()))
+	}
 	for i, b := range p.blocks {
 		var steps []step
 		switch {

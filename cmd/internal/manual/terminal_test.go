@@ -25,6 +25,8 @@ type terminal struct {
 	ports    []localcluster.Ports
 	toReal   *strings.Replacer
 	toManual *strings.Replacer
+
+	ownBroker bool // the page starts it
 }
 
 func newTerminal(t *testing.T, brokers int) *terminal {
@@ -76,9 +78,30 @@ func (term *terminal) newCluster(t *testing.T, wrap func(n int, command []string
 	return cluster
 }
 
+// serve starts a broker with a page's own command line, and waits until it is ready. Only its port
+// for clients is that of the page's files.
+func (term *terminal) serve(t *testing.T, line string) {
+	t.Helper()
+	cluster := term.newCluster(t, func(int, []string) []string {
+		return []string{
+			"env", "PATH=" + term.bin + string(os.PathListSeparator) + os.Getenv("PATH"),
+			"MILLRACE_RPC_ADDR=" + loopback(term.ports[0].RPC), "MILLRACE_HTTP_ADDR=" + loopback(term.ports[0].HTTP),
+			"sh", "-c", `cd "$0" && exec ` + strings.TrimSuffix(line, "&"), term.dir,
+		}
+	})
+	check(t, cluster.Start(t.Context()))
+}
+
 // run runs a shell line that has to succeed, and returns its standard output and error.
 func (term *terminal) run(t *testing.T, where, line string) string {
 	t.Helper()
+	switch {
+	case term.ownBroker && strings.HasPrefix(line, "millrace security init "):
+		line += fmt.Sprintf(" --port %d", term.ports[0].Kafka)
+	case term.ownBroker && strings.HasPrefix(line, "millrace server "):
+		term.serve(t, line)
+		return ""
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", term.toReal.Replace(line))
@@ -89,7 +112,7 @@ func (term *terminal) run(t *testing.T, where, line string) string {
 		"PATH="+term.bin+string(os.PathListSeparator)+os.Getenv("PATH"),
 		"XDG_CONFIG_HOME="+filepath.Join(term.dir, ".config"), "COLUMNS=80", "TZ=UTC", "LC_ALL=C",
 		"MILLRACE_TIMEOUT="+commandTimeout.String()) // a busy machine must not fail a page
-	if !strings.HasPrefix(line, "millrace profile ") { // these connect to nothing, and would note the variable
+	if !term.ownBroker && !strings.HasPrefix(line, "millrace profile ") { // these connect to nothing, and would note the variable
 		cmd.Env = append(cmd.Env, "MILLRACE_BROKERS="+loopback(term.ports[0].Kafka))
 	}
 	out, err := cmd.CombinedOutput()
