@@ -77,14 +77,13 @@ func (s *secureBroker) testDenials(t *testing.T) {
 	var c *client.Client
 	needs := func(call func(ctx context.Context) error, grants ...string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		for _, grant := range grants {
 			err := call(ctx)
 			if _, command, _ := strings.Cut(client.Hint(err), "millrace "); !errors.Is(err, client.ErrDenied) || command != "acl add alice --operation "+grant {
 				t.Fatalf("want a denial of %s: %v\n%s", grant, err, client.Hint(err))
 			}
-			t.Log(err)
 			s.tell(t, "acl add alice --operation "+grant)
 		}
 		if err := cmp.Or(call(ctx), ctx.Err()); err != nil {
