@@ -121,21 +121,11 @@ func (s *Service) describeACLs(ctx context.Context, op string, send sendFunc, re
 	resp, err := req.RequestWith(ctx, send)
 	switch {
 	case err != nil:
-		return nil, s.failedACLs(ctx, op, err)
+		return nil, s.failedAtLevel(ctx, op, "an ACL", err)
 	case resp.ErrorCode != 0:
 		return nil, rejected(op, "", resp.ErrorCode, resp.ErrorMessage)
 	}
 	return resp, nil
-}
-
-// failedACLs is failed, but says so if the cluster does not offer the APIs about ACLs.
-func (s *Service) failedACLs(ctx context.Context, op string, err error) error {
-	resp, asked := (&kmsg.ApiVersionsRequest{ClientSoftwareName: "millrace-go", ClientSoftwareVersion: "1"}).RequestWith(ctx, s.routed())
-	if asked != nil || resp.ErrorCode != 0 ||
-		slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == kmsg.DescribeACLs.Int16() }) {
-		return failed(op, err)
-	}
-	return &Error{Op: op, Code: kerr.UnsupportedVersion, Message: "ACLs need cluster level 4: upgrade all brokers, then see millrace cluster upgrade"}
 }
 
 // CreateACLs creates ACLs, at most 10,000; one that exists is no error. If one is invalid, it
@@ -153,7 +143,7 @@ func (s *Service) CreateACLs(ctx context.Context, acls ...ACL) error {
 	}
 	resp, err := req.RequestWith(ctx, s.routed())
 	if err != nil {
-		return s.failedACLs(ctx, op, err)
+		return s.failedAtLevel(ctx, op, "an ACL", err)
 	}
 	for _, result := range resp.Results {
 		if result.ErrorCode != 0 {
@@ -173,7 +163,7 @@ func (s *Service) DeleteACLs(ctx context.Context, filters ...ACLFilter) (deleted
 	}
 	resp, err := req.RequestWith(ctx, s.routed())
 	if err != nil {
-		return nil, s.failedACLs(ctx, op, err)
+		return nil, s.failedAtLevel(ctx, op, "an ACL", err)
 	}
 	for _, result := range resp.Results {
 		if result.ErrorCode != 0 && err == nil {

@@ -1,6 +1,6 @@
 // Package admin operates a Millrace cluster: it reports health, elects leaders, moves replicas, and
-// drains and decommissions brokers. The "millrace cluster" commands are built on it. For topics and
-// consumer groups, use package client.
+// drains and decommissions brokers. It also manages users and ACLs. The "millrace cluster" commands
+// are built on it. For topics and consumer groups, use package client.
 //
 // A [Service] does all of this with Kafka requests, which it sends through a [Transport]:
 //

@@ -157,27 +157,25 @@ func (a *Authorizer) Allowed(s Subject, action Action) bool {
 // Authorize returns nil if an action that a client asks for passes in the mode in force. It reports
 // what the ACLs deny, also in mode log.
 func (a *Authorizer) Authorize(s Subject, action Action) *Denial {
-	return a.authorize(s, action, a.Mode())
+	return a.authorize(s, action, false)
 }
 
 // Guard is Authorize for users and ACLs. Once there is a superuser, it enforces the ACLs in every
 // mode: otherwise anybody could prepare rights for the day on which they are enforced.
 func (a *Authorizer) Guard(s Subject, action Action) *Denial {
-	if a.HasSuperuser() {
-		return a.authorize(s, action, metadata.AuthorizerEnforce)
-	}
-	return a.Authorize(s, action)
+	return a.authorize(s, action, a.HasSuperuser())
 }
 
-func (a *Authorizer) authorize(s Subject, action Action, mode metadata.AuthorizerMode) *Denial {
-	if mode == metadata.AuthorizerOff {
+func (a *Authorizer) authorize(s Subject, action Action, guarded bool) *Denial {
+	mode := a.Mode()
+	if mode == metadata.AuthorizerOff && !guarded {
 		return nil
 	}
 	decision := a.Decide(s, action)
 	if decision.Allowed {
 		return nil
 	}
-	d := &Denial{Subject: s, Action: action, Decision: decision, Enforced: mode >= metadata.AuthorizerEnforce}
+	d := &Denial{Subject: s, Action: action, Decision: decision, Guarded: guarded, Enforced: guarded || mode >= metadata.AuthorizerEnforce}
 	if a.report(d); !d.Enforced {
 		return nil
 	}
@@ -196,7 +194,7 @@ func (a *Authorizer) RequireSuperuser(s Subject, what string) *Denial {
 	if a.Privileged(s) {
 		return nil
 	}
-	d := &Denial{Subject: s, Action: OnCluster(Alter), Decision: Decision{Reason: NotAllowed}, Privilege: what, Enforced: true}
+	d := &Denial{Subject: s, Action: OnCluster(Alter), Decision: Decision{Reason: NotAllowed}, Privilege: what, Guarded: true, Enforced: true}
 	a.report(d)
 	return d
 }

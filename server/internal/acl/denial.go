@@ -21,6 +21,8 @@ type Denial struct {
 	Decision Decision
 	// Privilege is set if the action needs a superuser, and says what it is.
 	Privilege string
+	// Guarded is set if the action is denied in every mode.
+	Guarded bool
 	// Enforced is false if the action passed because of mode log.
 	Enforced bool
 }
@@ -40,6 +42,8 @@ func (d *Denial) MessageAbout(action string) string {
 		return fmt.Sprintf("%s may not %s: that needs a superuser (see --bootstrap-user-file and super.users)", who, d.Privilege)
 	case d.Decision.Reason == ByACL:
 		return fmt.Sprintf("%s is denied %s by an ACL; millrace acl check names it", who, action)
+	case d.Guarded:
+		return fmt.Sprintf("%s lacks %s, which users and ACLs need in every mode; log in as a superuser", who, action)
 	}
 	return fmt.Sprintf("%s lacks %s; an administrator can allow it with millrace acl", who, action)
 }
@@ -53,7 +57,7 @@ func (a *Authorizer) report(d *Denial) {
 		a.logged.Add(1)
 		message = "allowed a request that the ACLs would deny"
 	}
-	if d.Privilege == "" {
+	if !d.Guarded { // or trying to grant oneself rights would get that suggested
 		a.missing.add(d, now)
 	}
 	action := cmp.Or(d.Privilege, d.Action.String())

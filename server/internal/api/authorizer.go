@@ -47,5 +47,6 @@ func (r *request) superuser() bool { return r.client.caller.Superuser() }
 type aclHandlers struct{ *acls.Handler }
 
 func newACLHandlers(d Deps, authorizer *acl.Authorizer, meta *metadataClient) aclHandlers {
-	return aclHandlers{acls.New(acls.Deps{Authorizer: authorizer, RecentView: meta.recentView, CaughtUp: meta.CaughtUp, Change: meta.changeEverywhere, Logger: d.Logger})}
+	return aclHandlers{acls.New(acls.Deps{Authorizer: authorizer, RecentView: meta.recentView, CaughtUp: meta.CaughtUp,
+		Change: meta.changeEverywhere, Stopping: d.Stopping, Logger: d.Logger})}
 }

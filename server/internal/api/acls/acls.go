@@ -46,7 +46,9 @@ type Deps struct {
 	CaughtUp func(context.Context) error
 	// Change applies a command, and waits for the brokers that can be reached.
 	Change func(context.Context, metadata.Command) (metadata.Result, error)
-	Logger *slog.Logger
+	// Stopping is done once the broker begins to stop. It ends the waits for a change.
+	Stopping context.Context
+	Logger   *slog.Logger
 }
 
 // Handler serves the requests of all connections of a broker.
@@ -125,6 +127,7 @@ func matching(view *metadata.View, filter *acl.Filter) (found []metadata.ACL) {
 func (h *Handler) Create(ctx context.Context, r *kmsg.CreateACLsRequest, s *network.Session) *kmsg.CreateACLsResponse {
 	ctx, cancel := context.WithTimeout(ctx, changeWait)
 	defer cancel()
+	defer context.AfterFunc(h.deps.Stopping, cancel)()
 	resp := kmsg.NewPtrCreateACLsResponse()
 	resp.Results = make([]kmsg.CreateACLsResponseResult, len(r.Creations))
 	var valid []metadata.ACL
@@ -160,6 +163,7 @@ func checkCount(n, limit int, what string) *apierror.Error {
 func (h *Handler) Delete(ctx context.Context, r *kmsg.DeleteACLsRequest, s *network.Session) *kmsg.DeleteACLsResponse {
 	ctx, cancel := context.WithTimeout(ctx, changeWait)
 	defer cancel()
+	defer context.AfterFunc(h.deps.Stopping, cancel)()
 	resp := kmsg.NewPtrDeleteACLsResponse()
 	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(r.Filters))
 	failure := checkCount(len(r.Filters), maxFilters, "filters")

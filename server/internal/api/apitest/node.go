@@ -75,6 +75,7 @@ type Node struct {
 	Listener *network.Listener
 	Addr     string
 
+	static metadata.Switches // of the settings
 	pipes  *pipeSocket
 	opened []vfs.File // closed once no connection uses them
 
@@ -88,7 +89,7 @@ func NewNode(t testing.TB, o Options) *Node {
 	t.Helper()
 	static, err := configs.NewBroker(o.Settings)
 	Must(t, err)
-	n := &Node{Cluster: o.Cluster, Memory: admission.New(static.RequestMemory, network.MaxOpenSegments(1024))}
+	n := &Node{Cluster: o.Cluster, static: static.StaticSwitches(), Memory: admission.New(static.RequestMemory, network.MaxOpenSegments(1024))}
 	if n.Cluster == nil {
 		n.Cluster = NewCluster(t, o.Brokers)
 	}
@@ -178,7 +179,7 @@ func (n *Node) Topic(t testing.TB, name string, partitions int, configs map[stri
 
 // Switches returns the stricter of the security switches in the metadata and in the settings.
 func (n *Node) Switches() metadata.Switches {
-	return n.Cluster.View().Switches().Stricter(n.Configs.Static().StaticSwitches())
+	return n.Cluster.View().Switches().Stricter(n.static)
 }
 
 // Caller returns the Caller of a connection, with an authorizer of its own.
