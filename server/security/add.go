@@ -16,7 +16,8 @@ import (
 
 // PlanNode returns a further broker on a host. It has the settings and listeners of the directory's
 // first broker, at ports that no other broker on that host has, and joins the others. An id below 0
-// stands for the next one. Layout.ClientCertificates does not count.
+// stands for the next one. Layout.ClientCertificates does not count. In a directory of Migrating
+// brokers it has their final settings.
 func (d Dir) PlanNode(id int32, host string, layout Layout) (Broker, error) {
 	if _, err := d.loadCA(); err != nil { // its error tells a wrong directory best
 		return Broker{}, err

@@ -15,7 +15,7 @@
 // The directory holds:
 //
 //	ca.crt          the CA's certificate, for every client
-//	ca/             the CA's key, which goes to no broker
+//	ca/             the CA's key, which goes to no broker, and the certificates that were replaced
 //	node-ID/        millrace.yaml, ca.crt, node.crt, node.key and admin.user: all that a broker needs
 //	admin/          admin.password, ca.crt, and the files of clients that log in as the superuser
 //	clients/NAME/   client.crt, client.key, ca.crt, and the files of clients that show this certificate

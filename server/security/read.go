@@ -37,22 +37,27 @@ func (d Dir) nodeIDs() (ids []int32, err error) {
 	return ids, nil
 }
 
-// brokers reads the millrace.yaml of every broker, which the operator may have edited.
+// brokers reads the millrace.yaml of every broker, which the operator may have edited. Of a
+// migrated broker it reads the final file, so that nothing new gets a listener without TLS.
 func (d Dir) brokers() (all []Broker, err error) {
 	ids, err := d.nodeIDs()
 	if err != nil {
 		return nil, err
 	}
 	for _, id := range ids {
-		text, err := os.ReadFile(d.ConfigFile(id))
+		path := d.FinalConfigFile(id)
+		if _, err := os.Stat(path); err != nil {
+			path = d.ConfigFile(id)
+		}
+		text, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s does not exist: copy it back from its broker", d.ConfigFile(id))
+			return nil, fmt.Errorf("%s does not exist: copy it back from its broker", path)
 		} else if err != nil {
 			return nil, err
 		}
 		b, err := parseConfig(id, text)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", d.ConfigFile(id), err)
+			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		all = append(all, b)
 	}
@@ -68,13 +73,12 @@ func parseConfig(id int32, text []byte) (Broker, error) {
 		RPCAddr      string    `yaml:"rpc-addr"`
 		RPCAdvertise string    `yaml:"rpc-advertise"`
 		HTTPAddr     string    `yaml:"http-addr"`
-		RPCTLS       string    `yaml:"rpc-tls"`
 		Settings     yaml.Node `yaml:"broker-config"`
 	}
 	if err := yaml.Unmarshal(text, &keys); err != nil {
 		return Broker{}, fmt.Errorf(`%s; want lines of "key: value" in UTF-8`, strings.Join(strings.Fields(err.Error()), " "))
 	}
-	b := Broker{ID: id, DataDir: keys.DataDir, KafkaAddr: keys.KafkaAddr, Advertise: keys.Advertise, Migrating: keys.RPCTLS == "optional",
+	b := Broker{ID: id, DataDir: keys.DataDir, KafkaAddr: keys.KafkaAddr, Advertise: keys.Advertise,
 		RPCAddr: cmp.Or(keys.RPCAddr, "127.0.0.1:33145"), RPCAdvertise: keys.RPCAdvertise, HTTPAddr: cmp.Or(keys.HTTPAddr, "127.0.0.1:9644")}
 	var err error
 	if b.Settings, err = parseSettings(&keys.Settings); err != nil {

@@ -276,6 +276,11 @@ func TestPlanMigration(t *testing.T) {
 	if text := string(brokers[1].config(configFile, true)); strings.Contains(text, "enforce") || !strings.Contains(text, "rpc-tls: optional\nhttp-tls: false") {
 		t.Errorf("these settings break somebody:\n%s", text)
 	}
+	dir := Dir(t.TempDir())
+	check(t, dir.Init(brokers...))
+	added, err := dir.PlanNode(-1, "m6", Layout{})
+	check(t, err)
+	same(t, added.Settings[listenersKey], "SASL_SSL://0.0.0.0:9094") // and none that is open
 	_, err = PlanMigration(running, Layout{Port: 9093})
 	wantError(t, err, "which broker 0 uses")
 }

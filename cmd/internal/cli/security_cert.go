@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -98,6 +99,9 @@ func (a *app) addNode(dir security.Dir, b security.Broker) error {
 		fmt.Fprintf(w, "wrote %s\n\n", dir.Node(b.ID))
 		writeInitBrokers(w, view.initBrokerView)
 		fmt.Fprintln(w)
+		if finals, _ := fs.Glob(os.DirFS(string(dir)), "*/"+filepath.Base(dir.FinalConfigFile(b.ID))); len(finals) > 0 {
+			fmt.Fprintf(w, "It has the settings of %s, and serves no client of the old listeners:\nfinish the migration before you start it.\n\n", finals[0])
+		}
 		writeStarts(w, "", dir, []security.Broker{b})
 	})
 }
@@ -126,7 +130,7 @@ The client shows it in place of a password, at the listener of "millrace securit
 func writeNewClient(w io.Writer, name string, c security.Client) {
 	fmt.Fprintf(w, "wrote %s: the certificate of User:%s, valid until %s\n\n", filepath.Dir(c.Files.CLI), name, c.Certificate.Expires.Format(time.DateOnly))
 	if c.Missing != nil {
-		fmt.Fprint(w, "No broker has a listener for certificates yet. In the first broker's millrace.yaml, remove\n",
+		fmt.Fprint(w, "No broker has a listener for certificates yet. In the first broker's --config file, remove\n",
 			"kafka-addr and advertise, and put this under broker-config. Do the same for the others, with\n",
 			"their own addresses, and restart them one at a time:\n\n")
 		for _, key := range slices.Sorted(maps.Keys(c.Missing)) {

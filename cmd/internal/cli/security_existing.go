@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -36,7 +37,9 @@ func (a *app) initExisting(ctx context.Context, args []string, layout security.L
 		running, err = askRunningBrokers(ctx, c)
 		return err
 	})
-	if err != nil {
+	if errors.Is(err, client.ErrUnreachable) {
+		return advise(err, "--existing asks a running cluster: name one of its brokers with -b HOST:PORT")
+	} else if err != nil {
 		return err
 	}
 	brokers, err := security.PlanMigration(running, layout)
@@ -155,7 +158,7 @@ func askStartup(ctx context.Context, c *client.Client, b *security.Broker) error
 		delete(b.Settings, key)
 	}
 	if b.DataDir == "" || b.Settings["listeners"] == "" {
-		return fmt.Errorf("it does not tell its data directory and listeners")
+		return errors.New("it does not tell its data directory and listeners")
 	}
 	return nil
 }
