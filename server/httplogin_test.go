@@ -71,6 +71,14 @@ func TestProfilesNeedALoginOnceThereIsASuperuser(t *testing.T) {
 	wantHTTP(t, b, "/metrics", "", http.StatusOK, "")
 }
 
+// A broker whose clients show certificates has no listener with SASL, and still checks passwords.
+func TestLoginOverHTTPWithoutASASLListener(t *testing.T) {
+	b := openBroker(t, httpLoginConfig(t, "listeners=PLAINTEXT://127.0.0.1:0", "millrace.http.metrics.login=true"))
+	changeUser(t, b, "scraper", "s")
+	wantHTTP(t, b, "/metrics", "scraper:guess", http.StatusUnauthorized, "wrong user name or password")
+	wantHTTP(t, b, "/metrics", "scraper:s", http.StatusOK, `listener="http",reason="credentials"} 1`)
+}
+
 // A broker without its metadata would find no superuser, and must not conclude that there is none.
 func TestNoLoginOverHTTPBeforeTheMetadata(t *testing.T) {
 	config := httpLoginConfig(t, "millrace.http.metrics.login=true")

@@ -47,7 +47,7 @@ type Service struct {
 // New returns a Service.
 func New(deps Deps) *Service {
 	return &Service{deps: deps, passwords: sasl.NewPasswords(deps.Metadata.View), penalties: newPenalties(),
-		warnings: logging.Limiter{Period: warningPeriod, Lines: warningLines}}
+		warnings: logging.Limiter{Period: warningPeriod, Lines: warningLines}, counts: counts{bySeries: map[Series]int64{}}}
 }
 
 // ByPassword returns the mechanism of that name among those that check the stored users, or nil.

@@ -76,9 +76,6 @@ type counts struct {
 func (c *counts) expect(o *Options) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bySeries == nil {
-		c.bySeries = map[Series]int64{}
-	}
 	for _, name := range o.mechanisms() {
 		c.bySeries[Series{Listener: o.Listener, Mechanism: name}] += 0
 	}
