@@ -99,6 +99,13 @@ func (a *advertiser) certify(ctx context.Context, i int, certificate func() *x50
 	}
 	if problem := c.uncertified(); problem != "" {
 		a.config.Logger.Warn(problem + "; " + hintUncertified)
+		return
+	}
+	// Loopback is right behind a container's published port, so the cluster's health does not say this.
+	remote := slices.DeleteFunc(certs.Hosts(certificate()), routing.IsLoopback)
+	if c.certified != "" && routing.IsLoopback(c.certified) && isWildcard(hostOf(c.bound)) && len(remote) > 0 {
+		a.config.Logger.Warn(fmt.Sprintf("listener %s advertises %s, so clients on other machines cannot connect: its certificate is for %s too, but the broker cannot tell which leads here; %s",
+			c.listener.Name, c.certified, strings.Join(remote, ", "), hintUncertified))
 	}
 }
 

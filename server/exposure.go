@@ -60,7 +60,7 @@ func (c *Config) warnOfOpenPorts(s *sockets, switches metadata.Switches) {
 // identifiesClients reports whether every client of a listener must log in or show a certificate.
 func identifiesClients(l configs.Listener) bool {
 	clientAuth, _ := l.Setting(configs.ClientAuthKey)
-	return l.Protocol.SASL() || l.Protocol.TLS() && clientAuth == "required"
+	return l.Protocol.SASL() || l.Protocol.TLS() && strings.EqualFold(clientAuth, "required")
 }
 
 // listenerRisk says what a listener leaves unprotected, or returns "".

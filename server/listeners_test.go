@@ -118,6 +118,9 @@ func TestTLSListenerAdvertisesAHostOfItsCertificate(t *testing.T) {
 		{":1", "typed:2", "m1.svc", "10.0.0.1:1", "typed:2", "typed:2", true},
 		{"127.0.0.1:1", "", "m1.svc", "127.0.0.1:1", "127.0.0.1:1", "127.0.0.1:1", true},
 		{":1", "", "*.svc", "10.0.0.1:1", "10.0.0.1:1", "vm:1", true},
+		{":1", "", "localhost", "10.0.0.1:1", "localhost:1", "localhost:1", false},
+		{":1", "", "*.svc localhost", "10.0.0.1:1", "localhost:1", "localhost:1", true},
+		{":1", "", "a.example b.example localhost", "10.0.0.1:1", "localhost:1", "localhost:1", true},
 	} {
 		config, logged := onFakeMachine(Config{KafkaAddr: row.listen, Advertise: row.advertise, hostname: "vm"}, names)
 		s, err := listen(t.Context(), config)
@@ -174,6 +177,7 @@ func TestOpenPortsAreWarnedOf(t *testing.T) {
 		{Config{CertsDir: "c"}, guarded, "::", "", enforce},
 		{Config{CertsDir: "c"}, guarded + " listeners=SSL://:1", "::", "everything", metadata.Switches{}},
 		{Config{CertsDir: "c"}, guarded + " listeners=SSL://:1 ssl.client.auth=required", "::", "", metadata.Switches{}},
+		{Config{CertsDir: "c"}, guarded + " listeners=SSL://:1 ssl.client.auth=REQUIRED", "::", "", metadata.Switches{}},
 		{Config{CertsDir: "c", RPCTLS: "optional", PlainHTTP: true}, "", "::", "--rpc-addr --http-addr", enforce},
 		{Config{CertsDir: "c", RPCTLS: "optional"}, guarded, "::", "", metadata.Switches{RPCTLSRequired: true}},
 	} {
