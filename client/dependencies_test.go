@@ -18,7 +18,7 @@ func TestLinksOnlyFranzGo(t *testing.T) {
 		return strings.Fields(string(out))
 	}
 	const franz, self = "github.com/twmb/franz-go/pkg/", "github.com/millrace/millrace/client"
-	allowed := dependencies(franz+"kgo", franz+"kadm")
+	allowed := dependencies(franz+"kgo", franz+"kadm", franz+"sasl/scram", franz+"sasl/plain", franz+"sasl/oauth")
 	for _, name := range dependencies(self) {
 		if name != self && !strings.HasPrefix(name, self+"/internal/") && !slices.Contains(allowed, name) {
 			t.Errorf("package client links %s", name)

@@ -2,6 +2,7 @@ package millracetest_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/millrace/millrace/client"
@@ -57,4 +58,16 @@ func TestOrdersSurviveANetworkPartition(t *testing.T) {
 
 	cluster.Heal()
 	cluster.Expect("orders", "tea", "milk")
+}
+
+func TestBillingMayNotWriteOrders(t *testing.T) {
+	cluster := millracetest.Start(t, millracetest.Secure())
+	cluster.CreateTopic("orders", 1)
+	user := cluster.CreateUser("billing",
+		millracetest.Consumes("orders", "billing"), millracetest.Produces("invoices"))
+	c := cluster.Client(user.Login()) // anything else fails with client.ErrDenied
+
+	if err := c.Produce(t.Context(), &client.Record{Topic: "orders"}); !errors.Is(err, client.ErrDenied) {
+		t.Errorf("a write to orders: %v", err)
+	}
 }
