@@ -236,6 +236,7 @@ func (b *Broker) closeGracefully() error {
 	b.router.AwaitRedirects(ctx, b.listeners.group.Connections)
 	b.drain()
 	b.listeners.drain(drainGrace)
+	b.api.Audit().Flush()
 	b.cancel()
 	return b.host.Shutdown(ctx)
 }

@@ -80,7 +80,7 @@ func (b *Broker) guardRPCCertificate() {
 
 // security returns the broker's part of "millrace security status".
 func (b *Broker) security() api.Security {
-	s := api.Security{RPC: b.host.Links()}
+	s := api.Security{RPC: b.host.Links(), Audit: b.api.Audit() != nil, AuditProblem: b.api.Audit().Stats().Problem}
 	for _, l := range b.listeners.all {
 		s.Listeners = append(s.Listeners, api.SecurityListener{Name: l.config.Name, Protocol: string(l.config.Protocol), Address: l.bound,
 			Login: identifiesClients(l.config), Connections: l.Connections()})

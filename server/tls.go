@@ -89,6 +89,9 @@ func (b *Broker) networkTLS(l configs.Listener) *network.TLS {
 	}
 	t := b.certificates.listeners[l.Name]
 	settings := &network.TLS{Config: t.config, Revoked: func(serial string) bool { return hostCluster{b.host}.View().Revoked(serial) }}
+	if t.clientAuth != tls.NoClientCert {
+		settings.Report = b.api.Audit().Handshake
+	}
 	if t.rules != nil {
 		settings.Principal = t.rules.Principal
 	}

@@ -75,7 +75,7 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	deps.CheckLinks = b.host.CheckLinks
 	deps.RPCTLSOptional, deps.BootstrapUser = b.config.RPCTLS == "optional", b.bootstrapUser
 	b.api = api.New(deps)
-	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining})
+	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining, Report: b.api.Audit().Login})
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
 	if s.http != nil {
@@ -105,6 +105,7 @@ func (b *Broker) process() api.Process {
 	p.Security = b.security()
 	p.Warnings = append(p.Warnings, linkWarnings(p.Security.RPC)...)
 	p.Warnings = append(p.Warnings, b.providerWarnings()...)
+	p.Warnings = append(p.Warnings, b.auditWarnings()...)
 	for _, hung := range b.host.HungDisks() {
 		p.HungDisks = append(p.HungDisks, hung.Folder)
 	}
@@ -122,6 +123,7 @@ func (b *Broker) httpConfig(live *configs.Live, memory *admission.Memory) httpap
 		Listeners: b.listeners.byLabel(),
 		TLS:       b.httpTLS(), Certificates: b.certificates.all,
 		Access:        b.httpAccess(live.Static()),
+		Audit:         b.api.Audit(),
 		Denials:       b.api.Authorizer().Counts,
 		Logins:        b.logins.Counts,
 		RequestMemory: memory.InUse, Throttled: b.api.Quotas().Throttled(),

@@ -86,7 +86,7 @@ var levels = [NewestLevel + 1]levelSpec{
 			numberDeleteACLs: 1, numberAlterQuotas: 1, numberRevokeSerials: 1, numberSetSwitches: 1,
 			numberSetListeners: 1,
 		},
-		methods:   []uint8{52, 54},
+		methods:   []uint8{52, 54, 56},
 		frameKind: 6,
 		voidCode:  10,
 	},

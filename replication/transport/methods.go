@@ -114,6 +114,8 @@ const (
 	MethodApplied Method = 52
 	// MethodLinks asks a node which of its links have TLS.
 	MethodLinks Method = 54
+	// MethodAudit asks the leader of the audit's partition to append records.
+	MethodAudit Method = 56
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -128,7 +130,7 @@ var methodNames = [...]string{
 	MethodRaftHandOver: "RaftHandOver", MethodLogSize: "LogSize", MethodReplicaState: "ReplicaState",
 	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats", MethodLinks: "Links",
-	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied",
+	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied", MethodAudit: "Audit",
 }
 
 // String names the method in logs.

@@ -38,6 +38,7 @@ type Broker struct {
 // cluster that is being migrated gets them only in its final file.
 var secureSettings = []struct{ key, value, comment string }{
 	{configs.AuthorizerKey, "enforce", "Clients may do only what an ACL allows. With this line, no command can turn that off."},
+	{configs.AuditKey, "true", "Logins, denials and administrative changes are recorded in the topic __audit."},
 	{configs.MetricsLoginKey, "true", "/metrics names topics and groups, so it needs a user with Describe on the cluster."},
 }
 

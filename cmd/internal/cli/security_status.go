@@ -57,6 +57,8 @@ type brokerSecurity struct {
 	RPCTLSRecorded bool                    `json:"rpc_tls_recorded"`
 	Authorizer     metadata.AuthorizerMode `json:"authorizer"`
 	HasSuperuser   bool                    `json:"has_superuser"`
+	Audit          bool                    `json:"audit"`
+	AuditProblem   string                  `json:"audit_problem"`
 }
 
 type listenerSecurity struct {
@@ -92,6 +94,8 @@ type securityBrokerOutput struct {
 	Listeners          []listenerSecurity      `json:"listeners"`
 	HTTP               string                  `json:"http"` // none, http or https
 	CertificatesExpire time.Time               `json:"certificates_expire,omitzero"`
+	Audit              bool                    `json:"audit"`
+	AuditProblem       string                  `json:"audit_problem,omitempty"` // why no record is written
 }
 
 // askSecurity asks every broker. It needs no metadata quorum.
@@ -120,6 +124,7 @@ func summarizeSecurity(reports map[int32]*securityReport) (out securityOutput) {
 		if r != nil && r.Security != nil {
 			s := r.Security
 			b.RPC, b.Listeners, b.CertificatesExpire, b.HTTP = &s.RPC, s.Listeners, r.CertificatesExpire, r.httpScheme()
+			b.Audit, b.AuditProblem = s.Audit, s.AuditProblem
 			first := out.RPCTLS == ""
 			if first || slices.Index(rpcModes, s.RPC.Mode) < slices.Index(rpcModes, out.RPCTLS) {
 				out.RPCTLS = s.RPC.Mode
@@ -241,6 +246,7 @@ func (s securityOutput) nextForClients() string {
 func (s securityOutput) write(w io.Writer) {
 	if s.RPCTLS != "" {
 		fmt.Fprintf(w, "BROKERS    %s\nCLIENTS    %s\nACLS       %s\n", s.describeRPC(), s.describeClients(), s.describeAuthorizer())
+		fmt.Fprintf(w, "AUDIT      %s\n", s.describeAudit())
 	}
 	fmt.Fprintf(w, "NEXT-STEP  %s\n\n", s.NextStep)
 	s.writeBrokers(w)
@@ -311,4 +317,19 @@ func (s securityOutput) describeAuthorizer() string {
 		return "logged: every client may read, write and delete everything; brokers record what ACLs would deny"
 	}
 	return "off: every client may read, write and delete everything"
+}
+
+func (s securityOutput) describeAudit() string {
+	for _, b := range s.Brokers {
+		if b.AuditProblem != "" {
+			return fmt.Sprintf("stalled on broker %d: %s", b.Node, b.AuditProblem)
+		}
+	}
+	switch off := s.nodes(func(b securityBrokerOutput) bool { return b.RPC != nil && !b.Audit }); {
+	case len(off) == 0:
+		return "on: logins, denials and changes are recorded in the topic " + metadata.AuditTopic
+	case len(s.nodes(func(b securityBrokerOutput) bool { return b.Audit })) > 0:
+		return fmt.Sprintf("partly on: restart %s with -c millrace.audit.enable=true", nameBrokers(off))
+	}
+	return "off: brokers record logins, denials and changes with -c millrace.audit.enable=true"
 }

@@ -31,7 +31,7 @@ var layers = [][]string{
 	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "acl", "quota"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions")),
 	under("server/internal", "api/routing", "login", "api/access"),
-	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls"),
+	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "audit"),
 	under("server/internal", "api", "httpapi"),
 	{"server"},
 }

@@ -138,7 +138,7 @@ func (r *Retention) check(ctx context.Context) {
 	for _, p := range c.Replicas.All() {
 		view := c.Policies.meta.View()
 		topic, ok := view.Topic(p.ID().Topic)
-		if !ok || topic.Internal {
+		if !ok || topic.HoldsState() {
 			continue
 		}
 		policy := c.Policies.of(view, topic)

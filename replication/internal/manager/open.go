@@ -70,7 +70,7 @@ func (r *Reconciler) start(a datadir.Assignment) (_ *replica.Replica, err error)
 		}
 	}
 	partition, config := a.Topic.Partitions[a.Partition], r.config.Replica
-	config.Group, config.Topic, config.Internal = a.Group(), a.Topic.Name, a.Topic.Internal
+	config.Group, config.Topic, config.Internal = a.Group(), a.Topic.Name, a.Topic.HoldsState()
 	config.Local = transport.ServerID(a.Replica.Node, a.Replica.Incarnation)
 	config.Replicas, config.Recovery = partition.Members(), replica.LastRecovery(partition)
 	config.Log, config.Options = l, r.config.Store.LogOptions(a)

@@ -24,7 +24,9 @@ type Config struct {
 	SuperUsers []string
 	// AllowIfNoACL is allow.everyone.if.no.acl.found.
 	AllowIfNoACL bool
-	Logger       *slog.Logger
+	// Report, unless nil, gets every denial. It may lock and allocate, but must not wait.
+	Report func(*Denial)
+	Logger *slog.Logger
 }
 
 // Authorizer decides for all connections of a broker. It is safe for concurrent use.

@@ -57,17 +57,21 @@ func (a *Authorizer) report(d *Denial) {
 		a.logged.Add(1)
 		message = "allowed a request that the ACLs would deny"
 	}
+	if a.config.Report != nil {
+		a.config.Report(d)
+	}
 	if !d.Guarded { // or trying to grant oneself rights would get that suggested
 		a.missing.add(d, now)
 	}
 	action := cmp.Or(d.Privilege, d.Action.String())
-	args := []any{"principal", d.Subject.Principal, "action", action, "reason", d.reason(), "client", d.Subject.Client, "listener", d.Subject.Listener}
+	args := []any{"principal", d.Subject.Principal, "action", action, "reason", d.Reason(), "client", d.Subject.Client, "listener", d.Subject.Listener}
 	if args, ok := a.lines.Allow(now, message, d.Subject.Principal+" "+action, args); ok {
 		a.config.Logger.Warn(message, args...)
 	}
 }
 
-func (d *Denial) reason() string {
+// Reason says what has decided, for the operator.
+func (d *Denial) Reason() string {
 	switch {
 	case d.Privilege != "":
 		return "it needs a superuser"

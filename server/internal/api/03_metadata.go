@@ -139,6 +139,7 @@ func (h *metadataHandlers) requestedTopic(ctx context.Context, r *request, ref r
 		} else if mayCreate && !r.usage.Exceeded(quota.Mutations) { // else the client asks again
 			if t, failure = h.creator.automatic(ctx, ref.Name); failure == nil && !t.Internal {
 				r.usage.Charge(quota.Mutations, float64(len(t.Partitions)))
+				r.client.dispatcher.audit.CreatedAutomatically(r.client.Session, t.Name)
 			}
 		}
 	}
@@ -159,7 +160,10 @@ func creationDenial(r *request, name string, creates bool) *apierror.Error {
 	if !creates {
 		return nil
 	}
-	return r.client.caller.CreateTopic(name)
+	if failure := r.client.caller.CreateTopic(name); failure != nil {
+		return failure
+	}
+	return r.auditRefusal()
 }
 
 // describeTopic returns a topic's entry.

@@ -100,7 +100,7 @@ func replicasOf(partitions []metadata.Partition) int {
 // specOf parses a topic of the request. Of several errors it returns the one that Kafka does. In
 // particular, an existing topic is reported as such whatever else is wrong.
 func (h *topicHandlers) specOf(view *metadata.View, want *kmsg.CreateTopicsRequestTopic) (*topicSpec, *apierror.Error) {
-	if f := cmp.Or(checkNewName(view, want.Topic), checkReserved(want.Topic)); f != nil {
+	if f := cmp.Or(checkNewName(view, want.Topic), checkReserved(want.Topic), h.creator.checkAuditName(want.Topic)); f != nil {
 		return nil, f
 	}
 	spec := &topicSpec{name: want.Topic, partitions: want.NumPartitions, factor: want.ReplicationFactor, configs: map[string]string{}}

@@ -109,6 +109,8 @@ func (h *topicHandlers) deleteTopic(ctx context.Context, view *metadata.View, ve
 		return apierror.New(kerr.TopicDeletionDisabled, disabled)
 	case holdsTransactions(t):
 		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the state of all transactions", t.Name))
+	case t.HoldsAudit():
+		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the audit, which only its retention removes", t.Name))
 	case internalTopic(t):
 		return apierror.New(kerr.InvalidTopicException, fmt.Sprintf("%s is the system's own: it holds the positions of all groups", t.Name))
 	}

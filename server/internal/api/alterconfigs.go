@@ -154,7 +154,11 @@ func (h *configHandlers) applyAlteration(ctx context.Context, c *client, a alter
 func (h *configHandlers) planAlteration(c *client, a alteration) ([]metadata.Command, *apierror.Error) {
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
-		return h.planTopicConfigs(h.meta.View(), a)
+		view := h.meta.View()
+		if failure := checkAuditAlteration(view, c, a.name); failure != nil {
+			return nil, failure
+		}
+		return h.planTopicConfigs(view, a)
 	case kmsg.ConfigResourceTypeBroker:
 		return h.planBroker(h.meta.View(), c, a)
 	case kmsg.ConfigResourceTypeGroupConfig:

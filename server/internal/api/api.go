@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/fetch"
 	"github.com/millrace/millrace/server/internal/api/produce"
 	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/audit"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/logging"
 	"github.com/millrace/millrace/server/internal/network"
@@ -84,6 +85,7 @@ type Dispatcher struct {
 	transactions *transactionHandlers
 	deletions    *deletionWatcher
 	authorizer   *acl.Authorizer
+	audit        *audit.Log // nil if it is off
 	meta         *metadataClient
 	quotas       *quota.Manager
 	users        *users.Service
@@ -120,16 +122,17 @@ func newDispatcher(deps Deps) (*Dispatcher, handlers) {
 	router, live, logger := deps.Router, deps.Configs, deps.Logger
 	meta := &metadataClient{Metadata: deps.Cluster, stopping: deps.Stopping}
 	d.quotas = quota.New(meta.View, logger)
-	d.authorizer, d.meta = newAuthorizer(deps), meta
 	rpc := txnrpc.New(deps.Cluster, logger)
 	creator := newTopicCreator(meta, router, live, logger)
+	d.audit = newAudit(deps, creator)
+	d.authorizer, d.meta = newAuthorizer(deps, d.audit.Denial), meta
 	nextConnection := func() uint64 { return d.accepted.Load() + 1 }
 	d.groups = newGroupHandlers(deps, meta, rpc, nextConnection)
 	d.transactions = newTransactionHandlers(deps, creator, rpc, nextConnection)
 	d.deletions = &deletionWatcher{meta: meta, groups: d.groups.coordinator, configs: live, meter: deps.Meter}
 	status := &statusReporter{router: router, configs: live, groups: d.groups.coordinator, transactions: d.transactions.coordinator, process: deps.Process, switches: deps.Switches}
 	d.users = users.New(users.Config{Cluster: deps.Cluster, Switches: deps.Switches, RPCTLSOptional: deps.RPCTLSOptional,
-		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Logger: logger})
+		Superusers: live.Static().SuperUsers(), Bootstrap: deps.BootstrapUser, Bootstrapped: d.audit.Bootstrapped, Logger: logger})
 	h := handlers{
 		produce: produceHandler{produce.New(produce.Deps{
 			Router: router, Configs: live, Recompression: deps.Memory.Recompression(), Meter: deps.Meter, Logger: logger, Draining: deps.Draining,
@@ -188,6 +191,7 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	defer wg.Wait()
 	wg.Go(func() { d.deletions.run(ctx) })
 	wg.Go(func() { d.runAuthorizer(ctx) })
+	wg.Go(func() { d.audit.Run(ctx) })
 	wg.Go(func() { d.transactions.run(ctx) })
 	d.groups.run(ctx)
 }

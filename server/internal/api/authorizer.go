@@ -7,13 +7,14 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/acls"
 )
 
-func newAuthorizer(d Deps) *acl.Authorizer {
+func newAuthorizer(d Deps, report func(*acl.Denial)) *acl.Authorizer {
 	static := d.Configs.Static()
 	return acl.New(acl.Config{View: d.Cluster.View, Mode: func() metadata.AuthorizerMode { return d.Switches().Authorizer },
-		SuperUsers: static.SuperUsers(), AllowIfNoACL: static.AllowsIfNoACL(), Logger: d.Logger})
+		SuperUsers: static.SuperUsers(), AllowIfNoACL: static.AllowsIfNoACL(), Report: report, Logger: d.Logger})
 }
 
 // Authorizer returns the broker's authorizer.
@@ -31,9 +32,14 @@ func (r *request) authorized(ctx context.Context, handle func(context.Context, *
 	if !r.row.access.Applies(r.client.caller) {
 		return handle(ctx, r)
 	}
+	return r.applyRule(ctx, r.client.caller, handle)
+}
+
+// applyRule passes to a handler the part of a request that the caller may send.
+func (r *request) applyRule(ctx context.Context, caller *access.Caller, handle func(context.Context, *request) (kmsg.Response, error)) (kmsg.Response, error) {
 	whole := r.Body
 	defer func() { r.Body = whole }() // an idempotent request may be handled again
-	return r.row.access.Apply(ctx, r.client.caller, whole, func(allowed kmsg.Request) (kmsg.Response, error) {
+	return r.row.access.Apply(ctx, caller, whole, func(allowed kmsg.Request) (kmsg.Response, error) {
 		r.Body = allowed
 		return handle(ctx, r)
 	})

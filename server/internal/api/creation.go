@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -67,6 +68,7 @@ type topicSpec struct {
 	factor     int16
 	assignment [][]metadata.NodeID // instead of both, by partition
 	configs    map[string]string
+	audit      bool // the broker's own __audit
 }
 
 // plan checks a topic against the cluster and places its replicas.
@@ -84,7 +86,7 @@ func (c *topicCreator) plan(view *metadata.View, spec *topicSpec) (*metadata.Cre
 	if failure != nil {
 		return nil, failure
 	}
-	cmd := &metadata.CreateTopic{Name: spec.name, ID: newTopicID(spec.name), Configs: spec.configs, Partitions: partitions, Internal: internalName(spec.name)}
+	cmd := &metadata.CreateTopic{Name: spec.name, ID: newTopicID(spec.name), Configs: spec.configs, Partitions: partitions, Internal: internalName(spec.name) || spec.audit}
 	return cmd, nil
 }
 
@@ -280,7 +282,10 @@ func (c *topicCreator) automatic(ctx context.Context, name string) (*metadata.To
 	if name == offsetsTopic { // its number of partitions is permanent
 		return c.offsets(ctx)
 	}
-	if f := checkReserved(name); f != nil { // clients do not retry this code in Metadata
+	if enabled, _ := c.configs.Static().Audit(); enabled && name == metadata.AuditTopic {
+		return nil, apierror.New(kerr.LeaderNotAvailable, "") // the audit is about to create it
+	}
+	if f := cmp.Or(checkReserved(name), c.checkAuditName(name)); f != nil { // clients do not retry this code in Metadata
 		return nil, apierror.New(kerr.InvalidTopicException, f.Message)
 	}
 	t, f := c.once(ctx, &topicSpec{name: name, partitions: -1, factor: -1})

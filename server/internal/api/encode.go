@@ -13,7 +13,7 @@ import (
 // encoded adapts a handler whose response is one kmsg message, and applies the row's access rule.
 func encoded(handle func(context.Context, *request) (kmsg.Response, error)) handler {
 	return func(ctx context.Context, r *request) (*network.Response, error) {
-		body, err := r.authorized(ctx, handle)
+		body, err := r.audited(ctx, handle)
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,9 @@ import (
 type Security struct {
 	Listeners []SecurityListener     `json:"listeners"`
 	RPC       replication.LinkReport `json:"rpc"`
+	// Audit is whether the audit is on, and AuditProblem why it writes nothing.
+	Audit        bool   `json:"audit"`
+	AuditProblem string `json:"audit_problem,omitempty"`
 
 	// The statusReporter fills in the rest.
 

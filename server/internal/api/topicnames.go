@@ -23,7 +23,9 @@ func internalName(name string) bool { return name == offsetsTopic || name == txn
 
 // internalTopic reports whether the broker keeps its own state in a topic. A __transaction_state
 // that a client created under version 0.1.0 is empty, and is not meant.
-func internalTopic(t *metadata.Topic) bool { return t.Name == offsetsTopic || holdsTransactions(t) }
+func internalTopic(t *metadata.Topic) bool {
+	return t.Name == offsetsTopic || holdsTransactions(t) || t.HoldsAudit()
+}
 
 // checkReserved rejects a reserved name, and one that would collide with it.
 func checkReserved(name string) *apierror.Error {

@@ -44,7 +44,7 @@ func newTransactionHandlers(d Deps, creator *topicCreator, rpc *txnrpc.Client, n
 			if !ok {
 				return transactions.Topic{}, false
 			}
-			return transactions.Topic{ID: t.ID, Partitions: int32(len(t.Partitions))}, true
+			return transactions.Topic{ID: t.ID, Partitions: int32(len(t.Partitions)), Internal: t.Internal}, true
 		},
 		CaughtUp:           meta.CaughtUp,
 		NewProducerID:      h.producerIDs.next,

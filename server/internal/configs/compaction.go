@@ -27,11 +27,11 @@ const (
 )
 
 // compactionOf returns the compaction settings for a topic with that policy, or nil if the topic is
-// not compacted. Internal topics always are.
+// not compacted. The coordinators' topics always are.
 func compactionOf(topic *metadata.Topic, broker *Broker, policy replication.Policy) *log.Compaction {
 	get := func(name string) string { return topicValue(name, topic.Configs, broker) } // checked: it can be parsed
 	enabled := broker.text("log.cleaner.enable") == "true" && broker.Number("log.cleaner.threads") > 0
-	if !topic.Internal && (!enabled || !slices.Contains(SplitList(get("cleanup.policy")), "compact")) {
+	if !topic.HoldsState() && (!enabled || !slices.Contains(SplitList(get("cleanup.policy")), "compact")) {
 		return nil
 	}
 	duration := func(name string) time.Duration {
@@ -49,7 +49,7 @@ func compactionOf(topic *metadata.Topic, broker *Broker, policy replication.Poli
 	if policy.Delete && policy.Retention.Age >= 0 {
 		c.MergeSpan = max(policy.Retention.Age/mergeShare, time.Millisecond)
 	}
-	if topic.Internal {
+	if topic.HoldsState() {
 		c.RollBytes, c.DeleteRetention = internalRollBytes, max(c.DeleteRetention, internalTombstones)
 	}
 	return c

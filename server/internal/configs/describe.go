@@ -38,14 +38,14 @@ func (s *Broker) DescribeTopic(t *metadata.Topic) (all []Description) {
 			differs = inForce != key.uncapped(resolved.value)
 		}
 		doc := key.documentation()
-		if t.Internal && !slices.Contains(internalKeys, key.name) && !key.ignored() {
+		if t.Internal && !followedBy(t, key.name) && !key.ignored() {
 			doc += " An internal topic does not follow this key."
 		}
 		if differs {
 			resolved.chain = append(resolved.chain, sourced{effectivePrefix + key.name, strconv.FormatInt(inForce, 10), kmsg.ConfigSourceDefaultConfig})
 			doc = fmt.Sprintf("In force for this topic: %d. %s", inForce, doc)
 		}
-		described := describeKey(key, resolved, whyReadOnly(t.Internal, key.name) != "")
+		described := describeKey(key, resolved, whyReadOnly(t, key.name) != "")
 		described.Documentation = &doc
 		all = append(all, described)
 	}

@@ -42,7 +42,7 @@ func StoredTopicValue(name, value string) string {
 func (s *Broker) EditTopic(t *metadata.Topic, edits []Edit, replace bool) (map[string]string, error) {
 	configs := map[string]string{}
 	for name, value := range t.Configs {
-		if !replace || whyReadOnly(t.Internal, name) != "" {
+		if !replace || whyReadOnly(t, name) != "" {
 			configs[name] = value
 		}
 	}
@@ -50,10 +50,15 @@ func (s *Broker) EditTopic(t *metadata.Topic, edits []Edit, replace bool) (map[s
 	if err := applyEdits(configs, edits, topicKeys, "topic", current); err != nil {
 		return nil, err
 	}
+	if t.HoldsAudit() { // its defaults are its own
+		own := AuditTopicConfigs()
+		maps.Copy(own, configs)
+		configs = own
+	}
 	for _, e := range edits { // tools send back the values that they have read, which is no change
 		_, had := t.Configs[e.Name]
 		value, has := configs[e.Name]
-		if why := whyReadOnly(t.Internal, e.Name); why != "" && (has && !sameValue(e.Name, value, current(e.Name)) || had && !has) {
+		if why := whyReadOnly(t, e.Name); why != "" && (has && !sameValue(e.Name, value, current(e.Name)) || had && !has) {
 			return nil, errors.New(e.Name + " is read-only: " + why)
 		}
 	}

@@ -76,7 +76,7 @@ var codecNames = map[string]segment.Codec{
 // there are.
 func EffectiveMinInSync(set, replicas int) int { return min(max(set, replicas/2+1), replicas) }
 
-// Policy returns a topic's configuration as its logs need it. Nothing expires from an internal
+// Policy returns a topic's configuration as its logs need it. Nothing expires from a coordinator's
 // topic: a record there is valid until a newer one replaces it.
 func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
 	number := func(name string) int64 {
@@ -103,7 +103,7 @@ func (s *Broker) Policy(topic *metadata.Topic) replication.Policy {
 		policy.Retention.Age = age
 	}
 	for _, name := range SplitList(topicValue("cleanup.policy", topic.Configs, s)) {
-		policy.Delete = policy.Delete || name == "delete" && !topic.Internal
+		policy.Delete = policy.Delete || name == "delete" && !topic.HoldsState()
 	}
 	policy.Compaction = compactionOf(topic, s, policy)
 	return policy

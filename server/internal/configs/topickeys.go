@@ -1,5 +1,12 @@
 package configs
 
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/replication/metadata"
+)
+
 // topicKeys are the configuration keys of a topic: Kafka's names, units and
 // defaults, and those of our own, which carry the prefix millrace.
 var topicKeys = sortedTable([]configKey{
@@ -69,10 +76,20 @@ func checkTopicConfig(name, value string) error {
 var internalKeys = []string{"segment.bytes", "segment.ms", "segment.jitter.ms", "delete.retention.ms", "min.cleanable.dirty.ratio",
 	"min.compaction.lag.ms", "max.compaction.lag.ms", "millrace.fetch.inflate"}
 
+// followedBy reports whether a key has an effect on an internal topic.
+func followedBy(t *metadata.Topic, name string) bool {
+	if t.HoldsAudit() {
+		return slices.Contains(auditAlterable, name) || name == "cleanup.policy"
+	}
+	return slices.Contains(internalKeys, name)
+}
+
 // whyReadOnly returns why a topic key cannot be altered, or "" if it can.
-func whyReadOnly(internal bool, name string) string {
+func whyReadOnly(t *metadata.Topic, name string) string {
 	switch {
-	case internal && name == "cleanup.policy":
+	case t.HoldsAudit() && !slices.Contains(auditAlterable, name):
+		return "of " + t.Name + " only " + strings.Join(auditAlterable, ", ") + " can be altered"
+	case t.Internal && name == "cleanup.policy":
 		return "internal topics are always compacted, and nothing expires from them"
 	case name == "millrace.durability":
 		// Each replica would switch when it applies the change. One that lags in the metadata would

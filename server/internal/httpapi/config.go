@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/groups"
 	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/audit"
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/metrics"
@@ -43,6 +44,8 @@ type Config struct {
 	Transactions func() transactions.Stats
 	// Throttled yields the sum of the throttle times of each kind of client quota.
 	Throttled iter.Seq2[string, time.Duration]
+	// Audit is nil if the audit is off.
+	Audit *audit.Log
 	// Denials counts what the authorizer has denied.
 	Denials func() acl.Counts
 	Meters  *metrics.Meters

@@ -26,6 +26,7 @@ func metricSources(ctx context.Context, config *Config) []*metricSource {
 		{name: "connections", read: b.connectionMetrics},
 		{name: "tls", read: b.tlsMetrics},
 		{name: "acls", read: b.aclMetrics},
+		{name: "audit", read: b.auditMetrics},
 		{name: "cluster", read: b.clusterMetrics},
 		{name: "replicas", read: b.replicaMetrics},
 		{name: "damage", read: b.corruptionMetrics},

@@ -27,12 +27,14 @@ type Metadata interface {
 	WatchMetadata(ch chan<- struct{}) (cancel func())
 }
 
-// Deps is what a Service needs. All fields are required.
+// Deps is what a Service needs. All fields but Report are required.
 type Deps struct {
 	Metadata Metadata
 	Logger   *slog.Logger
 	// Draining is done once the broker only finishes the requests in flight. It ends the delays.
 	Draining context.Context
+	// Report gets every outcome. It must not wait.
+	Report func(Outcome)
 }
 
 // Service holds what the logins of all listeners share. It is safe for concurrent use.

@@ -43,6 +43,9 @@ type Outcome struct {
 // report counts and logs an outcome. Every outcome of a login passes here, once.
 func (s *Service) report(o Outcome) {
 	s.counts.add(o)
+	if s.deps.Report != nil {
+		s.deps.Report(o)
+	}
 	args := []any{"listener", o.Listener, "client", o.Client}
 	if o.Mechanism != "" {
 		args = append(args, "mechanism", o.Mechanism)

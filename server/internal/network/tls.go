@@ -37,6 +37,25 @@ type TLS struct {
 	// Revoked reports whether the certificate with a serial number is revoked. The owner must call
 	// CloseIf after the result has changed.
 	Revoked func(serial string) bool
+	// Report, unless nil, gets every handshake that has failed or in which a certificate was shown.
+	Report func(Handshake)
+}
+
+// Handshake is the outcome of a TLS handshake.
+type Handshake struct {
+	// Listener is the listener's name, and Client the client's host:port.
+	Listener, Client string
+	// Serial is that of the client's certificate if the CA has signed it. Principal is set after a
+	// success, unless a SASL login decides it.
+	Serial, Principal string
+	Failed            bool
+}
+
+// report passes the outcome of a handshake on.
+func (t *TLS) report(s *Session, who identity, failed bool) {
+	if t.Report != nil {
+		t.Report(Handshake{Listener: s.Listener, Client: s.RemoteAddr, Serial: who.serial, Principal: who.principal, Failed: failed})
+	}
 }
 
 // identity is what a client's certificate says.
@@ -81,6 +100,7 @@ func (c *conn) secure() bool {
 	}
 	if err := stream.Handshake(); err != nil {
 		if under.heard && c.ctx.Err() == nil && !c.session.Account.Draining() { // a port probe says nothing
+			settings.report(&c.session, identity{serial: who.serial}, true)
 			c.rejectHandshake(err)
 		}
 		return false
@@ -96,9 +116,11 @@ func (c *conn) secure() bool {
 	}
 	c.listener.mu.Unlock()
 	if settings.Revoked(who.serial) { // CloseIf may have run since identify
+		settings.report(&c.session, identity{serial: who.serial}, true)
 		c.warnHandshake(errRevoked(who.serial).Error())
 		return false
 	}
+	settings.report(&c.session, who, false)
 	c.logger.Debug("a client has shown a certificate", "serial", who.serial, "principal", who.principal)
 	return true
 }

@@ -26,7 +26,7 @@ func (c *Coordinator) AddPartitionsToTxn(ctx context.Context, r *kmsg.AddPartiti
 	}
 	codes := c.lookUp(ctx, named, func(txnrpc.Partition, Topic) bool { return true })
 	for i, p := range partitions {
-		if p.topic == txnrpc.OffsetsTopic || p.topic == txnrpc.StateTopic {
+		if t, _ := c.cfg.Topic(p.topic); t.Internal || p.topic == txnrpc.OffsetsTopic || p.topic == txnrpc.StateTopic {
 			codes[i] = codeTopicDenied
 		}
 	}

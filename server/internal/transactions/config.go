@@ -49,6 +49,8 @@ type Store interface {
 type Topic struct {
 	ID         segment.TopicID
 	Partitions int32
+	// Internal says that clients may not write to the topic.
+	Internal bool
 }
 
 // Connection is the client connection on which a request arrived.

@@ -65,7 +65,7 @@ func run(t *testing.T, test func(*fixture)) { runWith(t, func(*Config) {}, test)
 func runWith(t *testing.T, configure func(*Config), test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, over: make(chan struct{}), nextID: 100, connection: 1,
-			topics: map[string]Topic{"t": {segment.TopicID{1}, 3}, txnrpc.OffsetsTopic: {segment.TopicID{2}, 2}}}
+			topics: map[string]Topic{"t": {ID: segment.TopicID{1}, Partitions: 3}, txnrpc.OffsetsTopic: {ID: segment.TopicID{2}, Partitions: 2}}}
 		f.view = maps.Clone(f.topics)
 		cfg := Config{
 			Store: f, Partitions: func() int32 { return 1 }, Topic: f.topic, CaughtUp: f.caughtUp, NewProducerID: f.newProducerID,

@@ -37,7 +37,7 @@ func TestBackToBackTransactions(t *testing.T) {
 
 func TestManyAddsShareARecord(t *testing.T) {
 	run(t, func(f *fixture) {
-		f.with(func() { f.topics["t"] = Topic{segment.TopicID{1}, 50} })
+		f.with(func() { f.topics["t"] = Topic{ID: segment.TopicID{1}, Partitions: 50} })
 		f.begin()
 		release := f.holdAppends()
 		for number := range int32(49) {
@@ -118,7 +118,7 @@ func TestSlowLeaderGetsMoreTime(t *testing.T) {
 }
 
 // recreate gives the name t to a topic of which the coordinator has not heard yet.
-func (f *fixture) recreate() { f.with(func() { f.topics["t"] = Topic{segment.TopicID{9}, 3} }) }
+func (f *fixture) recreate() { f.with(func() { f.topics["t"] = Topic{ID: segment.TopicID{9}, Partitions: 3} }) }
 
 func TestMarkerReachesARecreatedTopic(t *testing.T) {
 	run(t, func(f *fixture) {

@@ -83,5 +83,8 @@ func (s *Service) ApplyBootstrap(ctx context.Context) error {
 		return err
 	}
 	s.config.Logger.Info("--bootstrap-user-file has made a superuser", "user", b.Name)
+	if s.config.Bootstrapped != nil {
+		s.config.Bootstrapped(b.Name)
+	}
 	return nil
 }

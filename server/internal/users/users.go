@@ -38,7 +38,9 @@ type Config struct {
 	Superusers []string
 	// Bootstrap is the content of --bootstrap-user-file, or nil.
 	Bootstrap *Bootstrap
-	Logger    *slog.Logger
+	// Bootstrapped, unless nil, is told when this broker has applied that file.
+	Bootstrapped func(user string)
+	Logger       *slog.Logger
 }
 
 // Service is safe for concurrent use.

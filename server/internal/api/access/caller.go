@@ -22,6 +22,7 @@ type Caller struct {
 	session    *network.Session
 	host       netip.Addr
 	recentView func(context.Context) *metadata.View
+	rejection  *apierror.Error // see Rejecting
 
 	writes       grants // of the connection's reader
 	transactions grants // likewise
@@ -34,6 +35,12 @@ func NewCaller(authorizer *acl.Authorizer, session *network.Session, recentView 
 	return &Caller{authorizer: authorizer, session: session, host: acl.ParseHost(session.Host()), recentView: recentView}
 }
 
+// Rejecting returns a Caller for one request, with which a rule rejects all that needs a permission
+// with failure. It reports no denial.
+func (c *Caller) Rejecting(failure *apierror.Error) *Caller {
+	return &Caller{authorizer: c.authorizer, session: c.session, host: c.host, recentView: c.recentView, rejection: failure}
+}
+
 func (c *Caller) subject() acl.Subject {
 	s := c.session
 	return acl.Subject{Principal: s.Principal, Host: c.host, ByPassword: s.ByPassword, Client: s.RemoteAddr, Listener: s.Listener}
@@ -41,7 +48,7 @@ func (c *Caller) subject() acl.Subject {
 
 // unrestricted reports whether no ACL needs to be consulted.
 func (c *Caller) unrestricted() bool {
-	return c.authorizer.Mode() == metadata.AuthorizerOff || c.authorizer.IsSuperuser(c.subject())
+	return c.rejection == nil && (c.authorizer.Mode() == metadata.AuthorizerOff || c.authorizer.IsSuperuser(c.subject()))
 }
 
 // failure returns a denial with Kafka's code for its type of resource.
@@ -62,6 +69,9 @@ func failure(d *acl.Denial) *apierror.Error {
 }
 
 func (c *Caller) need(op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) *apierror.Error {
+	if c.rejection != nil {
+		return c.rejection
+	}
 	return failure(c.authorizer.Authorize(c.subject(), acl.Action{Operation: op, Type: t, Name: name}))
 }
 
@@ -72,7 +82,7 @@ func (c *Caller) cluster(op kmsg.ACLOperation) *apierror.Error {
 // hasOnCluster reports whether the ACLs allow an operation on the cluster that replaces another
 // permission. It ignores the mode, so that mode log goes on to record the other one.
 func (c *Caller) hasOnCluster(op kmsg.ACLOperation) bool {
-	return c.authorizer.Decide(c.subject(), acl.OnCluster(op)).Allowed
+	return c.rejection == nil && c.authorizer.Decide(c.subject(), acl.OnCluster(op)).Allowed
 }
 
 func (c *Caller) may(op kmsg.ACLOperation, t kmsg.ACLResourceType, name string) bool {
@@ -132,6 +142,9 @@ func (c *Caller) topic(op kmsg.ACLOperation, name string, id segment.TopicID) *a
 // resolved checks an operation on a topic whose name is known. If the request had only its id, the
 // message tells the name only to a caller who may describe the topic.
 func (c *Caller) resolved(op kmsg.ACLOperation, name string, id segment.TopicID) *apierror.Error {
+	if c.rejection != nil {
+		return c.rejection
+	}
 	d := c.authorizer.Authorize(c.subject(), acl.Action{Operation: op, Type: acl.Topic, Name: name})
 	if d != nil && !id.IsZero() && !c.Sees(name) {
 		return apierror.New(kerr.TopicAuthorizationFailed, d.MessageAbout(fmt.Sprintf("%s on the topic with id %s", acl.OperationName(op), id)))

@@ -24,6 +24,9 @@ var (
 )
 
 func (c *Caller) guarded(op kmsg.ACLOperation) *apierror.Error {
+	if c.rejection != nil {
+		return c.rejection
+	}
 	return failure(c.authorizer.Guard(c.subject(), acl.OnCluster(op)))
 }
 

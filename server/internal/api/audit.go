@@ -1,0 +1,87 @@
+package api
+
+import (
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/audit"
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+var errAuditFull = apierror.New(kerr.PolicyViolation, "the broker cannot record this change: its audit queue is full, and millrace.audit.on.full "+
+	"is refuse; a superuser can still make changes, and millrace cluster health tells why records are not written")
+
+// newAudit returns the broker's audit, or nil if it is off. The broker appends the records of others
+// in either case.
+func newAudit(d Deps, creator *topicCreator) *audit.Log {
+	topic := audit.NewTopic(d.Cluster, d.Router, creator.audit)
+	enabled, refuse := d.Configs.Static().Audit()
+	if !enabled {
+		return nil
+	}
+	return audit.New(audit.Config{Node: d.Cluster.Node(), Refuse: refuse, Append: topic.Append, Logger: d.Logger})
+}
+
+// Audit returns the broker's audit, or nil if it is off.
+func (d *Dispatcher) Audit() *audit.Log { return d.audit }
+
+// audited is authorized, and records the request if it is an administrative change.
+func (r *request) audited(ctx context.Context, handle func(context.Context, *request) (kmsg.Response, error)) (resp kmsg.Response, err error) {
+	d, body := r.client.dispatcher, r.Body
+	if d.audit == nil || !audit.IsChange(body) {
+		return r.authorized(ctx, handle)
+	}
+	if failure := r.auditRefusal(); failure != nil {
+		resp, err = r.applyRule(ctx, r.client.caller.Rejecting(failure), handle)
+	} else {
+		resp, err = r.authorized(ctx, handle)
+	}
+	if err != nil {
+		resp = nil
+	}
+	d.audit.Change(audit.Request{Session: r.client.Session, API: r.row.name, Body: body, Response: resp, View: d.meta.View()})
+	return resp, err
+}
+
+// auditRefusal rejects a change that the audit has no room for.
+func (r *request) auditRefusal() *apierror.Error {
+	if log := r.client.dispatcher.audit; log != nil && !r.superuser() && log.Refuses() {
+		return errAuditFull
+	}
+	return nil
+}
+
+// audit returns the topic named __audit, and creates it if there is none. Brokers below level 4
+// would compact it.
+func (c *topicCreator) audit(ctx context.Context) (*metadata.Topic, *apierror.Error) {
+	if f := c.meta.catchUp(ctx, alterCatchUpWait); f != nil { // a broker that starts may not know all others
+		return nil, f
+	}
+	if f := apierror.FromLevel(c.meta.View().Require(metadata.SecurityLevel, "the audit"), kerr.InvalidRequest); f != nil {
+		return nil, f
+	}
+	return c.once(ctx, &topicSpec{name: metadata.AuditTopic, partitions: 1, factor: c.configs.Static().OffsetReplicas,
+		configs: configs.AuditTopicConfigs(), audit: true})
+}
+
+// checkAuditName rejects, while the audit is on, the name of its topic and those that collide with it.
+func (c *topicCreator) checkAuditName(name string) *apierror.Error {
+	if enabled, _ := c.configs.Static().Audit(); !enabled || strings.ReplaceAll(name, ".", "_") != metadata.AuditTopic {
+		return nil
+	}
+	return apierror.New(kerr.InvalidRequest, "Creation of topic "+name+" is prohibited: the broker creates "+metadata.AuditTopic+
+		" for "+configs.AuditKey+"; choose another name")
+}
+
+// checkAuditAlteration lets only a superuser alter the configuration of the audit's topic.
+func checkAuditAlteration(view *metadata.View, c *client, topic string) *apierror.Error {
+	if t, exists := view.TopicNamed(topic); exists && t.HoldsAudit() {
+		return c.caller.RequireSuperuser("alter " + topic)
+	}
+	return nil
+}

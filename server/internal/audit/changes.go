@@ -1,0 +1,163 @@
+package audit
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// The types of resources that changes have.
+const (
+	onTopic   = "topic"
+	onGroup   = "group"
+	onUser    = "user"
+	onACL     = "acl"
+	onQuota   = "quota"
+	onBroker  = "broker"
+	onCluster = "cluster"
+)
+
+// noResult stands for the error code of a change about which the response says nothing certain.
+const noResult int16 = -2
+
+// change is what a request asks for one resource, with the error code that the client got.
+type change struct {
+	kind, name string
+	code       int16
+	details    []string
+}
+
+// describer lists the changes of one request.
+type describer func(request kmsg.Request, response kmsg.Response) []change
+
+func describe[Q kmsg.Request, R kmsg.Response](list func(Q, R) []change) describer {
+	return func(q kmsg.Request, r kmsg.Response) []change { return list(q.(Q), r.(R)) }
+}
+
+// describers has the APIs that make administrative changes.
+var describers = map[kmsg.Key]describer{
+	kmsg.CreateTopics:              describe(createTopics),
+	kmsg.DeleteTopics:              describe(deleteTopics),
+	kmsg.DeleteRecords:             describe(deleteRecords),
+	kmsg.CreatePartitions:          describe(createPartitions),
+	kmsg.WriteTxnMarkers:           describe(writeTxnMarkers),
+	kmsg.DeleteGroups:              describe(deleteGroups),
+	kmsg.OffsetDelete:              describe(offsetDelete),
+	kmsg.ElectLeaders:              describe(electLeaders),
+	kmsg.AlterPartitionAssignments: describe(reassign),
+	kmsg.UpdateFeatures:            describe(updateFeatures),
+	kmsg.UnregisterBroker:          describe(unregisterBroker),
+	kmsg.AlterConfigs:              describe(alterConfigs),
+	kmsg.IncrementalAlterConfigs:   describe(incrementalAlterConfigs),
+	kmsg.CreateACLs:                describe(createACLs),
+	kmsg.DeleteACLs:                describe(deleteACLs),
+	kmsg.AlterClientQuotas:         describe(alterQuotas),
+	kmsg.AlterUserSCRAMCredentials: describe(alterUsers),
+}
+
+// IsChange reports whether a request asks for an administrative change, and not only whether one
+// would be possible.
+func IsChange(request kmsg.Request) bool {
+	if request == nil || describers[kmsg.Key(request.Key())] == nil {
+		return false
+	}
+	if election, ok := request.(*kmsg.ElectLeadersRequest); ok {
+		return !onlyReports(election)
+	}
+	validate := reflect.ValueOf(request).Elem().FieldByName("ValidateOnly")
+	return !validate.IsValid() || !validate.Bool()
+}
+
+// Request is a request for which IsChange holds, with its outcome.
+type Request struct {
+	Session *network.Session
+	// API is the name of the request's API.
+	API  string
+	Body kmsg.Request
+	// Response is nil if the handler has failed.
+	Response kmsg.Response
+	// View is the metadata after the request.
+	View *metadata.View
+}
+
+// Change records each change that a request has asked for. It leaves out the response's messages,
+// which may quote a secret.
+func (l *Log) Change(r Request) {
+	if l == nil {
+		return
+	}
+	var changes []change
+	if r.Response != nil {
+		changes = describers[kmsg.Key(r.Body.Key())](r.Body, r.Response)
+	} else {
+		changes = []change{{code: noResult}}
+	}
+	for _, c := range changes {
+		if _, exists := r.View.User(c.name); c.kind == onUser && c.code != 0 && !exists {
+			c.name = "" // it may be a password
+		}
+		l.change(r.Session, r.API, c)
+	}
+}
+
+// CreatedAutomatically records that a Metadata request has created a topic.
+func (l *Log) CreatedAutomatically(s *network.Session, topic string) {
+	if l != nil {
+		l.change(s, "CreateTopics", change{kind: onTopic, name: topic, details: []string{"automatic"}})
+	}
+}
+
+func (l *Log) change(s *network.Session, api string, c change) {
+	e := event{facts: facts{Type: typeChange, Outcome: outcomeOf(c.code), Operation: api, ResourceType: c.kind, Resource: c.name}, Details: c.details}
+	if e.from(s.Principal, s.Listener, s.RemoteAddr); c.code != 0 && c.code != noResult {
+		e.Reason = kerr.TypedErrorForCode(c.code).Message
+	}
+	if !e.essential() || len(c.details) <= maxDetails {
+		l.record(e)
+		return
+	}
+	for e.Details = range slices.Chunk(c.details, maxDetails) {
+		l.record(e)
+	}
+}
+
+func outcomeOf(code int16) string {
+	switch code {
+	case 0:
+		return succeeded
+	case noResult, kerr.RequestTimedOut.Code, kerr.UnknownServerError.Code:
+		return unknown
+	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:
+		return denied
+	}
+	return failed
+}
+
+// results holds the error codes of a response by resource, since its order may differ from the
+// request's.
+type results[K comparable] map[K]int16
+
+// add notes a code. If a request names a resource twice and only one of the two succeeds, the
+// response does not say which.
+func (r results[K]) add(key K, code int16) {
+	if before, twice := r[key]; twice && (before == noResult || (before == 0) != (code == 0)) {
+		code = noResult
+	}
+	r[key] = code
+}
+
+// of returns the code of a resource, unless the response has the error whole for all of them.
+func (r results[K]) of(key K, whole int16) int16 {
+	if whole != 0 {
+		return whole
+	}
+	if code, ok := r[key]; ok {
+		return code
+	}
+	return noResult
+}

@@ -1,0 +1,70 @@
+package audit
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/server/internal/configs"
+)
+
+const onLogger = "logger"
+
+type configResource struct {
+	kind kmsg.ConfigResourceType
+	name string
+}
+
+var configKinds = map[kmsg.ConfigResourceType]string{kmsg.ConfigResourceTypeTopic: onTopic, kmsg.ConfigResourceTypeBroker: onBroker,
+	kmsg.ConfigResourceTypeBrokerLogger: onLogger, kmsg.ConfigResourceTypeGroupConfig: onGroup}
+
+// change returns a change of the resource's configs.
+func (r configResource) change(codes results[configResource]) change {
+	c := change{kind: cmp.Or(configKinds[r.kind], "unknown"), name: r.name, code: codes.of(r, 0)}
+	if c.kind == onBroker && c.name == "" {
+		c.kind = onCluster
+	}
+	return c
+}
+
+// edit adds an operation on a key to the details. It leaves out a value that was rejected or whose key
+// may hold a secret: Kafka's tools send passwords this way.
+func (c *change) edit(op kmsg.IncrementalAlterConfigOp, key string, value *string) {
+	text := strings.ToLower(op.String()) + " " + key
+	public := c.kind == onLogger && c.code == 0 || configs.IsPublic(key) && (c.code == 0 || outcomeOf(c.code) == unknown)
+	if public && value != nil && op != kmsg.IncrementalAlterConfigOpDelete {
+		text += "=" + *value
+	}
+	c.details = append(c.details, text)
+}
+
+func alterConfigs(q *kmsg.AlterConfigsRequest, r *kmsg.AlterConfigsResponse) (all []change) {
+	codes := results[configResource]{}
+	for _, result := range r.Resources {
+		codes.add(configResource{result.ResourceType, result.ResourceName}, result.ErrorCode)
+	}
+	for _, resource := range q.Resources {
+		c := configResource{resource.ResourceType, resource.ResourceName}.change(codes)
+		for _, config := range resource.Configs {
+			c.edit(kmsg.IncrementalAlterConfigOpSet, config.Name, config.Value)
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+func incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest, r *kmsg.IncrementalAlterConfigsResponse) (all []change) {
+	codes := results[configResource]{}
+	for _, result := range r.Resources {
+		codes.add(configResource{result.ResourceType, result.ResourceName}, result.ErrorCode)
+	}
+	for _, resource := range q.Resources {
+		c := configResource{resource.ResourceType, resource.ResourceName}.change(codes)
+		for _, config := range resource.Configs {
+			c.edit(config.Op, config.Name, config.Value)
+		}
+		all = append(all, c)
+	}
+	return all
+}
