@@ -92,8 +92,8 @@ type app struct {
 	args     []string      // its arguments
 	left     time.Duration // of timeout, less what the command has waited for the cluster
 
-	signals, pipes chan os.Signal          // Main reads the first, and nobody the second
-	parting        atomic.Pointer[parting] // nil: a second signal ends the command without a word
+	signals, pipes chan os.Signal           // Main reads the first, and nobody the second
+	parting        *atomic.Pointer[parting] // holds nil if a second signal ends the command without a word
 }
 
 // parting is how a command ends if a second signal gives up on it.
@@ -149,7 +149,7 @@ const echoWithin = 50 * time.Millisecond
 // code. The first SIGINT or SIGTERM cancels the command's context, the second
 // gives up on it at once.
 func Main(args []string, env Environment) int {
-	a := &app{Environment: env, command: "millrace"}
+	a := &app{parting: new(atomic.Pointer[parting]), Environment: env, command: "millrace"}
 	a.Err = escapingWriter{env.Err}
 	ctx, cancel := context.WithCancelCause(env.Context)
 	defer cancel(nil)

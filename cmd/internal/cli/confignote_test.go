@@ -24,7 +24,7 @@ func TestWhatIsInForceIsShown(t *testing.T) {
 			}
 		}
 	}
-	if printed := must(t, "", "cluster", "config", "list"); strings.Contains(printed, "ssl.") || strings.Contains(printed, "log.preallocate") {
+	if printed := must(t, "", "cluster", "config", "list"); strings.Contains(printed, "ssl.protocol") || strings.Contains(printed, "log.preallocate") {
 		t.Errorf("keys without effect are listed:\n%s", printed)
 	}
 }

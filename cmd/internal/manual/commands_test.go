@@ -104,7 +104,8 @@ func (v *vocabulary) verifyMillrace(args []string) error {
 		command, args = sub, args[1:]
 	}
 	var flags []string
-	for _, m := range flagInHelp.FindAllStringSubmatch(v.helpOf(command), -1) {
+	// Only the help of the program itself lists the global flags of TLS and login.
+	for _, m := range flagInHelp.FindAllStringSubmatch(v.helpOf(command)+v.helpOf("millrace"), -1) {
 		flags = append(flags, m[1], m[2])
 	}
 	for _, arg := range args {
