@@ -118,7 +118,9 @@ func TestSlowLeaderGetsMoreTime(t *testing.T) {
 }
 
 // recreate gives the name t to a topic of which the coordinator has not heard yet.
-func (f *fixture) recreate() { f.with(func() { f.topics["t"] = Topic{ID: segment.TopicID{9}, Partitions: 3} }) }
+func (f *fixture) recreate() {
+	f.with(func() { f.topics["t"] = Topic{ID: segment.TopicID{9}, Partitions: 3} })
+}
 
 func TestMarkerReachesARecreatedTopic(t *testing.T) {
 	run(t, func(f *fixture) {
