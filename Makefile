@@ -18,6 +18,9 @@ SYSTEMS    ?= darwin windows
 BUGS       ?= commit-clamp-off sync-left-out check-before-apply incarnation-check-off counted-before-seeded \
               stamp-guard-off aborts-not-checkpointed markers-not-sent-again
 
+# SECURE=1 gives a cluster TLS on all ports, a login and ACLs.
+SECURE_FLAG = $(if $(filter-out 0 no false,$(SECURE)),-secure)
+
 export CGO_ENABLED = 0
 # With the same flags everywhere, the binary, the tests and what they build share compiled packages.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
@@ -135,19 +138,19 @@ planted: ## put each of the planted BUGS into the product and let the simulator 
 	done
 
 soak: build lab ## kill, stop and restart brokers under load, for 10 minutes or more
-	bin/lab soak -millrace bin/millrace
+	bin/lab soak -millrace bin/millrace $(SECURE_FLAG)
 
 chaos: build lab ## network, disk and process faults, about 25 minutes (Linux, root, nftables)
-	@bin/lab chaos -millrace bin/millrace $(if $(ONLY),-only $(ONLY))
+	@bin/lab chaos -millrace bin/millrace $(SECURE_FLAG) $(if $(ONLY),-only $(ONLY))
 
 rolling: build lab ## ten rolling restarts under load: no client error, no gap above 1 s
-	@bin/lab stress -millrace bin/millrace rolling
+	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) rolling
 
 upgrade: ## roll 0.1.0 forward, back and forward under load, with kills; finalize with crashes
 	$(GO) test -count=1 -timeout 30m -tags compat -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./cmd/internal/compat -full
 
 slow-clients: build lab ## 5,000 clients that trickle or never read; too few descriptors (Linux)
-	@bin/lab stress -millrace bin/millrace $(if $(ONLY),-only '$(ONLY)') crowds descriptors
+	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) $(if $(ONLY),-only '$(ONLY)') crowds descriptors
 
 storage-torture: lab ## crash the storage engine at every point; leave out each sync in turn
 	@GO=$(GO) bin/lab torture $(if $(ONLY),-only '$(ONLY)')

@@ -338,6 +338,13 @@ func (s *testbed) mustStayUp(n int, during string) {
 	}
 }
 
+// dialWithin returns a dialer whose limit, unlike that of franz-go, leaves out the TLS handshake.
+func dialWithin(limit time.Duration) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		return (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
+	}
+}
+
 // flakyConn is a connection that sometimes breaks after a request is written and before its
 // response is read.
 type flakyConn struct{ net.Conn }
@@ -345,17 +352,22 @@ type flakyConn struct{ net.Conn }
 // brokenReads is how many of a thousand reads break.
 const brokenReads = 3
 
-func flakyDialer(ctx context.Context, network, addr string) (net.Conn, error) {
+func flakyDial(ctx context.Context, addr string) (net.Conn, error) {
 	var d net.Dialer
-	c, err := d.DialContext(ctx, network, addr)
+	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
 	return flakyConn{c}, nil
 }
 
-func flakyDial(ctx context.Context, addr string) (net.Conn, error) {
-	return flakyDialer(ctx, "tcp", addr)
+// flakyLogin is flakyDial, and the login of the loads.
+func (s *testbed) flakyLogin(ctx context.Context, addr string) (net.Conn, error) {
+	c, err := flakyDial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return s.user.Over(ctx, c, addr)
 }
 
 // Read sometimes breaks the connection instead of reading.

@@ -25,6 +25,7 @@ type options struct {
 	only   string
 	list   bool
 	keep   bool
+	secure bool
 	seed   int64
 }
 
@@ -35,6 +36,7 @@ func setup(flags *flag.FlagSet) command.Run {
 	flags.BoolVar(&o.list, "list", false, "list the scenarios, those left out too, and end")
 	flags.BoolVar(&o.keep, "keep", false, "keep the brokers' data and logs of scenarios that did not fail, too")
 	command.SeedFlag(flags, &o.seed)
+	command.SecureFlag(flags, &o.secure)
 	return func(ctx context.Context) error {
 		if o.list {
 			list(os.Stdout)
@@ -57,6 +59,9 @@ func run(ctx context.Context, o options) (string, error) {
 		return "", err
 	}
 	fmt.Printf("chaos: seed %d; %d scenarios\n", o.seed, len(chosen))
+	if o.secure {
+		fmt.Println("the clusters have TLS on all ports, a login, and ACLs enforced")
+	}
 	began := time.Now()
 	var results []result
 	for _, sc := range chosen {

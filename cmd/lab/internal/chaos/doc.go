@@ -3,6 +3,7 @@
 //
 //	lab chaos               # all scenarios
 //	lab chaos -only C1,N3   # some of them
+//	lab chaos -secure       # with TLS on all ports, and a load that logs in and needs ACLs
 //	lab chaos -list
 //
 // Each scenario gets its own cluster of three to five brokers, with producers, consumers and

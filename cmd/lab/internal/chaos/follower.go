@@ -25,7 +25,8 @@ func (s *testbed) sizes(ctx context.Context, n int, name string) (map[int32]int6
 	ctx, cancel := context.WithTimeout(ctx, requestLimit)
 	defer cancel()
 	// A lost packet is not retransmitted for a second.
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()[n-1]), kgo.DialTimeout(50*time.Millisecond), kgo.RequestRetries(0))
+	opts := s.cluster.Admin().OptionsWithDialer(requestLimit, dialWithin(50*time.Millisecond))
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.cluster.Addrs()[n-1]), kgo.RequestRetries(0))...)
 	if err != nil {
 		return nil, fmt.Errorf("open client: %w", err)
 	}

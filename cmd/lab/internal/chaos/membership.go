@@ -64,7 +64,8 @@ func (s *testbed) electPreferred(ctx context.Context, name string, count int) (m
 }
 
 // foreignBroker replaces a broker with one of another cluster at the same address. The remaining
-// two must keep serving, and the foreign one must receive nothing.
+// two must keep serving, and the foreign one must receive nothing. If the cluster is secure, the
+// foreign one has a CA of its own.
 func foreignBroker(ctx context.Context, s *testbed) error {
 	const gone = 3
 	if err := s.cluster.Kill(gone); err != nil {
@@ -73,8 +74,8 @@ func foreignBroker(ctx context.Context, s *testbed) error {
 	s.resumed(ctx, time.Now(), "SIGKILL of a broker")
 	other, err := localcluster.New(localcluster.Config{
 		Binary: s.binary, Dir: s.dir + "/foreign", Ports: []localcluster.Ports{{Kafka: 9092, RPC: 33145, HTTP: 9644}},
-		Hosts: []string{s.network.address(gone)},
-		Wrap:  func(_ int, line []string) []string { return s.network.wrap(gone, line) },
+		Hosts: []string{s.network.address(gone)}, Secure: s.cluster.Secure(),
+		Wrap: func(_ int, line []string) []string { return s.network.wrap(gone, line) },
 	})
 	if err != nil {
 		return err

@@ -186,6 +186,7 @@ func farApart(ctx context.Context, s *testbed) error {
 	})
 }
 
+// flippedBytes tests the checksums of frames. On a secure cluster TLS rejects the bytes before them.
 func flippedBytes(ctx context.Context, s *testbed) error {
 	for _, p := range s.proxies {
 		p.set(impairment{flips: 2_000})

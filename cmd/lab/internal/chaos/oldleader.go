@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/cmd/internal/durability"
+	"github.com/millrace/millrace/cmd/internal/localcluster"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
@@ -76,7 +76,7 @@ func (s *testbed) overtake(ctx context.Context, name string, old int) (had int, 
 	if err := s.network.lose(100, links...); err != nil {
 		return 0, 0, err
 	}
-	if err := flood(ctx, s.cluster.Addrs()[old-1], floodRequests(name)); err != nil {
+	if err := flood(ctx, s.user, s.cluster.Addrs()[old-1], floodRequests(name)); err != nil {
 		return 0, 0, err
 	}
 	if err := s.writeElsewhere(ctx, name, old); err != nil {
@@ -162,8 +162,8 @@ func (s *testbed) tails(name string, n int) ([]durability.Tail, error) {
 func (s *testbed) writeElsewhere(ctx context.Context, name string, old int) error {
 	writing, cancel := context.WithTimeout(ctx, leaderLimit)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()[s.others(old)[0]-1]), kgo.DialTimeout(requestLimit),
-		kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kgo.NewClient(s.user.Options(kgo.SeedBrokers(s.cluster.Addrs()[s.others(old)[0]-1]), kgo.DialTimeout(requestLimit),
+		kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
 	}
@@ -205,9 +205,8 @@ func floodRequests(name string) []byte {
 
 // flood sends all requests as fast as the broker reads them. The broker closes the connection when
 // it stops leading.
-func flood(ctx context.Context, addr string, requests []byte) error {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr)
+func flood(ctx context.Context, user localcluster.Login, addr string, requests []byte) error {
+	c, err := user.Dial(ctx, addr)
 	if err != nil {
 		return fmt.Errorf("flood: %w", err)
 	}

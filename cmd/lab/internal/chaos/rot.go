@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -65,17 +64,7 @@ func flipAt(name string, share float64) error {
 
 // storageMetrics returns a broker's storage metrics, without their prefix.
 func (s *testbed) storageMetrics(ctx context.Context, n int) (map[string]float64, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.cluster.HTTPAddr(n)+"/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
-	// bypasses any HTTP proxy
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
+	text, err := s.cluster.Admin().Get(ctx, s.cluster.HTTPAddr(n), "/metrics")
 	metrics := map[string]float64{}
 	for line := range strings.Lines(string(text)) {
 		var name string

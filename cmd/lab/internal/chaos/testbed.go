@@ -58,6 +58,7 @@ type testbed struct {
 	volumes      []*volume
 	proxies      []*proxy
 	cluster      *localcluster.Cluster
+	user         localcluster.Login // of the loads
 	faults       *durability.Faults
 	ledger       *durability.Ledger
 	load         *durability.Load
@@ -117,7 +118,10 @@ func (s *testbed) build(o options) (err error) {
 		hosts = append(hosts, s.network.address(i))
 		rpc = append(rpc, fmt.Sprintf("%s:%d", s.network.hostAddress(), proxyPort+i))
 	}
-	config := localcluster.Config{Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Args: slices.Concat(txnload.BrokerArgs, s.scenario.args), Wrap: s.network.wrap}
+	config := localcluster.Config{
+		Binary: o.binary, Dir: s.dir, Ports: ports, Hosts: hosts, Secure: o.secure,
+		Args: slices.Concat(txnload.BrokerArgs, s.scenario.args), Wrap: s.network.wrap,
+	}
 	if s.scenario.proxied {
 		for i := range n {
 			p, err := newProxy(rpc[i], fmt.Sprintf("%s:33145", hosts[i]))
@@ -179,10 +183,13 @@ func (s *testbed) run(ctx context.Context) error {
 	return s.faults.Err()
 }
 
-// openClients opens the scenario's own clients, and creates the topic.
+// openClients opens the scenario's own clients, and creates the topic and the user of the loads.
 func (s *testbed) openClients(ctx context.Context) (err error) {
-	s.client, err = kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()...), kgo.DialTimeout(requestLimit),
-		kgo.RequestTimeoutOverhead(requestLimit), kgo.MetadataMinAge(10*time.Millisecond))
+	if s.user, err = s.cluster.AddUser(ctx, "load"); err != nil {
+		return err
+	}
+	s.client, err = kgo.NewClient(s.cluster.Admin().Options(kgo.SeedBrokers(s.cluster.Addrs()...), kgo.DialTimeout(requestLimit),
+		kgo.RequestTimeoutOverhead(requestLimit), kgo.MetadataMinAge(10*time.Millisecond))...)
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
 	}
@@ -209,10 +216,12 @@ func (s *testbed) startLoad() (err error) {
 	}
 	// With long timeouts, a client would measure its own wait for a silent broker, not the
 	// failover.
-	target.Dial = []kgo.Opt{kgo.ProduceRequestTimeout(clientTimeout), kgo.RequestTimeoutOverhead(clientTimeout), kgo.DialTimeout(connectLimit)}
+	target.Dial = []kgo.Opt{kgo.ProduceRequestTimeout(clientTimeout), kgo.RequestTimeoutOverhead(clientTimeout)}
+	dial := dialWithin(connectLimit)
 	if s.scenario.flaky {
-		target.Dial = append(target.Dial, kgo.Dialer(flakyDialer))
+		dial = flakyDial
 	}
+	target.Dial = append(target.Dial, s.user.OptionsWithDialer(clientTimeout, dial)...)
 	s.load = durability.NewLoad(target, s.ledger, s.faults)
 	s.crowd, err = s.load.Crowd(group, producers)
 	return err

@@ -22,14 +22,14 @@ const (
 // startTransactions starts the transactional load, which is light beside the other one.
 func (s *testbed) startTransactions(ctx context.Context) error {
 	config := txnload.Config{
-		Seeds: s.cluster.Addrs(), Seed: s.rng.Uint64(), Partitions: 3, Writers: 1, Favor: s.scenario.favor,
+		Seeds: s.cluster.Addrs(), Dial: s.user.Dial, Seed: s.rng.Uint64(), Partitions: 3, Writers: 1, Favor: s.scenario.favor,
 		Pause: 100 * time.Millisecond, Patience: 3 * time.Second, Timeout: 8 * time.Second,
 	}
 	if s.scenario.transactional {
 		config.Writers, config.Pause = 3, 20*time.Millisecond
 	}
 	if s.scenario.flaky {
-		config.Dial = flakyDial
+		config.Dial = s.flakyLogin
 	}
 	if err := config.CreateTopics(ctx, s.admin, int16(s.scenario.factor())); err != nil {
 		return err

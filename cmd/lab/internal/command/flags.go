@@ -27,3 +27,8 @@ func BinaryFlag(flags *flag.FlagSet, path *string) {
 func SeedFlag(flags *flag.FlagSet, seed *int64) {
 	flags.Int64Var(seed, "seed", 0, "the seed of the random choices; 0 picks one")
 }
+
+// SecureFlag defines -secure, for localcluster.Config.Secure.
+func SecureFlag(flags *flag.FlagSet, secure *bool) {
+	flags.BoolVar(secure, "secure", false, "use a cluster with TLS on all ports, a login, and ACLs enforced")
+}

@@ -217,7 +217,7 @@ func (s *soak) resumed(ctx context.Context, since time.Time, after string) {
 
 // leader returns the node that leads a partition.
 func (s *soak) leader(ctx context.Context, partition int) (int, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addrs()...))
+	client, err := kgo.NewClient(s.user.Options(kgo.SeedBrokers(s.cluster.Addrs()...))...)
 	if err != nil {
 		return 0, fmt.Errorf("open client: %w", err)
 	}

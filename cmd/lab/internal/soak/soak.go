@@ -61,6 +61,7 @@ type options struct {
 	records  int64
 	limit    time.Duration
 	seed     int64
+	secure   bool
 }
 
 // define defines the flags; their defaults are the minimums of make soak.
@@ -71,6 +72,7 @@ func (o *options) define(flags *flag.FlagSet) {
 	flags.Int64Var(&o.records, "records", 10_000_000, "the least number of acknowledged records")
 	flags.DurationVar(&o.limit, "limit", 30*time.Minute, "when to give up")
 	command.SeedFlag(flags, &o.seed)
+	command.SecureFlag(flags, &o.secure)
 }
 
 // Command is lab soak.
@@ -104,7 +106,7 @@ func run(ctx context.Context, o options) (line string, err error) {
 	if err != nil {
 		return "", err
 	}
-	cluster, err := startCluster(ctx, o.binary, dir, ports)
+	cluster, err := startCluster(ctx, o, dir, ports)
 	if err != nil {
 		return "", err
 	}
@@ -116,16 +118,20 @@ func run(ctx context.Context, o options) (line string, err error) {
 		}
 		err = errors.Join(err, cluster.Close(stopping))
 	}()
+	user, err := cluster.AddUser(ctx, "load")
+	if err != nil {
+		return "", err
+	}
 	transactions := txnload.Config{
-		Seeds: cluster.Addrs(), Seed: uint64(o.seed), Partitions: 3, Writers: 2,
+		Seeds: cluster.Addrs(), Dial: user.Dial, Seed: uint64(o.seed), Partitions: 3, Writers: 2,
 		Pause: 50 * time.Millisecond, Patience: 3 * time.Second, Timeout: 8 * time.Second,
 	}
-	if err := createTopics(ctx, cluster.Addrs(), transactions); err != nil {
+	if err := createTopics(ctx, cluster, transactions); err != nil {
 		return "", err
 	}
 	faults := durability.NewFaults()
 	s := &soak{
-		options: o, cluster: cluster, faults: faults, rng: rand.New(rand.NewPCG(uint64(o.seed), 0)),
+		options: o, cluster: cluster, user: user, faults: faults, rng: rand.New(rand.NewPCG(uint64(o.seed), 0)),
 		ledger: durability.NewLedger(uint32(o.seed), faults), began: time.Now(), resumes: map[string][]time.Duration{},
 	}
 	s.transactions = txnload.Start(transactions, faults)
@@ -134,8 +140,8 @@ func run(ctx context.Context, o options) (line string, err error) {
 }
 
 // startCluster starts three brokers.
-func startCluster(ctx context.Context, binary, dir string, ports []localcluster.Ports) (*localcluster.Cluster, error) {
-	c, err := localcluster.New(localcluster.Config{Binary: binary, Dir: dir, Ports: ports, Args: txnload.BrokerArgs})
+func startCluster(ctx context.Context, o options, dir string, ports []localcluster.Ports) (*localcluster.Cluster, error) {
+	c, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Secure: o.secure, Args: txnload.BrokerArgs})
 	if err != nil {
 		return nil, err
 	}
@@ -145,8 +151,8 @@ func startCluster(ctx context.Context, binary, dir string, ports []localcluster.
 	return c, nil
 }
 
-func createTopics(ctx context.Context, addrs []string, transactions txnload.Config) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(addrs...))
+func createTopics(ctx context.Context, c *localcluster.Cluster, transactions txnload.Config) error {
+	client, err := kgo.NewClient(c.Admin().Options(kgo.SeedBrokers(c.Addrs()...))...)
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
 	}
@@ -164,6 +170,7 @@ func createTopics(ctx context.Context, addrs []string, transactions txnload.Conf
 type soak struct {
 	options
 	cluster      *localcluster.Cluster
+	user         localcluster.Login // of the loads
 	faults       *durability.Faults
 	ledger       *durability.Ledger
 	load         *durability.Load
@@ -187,7 +194,7 @@ func (s *soak) play(ctx context.Context) (line string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.limit, fmt.Errorf("not done after %s", s.limit))
 	defer cancel()
 	s.load = durability.NewLoad(durability.Target{
-		Seeds: s.cluster.Addrs(), Topic: topic, Partitions: partitions, ValueBytes: valueBytes, MaxMessageBytes: maxMessage,
+		Seeds: s.cluster.Addrs(), Dial: s.user.Options(), Topic: topic, Partitions: partitions, ValueBytes: valueBytes, MaxMessageBytes: maxMessage,
 		Rate: int(float64(s.records) / s.duration.Seconds() * headroom / producers), BothProtocols: true,
 	}, s.ledger, s.faults)
 	defer s.load.Close()

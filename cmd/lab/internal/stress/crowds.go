@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"time"
@@ -25,19 +24,31 @@ const (
 	// calmFor and crowdedFor are how long the probe measures without and with a crowd. The broker
 	// checks for stalled clients twice during the latter.
 	calmFor, crowdedFor = 3 * time.Second, 7 * time.Second
-	requests            = 64 // that a client sends at once
-	widePartitions      = 500
-	smallPartitions     = 32
+	// loginLimit is the 10 s that a broker gives for a login, and a margin.
+	loginLimit      = 12 * time.Second
+	requests        = 64 // that a client sends at once
+	widePartitions  = 500
+	smallPartitions = 32
 )
 
 // behavior is what each client of a crowd does. None ever reads.
 type behavior struct {
-	name     string
-	sends    []byte
-	trickles bool // a byte a second after that
+	name    string
+	reaches stage
+	sends   []byte
+	repeats []byte // once a second after that
 }
 
-func behaviors() []behavior {
+// stage is how far a client goes before it sends. On a plaintext cluster all are the same.
+type stage int
+
+const (
+	connected stage = iota
+	encrypted
+	loggedIn
+)
+
+func behaviors(secure bool) []behavior {
 	begin := func(size uint32, sent int) []byte {
 		return append(binary.BigEndian.AppendUint32(nil, size), make([]byte, sent)...)
 	}
@@ -56,70 +67,27 @@ func behaviors() []behavior {
 		return often(req, 11)
 	}
 	inflated := fetch("packed", 1)
-	return []behavior{
-		{"a byte a second", begin(1<<20, 0), true},
-		{"announce 100 MiB", begin(100<<20, 5000), false},
-		{"stop half way", begin(140_000, 70_000), false},
-		{"unread: sendfile", fetch("file", 1), false},
-		{"unread: from memory", fetch("wide", smallPartitions), false},
-		{"unread: inflated", inflated, false},
-		{"unread: one inflated", inflated[:len(inflated)/requests], false},
-		{"unread: metadata", often(kmsg.NewPtrMetadataRequest(), 8), false},
+	all := []behavior{
+		{"a byte a second", loggedIn, begin(1<<20, 0), []byte{0}},
+		{"announce 100 MiB", loggedIn, begin(100<<20, 5000), nil},
+		{"stop half way", loggedIn, begin(140_000, 70_000), nil},
+		{"unread: sendfile", loggedIn, fetch("file", 1), nil},
+		{"unread: from memory", loggedIn, fetch("wide", smallPartitions), nil},
+		{"unread: inflated", loggedIn, inflated, nil},
+		{"unread: one inflated", loggedIn, inflated[:len(inflated)/requests], nil},
+		{"unread: metadata", loggedIn, often(kmsg.NewPtrMetadataRequest(), 8), nil},
 	}
-}
-
-// crowd is the connections of misbehaving clients.
-type crowd []net.Conn
-
-// arrive opens n connections as fast as it can, and sends the bytes on each.
-func (c *crowd) arrive(ctx context.Context, address string, n int, sends []byte) error {
-	dialer := net.Dialer{Timeout: 20 * time.Second, KeepAlive: -1}
-	for range n {
-		conn, err := dialer.DialContext(ctx, "tcp", address)
-		if err == nil {
-			*c = append(*c, conn)
-			_, err = conn.Write(sends)
-		}
-		if err != nil {
-			return fmt.Errorf("after %d connections: %w", len(*c), err)
-		}
+	if !secure {
+		return all
 	}
-	return nil
-}
-
-// accepted waits until a broker has emptied its accept queue, which a response on a later
-// connection proves.
-func accepted(address string) error {
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	err = conn.SetDeadline(time.Now().Add(time.Minute))
-	_, unsent := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
-	_, unanswered := conn.Read(make([]byte, 1))
-	return errors.Join(err, unsent, unanswered)
-}
-
-// stay waits for d. With trickle, each connection sends a byte a second meanwhile.
-func (c *crowd) stay(ctx context.Context, d time.Duration, trickle bool) {
-	if !trickle {
-		command.Sleep(ctx, d)
-		return
-	}
-	for began, sent := time.Now(), 0; time.Since(began) < d && command.Sleep(ctx, time.Millisecond); {
-		for ; sent < int(time.Since(began).Seconds()*float64(len(*c))); sent++ {
-			_, _ = (*c)[sent%len(*c)].Write([]byte{0}) // the broker may have closed it
-		}
-	}
-}
-
-// leave resets all connections, so that their ports are free at once.
-func (c *crowd) leave() {
-	for _, conn := range *c {
-		_ = conn.(*net.TCPConn).SetLinger(0)
-		conn.Close()
-	}
+	// S5: strangers never log in.
+	helloOf16000Bytes := []byte{0x16, 3, 1, 0x3e, 0x80}
+	versions := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)
+	return append(all,
+		behavior{"strangers: handshake", connected, helloOf16000Bytes, []byte{0}},
+		behavior{"strangers: request", encrypted, append(begin(60_000, 0), versions[4:]...), []byte{0}},
+		behavior{"strangers: versions", encrypted, versions, versions},
+	)
 }
 
 // crowds runs one crowd after the other, each against a fresh process.
@@ -127,14 +95,18 @@ func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
 	if err := createTopics(ctx, c); err != nil {
 		return err
 	}
+	user, err := c.AddUser(ctx, "load")
+	if err != nil {
+		return err
+	}
 	fmt.Printf("From writing %d KiB to reading them, in ms, beside %d clients; growth of the broker's peak memory\n", probeBytes>>10, o.clients)
 	fmt.Printf("%-20s %13s %21s %20s %10s %5s\n", "", "alone p50/p99", "they come: s, p50/p99", "there p50/p99/max", "new client", "MiB")
 	var faults []error
-	for _, h := range behaviors() {
+	for _, h := range behaviors(o.secure) {
 		if !strings.Contains(h.name, o.only) {
 			continue
 		}
-		faults = append(faults, judge(ctx, o, c, h))
+		faults = append(faults, judge(ctx, o, c, user, h))
 	}
 	if len(faults) == 0 {
 		return fmt.Errorf("no crowd has %q in its name", o.only)
@@ -144,12 +116,12 @@ func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
 
 // judge takes the majority verdict of three runs on the latency, so it stops when two agree: even
 // without a crowd, one p99 can be five times another. Any other failure counts at once.
-func judge(ctx context.Context, o options, c *localcluster.Cluster, h behavior) error {
+func judge(ctx context.Context, o options, c *localcluster.Cluster, user localcluster.Login, h behavior) error {
 	for verdicts := map[bool]int{}; verdicts[false] < 2; {
 		if err := restart(ctx, c, 1, 0); err != nil {
 			return err
 		}
-		doubled, err := measureCrowd(ctx, o, c, h)
+		doubled, err := measureCrowd(ctx, o, c, user, h)
 		if err != nil {
 			return err
 		}
@@ -168,8 +140,8 @@ func createTopics(ctx context.Context, c *localcluster.Cluster) error {
 			return err
 		}
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client, err := kgo.NewClient(c.Admin().Options(kgo.SeedBrokers(c.Addrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
 	}
@@ -182,9 +154,9 @@ func createTopics(ctx context.Context, c *localcluster.Cluster) error {
 }
 
 // measureCrowd measures one crowd and prints its row.
-func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, h behavior) (doubled bool, err error) {
+func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user localcluster.Login, h behavior) (doubled bool, err error) {
 	address := c.Addrs()[0]
-	good, err := newProbe(ctx, address, 0)
+	good, err := newProbe(ctx, user, address, 0)
 	if err != nil {
 		return false, err
 	}
@@ -196,15 +168,15 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, h beh
 	before, err2 := memory(c.Pid(1), "VmRSS")
 	began := time.Now()
 	coming, err3 := good.measure(ctx, func() {
-		refused = errors.Join(bad.arrive(ctx, address, o.clients, h.sends), accepted(address))
+		refused = errors.Join(bad.arrive(ctx, address, o.clients, h, user), accepted(ctx, address, user))
 	})
 	came := time.Since(began)
-	there, err4 := good.measure(ctx, func() { bad.stay(ctx, crowdedFor, h.trickles) })
+	there, err4 := good.measure(ctx, func() { bad.stay(ctx, crowdedFor, h.repeats) })
 	if err := errors.Join(err1, err2, err3, err4, refused); err != nil {
 		return false, fmt.Errorf("%s: %w", h.name, err)
 	}
 	began = time.Now()
-	newcomer, err := newProbe(ctx, address, 1)
+	newcomer, err := newProbe(ctx, user, address, 1)
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", h.name, err)
 	}
@@ -218,6 +190,12 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, h beh
 	}
 	if peak-before > budgetMiB {
 		err = errors.Join(err, fmt.Errorf("%s: the broker has grown by more than %d MiB", h.name, budgetMiB))
+	}
+	if h.reaches != loggedIn {
+		bad.stay(ctx, loginLimit-crowdedFor, h.repeats)
+		if open := bad.open(); open > 0 {
+			err = errors.Join(err, fmt.Errorf("%s: %d are still connected after %s", h.name, open, loginLimit))
+		}
 	}
 	return there.at(50) > 2*alone.at(50) || there.at(99) > 2*alone.at(99), err
 }

@@ -25,7 +25,7 @@ func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error 
 		var flood crowd
 		defer flood.leave()
 		for _, address := range []string{c.Addrs()[0], c.HTTPAddr(1), c.RPCAddr(1)} {
-			if err := flood.arrive(ctx, address, fewFiles, nil); err != nil {
+			if err := flood.arrive(ctx, address, fewFiles, behavior{}, localcluster.Login{}); err != nil {
 				return err
 			}
 		}
@@ -37,7 +37,7 @@ func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error 
 			}
 			most = max(most, len(files))
 		}
-		s.judge(ctx, fmt.Sprintf("%d connections", len(flood)))
+		s.judge(ctx, fmt.Sprintf("%d connections", len(flood.conns)))
 		fmt.Printf("at most %d of %d descriptors were in use\n", most, fewFiles)
 		log, err := os.ReadFile(c.LogFile(1))
 		if most >= fewFiles || !strings.Contains(string(log), "descriptors are running out") {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/cmd/internal/localcluster"
 )
 
 const (
@@ -25,9 +27,9 @@ type probe struct {
 }
 
 // newProbe connects a probe, and does one round trip.
-func newProbe(ctx context.Context, address string, partition int32) (*probe, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(probeTopic), kgo.ProducerLinger(0),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+func newProbe(ctx context.Context, user localcluster.Login, address string, partition int32) (*probe, error) {
+	client, err := kgo.NewClient(user.Options(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(probeTopic), kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		return nil, fmt.Errorf("open client: %w", err)
 	}

@@ -41,8 +41,12 @@ func underLoad(ctx context.Context, c *localcluster.Cluster, play func(*stock) e
 	if err := createTopic(ctx, c, loadTopic, loadPartitions, map[string]*string{"segment.ms": new("2000")}); err != nil {
 		return err
 	}
+	user, err := c.AddUser(ctx, "load")
+	if err != nil {
+		return err
+	}
 	s := &stock{faults: durability.NewFaults()}
-	s.load = durability.NewLoad(durability.Target{Seeds: c.Addrs(), Topic: loadTopic, Partitions: loadPartitions,
+	s.load = durability.NewLoad(durability.Target{Seeds: c.Addrs(), Dial: user.Options(), Topic: loadTopic, Partitions: loadPartitions,
 		ValueBytes: 1024, Rate: loadRate, Stock: true}, durability.NewLedger(1, s.faults), s.faults)
 	defer s.load.Close()
 	defer func() { err = errors.Join(err, s.faults.Err()) }()
@@ -120,8 +124,8 @@ func rolling(ctx context.Context, o options, c *localcluster.Cluster) error {
 				if err := restart(ctx, c, n, time.Duration(round%2)*longAway); err != nil {
 					return err
 				}
-				health := exec.CommandContext(ctx, o.binary, "cluster", "health", "--exit-when-healthy", "--brokers", c.Addrs()[n-1])
-				if out, err := health.CombinedOutput(); err != nil {
+				args := append([]string{"cluster", "health", "--exit-when-healthy", "--brokers", c.Addrs()[n-1]}, c.CommandArgs()...)
+				if out, err := exec.CommandContext(ctx, o.binary, args...).CombinedOutput(); err != nil {
 					return fmt.Errorf("cluster health: %w: %s", err, out)
 				}
 				s.judge(ctx, fmt.Sprintf("round %d, broker %d", round+1, n))

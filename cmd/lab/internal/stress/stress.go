@@ -5,6 +5,8 @@
 //	lab stress crowds        # thousands of clients trickle, stall, or never read
 //	lab stress descriptors   # more connections arrive than the process may open files
 //
+// With -secure the clients log in over TLS, and crowds of strangers that never do are added.
+//
 // Each prints its figures and ends with the line "NAME: ok" or "NAME: FAILED ...". The data of a
 // failed campaign is kept. The verdicts depend on timing, so the machine should be otherwise idle.
 // The last two campaigns need Linux.
@@ -34,6 +36,7 @@ type options struct {
 	rounds  int
 	clients int
 	only    string
+	secure  bool
 }
 
 // campaign plays on a cluster that is up.
@@ -60,6 +63,7 @@ var Command = command.Command{
 func setup(flags *flag.FlagSet) command.Run {
 	var o options
 	command.BinaryFlag(flags, &o.binary)
+	command.SecureFlag(flags, &o.secure)
 	flags.IntVar(&o.rounds, "rounds", 10, "how often all brokers are restarted")
 	flags.IntVar(&o.clients, "clients", 5000, "the size of a crowd")
 	flags.StringVar(&o.only, "only", "", "only the crowds with this `text` in their name")
@@ -92,7 +96,7 @@ func run(ctx context.Context, o options, name string) error {
 	if err != nil {
 		return fmt.Errorf("temporary folder: %w", err)
 	}
-	cluster, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Wrap: c.wrap})
+	cluster, err := localcluster.New(localcluster.Config{Binary: o.binary, Dir: dir, Ports: ports, Wrap: c.wrap, Secure: o.secure})
 	if err != nil {
 		return err
 	}
@@ -109,7 +113,7 @@ func run(ctx context.Context, o options, name string) error {
 
 // createTopic makes a topic with a replica on every broker.
 func createTopic(ctx context.Context, c *localcluster.Cluster, name string, partitions int32, configs map[string]*string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addrs()...))
+	client, err := kgo.NewClient(c.Admin().Options(kgo.SeedBrokers(c.Addrs()...))...)
 	if err != nil {
 		return fmt.Errorf("open client: %w", err)
 	}
