@@ -43,7 +43,7 @@ demo: build ## 3 brokers, 50,000 real events, a killed leader, nothing lost
 	@bin/demo -millrace bin/millrace
 
 cluster: build lab ## start three brokers, with their data under .cluster/; SECURE=1: with TLS and a login
-	@bin/lab cluster -millrace bin/millrace -dir .cluster $(if $(filter-out 0 no false,$(SECURE)),-secure) up
+	@bin/lab cluster -millrace bin/millrace -dir .cluster $(SECURE_FLAG) up
 
 cluster-down: lab ## stop the three brokers gracefully; their data stays
 	@bin/lab cluster -dir .cluster down
@@ -121,7 +121,7 @@ schemas: ## compare all APIs with the definitions in Kafka's client jar (needs M
 
 ##@ Long tests
 
-.PHONY: test-long simulate planted soak chaos rolling upgrade slow-clients storage-torture proof strace-proof fuzz shaken
+.PHONY: test-long simulate planted soak chaos rolling upgrade migrate slow-clients storage-torture proof strace-proof fuzz shaken
 
 test-long: export MILLRACE_TEST_LONG = 1
 test-long: ## run the tests with every campaign in full
@@ -148,6 +148,9 @@ rolling: build lab ## ten rolling restarts under load: no client error, no gap a
 
 upgrade: ## roll 0.1.0 forward, back and forward under load, with kills; finalize with crashes
 	$(GO) test -count=1 -timeout 30m -tags compat -v -run 'Upgrade|Bootstrap' $(GOTESTFLAGS) ./cmd/internal/compat -full
+
+migrate: build lab ## secure a running cluster under load, with a kill in each step
+	@bin/lab migrate -millrace bin/millrace
 
 slow-clients: build lab ## 5,000 clients that trickle or never read; too few descriptors (Linux)
 	@bin/lab stress -millrace bin/millrace $(SECURE_FLAG) $(if $(ONLY),-only '$(ONLY)') crowds descriptors

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cmd/lab/internal/cluster"
 	"github.com/millrace/millrace/cmd/lab/internal/command"
 	"github.com/millrace/millrace/cmd/lab/internal/idle"
+	"github.com/millrace/millrace/cmd/lab/internal/migrate"
 	"github.com/millrace/millrace/cmd/lab/internal/soak"
 	"github.com/millrace/millrace/cmd/lab/internal/starts"
 	"github.com/millrace/millrace/cmd/lab/internal/stress"
@@ -26,6 +27,7 @@ var commands = []command.Command{
 	chaos.Command,
 	cluster.Command,
 	idle.Command,
+	migrate.Command,
 	soak.Command,
 	starts.Command,
 	stress.Command,
