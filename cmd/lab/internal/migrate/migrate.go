@@ -64,7 +64,7 @@ type migration struct {
 	configs map[int]string
 	// operator runs the commands of the manual.
 	operator shell
-	kills int
+	kills    int
 
 	faults *durability.Faults
 	clients
