@@ -43,7 +43,7 @@ func (d *Denial) MessageAbout(action string) string {
 	case d.Decision.Reason == ByACL:
 		return fmt.Sprintf("%s is denied %s by an ACL; millrace acl check names it", who, action)
 	case d.Guarded:
-		return fmt.Sprintf("%s lacks %s, which users and ACLs need in every mode; log in as a superuser", who, action)
+		return fmt.Sprintf("%s lacks %s, which guards users and ACLs; log in as a superuser", who, action)
 	}
 	return fmt.Sprintf("%s lacks %s; an administrator can allow it with millrace acl", who, action)
 }

@@ -56,7 +56,7 @@ func TestMinimums(t *testing.T) {
 		{time.Hour, 5, 3, true}, {time.Hour, 4, 3, false}, {time.Hour, 5, 2, false}, {time.Minute, 5, 3, false}, {time.Minute, 500, 300, false},
 	} {
 		faults := durability.NewFaults()
-		s := &soak{options: options{duration: 10 * time.Minute, kills: 5, records: 3}, kills: test.kills, began: time.Now().Add(-test.elapsed),
+		s := &soak{options: options{duration: longRun / 2, kills: 5, records: 3}, kills: test.kills, began: time.Now().Add(-test.elapsed),
 			ledger: durability.NewLedger(1, faults)}
 		load := durability.NewLoad(durability.Target{Seeds: []string{"127.0.0.1:1"}, Partitions: 1}, s.ledger, faults)
 		if err := load.Producer(); err != nil { // so that its events are known
