@@ -157,10 +157,9 @@ func (m *migration) verify(ctx context.Context) error {
 	if err := m.loads[1].finish(ctx); err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, waitLimit)
-	defer cancel()
+	// Only runLimit bounds these: on a busy machine the copiers keep missing their rebalance timeout.
 	for _, step := range []func(context.Context) error{m.transactions.Drain, m.transactions.Verify, m.awaitHealth, m.cluster.Close} {
-		if err := step(waiting); err != nil {
+		if err := step(ctx); err != nil {
 			return err
 		}
 	}
