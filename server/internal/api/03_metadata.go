@@ -132,10 +132,10 @@ func (h *metadataHandlers) requestedTopic(ctx context.Context, r *request, ref r
 	if denial := r.client.caller.DescribeFound(t, ref.Name, ref.ID); denial != nil {
 		failure = denial
 	} else if failure != nil && ref.ID.IsZero() {
-		if err := metadata.CheckTopicName(ref.Name); err != nil {
-			failure = apierror.New(kerr.InvalidTopicException, "")
-		} else if denial := creationDenial(r, ref.Name, mayCreate); denial != nil {
+		if denial := creationDenial(r, ref.Name, mayCreate); denial != nil {
 			failure = denial
+		} else if err := metadata.CheckTopicName(ref.Name); err != nil {
+			failure = apierror.New(kerr.InvalidTopicException, "")
 		} else if mayCreate && !r.usage.Exceeded(quota.Mutations) { // else the client asks again
 			if t, failure = h.creator.automatic(ctx, ref.Name); failure == nil && !t.Internal {
 				r.usage.Charge(quota.Mutations, float64(len(t.Partitions)))

@@ -16,19 +16,19 @@ func (h *logDirHandler) alterReplicaLogDirs(_ context.Context, r *request) (kmsg
 		for _, want := range dir.Topics {
 			entry := kmsg.AlterReplicaLogDirsResponseTopic{Topic: want.Topic}
 			for _, number := range want.Partitions {
-				t, here := view.TopicNamed(want.Topic)
-				if here {
-					_, here = h.router.Replica(t.ID, number)
-				}
 				result := kmsg.AlterReplicaLogDirsResponseTopicPartition{Partition: number}
-				if filepath.Clean(dir.Dir) != h.dataDir {
+				if t, ok := view.TopicNamed(want.Topic); filepath.Clean(dir.Dir) != h.dataDir {
 					result.ErrorCode = kerr.LogDirNotFound.Code
-				} else if !here {
+				} else if !ok || number < 0 || int(number) >= len(t.Partitions) {
+					result.ErrorCode = kerr.UnknownTopicOrPartition.Code
+				} else if _, here := h.router.Replica(t.ID, number); !here {
 					result.ErrorCode = kerr.ReplicaNotAvailable.Code
 				}
 				entry.Partitions = append(entry.Partitions, result)
 			}
-			resp.Topics = append(resp.Topics, entry)
+			if len(entry.Partitions) > 0 {
+				resp.Topics = append(resp.Topics, entry)
+			}
 		}
 	}
 	return resp, nil

@@ -46,6 +46,9 @@ func (h *metadataHandlers) describeTopicPartitions(ctx context.Context, r *reque
 			resp.Topics = append(resp.Topics, undescribed(name, kerr.TopicAuthorizationFailed))
 			continue
 		}
+		if resp.NextCursor != nil { // as in Kafka, a full page still has the denials of later ones
+			continue
+		}
 		t, ok := view.TopicNamed(name)
 		if !ok {
 			code := kerr.UnknownTopicOrPartition
@@ -65,7 +68,9 @@ func (h *metadataHandlers) describeTopicPartitions(ctx context.Context, r *reque
 		}
 		if room -= to - from; to < end {
 			resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: to}
-			break
+			if len(body.Topics) == 0 {
+				break
+			}
 		}
 	}
 	for i := range resp.Topics {

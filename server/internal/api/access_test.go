@@ -113,6 +113,23 @@ func TestAllowedPartOfARequestIsServed(t *testing.T) {
 	})
 }
 
+// Where a request has a denied item and another fault, the codes are those of Kafka 4.3.
+func TestDenialsBesideOtherErrors(t *testing.T) {
+	acls := []metadata.ACL{onTopic(acl.Write, "t"), onTopic(acl.Describe, "a/b"), allowing("User:alice", acl.Write, acl.TransactionalID, secretTransaction)}
+	inGuardedScene(t, acls, func(t *testing.T, s *guardedScene) {
+		s.wantCodes(apitest.AutomaticCreationOf("a/b"), kerr.TopicAuthorizationFailed)
+		s.wantCodes(&kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 1, Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}, {Topic: "z"}}},
+			kerr.TopicAuthorizationFailed)
+		add := s.sample(kmsg.AddPartitionsToTxn.Int16(), 3).(*kmsg.AddPartitionsToTxnRequest)
+		add.Topics = append(add.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: "t", Partitions: []int32{99}})
+		s.wantCodes(add, kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed)
+		deleted := s.wantCodes(&kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: [16]byte{15: 9}}}}, kerr.UnknownTopicID)
+		if !strings.Contains(asJSON(deleted), "This server does not host this topic") {
+			t.Errorf("an unknown id gets %s", asJSON(deleted))
+		}
+	})
+}
+
 func TestTopicIDsTellNoName(t *testing.T) {
 	inGuardedScene(t, nil, func(t *testing.T, s *guardedScene) {
 		for id, code := range map[[16]byte]*kerr.Error{s.topicID(secretTopic): kerr.TopicAuthorizationFailed, {15: 9}: kerr.UnknownTopicID} {

@@ -209,6 +209,16 @@ func TestMistakesBeforeLogin(t *testing.T) {
 	}
 }
 
+func TestSecondHandshakeListsNoMechanisms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newLoginNode(t, 0, nil).Dial()
+		client.Request(t, handshakeFor(sasl.Plain))
+		if resp := client.Request(t, handshakeFor(sasl.Plain)).(*kmsg.SASLHandshakeResponse); resp.ErrorCode != kerr.IllegalSaslState.Code || len(resp.SupportedMechanisms) > 0 {
+			t.Errorf("the response is %+v", resp)
+		}
+	})
+}
+
 // S4, S9: no other API gets past its first six bytes.
 func TestEveryAPINeedsALogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

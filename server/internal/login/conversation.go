@@ -53,7 +53,7 @@ func (c *conversation) Handshake(ctx context.Context, req *kmsg.SASLHandshakeReq
 	case c.state == network.LoggedIn && c.until.IsZero(): // as in Kafka, the connection stays open
 		return &kmsg.SASLHandshakeResponse{ErrorCode: kerr.IllegalSaslState.Code}, nil
 	case c.state != network.LoggedIn && c.state != network.AwaitHandshake:
-		resp.ErrorCode = kerr.IllegalSaslState.Code
+		resp = &kmsg.SASLHandshakeResponse{ErrorCode: kerr.IllegalSaslState.Code}
 		return resp, c.fail(ctx, &sasl.Failure{Reason: sasl.BadProtocol, Message: "the client sent SaslHandshake twice"})
 	case i < 0:
 		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code

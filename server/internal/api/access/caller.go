@@ -127,6 +127,9 @@ func (c *Caller) CreateTopic(name string) *apierror.Error {
 	return c.need(acl.Create, acl.Topic, name)
 }
 
+// unknownTopicText begins with the words of Kafka's message, which tools look for.
+const unknownTopicText = "This server does not host this topic: it does not exist"
+
 // topic checks an operation on a topic that a request names, by id unless that is zero.
 func (c *Caller) topic(op kmsg.ACLOperation, name string, id segment.TopicID) *apierror.Error {
 	if id.IsZero() {
@@ -134,7 +137,7 @@ func (c *Caller) topic(op kmsg.ACLOperation, name string, id segment.TopicID) *a
 	}
 	t, known := c.authorizer.View().Topic(id)
 	if !known {
-		return apierror.New(kerr.UnknownTopicID, "")
+		return apierror.New(kerr.UnknownTopicID, unknownTopicText)
 	}
 	return c.resolved(op, t.Name, id)
 }

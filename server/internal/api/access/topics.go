@@ -95,7 +95,7 @@ func deleteTopics(c *call[kmsg.DeleteTopicsRequest, *kmsg.DeleteTopicsResponse])
 			return c.topic(acl.Delete, "", t.TopicID)
 		}
 		if _, exists := view.TopicNamed(name); !exists && c.Sees(name) && !c.may(acl.Delete, acl.Topic, name) {
-			return apierror.New(kerr.UnknownTopicOrPartition, "This server does not host this topic: it does not exist")
+			return apierror.New(kerr.UnknownTopicOrPartition, unknownTopicText)
 		}
 		if failure := c.need(acl.Delete, acl.Topic, name); failure != nil {
 			return failure

@@ -61,7 +61,16 @@ func addPartitionsToTxn(c *call[kmsg.AddPartitionsToTxnRequest, *kmsg.AddPartiti
 	if len(denied) == 0 {
 		return c.serve()
 	}
-	c.blank.Topics = append(denied, rejectAll(passed, apierror.New(kerr.OperationNotAttempted, ""), entry)...)
+	allowed := rejectAll(passed, apierror.New(kerr.OperationNotAttempted, ""), entry)
+	for _, t := range allowed {
+		topic, exists := c.authorizer.View().TopicNamed(t.Topic)
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; !exists || p.Partition < 0 || int(p.Partition) >= len(topic.Partitions) {
+				p.ErrorCode = kerr.UnknownTopicOrPartition.Code
+			}
+		}
+	}
+	c.blank.Topics = append(denied, allowed...)
 	return c.blank
 }
 
