@@ -50,14 +50,14 @@ var keyPhrases = []string{
 // keyFields identify an entry of a list.
 var keyFields = []string{
 	"ResourceName", "Topic", "Partition", "Name", "Key", "Group", "InstanceID", "ApiKey", "NodeID", "BaseOffset", "RelativeOffset",
-	"TransactionalID",
+	"TransactionalID", "User", "Mechanism",
 }
 
 // orderedLists are the lists whose order has a meaning. Their entries are paired by position.
 var orderedLists = []string{"ConfigSynonyms", "Records", "Headers"}
 
 // sets are the lists of numbers or names whose order has no meaning.
-var sets = []string{"Partitions", "SubscribedTopics", "UnknownStateFilters"}
+var sets = []string{"Partitions", "SubscribedTopics", "UnknownStateFilters", "SupportedMechanisms"}
 
 // sorted returns a sorted copy of such a list.
 func sorted(list reflect.Value) reflect.Value {
@@ -239,6 +239,9 @@ func (c *Comparer) lists(path []Step, at place, k, m reflect.Value) {
 // entryKey is the key of an entry: its names, or else its id in Kafka's terms. An id that is not
 // paired yet is no part of it.
 func entryKey(entry reflect.Value, known map[id]any, isKafka bool) string {
+	if key, ok := securityKey(entry.Interface()); ok {
+		return key
+	}
 	var parts []string
 	for _, name := range keyFields {
 		f := reflect.Indirect(entry.FieldByName(name))
@@ -259,4 +262,29 @@ func entryKey(entry reflect.Value, known map[id]any, isKafka bool) string {
 		}
 	}
 	return strings.Join(parts, " ")
+}
+
+// securityKey is the key of an ACL, of its resource, or of the entity of a quota.
+func securityKey(entry any) (key string, ok bool) {
+	switch e := entry.(type) {
+	case kmsg.DescribeACLsResponseResource:
+		return fmt.Sprintf("%s %s %s", e.ResourceName, e.ResourceType, e.ResourcePatternType), true
+	case kmsg.DescribeACLsResponseResourceACL:
+		return fmt.Sprintf("%s %s %s %s", e.Principal, e.Host, e.Operation, e.PermissionType), true
+	case kmsg.DeleteACLsResponseResultMatchingACL:
+		return fmt.Sprintf("%s %s %s %s %s %s %s", e.ResourceName, e.ResourceType, e.ResourcePatternType,
+			e.Principal, e.Host, e.Operation, e.PermissionType), true
+	case kmsg.DescribeClientQuotasResponseEntryEntity, kmsg.AlterClientQuotasResponseEntryEntity:
+		part := reflect.ValueOf(e)
+		return text(part.FieldByName("Type")) + "=" + text(part.FieldByName("Name")), true
+	case kmsg.DescribeClientQuotasResponseEntry, kmsg.AlterClientQuotasResponseEntry:
+		var parts []string
+		for _, part := range reflect.ValueOf(e).FieldByName("Entity").Seq2() {
+			key, _ := securityKey(part.Interface())
+			parts = append(parts, key)
+		}
+		slices.Sort(parts)
+		return strings.Join(parts, " "), true
+	}
+	return "", false
 }

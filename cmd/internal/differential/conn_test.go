@@ -24,6 +24,7 @@ var errClosed = errors.New("the broker closed the connection")
 // needed, also after the broker closed it.
 type conn struct {
 	address     string
+	account     *account // as which it logs in after dialling; may be nil
 	socket      net.Conn
 	correlation int32
 }
@@ -53,6 +54,10 @@ func unanswered(req kmsg.Request) bool {
 func (c *conn) write(req kmsg.Request) (err error) {
 	if c.socket == nil {
 		if c.socket, err = net.DialTimeout("tcp", c.address, patience); err != nil {
+			return err
+		}
+		if err := c.logIn(); err != nil {
+			c.close()
 			return err
 		}
 	}

@@ -8,11 +8,11 @@
 //
 // The run needs Java 17 or later, and Maven once: Kafka's jars are kept in the user's cache
 // directory, or in $KAFKA_LIBS. One Kafka broker runs as a child process, one Millrace broker in
-// the test's own. To keep Kafka running between runs, start it in a terminal of its own and pass
-// the address that it prints:
+// the test's own; the first scene about security starts a second pair, with login and ACLs. To keep
+// the Kafkas running between runs, start them in a terminal of their own and pass what that prints:
 //
 //	make differential GOTESTFLAGS='-serve -timeout 0'
-//	make differential GOTESTFLAGS='-kafka 127.0.0.1:PORT -run TestProduce'
+//	make differential GOTESTFLAGS='-kafka 127.0.0.1:PORT -secure-kafka 127.0.0.1:PORT -run TestProduce'
 //
 // # What is compared
 //
@@ -53,6 +53,9 @@
 // brokers agree. After a request that changes metadata the scene waits until both have applied it,
 // and after one that ends a transaction until both have written its markers. A transactor makes the
 // requests of a transactional producer, and a consumer those of a member of a group of KIP-848.
+//
+// newSecureScene gives a scene on the second pair, whose connections are a superuser's. s.userWith
+// creates a user with some ACLs, and returns a connection that has logged in as that user.
 //
 // A random sequence is a function that prepares a scene and returns the generators of its steps.
 // They draw from s.rand only, through pick, s.chance, some and s.anyVersion:

@@ -47,6 +47,16 @@ transaction.state.log.min.isr=1
 transaction.abort.timed.out.transaction.cleanup.interval.ms=100
 `
 
+// secureKafkaProperties replace some of kafkaProperties. They take the client port, the controller
+// port, the port on which Kafka sends to itself, and the password of the superuser.
+const secureKafkaProperties = `listeners=SASL_PLAINTEXT://127.0.0.1:%[1]d,CONTROLLER://127.0.0.1:%[2]d,PLAINTEXT://127.0.0.1:%[3]d
+listener.security.protocol.map=SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT
+super.users=User:admin;User:ANONYMOUS
+listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="%[4]s";
+listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+`
+
 // kafkaLibs returns the folder with Kafka's jars, which Maven fills the first time.
 func kafkaLibs(ctx context.Context) (string, error) {
 	dir := os.Getenv("KAFKA_LIBS")
@@ -79,8 +89,9 @@ func kafkaLibs(ctx context.Context) (string, error) {
 	return dir, os.WriteFile(complete, nil, 0o644)
 }
 
-// startKafka runs one broker with its files in dir, until stop is called.
-func startKafka(ctx context.Context, dir string) (address string, stop func(), err error) {
+// startKafka runs one broker with its files in dir, until stop is called. A secure one asks for a
+// login and enforces ACLs.
+func startKafka(ctx context.Context, dir string, secure bool) (address string, stop func(), err error) {
 	libs, err := kafkaLibs(ctx)
 	if err != nil {
 		return "", nil, err
@@ -90,8 +101,20 @@ func startKafka(ctx context.Context, dir string) (address string, stop func(), e
 		return "", nil, err
 	}
 	properties := fmt.Sprintf(kafkaProperties, ports[0].Kafka, ports[0].RPC, filepath.ToSlash(filepath.Join(dir, "kafka")))
-	for key, value := range brokerSettings {
+	format := []string{"kafka.tools.StorageTool", "format", "-t", "ZGlmZmVyZW50aWFsLXRlcw", "-c", "kafka.properties"}
+	settings := brokerSettings
+	if secure {
+		settings = secureSettings()
+		properties += fmt.Sprintf(secureKafkaProperties, ports[0].Kafka, ports[0].RPC, ports[0].HTTP, admin.password)
+		for _, mechanism := range []string{scram256, scram512} {
+			format = append(format, "--add-scram", fmt.Sprintf("%s=[name=%s,password=%s]", mechanism, admin.name, admin.password))
+		}
+	}
+	for key, value := range settings {
 		properties += key + "=" + value + "\n"
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", nil, err
 	}
 	for name, content := range map[string]string{"kafka.properties": properties, "log4j2.xml": log4j} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
@@ -104,8 +127,7 @@ func startKafka(ctx context.Context, dir string) (address string, stop func(), e
 		cmd.Dir, cmd.SysProcAttr = dir, childAttributes()
 		return cmd
 	}
-	storage := java("kafka.tools.StorageTool", "format", "-t", "ZGlmZmVyZW50aWFsLXRlcw", "-c", "kafka.properties")
-	if out, err := storage.CombinedOutput(); err != nil {
+	if out, err := java(format...).CombinedOutput(); err != nil {
 		return "", nil, fmt.Errorf("format Kafka's storage (Java 17 or later is needed): %w\n%s", err, out)
 	}
 	stop, err = runUntilStarted(java("kafka.Kafka", "kafka.properties"), filepath.Join(dir, "kafka.log"))

@@ -3,28 +3,24 @@
 package differential
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"maps"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/millrace/millrace/server"
 )
 
 var (
 	kafkaFlag       = flag.String("kafka", "", "use the Kafka that -serve started at this address")
-	serveFlag       = flag.Bool("serve", false, "only start Kafka, print its address and wait for Ctrl-C")
+	secureKafkaFlag = flag.String("secure-kafka", "", "likewise, the one with login and ACLs")
+	serveFlag       = flag.Bool("serve", false, "only start both Kafkas, print their addresses and wait for Ctrl-C")
 	seedsFlag       = flag.Int("seeds", 0, "run at least this many seeds of each random test")
 	seedFlag        = flag.Uint64("seed", 0, "run only this seed of each random test")
 	responsesFlag   = flag.Bool("responses", false, "print every request and both responses")
@@ -76,15 +72,22 @@ func outcome[R kmsg.Response](words string, holds func(R) bool) bool {
 
 // run is what all scenes share. The first group of fields is set before the tests begin.
 var run = struct {
-	kafka, millrace string               // addresses
-	versions        map[kmsg.Key][]int16 // that both brokers serve
-	accepted        []*Accepted
+	plain    pair
+	secure   func() (pair, error) // starts them at its first call
+	versions map[kmsg.Key][]int16 // that both brokers serve
+	accepted []*Accepted
 
 	mu       sync.Mutex
 	matched  map[*Accepted]bool
 	sent     map[apiVersion]bool
 	reported map[string]bool // kinds of differences that were printed in full
 }{matched: map[*Accepted]bool{}, sent: map[apiVersion]bool{}, reported: map[string]bool{}}
+
+// A pair is a broker of each kind, with the same settings.
+type pair struct {
+	kafka, millrace string   // addresses
+	admin           *account // nil if there is no login
+}
 
 type apiVersion struct {
 	api     kmsg.Key
@@ -108,34 +111,16 @@ func runTests(m *testing.M) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	ctx := context.Background()
-	if run.kafka = *kafkaFlag; run.kafka == "" {
-		var stop func()
-		if run.kafka, stop, err = startKafka(ctx, dir); err != nil {
-			return err
-		}
-		defer stop()
-	}
+	brokers := &launcher{dir: dir}
+	defer brokers.stop()
 	if *serveFlag {
-		ctx, cancel := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-		defer cancel()
-		fmt.Printf("Kafka %s is ready, with its log in %s: -kafka %s\n", kafkaVersion, dir, run.kafka)
-		<-ctx.Done()
-		return nil
+		return brokers.serve()
 	}
-	broker, err := server.Open(ctx, server.Config{DataDir: filepath.Join(dir, "millrace"), NodeID: 1,
-		KafkaAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", HTTPAddr: "none", Settings: brokerSettings})
-	if err != nil {
+	if run.plain, err = brokers.startPlain(); err != nil {
 		return err
 	}
-	defer broker.Close()
-	select {
-	case <-broker.Ready():
-	case <-broker.Stopped():
-		return errors.New("the Millrace broker stopped before it was ready")
-	}
-	run.millrace = broker.KafkaAddr()
-	if err := prepareBrokers(); err != nil {
+	run.secure = sync.OnceValues(brokers.startSecure)
+	if err := learnVersions(); err != nil {
 		return err
 	}
 	if m.Run() != 0 {
@@ -165,11 +150,10 @@ func readAccepted() error {
 	return nil
 }
 
-// prepareBrokers learns the versions that both brokers serve, and has both create
-// their internal topics, so that no scene depends on whether another ran before it.
-func prepareBrokers() error {
+// learnVersions learns the versions that both brokers serve.
+func learnVersions() error {
 	var lists [2]map[kmsg.Key]kmsg.ApiVersionsResponseApiKey
-	for i, address := range []string{run.kafka, run.millrace} {
+	for i, address := range []string{run.plain.kafka, run.plain.millrace} {
 		c := &conn{address: address}
 		defer c.close()
 		resp, err := c.call(kmsg.NewPtrApiVersionsRequest())
@@ -179,9 +163,6 @@ func prepareBrokers() error {
 		lists[i] = map[kmsg.Key]kmsg.ApiVersionsResponseApiKey{}
 		for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
 			lists[i][kmsg.Key(k.ApiKey)] = k
-		}
-		if err := awaitCoordinators(c); err != nil {
-			return err
 		}
 	}
 	run.versions = map[kmsg.Key][]int16{}

@@ -19,6 +19,7 @@ import (
 type scene struct {
 	*client // the first connection
 	t       *testing.T
+	brokers pair
 	rand    *rand.Rand
 	seed    uint64 // 0 in a written scene
 	prefix  string
@@ -37,8 +38,10 @@ var (
 	digits      = regexp.MustCompile(`[0-9]+`)
 )
 
-func newScene(t *testing.T) *scene {
-	s := &scene{t: t, rand: rand.New(rand.NewPCG(0, 0)), prefix: fmt.Sprintf("scene-%08x-", rand.Uint32())}
+func newScene(t *testing.T) *scene { return newSceneOn(t, run.plain) }
+
+func newSceneOn(t *testing.T, brokers pair) *scene {
+	s := &scene{t: t, brokers: brokers, rand: rand.New(rand.NewPCG(0, 0)), prefix: fmt.Sprintf("scene-%08x-", rand.Uint32())}
 	s.compare.Foreign = func(key string) bool { return scenePrefix.MatchString(key) && !strings.Contains(key, s.prefix) }
 	s.client, s.side = s.connect(), s.connect()
 	t.Cleanup(s.deleteTopics)
@@ -54,8 +57,11 @@ type client struct {
 	kafka, millrace *conn
 }
 
-func (s *scene) connect() *client {
-	c := &client{s, &conn{address: run.kafka}, &conn{address: run.millrace}}
+func (s *scene) connect() *client { return s.connectAs(s.brokers.admin) }
+
+// connectAs returns a client that logs in, unless the account is nil.
+func (s *scene) connectAs(a *account) *client {
+	c := &client{s, &conn{address: s.brokers.kafka, account: a}, &conn{address: s.brokers.millrace, account: a}}
 	s.t.Cleanup(c.close)
 	return c
 }
@@ -162,7 +168,7 @@ func (e *exchange) receive() {
 
 func (e *exchange) String() string {
 	s := e.client.scene
-	return strings.ReplaceAll(fmt.Sprintf("request %d %q: %s v%d %s\n   Kafka: %s\nMillrace: %s", s.requests, e.labels, APIName(kmsg.Key(e.req.Key())),
+	return strings.ReplaceAll(fmt.Sprintf("request %d%s %q: %s v%d %s\n   Kafka: %s\nMillrace: %s", s.requests, e.client.kafka.account.by(), e.labels, APIName(kmsg.Key(e.req.Key())),
 		e.req.GetVersion(), Format(e.req), Format(e.kafka), Format(e.millrace)), s.prefix, "~")
 }
 

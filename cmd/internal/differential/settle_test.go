@@ -19,7 +19,8 @@ func changesMetadata(req kmsg.Request) bool {
 	case *kmsg.MetadataRequest:
 		return len(req.Topics) > 0 && (req.Version < 4 || req.AllowAutoTopicCreation)
 	case *kmsg.CreateTopicsRequest, *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest, *kmsg.AlterConfigsRequest,
-		*kmsg.IncrementalAlterConfigsRequest, *kmsg.AlterPartitionAssignmentsRequest, *kmsg.ElectLeadersRequest:
+		*kmsg.IncrementalAlterConfigsRequest, *kmsg.AlterPartitionAssignmentsRequest, *kmsg.ElectLeadersRequest,
+		*kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest, *kmsg.AlterClientQuotasRequest, *kmsg.AlterUserSCRAMCredentialsRequest:
 		return true
 	}
 	return false
@@ -94,16 +95,16 @@ func (s *scene) awaitEnd(id string) {
 }
 
 // awaitMarker writes a record to Kafka's metadata log and waits until the broker shows it. The
-// record is a quota for a client that does not exist, which no compared response mentions.
+// record is a quota for a client that does not exist, whose name is foreign to every scene.
 func (s *scene) awaitMarker() {
 	s.t.Helper()
-	value := float64(1 + rand.Int32())
+	name, value := "scene-00000000-"+strings.TrimPrefix(s.prefix, "scene-"), float64(1+rand.Int32())
 	mustCall[kmsg.Response](s, s.side.kafka, &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
-		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: &s.prefix}},
+		Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: &name}},
 		Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: value}},
 	}}})
 	describe := &kmsg.DescribeClientQuotasRequest{
-		Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "client-id", Match: &s.prefix}},
+		Components: []kmsg.DescribeClientQuotasRequestComponent{{EntityType: "client-id", Match: &name}},
 	}
 	err := poll("Kafka to apply its metadata", func() (bool, error) {
 		entries := mustCall[*kmsg.DescribeClientQuotasResponse](s, s.side.kafka, describe).Entries
