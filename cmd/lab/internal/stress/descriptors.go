@@ -15,6 +15,9 @@ import (
 // fewFiles is the broker's limit of open files, and how many connections each of its ports gets.
 const fewFiles = 512
 
+// acceptLimit is how long a login may take until the broker counts as accepting no more.
+const acceptLimit = 5 * time.Second
+
 func withFewFiles(_ int, line []string) []string {
 	return append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, fewFiles), "sh"}, line...)
 }
@@ -24,6 +27,12 @@ func descriptors(ctx context.Context, _ options, c *localcluster.Cluster) error 
 	return underLoad(ctx, c, func(s *stock) error {
 		var flood crowd
 		defer flood.leave()
+		// Strangers give way to new connections, so only clients that log in can use them up.
+		for full := !c.Secure(); !full && len(flood.conns) < fewFiles; {
+			waiting, cancel := context.WithTimeout(ctx, acceptLimit)
+			full = flood.add(waiting, c.Addrs()[0], behavior{reaches: loggedIn}, c.Admin()) != nil
+			cancel()
+		}
 		for _, address := range []string{c.Addrs()[0], c.HTTPAddr(1), c.RPCAddr(1)} {
 			if err := flood.arrive(ctx, address, fewFiles, behavior{}, localcluster.Login{}); err != nil {
 				return err
