@@ -35,7 +35,7 @@ func TestEveryMetricMoves(t *testing.T) {
 		"hanging transaction": scraper.hangingTransaction,
 		"traffic":             scraper.traffic, "groups": scraper.groups, "cluster": scraper.cluster, "names": scraper.names, "limits": scraper.limits,
 		"volume": scraper.volume, "hung reads": scraper.hungReads, "damage": scraper.damage, "healing": scraper.healing,
-		"levels": scraper.levels, "transactions": scraper.transactions,
+		"levels": scraper.levels, "transactions": scraper.transactions, "security": scraper.security,
 	} {
 		playing.Go(func() { t.Run(name, func(t *testing.T) { scene(scraper{t, &seen, &moved}) }) })
 	}
@@ -166,6 +166,7 @@ func (s scraper) cluster() {
 	s.commit(coordinator, "g", 4)
 	s.reach(series{lagRecords: 6, "cluster_controller": 1, "partition_leaders": 19, "under_replicated_partitions": 0}, all...)
 	s.aged(lagSeconds, begin.Add(4*time.Hour), coordinator)
+	s.grew(nil, `rpc_connections{protocol="plaintext"}`, func() {}, coordinator)
 
 	was := s.reach(series{"replication_max_lag_records": 0, "cluster_offline_partitions": 0, "under_min_isr_partitions": 0}, coordinator, third)
 	s.ok(holder.Kill())

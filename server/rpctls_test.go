@@ -12,11 +12,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/certs/certstest"
 	"github.com/millrace/millrace/server/internal/configs"
@@ -79,12 +81,17 @@ func (c *rpcCluster) client(options ...kgo.Opt) *kgo.Client {
 
 // mark alters a key of the whole cluster, and returns the reason of a rejection or "".
 func (c *rpcCluster) mark(key, value string) string {
-	responses, err := kadm.NewClient(c.client()).AlterBrokerConfigs(c.Context(), []kadm.AlterConfig{{Name: key, Value: &value}})
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}}}}
+	// The client would choose any broker, also one that is down.
+	up := slices.IndexFunc(c.brokers[:], func(b *Broker) bool { return b != nil && !closed(b.Stopped()) })
+	response, err := request.RequestWith(c.Context(), c.client().SeedBrokers()[up])
 	if err != nil {
 		c.Fatal(err)
 	}
-	if r := responses[0]; r.Err != nil {
-		return r.Err.Error() + ": " + r.ErrMessage
+	if r := response.Resources[0]; r.ErrorCode != 0 {
+		return kerr.ErrorForCode(r.ErrorCode).Error() + ": " + apitest.Text(r.ErrorMessage)
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -165,7 +166,7 @@ func TestOnlyPreAuthAPIsPassWithoutAPrincipal(t *testing.T) {
 	for _, row := range apis {
 		r := newRequest(kmsg.RequestForKey(row.key))
 		r.client.Principal = ""
-		if _, err := newChain(nil).admit(r); (err == nil) != (row.name == "ApiVersions") {
+		if _, err := newChain(nil).admit(r); (err == nil) != slices.Contains([]string{"ApiVersions", "SaslHandshake", "SaslAuthenticate"}, row.name) {
 			t.Errorf("%s: %v", row.name, err)
 		}
 	}

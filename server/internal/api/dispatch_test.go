@@ -75,7 +75,6 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 		{"negative version", withKey(3, -1)},
 		{"Produce below 3", withKey(0, 2)},
 		{"HTTP", []byte("GET / HTTP/1.1\r\n\r\n")},
-		{"TLS hello", []byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}},
 		{"client id beyond the frame", long(10, 0, 3, 0, 9, 0, 0, 0, 1, 0x7f, 0xff)},
 		{"array of 2^31 topics", long(16, 0, 3, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0x07)},
 		{"tags without end", long(15, 0, 3, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f)},

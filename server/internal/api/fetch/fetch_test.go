@@ -128,7 +128,7 @@ func TestFetchWhileTrimming(t *testing.T) {
 		p.Records.ReadErr = fmt.Errorf("%w: trimmed meanwhile", log.ErrOffsetOutOfRange)
 	})
 	f := &request{handler: n.handler, body: apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0)), client: &network.Session{},
-		wanted: []*fetchPartition{{ref: routing.TopicRef{Name: "t"}, epoch: -1, maxBytes: 1 << 20}}}
+		caller: n.Caller(&network.Session{}), quotaBytes: 1 << 20, wanted: []*fetchPartition{{ref: routing.TopicRef{Name: "t"}, epoch: -1, maxBytes: 1 << 20}}}
 	f.collect(t.Context())
 	if code := f.results[0].code; code != kerr.OffsetOutOfRange.Code || n.Log() != "" {
 		t.Errorf("code %v, log %q", kerr.ErrorForCode(code), n.Log())
