@@ -320,6 +320,29 @@ func TestProducerLosesItsRights(t *testing.T) {
 	})
 }
 
+// An item takes a few bytes of a request, and the message of its denial up to kilobytes.
+func TestOnlyTheFirstDenialsHaveAMessage(t *testing.T) {
+	const items = 1001
+	write := apitest.ProduceRequest("t", 0, nil)
+	write.Topics[0].Partitions = make([]kmsg.ProduceRequestTopicPartition, items)
+	inGuardedScene(t, nil, func(t *testing.T, s *guardedScene) {
+		for _, req := range []kmsg.Request{
+			write,
+			&kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: make([]string, items)},
+			&kmsg.ElectLeadersRequest{Version: 2, Topics: slices.Repeat([]kmsg.ElectLeadersRequestTopic{{Partitions: []int32{0}}}, items)},
+			&kmsg.AlterClientQuotasRequest{Entries: make([]kmsg.AlterClientQuotasRequestEntry, items)},
+			&kmsg.CreateACLsRequest{Version: 3, Creations: make([]kmsg.CreateACLsRequestCreation, items)},
+			&kmsg.DeleteACLsRequest{Version: 3, Filters: make([]kmsg.DeleteACLsRequestFilter, items)},
+		} {
+			text := asJSON(s.call(req))
+			denied := strings.Count(text, `"ErrorCode":`) - strings.Count(text, `"ErrorCode":0`)
+			if messages := strings.Count(text, "User:alice lacks"); denied < items || messages == 0 || messages >= items {
+				t.Errorf("%T has %d denials with %d messages", req, denied, messages)
+			}
+		}
+	})
+}
+
 func TestChainRejectsAcksZeroWithoutAResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, apitest.Options{Brokers: 1}, nil)

@@ -51,7 +51,7 @@ func electLeaders(c *call[kmsg.ElectLeadersRequest, *kmsg.ElectLeadersResponse])
 		return c.serve()
 	}
 	c.blank.ErrorCode = f.Code
-	c.blank.Topics = each(c.body.Topics, func(t *kmsg.ElectLeadersRequestTopic) kmsg.ElectLeadersResponseTopic {
+	c.blank.Topics = rejectAll(c.body.Topics, f, func(t *kmsg.ElectLeadersRequestTopic, f *apierror.Error) kmsg.ElectLeadersResponseTopic {
 		message := firstOnly(f)
 		return kmsg.ElectLeadersResponseTopic{Topic: t.Topic, Partitions: each(t.Partitions, func(number *int32) kmsg.ElectLeadersResponseTopicPartition {
 			return kmsg.ElectLeadersResponseTopicPartition{Partition: *number, ErrorCode: f.Code, ErrorMessage: message()}
@@ -95,7 +95,7 @@ func alterClientQuotas(c *call[kmsg.AlterClientQuotasRequest, *kmsg.AlterClientQ
 	if f == nil {
 		return c.serve()
 	}
-	c.blank.Entries = each(c.body.Entries, func(e *kmsg.AlterClientQuotasRequestEntry) kmsg.AlterClientQuotasResponseEntry {
+	c.blank.Entries = rejectAll(c.body.Entries, f, func(e *kmsg.AlterClientQuotasRequestEntry, f *apierror.Error) kmsg.AlterClientQuotasResponseEntry {
 		return kmsg.AlterClientQuotasResponseEntry{ErrorCode: f.Code, ErrorMessage: f.Text(), Entity: each(e.Entity,
 			func(part *kmsg.AlterClientQuotasRequestEntryEntity) kmsg.AlterClientQuotasResponseEntryEntity {
 				return kmsg.AlterClientQuotasResponseEntryEntity{Type: part.Type, Name: part.Name}

@@ -1,7 +1,7 @@
 // Package access says what each Kafka request needs, and builds the responses to those that lack it.
 // Every row of the API table has a [Rule], and every connection a [Caller].
 //
-//	caller := access.NewCaller(authorizer, session)
+//	caller := access.NewCaller(authorizer, session, recentView)
 //	response, err := access.DeleteGroups.Apply(ctx, caller, body, handle)
 //
 // A rule takes the denied items out of the request before the handler runs, and adds their errors to

@@ -114,14 +114,33 @@ func inEveryMode(r *Rule) *Rule {
 	return r
 }
 
+// maxMessages is how many denials of one response have a message.
+const maxMessages = 1000
+
+// Messages counts the denials of one response. An item takes a few bytes of a request and its message
+// up to kilobytes, so a client without any rights could otherwise get a response of gigabytes.
+type Messages int
+
+// Limit returns a denial, which may be nil, for the next item: after the first ones, only its code.
+func (n *Messages) Limit(denial *apierror.Error) *apierror.Error {
+	if denial == nil {
+		return nil
+	}
+	if *n++; *n > maxMessages {
+		return &apierror.Error{Code: denial.Code}
+	}
+	return denial
+}
+
 // split returns the items that pass a check, and a response entry for each of the others. passed is
 // nil only if items is, since a null list often means "all".
 func split[T, E any](items []T, check func(*T) *apierror.Error, entry func(*T, *apierror.Error) E) (passed []T, denied []E) {
 	if items != nil {
 		passed = make([]T, 0, len(items))
 	}
+	var messages Messages
 	for i := range items {
-		if failure := check(&items[i]); failure != nil {
+		if failure := messages.Limit(check(&items[i])); failure != nil {
 			denied = append(denied, entry(&items[i], failure))
 		} else {
 			passed = append(passed, items[i])
@@ -141,7 +160,8 @@ func each[T, E any](items []T, entry func(*T) E) []E {
 
 // rejectAll returns the entry of every item, with one failure.
 func rejectAll[T, E any](items []T, failure *apierror.Error, entry func(*T, *apierror.Error) E) []E {
-	return each(items, func(item *T) E { return entry(item, failure) })
+	var messages Messages
+	return each(items, func(item *T) E { return entry(item, messages.Limit(failure)) })
 }
 
 // firstOnly returns a function that gives the failure's message once, and then nil. A partition

@@ -37,7 +37,9 @@ func createACLs(c *call[kmsg.CreateACLsRequest, *kmsg.CreateACLsResponse]) *kmsg
 	if f == nil {
 		return c.serve()
 	}
-	c.blank.Results = slices.Repeat([]kmsg.CreateACLsResponseResult{{ErrorCode: f.Code, ErrorMessage: f.Text()}}, len(c.body.Creations))
+	c.blank.Results = rejectAll(c.body.Creations, f, func(_ *kmsg.CreateACLsRequestCreation, f *apierror.Error) kmsg.CreateACLsResponseResult {
+		return kmsg.CreateACLsResponseResult{ErrorCode: f.Code, ErrorMessage: f.Text()}
+	})
 	return c.blank
 }
 
@@ -46,7 +48,9 @@ func deleteACLs(c *call[kmsg.DeleteACLsRequest, *kmsg.DeleteACLsResponse]) *kmsg
 	if f == nil {
 		return c.serve()
 	}
-	c.blank.Results = slices.Repeat([]kmsg.DeleteACLsResponseResult{{ErrorCode: f.Code, ErrorMessage: f.Text()}}, len(c.body.Filters))
+	c.blank.Results = rejectAll(c.body.Filters, f, func(_ *kmsg.DeleteACLsRequestFilter, f *apierror.Error) kmsg.DeleteACLsResponseResult {
+		return kmsg.DeleteACLsResponseResult{ErrorCode: f.Code, ErrorMessage: f.Text()}
+	})
 	return c.blank
 }
 
@@ -64,7 +68,7 @@ func alterUsers(c *call[kmsg.AlterUserSCRAMCredentialsRequest, *kmsg.AlterUserSC
 		}
 	})
 	slices.Sort(names)
-	c.blank.Results = each(slices.Compact(names), func(name *string) kmsg.AlterUserSCRAMCredentialsResponseResult {
+	c.blank.Results = rejectAll(slices.Compact(names), f, func(name *string, f *apierror.Error) kmsg.AlterUserSCRAMCredentialsResponseResult {
 		return kmsg.AlterUserSCRAMCredentialsResponseResult{User: *name, ErrorCode: f.Code, ErrorMessage: f.Text()}
 	})
 	return c.blank

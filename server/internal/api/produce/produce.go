@@ -80,6 +80,7 @@ func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Req
 	body := in.Body.(*kmsg.ProduceRequest)
 	p := &Request{handler: h, pipeline: pipeline, body: body, view: h.router.View(), at: in.Received, size: in.Size, pooled: in.Pooled}
 	var deniedAll *apierror.Error
+	var messages access.Messages
 	if p.transactional() {
 		deniedAll = caller.WriteTransaction(*body.TransactionID)
 	}
@@ -90,7 +91,7 @@ func (h *Handler) Begin(ctx context.Context, pipeline *Pipeline, in *network.Req
 		}
 		for j := range t.Partitions {
 			p.items = append(p.items, &produceItem{of: p, ref: routing.TopicRef{Name: t.Topic, ID: t.TopicID}, number: t.Partitions[j].Partition,
-				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1, failure: denial, denied: denial != nil})
+				frame: t.Partitions[j].Records, appended: -1, start: -1, record: -1, failure: messages.Limit(denial), denied: denial != nil})
 		}
 	}
 	pipeline.send(ctx, p, h.configs.Broker().Linger)
