@@ -159,6 +159,31 @@ func TestRunReplacesTheIndex(t *testing.T) {
 	})
 }
 
+// While an operator adds ACLs one by one, each decision about a missing permission would be a loop
+// over all of them, and the next index would wait for thousands of those.
+func TestNextIndexDoesNotWaitForTheMissingPermissions(t *testing.T) {
+	const missing = 100
+	f := newFixture(t, Config{})
+	for i := range missing {
+		f.Authorize(Subject{Principal: "User:a"}, Action{Read, Topic, fmt.Sprint("t", i)})
+	}
+	f.apply(&metadata.CreateACLs{ACLs: []metadata.ACL{rule(allow, "User:a", Read, prefixed, "t")}})
+	views := []*metadata.View{f.View()}
+	f.apply(&metadata.CreateACLs{ACLs: []metadata.ACL{rule(allow, "User:b", Read, prefixed, "t")}})
+	views = append(views, f.View())
+	calls := 0
+	f.config.View = func() *metadata.View { // the second change comes once the index has the first
+		calls++
+		return views[min(calls-1, 1)]
+	}
+	if f.refresh(); calls >= missing {
+		t.Errorf("the metadata was read %d times with a stale index", calls)
+	}
+	if f.refresh(); len(f.missing.seen) > 0 {
+		t.Errorf("%d entries are left of what an ACL now allows", len(f.missing.seen))
+	}
+}
+
 func TestConnectionWithoutAPrincipalIsDenied(t *testing.T) {
 	f := newFixture(t, Config{AllowIfNoACL: true})
 	if f.Allowed(Subject{}, OnCluster(Describe)) || !f.Allowed(Subject{Principal: anonymous}, OnCluster(Describe)) {

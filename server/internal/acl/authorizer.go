@@ -62,7 +62,7 @@ func (a *Authorizer) Run(ctx context.Context, changed <-chan struct{}) {
 func (a *Authorizer) refresh() {
 	if view := a.config.View(); view.ACLsVersion() != a.index.Load().version {
 		a.index.Store(newIndex(view))
-		a.Missing() // makes room: it drops what is allowed now
+		a.pruneMissing(view.ACLsVersion())
 	}
 }
 

@@ -162,17 +162,42 @@ func (t *missingTable) remove(key missingKey) {
 	}
 }
 
+func (t *missingTable) copy() (seen map[missingKey]sighting, dropped int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.seen), t.dropped
+}
+
+// review decides about a missing permission again, and forgets it if it is no longer needed.
+func (a *Authorizer) review(key missingKey, s Subject) (_ Decision, missing bool) {
+	decision := a.Decide(s, key.action)
+	if decision.Allowed || key.action.Operation == IdempotentWrite && a.AllowsSome(s, Write, Topic) {
+		a.missing.remove(key)
+		return decision, false
+	}
+	return decision, true
+}
+
+// pruneMissing makes room by forgetting what one version of the ACLs allows. It stops at the next
+// version: the decisions would be slow without its index, which would wait for them.
+func (a *Authorizer) pruneMissing(version uint64) {
+	seen, _ := a.missing.copy()
+	for key, last := range seen {
+		if a.View().ACLsVersion() != version {
+			return
+		}
+		a.review(key, last.subject)
+	}
+}
+
 // Missing returns, sorted, what this broker has denied or would have, and forgets what the ACLs
 // allow by now.
 func (a *Authorizer) Missing() Report {
-	a.missing.mu.Lock()
-	seen, dropped := maps.Clone(a.missing.seen), a.missing.dropped
-	a.missing.mu.Unlock()
+	seen, dropped := a.missing.copy()
 	report := Report{Mode: a.Mode(), Dropped: dropped}
 	for key, last := range seen {
-		decision := a.Decide(last.subject, key.action)
-		if decision.Allowed || key.action.Operation == IdempotentWrite && a.AllowsSome(last.subject, Write, Topic) {
-			a.missing.remove(key)
+		decision, missing := a.review(key, last.subject)
+		if !missing {
 			continue
 		}
 		m := Missing{Principal: key.principal, Action: key.action, Last: last.at.UTC(), DeniedBy: decision.ACL}
