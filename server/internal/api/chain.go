@@ -77,8 +77,8 @@ func (authorize) done(*request, *network.Response, error) {}
 type throttle struct{}
 
 func (throttle) admit(r *request) (kmsg.Response, error) {
-	if r.row.preAuth {
-		return nil, nil
+	if r.client.Principal == "" || r.Key == int16(kmsg.SASLHandshake) || r.Key == int16(kmsg.SASLAuthenticate) {
+		return nil, nil // a login has limits of its own
 	}
 	r.usage = r.client.quotas.Begin(strings.TrimPrefix(r.client.Principal, "User:"), r.ClientID)
 	if r.Key == int16(kmsg.Produce) {

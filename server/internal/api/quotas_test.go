@@ -124,6 +124,18 @@ func TestRequestsAreHeldToTheirPercentage(t *testing.T) {
 	})
 }
 
+func TestAPIVersionsCountsAsARequest(t *testing.T) {
+	withQuota(t, eachUser, "request_percentage", 0.1, func(t *testing.T, n *testNode) { // 20 requests a second
+		c, began := n.Dial(), time.Now()
+		for range 41 {
+			c.Request(t, kmsg.NewPtrApiVersionsRequest())
+		}
+		if took := time.Since(began); !within(took, time.Second, 100*time.Millisecond) {
+			t.Errorf("took %v", took)
+		}
+	})
+}
+
 func TestMutationsOverTheQuotaAreRejected(t *testing.T) {
 	withQuota(t, eachUser, "controller_mutation_rate", 1, func(t *testing.T, n *testNode) {
 		exists := func(name string) bool {

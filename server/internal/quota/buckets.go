@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// maxBuckets bounds the buckets that belong to a client id or an address, since clients choose
-	// those. Further ones share a bucket for each user.
+	// maxBuckets bounds the buckets that a default quota gives to each client id or address, since
+	// clients choose those. Further ones use the overflow bucket of their rule.
 	maxBuckets = 50_000
 	// sweepInterval is how often the buckets that are full are dropped.
 	sweepInterval = 10 * time.Second
@@ -68,8 +68,8 @@ func (s *buckets) findLocked(r rule, now time.Time) *bucket {
 		s.sweepLocked(now)
 	}
 	key := r.bucket
-	if len(s.byKey) >= maxBuckets && key.client != 0 && s.byKey[key] == nil {
-		key.client = sharedClient
+	if len(s.byKey) >= maxBuckets && r.overflow != (bucketKey{}) && s.byKey[key] == nil {
+		key = r.overflow
 	}
 	b := s.byKey[key]
 	if b == nil {

@@ -20,6 +20,8 @@ type Manager struct {
 	seed    maphash.Seed
 	table   atomic.Pointer[table]
 	buckets buckets
+	// addresses holds the buckets of Connections apart, so that client ids cannot crowd them out.
+	addresses buckets
 	// throttled sums the throttle times of each kind, in nanoseconds.
 	throttled [numKinds]atomic.Int64
 }
@@ -52,7 +54,7 @@ func (m *Manager) Accept(host string) (delay time.Duration, ok bool) {
 	if r.rate == 0 {
 		return 0, true
 	}
-	delay, ok = m.buckets.charge(r, 1, true)
+	delay, ok = m.addresses.charge(r, 1, true)
 	if delay > 0 {
 		m.report(r, delay, address, "address", address)
 	}

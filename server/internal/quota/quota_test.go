@@ -88,6 +88,29 @@ func TestBucketsAreBounded(t *testing.T) {
 	})
 }
 
+func TestFloodOfClientIDsThrottlesNobodyElse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := managerOf(map[metadata.QuotaEntity]float64{{ClientID: each}: 100, {ClientID: named("fast")}: 10_000})
+		m.current().rates[metadata.QuotaEntity{IP: each}] = [numKinds]float64{Connections: 1}
+		spend := func(user, clientID string, bytes float64) int32 {
+			u := m.Connection().Begin(user, clientID)
+			u.Charge(ProducedBytes, bytes)
+			return u.ThrottleMillis()
+		}
+		for i := range maxBuckets + 10 {
+			spend("u", strconv.Itoa(i), 100)
+		}
+		if got := fmt.Sprint(spend("u", "next", 100), spend("another", "app", 100), spend("u", "fast", 10_000)); got != "10000 0 0" {
+			t.Errorf("throttle times %s", got)
+		}
+		for _, address := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"} {
+			if delay, ok := m.Accept(address); delay > 0 || !ok {
+				t.Errorf("the first connection from %s waits %v, accepted: %t", address, delay, ok)
+			}
+		}
+	})
+}
+
 func TestThrottleTimeIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := managerOf(map[metadata.QuotaEntity]float64{{User: each}: math.SmallestNonzeroFloat64}).Connection()

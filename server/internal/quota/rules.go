@@ -31,6 +31,9 @@ func newTable(view *metadata.View) *table {
 type rule struct {
 	rate   float64
 	bucket bucketKey
+	// overflow replaces bucket while the table is full. It is zero unless the quota is a default for
+	// client ids or addresses. Each user has their own, so that one's flood throttles no other.
+	overflow bucketKey
 }
 
 // rules are the quotas of one user with one client id. They never change.
@@ -64,7 +67,10 @@ func (t *table) resolve(seed maphash.Seed, user, clientID string) *rules {
 				if c.Set {
 					key.client = nameKey(seed, clientID)
 				}
-				r.of[k], r.limited = rule{rates[k], key}, true
+				r.of[k], r.limited = rule{rate: rates[k], bucket: key}, true
+				if c.Default {
+					r.of[k].overflow = bucketKey{k, nameKey(seed, user), sharedClient}
+				}
 			}
 		}
 	}
@@ -75,7 +81,11 @@ func (t *table) resolve(seed maphash.Seed, user, clientID string) *rules {
 func (t *table) ofAddress(seed maphash.Seed, address string) rule {
 	for _, ip := range choices(address) {
 		if rate := t.rates[metadata.QuotaEntity{IP: ip}][Connections]; rate > 0 {
-			return rule{rate, bucketKey{kind: Connections, client: nameKey(seed, address)}}
+			r := rule{rate: rate, bucket: bucketKey{kind: Connections, client: nameKey(seed, address)}}
+			if ip.Default {
+				r.overflow = bucketKey{kind: Connections, client: sharedClient}
+			}
+			return r
 		}
 	}
 	return rule{}
