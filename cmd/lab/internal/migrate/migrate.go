@@ -153,7 +153,7 @@ func (m *migration) anonymous(name string) shell {
 // output runs a command, and returns all that it printed.
 func (s shell) output(ctx context.Context, args ...string) (string, error) {
 	c := exec.CommandContext(ctx, s.binary, slices.Concat(args, s.args)...)
-	c.Env = []string{"HOME=" + s.home, "XDG_CONFIG_HOME=" + s.home}
+	c.Env = []string{"HOME=" + s.home, "XDG_CONFIG_HOME=" + s.home, "MILLRACE_TIMEOUT=" + waitLimit.String()}
 	out, err := c.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("millrace %s: %w: %s", strings.Join(args, " "), err, out)
