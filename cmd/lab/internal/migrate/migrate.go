@@ -150,8 +150,20 @@ func (m *migration) anonymous(name string) shell {
 	return shell{m.binary, filepath.Join(m.dir, name), []string{"-b", strings.Join(m.cluster.Addrs(), ",")}}
 }
 
-// output runs a command, and returns all that it printed.
+// output runs a command, and returns all that it printed. It tries again if the cluster was
+// unavailable, as it seems to be on a busy machine.
 func (s shell) output(ctx context.Context, args ...string) (string, error) {
+	const unavailable, tries = 3, 3
+	for try := 1; ; try++ {
+		out, err := s.once(ctx, args)
+		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != unavailable || try == tries {
+			return out, err
+		}
+		fmt.Printf("   unavailable: %s\n", strings.TrimSpace(err.Error()))
+	}
+}
+
+func (s shell) once(ctx context.Context, args []string) (string, error) {
 	c := exec.CommandContext(ctx, s.binary, slices.Concat(args, s.args)...)
 	c.Env = []string{"HOME=" + s.home, "XDG_CONFIG_HOME=" + s.home, "MILLRACE_TIMEOUT=" + waitLimit.String()}
 	out, err := c.CombinedOutput()
