@@ -65,9 +65,15 @@ func TestPrograms(t *testing.T) {
 }
 
 // recipes gives the blocks in a language under a heading of the manual.
-func recipes(t *testing.T, heading, language string) (blocks []string) {
+func recipes(t *testing.T, heading, language string) []string {
 	t.Helper()
-	page, err := os.ReadFile(manual)
+	return blocksOf(t, manual, heading, language)
+}
+
+// blocksOf is recipes for any page.
+func blocksOf(t *testing.T, file, heading, language string) (blocks []string) {
+	t.Helper()
+	page, err := os.ReadFile(file)
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -75,7 +81,7 @@ func recipes(t *testing.T, heading, language string) (blocks []string) {
 		blocks = append(blocks, match[1])
 	}
 	if len(blocks) == 0 {
-		t.Fatalf("%s has no %s block under %q", manual, language, heading)
+		t.Fatalf("%s has no %s block under %q", file, language, heading)
 	}
 	return blocks
 }

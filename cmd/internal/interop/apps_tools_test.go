@@ -18,6 +18,7 @@ import (
 
 // scripts are the classes that Kafka's scripts run.
 var scripts = map[string]string{
+	"kafka-acls.sh":            "org.apache.kafka.tools.AclCommand",
 	"kafka-configs.sh":         "kafka.admin.ConfigCommand",
 	"kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
 	"kafka-features.sh":        "org.apache.kafka.tools.FeatureCommand",
@@ -31,14 +32,24 @@ type toolbox struct {
 	ran     int
 }
 
+// start runs a command. On a secure cluster it has the superuser's ready file, unless it names one.
+func (b *toolbox) start(t *testing.T, command string) *jvm {
+	t.Helper()
+	words := strings.Fields(command)
+	args := []string{"--bootstrap-server", b.brokers}
+	if b.nodes.Secure() && !slices.Contains(words, "--command-config") {
+		args = append(args, "--command-config", b.nodes.SecurityDir().AdminFiles().Java)
+	}
+	return launch(t, t.TempDir(), scripts[words[0]], append(args, words[1:]...)...)
+}
+
 // prints runs a command, and demands exactly these lines in any order. Empty lines and the width
 // of spaces do not count, and a * stands for any characters but spaces.
 func (b *toolbox) prints(t *testing.T, command string, want ...string) {
 	t.Helper()
 	b.ran++
 	b.untried = slices.DeleteFunc(b.untried, func(line string) bool { return line == command })
-	words := strings.Fields(command)
-	out := launch(t, t.TempDir(), scripts[words[0]], append([]string{"--bootstrap-server", b.brokers}, words[1:]...)...).finish(t)
+	out := b.start(t, command).finish(t)
 	missing, surplus := slices.Clone(want), 0
 	for line := range strings.Lines(out) {
 		line = strings.Join(strings.Fields(line), " ")

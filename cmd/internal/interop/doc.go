@@ -29,7 +29,9 @@
 // acknowledged. With IDEMPOTENT in the environment, confluent-kafka and aiokafka are
 // that, which by default they are not. With READ_COMMITTED a consumer has that isolation
 // level, and with KIP_848 that group protocol, in which a TOPIC that begins with ^ is a
-// pattern for the broker.
+// pattern for the broker. SETTINGS names a file with the settings of TLS and a login: Java's
+// for Java, and librdkafka's for all others. The producers of Java and confluent-kafka say on
+// standard error when they were "throttled", and Java's when it has "authenticated again".
 //
 // transact and copy keep each record's partition. transact also takes the lines "commit"
 // and "abort", which wait like an empty line and then end the transaction. copy follows
@@ -50,5 +52,7 @@
 //	promtool_test.go        /metrics as Prometheus judges it
 //	apps_*_test.go          Kafka Streams, Connect, MirrorMaker 2 and Kafka's tools, with the
 //	                        recipes of docs/kafka-programs.md (ONLY=^apache-)
+//	secure_*_test.go        logins, least rights, quotas and Kafka's tools on a secure cluster
+//	                        (ONLY=^secure-, or one part such as secure-tools or secure-sarama)
 //	stage_test.go, driver_test.go, tap_test.go  brokers, clients, and the wire between
 package interop

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -35,6 +36,7 @@ const (
 type cluster struct {
 	*testing.T
 	brokers string
+	connect []string // the arguments by which kcat finds them
 	admin   *kadm.Client
 }
 
@@ -43,7 +45,7 @@ func start(t *testing.T) *cluster {
 	install(t, kcat)
 	t.Parallel()
 	s := newStage(t, localcluster.Config{Binary: testbinary.Build(t), Ports: freePorts(t, 3)})
-	return &cluster{t, s.brokers, s.admin}
+	return &cluster{t, s.brokers, []string{"-b", s.brokers}, s.admin}
 }
 
 // topic makes a topic of one partition, so that the order of all records is known.
@@ -61,7 +63,7 @@ func (c *cluster) run(input string, args ...string) string {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
-	command := exec.CommandContext(ctx, filepath.Join(installed, kcat, "usr/bin/kcat"), append([]string{"-b", c.brokers, "-q"}, args...)...)
+	command := exec.CommandContext(ctx, filepath.Join(installed, kcat, "usr/bin/kcat"), slices.Concat(c.connect, []string{"-q"}, args)...)
 	command.Env = append(os.Environ(), "LD_LIBRARY_PATH="+filepath.Join(installed, kcat, "libraries"))
 	var out, errs bytes.Buffer
 	command.Stdin, command.Stdout, command.Stderr = strings.NewReader(input), &out, &errs
@@ -130,7 +132,7 @@ func TestKcatProduces(t *testing.T) {
 	c := start(t)
 	for _, row := range codecs {
 		t.Run(row.name, func(t *testing.T) {
-			c := &cluster{t, c.brokers, c.admin}
+			c := &cluster{t, c.brokers, c.connect, c.admin}
 			topic := "kcat-" + row.name
 			c.topic(topic)
 			var want strings.Builder
@@ -164,7 +166,7 @@ func TestKcatConsumesWhatFranzGoProduced(t *testing.T) {
 	c := start(t)
 	for _, row := range codecs {
 		t.Run(row.name, func(t *testing.T) {
-			c := &cluster{t, c.brokers, c.admin}
+			c := &cluster{t, c.brokers, c.connect, c.admin}
 			topic := "kgo-" + row.name
 			c.topic(topic)
 			client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.brokers, ",")...), kgo.ProducerBatchCompression(row.codec),

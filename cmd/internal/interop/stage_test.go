@@ -12,8 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/millrace/millrace/cmd/internal/localcluster"
+	"github.com/millrace/millrace/server/security"
 )
 
 const (
@@ -78,7 +80,9 @@ func freePorts(t *testing.T, nodes int) []localcluster.Ports {
 
 func newStage(t *testing.T, config localcluster.Config) *stage {
 	t.Helper()
-	config.Dir = t.TempDir()
+	if config.Dir == "" {
+		config.Dir = t.TempDir()
+	}
 	config.Args = append(config.Args, "-c", "group.initial.rebalance.delay.ms=0", "-c", "auto.leader.rebalance.enable=false",
 		"-c", "transaction.state.log.num.partitions=3",
 		"-c", "log.cleaner.backoff.ms=200", "-c", "millrace.cleaner.horizon.interval.ms=200")
@@ -107,9 +111,13 @@ func newStage(t *testing.T, config localcluster.Config) *stage {
 	return s
 }
 
-// witness is a new client, which the caller closes.
+// witness is a new client, which the caller closes. On a secure cluster it is the superuser.
 func (s *stage) witness(t *testing.T, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
+	if s.nodes.Secure() {
+		login := scram.Auth{User: security.Admin, Pass: s.nodes.Password()}.AsSha256Mechanism()
+		options = append(options, kgo.DialTLSConfig(s.nodes.TLS()), kgo.SASL(login))
+	}
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.nodes.Addrs()...),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.FetchMaxWait(200*time.Millisecond))...)
 	check(t, err)

@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 func franzProduce(ctx context.Context, j job) {
@@ -15,7 +18,7 @@ func franzProduce(ctx context.Context, j job) {
 		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
 		"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 	}[j.argument]
-	client := must(kgo.NewClient(kgo.SeedBrokers(j.brokers...), kgo.ProducerBatchCompression(codec), kgo.MetadataMinAge(pace)))
+	client := must(kgo.NewClient(franzOptions(j, kgo.ProducerBatchCompression(codec))...))
 	defer client.Close()
 	for chunk := range chunks {
 		check(client.ProduceSync(ctx, franzRecords(j.topic, chunk)...).FirstErr())
@@ -34,8 +37,7 @@ func franzRecords(topic string, chunk []record) (messages []*kgo.Record) {
 }
 
 func franzTransact(ctx context.Context, j job) {
-	client := must(kgo.NewClient(kgo.SeedBrokers(j.brokers...), kgo.MetadataMinAge(pace),
-		kgo.TransactionalID(j.argument), kgo.RecordPartitioner(kgo.ManualPartitioner())))
+	client := must(kgo.NewClient(franzOptions(j, kgo.TransactionalID(j.argument), kgo.RecordPartitioner(kgo.ManualPartitioner()))...))
 	defer client.Close()
 	begun := false
 	for chunk, end := range chunks {
@@ -53,7 +55,7 @@ func franzTransact(ctx context.Context, j job) {
 // itself, and goes back to the committed ones after an abort.
 func franzCopy(ctx context.Context, j job) {
 	group, id, _ := strings.Cut(j.argument, ",")
-	session := must(kgo.NewGroupTransactSession(append(franzOptions(j), kgo.ConsumerGroup(group),
+	session := must(kgo.NewGroupTransactSession(append(franzConsumerOptions(j), kgo.ConsumerGroup(group),
 		kgo.HeartbeatInterval(pace), kgo.TransactionalID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...))
 	defer session.Close()
 	for commit := kgo.TryAbort; ; commit = !commit {
@@ -73,9 +75,20 @@ func franzCopy(ctx context.Context, j job) {
 	}
 }
 
-// franzOptions are those of every consumer.
-func franzOptions(j job) []kgo.Opt {
-	options := []kgo.Opt{kgo.SeedBrokers(j.brokers...), kgo.ConsumeTopics(j.topic), kgo.FetchMaxWait(pace), kgo.MetadataMinAge(pace)}
+// franzOptions adds those of every client.
+func franzOptions(j job, options ...kgo.Opt) []kgo.Opt {
+	if l := login; l != nil {
+		options = append(options, kgo.DialTLSConfig(l.tls), kgo.SASL(map[string]sasl.Mechanism{
+			"SCRAM-SHA-256": scram.Auth{User: l.user, Pass: l.password}.AsSha256Mechanism(),
+			"SCRAM-SHA-512": scram.Auth{User: l.user, Pass: l.password}.AsSha512Mechanism(),
+			"PLAIN":         plain.Auth{User: l.user, Pass: l.password}.AsMechanism(),
+		}[l.mechanism]))
+	}
+	return append(options, kgo.SeedBrokers(j.brokers...), kgo.MetadataMinAge(pace))
+}
+
+func franzConsumerOptions(j job) []kgo.Opt {
+	options := franzOptions(j, kgo.ConsumeTopics(j.topic), kgo.FetchMaxWait(pace))
 	if readCommitted {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
@@ -96,7 +109,7 @@ func franzError(_ string, _ int32, err error) {
 }
 
 func franzConsume(ctx context.Context, j job) {
-	options := franzOptions(j)
+	options := franzConsumerOptions(j)
 	switch j.verb {
 	case "group":
 		options = append(options, kgo.ConsumerGroup(j.argument), kgo.HeartbeatInterval(pace), kgo.AutoCommitInterval(pace))
@@ -107,6 +120,9 @@ func franzConsume(ctx context.Context, j job) {
 	}
 	client := must(kgo.NewClient(options...))
 	defer client.Close()
+	if login != nil { // PollFetches does not report a login that fails
+		check(client.Ping(context.Background()))
+	}
 	for {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil && fetches.NumRecords() == 0 {

@@ -2,22 +2,52 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"sync"
 
 	"github.com/IBM/sarama"
+	"github.com/xdg-go/scram"
 )
 
-func saramaProduce(_ context.Context, j job) {
+func saramaConfig() *sarama.Config {
 	config := sarama.NewConfig()
+	if l := login; l != nil {
+		config.Net.TLS.Enable, config.Net.TLS.Config = true, l.tls
+		config.Net.SASL.Enable, config.Net.SASL.Mechanism = true, sarama.SASLMechanism(l.mechanism)
+		config.Net.SASL.User, config.Net.SASL.Password = l.user, l.password
+		config.Net.SASL.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return new(saramaSCRAM) }
+	}
+	return config
+}
+
+// saramaSCRAM is the SCRAM client that sarama leaves to its caller.
+type saramaSCRAM struct{ *scram.ClientConversation }
+
+// Begin starts an exchange.
+func (s *saramaSCRAM) Begin(user, password, authzID string) error {
+	hash := scram.SHA256
+	if login.mechanism == sarama.SASLTypeSCRAMSHA512 {
+		hash = scram.SHA512
+	}
+	s.ClientConversation = must(hash.NewClient(user, password, authzID)).NewConversation()
+	return nil
+}
+
+func saramaProduce(_ context.Context, j job) {
+	config := saramaConfig()
 	config.Producer.Return.Successes = true
 	config.Producer.Retry.Max = 300 // by default it gives up after 0.3 s
 	check(config.Producer.Compression.UnmarshalText([]byte(j.argument)))
 	producer := must(sarama.NewSyncProducer(j.brokers, config))
 	for chunk := range chunks {
-		check(producer.SendMessages(saramaMessages(j.topic, chunk)))
+		err := producer.SendMessages(saramaMessages(j.topic, chunk))
+		if each, ok := errors.AsType[sarama.ProducerErrors](err); ok { // its own text has only their number
+			err = each[0]
+		}
+		check(err)
 	}
 	check(producer.Close())
 }
@@ -35,7 +65,7 @@ func saramaMessages(topic string, chunk []record) (messages []*sarama.ProducerMe
 }
 
 func saramaTransactional(j job, id string) sarama.SyncProducer {
-	config := sarama.NewConfig()
+	config := saramaConfig()
 	config.Producer.Return.Successes = true
 	config.Producer.Retry.Max = 300
 	config.Producer.Partitioner = sarama.NewManualPartitioner
@@ -104,7 +134,7 @@ func (c *saramaCopier) ConsumeClaim(session sarama.ConsumerGroupSession, claim s
 }
 
 func saramaConsumerConfig() *sarama.Config {
-	config := sarama.NewConfig()
+	config := saramaConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	config.Consumer.Offsets.AutoCommit.Interval = pace
 	config.Consumer.Group.Heartbeat.Interval = pace

@@ -8,14 +8,32 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/sasl"
+	"github.com/segmentio/kafka-go/sasl/plain"
+	"github.com/segmentio/kafka-go/sasl/scram"
 )
 
+// segmentioDialer is the library's default, with the login if there is one.
+func segmentioDialer() *kafka.Dialer {
+	dialer := *kafka.DefaultDialer
+	if l := login; l != nil {
+		dialer.TLS, dialer.SASLMechanism = l.tls, map[string]sasl.Mechanism{
+			"SCRAM-SHA-256": must(scram.Mechanism(scram.SHA256, l.user, l.password)),
+			"SCRAM-SHA-512": must(scram.Mechanism(scram.SHA512, l.user, l.password)),
+			"PLAIN":         plain.Mechanism{Username: l.user, Password: l.password},
+		}[l.mechanism]
+	}
+	return &dialer
+}
+
 func segmentioProduce(ctx context.Context, j job) {
+	dialer := segmentioDialer()
 	// By default it asks for no acknowledgement, scatters a key over all partitions,
 	// lingers for a second, and may give up before it has looked for a new leader.
 	writer := &kafka.Writer{
 		Addr: kafka.TCP(j.brokers...), Topic: j.topic, RequiredAcks: kafka.RequireAll, Balancer: &kafka.Hash{},
-		BatchTimeout: 5 * time.Millisecond, MaxAttempts: 60, Transport: &kafka.Transport{MetadataTTL: 3 * time.Second},
+		BatchTimeout: 5 * time.Millisecond, MaxAttempts: 60,
+		Transport: &kafka.Transport{MetadataTTL: 3 * time.Second, TLS: dialer.TLS, SASL: dialer.SASLMechanism},
 	}
 	check(writer.Compression.UnmarshalText([]byte(j.argument)))
 	for chunk := range chunks {
@@ -33,7 +51,7 @@ func segmentioProduce(ctx context.Context, j job) {
 }
 
 func segmentioConsume(ctx context.Context, j job) {
-	config := kafka.ReaderConfig{Brokers: j.brokers, Topic: j.topic, MaxWait: time.Second}
+	config := kafka.ReaderConfig{Brokers: j.brokers, Topic: j.topic, MaxWait: time.Second, Dialer: segmentioDialer()}
 	config.ErrorLogger = kafka.LoggerFunc(func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) })
 	if j.verb == "group" {
 		config.GroupID, config.HeartbeatInterval, config.CommitInterval, config.JoinGroupBackoff = j.argument, pace, pace, pace

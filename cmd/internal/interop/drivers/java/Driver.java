@@ -1,6 +1,7 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.BufferedReader;
+import java.io.FileReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -8,6 +9,7 @@ import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -15,6 +17,8 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.Metric;
+import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
@@ -25,8 +29,11 @@ public class Driver {
     static final Map<String, Object> config = new HashMap<>();
 
     public static void main(String[] args) {
-        config.put("bootstrap.servers", args[1]);
         try {
+            var settings = new Properties();
+            if (System.getenv("SETTINGS") != null) settings.load(new FileReader(System.getenv("SETTINGS"), UTF_8));
+            settings.forEach((key, value) -> config.put((String) key, value));
+            config.put("bootstrap.servers", args[1]);
             switch (args[0]) {
                 case "produce" -> produce(args[2], args[3]);
                 case "transact" -> transact(args[2], args[3]);
@@ -47,11 +54,22 @@ public class Driver {
                 if (line.isEmpty()) {
                     for (var future : sent) future.get();
                     sent.clear();
+                    report(producer.metrics());
                     continue;
                 }
                 sent.add(producer.send(parse(topic, null, line.split(" "))));
             }
         }
+    }
+
+    static void report(Map<MetricName, ? extends Metric> metrics) {
+        var words = Map.of("produce-throttle-time-max", "throttled for %.0f ms%n",
+            "successful-reauthentication-total", "authenticated again %.0f times%n");
+        metrics.forEach((name, metric) -> {
+            if (words.containsKey(name.name()) && (Double) metric.metricValue() > 0) {
+                System.err.printf(words.get(name.name()), metric.metricValue());
+            }
+        });
     }
 
     static KafkaProducer<byte[], byte[]> transactional(String id) {

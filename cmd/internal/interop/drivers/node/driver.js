@@ -1,11 +1,24 @@
 // The driver of kafkajs; the comment of package interop describes the protocol.
 const { once } = require('node:events')
+const fs = require('node:fs')
 const readline = require('node:readline')
 const { CompressionTypes, Kafka, Partitioners, logLevel } = require('kafkajs')
 
 const [verb, brokers, topic, argument] = process.argv.slice(2)
 const partitions = [0, 1, 2]
-const kafka = new Kafka({ brokers: brokers.split(','), logLevel: logLevel.ERROR })
+const kafka = new Kafka({ brokers: brokers.split(','), logLevel: logLevel.ERROR, ...login() })
+
+function login() {
+  if (!process.env.SETTINGS) return {}
+  const lines = fs.readFileSync(process.env.SETTINGS, 'utf8').matchAll(/^([a-z.]+)=(.*)$/gm)
+  const settings = Object.fromEntries([...lines].map(match => match.slice(1)))
+  const mechanism = settings['sasl.mechanism'].toLowerCase()
+  return {
+    connectionTimeout: 30_000, // its 1 s is too little for TLS on a loaded machine
+    ssl: { ca: [fs.readFileSync(settings['ssl.ca.location'], 'utf8')] },
+    sasl: { mechanism, username: settings['sasl.username'], password: settings['sasl.password'] },
+  }
+}
 
 const decode = field => (field === '-' ? null : Buffer.from(field.slice(1), 'hex'))
 const encode = data => (data === null ? '-' : 'x' + Buffer.from(data).toString('hex'))

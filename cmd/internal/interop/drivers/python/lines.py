@@ -1,6 +1,7 @@
 """The line protocol of the drivers; the comment of package interop describes it."""
 
 import os
+import pathlib
 import sys
 import threading
 
@@ -8,6 +9,18 @@ PARTITIONS = range(3)
 IDEMPOTENT = "IDEMPOTENT" in os.environ
 READ_COMMITTED = "READ_COMMITTED" in os.environ
 KIP_848 = "KIP_848" in os.environ
+SETTINGS_FILE = pathlib.Path(os.environ.get("SETTINGS", os.devnull))
+SETTINGS = dict(line.split("=", 1) for line in SETTINGS_FILE.read_text().splitlines() if line[:1].isalpha())
+
+
+def login():
+    """Returns the settings of a login by password as kafka-python and aiokafka name them."""
+    return {
+        "security_protocol": SETTINGS["security.protocol"],
+        "sasl_mechanism": SETTINGS["sasl.mechanism"],
+        "sasl_plain_username": SETTINGS["sasl.username"],
+        "sasl_plain_password": SETTINGS["sasl.password"],
+    }
 
 
 def _decode(field):

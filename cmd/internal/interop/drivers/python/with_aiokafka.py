@@ -4,11 +4,14 @@ import asyncio
 import sys
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
+from aiokafka.helpers import create_ssl_context
 
 import lines
 
 verb, brokers, topic, argument = sys.argv[1:]
 config = {"bootstrap_servers": brokers.split(",")}
+if lines.SETTINGS:
+    config |= {**lines.login(), "ssl_context": create_ssl_context(cafile=lines.SETTINGS["ssl.ca.location"])}
 
 
 async def produce():

@@ -7,11 +7,17 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 import lines
 
 verb, brokers, topic, argument = sys.argv[1:]
-config = {"bootstrap.servers": brokers}
+config = {**lines.SETTINGS, "bootstrap.servers": brokers}
+
+
+def throttled(event):
+    if event.throttle_time > 0:
+        print(f"throttled for {event.throttle_time * 1000:.0f} ms", file=sys.stderr)
 
 
 def produce():
-    producer = Producer({**config, "compression.type": argument, "enable.idempotence": lines.IDEMPOTENT})
+    producer = Producer({**config, "compression.type": argument, "enable.idempotence": lines.IDEMPOTENT,
+                         "throttle_cb": throttled})
     for chunk in lines.chunks():
         results = []
         for timestamp, key, value, headers in chunk:

@@ -11,6 +11,8 @@ import lines
 
 verb, brokers, topic, argument = sys.argv[1:]
 config = {"bootstrap_servers": brokers.split(",")}
+if lines.SETTINGS:
+    config |= {**lines.login(), "ssl_cafile": lines.SETTINGS["ssl.ca.location"]}
 old = __version__.startswith("2.0.")
 if old:
     config["api_version_auto_timeout_ms"] = 30_000  # its 2 s are too few on a loaded machine

@@ -8,7 +8,7 @@ import lines
 
 verb, brokers, topic, argument = sys.argv[1:]
 # Without -E kcat ends when the only connection that it has is lost.
-kcat = [os.environ["KCAT"], "-b", brokers, "-E"]
+kcat = [os.environ["KCAT"], *(["-F", lines.SETTINGS_FILE] if lines.SETTINGS else []), "-b", brokers, "-E"]
 
 
 def produce():
@@ -37,7 +37,8 @@ def consume():
         "time": ["-C", "-t", topic, "-o", "s@" + argument],
         "group": ["-X", "auto.offset.reset=earliest", "-G", argument, topic],
     }[verb]
-    process = Popen([*kcat, "-q", "-u", "-f", r"%p %o %T %K %S %h\n%k%s", *options], stdin=DEVNULL, stdout=PIPE)
+    quiet = [] if lines.SETTINGS else ["-q"]  # which also hides why a login fails
+    process = Popen([*kcat, *quiet, "-u", "-f", r"%p %o %T %K %S %h\n%k%s", *options], stdin=DEVNULL, stdout=PIPE)
     lines.at_end(process.terminate)
     while line := process.stdout.readline():
         *numbers, headers = line[:-1].split(b" ", 5)

@@ -1,8 +1,9 @@
 //! The driver of krafka; the comment of package interop describes the protocol.
 
+use krafka::auth::{AuthConfig, TlsConfig};
 use krafka::consumer::AutoOffsetReset;
 use krafka::{Compression, Kafka, Record};
-use std::{env, io, thread, time::Duration};
+use std::{collections::HashMap, env, fs, io, thread, time::Duration};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
@@ -13,11 +14,25 @@ async fn main() -> Outcome {
     if args[1] != "produce" {
         builder = builder.metadata_max_age(Duration::from_secs(2)); // see consume
     }
+    if let Ok(file) = env::var("SETTINGS") {
+        builder = builder.security(login(&fs::read_to_string(file)?));
+    }
     let kafka = builder.connect().await?;
     match args[1].as_str() {
         "produce" => produce(kafka, &args[3], &args[4]).await,
         verb => consume(kafka, verb, &args[3], &args[4]).await,
     }
+}
+
+fn login(text: &str) -> AuthConfig {
+    let settings: HashMap<_, _> = text.lines().filter_map(|line| line.split_once('=')).collect();
+    let (user, password) = (settings["sasl.username"], settings["sasl.password"]);
+    let sasl = match settings["sasl.mechanism"] {
+        "SCRAM-SHA-256" => AuthConfig::sasl_scram_sha256(user, password),
+        "SCRAM-SHA-512" => AuthConfig::sasl_scram_sha512(user, password),
+        _ => AuthConfig::sasl_plain(user, password),
+    };
+    sasl.with_tls(TlsConfig::new().with_ca_cert(settings["ssl.ca.location"]))
 }
 
 async fn produce(kafka: Kafka, topic: &str, codec: &str) -> Outcome {
