@@ -66,7 +66,7 @@ func newClusterQuotasCmd(a *app) *cobra.Command {
 		RunE: runGroup,
 	}
 	list := o.command(&cobra.Command{
-		Use: "list [--for TYPE=NAME] [--for-each TYPE]", Short: "List the quotas", Args: cobra.NoArgs,
+		Use: "list [--for TYPE=NAME] [--for-each TYPE]", Short: "List the quotas", Args: exactly(0, "no argument: name whose quotas with --for"),
 		Example: "  millrace cluster quotas list\n  millrace cluster quotas list --for user=alice --format json",
 	}, o.list)
 	set := o.command(&cobra.Command{
