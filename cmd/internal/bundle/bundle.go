@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -156,7 +157,9 @@ func (a *archive) add(name string, content []byte, failure error) error {
 		failure = fmt.Errorf("too large: a file holds %d MiB, and a bundle %d MiB", maxFileBytes>>20, maxBundleBytes>>20)
 	}
 	if failure != nil {
-		reason := string(Redact([]byte(failure.Error())))
+		// Redact would take the name of Kafka's error for a secret's key, and the text for its value.
+		reason := strings.ReplaceAll(failure.Error(), "_AUTHORIZATION_FAILED:", "_AUTHORIZATION_FAILED,")
+		reason = string(Redact([]byte(reason)))
 		if len(content) > 0 {
 			reason = "incomplete: " + reason
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client"
@@ -105,11 +107,14 @@ type levelReport struct {
 // askLevels returns the report of every registered broker, or nil for one that does not respond.
 // It needs no metadata quorum.
 func askLevels(ctx context.Context, c *client.Client) (map[int32]*levelReport, error) {
-	return askEach(ctx, c, askLevel)
+	base := metadata.BaseLevel
+	return askEach(ctx, c, levelReport{Version: firstRelease, Level: base, TargetLevel: base, MaxLevel: base})
 }
 
-// askEach calls ask for all brokers that are up, at once. The result has nil for the others.
-func askEach[T any](ctx context.Context, c *client.Client, ask func(context.Context, *client.Client, int32) *T) (map[int32]*T, error) {
+// askEach asks all brokers that are up for their status, at once, and decodes each into a copy of
+// blank. The result has nil for the others. A denial is an error, or it would look like a broker of
+// the first release.
+func askEach[T any](ctx context.Context, c *client.Client, blank T) (map[int32]*T, error) {
 	brokers, err := service(c).Brokers(ctx)
 	if err != nil {
 		return nil, explainAdmin(ctx, c, err)
@@ -117,35 +122,33 @@ func askEach[T any](ctx context.Context, c *client.Client, ask func(context.Cont
 	probing, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	reports := map[int32]*T{}
+	var denial error
 	var mu sync.Mutex
 	var probes sync.WaitGroup
 	for _, b := range brokers {
 		probes.Go(func() {
-			var report *T
+			report, err := blank, client.ErrUnreachable
 			if b.Up {
-				report = ask(probing, c, b.ID)
+				err = askStatus(probing, c, b.ID, &report)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			reports[b.ID] = report
+			if reports[b.ID] = nil; err == nil {
+				reports[b.ID] = &report
+			} else if errors.Is(err, client.ErrDenied) {
+				denial = err
+			}
 		})
 	}
-	probes.Wait()
+	if probes.Wait(); denial != nil {
+		return nil, fmt.Errorf("ask for the brokers' status: %w", denial)
+	}
 	for _, report := range reports {
 		if report != nil {
 			return reports, nil
 		}
 	}
 	return nil, fmt.Errorf("no broker responds at its advertised address: %w", client.ErrUnreachable)
-}
-
-func askLevel(ctx context.Context, c *client.Client, node int32) *levelReport {
-	base := metadata.BaseLevel
-	report := &levelReport{Version: firstRelease, Level: base, TargetLevel: base, MaxLevel: base}
-	if askStatus(ctx, c, node, report) != nil {
-		return nil
-	}
-	return report
 }
 
 // askStatus decodes a broker's status into report, which stays as it is if the broker sends none.
@@ -155,6 +158,9 @@ func askStatus(ctx context.Context, c *client.Client, node int32, report any) er
 	response, err := request.RequestWith(ctx, c.Kgo().Broker(int(node)))
 	if err != nil {
 		return err
+	}
+	if denied := kerr.ClusterAuthorizationFailed; response.ErrorCode == denied.Code {
+		return &client.KafkaError{Code: denied.Code, Name: denied.Message, Message: *cmp.Or(response.ErrorMessage, &denied.Description), Partition: -1}
 	}
 	response.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == statusTag {

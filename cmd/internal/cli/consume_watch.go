@@ -36,6 +36,7 @@ type silenceWatch struct {
 	responsive     *kgo.Broker // the broker that responded last
 	brokers        condition
 	leaders, group condition
+	rejected       bool // the note about the brokers is that they reject TLS or the login
 	transaction    condition
 	checks         int
 	unstable       []unstableLog // at the last look
@@ -98,11 +99,12 @@ func (w *silenceWatch) check(ctx context.Context) {
 		return
 	}
 	if metadata == nil {
-		if w.brokers.lasts(outageChecks) {
+		if w.brokers.lasts(outageChecks) && !w.reportRejection(ctx) {
 			w.brokers.report(o.app, fmt.Sprintf("no broker is reachable (%s); waiting for one to come back", strings.Join(o.app.brokers, ", ")))
 		}
 		return
 	}
+	w.rejected = false
 	w.brokers.end(o.app, "the brokers are back: connected again")
 	if topics, partitions := w.leaderless(metadata); partitions == 0 {
 		w.leaders.end(o.app, fmt.Sprintf("the partitions of %s have leaders again", w.withoutLeader))
@@ -125,6 +127,20 @@ func (w *silenceWatch) check(ctx context.Context) {
 			w.group.report(o.app, fmt.Sprintf("waiting for group %q: %s; see: millrace group describe %s", o.group, reason, shellWord(o.group)))
 		}
 	}
+}
+
+// reportRejection reports, once, that the brokers are up but no longer accept the client, as after
+// its user was deleted. It returns whether that is so.
+func (w *silenceWatch) reportRejection(ctx context.Context) bool {
+	a := w.options.app
+	if as, _ := a.credentials(); w.rejected || as.TLS == nil && as.Mechanism == "" {
+		return w.rejected
+	}
+	rejection, ok := errors.AsType[*client.SecurityError](w.client.Ping(ctx))
+	if w.rejected = ok; ok {
+		w.brokers.report(a, fmt.Sprintf("%s; still trying with the same credentials", rejection))
+	}
+	return ok || ctx.Err() != nil
 }
 
 // checkTransactions reports, once, that partitions wait for the same transaction as at the last look.

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/server/admin"
 )
@@ -47,6 +49,9 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 				return
 			case <-time.After(pause):
 			}
+			if !mayDescribeCluster(ctx, c) {
+				return
+			}
 			topics := o.topics.all()
 			m, _ := c.Admin().Kadm().Metadata(ctx, topics...) // without it nobody is asked
 			for _, d := range service(c).DiskFaults(ctx, m.Brokers.NodeIDs()).Corrupt {
@@ -62,4 +67,19 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 		cancel()
 		watcher.Wait()
 	}
+}
+
+// mayDescribeCluster reports false if a broker says that the client may not. Unlike an attempt, the
+// question leaves no denial in the brokers' logs, the audit and acl suggest.
+func mayDescribeCluster(ctx context.Context, c *client.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeClusterAuthorizedOperations = true
+	response, err := request.RequestWith(ctx, c.Kgo())
+	if err != nil || response.ErrorCode != 0 {
+		return true
+	}
+	operations := response.ClusterAuthorizedOperations // negative if they are not told
+	return operations < 0 || operations&(1<<kmsg.ACLOperationDescribe) != 0
 }

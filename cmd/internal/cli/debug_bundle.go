@@ -208,7 +208,9 @@ func (o *debugBundleOptions) asker(route doctor.Route) bundle.Ask {
 
 func (o *debugBundleOptions) clusterItems(report doctor.Report) []bundle.Item {
 	seeds, ask := report.Route.Seeds, o.asker(report.Route)
-	if len(seeds) == 0 {
+	if len(seeds) == 0 && report.Rejected {
+		return []bundle.Item{bundle.Unavailable("cluster/", "TLS or the login failed; for the cause run: millrace doctor")}
+	} else if len(seeds) == 0 {
 		return []bundle.Item{bundle.Unavailable("cluster/", "no broker answered at "+strings.Join(o.app.brokers, ", ")+
 			"; for one that runs, name its --http-addr")}
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"archive/zip"
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/ecdsa"
@@ -24,6 +25,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/server"
 )
 
@@ -175,6 +177,8 @@ func TestSecureCluster(t *testing.T) {
 	t.Run("bundle", s.testBundle)
 	t.Run("SDK rejections", s.testRejections)
 	t.Run("SDK denials", s.testDenials)
+	t.Run("asking for rights", s.testMayDescribe)
+	t.Run("deleted user", s.testDeletedUser)
 }
 
 const mistakesStory = `
@@ -319,15 +323,20 @@ func (s *secureBroker) testPartialViews(t *testing.T) {
 	s.tell(t, "acl delete bob --operation describe-configs --topic orders -y")
 	const cluster = "User:bob lacks Describe on the cluster; an administrator can allow it with: millrace acl add bob --operation describe --cluster"
 	for line, wanted := range map[string][]string{
-		"topic describe orders -P bob":  {"HIGH-WATERMARK", cluster, "acl add bob --operation describe-configs --topic orders"},
-		"cluster health -P bob":         {"\nhealthy\n", cluster},
-		"top --interval 100ms -P bob":   {"\norders ", cluster},
-		"doctor -P bob":                 {"answers at @MAIN", "lacks Describe on the cluster", "this needs Describe on the cluster"},
-		"doctor":                        {"broker 1 answers at @MAIN", "every partition has a leader"},
-		"doctor -b @MAIN":               {"requires TLS", "--tls-ca", "exit 4"},
-		"doctor --user admin -b @CLEAR": {"needs a password", "exit 2"},
-		"MILLRACE_PASSWORD=MARK doctor": {`rejects the login of "admin"`, "exit 4"},
-		"bench produce -n 10 -P bob":    {"--topic-prefix millrace-bench-", "exit 4"},
+		"topic describe orders -P bob":                   {"HIGH-WATERMARK", cluster, "acl add bob --operation describe-configs --topic orders"},
+		"cluster health -P bob":                          {"\nhealthy\n", cluster},
+		"top --interval 100ms -P bob":                    {"\norders ", cluster},
+		"doctor -P bob":                                  {"answers at @MAIN", "lacks Describe on the cluster", "this needs Describe on the cluster"},
+		"doctor":                                         {"broker 1 answers at @MAIN", "every partition has a leader"},
+		"doctor -b @MAIN":                                {"requires TLS", "--tls-ca", "exit 4"},
+		"doctor --user admin -b @CLEAR":                  {"needs a password", "exit 2"},
+		"MILLRACE_PASSWORD=MARK doctor":                  {`rejects the login of "admin"`, "exit 4"},
+		"security status -P bob":                         {"lacks Describe on the cluster", "exit 4"},
+		"cluster upgrade status -P bob":                  {"lacks Describe on the cluster", "exit 4"},
+		"user password bob -y -P bob":                    {"cannot change their own password", "exit 4"},
+		"debug bundle --unit none -o DIR/bob.zip -P bob": {"only to a user with Describe", "AUTHORIZATION_FAILED, "},
+		"debug bundle --unit none -o DIR/x.zip -b @MAIN": {"TLS or the login failed"},
+		"bench produce -n 10 -P bob":                     {"--topic-prefix millrace-bench-", "exit 4"},
 	} {
 		page := s.tell(t, line)
 		for _, want := range wanted {
@@ -352,6 +361,47 @@ func (s *secureBroker) testBundle(t *testing.T) {
 	for _, f := range archive.File {
 		if content, _ := fs.ReadFile(archive, f.Name); bytes.Contains(content, []byte(marked)) {
 			t.Errorf("%s has the password", f.Name)
+		}
+	}
+}
+
+// testDeletedUser has a running consumer say why it gets nothing more (S13).
+func (s *secureBroker) testDeletedUser(t *testing.T) {
+	s.tell(t, "user create leaver -o DIR/leaver.password\nacl add leaver --consumer --topic orders")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	output, writer := io.Pipe()
+	go func() {
+		defer writer.Close()
+		Main([]string{"consume", "orders", "--config", s.path("admin.yaml"), "--user", "leaver", "--password-file", s.path("leaver.password")},
+			Environment{Context: ctx, In: strings.NewReader(""), Out: writer, Err: writer, Now: time.Now, Environ: []string{"XDG_CONFIG_HOME=" + s.dir}})
+	}()
+	var page string
+	for lines := bufio.NewScanner(output); lines.Scan(); {
+		if page == "" { // the first record
+			s.tell(t, "user delete leaver -y")
+		}
+		if page += lines.Text() + "\n"; strings.Contains(page, "rejects the login") {
+			cancel()
+		}
+	}
+	if !strings.Contains(page, "rejects the login") {
+		t.Error(page)
+	}
+}
+
+// testMayDescribe covers what keeps a consumer from causing a denial on every broker every minute.
+func (s *secureBroker) testMayDescribe(t *testing.T) {
+	for address, want := range map[string]bool{s.ListenerAddr("OPEN"): false, brokerAddress: true} {
+		c, err := client.Open(t.Context(), []string{address})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		for deadline := time.Now().Add(time.Minute); mayDescribeCluster(t.Context(), c) != want; { // true after a timeout
+			if time.Now().After(deadline) {
+				t.Fatalf("at %s: want %t", address, want)
+			}
 		}
 	}
 }

@@ -65,12 +65,7 @@ type runningReport struct {
 
 // askRunningBrokers returns how each broker of a cluster without TLS was started.
 func askRunningBrokers(ctx context.Context, c *client.Client) (running []security.Broker, err error) {
-	reports, err := askEach(ctx, c, func(ctx context.Context, c *client.Client, node int32) *runningReport {
-		if report := new(runningReport); askStatus(ctx, c, node, report) == nil {
-			return report
-		}
-		return nil
-	})
+	reports, err := askEach(ctx, c, runningReport{})
 	if err != nil {
 		return nil, err
 	}

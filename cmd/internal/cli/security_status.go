@@ -100,12 +100,7 @@ type securityBrokerOutput struct {
 
 // askSecurity asks every broker. It needs no metadata quorum.
 func askSecurity(ctx context.Context, c *client.Client) (securityOutput, error) {
-	reports, err := askEach(ctx, c, func(ctx context.Context, c *client.Client, node int32) *securityReport {
-		if report := new(securityReport); askStatus(ctx, c, node, report) == nil {
-			return report
-		}
-		return nil
-	})
+	reports, err := askEach(ctx, c, securityReport{})
 	if err != nil {
 		return securityOutput{}, err
 	}
@@ -207,7 +202,7 @@ func (s securityOutput) nextForBrokers() string {
 	case len(away) > 0:
 		return fmt.Sprintf("start %s, or decommission %s if gone for good", nameBrokers(away), plural(len(away), "it", "them"))
 	case len(silent) > 0:
-		return fmt.Sprintf("%s did not report: upgrade %s, or ask as a user who may describe the cluster", nameBrokers(silent), plural(len(silent), "it", "them"))
+		return fmt.Sprintf("%s did not report: upgrade %s", nameBrokers(silent), plural(len(silent), "it", "them"))
 	case s.level < metadata.SecurityLevel:
 		return "finish the upgrade: " + seeUpgrade
 	case len(off) == len(s.Brokers):

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/credentials"
@@ -191,7 +192,9 @@ func (o *passwordOptions) replace(ctx context.Context, name string) error {
 	out, err := o.set(ctx, name, func(ctx context.Context, s *admin.Service, password string) error {
 		return s.SetPassword(ctx, name, password)
 	})
-	if err != nil {
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) && a.login.user == name { // the usual hint would grant far more
+		return advise(err, "users cannot change their own password; ask an administrator to run: millrace user password "+shellWord(name))
+	} else if err != nil {
 		return err
 	}
 	if own := a.login; own.user == name && own.passwordFile != "" && own.passwordFile != o.file {

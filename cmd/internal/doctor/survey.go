@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // advertisedRounds is how often the survey follows advertised addresses. Once is not enough: a
@@ -180,7 +182,9 @@ func (s *survey) brokers() (all []Broker) {
 // where that address would lead to some other program: behind translated ports, and on the loopback
 // interface of another machine or container.
 func (p *probe) httpAddress() (address, whyNot string) {
-	if p.status == nil {
+	if errors.Is(p.statusErr, kerr.ClusterAuthorizationFailed) {
+		return "", "the broker tells its HTTP address only to a user with Describe on the cluster"
+	} else if p.status == nil {
 		return "", "the broker does not tell its HTTP address"
 	}
 	listens := addrPort(p.status.HTTP)
