@@ -53,7 +53,7 @@ cluster-clean: lab ## stop the three brokers and remove their data
 
 # Many tests wait for timers, so four packages run at a time. The slowest are named first, so that
 # none of them ends alone. make lint runs go vet.
-test: ## run the tests, with a sample of each campaign (about 5 minutes on two cores)
+test: ## run the tests, with a sample of each campaign (about 7 minutes on two cores)
 	$(GO) test -count=1 -vet=off -p 4 -timeout 15m $(GOTESTFLAGS) \
 	  ./cmd/internal/cli ./cmd/internal/localcluster ./log ./client ./replication/... ./server/... ./...
 	$(GO) -C client/millraceotel test -count=1 -vet=off $(GOTESTFLAGS) .

@@ -94,6 +94,7 @@ func newClusterQuotasCmd(a *app) *cobra.Command {
 func (o *quotaOptions) command(c *cobra.Command, prepare func(args []string) (quotaAction, error)) *cobra.Command {
 	c.Flags().StringArrayVar(&o.named, "for", nil, "one user, client-id or ip, as `TYPE=NAME`; a user and a client-id can be combined")
 	c.Flags().StringArrayVar(&o.each, "for-each", nil, "each user, client-id or ip without a quota of its own, by its `TYPE`")
+	commandLineOnly(c, "for", "for-each")
 	_ = c.RegisterFlagCompletionFunc("for", cobra.FixedCompletions([]string{"user=", "client-id=", "ip="}, cobra.ShellCompDirectiveNoFileComp|cobra.ShellCompDirectiveNoSpace))
 	_ = c.RegisterFlagCompletionFunc("for-each", cobra.FixedCompletions(quotaTypes, cobra.ShellCompDirectiveNoFileComp))
 	c.RunE = func(cmd *cobra.Command, args []string) error {
