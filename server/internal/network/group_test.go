@@ -41,7 +41,7 @@ func TestAGroupSharesTheDescriptors(t *testing.T) {
 		}
 		b.connect(t) // b has been waiting in Accept since before
 		b.connect(t)
-		if elapse(time.Second); b.Connections() != 1 {
+		if elapse(time.Second); b.Connections() != 0 {
 			t.Errorf("%d connections beyond the share", b.Connections())
 		}
 	})

@@ -217,13 +217,20 @@ func (l *Listener) stopAccepting() {
 // acceptLoop accepts connections until the listener stops.
 func (l *Listener) acceptLoop() {
 	backoff := acceptBackoffMin
+	var socket net.Conn // accepted, and not yet admitted
+	defer func() {
+		if socket != nil {
+			socket.Close()
+		}
+	}()
 	for {
-		socket, err := l.accept()
-		if err == nil {
+		var err error
+		if socket, err = l.accept(socket); err == nil {
 			backoff = acceptBackoffMin
 			if l.admit(socket) { // a rejected host must not use up the rate of all others
 				l.pace()
 			}
+			socket = nil
 			continue
 		}
 		if errors.Is(err, net.ErrClosed) {
@@ -244,11 +251,24 @@ func (l *Listener) acceptLoop() {
 }
 
 // accept accepts a connection, unless that would take a descriptor that is meant for storage.
-func (l *Listener) accept() (net.Conn, error) {
-	if limit := l.config.FileLimit(); l.group.Connections() >= MaxConnections(limit) && !l.group.hasStrangers() {
-		return nil, fmt.Errorf("%w: clients have their share of %d", syscall.EMFILE, limit)
+// During the wait the room may go to another listener, or the stranger that would have given way
+// may log in. Then accept returns the socket with the error, and gets it again as held.
+func (l *Listener) accept(held net.Conn) (net.Conn, error) {
+	if err := l.checkShare(); err != nil || held != nil {
+		return held, err
 	}
-	return l.socket.Accept()
+	socket, err := l.socket.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return socket, l.checkShare()
+}
+
+func (l *Listener) checkShare() error {
+	if limit := l.config.FileLimit(); l.group.Connections() >= MaxConnections(limit) && !l.group.hasStrangers() {
+		return fmt.Errorf("%w: clients have their share of %d", syscall.EMFILE, limit)
+	}
+	return nil
 }
 
 // pace waits until the next connection may be accepted (KIP-612). Thousands that are set up at

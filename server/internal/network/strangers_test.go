@@ -33,3 +33,24 @@ func TestHandshakesGiveWay(t *testing.T) {
 		}
 	})
 }
+
+// O4: clients stay within their share of the descriptors, also if it was used up while a listener
+// was waiting for the next connection.
+func TestShareOfDescriptorsIsCheckedAfterTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const files = 16
+		secure := newTLSListener(t, tls.NoClientCert, nil)
+		plain := newPipedListener(t, Config{Group: secure.group, FileLimit: func() int64 { return files }})
+		var all []*testClient
+		for range MaxConnections(files) {
+			all = append(all, secure.connectAs(t, nil))
+			all[len(all)-1].ping()
+		}
+		late := plain.connect(t)
+		if elapse(time.Second); secure.group.Connections() != MaxConnections(files) {
+			t.Fatalf("%d connections, want %d", secure.group.Connections(), MaxConnections(files))
+		}
+		all[0].Close()
+		late.ping()
+	})
+}
