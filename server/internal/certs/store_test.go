@@ -36,7 +36,8 @@ func TestReloadSwapsAllFilesOrNone(t *testing.T) {
 	}
 	write(t, files.Certificate, string(renewed.PEM))
 	write(t, files.CA, string(ca.PEM))
-	if store.Reload() == nil || store.Reload() == nil || store.Bundle() != old || store.Failures() != 2 ||
+	first, second := store.Reload(), store.Reload()
+	if first == nil || second == nil || store.Bundle() != old || store.Failures() != 2 ||
 		!strings.Contains(store.Problem(), "does not belong") || strings.Count(lines.String(), "\n") != 1 {
 		t.Fatalf("with the old key: %d failures\n%s", store.Failures(), lines)
 	}
