@@ -36,7 +36,7 @@ const (
 var allPatches = []patch{
 	snapshotOften,
 	logRestore,
-	{`err := .*\.RaiseLevel\(level\)`, `crashAt("` + beforeFormat + `"); $0`},
+	{`err := .*\.RaiseLevel\(level\) \}\)`, `crashAt("` + beforeFormat + `"); $0`},
 	{`_, _, err := .*\.Change\(.*&metadata\.ConfirmLevel\{.*\}\)`,
 		`crashAt("` + beforeConfirm + `"); $0; if err == nil { crashAt("` + afterConfirm + `") }`},
 }
