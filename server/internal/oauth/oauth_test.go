@@ -65,7 +65,8 @@ func start(t testing.TB, c Config, handler http.Handler) *Verifier {
 		v.keys.source.client.Transport = inMemory{handler}
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { v.Run(t.Context()) })
+	ctx := t.Context() // not in the goroutine: a testing.F panics once its target runs
+	wg.Go(func() { v.Run(ctx) })
 	t.Cleanup(wg.Wait)
 	return v
 }
