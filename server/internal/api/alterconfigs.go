@@ -140,6 +140,8 @@ func (h *configHandlers) applyAlteration(ctx context.Context, c *client, a alter
 			logger.Info("altered the security switches", "authorizer", r.Switches.Authorizer, "rpc_tls_required", r.Switches.RPCTLSRequired, "client", c.RemoteAddr, "principal", c.Principal)
 			if r.OnlyStricter { // the operator's next step is to log in as that user
 				_ = h.users.ApplyBootstrap(ctx) // RunBootstrap retries, and logs a rejection
+				// Another broker may have made the user first, and then nothing has waited for the rest.
+				h.meta.AwaitApplied(ctx, h.meta.View().Index())
 			}
 		case *metadata.RevokeSerials:
 			logger.Info("altered the revoked certificates", "added", r.Add, "removed", r.Remove, "client", c.RemoteAddr, "principal", c.Principal)
