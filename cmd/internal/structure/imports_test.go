@@ -28,8 +28,8 @@ var layers = [][]string{
 	{"replication"},
 
 	under("server/internal", "certs", "sasl", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
-	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "acl", "quota"),
-	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions")),
+	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "acl"),
+	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "quota")),
 	under("server/internal", "api/routing", "login", "api/access"),
 	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "audit"),
 	under("server/internal", "api", "httpapi"),

@@ -4,11 +4,11 @@ import (
 	"hash/maphash"
 	"iter"
 	"log/slog"
-	"net/netip"
 	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/logging"
 )
 
@@ -63,11 +63,10 @@ func (m *Manager) Accept(host string) (delay time.Duration, ok bool) {
 
 // canonicalAddress returns the one spelling of an IP address in which quotas are stored.
 func canonicalAddress(text string) (string, bool) {
-	address, err := netip.ParseAddr(text)
-	if err != nil {
-		return text, false
+	if address := acl.ParseHost(text); address.IsValid() {
+		return address.String(), true
 	}
-	return address.Unmap().WithZone("").String(), true
+	return text, false
 }
 
 // report counts a throttle time, and logs it once a minute for a client, whose owner otherwise sees
