@@ -119,8 +119,8 @@ var auditedChanges = []struct {
 	{&kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 30_000, AllowReplicationFactorChange: true, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "t",
 		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1}}}}}}, "success User:admin AlterPartitionReassignments topic t [partition=0 replicas=[1]]"},
 	{deleteRequest("t"), "success User:admin DeleteTopics topic t"},
-	{&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, "failure User:admin DeleteGroups group g"},
-	{&kmsg.OffsetDeleteRequest{Group: "g"}, "failure User:admin OffsetDelete group g"},
+	{&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, "unknown User:admin DeleteGroups group g"},
+	{&kmsg.OffsetDeleteRequest{Group: "g"}, "unknown User:admin OffsetDelete group g"},
 	{&kmsg.UpdateFeaturesRequest{Version: 2, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "f", MaxVersionLevel: 1, UpgradeType: 1}}}, "failure User:admin UpdateFeatures cluster"},
 	{&kmsg.UnregisterBrokerRequest{BrokerID: 9}, "failure User:admin UnregisterBroker broker 9"},
 	{&kmsg.CreateACLsRequest{Version: 3, Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: 2, ResourceName: "t", ResourcePatternType: 3, Principal: "User:bob", Host: "*", Operation: 3, PermissionType: 3}}},
@@ -152,6 +152,14 @@ func TestAuditRecords(t *testing.T) {
 	for _, c := range auditedChanges {
 		admin.Request(t, c.request)
 		want = append(want, c.record)
+		apitest.Eventually(t, "a ready leader of t", func() bool { // CreateTopics waits for a limited time only
+			topic, exists := b.router.View().TopicNamed("t")
+			if !exists {
+				return true
+			}
+			_, leader, failure := b.router.Leading(topic, 0, -1)
+			return failure == nil && leader.Ready
+		})
 	}
 	wantCode(t, anybody, createRequest("open"), nil)
 	wantCode(t, anybody, apitest.EditRequest(metadata.AuditTopic, "retention.ms=1"), kerr.ClusterAuthorizationFailed)
@@ -228,12 +236,17 @@ func TestAuditBesideAClientsTopic(t *testing.T) {
 	defer admin.Close()
 	defer anybody.Close()
 	wantCode(t, admin, createRequest("t"), nil)
-	before := hostCluster{b.host}.View()
 	for _, c := range auditedChanges {
 		wantCode(t, anybody, c.request, kerr.PolicyViolation)
 	}
-	if topic, _ := before.TopicNamed(metadata.AuditTopic); topic.Internal || before.Index() != (hostCluster{b.host}).View().Index() {
-		t.Error("the metadata has changed")
+	view := b.router.View()
+	_, created := view.TopicNamed("auto")
+	_, added := view.User("bob")
+	if topic, kept := view.TopicNamed("t"); created || added || !kept || len(topic.Partitions) != 1 || len(topic.Configs) != 0 {
+		t.Error("a refused request has changed the metadata")
+	}
+	if topic, _ := view.TopicNamed(metadata.AuditTopic); topic.Internal {
+		t.Error("the audit has taken the client's topic")
 	}
 	wantCode(t, admin, deleteRequest(metadata.AuditTopic), nil)
 	apitest.Eventually(t, "an empty queue", func() bool { return b.api.Audit().Stats().QueuedBytes == 0 })
@@ -255,5 +268,9 @@ func TestAuditOfThreeBrokers(t *testing.T) {
 	other := apitest.Dial(t, addrs[first%3])
 	defer other.Close()
 	other.Request(t, deleteRequest("missing"))
-	wantAudit(t, addrs[first%3], fmt.Sprint(first, " stop"), fmt.Sprint(first%3+1, " change failure User:ANONYMOUS DeleteTopics topic missing"))
+	want := []string{fmt.Sprint(first%3+1, " change failure User:ANONYMOUS DeleteTopics topic missing")}
+	if brokers[first-1].api.Audit().Stats().QueuedBytes == 0 { // a stop waits for 2 s only
+		want = append(want, fmt.Sprint(first, " stop"))
+	}
+	wantAudit(t, addrs[first%3], want...)
 }

@@ -137,9 +137,8 @@ func (h *metadataHandlers) requestedTopic(ctx context.Context, r *request, ref r
 		} else if err := metadata.CheckTopicName(ref.Name); err != nil {
 			failure = apierror.New(kerr.InvalidTopicException, "")
 		} else if mayCreate && !r.usage.Exceeded(quota.Mutations) { // else the client asks again
-			if t, failure = h.creator.automatic(ctx, ref.Name); failure == nil && !t.Internal {
+			if t, failure = r.createAutomatically(ctx, h.creator, ref.Name); failure == nil && !t.Internal {
 				r.usage.Charge(quota.Mutations, float64(len(t.Partitions)))
-				r.client.dispatcher.audit.CreatedAutomatically(r.client.Session, t.Name)
 			}
 		}
 	}

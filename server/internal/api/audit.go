@@ -44,8 +44,14 @@ func (r *request) audited(ctx context.Context, handle func(context.Context, *req
 	if err != nil {
 		resp = nil
 	}
-	d.audit.Change(audit.Request{Session: r.client.Session, API: r.row.name, Body: body, Response: resp, View: d.meta.View()})
+	d.audit.Change(audit.Request{Session: r.client.Session, API: r.row.name, Body: body, Response: resp, View: d.meta.View(), Stopping: d.meta.stopping})
 	return resp, err
+}
+
+// createAutomatically creates a topic that a Metadata request names, and records that unless another
+// request has been faster.
+func (r *request) createAutomatically(ctx context.Context, creator *topicCreator, name string) (*metadata.Topic, *apierror.Error) {
+	return creator.automatic(ctx, name, func(code int16) { r.client.dispatcher.audit.CreatedAutomatically(r.client.Session, name, code) })
 }
 
 // auditRefusal rejects a change that the audit has no room for.

@@ -69,6 +69,8 @@ type topicSpec struct {
 	assignment [][]metadata.NodeID // instead of both, by partition
 	configs    map[string]string
 	audit      bool // the broker's own __audit
+	// tried, unless nil, gets the error code of an attempt by once that has not found the topic there.
+	tried func(code int16)
 }
 
 // plan checks a topic against the cluster and places its replicas.
@@ -277,8 +279,9 @@ func (c *topicCreator) canElect(p metadata.Partition) bool {
 	return serving > len(p.Replicas)/2
 }
 
-// automatic creates a topic with the default configuration because a client named it.
-func (c *topicCreator) automatic(ctx context.Context, name string) (*metadata.Topic, *apierror.Error) {
+// automatic creates a topic with the default configuration because a client named it. See
+// topicSpec for tried.
+func (c *topicCreator) automatic(ctx context.Context, name string, tried func(code int16)) (*metadata.Topic, *apierror.Error) {
 	if name == offsetsTopic { // its number of partitions is permanent
 		return c.offsets(ctx)
 	}
@@ -288,7 +291,7 @@ func (c *topicCreator) automatic(ctx context.Context, name string) (*metadata.To
 	if f := cmp.Or(checkReserved(name), c.checkAuditName(name)); f != nil { // clients do not retry this code in Metadata
 		return nil, apierror.New(kerr.InvalidTopicException, f.Message)
 	}
-	t, f := c.once(ctx, &topicSpec{name: name, partitions: -1, factor: -1})
+	t, f := c.once(ctx, &topicSpec{name: name, partitions: -1, factor: -1, tried: tried})
 	if f != nil && f.Code == kerr.PolicyViolation.Code { // Metadata has no field for the message
 		c.rejections.Do(func() { c.logger.Warn("a topic is not created automatically", "topic", name, "err", f) })
 	}
@@ -362,7 +365,17 @@ func (c *topicCreator) once(ctx context.Context, spec *topicSpec) (*metadata.Top
 	if t, ok := c.meta.View().TopicNamed(spec.name); ok {
 		return t, nil
 	}
+	if ctx.Err() != nil { // an attempt would only leave the outcome unknown
+		return nil, apierror.New(kerr.LeaderNotAvailable, "")
+	}
 	t, failure := c.create(ctx, spec)
+	switch {
+	case spec.tried == nil:
+	case failure == nil:
+		spec.tried(0)
+	case failure.Code != kerr.TopicAlreadyExists.Code:
+		spec.tried(failure.Code)
+	}
 	if failure != nil && failure.Code == kerr.TopicAlreadyExists.Code { // another broker was faster
 		var ok bool
 		if t, ok = c.meta.recentView(ctx).TopicNamed(spec.name); !ok {

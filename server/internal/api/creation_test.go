@@ -24,10 +24,10 @@ import (
 // Many clients that name a new topic at once create it once.
 func TestAutomaticCreationHappensOnce(t *testing.T) {
 	n := newTestNode(t, 1, nil)
-	ids := make(chan segment.TopicID, 20)
+	ids, attempts := make(chan segment.TopicID, 20), make(chan int16, 20)
 	for range cap(ids) {
 		go func() {
-			topic, failure := n.h.topics.creator.automatic(context.Background(), "new")
+			topic, failure := n.h.topics.creator.automatic(context.Background(), "new", func(code int16) { attempts <- code })
 			if failure != nil {
 				t.Error(failure)
 				ids <- segment.TopicID{}
@@ -41,6 +41,9 @@ func TestAutomaticCreationHappensOnce(t *testing.T) {
 		if id := <-ids; id != first || id.IsZero() {
 			t.Fatalf("topics %s and %s", first, id)
 		}
+	}
+	if count := len(attempts); count != 1 || <-attempts != 0 {
+		t.Errorf("the audit would have %d creations, or a failed one", count)
 	}
 }
 
@@ -174,7 +177,7 @@ func TestResignedControllerRedirectsClients(t *testing.T) {
 	if got := n.Call(t, apitest.CreateRequest("x", 1, 1)).(*kmsg.CreateTopicsResponse).Topics[0]; got.ErrorCode != kerr.NotController.Code {
 		t.Errorf("create: code %d", got.ErrorCode)
 	}
-	if _, failure := n.h.topics.creator.automatic(t.Context(), "automatic"); failure == nil || failure.Code != kerr.LeaderNotAvailable.Code {
+	if _, failure := n.h.topics.creator.automatic(t.Context(), "automatic", nil); failure == nil || failure.Code != kerr.LeaderNotAvailable.Code {
 		t.Errorf("a topic that is made because somebody asks for it: %v", failure)
 	}
 }

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"context"
 	"reflect"
 	"slices"
 
@@ -31,6 +32,9 @@ type change struct {
 	code       int16
 	details    []string
 }
+
+// rejected reports whether it is certain that nothing has changed.
+func (c *change) rejected() bool { return c.code != 0 && outcomeOf(c.code) != unknown }
 
 // describer lists the changes of one request.
 type describer func(request kmsg.Request, response kmsg.Response) []change
@@ -83,10 +87,12 @@ type Request struct {
 	Response kmsg.Response
 	// View is the metadata after the request.
 	View *metadata.View
+	// Stopping is done once the broker begins to stop. It ends the waits for the queue.
+	Stopping context.Context
 }
 
 // Change records each change that a request has asked for. It leaves out the response's messages,
-// which may quote a secret.
+// which may quote a secret. Between two changes it waits for a queue that is long but moving.
 func (l *Log) Change(r Request) {
 	if l == nil {
 		return
@@ -97,18 +103,23 @@ func (l *Log) Change(r Request) {
 	} else {
 		changes = []change{{code: noResult}}
 	}
-	for _, c := range changes {
-		if _, exists := r.View.User(c.name); c.kind == onUser && c.code != 0 && !exists {
-			c.name = "" // it may be a password
+	for i, c := range changes {
+		if c.kind == onUser && c.rejected() {
+			if _, exists := r.View.User(c.name); !exists {
+				c.name = "" // it may be a password
+			}
+		}
+		if i > 0 && !c.rejected() {
+			l.pace(r.Stopping)
 		}
 		l.change(r.Session, r.API, c)
 	}
 }
 
-// CreatedAutomatically records that a Metadata request has created a topic.
-func (l *Log) CreatedAutomatically(s *network.Session, topic string) {
+// CreatedAutomatically records how the creation of a topic for a Metadata request has ended.
+func (l *Log) CreatedAutomatically(s *network.Session, topic string, code int16) {
 	if l != nil {
-		l.change(s, "CreateTopics", change{kind: onTopic, name: topic, details: []string{"automatic"}})
+		l.change(s, "CreateTopics", change{onTopic, topic, code, []string{"automatic"}})
 	}
 }
 
@@ -126,11 +137,13 @@ func (l *Log) change(s *network.Session, api string, c change) {
 	}
 }
 
+// outcomeOf returns what an error code says of a change. A controller that resigns, and a coordinator
+// that gives up waiting for its write, may have made it.
 func outcomeOf(code int16) string {
 	switch code {
 	case 0:
 		return succeeded
-	case noResult, kerr.RequestTimedOut.Code, kerr.UnknownServerError.Code:
+	case noResult, kerr.RequestTimedOut.Code, kerr.UnknownServerError.Code, kerr.NotController.Code, kerr.CoordinatorNotAvailable.Code:
 		return unknown
 	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:
 		return denied
@@ -151,11 +164,8 @@ func (r results[K]) add(key K, code int16) {
 	r[key] = code
 }
 
-// of returns the code of a resource, unless the response has the error whole for all of them.
-func (r results[K]) of(key K, whole int16) int16 {
-	if whole != 0 {
-		return whole
-	}
+// of returns the code of a resource.
+func (r results[K]) of(key K) int16 {
 	if code, ok := r[key]; ok {
 		return code
 	}

@@ -31,7 +31,7 @@ func createTopics(q *kmsg.CreateTopicsRequest, r *kmsg.CreateTopicsResponse) (al
 		codes.add(t.Topic, t.ErrorCode)
 	}
 	for _, t := range q.Topics {
-		c := change{kind: onTopic, name: t.Topic, code: codes.of(t.Topic, 0)}
+		c := change{kind: onTopic, name: t.Topic, code: codes.of(t.Topic)}
 		if partitions := max(int(t.NumPartitions), len(t.ReplicaAssignment)); partitions > 0 {
 			c.details = append(c.details, pair("partitions", partitions))
 		}
@@ -80,7 +80,7 @@ func createPartitions(q *kmsg.CreatePartitionsRequest, r *kmsg.CreatePartitionsR
 		codes.add(t.Topic, t.ErrorCode)
 	}
 	for _, t := range q.Topics {
-		all = append(all, change{onTopic, t.Topic, codes.of(t.Topic, 0), []string{pair("partitions", t.Count)}})
+		all = append(all, change{onTopic, t.Topic, codes.of(t.Topic), []string{pair("partitions", t.Count)}})
 	}
 	return all
 }
@@ -107,9 +107,16 @@ func offsetDelete(q *kmsg.OffsetDeleteRequest, r *kmsg.OffsetDeleteResponse) (al
 	if r.ErrorCode != 0 {
 		return []change{{kind: onGroup, name: q.Group, code: r.ErrorCode}}
 	}
+	deleted := map[partition]bool{} // a request may name one a million times
 	for _, t := range r.Topics {
 		topic := pair("topic", cut(t.Topic))
 		for _, p := range t.Partitions {
+			if id := (partition{t.Topic, p.Partition}); p.ErrorCode == 0 {
+				if deleted[id] {
+					continue
+				}
+				deleted[id] = true
+			}
 			all = append(all, change{onGroup, q.Group, p.ErrorCode, []string{topic, pair("partition", p.Partition)}})
 		}
 	}
@@ -143,20 +150,18 @@ func electLeaders(q *kmsg.ElectLeadersRequest, r *kmsg.ElectLeadersResponse) (al
 	return all
 }
 
+// reassign goes by position, since the response has the order of the request.
 func reassign(q *kmsg.AlterPartitionAssignmentsRequest, r *kmsg.AlterPartitionAssignmentsResponse) (all []change) {
-	codes := results[partition]{}
-	for _, t := range r.Topics {
-		for _, p := range t.Partitions {
-			codes.add(partition{t.Topic, p.Partition}, p.ErrorCode)
-		}
-	}
-	for _, t := range q.Topics {
-		for _, p := range t.Partitions {
-			id, target := partition{t.Topic, p.Partition}, "cancel"
+	for i, t := range q.Topics {
+		for j, p := range t.Partitions {
+			code, target := noResult, "cancel"
+			if i < len(r.Topics) && j < len(r.Topics[i].Partitions) {
+				code = r.Topics[i].Partitions[j].ErrorCode
+			}
 			if p.Replicas != nil {
 				target = pair("replicas", p.Replicas)
 			}
-			all = append(all, id.change(codes.of(id, r.ErrorCode), target))
+			all = append(all, partition{t.Topic, p.Partition}.change(cmp.Or(r.ErrorCode, code), target))
 		}
 	}
 	return all

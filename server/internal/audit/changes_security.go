@@ -38,10 +38,10 @@ func createACLs(q *kmsg.CreateACLsRequest, r *kmsg.CreateACLsResponse) (all []ch
 }
 
 // deleteACLs lists the ACLs that the filters have matched, and the filters that have failed.
-func deleteACLs(_ *kmsg.DeleteACLsRequest, r *kmsg.DeleteACLsResponse) (all []change) {
-	for _, result := range r.Results {
-		if result.ErrorCode != 0 {
-			all = append(all, change{kind: onACL, code: result.ErrorCode})
+func deleteACLs(q *kmsg.DeleteACLsRequest, r *kmsg.DeleteACLsResponse) (all []change) {
+	for i, result := range r.Results {
+		if result.ErrorCode != 0 && i < len(q.Filters) {
+			all = append(all, change{kind: onACL, code: result.ErrorCode, details: filterDetails(&q.Filters[i])})
 		}
 		for _, a := range result.MatchingACLs {
 			all = append(all, aclChange(kmsg.CreateACLsRequestCreation{ResourceType: a.ResourceType, ResourceName: a.ResourceName, ResourcePatternType: a.ResourcePatternType,
@@ -49,6 +49,29 @@ func deleteACLs(_ *kmsg.DeleteACLsRequest, r *kmsg.DeleteACLsResponse) (all []ch
 		}
 	}
 	return all
+}
+
+// filterDetails lists the fields by which a filter selects ACLs.
+func filterDetails(f *kmsg.DeleteACLsRequestFilter) (details []string) {
+	add := func(field string, value *string) {
+		if value != nil {
+			details = append(details, pair(field, *value))
+		}
+	}
+	word := func(name string) *string {
+		if name = strings.ToLower(name); name == "any" {
+			return nil
+		}
+		return &name
+	}
+	add("permission", word(f.PermissionType.String()))
+	add("principal", f.Principal)
+	add("operation", word(acl.OperationName(f.Operation)))
+	add("type", word(acl.TypeName(f.ResourceType)))
+	add("pattern", word(f.ResourcePatternType.String()))
+	add("name", f.ResourceName)
+	add("host", f.Host)
+	return details
 }
 
 // entityName returns such as "client-id=(default) user=alice".
@@ -71,7 +94,7 @@ func alterQuotas(q *kmsg.AlterClientQuotasRequest, r *kmsg.AlterClientQuotasResp
 	}
 	for _, entry := range q.Entries {
 		c := change{kind: onQuota, name: entityName(entry.Entity)}
-		c.code = codes.of(c.name, 0)
+		c.code = codes.of(c.name)
 		for _, op := range entry.Ops {
 			text := "set " + pair(op.Key, strconv.FormatFloat(op.Value, 'f', -1, 64))
 			if op.Remove {

@@ -8,6 +8,6 @@
 //	log.Login(outcome)
 //	log.Flush() // when the broker stops
 //
-// Reporting an event never waits for the topic. Without audit the Log is nil, and its methods do
+// Only [Log.Change] can wait for the topic. Without audit the Log is nil, and its methods do
 // nothing. docs/security/audit.md describes the records.
 package audit

@@ -18,6 +18,8 @@ const (
 	// logins or denials neither displaces them nor has them refused.
 	queueBytes  = 16 << 20
 	floodBytes  = queueBytes / 4 * 3
+	paceBytes   = queueBytes / 2 // see pace
+	pacePause   = 10 * time.Millisecond
 	batchBytes  = 256 << 10
 	retryPause  = 250 * time.Millisecond
 	flushWait   = 2 * time.Second
@@ -108,6 +110,19 @@ func (l *Log) enqueue(e *event) {
 	l.mu.Unlock()
 	if signal(l.queued); begins {
 		l.config.Logger.Warn("the audit's queue is full: events are dropped, and counted", "topic", metadata.AuditTopic)
+	}
+}
+
+// pace waits while the queue is half full, unless an append has failed. A request with many changes
+// would otherwise outrun a healthy topic, and have its own records and those of others dropped.
+func (l *Log) pace(ctx context.Context) {
+	for {
+		l.mu.Lock()
+		behind := l.stats.QueuedBytes >= paceBytes && l.failingSince.IsZero()
+		l.mu.Unlock()
+		if !behind || !sleep(ctx, pacePause) {
+			return
+		}
 	}
 }
 

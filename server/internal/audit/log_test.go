@@ -16,6 +16,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -28,6 +29,7 @@ import (
 type fixture struct {
 	*Log
 	down    atomic.Bool
+	slow    atomic.Bool // an append takes a second
 	mu      sync.Mutex
 	written [][]byte
 }
@@ -37,6 +39,9 @@ func start(t *testing.T, refuse bool) *fixture {
 	f.Log = New(Config{Node: 1, Refuse: refuse, Logger: slog.New(slog.DiscardHandler), Append: func(_ context.Context, records [][]byte) error {
 		if f.down.Load() {
 			return errors.New("down")
+		}
+		if f.slow.Load() {
+			time.Sleep(time.Second)
 		}
 		if size := len(bytes.Join(records, []byte{'\n'})); size > maxCallBytes {
 			t.Errorf("a call of %d bytes", size)
@@ -193,6 +198,69 @@ func TestEveryKeyOfAChangeIsRecorded(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	})
+}
+
+func TestALargeChangeWaitsOnlyForAQueueThatMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, false)
+		request := Request{Session: &network.Session{}, Stopping: t.Context(), Body: &kmsg.DeleteGroupsRequest{},
+			Response: &kmsg.DeleteGroupsResponse{Groups: slices.Repeat([]kmsg.DeleteGroupsResponseGroup{{Group: "g"}}, 3)}}
+		f.down.Store(true)
+		f.fill(typeLogin)
+		f.take(t, 0)
+		began := time.Now()
+		if f.Change(request); time.Since(began) != 0 {
+			t.Errorf("it waited %v for a topic that is down", time.Since(began))
+		}
+		f.slow.Store(true)
+		f.down.Store(false)
+		f.take(t, 2*time.Second)
+		if f.Change(request); f.Stats().QueuedBytes > paceBytes+maxText {
+			t.Errorf("it did not wait: %+v", f.Stats())
+		}
+		f.slow.Store(false)
+		f.take(t, time.Second)
+	})
+}
+
+func TestOutcomesOfChanges(t *testing.T) {
+	users := func(code *kerr.Error) kmsg.Response {
+		return &kmsg.AlterUserSCRAMCredentialsResponse{Results: []kmsg.AlterUserSCRAMCredentialsResponseResult{{User: "new", ErrorCode: code.Code}}}
+	}
+	moves := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1}}, {Replicas: []int32{9}}}
+	for _, tt := range []struct {
+		request  kmsg.Request
+		response kmsg.Response
+		want     string
+	}{
+		{&kmsg.AlterUserSCRAMCredentialsRequest{}, users(kerr.ResourceNotFound), "failure  [];"},
+		{&kmsg.AlterUserSCRAMCredentialsRequest{}, users(kerr.RequestTimedOut), "unknown new [];"},
+		{&kmsg.AlterUserSCRAMCredentialsRequest{}, users(kerr.NotController), "unknown new [];"},
+		{&kmsg.OffsetDeleteRequest{Group: "g"}, &kmsg.OffsetDeleteResponse{ErrorCode: kerr.CoordinatorNotAvailable.Code}, "unknown g [];"},
+		{&kmsg.OffsetDeleteRequest{Group: "g"}, &kmsg.OffsetDeleteResponse{Topics: []kmsg.OffsetDeleteResponseTopic{{Topic: "t",
+			Partitions: make([]kmsg.OffsetDeleteResponseTopicPartition, 3)}}}, "success g [topic=t partition=0];"},
+		{&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: acl.Topic, ResourcePatternType: 1, Operation: 1, PermissionType: 2, Principal: new("User:eve")}}},
+			&kmsg.DeleteACLsResponse{Results: []kmsg.DeleteACLsResponseResult{{ErrorCode: kerr.RequestTimedOut.Code}}}, "unknown  [permission=deny principal=User:eve type=topic];"},
+		{&kmsg.AlterPartitionAssignmentsRequest{Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "t", Partitions: moves}}},
+			&kmsg.AlterPartitionAssignmentsResponse{Topics: []kmsg.AlterPartitionAssignmentsResponseTopic{{Topic: "t",
+				Partitions: []kmsg.AlterPartitionAssignmentsResponseTopicPartition{{}, {ErrorCode: kerr.InvalidReplicaAssignment.Code}}}}},
+			"success t [partition=0 replicas=[1]];failure t [partition=0 replicas=[9]];"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, got := start(t, false), ""
+			request := Request{Session: &network.Session{}, Stopping: t.Context(), Body: tt.request, Response: tt.response}
+			if tt.request.Key() == int16(kmsg.AlterUserSCRAMCredentials) { // a lookup for each partition would copy a topic's long name
+				request.View = new(metadata.View)
+			}
+			f.Change(request)
+			for _, e := range f.take(t, 0) {
+				got += fmt.Sprintf("%s %s %v;", e.Outcome, e.Resource, e.Details)
+			}
+			if got != tt.want {
+				t.Errorf("%T: %q, want %q", tt.request, got, tt.want)
+			}
+		})
+	}
 }
 
 func FuzzRecord(f *testing.F) {
