@@ -27,6 +27,7 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
+	under("server/internal", "principals"),
 	under("server/internal", "certs", "sasl", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
 	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "acl"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "quota")),

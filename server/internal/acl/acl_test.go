@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // fixture is an Authorizer on the real state machine.
@@ -108,7 +109,7 @@ func TestDecisionsAreThoseOfAPlainLoop(t *testing.T) {
 				f.apply(&metadata.DeleteACLs{ACLs: []metadata.ACL{gone}})
 			default:
 				model = append(model, metadata.ACL{ResourceType: int8(pick(r, Topic, Topic, Group)), PatternType: pick(r, literal, prefixed), Resource: pick(r, names...),
-					Principal: pick(r, "User:a", "User:b", "User:root", everyone), Host: pick(r, "*", "*", "10.0.0.1"),
+					Principal: pick(r, "User:a", "User:b", "User:root", principals.Everyone), Host: pick(r, "*", "*", "10.0.0.1"),
 					Operation: int8(pick(r, append(Operations(Topic), kmsg.ACLOperationAll, kmsg.ACLOperationAll)...)), Permission: pick(r, allow, allow, deny)})
 				f.apply(&metadata.CreateACLs{ACLs: model[len(model)-1:]})
 			}
@@ -186,7 +187,7 @@ func TestNextIndexDoesNotWaitForTheMissingPermissions(t *testing.T) {
 
 func TestConnectionWithoutAPrincipalIsDenied(t *testing.T) {
 	f := newFixture(t, Config{AllowIfNoACL: true})
-	if f.Allowed(Subject{}, OnCluster(Describe)) || !f.Allowed(Subject{Principal: anonymous}, OnCluster(Describe)) {
+	if f.Allowed(Subject{}, OnCluster(Describe)) || !f.Allowed(Subject{Principal: principals.Anonymous}, OnCluster(Describe)) {
 		t.Error("allow.everyone.if.no.acl.found must allow every principal, and nobody else")
 	}
 }
@@ -213,7 +214,7 @@ func TestDenialsAreRecordedWithinLimits(t *testing.T) {
 		if n, lines := len(f.Missing().Missing), strings.Count(f.log.String(), "\n"); n != maxMissing || lines != f.lines.Lines || f.Counts().Denied != 0 || f.Counts().Logged <= maxMissing {
 			t.Errorf("%d entries, %d lines in the log, counts %+v", n, lines, f.Counts())
 		}
-		f.apply(&metadata.CreateACLs{ACLs: []metadata.ACL{rule(allow, everyone, Read, prefixed, "t")}})
+		f.apply(&metadata.CreateACLs{ACLs: []metadata.ACL{rule(allow, principals.Everyone, Read, prefixed, "t")}})
 		if f.refresh(); len(f.missing.seen) != 1 || len(f.missing.byPrincipal) != 1 {
 			t.Errorf("%d entries are left of what an ACL now allows", len(f.missing.seen)-1)
 		}

@@ -37,10 +37,6 @@ const (
 	// Wildcard as a literal resource or as a host matches all.
 	Wildcard = "*"
 
-	userPrefix = "User:"
-	everyone   = userPrefix + Wildcard
-	anonymous  = userPrefix + "ANONYMOUS"
-
 	literal  = int8(kmsg.ACLResourcePatternTypeLiteral)
 	prefixed = int8(kmsg.ACLResourcePatternTypePrefixed)
 	allow    = int8(kmsg.ACLPermissionTypeAllow)

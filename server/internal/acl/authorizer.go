@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/logging"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // Config configures an Authorizer. Its functions must neither lock nor allocate.
@@ -90,7 +90,7 @@ func (a *Authorizer) IsSuperuser(s Subject) bool {
 	if slices.Contains(a.config.SuperUsers, s.Principal) {
 		return true
 	}
-	name, isUser := strings.CutPrefix(s.Principal, userPrefix)
+	name, isUser := principals.Name(s.Principal)
 	if !isUser || !s.ByPassword {
 		return false
 	}
@@ -136,7 +136,7 @@ func (a *Authorizer) AllowsSome(s Subject, op kmsg.ACLOperation, resourceType km
 	}
 	for acl := range a.View().ACLs() {
 		if acl.ResourceType != int8(resourceType) || acl.Permission != allow || !covers(&acl, op) ||
-			acl.Principal != s.Principal && acl.Principal != everyone {
+			acl.Principal != s.Principal && acl.Principal != principals.Everyone {
 			continue
 		}
 		name := acl.Resource

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // Validate returns why an ACL cannot be created, or nil. Unlike Kafka it rejects a principal or a
@@ -43,7 +44,7 @@ func Validate(a metadata.ACL) error {
 
 // CheckPrincipal returns an error unless the text is "User:" and a name.
 func CheckPrincipal(principal string) error {
-	if name, ok := strings.CutPrefix(principal, userPrefix); !ok || name == "" || !printable(name) {
+	if name, ok := principals.Name(principal); !ok || name == "" || !printable(name) {
 		return fmt.Errorf("principal %.80q: want User:NAME, or User:* for everybody", principal)
 	}
 	return nil

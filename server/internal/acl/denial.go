@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // Denial is an action that a client asked for and that the ACLs do not allow.
@@ -34,7 +35,7 @@ func (d *Denial) Message() string { return d.MessageAbout(d.Action.String()) }
 // of the resource.
 func (d *Denial) MessageAbout(action string) string {
 	who := d.Subject.Principal
-	if who == anonymous {
+	if who == principals.Anonymous {
 		who += " (a client that has not logged in)"
 	}
 	switch {

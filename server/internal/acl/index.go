@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // index holds one version of the ACLs, and never changes. A decision costs one lookup for the name,
@@ -67,7 +68,7 @@ func (x *index) search(s *Subject, action Action) (v verdict) {
 			return
 		}
 		v.found = true
-		for _, entries := range [...][]entry{byPrincipal[s.Principal], byPrincipal[everyone]} {
+		for _, entries := range [...][]entry{byPrincipal[s.Principal], byPrincipal[principals.Everyone]} {
 			for i := range entries {
 				v.consider(&entries[i], s.Host, action.Operation)
 			}
@@ -90,7 +91,7 @@ func scan(view *metadata.View, s Subject, action Action) (v verdict) {
 		if acl.ResourceType != int8(action.Type) || !matchesName(&acl, action.Name) {
 			continue
 		}
-		if v.found = true; acl.Principal == s.Principal || acl.Principal == everyone {
+		if v.found = true; acl.Principal == s.Principal || acl.Principal == principals.Everyone {
 			e := entryOf(acl)
 			v.consider(&e, s.Host, action.Operation)
 		}
@@ -129,7 +130,7 @@ func precedence(a, b *metadata.ACL) int {
 		cmp.Compare(a.Permission, b.Permission),
 		lastIf(a.Resource == Wildcard)-lastIf(b.Resource == Wildcard),
 		cmp.Compare(a.PatternType, b.PatternType), cmp.Compare(len(b.Resource), len(a.Resource)),
-		lastIf(a.Principal == everyone)-lastIf(b.Principal == everyone),
+		lastIf(a.Principal == principals.Everyone)-lastIf(b.Principal == principals.Everyone),
 		strings.Compare(b.Host, a.Host), cmp.Compare(b.Operation, a.Operation))
 }
 

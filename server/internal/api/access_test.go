@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/tags"
 )
 
@@ -360,7 +361,7 @@ func TestChainRejectsAcksZeroWithoutAResponse(t *testing.T) {
 func TestGrantsOfProduceAndFetchDoNotAllocate(t *testing.T) {
 	acls := []metadata.ACL{onTopic(kmsg.ACLOperationAll, "t"), allowing("User:alice", acl.Write, acl.TransactionalID, "tx")}
 	inGuardedScene(t, acls, func(t *testing.T, s *guardedScene) {
-		for principal, mode := range map[string]metadata.AuthorizerMode{network.Anonymous: metadata.AuthorizerOff, "User:bob": metadata.AuthorizerLog, "User:alice": metadata.AuthorizerEnforce} {
+		for principal, mode := range map[string]metadata.AuthorizerMode{principals.Anonymous: metadata.AuthorizerOff, "User:bob": metadata.AuthorizerLog, "User:alice": metadata.AuthorizerEnforce} {
 			s.setMode(mode)
 			caller := access.NewCaller(s.node.dispatcher.Authorizer(), &network.Session{Principal: principal}, nil)
 			view, id := s.fake.View(), s.topicID("t")

@@ -2,12 +2,12 @@ package api
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/quota"
 )
 
@@ -80,7 +80,8 @@ func (throttle) admit(r *request) (kmsg.Response, error) {
 	if r.client.Principal == "" || r.Key == int16(kmsg.SASLHandshake) || r.Key == int16(kmsg.SASLAuthenticate) {
 		return nil, nil // a login has limits of its own
 	}
-	r.usage = r.client.quotas.Begin(strings.TrimPrefix(r.client.Principal, "User:"), r.ClientID)
+	user, _ := principals.Name(r.client.Principal)
+	r.usage = r.client.quotas.Begin(user, r.ClientID)
 	if r.Key == int16(kmsg.Produce) {
 		r.usage.Charge(quota.ProducedBytes, float64(r.Size))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
@@ -76,7 +77,7 @@ func newQuietNode(t testing.TB) *testNode { return newNode(t, apitest.Options{Br
 // handle passes a request to the dispatcher without a connection, and drops the response.
 func (n *testNode) handle(t testing.TB, s *network.Session, body kmsg.Request) {
 	t.Helper()
-	s.Principal = network.Anonymous
+	s.Principal = principals.Anonymous
 	response, err := n.dispatcher.Connect(s).Begin(t.Context(), newRequest(body).Request).Respond(t.Context())
 	apitest.Must(t, err)
 	if response.Release != nil {
@@ -87,5 +88,5 @@ func (n *testNode) handle(t testing.TB, s *network.Session, body kmsg.Request) {
 // newRequest returns a request of an anonymous client that has just been read.
 func newRequest(body kmsg.Request) *request {
 	in := &network.Request{Header: wire.Header{Key: body.Key(), Version: body.GetVersion()}, Body: body, Received: time.Now()}
-	return &request{Request: in, row: apis.lookup(in.Key), client: &client{Session: &network.Session{Principal: network.Anonymous}}}
+	return &request{Request: in, row: apis.lookup(in.Key), client: &client{Session: &network.Session{Principal: principals.Anonymous}}}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // The types of events. Like the outcomes and the names of the fields, they never change.
@@ -138,7 +139,7 @@ func (l *Log) Login(o login.Outcome) {
 	}
 	e := event{facts: facts{Type: typeLogin, Outcome: succeeded, Mechanism: o.Mechanism}}
 	if e.from("", o.Listener, o.Client); o.User != "" {
-		e.Principal = "User:" + o.User
+		e.Principal = principals.Of(o.User)
 	}
 	if o.Failure != nil {
 		e.Outcome, e.Reason = failed, string(o.Failure.Reason)

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // Rules is a value of ssl.principal.mapping.rules, which turns subjects into the names of users.
@@ -98,7 +100,7 @@ func (rules Rules) Principal(c *x509.Certificate) (string, error) {
 			continue
 		}
 		if name := r.apply(subject); name != "" {
-			return "User:" + name, nil
+			return principals.Of(name), nil
 		}
 		return "", fmt.Errorf("the subject %.200q gives an empty user name: check the certificate and ssl.principal.mapping.rules", subject)
 	}

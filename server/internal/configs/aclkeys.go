@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 const (
@@ -26,21 +28,21 @@ func (s *Broker) HTTPLogin() (forMetrics bool, failureDelay time.Duration) {
 	return s.text(MetricsLoginKey) == "true", time.Duration(s.Number(failureDelayKey)) * time.Millisecond
 }
 
-func splitSuperUsers(value string) (principals []string) {
+func splitSuperUsers(value string) (all []string) {
 	for principal := range strings.SplitSeq(value, ";") {
 		if principal = trimValue(principal); principal != "" {
-			principals = append(principals, principal)
+			all = append(all, principal)
 		}
 	}
-	return principals
+	return all
 }
 
 func checkSuperUsers(value string) error {
 	for _, principal := range splitSuperUsers(value) {
-		switch name, ok := strings.CutPrefix(principal, "User:"); {
+		switch name, ok := principals.Name(principal); {
 		case !ok || name == "" || name != trimValue(name):
 			return fmt.Errorf("%s: %.80q is no principal: want User:NAME", superUsersKey, principal)
-		case name == "*":
+		case principal == principals.Everyone:
 			return fmt.Errorf("%s: User:* is no wildcard here: name each superuser", superUsersKey)
 		case strings.Contains(strings.ReplaceAll(name, " ", ""), ",User:"):
 			return fmt.Errorf("%s=%.80q: separate principals by semicolons, since the name in a certificate has commas", superUsersKey, value)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/login"
-	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/sasl"
 )
 
@@ -47,7 +47,7 @@ func (a *Access) forProfiles(h http.HandlerFunc) http.HandlerFunc {
 	}
 	guarded := a.withLogin(h, func(s acl.Subject) *acl.Denial { return a.Authorizer.RequireSuperuser(s, "read profiles") })
 	return func(w http.ResponseWriter, r *http.Request) {
-		if a.Authorizer.Privileged(acl.Subject{Principal: network.Anonymous}) && (!a.HasLogin || isClosed(a.CaughtUp)) {
+		if a.Authorizer.Privileged(acl.Subject{Principal: principals.Anonymous}) && (!a.HasLogin || isClosed(a.CaughtUp)) {
 			local(w, r)
 		} else {
 			guarded(w, r)
@@ -77,7 +77,7 @@ func (a *Access) withLogin(h http.HandlerFunc, authorize func(acl.Subject) *acl.
 			return
 		}
 		host, _, _ := net.SplitHostPort(r.RemoteAddr)
-		subject := acl.Subject{Principal: "User:" + identity.Name, Host: acl.ParseHost(host), ByPassword: true, Client: r.RemoteAddr, Listener: listenerName}
+		subject := acl.Subject{Principal: principals.Of(identity.Name), Host: acl.ParseHost(host), ByPassword: true, Client: r.RemoteAddr, Listener: listenerName}
 		if denial := authorize(subject); denial != nil {
 			writeText(w, http.StatusForbidden, denial.Message()+"\n")
 			return

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/sasl"
 )
 
@@ -40,7 +41,7 @@ func (c *conversation) Progress() network.LoginProgress {
 	p := network.LoginProgress{State: c.state}
 	if c.state == network.LoggedIn {
 		identity := c.identity.Load()
-		p.Principal, p.Mechanism, p.ByPassword, p.Until = "User:"+identity.Name, c.offer.Name(), identity.ByPassword, c.until
+		p.Principal, p.Mechanism, p.ByPassword, p.Until = principals.Of(identity.Name), c.offer.Name(), identity.ByPassword, c.until
 	}
 	return p
 }

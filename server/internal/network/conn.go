@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/server/internal/admission"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 // conn is one client connection. Its reader goroutine decodes requests and puts them, as calls,
@@ -66,7 +67,7 @@ func newConn(l *Listener, socket net.Conn) *conn {
 	c := &conn{listener: l, socket: socket, stream: socket, opened: time.Now(), calls: make(chan *call, l.config.MaxInFlight)}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.session = Session{
-		Listener: l.config.Name, Protocol: l.config.Protocol, Principal: Anonymous,
+		Listener: l.config.Name, Protocol: l.config.Protocol, Principal: principals.Anonymous,
 		LocalAddr: socket.LocalAddr().String(), RemoteAddr: socket.RemoteAddr().String(),
 		Backlogged: func() bool { return c.inFlight.Load() > 1 },
 		Drain:      c.drain,

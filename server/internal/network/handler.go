@@ -69,9 +69,6 @@ const (
 	LongPoll
 )
 
-// Anonymous is the principal of a client that has not authenticated.
-const Anonymous = "User:ANONYMOUS"
-
 // Session describes one client connection. The listener sets its fields before Handler.Connect,
 // except for those that a TLS handshake or a login sets, once, before the first request that needs them.
 type Session struct {

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/certs/certstest"
+	"github.com/millrace/millrace/server/internal/principals"
 )
 
 const handshakeFailed = "a TLS handshake with a client failed"
@@ -232,7 +233,7 @@ func TestCertificateNamesThePrincipalUntilRevoked(t *testing.T) {
 		var session *Session
 		l := newTLSListener(t, tls.VerifyClientCertIfGiven, &fakeHandler{connect: func(s *Session) { session = s }})
 		anonymous := l.connectAs(t, nil)
-		if anonymous.ping(); session.Principal != Anonymous || session.Serial != "" {
+		if anonymous.ping(); session.Principal != principals.Anonymous || session.Serial != "" {
 			t.Errorf("without a certificate: %s, %q", session.Principal, session.Serial)
 		}
 		own := l.ca.Intermediate(certstest.Spec{Name: "team CA"}).Issue(certstest.Spec{Name: "alice"})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/api/apierror"
+	"github.com/millrace/millrace/server/internal/principals"
 	"github.com/millrace/millrace/server/internal/sasl"
 	"github.com/millrace/millrace/server/internal/tags"
 )
@@ -152,7 +153,7 @@ func (s *Service) Alter(ctx context.Context, caller Caller, req *kmsg.AlterUserS
 
 // check returns the error that cmd would get with this change alone.
 func (s *Service) check(view *metadata.View, cmd metadata.AlterUsers, change metadata.UserChange) *apierror.Error {
-	if cmd.Unprivileged && slices.Contains(s.config.Superusers, "User:"+change.Name) {
+	if cmd.Unprivileged && slices.Contains(s.config.Superusers, principals.Of(change.Name)) {
 		return apierror.New(kerr.ClusterAuthorizationFailed, "only a superuser may change a user that super.users names")
 	}
 	if failure := s.checkRPC(); failure != nil && len(change.Set) > 0 {
