@@ -43,7 +43,7 @@ func (b *Broker) listenerConfig(l configs.Listener, deps api.Deps) network.Confi
 	config.TLS = b.networkTLS(l)
 	config.Name, config.Protocol = l.Name, string(l.Protocol)
 	config.OwnLimits = api.ListenerLimits(l.Name, deps)
-
+	config.SetupTimeout = l.SetupTimeout()
 	if l.Protocol.SASL() {
 		config.SASL = b.saslConfig(l)
 	}

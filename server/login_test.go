@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/server/internal/api"
 	"github.com/millrace/millrace/server/internal/api/apitest"
+	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/sasl"
 	"github.com/millrace/millrace/server/oauthtest"
 )
@@ -109,11 +112,22 @@ func TestBrokerStartsWithoutItsProvider(t *testing.T) {
 	}
 }
 
+func TestListenerHasItsOwnTimeForALogin(t *testing.T) {
+	b := openBroker(t, loginConfig(t, "millrace.connection.setup.timeout.ms=20000", "listener.name.sasl_plaintext.millrace.connection.setup.timeout.ms=60000"))
+	settings, err := b.config.validate()
+	apitest.Must(t, err)
+	deps := api.Deps{Configs: configs.NewLive(1, settings, hostCluster{b.host}.View)}
+	if got := b.listenerConfig(b.config.listeners[0], deps).SetupTimeout; got != time.Minute {
+		t.Errorf("the listener allows %v", got)
+	}
+}
+
 // S8, among others.
 func TestLoginSettingsAreChecked(t *testing.T) {
 	for setting, want := range map[string]string{
 		"sasl.enabled.mechanisms=PLAIN":                                        "accept that with listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN",
 		"listener.name.sasl_plaintext.sasl.enabled.mechanisms=OAUTHBEARER":     "OAUTHBEARER needs sasl.oauthbearer.expected.issuer",
+		"listener.name.sasl_plaintext.millrace.connection.setup.timeout.ms=60": "from 10000 to 300000",
 		"sasl.enabled.mechanisms=SCRAM":                                        `unknown mechanism "SCRAM"`,
 		"sasl.enabled.mechanisms=GSSAPI,PLAIN":                                 "no Kerberos",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config=hunter2":          "millrace user create",

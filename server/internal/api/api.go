@@ -166,7 +166,7 @@ func ListenerConfig(d *Dispatcher, deps Deps) network.Config {
 	live, static := deps.Configs, deps.Configs.Static()
 	return network.Config{
 		Name: "PLAINTEXT", Protocol: "PLAINTEXT", Handler: d, Memory: deps.Memory, Logger: deps.Logger,
-		MaxRequestBytes: static.RequestMaxBytes, MaxInFlight: static.InFlight, IdleTimeout: static.Idle,
+		MaxRequestBytes: static.RequestMaxBytes, MaxInFlight: static.InFlight, IdleTimeout: static.Idle, SetupTimeout: static.SetupTimeout(),
 		ConnectionLimit: func(host string, total, fromHost int) (string, int) {
 			return live.Broker().ConnectionLimit(host, total, fromHost)
 		},

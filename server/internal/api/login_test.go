@@ -283,6 +283,19 @@ func TestLoginHasTenSeconds(t *testing.T) {
 	}
 }
 
+func TestTimeForALoginCanBeRaised(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newLoginNode(t, 0, map[string]string{"millrace.connection.setup.timeout.ms": "60000"})
+		slow, silent := n.Dial(), n.Dial()
+		apitest.Elapse(59 * time.Second)
+		if failure, _ := n.plain(slow, "alice", "secret"); failure != "" {
+			t.Fatal(failure)
+		}
+		apitest.Elapse(time.Second)
+		n.wantRejected(silent, "timeout", "within 1m0s: check the network and the client's load, or raise millrace.connection.setup.timeout.ms")
+	})
+}
+
 // S5: strangers use up no limit. A flood closes its own connections, while a client from elsewhere
 // takes its time over its login.
 func TestStrangersGiveWay(t *testing.T) {

@@ -13,6 +13,7 @@ const (
 	reauthKey       = "connections.max.reauth.ms"
 	loginBytesKey   = "sasl.server.max.receive.size"
 	failureDelayKey = "connection.failed.authentication.delay.ms"
+	setupTimeoutKey = "millrace.connection.setup.timeout.ms"
 	oauthPrefix     = "sasl.oauthbearer."
 	// ProviderCAKey names the CAs of the provider of tokens.
 	ProviderCAKey = "millrace." + oauthPrefix + "ca.location"
@@ -26,6 +27,7 @@ var saslKeys = []configKey{
 	{name: reauthKey, kind: typeLong, value: "0", low: anyNumber, perListener: true, perMechanism: true, doc: "How long a login lasts before the client must authenticate again, in milliseconds; 0 or less: for ever, or until its token expires."},
 	{name: mechanismsKey, kind: typeList, value: defaultMechanisms, validate: checkMechanisms, perListener: true, doc: "The mechanisms with which clients can log in: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, OAUTHBEARER. Without TLS, the last two count only in the listener's own key."},
 	{name: loginBytesKey, kind: typeInt, value: "65536", low: anyNumber, least: capAt(1 << 10), most: capAt(1 << 20), perListener: true, doc: "The longest request of a client that has not logged in, in bytes."},
+	{name: setupTimeoutKey, kind: typeInt, value: "10000", low: 10_000, high: 300_000, perListener: true, doc: "How long a client may take for its TLS handshake and login together, in milliseconds. Without a login, it has as long to begin its first request."},
 	{name: ProviderCAKey, kind: typeString, nullable: true, perListener: true, perMechanism: true, doc: "A PEM file with the CAs of the HTTPS certificate of the provider of tokens. Default: the system's CAs."},
 	{name: oauthPrefix + "clock.skew.seconds", kind: typeInt, value: "30", low: anyNumber, least: capAt(0), perListener: true, perMechanism: true, doc: "By how many seconds the clocks of the broker and of the provider of tokens may differ."},
 	{name: oauthPrefix + "expected.audience", kind: typeList, perListener: true, perMechanism: true, doc: "The audiences of which a token's claim aud must have one. OAUTHBEARER needs it."},
@@ -75,6 +77,12 @@ func (l Listener) SASL() (SASL, error) {
 	}
 	return s, nil
 }
+
+// SetupTimeout returns millrace.connection.setup.timeout.ms of the whole broker.
+func (s *Broker) SetupTimeout() time.Duration { return milliseconds(s.Number(setupTimeoutKey)) }
+
+// SetupTimeout returns millrace.connection.setup.timeout.ms of a listener.
+func (l Listener) SetupTimeout() time.Duration { return milliseconds(l.number("", setupTimeoutKey)) }
 
 // OAuth has the values of a listener's sasl.oauthbearer keys.
 type OAuth struct {

@@ -31,7 +31,7 @@
 //
 // On a listener with SASL the reader first serves the login, one small request at a time and outside
 // the memory budgets. Until then, or until its TLS handshake has ended, a connection is a stranger:
-// it has ten seconds, and gives way to new connections when a limit is reached.
+// it has Config.SetupTimeout, and gives way to new connections when a limit is reached.
 //
 // # Rules
 //

@@ -109,6 +109,7 @@ func startListener(t *testing.T, socket net.Listener, config Config) *Listener {
 	if config.FileLimit == nil {
 		config.FileLimit = func() int64 { return 0 }
 	}
+	config.SetupTimeout = setupTimeout
 	l := NewListener(socket, config)
 	if err := l.Start(); err != nil {
 		t.Fatal(err)
@@ -187,6 +188,9 @@ func (l *pipedListener) connect(t *testing.T) *testClient {
 	return &testClient{ours, t}
 }
 
+// setupTimeout is the Config.SetupTimeout of all tests.
+const setupTimeout = 10 * time.Second
+
 // testClient writes frames by hand.
 type testClient struct {
 	net.Conn
@@ -233,7 +237,7 @@ func (c *testClient) ping() {
 // expectClosed waits until the listener closes the connection without another response.
 func (c *testClient) expectClosed() {
 	c.t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(handshakeTimeout / 2)) // fails on a pipe that is closed
+	_ = c.SetReadDeadline(time.Now().Add(setupTimeout / 2)) // fails on a pipe that is closed
 	if n, err := c.Read(make([]byte, 1)); n > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Fatalf("the connection is open: read %d bytes, %v", n, err)
 	}

@@ -53,6 +53,9 @@ type Config struct {
 	MaxInFlight int
 	// IdleTimeout is connections.max.idle.ms; 0 means none.
 	IdleTimeout time.Duration
+	// SetupTimeout is millrace.connection.setup.timeout.ms: how long a client may take for its TLS
+	// handshake and login together, or without a login to begin its first request.
+	SetupTimeout time.Duration
 
 	// ConnectionLimit returns the configuration key, and its value, that forbids another connection
 	// from host, given how many the group has in all and from that host. The key is "" if none does.

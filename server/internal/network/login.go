@@ -28,7 +28,7 @@ var (
 	// ErrLoginExpired reports an ordinary request after LoginProgress.Until.
 	ErrLoginExpired = errors.New("the login has expired, and the client did not authenticate again")
 	// ErrLoginTimeout reports a client that was too slow.
-	ErrLoginTimeout = fmt.Errorf("the client did not complete its handshake and login within %v", handshakeTimeout)
+	ErrLoginTimeout = errors.New("the client did not complete its handshake and login")
 	// ErrEvicted reports a connection that was closed in favor of a new one.
 	ErrEvicted = errors.New("too many connections are not logged in, and this was the oldest of the address with the most")
 )
@@ -87,7 +87,7 @@ type LoginProgress struct {
 func (c *conn) logIn(reader *bufio.Reader) (idle time.Duration, err error) {
 	if c.session.Login == nil {
 		c.trust()
-		return handshakeTimeout, nil
+		return c.listener.config.SetupTimeout, nil
 	}
 	progress, err := c.converse(reader, c.opened)
 	if err != nil {
@@ -119,9 +119,11 @@ func (c *conn) logInAgain(reader *bufio.Reader, handshake *call) error {
 }
 
 // converse serves one request at a time until the login has ended, which must be within
-// handshakeTimeout of began. Nothing that follows a failed request is decoded.
+// Config.SetupTimeout of began. Nothing that follows a failed request is decoded.
 func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, error) {
-	timer := time.AfterFunc(handshakeTimeout-time.Since(began), func() { c.abort(ErrLoginTimeout) })
+	timer := time.AfterFunc(c.listener.config.SetupTimeout-time.Since(began), func() {
+		c.abort(fmt.Errorf("%w %s", ErrLoginTimeout, c.withinSetupTimeout()))
+	})
 	defer timer.Stop()
 	c.loginValid = false
 	for requests := 0; ; requests++ {
@@ -147,6 +149,11 @@ func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, e
 			return progress, context.Cause(c.ctx)
 		}
 	}
+}
+
+// withinSetupTimeout ends a message about a client that was too slow.
+func (c *conn) withinSetupTimeout() string {
+	return fmt.Sprintf("within %v: check the network and the client's load, or raise millrace.connection.setup.timeout.ms", c.listener.config.SetupTimeout)
 }
 
 // readLoginCall reads and decodes a request of a login. It takes no memory from the shared budget,

@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// handshakeTimeout is how long a new connection may take to begin its first request.
-	handshakeTimeout = 10 * time.Second
 	// frameTimeout is how long each piece of a request may take to arrive: its first readBuffer
 	// bytes, then admission.StallBytes at a time. So a client that sends a byte a second is
 	// dropped, and one that stops does not keep its memory.

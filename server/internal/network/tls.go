@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/millrace/millrace/server/internal/certs"
@@ -95,7 +96,7 @@ func (c *conn) secure() bool {
 	}
 	stream := tls.Server(under, config)
 	// The order matters: drain's own deadline may have been overwritten.
-	if c.socket.SetDeadline(c.opened.Add(handshakeTimeout)) != nil || c.session.Account.Draining() {
+	if c.socket.SetDeadline(c.opened.Add(c.listener.config.SetupTimeout)) != nil || c.session.Account.Draining() {
 		return false
 	}
 	if err := stream.Handshake(); err != nil {
@@ -127,6 +128,10 @@ func (c *conn) secure() bool {
 
 // rejectHandshake tells the log and the client why a handshake has failed.
 func (c *conn) rejectHandshake(err error) {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.warnHandshake("the client did not complete its handshake " + c.withinSetupTimeout())
+		return
+	}
 	if !certs.IsPlaintext(err) {
 		c.warnHandshake(certs.Explain(err))
 		c.linger("") // package tls has sent the alert
@@ -157,7 +162,7 @@ func (c *conn) warnHandshake(reason string) {
 // linger sends the last bytes of a rejected connection, and lets the client read them. Errors do
 // not matter, since the connection is closed next.
 func (c *conn) linger(last string) {
-	_ = c.socket.SetDeadline(time.Now().Add(min(lingerTime, handshakeTimeout-time.Since(c.opened))))
+	_ = c.socket.SetDeadline(time.Now().Add(min(lingerTime, c.listener.config.SetupTimeout-time.Since(c.opened))))
 	if last != "" {
 		_, _ = io.WriteString(c.socket, last)
 	}

@@ -218,7 +218,7 @@ func TestStalledHandshakeIsClosed(t *testing.T) {
 		l.connect(t).Close() // a port probe
 		c := l.connectAs(t, nil)
 		c.ping()
-		if elapse(handshakeTimeout); l.Connections() != 1 || l.log.count("WARN") != 1 || l.log.count("in time") != 1 {
+		if elapse(setupTimeout); l.Connections() != 1 || l.log.count("WARN") != 1 || l.log.count("raise millrace.connection.setup.timeout.ms") != 1 {
 			t.Errorf("%d connections\n%s", l.Connections(), l.log)
 		}
 		c.send(&kmsg.FetchRequest{})

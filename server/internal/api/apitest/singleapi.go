@@ -22,7 +22,7 @@ func (n *Node) SingleAPI(key kmsg.Key, mode network.Mode, connect func(*network.
 	route := network.Route{API: wire.API{Name: key.Name(), MaxVersion: key.Request().MaxVersion()}, Mode: mode, Large: true}
 	return network.Config{
 		Name: "PLAINTEXT", Handler: singleAPI{key, route, connect}, Memory: n.Memory, Logger: n.Logger,
-		MaxRequestBytes: static.RequestMaxBytes, MaxInFlight: static.InFlight, IdleTimeout: static.Idle,
+		MaxRequestBytes: static.RequestMaxBytes, MaxInFlight: static.InFlight, IdleTimeout: static.Idle, SetupTimeout: static.SetupTimeout(),
 		ConnectionLimit: static.ConnectionLimit, CreationRate: func() int { return static.CreationRate }, FileLimit: network.FileLimit,
 	}
 }
