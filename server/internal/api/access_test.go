@@ -5,7 +5,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -340,20 +339,6 @@ func TestOnlyTheFirstDenialsHaveAMessage(t *testing.T) {
 			if messages := strings.Count(text, "User:alice lacks"); denied < items || messages == 0 || messages >= items {
 				t.Errorf("%T has %d denials with %d messages", req, denied, messages)
 			}
-		}
-	})
-}
-
-func TestChainRejectsAcksZeroWithoutAResponse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, apitest.Options{Brokers: 1}, nil)
-		n.dispatcher.chain = chain{recorder{calls: new([]string), mu: new(sync.Mutex), rejection: &kmsg.ProduceResponse{}}}
-		n.ListenOnPipes(t, n.listener, 0)
-		c, write := n.Dial(), apitest.ProduceRequest("t", 0, apitest.Batch(1))
-		write.Acks = 0
-		c.Send(t, write)
-		if n, err := c.Read(make([]byte, 1)); err != io.EOF {
-			t.Errorf("the client got %d bytes, %v", n, err)
 		}
 	})
 }

@@ -14,9 +14,9 @@ import (
 // link is one step of the chain that wraps every handler.
 type link interface {
 	// admit decides about a request before its handler starts. It runs on the connection's reader, so
-	// it sees the requests in order, and a rejected Produce writes nothing. A response rejects the
-	// request with that response, an error closes the connection, and two nils let the request pass.
-	admit(*request) (rejection kmsg.Response, err error)
+	// it sees the requests in order, and a rejected Produce writes nothing. An error rejects the
+	// request and closes the connection.
+	admit(*request) error
 	// done sees the outcome of a request before the response is written, even if a link has rejected
 	// it. It runs on the connection's writer. The response is nil after an error, and for acks=0.
 	done(*request, *network.Response, error)
@@ -30,13 +30,13 @@ type chain []link
 func newChain(m Meter) chain { return chain{authenticate{}, throttle{}, authorize{}, meter{m}} }
 
 // admit returns the first rejection. The links after the one that rejects are not asked.
-func (c chain) admit(r *request) (kmsg.Response, error) {
+func (c chain) admit(r *request) error {
 	for _, l := range c {
-		if rejection, err := l.admit(r); rejection != nil || err != nil {
-			return rejection, err
+		if err := l.admit(r); err != nil {
+			return err
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 func (c chain) done(r *request, response *network.Response, err error) {
@@ -49,11 +49,11 @@ func (c chain) done(r *request, response *network.Response, err error) {
 // passes on no others before the login, so this is a second guard.
 type authenticate struct{}
 
-func (authenticate) admit(r *request) (kmsg.Response, error) {
+func (authenticate) admit(r *request) error {
 	if r.client.Principal == "" && !r.row.preAuth {
-		return nil, fmt.Errorf("the client sent %s before it authenticated", r.row.name)
+		return fmt.Errorf("the client sent %s before it authenticated", r.row.name)
 	}
-	return nil, nil
+	return nil
 }
 
 func (authenticate) done(*request, *network.Response, error) {}
@@ -62,11 +62,11 @@ func (authenticate) done(*request, *network.Response, error) {}
 // turn has come (see encoded), so that it sees the ACLs and topics that earlier requests have changed.
 type authorize struct{}
 
-func (authorize) admit(r *request) (kmsg.Response, error) {
+func (authorize) admit(r *request) error {
 	if r.row.access == nil {
-		return nil, fmt.Errorf("%s is denied: its row in the API table has no access rule", r.row.name)
+		return fmt.Errorf("%s is denied: its row in the API table has no access rule", r.row.name)
 	}
-	return nil, nil
+	return nil
 }
 
 func (authorize) done(*request, *network.Response, error) {}
@@ -76,16 +76,16 @@ func (authorize) done(*request, *network.Response, error) {}
 // charged here, on the reader, so that no further request is read ahead.
 type throttle struct{}
 
-func (throttle) admit(r *request) (kmsg.Response, error) {
+func (throttle) admit(r *request) error {
 	if r.client.Principal == "" || r.Key == int16(kmsg.SASLHandshake) || r.Key == int16(kmsg.SASLAuthenticate) {
-		return nil, nil // a login has limits of its own
+		return nil // a login has limits of its own
 	}
 	user, _ := principals.Name(r.client.Principal)
 	r.usage = r.client.quotas.Begin(user, r.ClientID)
 	if r.Key == int16(kmsg.Produce) {
 		r.usage.Charge(quota.ProducedBytes, float64(r.Size))
 	}
-	return nil, nil
+	return nil
 }
 
 func (throttle) done(*request, *network.Response, error) {}
@@ -93,7 +93,7 @@ func (throttle) done(*request, *network.Response, error) {}
 // meter counts every request by its first error code, and measures its duration.
 type meter struct{ Meter }
 
-func (meter) admit(*request) (kmsg.Response, error) { return nil, nil }
+func (meter) admit(*request) error { return nil }
 
 func (m meter) done(r *request, response *network.Response, err error) {
 	var code int16 // also for acks=0, which has no response

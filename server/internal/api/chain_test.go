@@ -9,9 +9,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/server/internal/api/apierror"
@@ -22,12 +20,11 @@ import (
 
 // recorder is a link that logs its calls, and rejects the requests of one API.
 type recorder struct {
-	name      string
-	calls     *[]string
-	mu        *sync.Mutex
-	rejects   kmsg.Key
-	rejection kmsg.Response
-	err       error
+	name    string
+	calls   *[]string
+	mu      *sync.Mutex
+	rejects kmsg.Key
+	err     error
 }
 
 func (l recorder) note(format string, args ...any) {
@@ -36,11 +33,11 @@ func (l recorder) note(format string, args ...any) {
 	*l.calls = append(*l.calls, l.name+fmt.Sprintf(format, args...))
 }
 
-func (l recorder) admit(r *request) (kmsg.Response, error) {
+func (l recorder) admit(r *request) error {
 	if l.note(" admits"); r.Key != l.rejects.Int16() {
-		return nil, nil
+		return nil
 	}
-	return l.rejection, l.err
+	return l.err
 }
 
 func (l recorder) done(_ *request, response *network.Response, err error) {
@@ -52,9 +49,6 @@ func (l recorder) done(_ *request, response *network.Response, err error) {
 }
 
 func TestChainStopsAtTheFirstRejection(t *testing.T) {
-	denied := &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{Topic: "t",
-		Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}}}}}
-	deniedTopic := &kmsg.CreateTopicsResponse{Topics: []kmsg.CreateTopicsResponseTopic{{Topic: "new", ErrorCode: kerr.TopicAuthorizationFailed.Code}}}
 	write := apitest.ProduceRequest("t", 0, apitest.ZeroBatch(10))
 	for _, row := range []struct {
 		name    string
@@ -64,11 +58,10 @@ func TestChainStopsAtTheFirstRejection(t *testing.T) {
 		changes bool
 	}{
 		{"admitted", write, recorder{}, "a admits, b admits, c admits, a sees 0, b sees 0, c sees 0", true},
-		{"pipelined, rejected", write, recorder{rejection: denied}, "a admits, b admits, a sees 29, b sees 29, c sees 29", false},
-		{"pipelined, closed", write, recorder{err: io.EOF}, "a admits, b admits, a sees EOF, b sees EOF, c sees EOF", false},
+		{"pipelined, rejected", write, recorder{err: io.EOF}, "a admits, b admits, a sees EOF, b sees EOF, c sees EOF", false},
 		{"ordered, admitted", apitest.CreateRequest("new", 1, 1), recorder{}, "a admits, b admits, c admits, a sees 0, b sees 0, c sees 0", true},
-		{"ordered, rejected", apitest.CreateRequest("new", 1, 1), recorder{rejects: kmsg.CreateTopics, rejection: deniedTopic},
-			"a admits, b admits, a sees 29, b sees 29, c sees 29", false},
+		{"ordered, rejected", apitest.CreateRequest("new", 1, 1), recorder{rejects: kmsg.CreateTopics, err: io.EOF},
+			"a admits, b admits, a sees EOF, b sees EOF, c sees EOF", false},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -87,7 +80,7 @@ func TestChainStopsAtTheFirstRejection(t *testing.T) {
 					if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 						t.Errorf("the connection is open: %v", err)
 					}
-				} else if code := apierror.FirstCode(c.Request(t, row.req)); (code != 0) != (second.rejection != nil) {
+				} else if code := apierror.FirstCode(c.Request(t, row.req)); code != 0 {
 					t.Errorf("the client got code %d", code)
 				}
 				synctest.Wait()
@@ -100,40 +93,6 @@ func TestChainStopsAtTheFirstRejection(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A rejected Produce between lingering ones must not reorder or hold back the responses.
-func TestRejectionKeepsItsPlaceAmongResponses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t, apitest.Options{Brokers: 1}, nil)
-		n.dispatcher.chain = chain{rejectLarge{}}
-		n.ListenOnPipes(t, n.listener, 0)
-		p := apitest.NewPipeliner(t, n.Node, time.Millisecond)
-		for range 10 {
-			p.Burst(t, 5, 100, 0)
-		}
-		sizes := []int{10, 1000, 10}
-		for _, size := range sizes {
-			p.Send(t, apitest.ProduceRequest("t", 0, apitest.ZeroBatch(size)))
-		}
-		for _, size := range sizes {
-			_, body := p.Receive(t)
-			got := apitest.DecodeResponse(t, apitest.ProduceRequest("t", 0), body).(*kmsg.ProduceResponse)
-			if rejected := len(got.Topics) == 0; rejected != (size == 1000) {
-				t.Errorf("the batch of %d bytes got %+v", size, got)
-			}
-		}
-	})
-}
-
-// rejectLarge rejects a Produce of 1,000 bytes or more with an empty response.
-type rejectLarge struct{ throttle }
-
-func (rejectLarge) admit(r *request) (kmsg.Response, error) {
-	if r.Size >= 1000 {
-		return &kmsg.ProduceResponse{}, nil
-	}
-	return nil, nil
 }
 
 func TestChainOrder(t *testing.T) {
@@ -151,8 +110,8 @@ func TestChainAdmitsEveryAPIWithoutAllocating(t *testing.T) {
 	for _, row := range apis {
 		r := newRequest(kmsg.RequestForKey(row.key))
 		allocations := testing.AllocsPerRun(100, func() {
-			if rejection, err := c.admit(r); rejection != nil || err != nil {
-				t.Fatalf("%s is rejected: %v, %v", row.name, rejection, err)
+			if err := c.admit(r); err != nil {
+				t.Fatalf("%s is rejected: %v", row.name, err)
 			}
 			c.done(r, response, nil)
 		})
@@ -166,7 +125,7 @@ func TestOnlyPreAuthAPIsPassWithoutAPrincipal(t *testing.T) {
 	for _, row := range apis {
 		r := newRequest(kmsg.RequestForKey(row.key))
 		r.client.Principal = ""
-		if _, err := newChain(nil).admit(r); (err == nil) != slices.Contains([]string{"ApiVersions", "SaslHandshake", "SaslAuthenticate"}, row.name) {
+		if err := newChain(nil).admit(r); (err == nil) != slices.Contains([]string{"ApiVersions", "SaslHandshake", "SaslAuthenticate"}, row.name) {
 			t.Errorf("%s: %v", row.name, err)
 		}
 	}
@@ -175,7 +134,7 @@ func TestOnlyPreAuthAPIsPassWithoutAPrincipal(t *testing.T) {
 func TestRowWithoutACLIsDenied(t *testing.T) {
 	r := newRequest(kmsg.NewPtrMetadataRequest())
 	r.row = &row{name: "Metadata"}
-	if _, err := newChain(nil).admit(r); err == nil || !strings.Contains(err.Error(), "has no access rule") {
+	if err := newChain(nil).admit(r); err == nil || !strings.Contains(err.Error(), "has no access rule") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -3,8 +3,6 @@ package api
 import (
 	"context"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/produce"
 	"github.com/millrace/millrace/server/internal/network"
@@ -51,17 +49,14 @@ type request struct {
 	client  *client
 	produce *produce.Request // set by the begin of Produce
 	usage   quota.Usage      // set by the chain
-
-	// rejection or err is set if the chain has rejected the request.
-	rejection kmsg.Response
-	err       error
+	err     error            // set if the chain has rejected the request
 }
 
 // Begin implements network.SessionHandler.
 func (c *client) Begin(ctx context.Context, in *network.Request) network.Pending {
 	r := &request{Request: in, row: c.dispatcher.table.lookup(in.Key), client: c}
-	r.rejection, r.err = c.dispatcher.chain.admit(r)
-	if r.row.begin != nil && !r.rejected() {
+	r.err = c.dispatcher.chain.admit(r)
+	if r.row.begin != nil && r.err == nil {
 		r.row.begin(ctx, r)
 		return r
 	}
@@ -69,18 +64,10 @@ func (c *client) Begin(ctx context.Context, in *network.Request) network.Pending
 	return r
 }
 
-func (r *request) rejected() bool { return r.rejection != nil || r.err != nil }
-
 // Respond implements network.Pending.
 func (r *request) Respond(ctx context.Context) (*network.Response, error) {
-	switch {
-	case r.err != nil:
+	if r.err != nil {
 		return nil, r.err
-	case r.rejection != nil:
-		if body, ok := r.Body.(*kmsg.ProduceRequest); ok && body.Acks == 0 {
-			return nil, produce.ErrAcksZero // the client would take a response for that of its next request
-		}
-		return encode(r, r.rejection), nil
 	}
 	return r.row.handle(ctx, r)
 }

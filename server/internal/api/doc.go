@@ -13,7 +13,7 @@
 // One table has a row for each API, with its versions, its policy and its handler. Every request
 // passes one chain before its handler, and again before its response is written:
 //
-//	authenticate ─► authorize ─► throttle ─► meter ─► handler
+//	authenticate ─► throttle ─► authorize ─► meter ─► handler
 //
 // A handler is a method of a small struct that holds only what its group of APIs needs. Produce and
 // Fetch have packages of their own.

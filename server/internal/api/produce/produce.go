@@ -29,9 +29,9 @@ const (
 	parallelBytes = 64 << 10
 )
 
-// ErrAcksZero closes the connection of a producer whose batch with acks=0 cannot be written. As in
+// errAcksZero closes the connection of a producer whose batch with acks=0 cannot be written. As in
 // Kafka, that is the only way to tell it.
-var ErrAcksZero = errors.New("a batch sent with acks=0 was refused")
+var errAcksZero = errors.New("a batch sent with acks=0 was refused")
 
 // Request is a Produce request in flight.
 type Request struct {

@@ -30,7 +30,7 @@ func (p *Request) Finish(ctx context.Context, s *network.Session) (kmsg.Response
 		var err error
 		for _, item := range p.items {
 			if _, failed := item.known(); item.failure != nil || failed {
-				err = ErrAcksZero
+				err = errAcksZero
 			} else {
 				p.handler.meter.Produced(item.topic, &item.header)
 			}
