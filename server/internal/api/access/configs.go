@@ -37,17 +37,17 @@ func (c *Caller) configs(op kmsg.ACLOperation, kind kmsg.ConfigResourceType, nam
 }
 
 // alter checks an alteration of the keys of one resource.
-func (c *Caller) alter(kind kmsg.ConfigResourceType, name string, keys []string) *apierror.Error {
-	if kind != kmsg.ConfigResourceTypeBroker {
-		return c.configs(acl.AlterConfigs, kind, name)
+func (c *Caller) alter(a alteration) *apierror.Error {
+	if a.kind != kmsg.ConfigResourceTypeBroker {
+		return c.configs(acl.AlterConfigs, a.kind, a.name)
 	}
-	if i := slices.IndexFunc(keys, configs.IsSecurityMark); i >= 0 && !c.Superuser() {
-		return c.RequireSuperuser("alter " + keys[i])
+	if i := slices.IndexFunc(a.keys, configs.IsSecurityMark); i >= 0 && !c.Superuser() {
+		return c.RequireSuperuser("alter " + a.keys[i])
 	}
 	if failure := c.cluster(acl.AlterConfigs); failure != nil {
 		return failure
 	}
-	if slices.Contains(keys, configs.DrainedKey) || slices.Contains(keys, configs.CordonedKey) { // a cordon drains too
+	if slices.Contains(a.keys, configs.DrainedKey) || slices.Contains(a.keys, configs.CordonedKey) { // a cordon drains too
 		return c.cluster(acl.Alter)
 	}
 	return nil
@@ -67,34 +67,47 @@ func describeConfigs(c *call[kmsg.DescribeConfigsRequest, *kmsg.DescribeConfigsR
 	return resp
 }
 
-func alterConfigs(c *call[kmsg.AlterConfigsRequest, *kmsg.AlterConfigsResponse]) *kmsg.AlterConfigsResponse {
-	passed, denied := split(c.body.Resources,
-		func(r *kmsg.AlterConfigsRequestResource) *apierror.Error {
-			keys := each(r.Configs, func(e *kmsg.AlterConfigsRequestResourceConfig) string { return e.Name })
-			id, err := strconv.ParseInt(r.ResourceName, 10, 32)
-			if err == nil && configs.PerBroker(c.authorizer.View(), metadata.NodeID(id))[configs.CordonedKey] != "" {
-				keys = append(keys, configs.CordonedKey) // leaving it out ends the drain
-			}
-			return c.alter(r.ResourceType, r.ResourceName, keys)
-		},
-		func(r *kmsg.AlterConfigsRequestResource, f *apierror.Error) kmsg.AlterConfigsResponseResource {
-			return kmsg.AlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: f.Code, ErrorMessage: f.Text()}
+// alteration is what the rules of AlterConfigs and IncrementalAlterConfigs see of one resource.
+type alteration struct {
+	kind kmsg.ConfigResourceType
+	name string
+	keys []string
+}
+
+// alterResult is a resource in the response of either API. The two have the same fields.
+type alterResult interface {
+	kmsg.AlterConfigsResponseResource | kmsg.IncrementalAlterConfigsResponseResource
+}
+
+// takeDenied takes the resources that the caller may not alter out of a request, and returns their
+// results.
+func takeDenied[E alterResult, T any](c *Caller, resources *[]T, describe func(*T) alteration) (denied []E) {
+	*resources, denied = split(*resources, func(r *T) *apierror.Error { return c.alter(describe(r)) },
+		func(r *T, f *apierror.Error) E {
+			a := describe(r)
+			return E(kmsg.AlterConfigsResponseResource{ResourceType: a.kind, ResourceName: a.name, ErrorCode: f.Code, ErrorMessage: f.Text()})
 		})
-	c.body.Resources = passed
+	return denied
+}
+
+func alterConfigs(c *call[kmsg.AlterConfigsRequest, *kmsg.AlterConfigsResponse]) *kmsg.AlterConfigsResponse {
+	denied := takeDenied[kmsg.AlterConfigsResponseResource](c.Caller, &c.body.Resources, func(r *kmsg.AlterConfigsRequestResource) alteration {
+		keys := each(r.Configs, func(e *kmsg.AlterConfigsRequestResourceConfig) string { return e.Name })
+		id, err := strconv.ParseInt(r.ResourceName, 10, 32)
+		if err == nil && configs.PerBroker(c.authorizer.View(), metadata.NodeID(id))[configs.CordonedKey] != "" {
+			keys = append(keys, configs.CordonedKey) // leaving it out ends the drain
+		}
+		return alteration{r.ResourceType, r.ResourceName, keys}
+	})
 	resp := c.serve()
 	resp.Resources = append(resp.Resources, denied...)
 	return resp
 }
 
 func incrementalAlterConfigs(c *call[kmsg.IncrementalAlterConfigsRequest, *kmsg.IncrementalAlterConfigsResponse]) *kmsg.IncrementalAlterConfigsResponse {
-	passed, denied := split(c.body.Resources,
-		func(r *kmsg.IncrementalAlterConfigsRequestResource) *apierror.Error {
-			return c.alter(r.ResourceType, r.ResourceName, each(r.Configs, func(e *kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return e.Name }))
-		},
-		func(r *kmsg.IncrementalAlterConfigsRequestResource, f *apierror.Error) kmsg.IncrementalAlterConfigsResponseResource {
-			return kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: f.Code, ErrorMessage: f.Text()}
-		})
-	c.body.Resources = passed
+	denied := takeDenied[kmsg.IncrementalAlterConfigsResponseResource](c.Caller, &c.body.Resources, func(r *kmsg.IncrementalAlterConfigsRequestResource) alteration {
+		return alteration{r.ResourceType, r.ResourceName, each(r.Configs, func(e *kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return e.Name })}
+	})
 	resp := c.serve()
 	resp.Resources = append(resp.Resources, denied...)
 	return resp
