@@ -15,5 +15,6 @@ import (
 type fetchHandler struct{ *fetch.Handler }
 
 func (h fetchHandler) fetch(ctx context.Context, r *request) (*network.Response, error) {
-	return h.Handle(ctx, r.Request, r.client.Session, r.client.caller, r.client.software, &r.usage)
+	c := r.client
+	return h.Handle(ctx, r.Request, fetch.Client{Session: c.Session, Caller: c.caller, Software: c.software, Usage: &r.usage})
 }

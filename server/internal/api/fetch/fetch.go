@@ -12,10 +12,8 @@ import (
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/admission"
-	"github.com/millrace/millrace/server/internal/api/access"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
-	"github.com/millrace/millrace/server/internal/network"
 )
 
 const (
@@ -32,15 +30,13 @@ const (
 
 // request is a fetch in flight.
 type request struct {
-	handler  *Handler
-	body     *kmsg.FetchRequest
-	client   *network.Session
-	caller   *access.Caller
-	software string // the client's name from ApiVersions
-	view     *metadata.View
-	wanted   []*fetchPartition
-	results  []fetchResult
-	bytes    int64 // record bytes in results
+	handler *Handler
+	body    *kmsg.FetchRequest
+	client  Client
+	view    *metadata.View
+	wanted  []*fetchPartition
+	results []fetchResult
+	bytes   int64 // record bytes in results
 	// claimed is how much of the byte limits the results use. As in Kafka, which fills a limit with
 	// a partial batch, a partition claims its whole limit if an inflated batch did not fit.
 	claimed int64
@@ -206,7 +202,7 @@ func (f *request) collect(ctx context.Context) {
 // read reads one partition.
 func (f *request) read(ctx context.Context, result *fetchResult, left int64) *apierror.Error {
 	want := result.want
-	if failure := f.caller.ReadTopic(f.view, want.ref.Name, want.ref.ID); failure != nil {
+	if failure := f.client.Caller.ReadTopic(f.view, want.ref.Name, want.ref.ID); failure != nil {
 		return failure
 	}
 	committed, failure := routing.ReadsCommitted(f.body.IsolationLevel)
@@ -345,7 +341,7 @@ func (f *request) response(session fetchSession) *fetchResponse {
 		f.handler.meter.Fetched(result.topic, result.size)
 	}
 	if f.body.Version >= 16 && len(hints) > 0 {
-		resp.brokers = f.handler.router.Endpoints(f.view, f.client, hints)
+		resp.brokers = f.handler.router.Endpoints(f.view, f.client.Session, hints)
 	}
 	session.sent(f.results)
 	return resp

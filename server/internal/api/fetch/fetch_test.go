@@ -19,7 +19,6 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/api/routing"
 	"github.com/millrace/millrace/server/internal/network"
-	"github.com/millrace/millrace/server/internal/quota"
 )
 
 // Every version must decode with the generated decoder to what was meant:
@@ -127,8 +126,8 @@ func TestFetchWhileTrimming(t *testing.T) {
 	p.Set(func(p *apitest.Partition) {
 		p.Records.ReadErr = fmt.Errorf("%w: trimmed meanwhile", log.ErrOffsetOutOfRange)
 	})
-	f := &request{handler: n.handler, body: apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0)), client: &network.Session{},
-		caller: n.Caller(&network.Session{}), quotaBytes: 1 << 20, wanted: []*fetchPartition{{ref: routing.TopicRef{Name: "t"}, epoch: -1, maxBytes: 1 << 20}}}
+	f := &request{handler: n.handler, body: apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0)), client: n.client(&network.Session{}),
+		quotaBytes: 1 << 20, wanted: []*fetchPartition{{ref: routing.TopicRef{Name: "t"}, epoch: -1, maxBytes: 1 << 20}}}
 	f.collect(t.Context())
 	if code := f.results[0].code; code != kerr.OffsetOutOfRange.Code || n.Log() != "" {
 		t.Errorf("code %v, log %q", kerr.ErrorForCode(code), n.Log())
@@ -306,7 +305,7 @@ func TestStoppingBrokerHoldsFetches(t *testing.T) {
 			req := apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0))
 			req.MaxWaitMillis, req.MinBytes = int32(patience.Milliseconds()), 1
 			begin := time.Now()
-			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, &network.Session{}, n.Caller(&network.Session{}), "", &quota.Usage{}); err != nil {
+			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, n.client(&network.Session{})); err != nil {
 				t.Error(err)
 			}
 			if took := time.Since(begin); took != want {
@@ -333,7 +332,7 @@ func TestStoppingBrokerRedirectsAConsumerOnce(t *testing.T) {
 			req := apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0, 1))
 			req.MaxWaitMillis = 5000
 			begin := time.Now()
-			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, &network.Session{}, n.Caller(&network.Session{}), "", &quota.Usage{}); err != nil {
+			if _, err := n.handler.Handle(t.Context(), &network.Request{Body: req, Received: begin}, n.client(&network.Session{})); err != nil {
 				t.Error(err)
 			}
 			if took := time.Since(begin); took != want {

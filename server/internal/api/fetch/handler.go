@@ -2,7 +2,7 @@
 // and encodes responses whose record sets stay in their segment files.
 //
 //	handler := fetch.New(deps)
-//	response, err := handler.Handle(ctx, request, session, caller, "kgo", usage)
+//	response, err := handler.Handle(ctx, request, fetch.Client{Session: session, ...})
 //
 // A fetch waits until min_bytes are available, a partition has an error, or its time is up. Records
 // are served only by a ready leader, and never from above the high watermark. The first partition
@@ -66,15 +66,26 @@ func New(d Deps) *Handler {
 	}
 }
 
-// Handle serves a request. software is the client's name from ApiVersions, or "". An error closes the
-// connection. The caller must release the response, which holds memory and open files.
-func (h *Handler) Handle(ctx context.Context, r *network.Request, client *network.Session, caller *access.Caller, software string, usage *quota.Usage) (*network.Response, error) {
-	body := r.Body.(*kmsg.FetchRequest)
+// Client is who has sent a request.
+type Client struct {
+	*network.Session
+	// Caller asks the authorizer for the connection.
+	Caller *access.Caller
+	// Software is the client's name from ApiVersions, or "".
+	Software string
+	// Usage counts the request against the client's quotas.
+	Usage *quota.Usage
+}
+
+// Handle serves a request. An error closes the connection. The caller must release the response,
+// which holds memory and open files.
+func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client) (*network.Response, error) {
+	body, usage := r.Body.(*kmsg.FetchRequest), client.Usage
 	session, code := h.sessions.open(body, client.Principal, time.Now())
 	if code != 0 {
 		return encodeFetch(r.Header, &fetchResponse{code: code, throttle: usage.ThrottleMillis()}), nil
 	}
-	f := &request{handler: h, body: body, client: client, caller: caller, software: software, wanted: session.wanted}
+	f := &request{handler: h, body: body, client: client, wanted: session.wanted}
 	f.throttled, f.quotaBytes = usage.Exceeded(quota.FetchedBytes), usage.FetchLimit()
 	f.memory = h.memory.NewResponseClaim(&client.Account)
 	if err := f.gather(ctx); err != nil {

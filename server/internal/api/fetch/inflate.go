@@ -64,7 +64,7 @@ func (f *request) inflates(codec segment.Codec, mode string) (inflate bool, fail
 		}
 		return false, nil
 	default:
-		return mode == "always" || old || !decodesAll(f.software), nil
+		return mode == "always" || old || !decodesAll(f.client.Software), nil
 	}
 }
 
@@ -81,7 +81,7 @@ const (
 // or the memory budget are left for the next fetch. A batch above the topic's limit is sent as
 // stored, so that the client reports the codec that it lacks.
 func (f *request) inflate(result *fetchResult, s *configs.Topic, maxBytes int64) *apierror.Error {
-	if result.size == 0 || s.Inflate == "auto" && f.body.Version >= zstdVersion && decodesAll(f.software) ||
+	if result.size == 0 || s.Inflate == "auto" && f.body.Version >= zstdVersion && decodesAll(f.client.Software) ||
 		s.Inflate == "never" && f.body.Version >= zstdVersion {
 		return nil
 	}

@@ -110,7 +110,7 @@ func TestInflateTakesMemoryFirst(t *testing.T) {
 	p := n.Cluster.Replica("t", 0)
 	p.Records.InFile(t, n.Node)
 	p.Fill(stored)
-	f := &request{handler: n.handler, body: apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0)), client: &network.Session{}}
+	f := &request{handler: n.handler, body: apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0)), client: Client{Session: &network.Session{}}}
 	f.memory = n.Memory.NewResponseClaim(&f.client.Account)
 	settings := n.Configs.Topic(topic)
 	inflate := func() (fetchResult, uint64) {

@@ -29,14 +29,19 @@ func newNode(t testing.TB, o apitest.Options) *testNode {
 	n := &testNode{Node: apitest.NewNode(t, o)}
 	n.handler = New(Deps{Router: n.Router, Configs: n.Configs, Memory: n.Memory, Meter: metrics.New(nil), Logger: n.Logger, Draining: n.Draining})
 	n.listener = n.SingleAPI(kmsg.Fetch, network.LongPoll, func(s *network.Session) apitest.Begin {
-		caller := n.Caller(s)
+		client := n.client(s)
 		return func(_ context.Context, in *network.Request) apitest.Respond {
 			return func(ctx context.Context) (*network.Response, error) {
-				return n.handler.Handle(ctx, in, s, caller, "", &quota.Usage{})
+				return n.handler.Handle(ctx, in, client)
 			}
 		}
 	})
 	return n
+}
+
+// client returns a client without a name and without quotas.
+func (n *testNode) client(s *network.Session) Client {
+	return Client{Session: s, Caller: n.Caller(s), Usage: &quota.Usage{}}
 }
 
 // newTestNode listens on a loopback port. settings is the static broker configuration.
