@@ -128,12 +128,16 @@ func TestDecisionsAreThoseOfAPlainLoop(t *testing.T) {
 				}
 				reasons[fmt.Sprint(got.Reason, got.Allowed)]++
 			}
+			host := pick(r, "10.0.0.1", "10.0.0.2")
 			some := slices.ContainsFunc(append(slices.Clone(names), ""), func(name string) bool {
-				return name != "" && name != "*" && plainLoop(model, "User:a", "", Action{Write, Topic, name}, f.config.AllowIfNoACL) ||
-					plainLoop(model, "User:a", "", Action{Write, Topic, name + "z"}, f.config.AllowIfNoACL)
+				return name != "" && name != "*" && plainLoop(model, "User:a", host, Action{Write, Topic, name}, f.config.AllowIfNoACL) ||
+					plainLoop(model, "User:a", host, Action{Write, Topic, name + "z"}, f.config.AllowIfNoACL)
 			})
-			if got := f.AllowsSome(Subject{Principal: "User:a"}, Write, Topic); got != some && !f.config.AllowIfNoACL {
-				t.Fatalf("seed %d: Write on some topic is %t; the ACLs are %v", seed, got, model)
+			for _, x := range []*index{stale, current} {
+				f.index.Store(x)
+				if got := f.AllowsSomeWrite(Subject{Principal: "User:a", Host: ParseHost(host)}); got != some && !f.config.AllowIfNoACL {
+					t.Fatalf("seed %d: Write on some topic from %s is %t; the ACLs are %v", seed, host, got, model)
+				}
 			}
 		}
 	}
@@ -182,6 +186,29 @@ func TestNextIndexDoesNotWaitForTheMissingPermissions(t *testing.T) {
 	}
 	if f.refresh(); len(f.missing.seen) > 0 {
 		t.Errorf("%d entries are left of what an ACL now allows", len(f.missing.seen))
+	}
+}
+
+// Any client can ask this with each InitProducerId, which its quota counts like any other request.
+func TestSomeWriteNeedsNoLoopOverTheACLs(t *testing.T) {
+	f := newFixture(t, Config{})
+	acls := []metadata.ACL{rule(allow, "User:a", Write, literal, "t"), rule(deny, "User:denied", Write, literal, "*")}
+	for i := range 100 {
+		elsewhere := rule(allow, "User:elsewhere", Write, literal, fmt.Sprint("t", i))
+		elsewhere.Host = "10.0.0.2"
+		acls = append(acls, elsewhere, rule(allow, "User:denied", Write, literal, fmt.Sprint("t", i)))
+	}
+	f.apply(&metadata.CreateACLs{ACLs: acls})
+	f.refresh()
+	// This view has the same version and no ACLs, so only the index knows them.
+	empty, calls := newFixture(t, Config{}), 0
+	empty.apply(&metadata.CreateACLs{})
+	f.config.View = func() *metadata.View { calls++; return empty.View() }
+	for principal, want := range map[string]bool{"User:a": true, "User:b": false, "User:denied": false, "User:elsewhere": false} {
+		calls = 0
+		if got := f.AllowsSomeWrite(Subject{Principal: principal, Host: ParseHost("10.0.0.1")}); got != want || calls > 3 {
+			t.Errorf("%s: %t, after reading the metadata %d times", principal, got, calls)
+		}
 	}
 }
 

@@ -3,11 +3,10 @@ package acl
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/logging"
@@ -126,25 +125,25 @@ func (a *Authorizer) Decide(s Subject, action Action) Decision {
 	return Decision{Reason: NotAllowed}
 }
 
-// AllowsSome reports whether the ACLs allow an operation on at least one resource of a type, which
-// need not exist. Like Decide, it ignores the mode.
-func (a *Authorizer) AllowsSome(s Subject, op kmsg.ACLOperation, resourceType kmsg.ACLResourceType) bool {
-	// No resource has this in its name, so only a prefix or the wildcard matches it.
-	const other = "\x00"
-	if a.Decide(s, Action{op, resourceType, other}).Allowed {
-		return true
+// AllowsSomeWrite reports whether the ACLs allow Write on at least one topic, which need not exist.
+// Like Decide, it ignores the mode.
+func (a *Authorizer) AllowsSomeWrite(s Subject) bool {
+	// An ACL that decides about this name is for every topic.
+	if d := a.Decide(s, Action{Write, Topic, unusedName}); d.Allowed || d.Reason == ByACL {
+		return d.Allowed
 	}
-	for acl := range a.View().ACLs() {
-		if acl.ResourceType != int8(resourceType) || acl.Permission != allow || !covers(&acl, op) ||
-			acl.Principal != s.Principal && acl.Principal != principals.Everyone {
-			continue
-		}
-		name := acl.Resource
-		if acl.PatternType == prefixed || name == Wildcard {
-			name += other
-		}
-		if a.Decide(s, Action{op, resourceType, name}).Allowed {
-			return true
+	x, view := a.index.Load(), a.View()
+	writable := x.writable
+	if x.version != view.ACLsVersion() {
+		writable = writableTopics(view)
+	}
+	for _, principal := range [...]string{s.Principal, principals.Everyone} {
+		for _, host := range [...]netip.Addr{s.Host, {}} {
+			for _, name := range writable[writer{principal, host}] {
+				if a.Decide(s, Action{Write, Topic, name}).Allowed {
+					return true
+				}
+			}
 		}
 	}
 	return false

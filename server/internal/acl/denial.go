@@ -172,7 +172,7 @@ func (t *missingTable) copy() (seen map[missingKey]sighting, dropped int64) {
 // review decides about a missing permission again, and forgets it if it is no longer needed.
 func (a *Authorizer) review(key missingKey, s Subject) (_ Decision, missing bool) {
 	decision := a.Decide(s, key.action)
-	if decision.Allowed || key.action.Operation == IdempotentWrite && a.AllowsSome(s, Write, Topic) {
+	if decision.Allowed || key.action.Operation == IdempotentWrite && a.AllowsSomeWrite(s) {
 		a.missing.remove(key)
 		return decision, false
 	}

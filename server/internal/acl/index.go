@@ -18,6 +18,33 @@ type index struct {
 	version  uint64
 	patterns map[pattern]map[string][]entry // by principal
 	lengths  map[int8][]int                 // of the prefixes, by type of resource, ascending
+	writable map[writer][]string            // see writableTopics
+}
+
+// writer is the principal and the host of an ACL. The zero host stands for Wildcard.
+type writer struct {
+	principal string
+	host      netip.Addr
+}
+
+// unusedName is in the name of no resource, so only a prefix or Wildcard matches a name with it.
+const unusedName = "\x00"
+
+// writableTopics returns, for each ACL that allows Write on topics, one name that it matches. Unless
+// a deny matches that name, the ACL's writer may write to some topic.
+func writableTopics(view *metadata.View) map[writer][]string {
+	writable := map[writer][]string{}
+	for acl := range view.ACLs() {
+		if acl.ResourceType != int8(Topic) || acl.Permission != allow || !covers(&acl, Write) {
+			continue
+		}
+		key, name := writer{acl.Principal, entryOf(acl).host}, acl.Resource
+		if acl.PatternType == prefixed || name == Wildcard {
+			name += unusedName
+		}
+		writable[key] = append(writable[key], name)
+	}
+	return writable
 }
 
 // pattern is the resource part of an ACL.
@@ -40,7 +67,7 @@ func entryOf(acl metadata.ACL) entry {
 }
 
 func newIndex(view *metadata.View) *index {
-	x := &index{version: view.ACLsVersion(), patterns: map[pattern]map[string][]entry{}, lengths: map[int8][]int{}}
+	x := &index{version: view.ACLsVersion(), patterns: map[pattern]map[string][]entry{}, lengths: map[int8][]int{}, writable: writableTopics(view)}
 	for acl := range view.ACLs() {
 		key := pattern{acl.ResourceType, acl.PatternType, acl.Resource}
 		byPrincipal := x.patterns[key]

@@ -34,7 +34,7 @@ func initProducerID(c *call[kmsg.InitProducerIDRequest, *kmsg.InitProducerIDResp
 	var f *apierror.Error
 	if id := c.body.TransactionalID; id != nil {
 		f = c.need(acl.Write, acl.TransactionalID, *id)
-	} else if !c.hasOnCluster(acl.IdempotentWrite) && !c.authorizer.AllowsSome(c.subject(), acl.Write, acl.Topic) {
+	} else if !c.hasOnCluster(acl.IdempotentWrite) && !c.authorizer.AllowsSomeWrite(c.subject()) {
 		f = c.cluster(acl.IdempotentWrite)
 	}
 	if f != nil {
