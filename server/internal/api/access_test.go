@@ -302,6 +302,31 @@ func TestFetchSessionLosesItsRightsAndBelongsToOnePrincipal(t *testing.T) {
 	})
 }
 
+// A request of a few bytes asks again for all partitions of its session, and reporting a denial is
+// costly. The topics do not exist, so no grant is kept for them.
+func TestFetchSessionReportsADenialOnce(t *testing.T) {
+	inGuardedScene(t, nil, func(t *testing.T, s *guardedScene) {
+		req := apitest.FetchRequest(12, apitest.FetchTopic("x", [16]byte{}, 0, 1, 2))
+		req.Topics, req.SessionEpoch = append(req.Topics, *apitest.FetchTopic("y", [16]byte{}, 0, 1)), 0
+		fetchThrice := func(want acl.Counts, codes ...*kerr.Error) {
+			t.Helper()
+			for range 3 {
+				resp := s.wantCodes(req, codes...).(*kmsg.FetchResponse)
+				req.Topics, req.SessionID, req.SessionEpoch = nil, resp.SessionID, req.SessionEpoch+1
+			}
+			if got := s.node.dispatcher.Authorizer().Counts(); got != want {
+				t.Errorf("%+v were reported, want %+v", got, want)
+			}
+		}
+		s.setMode(metadata.AuthorizerLog)
+		fetchThrice(acl.Counts{Logged: 2}, kerr.UnknownTopicOrPartition)
+		s.setMode(metadata.AuthorizerEnforce)
+		fetchThrice(acl.Counts{Logged: 2, Denied: 2}, kerr.TopicAuthorizationFailed)
+		s.setACLs(onTopic(acl.Read, "*"))
+		fetchThrice(acl.Counts{Logged: 2, Denied: 2}, kerr.UnknownTopicOrPartition)
+	})
+}
+
 func TestProducerLosesItsRights(t *testing.T) {
 	inGuardedScene(t, []metadata.ACL{onTopic(acl.Write, "t")}, func(t *testing.T, s *guardedScene) {
 		write := apitest.ProduceRequest("t", 0, apitest.Batch(1))

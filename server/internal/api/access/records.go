@@ -59,18 +59,30 @@ func (c *Caller) ReadTopic(view *metadata.View, name string, id segment.TopicID)
 	return c.cached(&c.reads, acl.Read, view, name, id)
 }
 
+// MayRead reports whether ReadTopic would pass. It reports no denial.
+func (c *Caller) MayRead(view *metadata.View, name string, id segment.TopicID) bool {
+	name, known := topicName(view, name, id)
+	return !known || c.may(acl.Read, acl.Topic, name)
+}
+
+// topicName returns the name of a topic that is named by id unless that is zero.
+func topicName(view *metadata.View, name string, id segment.TopicID) (_ string, known bool) {
+	if id.IsZero() {
+		return name, true
+	}
+	t, known := view.Topic(id)
+	if !known {
+		return "", false
+	}
+	return t.Name, true
+}
+
 func (c *Caller) cached(g *grants, op kmsg.ACLOperation, view *metadata.View, name string, id segment.TopicID) *apierror.Error {
 	if c.authorizer.Mode() == metadata.AuthorizerOff {
 		return nil
 	}
-	if !id.IsZero() {
-		t, known := view.Topic(id)
-		if !known {
-			return nil
-		}
-		name = t.Name
-	}
-	if g.has(c.authorizer, name) {
+	name, known := topicName(view, name, id)
+	if !known || g.has(c.authorizer, name) {
 		return nil
 	}
 	if failure := c.resolved(op, name, id); failure != nil {

@@ -57,9 +57,11 @@ type fetchPartition struct {
 	epoch    int32
 	offset   segment.Offset
 	maxBytes int32
-	// sent holds the offsets of the last response, so that a session can omit unchanged partitions.
+	// sent holds the offsets and the code of the last response, so that a session can omit unchanged
+	// partitions.
 	sent struct {
 		watermark, stable, start segment.Offset
+		code                     int16
 		known                    bool
 	}
 }
@@ -184,9 +186,17 @@ func (f *request) collect(ctx context.Context) {
 	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
 		left = int64(max(f.body.MaxBytes, 0))
 	}
-	for _, want := range f.wanted {
+	var denial *apierror.Error
+	for i, want := range f.wanted {
 		result := fetchResult{want: want, watermark: -1, stable: -1, start: -1, hint: routing.Hint{Node: -1, Epoch: -1}}
-		if failure := f.read(ctx, &result, left); failure != nil {
+		if i == 0 || want.ref != f.wanted[i-1].ref {
+			denial = f.authorize(want)
+		}
+		failure := denial
+		if failure == nil {
+			failure = f.read(ctx, &result, left)
+		}
+		if failure != nil {
 			result.code, result.watermark, result.stable, result.start = failure.Code, -1, -1, -1
 			f.failed = true
 		}
@@ -199,12 +209,27 @@ func (f *request) collect(ctx context.Context) {
 	f.memory.Trim()
 }
 
-// read reads one partition.
+// stillDenied is the error of a partition that the session's last response has denied too.
+var stillDenied = apierror.New(kerr.TopicAuthorizationFailed, "")
+
+// authorize checks Read on a partition's topic. A session keeps the partitions that have failed, and
+// a request of a few bytes asks for all of them again. So their denials, which cost much more than
+// the check, are reported only the first time.
+func (f *request) authorize(want *fetchPartition) *apierror.Error {
+	caller, ref := f.client.Caller, want.ref
+	switch {
+	case want.sent.code == 0:
+	case caller.MayRead(f.view, ref.Name, ref.ID):
+		return nil
+	case want.sent.code == stillDenied.Code:
+		return stillDenied
+	}
+	return caller.ReadTopic(f.view, ref.Name, ref.ID)
+}
+
+// read reads one partition that the client may read.
 func (f *request) read(ctx context.Context, result *fetchResult, left int64) *apierror.Error {
 	want := result.want
-	if failure := f.client.Caller.ReadTopic(f.view, want.ref.Name, want.ref.ID); failure != nil {
-		return failure
-	}
 	committed, failure := routing.ReadsCommitted(f.body.IsolationLevel)
 	if failure != nil {
 		return failure

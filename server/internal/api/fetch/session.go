@@ -292,7 +292,7 @@ func (s *fetchSession) sent(results []fetchResult) {
 			continue
 		}
 		p := kept.Value.(*fetchPartition)
-		p.sent.watermark, p.sent.stable, p.sent.start, p.sent.known = r.watermark, r.stable, r.start, r.code == 0
+		p.sent.watermark, p.sent.stable, p.sent.start, p.sent.code, p.sent.known = r.watermark, r.stable, r.start, r.code, r.code == 0
 		if r.size > 0 {
 			stored.order.MoveToBack(kept)
 		}
