@@ -36,9 +36,9 @@ func httpLoginConfig(t *testing.T, settings ...string) Config {
 	return config
 }
 
-// S15: with the key set, only probes are served without a login.
+// S15: with the key set, only probes are served without a login, even to an anonymous superuser.
 func TestMetricsNeedALogin(t *testing.T) {
-	b := openBroker(t, httpLoginConfig(t, "millrace.http.metrics.login=true", "millrace.authorizer=enforce", "super.users=User:root"))
+	b := openBroker(t, httpLoginConfig(t, "millrace.http.metrics.login=true", "millrace.authorizer=enforce", "super.users=User:root;User:ANONYMOUS"))
 	changeUser(t, b, "root", "r")
 	changeUser(t, b, "scraper", "s")
 	for _, path := range []string{"/livez", "/readyz", "/version"} {

@@ -183,11 +183,14 @@ func (a *Authorizer) authorize(s Subject, action Action, guarded bool) *Denial {
 	return d
 }
 
-// Privileged reports whether the subject may do what needs a superuser. While a cluster has none and
-// enforces no ACLs, everybody may.
-func (a *Authorizer) Privileged(s Subject) bool {
-	return a.IsSuperuser(s) || !a.HasSuperuser() && a.Mode() < metadata.AuthorizerEnforce
+// Unguarded reports whether the cluster has no superuser and enforces no ACLs.
+func (a *Authorizer) Unguarded() bool {
+	return !a.HasSuperuser() && a.Mode() < metadata.AuthorizerEnforce
 }
+
+// Privileged reports whether the subject may do what needs a superuser. While the cluster is
+// Unguarded, everybody may.
+func (a *Authorizer) Privileged(s Subject) bool { return a.IsSuperuser(s) || a.Unguarded() }
 
 // RequireSuperuser returns nil if the subject is Privileged, and otherwise reports the denial. what
 // is a verb with its object, such as "recover a partition".

@@ -39,17 +39,22 @@ func (a *Access) forMonitoring(h http.HandlerFunc) http.HandlerFunc {
 }
 
 // forProfiles guards a profile, which shows what the broker does and can slow it down. It needs a
-// superuser. While the cluster has none, it is for clients on this machine.
+// superuser. While the cluster has none, it is for clients on this machine. If super.users has
+// User:ANONYMOUS, those clients need no login either, unless the metrics do.
 func (a *Access) forProfiles(h http.HandlerFunc) http.HandlerFunc {
 	local := onLoopback(h)
 	if a == nil {
 		return local
 	}
 	guarded := a.withLogin(h, func(s acl.Subject) *acl.Denial { return a.Authorizer.RequireSuperuser(s, "read profiles") })
+	anonymousPasses := !a.ForMetrics && a.Authorizer.IsSuperuser(acl.Subject{Principal: principals.Anonymous})
 	return func(w http.ResponseWriter, r *http.Request) {
-		if a.Authorizer.Privileged(acl.Subject{Principal: principals.Anonymous}) && (!a.HasLogin || isClosed(a.CaughtUp)) {
+		switch {
+		case a.Authorizer.Unguarded() && (!a.HasLogin || isClosed(a.CaughtUp)):
 			local(w, r)
-		} else {
+		case anonymousPasses && isLoopback(r):
+			h(w, r)
+		default:
 			guarded(w, r)
 		}
 	}
@@ -94,11 +99,15 @@ func challenge(w http.ResponseWriter, why string) {
 // onLoopback rejects clients on other machines.
 func onLoopback(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		host, _, err := net.SplitHostPort(r.RemoteAddr)
-		if err != nil || !net.ParseIP(host).IsLoopback() {
+		if !isLoopback(r) {
 			writeText(w, http.StatusForbidden, "profiles are for clients on this machine\n")
 			return
 		}
 		h(w, r)
 	}
+}
+
+func isLoopback(r *http.Request) bool {
+	host, _, err := net.SplitHostPort(r.RemoteAddr)
+	return err == nil && net.ParseIP(host).IsLoopback()
 }
