@@ -74,14 +74,14 @@ lint: export GOGC = 400
 lint: export GOMEMLIMIT = 4GiB
 lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	$(GO) vet -tags $(TEST_TAGS) ./...
+	$(GO) vet -tags $(TEST_TAGS) ./... ./testdata/oauthtest
 	$(GO) vet -tags nolinkname ./segment/vfs
 	$(GO) -C cmd/internal/interop/drivers/go vet .
 	$(GO) -C client/millraceotel vet .
 	$(GO) -C cmd/internal/crossvet vet .
 	$(GO) -C cmd/internal/crossvet build -o '$(CURDIR)/bin/crossvet' .
 	set -e; for system in $(SYSTEMS); do GOOS=$$system bin/crossvet $(WITHOUT_SQLITE); done
-	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./...
+	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./... ./testdata/oauthtest
 	$(GO) -C client/millraceotel run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/server/internal/api/apitest"
 	"github.com/millrace/millrace/server/internal/configs"
 	"github.com/millrace/millrace/server/internal/sasl"
-	"github.com/millrace/millrace/server/oauthtest"
+	"github.com/millrace/millrace/testdata/oauthtest"
 )
 
 // loginConfig configures a broker whose only listener has SASL, without TLS.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace/millrace/server/oauthtest"
+	"github.com/millrace/millrace/testdata/oauthtest"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace/millrace/cmd/internal/localcluster"
 	"github.com/millrace/millrace/cmd/internal/testbinary"
-	"github.com/millrace/millrace/server/oauthtest"
 	"github.com/millrace/millrace/server/security"
+	"github.com/millrace/millrace/testdata/oauthtest"
 )
 
 // secureManual is the page whose settings the clients are run with.

@@ -24,8 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/millrace/millrace/cmd/internal/testbinary"
-	"github.com/millrace/millrace/server/oauthtest"
 	"github.com/millrace/millrace/server/security"
+	"github.com/millrace/millrace/testdata/oauthtest"
 )
 
 // secretRun is a secure cluster at debug level, its secrets, and everything that was printed.

@@ -41,7 +41,7 @@ var layers = [][]string{
 var testSupport = []string{
 	"segment/paired", "segment/vfs/crashfs", "replication/metamodel", "replication/transport/transporttest",
 	"replication/internal/testutil", "replication/internal/hosttest", "server/internal/api/apitest", "server/internal/referencetest",
-	"server/internal/certs/certstest", "server/oauthtest",
+	"server/internal/certs/certstest",
 }
 
 // forbidden are imports that the layers would allow.
@@ -73,6 +73,8 @@ func isBroker(pkg string) bool {
 // objection returns why one package's source may not import another, or "".
 func objection(from, to string) string {
 	switch {
+	case within(to, "testdata"):
+		return "only tests import what is under testdata"
 	case within(from, "cmd"):
 		return ""
 	case within(to, "cmd"):
@@ -125,6 +127,7 @@ func TestImportRulesObject(t *testing.T) {
 		{"server/internal/network", "replication/metadata"},
 		{"server/internal/coordinator", "server/groups"},
 		{"server", "client"},
+		{"cmd/lab", "testdata/oauthtest"},
 		{"server/admin", "replication"},
 		{"client", "segment"},
 		{"client/outbox", "client/millracetest"},

@@ -30,7 +30,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/server/internal/sasl"
-	"github.com/millrace/millrace/server/oauthtest"
+	"github.com/millrace/millrace/testdata/oauthtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

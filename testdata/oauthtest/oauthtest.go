@@ -1,5 +1,6 @@
-// Package oauthtest is an OpenID Connect provider for tests of OAUTHBEARER. It is not meant for
-// programs, and gives a token to whoever asks.
+// Package oauthtest is an OpenID Connect provider for tests of OAUTHBEARER. It gives a token to
+// whoever asks. It is under testdata because tests under both server and cmd import it, and it is no
+// part of the module's API.
 //
 //	provider := oauthtest.Start()
 //	defer provider.Close()
