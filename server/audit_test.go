@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -60,8 +61,14 @@ func awaitAuditTopic(t *testing.T, b *Broker) *metadata.Topic {
 // spaces. It returns the records that it has read.
 func wantAudit(t *testing.T, address string, want ...string) (raw string) {
 	t.Helper()
-	c := apitest.NewClient(t, []string{address}, kgo.ConsumeTopics(metadata.AuditTopic))
+	return wantAuditFrom(t, apitest.NewClient(t, []string{address}), want...)
+}
+
+// wantAuditFrom is wantAudit with a new client, which it closes.
+func wantAuditFrom(t *testing.T, c *kgo.Client, want ...string) (raw string) {
+	t.Helper()
 	defer c.Close()
+	c.AddConsumeTopics(metadata.AuditTopic)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for len(want) > 0 && ctx.Err() == nil {
@@ -140,6 +147,7 @@ func TestAuditRecords(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, auditConfig(t, "millrace.authorizer=log", "auto.create.topics.enable=true"))
 	changeUser(t, b, "admin", auditSecret)
+	awaitAuditTopic(t, b)
 	dialPlain(t, b, auditSecret, auditSecret).Close()
 	dialPlain(t, b, "admin", auditSecret+"x").Close()
 	admin, anybody := dialPlain(t, b, "admin", auditSecret), dialPlain(t, b, "", "")
@@ -255,22 +263,25 @@ func TestAuditBesideAClientsTopic(t *testing.T) {
 	}
 }
 
+// This runs in a bubble, because a broker that stops gives its last records only two seconds.
 func TestAuditOfThreeBrokers(t *testing.T) {
-	t.Parallel()
-	_, brokers, addrs := openThreeWith(t, map[string]string{"millrace.audit.enable": "true"})
-	wantAudit(t, addrs[0], "1 start", "2 start", "3 start")
-	topic := awaitAuditTopic(t, brokers[0])
-	if replicas := topic.Partitions[0].Replicas; len(replicas) != 3 {
-		t.Errorf("replicas: %v", replicas)
-	}
-	first := int(topic.Partitions[0].Replicas[0].Node) // the preferred leader
-	apitest.Must(t, brokers[first-1].Close())
-	other := apitest.Dial(t, addrs[first%3])
-	defer other.Close()
-	other.Request(t, deleteRequest("missing"))
-	want := []string{fmt.Sprint(first%3+1, " change failure User:ANONYMOUS DeleteTopics topic missing")}
-	if brokers[first-1].api.Audit().Stats().QueuedBytes == 0 { // a stop waits for 2 s only
-		want = append(want, fmt.Sprint(first, " stop"))
-	}
-	wantAudit(t, addrs[first%3], want...)
+	synctest.Test(t, func(t *testing.T) {
+		c := newRPCCluster(t)
+		for i := range c.configs {
+			c.configs[i].Settings["millrace.audit.enable"] = "true"
+		}
+		c.open(0, 1, 2)
+		wantAuditFrom(t, c.client(), "1 start", "2 start", "3 start")
+		topic := awaitAuditTopic(t, c.brokers[0])
+		if replicas := topic.Partitions[0].Replicas; len(replicas) != 3 {
+			t.Errorf("replicas: %v", replicas)
+		}
+		leader, _ := c.brokers[0].host.Leader(topic.ID, 0)
+		first := int(leader.Node)
+		apitest.Must(t, c.brokers[first-1].Close())
+		_, err := c.client().SeedBrokers()[first%3].Request(t.Context(), &kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000,
+			TopicNames: []string{"missing"}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("missing")}}})
+		apitest.Must(t, err)
+		wantAuditFrom(t, c.client(), fmt.Sprint(first, " stop"), fmt.Sprint(first%3+1, " change failure User:ANONYMOUS DeleteTopics topic missing"))
+	})
 }

@@ -146,11 +146,7 @@ func TestClientsOfTLSListenersAreToldACertifiedHost(t *testing.T) {
 	config.KafkaAddr, config.Settings[configs.KeystoreKey], config.Settings[configs.PrivateKeyKey] = "", files.Certificate, files.Key
 	b := openBroker(t, config)
 	c := apitest.NewClient(t, []string{withHost(b.KafkaAddr(), "localhost")}, kgo.DialTLSConfig(&tls.Config{RootCAs: ca.Pool()}))
-	h, err := admin.New(admin.KgoTransport(c)).Health(t.Context())
-	if err != nil || !h.Healthy || !strings.Contains(fmt.Sprint(h.Warnings), "listener OUT advertises 127.0.0.1, but its certificate is for localhost") ||
-		strings.Contains(fmt.Sprint(h.Warnings), "listener SSL") {
-		t.Errorf("%+v, %v", h, err)
-	}
+	wantText(t, awaitWarnings(t, admin.New(admin.KgoTransport(c)), 1), "listener OUT advertises 127.0.0.1, but its certificate is for localhost")
 }
 
 // boundTo is a socket that has nothing but a TCP address.

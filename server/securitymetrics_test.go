@@ -33,7 +33,8 @@ func (s scraper) security() {
 	if b.ReloadCertificates() == nil {
 		s.Error("half a key was loaded")
 	}
-	was = s.rose(was, series{"tls_reload_failures_total": 1, "tls_reload_failing": 1}, b)
+	s.grew(was, "tls_reload_failures_total", func() {}, b) // the periodic reload may have failed too
+	was = s.rose(was, series{"tls_reload_failing": 1}, b)
 	s.grew(was, `acl_denials_total{outcome="denied"}`, func() { s.ask(b, apitest.CreateRequest("denied", 1, 1)) }, b)
 
 	everybody := metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Default: true}}

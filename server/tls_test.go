@@ -72,6 +72,21 @@ func httpGet(url string, config *tls.Config) string {
 	return fmt.Sprintf("%d %s%v", response.StatusCode, body, err)
 }
 
+// awaitWarnings waits until a cluster is healthy and has so many warnings. One call of Health is not
+// enough, since it leaves out a broker that takes two seconds.
+func awaitWarnings(t *testing.T, service *admin.Service, count int) []admin.Warning {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; <-time.After(10 * time.Millisecond) {
+		health, err := service.Health(t.Context())
+		if err == nil && health.Healthy && len(health.Warnings) == count {
+			return health.Warnings
+		}
+		if err != nil || time.Now().After(deadline) {
+			t.Fatalf("want %d warnings: %+v, %v", count, health, err)
+		}
+	}
+}
+
 func TestRecordsThroughTLS(t *testing.T) {
 	t.Parallel()
 	ca := certstest.NewCA(t, "CA")
@@ -152,11 +167,10 @@ func TestCertificatesAreReplacedWhileServing(t *testing.T) {
 				t.Errorf("the %s expires in %v s", kind, seconds)
 			}
 		}
-		health, err := service.Health(t.Context())
-		if err != nil || !health.Healthy || len(health.Warnings) != len(warnings) || got["tls_reload_failures_total"] < failing {
-			t.Fatalf("%+v, %v; %v failures", health, err, got["tls_reload_failures_total"])
+		if got["tls_reload_failures_total"] < failing {
+			t.Error("the failure is not counted")
 		}
-		for i, w := range health.Warnings {
+		for i, w := range awaitWarnings(t, service, len(warnings)) {
 			if w.Broker != 1 || !strings.Contains(w.Message, warnings[i]) {
 				t.Errorf("%+v, want %q", w, warnings[i])
 			}
