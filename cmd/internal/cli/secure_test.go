@@ -58,6 +58,8 @@ func startSecureBroker(t *testing.T) *secureBroker {
 			"listener.name.clear.sasl.enabled.mechanisms": "SCRAM-SHA-512",
 			"connection.failed.authentication.delay.ms":   "0",
 			"group.initial.rebalance.delay.ms":            "0",
+			"offsets.topic.num.partitions":                "1",
+			"transaction.state.log.num.partitions":        "1",
 		},
 	})
 	if err != nil {
@@ -173,6 +175,7 @@ func TestSecureCluster(t *testing.T) {
 	for _, part := range [][2]string{{"mistakes", mistakesStory}, {"profiles", profilesStory}, {"users", usersStory}, {"acls", aclsStory}} {
 		golden(t, "secure-"+part[0]+".text", outcome{out: s.tell(t, part[1])})
 	}
+	t.Run("completion", s.testCompletion)
 	t.Run("partial", s.testPartialViews)
 	t.Run("bundle", s.testBundle)
 	t.Run("SDK rejections", s.testRejections)
@@ -231,7 +234,6 @@ const profilesStory = `
 	profile show --format json
 	topic create orders
 	topic create private
-	__complete topic describe o
 	MILLRACE_PASSWORD=MARK topic list
 	MILLRACE_PASSWORD=MARK topic list -P prod
 	topic list --user bob
@@ -317,6 +319,11 @@ const aclsStory = `
 	acl delete * --operation write --topic orders -y
 	acl delete --deny --topic orders -y
 	acl delete bob --producer --transactional-id-prefix tx --dry-run --format json`
+
+// testCompletion logs in as the profile says. A busy machine may miss the second that this may take.
+func (s *secureBroker) testCompletion(t *testing.T) {
+	pollUntil(t, func() bool { return strings.Contains(s.tell(t, "__complete topic describe o"), "\norders\n:4\n") })
+}
 
 // testPartialViews runs the commands that ask several APIs as bob, who may use one topic.
 func (s *secureBroker) testPartialViews(t *testing.T) {

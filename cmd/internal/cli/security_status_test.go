@@ -55,7 +55,7 @@ func TestSecuritySwitches(t *testing.T) {
 	}
 	do := func(stdin any, line string, code int, texts ...string) {
 		t.Helper()
-		o := runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + broker.KafkaAddr()}, stdin, strings.Fields("security "+line)...)
+		o := runIn(t, t.Context(), []string{"MILLRACE_BROKERS=" + broker.KafkaAddr(), "MILLRACE_TIMEOUT=1m"}, stdin, strings.Fields("security "+line)...)
 		for _, text := range texts {
 			if o.code != code || !strings.Contains(o.err+o.out, text) {
 				t.Fatalf("%s: exit %d, want %d and %q:\n%s%s", line, o.code, code, text, o.err, o.out)

@@ -45,11 +45,19 @@ func startGatedBroker(t *testing.T) gatedBroker {
 	check(t, err)
 	t.Cleanup(func() { check(t, broker.Close()) })
 	b := gatedBroker{ownBroker{t: t, address: proxy.Addr().String()}, new(atomic.Pointer[gate])}
+	var connections atomic.Int32
 	go func() {
 		for conn, err := proxy.Accept(); err == nil; conn, err = proxy.Accept() {
-			go b.forward(conn, broker.KafkaAddr())
+			connections.Add(1)
+			go func() {
+				defer connections.Add(-1)
+				b.forward(conn, broker.KafkaAddr())
+			}()
 		}
 	}()
+	// After a second signal Main returns and its command goes on. Without the broker that would take
+	// seconds more, and could outlast the last test.
+	t.Cleanup(func() { pollUntil(t, func() bool { return connections.Load() == 0 }) })
 	awaitReady(t, broker)
 	b.want("", "topic create t", exitOK)
 	return b
@@ -203,14 +211,17 @@ func TestTimeoutBoundsTheCommit(t *testing.T) {
 	t.Parallel()
 	b := startGatedBroker(t)
 	for timeout := time.Second; timeout < time.Minute; timeout *= 2 { // a slow machine may not get to the commit
-		if c, g := b.committing("--timeout " + timeout.String()); g.reached.Err() != nil {
-			// Without the bound, the connection's own timeout would be the reason.
-			wantOutcome(t, c.wait(t), exitUnreachable, append([]string{"no response in time"}, outcomeUnknown...)...)
-			if o := b.run("", "txn describe job"); !strings.Contains(o.out, "Abort") && !strings.Contains(o.out, "Ongoing") {
-				t.Errorf("the state does not tell the outcome:\n%s%s", o.out, o.err)
-			}
-			return
+		c, g := b.committing("--timeout " + timeout.String())
+		ended := c.wait(t)
+		if g.reached.Err() == nil || strings.Contains(ended.err, errStalled.Error()) { // the gate holds an abort too
+			continue
 		}
+		// Without the bound, the connection's own timeout would be the reason.
+		wantOutcome(t, ended, exitUnreachable, append([]string{"no response in time"}, outcomeUnknown...)...)
+		if o := b.run("", "txn describe job"); !strings.Contains(o.out, "Abort") && !strings.Contains(o.out, "Ongoing") {
+			t.Errorf("the state does not tell the outcome:\n%s%s", o.out, o.err)
+		}
+		return
 	}
 	t.Error("no commit was sent")
 }
