@@ -7,10 +7,12 @@ import (
 	"errors"
 	"math"
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
 	"go.uber.org/goleak"
 )
 
@@ -22,9 +24,9 @@ func paced(t *testing.T, config Config, takes func(i int64) time.Duration) (resu
 		config.Clients, config.Patience = 1, 5*time.Second
 		r := newRun(t.Context(), config)
 		defer r.close()
-		r.ofRecords, r.begin = []*latencies{&r.acknowledge}, time.Now()
+		r.ofRecords, r.main, r.begin = []*latencies{&r.acknowledge}, &r.acknowledge, time.Now()
 		r.workers.Go(func() {
-			r.pace(0, func(i int64, due time.Duration) {
+			r.pace(0, nil, func(i int64, due time.Duration) {
 				if pause(r.ctx, takes(i)); r.ctx.Err() == nil {
 					r.measure(&r.acknowledge, due, 1)
 					r.records.Add(1)
@@ -67,6 +69,81 @@ func TestSilenceEndsARun(t *testing.T) {
 	got, err := paced(t, Config{Records: 10}, stallAt(3, time.Hour))
 	if !errors.Is(err, context.DeadlineExceeded) || got.Records != 3 || got.Unfinished != 1 || got.Seconds != 6 {
 		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+// The stall from the first second to the third shows where it was, however long the run goes on.
+func TestTimelineShowsAStall(t *testing.T) {
+	got, _ := paced(t, Config{Rate: 100, Duration: 10 * time.Second}, stallAt(100, 2*time.Second))
+	var before Interval
+	var records, worst float64
+	for _, interval := range got.Timeline {
+		length := interval.Seconds - before.Seconds
+		stalled := before.Seconds > 1.1 && interval.Seconds < 2.9
+		if math.Abs(length-0.4) > 0.001 || stalled && interval != (Interval{Seconds: interval.Seconds}) || before.Seconds > 3.1 && interval.P99 != 0.001 {
+			t.Errorf("%+v follows %+v", interval, before)
+		}
+		records, worst, before = records+length*interval.RecordsPerSecond, max(worst, interval.P99), interval
+	}
+	if before.Seconds != 10 || math.Round(records) != 1000 || math.Abs(worst-2000) > 50 {
+		t.Errorf("%v records in %v s, and a p99 of %v ms at most", records, before.Seconds, worst)
+	}
+	if got, _ := paced(t, Config{Records: 1}, stallAt(0, time.Millisecond)); len(got.Timeline) != 1 || got.Timeline[0].RecordsPerSecond != 1000 {
+		t.Errorf("of one record: %+v", got.Timeline)
+	}
+}
+
+// With one place in the window, a record is sent when the one before is acknowledged, and its
+// latency counts from then.
+func TestAWindowHoldsRecordsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRun(t.Context(), Config{Clients: 1, Records: 3})
+		defer r.close()
+		r.begin = time.Now()
+		window := make(chan struct{}, 1)
+		var sent []time.Duration
+		r.pace(0, window, func(_ int64, due time.Duration) {
+			sent = append(sent, due)
+			r.workers.Go(func() {
+				pause(r.ctx, time.Second)
+				<-window
+			})
+		})
+		if !slices.Equal(sent, []time.Duration{0, time.Second, 2 * time.Second}) {
+			t.Errorf("sent at %v", sent)
+		}
+	})
+}
+
+func TestOrdersCompressAsOrdinaryEventsDo(t *testing.T) {
+	for _, level := range []zstd.EncoderLevel{zstd.SpeedFastest, zstd.SpeedDefault} {
+		encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(level), zstd.WithEncoderConcurrency(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for size, want := range map[int][2]float64{100: {4, 5.75}, 1 << 10: {4, 5.25}} {
+			text := bytes.Join(Orders(size, 1<<20), nil)
+			for _, batch := range []int{16 << 10, 128 << 10, 1 << 20} {
+				ratio := float64(batch) / float64(len(encoder.EncodeAll(text[:batch], nil)))
+				if ratio < want[0] || ratio > want[1] {
+					t.Errorf("level %s shrinks %d bytes of values of %d by %.2f, want %v", level, batch, size, ratio, want)
+				}
+			}
+		}
+	}
+}
+
+func TestOrdersAreJSONOfTheSizeAskedFor(t *testing.T) {
+	for size := 1; size < 700; size++ {
+		values := Orders(size, 3*size)
+		if len(values) < 3 || !slices.EqualFunc(values, Orders(size, 3*size), bytes.Equal) {
+			t.Fatalf("%d values of %d bytes, or others the second time", len(values), size)
+		}
+		for _, value := range values {
+			if len(value) != size || size >= smallestOrder && !json.Valid(value) {
+				t.Fatalf("want %d bytes of JSON: %s", size, value)
+			}
+		}
 	}
 }
 

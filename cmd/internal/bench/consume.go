@@ -31,7 +31,7 @@ func Consume(ctx context.Context, config Config) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.begin = time.Now()
+	r.main, r.begin = &r.poll, time.Now()
 	if r.Duration > 0 {
 		defer time.AfterFunc(r.Duration, func() { r.end(errDone) }).Stop()
 	}

@@ -27,7 +27,8 @@ func Random(size, total int) Corpus {
 }
 
 // Events makes total bytes or a little more of real JSON events: whole ones if size is 0, else cut
-// into values of that many bytes. There are only 329, so each use of one gets other ids and times.
+// into values of that many bytes. There are only 329, so each use of one gets other ids and times,
+// and zstd still shrinks a large batch some sixteen times.
 func Events(size, total int) (Corpus, error) {
 	unpacked, err := gzip.NewReader(bytes.NewReader(examples))
 	if err != nil {

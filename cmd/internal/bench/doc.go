@@ -5,8 +5,8 @@
 //	produce.go   Produce and EndToEnd; schedule.go says when each record is due
 //	consume.go   Consume
 //	transactions.go  Transactions
-//	corpus.go    the values of records
-//	result.go    counts and percentiles
+//	corpus.go    the values of records; orders.go makes the default ones
+//	result.go    counts and percentiles; timeline.go has them over time
 //
 // # Coordinated omission
 //

@@ -22,7 +22,7 @@ const stickyBytes = 64 << 10
 // ends the run, and so does ctx: then there is an error, and a result too unless nothing had begun.
 func Produce(ctx context.Context, config Config) (*Result, error) { return produce(ctx, config, nil) }
 
-// EndToEnd is Produce, and measures also how long records take to reach a consumer. Their keys
+// EndToEnd is Produce, and measures also how long records take to reach consumers. Their keys
 // are 16 bytes: a mark of the run, since others may write to the topic, and the time they were due.
 func EndToEnd(ctx context.Context, config Config) (*Result, error) {
 	return produce(ctx, config, slices.Clip(binary.BigEndian.AppendUint64(nil, rand.Uint64())))
@@ -31,16 +31,19 @@ func EndToEnd(ctx context.Context, config Config) (*Result, error) {
 func produce(ctx context.Context, config Config, mark []byte) (*Result, error) {
 	r := newRun(ctx, config)
 	defer r.close()
-	producers, consumer, err := r.connectProducers(mark != nil, func(int) []kgo.Opt {
-		// Not adaptive: a partitioner that avoids a slow broker would hide it.
-		return []kgo.Opt{kgo.RecordPartitioner(kgo.UniformBytesPartitioner(stickyBytes, false, false, nil))}
-	})
+	readers := 0
+	if mark != nil {
+		readers = int(r.copies())
+	}
+	producers, consumers, err := r.connectProducers(readers, r.producerOptions)
 	if err != nil {
 		return nil, client.Typed(err)
 	}
-	r.ofRecords, r.begin = []*latencies{&r.sendDelay, &r.acknowledge}, time.Now()
-	if consumer != nil {
-		r.ofRecords = append(r.ofRecords, &r.endToEnd)
+	r.ofRecords, r.main, r.begin = []*latencies{&r.sendDelay, &r.acknowledge}, &r.acknowledge, time.Now()
+	if mark != nil {
+		r.ofRecords, r.main = append(r.ofRecords, &r.endToEnd), &r.endToEnd
+	}
+	for _, consumer := range consumers {
 		r.workers.Go(func() { r.receive(consumer, mark) })
 	}
 	var sending sync.WaitGroup
@@ -53,8 +56,17 @@ func produce(ctx context.Context, config Config, mark []byte) (*Result, error) {
 	})
 }
 
+func (r *run) producerOptions(int) []kgo.Opt {
+	// Not adaptive: a partitioner that avoids a slow broker would hide it.
+	partitioner := kgo.UniformBytesPartitioner(stickyBytes, false, false, nil)
+	if r.RoundRobin { // franz-go's own would have all clients begin with the same partition
+		partitioner = kgo.ManualPartitioner()
+	}
+	return []kgo.Opt{kgo.RecordPartitioner(partitioner)}
+}
+
 // awaited reports whether a record was sent and is not counted yet.
-func (r *run) awaited() bool { return r.records.Load() < r.sent.Load() }
+func (r *run) awaited() bool { return r.counted() < r.sent.Load() }
 
 // endAfter ends the run once the senders have returned and all their records are counted.
 func (r *run) endAfter(sending *sync.WaitGroup) {
@@ -65,14 +77,15 @@ func (r *run) endAfter(sending *sync.WaitGroup) {
 }
 
 // connectProducers does beforehand what the first records would else be charged with.
-func (r *run) connectProducers(withConsumer bool, options func(number int) []kgo.Opt) (producers []*kgo.Client, consumer *kgo.Client, err error) {
+func (r *run) connectProducers(readers int, options func(number int) []kgo.Opt) (producers, consumers []*kgo.Client, err error) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.Patience)
 	defer cancel()
 	_, ends, err := r.bounds(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if withConsumer {
+	r.partitions = len(ends)
+	for range readers {
 		from := map[int32]kgo.Offset{}
 		for partition, end := range ends {
 			from[partition] = kgo.NewOffset().At(end.Offset)
@@ -81,9 +94,11 @@ func (r *run) connectProducers(withConsumer bool, options func(number int) []kgo
 		if r.PerTransaction > 0 {
 			reading = append(reading, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 		}
-		if consumer, err = r.connect(ctx, reading...); err != nil {
+		c, err := r.connect(ctx, reading...)
+		if err != nil {
 			return nil, nil, err
 		}
+		consumers = append(consumers, c)
 	}
 	for number := range r.Clients {
 		c, err := r.connect(ctx, append(options(number), kgo.WithHooks(r))...)
@@ -95,13 +110,20 @@ func (r *run) connectProducers(withConsumer bool, options func(number int) []kgo
 		}
 		producers = append(producers, c)
 	}
-	return producers, consumer, nil
+	return producers, consumers, nil
 }
 
 // send produces the records of one client, and waits for their acknowledgements.
 func (r *run) send(c *kgo.Client, number int, mark []byte) {
-	r.pace(number, func(i int64, due time.Duration) {
+	var window chan struct{}
+	if r.InFlight > 0 {
+		window = make(chan struct{}, r.InFlight)
+	}
+	r.pace(number, window, func(i int64, due time.Duration) {
 		record := &kgo.Record{Topic: r.Topic, Value: r.value(number, i)}
+		if r.RoundRobin {
+			record.Partition = int32((int64(number) + i/int64(r.Clients)) % int64(r.partitions))
+		}
 		if mark != nil {
 			record.Key = binary.BigEndian.AppendUint64(mark, uint64(due))
 		}
@@ -114,6 +136,9 @@ func (r *run) send(c *kgo.Client, number int, mark []byte) {
 			if mark == nil {
 				r.bytes.Add(int64(len(record.Value)))
 				r.records.Add(1)
+			}
+			if window != nil {
+				<-window
 			}
 		})
 	})

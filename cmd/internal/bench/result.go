@@ -11,6 +11,7 @@ import (
 // Result is what a run has measured. Scripts read its JSON: fields may be added, never renamed.
 type Result struct {
 	// Records were acknowledged (Produce) or read (all others); Bytes is the size of their values.
+	// A record counts once, however many consumers read it.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
 	// Transactions were read whole. Only that measurement has them.
@@ -28,6 +29,18 @@ type Result struct {
 	Unfinished int64 `json:"unfinished"`
 	// Latencies are those of LatencyNames that were measured.
 	Latencies map[string]Percentiles `json:"latency_ms"`
+	// Timeline is the run in at most 40 intervals. Config.Progress does not get it.
+	Timeline []Interval `json:"timeline,omitempty"`
+}
+
+// MainLatency returns the first of LatencyNames that was measured, or no name.
+func (r *Result) MainLatency() (name string, _ Percentiles) {
+	for _, name := range LatencyNames {
+		if p, measured := r.Latencies[name]; measured {
+			return name, p
+		}
+	}
+	return "", Percentiles{}
 }
 
 // Percentiles describe a latency, in milliseconds, to three digits.
@@ -53,6 +66,7 @@ const longest = time.Hour
 type latencies struct {
 	mu     sync.Mutex
 	micros *hdrhistogram.Histogram
+	recent *hdrhistogram.Histogram // since the last sample; coarser, since the timeline keeps many
 }
 
 func (l *latencies) add(d time.Duration, times int64) {
@@ -61,7 +75,11 @@ func (l *latencies) add(d time.Duration, times int64) {
 	if l.micros == nil {
 		l.micros = hdrhistogram.New(1, longest.Microseconds(), 3)
 	}
-	_ = l.micros.RecordValues(min(max(d, 0), longest).Microseconds(), times) // it is in range
+	if l.recent == nil {
+		l.recent = hdrhistogram.New(1, longest.Microseconds(), 2)
+	}
+	micros := min(max(d, 0), longest).Microseconds()
+	_, _ = l.micros.RecordValues(micros, times), l.recent.RecordValues(micros, times) // it is in range
 }
 
 func (l *latencies) percentiles() Percentiles {
@@ -77,7 +95,7 @@ func (l *latencies) percentiles() Percentiles {
 
 // result is the run up to now.
 func (r *run) result() Result {
-	result := Result{Records: r.records.Load(), Bytes: r.bytes.Load(), Seconds: max(time.Since(r.begin), 1).Seconds(),
+	result := Result{Records: r.counted(), Bytes: r.bytes.Load() / r.copies(), Seconds: max(time.Since(r.begin), 1).Seconds(),
 		Transactions: r.transactions.Load(), Unsent: r.unsent.Load(), Latencies: map[string]Percentiles{}}
 	result.Unfinished = max(0, r.sent.Load()-result.Records)
 	result.RecordsPerSecond, result.BytesPerSecond = float64(result.Records)/result.Seconds, float64(result.Bytes)/result.Seconds

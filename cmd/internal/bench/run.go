@@ -23,6 +23,13 @@ type Config struct {
 	Topic string
 	// Clients is how many share the work, 1 at least.
 	Clients int
+	// Consumers is how many each read every record; 0 for all but EndToEnd, where it means 1.
+	Consumers int
+	// InFlight is how many records of a client may await their acknowledgement; 0: as many as its
+	// buffer holds.
+	InFlight int
+	// RoundRobin sends each record of a client to the next partition, as keys would scatter them.
+	RoundRobin bool
 	// Records is how many are written or read.
 	Records int64
 	// Duration is for how long.
@@ -56,11 +63,12 @@ func (stalled) Unwrap() error { return context.DeadlineExceeded }
 // run is one measurement.
 type run struct {
 	Config
-	ctx     context.Context
-	end     context.CancelCauseFunc
-	begin   time.Time
-	clients []*kgo.Client
-	workers sync.WaitGroup
+	ctx        context.Context
+	end        context.CancelCauseFunc
+	begin      time.Time
+	clients    []*kgo.Client
+	partitions int // of the topic
+	workers    sync.WaitGroup
 
 	sent, unsent, records, bytes, transactions atomic.Int64
 	plain, packed                              atomic.Int64 // bytes of batches
@@ -68,6 +76,7 @@ type run struct {
 	endToEnd, acknowledge, sendDelay, poll latencies
 	commitToRead, committing, transaction  latencies
 	ofRecords                              []*latencies // those that this run measures of each record
+	main                                   *latencies   // that of the timeline
 }
 
 func newRun(ctx context.Context, config Config) *run {
@@ -75,6 +84,12 @@ func newRun(ctx context.Context, config Config) *run {
 	r.ctx, r.end = context.WithCancelCause(ctx)
 	return r
 }
+
+// copies is how often each record adds to r.records and r.bytes.
+func (r *run) copies() int64 { return int64(max(r.Consumers, 1)) }
+
+// counted is how many records were acknowledged or read; by several consumers, on average.
+func (r *run) counted() int64 { return r.records.Load() / r.copies() }
 
 func (r *run) connect(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
 	c, err := r.Connect(ctx, options...)
@@ -124,6 +139,9 @@ func pause(ctx context.Context, d time.Duration) {
 func (r *run) watch(awaited func() bool) (*Result, error) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+	line := timeline{length: firstInterval}
+	sampling := time.NewTimer(line.length)
+	defer sampling.Stop()
 	for seen, since := int64(0), r.begin; ; {
 		select {
 		case <-r.ctx.Done():
@@ -131,7 +149,11 @@ func (r *run) watch(awaited func() bool) (*Result, error) {
 			if errors.Is(err, errDone) {
 				err = nil
 			}
+			result.Timeline = line.finish(r.sample())
 			return &result, client.Typed(err)
+		case <-sampling.C:
+			line.add(r.sample())
+			sampling.Reset(line.length)
 		case now := <-tick.C:
 			if records := r.records.Load(); records != seen || !awaited() {
 				seen, since = records, now

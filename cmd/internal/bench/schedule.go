@@ -27,8 +27,13 @@ func (r *run) due(i int64) time.Duration {
 }
 
 // pace calls send for the records of one client, none before it is due. send may wait.
-func (r *run) pace(number int, send func(i int64, due time.Duration)) {
+// With a window, each record first takes a place in it, which the caller frees. Without a rate
+// that wait is no part of its latency.
+func (r *run) pace(number int, window chan<- struct{}, send func(i int64, due time.Duration)) {
 	for i, total := int64(number), r.total(); i < total && r.ctx.Err() == nil; i += int64(r.Clients) {
+		if window != nil && !r.enter(window) {
+			return
+		}
 		now := time.Since(r.begin)
 		due := now
 		switch {
@@ -48,6 +53,21 @@ func (r *run) pace(number int, send func(i int64, due time.Duration)) {
 		}
 		r.sent.Add(1)
 		send(i, due)
+	}
+}
+
+// enter takes a place in a window, unless the run ends first.
+func (r *run) enter(window chan<- struct{}) bool {
+	select {
+	case window <- struct{}{}: // cheaper than the select below
+		return true
+	default:
+	}
+	select {
+	case window <- struct{}{}:
+		return true
+	case <-r.ctx.Done():
+		return false
 	}
 }
 

@@ -37,20 +37,20 @@ func Transactions(ctx context.Context, config Config) (*Result, error) {
 	r := newRun(ctx, config)
 	defer r.close()
 	c := &commits{mark: slices.Clip(binary.BigEndian.AppendUint64(nil, rand.Uint64()))}
-	producers, consumer, err := r.connectProducers(true, func(number int) []kgo.Opt {
+	producers, consumers, err := r.connectProducers(1, func(number int) []kgo.Opt {
 		return []kgo.Opt{kgo.TransactionalID(fmt.Sprintf("millrace-bench-%x-%d", c.mark, number)),
 			kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerLinger(time.Second)} // Flush ends the linger
 	})
 	if err != nil {
 		return nil, client.Typed(err)
 	}
-	r.begin = time.Now()
+	r.main, r.begin = &r.commitToRead, time.Now()
 	var sending sync.WaitGroup
 	defer sending.Wait() // so that open transactions are aborted before their clients close
 	for number, producer := range producers {
 		sending.Go(func() { r.transact(producer, number, c) })
 	}
-	r.workers.Go(func() { r.receiveCommitted(consumer, c) })
+	r.workers.Go(func() { r.receiveCommitted(consumers[0], c) })
 	r.workers.Go(func() { r.endAfter(&sending) })
 	return r.watch(r.awaited)
 }
@@ -70,7 +70,7 @@ func (r *run) transact(producer *kgo.Client, number int, c *commits) {
 		records = nil
 	}
 	var key []byte
-	r.pace(number, func(i int64, _ time.Duration) {
+	r.pace(number, nil, func(i int64, _ time.Duration) {
 		if len(records) == 0 {
 			key = binary.BigEndian.AppendUint64(c.mark, uint64(i))
 		}

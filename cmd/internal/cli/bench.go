@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/cmd/internal/bench"
+	"github.com/millrace/millrace/cmd/internal/benchreport"
 )
 
 const (
@@ -26,19 +28,27 @@ const (
 	benchOverhead = 512
 	// benchEventBytes is about the mean size of a whole event.
 	benchEventBytes = 10_000
+	benchMaxFetch   = 32 << 20
+	// benchMaxInFlight is what the buffer of a franz-go client holds.
+	benchMaxInFlight = 50_000
+
+	roundRobin = "round-robin"
 )
 
 type benchOptions struct {
-	app     *app
-	mode    string
-	measure func(context.Context, bench.Config) (*bench.Result, error)
-	config  bench.Config
-	topic   topicCreateOptions
-	append  bool
+	app      *app
+	mode     string
+	measure  func(context.Context, bench.Config) (*bench.Result, error)
+	config   bench.Config
+	topic    topicCreateOptions
+	append   bool
+	line     string // that repeats the run
+	quiet    bool   // about its topic
+	askSetup bool
 
-	corpus, size, batch, acks, codec string
-	linger                           time.Duration
-	sizeBytes, batchBytes            int64 // sizeBytes is 0 for whole events
+	corpus, size, batch, fetch, acks, codec, partitioner string
+	linger                                               time.Duration
+	sizeBytes, batchBytes, fetchBytes                    int64 // sizeBytes is 0 for whole events
 }
 
 const benchTopics = `
@@ -54,17 +64,15 @@ are mostly the wait in the client's buffer. Ctrl-C reports what was measured unt
 
 func newBenchCmd(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "bench", Short: "Measure throughput and latency of any Kafka-protocol broker", Args: cobra.ArbitraryArgs, RunE: runGroup}
-	produce := benchOptions{app: a, measure: bench.Produce, linger: 5 * time.Millisecond}
-	consume := benchOptions{app: a, measure: bench.Consume, linger: 5 * time.Millisecond}
-	e2e := benchOptions{app: a, measure: bench.EndToEnd, config: bench.Config{Rate: 1000}}
-	txn := benchOptions{app: a, measure: bench.Transactions}
-	c.AddCommand(produce.command(&cobra.Command{
+	c.Example = `  millrace bench run --scale 0.1 --report bench.html
+  millrace bench e2e --rate 5000`
+	c.AddCommand(newBenchModeCmd(a, &cobra.Command{
 		Use:   "produce [TOPIC]",
 		Short: "Measure how fast records are acknowledged",
 		Long:  "Measure how fast records are acknowledged." + benchWrites,
 		Example: `  millrace bench produce
   millrace bench produce load -n 1000000 --corpus random --size 100 --clients 4 --format json`,
-	}), consume.command(&cobra.Command{
+	}), newBenchModeCmd(a, &cobra.Command{
 		Use:   "consume [TOPIC]",
 		Short: "Measure how fast a topic is read",
 		Long: `Measure how fast a topic is read, from its start to where it ends now. It joins no group and
@@ -74,13 +82,13 @@ Without TOPIC it makes a topic, fills it with -n records (default: 256 MiB, a mi
 deletes it afterwards; the flags for writing are for that alone.`,
 		Example: `  millrace bench consume -z zstd
   millrace bench consume orders --clients 3 --duration 30s`,
-	}), e2e.command(&cobra.Command{
+	}), newBenchModeCmd(a, &cobra.Command{
 		Use:   "e2e [TOPIC]",
 		Short: "Measure how long records take from a producer to a consumer",
 		Long:  "Measure how long records take from a producer to a consumer." + benchWrites,
 		Example: `  millrace bench e2e
   millrace bench e2e -b kafka.example.com:9092 -r 3 --rate 5000 --duration 1m --warmup 10s`,
-	}), txn.command(&cobra.Command{
+	}), newBenchModeCmd(a, &cobra.Command{
 		Use:   "txn [TOPIC]",
 		Short: "Measure how fast transactions commit and reach a consumer",
 		Long: `Measure how fast transactions commit and reach a consumer.
@@ -90,13 +98,15 @@ Both commit and commit_to_read count from when the client asks for the commit: u
 and until a read_committed consumer has the whole transaction.` + benchTopics,
 		Example: `  millrace bench txn
   millrace bench txn -r 3 --per-transaction 1000 --clients 4`,
-	}))
+	}), newBenchRunCmd(a), newBenchCompareCmd(a))
 	return c
 }
 
-// command gives a subcommand its flags.
-func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
-	o.mode, o.acks = c.Name(), "all"
+// newBenchModeCmd makes a command that runs one measurement.
+func newBenchModeCmd(a *app, c *cobra.Command) *cobra.Command {
+	o := newBenchOptions(a, c)
+	var output benchOutputFlags
+	output.add(c, true)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 || slices.Contains(args, "") {
 			return usagef("%s takes the name of one topic, or none", cmd.CommandPath()).withHint("usage: " + cmd.UseLine())
@@ -104,12 +114,35 @@ func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
 		if len(args) == 1 {
 			o.topic.name = args[0]
 		}
-		for _, check := range []func(*cobra.Command) error{o.topic.check, o.checkLoad, o.checkRecords} {
-			if err := check(cmd); err != nil {
-				return err
-			}
+		if err := o.check(cmd); err != nil {
+			return err
 		}
-		return o.run(cmd.Context())
+		if err := output.check(cmd); err != nil {
+			return err
+		}
+		o.askSetup = a.format != "text" || output.report != ""
+		out, err := o.run(cmd.Context())
+		if out.Label = output.label; out.Result != nil {
+			err = errors.Join(err, a.print(out, func(w io.Writer) { writeBenchRun(w, out) }), output.writeReport(a, []benchreport.Run{out}))
+		}
+		return o.explain(cmd.Context(), err)
+	}
+	return c
+}
+
+// newBenchOptions gives a command the flags of the measurement that it is named for.
+func newBenchOptions(a *app, c *cobra.Command) *benchOptions {
+	o := &benchOptions{app: a, mode: c.Name(), acks: "all", fetch: "1MiB"}
+	switch o.mode {
+	case "produce":
+		o.measure, o.linger = bench.Produce, 5*time.Millisecond
+	case "consume":
+		o.measure, o.linger = bench.Consume, 5*time.Millisecond
+	case "e2e":
+		o.measure, o.config.Rate = bench.EndToEnd, 1000
+		c.Flags().IntVar(&o.config.Consumers, "consumers", 1, "consumers that each read every record")
+	case "txn":
+		o.measure = bench.Transactions
 	}
 	flags, duration := c.Flags(), "stop after this time"
 	if o.mode != "consume" {
@@ -122,6 +155,12 @@ func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
 		flags.IntVar(&o.config.PerTransaction, "per-transaction", 10, "records in a transaction")
 	} else {
 		flags.DurationVar(&o.linger, "linger", o.linger, "how long a record waits for others to share its batch")
+		flags.StringVar(&o.partitioner, "partitioner", "sticky", "sticky: 64 KiB to a partition at a time; round-robin: each record to the next, as with keys")
+		completeFlag(c, "partitioner", oneOf("sticky", roundRobin))
+		flags.IntVar(&o.config.InFlight, "in-flight", 0, "records of a client that may await their acknowledgement (default: 50000 or 64 MiB)")
+	}
+	if o.mode != "produce" {
+		flags.StringVar(&o.fetch, "fetch-size", o.fetch, "bytes that one fetch asks for, of each partition")
 	}
 	if o.mode == "produce" || o.mode == "e2e" {
 		flags.Int64Var(&o.config.Rate, "rate", o.config.Rate, "records a second, of all clients together; 0: as many as are taken")
@@ -132,19 +171,44 @@ func (o *benchOptions) command(c *cobra.Command) *cobra.Command {
 	flags.DurationVar(&o.config.Duration, "duration", 0, duration)
 	flags.DurationVar(&o.config.Warmup, "warmup", 0, "leave this much of the beginning out of the percentiles")
 	flags.IntVar(&o.config.Clients, "clients", 1, "clients that share the work, each with its own connections")
-	flags.StringVar(&o.corpus, "corpus", "events", "events: GitHub's webhook examples, with varied ids; random: incompressible")
-	completeFlag(c, "corpus", oneOf("events", "random"))
-	flags.StringVar(&o.size, "size", "1KiB", "bytes of a value; whole: events as they are, 10 kB on average")
+	addCorpusFlag(c, &o.corpus)
+	flags.StringVar(&o.size, "size", "1KiB", "bytes of a value; whole: those of --corpus events as they are, 10 kB on average")
 	flags.StringVarP(&o.codec, "compression", "z", string(client.None), "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&o.batch, "batch-size", "1MB", "bytes of a batch at most, before compression")
 	flags.IntVarP(&o.topic.partitions, "partitions", "p", partitions, "partitions of a new topic")
 	flags.IntVarP(&o.topic.replicas, "replicas", "r", 0, "replicas of a new topic (default: the broker's default.replication.factor)")
 	flags.VarP(&o.topic.configs, "topic-config", "c", "a configuration of a new topic, repeatable")
-	return c
+	return o
+}
+
+var corpora = []string{"orders", "events", "random"}
+
+func addCorpusFlag(c *cobra.Command, corpus *string) {
+	c.Flags().StringVar(corpus, "corpus", "orders",
+		"orders: JSON that zstd shrinks 4 to 5 times; events: GitHub's webhook examples, some 16 times; random: not at all")
+	completeFlag(c, "corpus", oneOf(corpora...))
+}
+
+func checkCorpus(corpus string) error {
+	if !slices.Contains(corpora, corpus) {
+		return usagef("--corpus %q is not one of orders, events and random", corpus).withHint(nearest(corpus, corpora))
+	}
+	return nil
+}
+
+func (o *benchOptions) check(cmd *cobra.Command) error {
+	o.line = o.commandLine(cmd) // before the checks fill in what follows from the flags
+	for _, check := range []func(*cobra.Command) error{o.topic.check, o.checkLoad, o.checkRecords} {
+		if err := check(cmd); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (o *benchOptions) checkLoad(cmd *cobra.Command) error {
 	c, given := &o.config, cmd.Flags().Changed
+	c.RoundRobin = o.partitioner == roundRobin
 	if !given("count") && !given("duration") && o.mode != "consume" {
 		c.Duration = benchDuration
 	}
@@ -157,6 +221,12 @@ func (o *benchOptions) checkLoad(cmd *cobra.Command) error {
 		return usagef("--rate %d is not between 0 and a billion records a second", c.Rate)
 	case c.Clients < 1 || c.Clients > 1000:
 		return usagef("--clients %d is not between 1 and 1000", c.Clients)
+	case o.mode == "e2e" && (c.Consumers < 1 || c.Consumers > 1000):
+		return usagef("--consumers %d is not between 1 and 1000", c.Consumers)
+	case given("in-flight") && (c.InFlight < 1 || c.InFlight > benchMaxInFlight):
+		return usagef("--in-flight %d is not between 1 and %d", c.InFlight, benchMaxInFlight)
+	case o.mode != "txn" && o.partitioner != "sticky" && !c.RoundRobin:
+		return usagef("--partitioner %q is not one of sticky and round-robin", o.partitioner)
 	case o.mode == "txn" && (c.PerTransaction < 1 || c.PerTransaction > 100_000):
 		return usagef("--per-transaction %d is not between 1 and 100000", c.PerTransaction)
 	case c.Warmup < 0:
@@ -169,9 +239,15 @@ func (o *benchOptions) checkLoad(cmd *cobra.Command) error {
 	return nil
 }
 
-func (o *benchOptions) checkRecords(*cobra.Command) (err error) {
-	if corpora := []string{"events", "random"}; !slices.Contains(corpora, o.corpus) {
-		return usagef("--corpus %q is not one of events and random", o.corpus).withHint(nearest(o.corpus, corpora))
+func (o *benchOptions) checkRecords(cmd *cobra.Command) (err error) {
+	if o.size == "whole" && !cmd.Flags().Changed("corpus") {
+		o.corpus = "events" // no other has values with sizes of their own
+	}
+	if err := checkCorpus(o.corpus); err != nil {
+		return err
+	}
+	if o.fetchBytes, err = parseBytes(o.fetch); err != nil || o.fetchBytes < 1000 || o.fetchBytes > benchMaxFetch {
+		return usagef("--fetch-size %q is no size between 1KB and 32MiB", o.fetch)
 	}
 	if o.batchBytes, err = parseBytes(o.batch); err != nil || o.batchBytes < 1000 || o.batchBytes > benchMaxBatch {
 		return usagef("--batch-size %q is no size between 1KB and 16MiB", o.batch)
@@ -188,7 +264,8 @@ func (o *benchOptions) checkRecords(*cobra.Command) (err error) {
 	return nil
 }
 
-func (o *benchOptions) run(ctx context.Context) error {
+// run measures. out has a Result if there is something to show, also beside an error.
+func (o *benchOptions) run(ctx context.Context) (out benchreport.Run, err error) {
 	if o.app.Notify != nil { // or a reader that leaves, as head does, ends the process with its topic left
 		broken := make(chan os.Signal, 1)
 		o.app.Notify(broken, syscall.SIGPIPE)
@@ -198,7 +275,7 @@ func (o *benchOptions) run(ctx context.Context) error {
 	defer done()
 	c, err := o.open(limited)
 	if err != nil {
-		return err
+		return out, err
 	}
 	defer c.Close()
 	topic, temporary, err := o.findTopic(limited, c)
@@ -206,25 +283,30 @@ func (o *benchOptions) run(ctx context.Context) error {
 		defer o.removeTopic(ctx, c)
 	}
 	if err != nil {
-		return err
+		return out, err
 	}
-	if temporary && o.app.format == "text" {
+	if temporary && o.app.format == "text" && !o.quiet {
 		fmt.Fprintf(o.app.Err, "created topic %s, which is deleted afterwards\n", topic.Name)
 	}
 	o.config.Connect, o.config.Patience = o.connect, o.app.timeout
-	out := benchOutput{Mode: o.mode, Topic: toTopicOutput(topic), Clients: o.config.Clients, Rate: o.config.Rate}
+	out = benchreport.Run{Mode: o.mode, Command: o.line, Started: o.app.Now().UTC().Truncate(time.Second),
+		Topic: benchreport.Topic(toTopicOutput(topic)), Clients: o.config.Clients, Consumers: o.config.Consumers, Rate: o.config.Rate}
+	if o.askSetup {
+		out.Setup, _ = benchSetup(limited, c) // the measurement does not need it
+	}
 	if o.mode != "consume" || temporary {
-		out.Written = &benchWritten{o.corpus, o.sizeBytes, o.codec, o.acks, o.batchBytes, o.linger.Seconds() * 1e3}
+		out.Written = &benchreport.Written{Corpus: o.corpus, Size: o.sizeBytes, Compression: o.codec, Acks: o.acks, BatchSize: o.batchBytes,
+			LingerMS: o.linger.Seconds() * 1e3, Partitioner: o.partitioner, InFlight: o.config.InFlight}
 		err = o.prepare(ctx)
 	}
 	if err == nil {
 		o.config.Progress = o.progress(o.mode)
 		out.Result, err = o.measure(ctx, o.config)
 	}
-	if out.Complete = err == nil; out.Result != nil && (out.Complete || out.Records > 0) {
-		err = errors.Join(err, o.app.print(out, out.write))
+	if out.Complete = err == nil; !out.Complete && out.Result != nil && out.Records == 0 {
+		out.Result = nil
 	}
-	return o.explain(ctx, err)
+	return out, err
 }
 
 // prepare makes the corpus, and fills the topic of bench consume.
@@ -238,13 +320,16 @@ func (o *benchOptions) prepare(ctx context.Context) (err error) {
 	if o.config.Records > 0 {
 		values = min(values, o.config.Records)
 	}
-	if o.corpus == "random" {
-		o.config.Corpus = bench.Random(int(o.sizeBytes), int(values*each))
-	} else if o.config.Corpus, err = bench.Events(int(o.sizeBytes), int(values*each)); err != nil {
-		return err
+	switch size, total := int(o.sizeBytes), int(values*each); o.corpus {
+	case "orders":
+		o.config.Corpus = bench.Orders(size, total)
+	case "random":
+		o.config.Corpus = bench.Random(size, total)
+	case "events":
+		o.config.Corpus, err = bench.Events(size, total)
 	}
-	if o.mode != "consume" {
-		return nil
+	if err != nil || o.mode != "consume" {
+		return err
 	}
 	fill := o.config
 	if fill.Duration, fill.Progress = 0, o.progress("fill"); fill.Records == 0 {
@@ -254,14 +339,15 @@ func (o *benchOptions) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// open connects with what the flags say of producing.
+// open connects with what the flags say of producing and fetching.
 func (o *benchOptions) open(ctx context.Context, options ...kgo.Opt) (*client.Client, error) {
 	if acks, weaker := map[string]kgo.Acks{"0": kgo.NoAck(), "1": kgo.LeaderAck()}[o.acks]; weaker {
 		// As many requests under way as an idempotent producer has.
 		options = append(options, kgo.RequiredAcks(acks), kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5))
 	}
 	return o.app.open(ctx, client.WithClientID("millrace-bench"), client.WithCompression(client.Codec(o.codec)), client.WithLinger(o.linger),
-		client.WithKgo(kgo.ProducerBatchMaxBytes(int32(o.batchBytes))), client.WithKgo(options...))
+		client.WithKgo(kgo.ProducerBatchMaxBytes(int32(o.batchBytes)), kgo.FetchMaxPartitionBytes(int32(o.fetchBytes))),
+		client.WithKgo(options...))
 }
 
 // connect is bench.Config.Connect. The SDK's own Close would wait for records that are given up.

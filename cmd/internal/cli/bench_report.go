@@ -3,35 +3,28 @@ package cli
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/cmd/internal/bench"
+	"github.com/millrace/millrace/cmd/internal/benchreport"
 )
 
-// benchOutput is the JSON of bench.
-type benchOutput struct {
-	Mode     string        `json:"mode"`
-	Complete bool          `json:"complete"` // not cut short by a signal or an error
-	Topic    topicOutput   `json:"topic"`
-	Clients  int           `json:"clients"`
-	Rate     int64         `json:"rate"`              // that was asked for
-	Written  *benchWritten `json:"written,omitempty"` // absent where others wrote the records
-	*bench.Result
-}
-
-type benchWritten struct {
-	Corpus      string  `json:"corpus"`
-	Size        int64   `json:"size"` // 0: whole events
-	Compression string  `json:"compression"`
-	Acks        string  `json:"acks"`
-	BatchSize   int64   `json:"batch_size"`
-	LingerMS    float64 `json:"linger_ms"`
-}
-
-func (out benchOutput) write(w io.Writer) {
+// writeBenchRun shows one run with all its latencies.
+func writeBenchRun(w io.Writer, out benchreport.Run) {
 	fmt.Fprintf(w, "TOPIC        %s: %s, %s\n", out.Topic.Name, count(out.Topic.Partitions, "partition"), count(out.Topic.Replicas, "replica"))
 	fmt.Fprintf(w, "LOAD         %s, %s", out.Mode, count(out.Clients, "client"))
+	if out.Consumers > 1 {
+		fmt.Fprintf(w, ", %d consumers", out.Consumers)
+	}
 	if r := out.Written; r != nil {
 		fmt.Fprintf(w, ", corpus %s, compression %s, acks %s", r.Corpus, r.Compression, r.Acks)
+		if r.Partitioner == roundRobin {
+			fmt.Fprint(w, ", "+roundRobin)
+		}
+		if r.InFlight > 0 {
+			fmt.Fprintf(w, ", %d in flight", r.InFlight)
+		}
 	}
 	fmt.Fprintf(w, "\nRECORDS      %d of %s in %.2f s\n", out.Records, count(out.Bytes/max(out.Records, 1), "byte"), out.Seconds)
 	fmt.Fprintf(w, "RATE         %.0f records/s, %.2f MB/s\n", out.RecordsPerSecond, out.BytesPerSecond/1e6)
@@ -56,11 +49,47 @@ func (out benchOutput) write(w io.Writer) {
 	case out.Unsent > 0:
 		fmt.Fprintf(w, "\n--rate %d was not reached: %s never sent.\nWhat was not sent counts with the time that it had waited.\n",
 			out.Rate, count(out.Unsent, "record")+plural(out.Unsent, " was", " were"))
-	case out.Rate == 0 && (out.Mode == "produce" || out.Mode == "e2e"):
+	case out.FullSpeed():
 		fmt.Fprintln(w, "\nAt full speed latency is mostly the wait in the client's buffer:\nmeasure it with --rate.")
 	}
 	if !out.Complete {
 		fmt.Fprintf(w, "\nCut short, with %s under way and not counted.\n", count(int(out.Unfinished), "record"))
+	}
+}
+
+// writeBenchTable shows each run in a row.
+func writeBenchTable(w io.Writer, groups []benchreport.Group) {
+	t := newTable("LOAD", ">RECORDS/S", ">MB/S", "LATENCY", ">P50-MS", ">P99-MS", "RUN")
+	var corpora, notes []string
+	fullSpeed := false
+	for _, g := range groups {
+		for _, r := range g.Runs {
+			name, p := r.MainLatency()
+			p50, p99 := fmt.Sprintf("%.2f", p.P50), fmt.Sprintf("%.2f", p.P99)
+			if name == "" {
+				p50, p99 = "", ""
+			} else if r.FullSpeed() {
+				name, fullSpeed = name+"*", true
+			}
+			t.add(g.Load, fmt.Sprintf("%.0f", r.RecordsPerSecond), fmt.Sprintf("%.2f", r.BytesPerSecond/1e6), name, p50, p99, r.Name)
+			if r.Written != nil && !slices.Contains(corpora, r.Written.Corpus) {
+				corpora = append(corpora, r.Written.Corpus)
+			}
+		}
+		notes = append(notes, g.Notes()...)
+	}
+	t.write(w)
+	if fullSpeed {
+		notes = slices.Insert(notes, 0, "* At full speed, latency is mostly the wait in the client's buffer.")
+	}
+	if len(corpora) > 0 {
+		notes = slices.Insert(notes, 0, "Corpus: "+strings.Join(corpora, ", ")+".")
+	}
+	if len(notes) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, note := range notes {
+		fmt.Fprintln(w, escape(note))
 	}
 }
 
@@ -73,11 +102,8 @@ func (o *benchOptions) progress(what string) func(bench.Result) {
 	return func(now bench.Result) {
 		seconds := now.Seconds - last.Seconds
 		line := fmt.Sprintf("%s: %3.0f s %9.0f records/s %8.2f MB/s", what, now.Seconds, float64(now.Records-last.Records)/seconds, float64(now.Bytes-last.Bytes)/seconds/1e6)
-		for _, name := range bench.LatencyNames {
-			if p, measured := now.Latencies[name]; measured {
-				line += fmt.Sprintf("   %s p99 so far %.2f ms", name, p.P99)
-				break
-			}
+		if name, p := now.MainLatency(); name != "" {
+			line += fmt.Sprintf("   %s p99 so far %.2f ms", name, p.P99)
 		}
 		fmt.Fprintln(o.app.Err, line)
 		last = now

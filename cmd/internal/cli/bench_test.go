@@ -4,13 +4,16 @@ import (
 	"context"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/cmd/internal/benchreport"
 )
 
 // benched runs a bench that must count exactly so many records of 100 bytes.
-func benched(t *testing.T, records int64, line string) (out benchOutput) {
+func benched(t *testing.T, records int64, line string) (out benchreport.Run) {
 	t.Helper()
 	text := must(t, "", strings.Fields("bench "+line+" -p 2 --size 100 --format json --timeout 50s")...)
 	if err := json.Unmarshal([]byte(text), &out); err != nil || !out.Complete || out.Records != records || out.Bytes != 100*records {
@@ -25,6 +28,9 @@ func noBenchTopics(t *testing.T) {
 		t.Errorf("left behind:\n%s", topics)
 	}
 }
+
+// varyingOfBench is what has no fixed form in JSON and YAML: versions, and the number of intervals.
+var varyingOfBench = regexp.MustCompile(`(?s)("?(?:program|software)"?:)[^\n]*\n|("?timeline"?:).*|("?started"?:)[^\n]*\n`)
 
 func TestBench(t *testing.T) {
 	out := benched(t, 2000, "produce benched -n 2000 --clients 3 -z zstd")
@@ -47,6 +53,7 @@ func TestBench(t *testing.T) {
 	}
 	for _, format := range []string{"text", "json", "yaml"} {
 		o := run(t, "", "bench", "e2e", "benched", "--append", "-n", "5", "--corpus", "random", "--format", format)
+		o.out = varyingOfBench.ReplaceAllString(o.out, "$1$2$3 ...\n")
 		o.out, o.err = regexp.MustCompile(` +[\d.e+]*\d\b| +(P\d|MEAN|MAX)`).ReplaceAllString(strings.ReplaceAll(o.out, id, "ID"), " #$1"), ""
 		golden(t, "bench-e2e."+format, o)
 	}
@@ -71,8 +78,13 @@ func TestBenchTransactions(t *testing.T) {
 func TestBenchUsage(t *testing.T) {
 	var all outcome
 	for _, flags := range []string{"a b", "-n 0", "--duration 0s", "--rate -1", "--clients 0", "--warmup 10s", "--acks 2", "--corpus event",
-		"--size 0", "--size 2MB", "--size whole --corpus random", "--batch-size 1GB", "-z brotli", "-p 0"} {
-		o := run(t, "", strings.Fields("bench produce "+flags)...)
+		"--size 0", "--size 2MB", "--size whole --corpus random", "--batch-size 1GB", "-z brotli", "-p 0",
+		"--in-flight 0", "--partitioner random", "--report --label", "e2e --consumers 0", "e2e --fetch-size 1GB",
+		"run stedy", "run latency", "run --scale 0", "run --scale NaN", "run -r 0", "run --corpus order", "compare"} {
+		if !slices.Contains([]string{"e2e", "run", "compare"}, strings.Fields(flags)[0]) {
+			flags = "produce " + flags
+		}
+		o := run(t, "", strings.Fields("bench "+flags)...)
 		if all.code, all.err = o.code, all.err+o.err; o.code != exitUsage {
 			t.Errorf("%s: exit code %d", flags, o.code)
 		}

@@ -50,6 +50,10 @@ func TestCommandsAndFlags(t *testing.T) {
 		s := surface{}
 		s.addCommand(t, b)
 		s.addCommand(t, b, "completion") // hidden in the release
+		// The release's default corpus compressed too well, and gave wrong figures. It keeps its name.
+		maps.DeleteFunc(s, func(statement string, _ bool) bool {
+			return strings.HasPrefix(statement, "millrace bench ") && strings.HasSuffix(statement, ` --corpus with the default "events"`)
+		})
 		return s
 	},
 		"millrace cluster config set is a command",

@@ -193,7 +193,7 @@ func produceAndConsume(t *testing.T, binary string, broker *localcluster.Cluster
 	if got := client("", "consume", "orders", "-e"); got != records {
 		t.Errorf("consumed %q, want %q", got, records)
 	}
-	client("", "bench", "produce", "-n", "10", "-p", "1") // reads the embedded events
+	client("", "bench", "produce", "-n", "10", "-p", "1", "--corpus", "events") // reads the embedded events
 }
 
 func run(t *testing.T, dir string, environ []string, line ...string) string {

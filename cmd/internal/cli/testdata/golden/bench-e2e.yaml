@@ -2,6 +2,13 @@
 -- out --
 mode: e2e
 complete: true
+command: millrace bench e2e benched --append --corpus random -n #
+started: ...
+setup:
+  program: ...
+  cores: #
+  software: ...
+  brokers: #
 topic:
   name: benched
   id: ID
@@ -9,6 +16,7 @@ topic:
   replicas: #
   internal: false
 clients: #
+consumers: #
 rate: #
 written:
   corpus: random
@@ -17,6 +25,7 @@ written:
   acks: all
   batch_size: #
   linger_ms: #
+  partitioner: sticky
 records: #
 bytes: #
 seconds: #
@@ -50,4 +59,5 @@ latency_ms:
     p99: #
     p999: #
     max: #
+timeline: ...
 -- err --
