@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,8 +27,11 @@ type Record = kgo.Record
 type Header = kgo.RecordHeader
 
 const (
-	// openTimeout bounds Open when its context has no earlier deadline.
+	// openTimeout bounds a dial, and is the default of WithOpenTimeout.
 	openTimeout = 5 * time.Second
+	// loginDelay is added to that default for a client that logs in: a broker delays a login by up
+	// to this much after failed ones.
+	loginDelay = 5 * time.Second
 	// closeTimeout bounds how long Close waits for buffered records and for
 	// the last commit of a subscription.
 	closeTimeout = 10 * time.Second
@@ -76,9 +81,9 @@ type Client struct {
 // these. An address is "host:port", where the port is 9092 if left out. It may begin with
 // "kafka://" or "PLAINTEXT://", and one string may hold several, separated by commas.
 //
-// Open returns once a broker has answered. When none does within 5 seconds (or ctx's earlier
-// deadline) the error is an [*UnreachableError]; faulty options are reported all at once. A
-// failure of TLS or of the login is a [*SecurityError], and comes without that wait.
+// Open returns once a broker has answered. When none does within 5 seconds (see [WithOpenTimeout])
+// or ctx's earlier deadline, the error is an [*UnreachableError]; faulty options are reported all
+// at once. A failure of TLS or of the login is a [*SecurityError], and comes without that wait.
 func Open(ctx context.Context, addresses []string, options ...Option) (*Client, error) {
 	cfg := defaultConfig()
 	cfg.addresses = addresses
@@ -104,7 +109,7 @@ func Open(ctx context.Context, addresses []string, options ...Option) (*Client, 
 	if err := c.Ping(ctx); err != nil {
 		c.kgo.Close() // ends a ping that still waits
 		c.pings.Wait()
-		c.dialer.monitor.Close()
+		c.dialer.close()
 		return nil, err
 	}
 	c.config.connections.opened.Store(true)
@@ -125,7 +130,8 @@ func (c *Client) openProducer() (err error) {
 	c.asyncDone, c.ackDone = c.finishAsync, c.finishAck
 	c.defaultTopic = c.kgo.OptValue(kgo.DefaultProduceTopic).(string)
 	c.defaultTopicAlways = c.kgo.OptValue(kgo.DefaultProduceTopicAlways) == true
-	c.sender.lookup, c.sender.watchFull = c.maxMessageBytes, c.watchFullBuffer
+	c.sender.secure = c.config.secure()
+	c.sender.lookup, c.sender.watchFull = c.lookUpTopic, c.watchFullBuffer
 	c.sender.openLarge = func() (*kgo.Client, error) {
 		requestBytes := c.kgo.OptValue(kgo.BrokerMaxWriteBytes).(int32)
 		return c.dialer.newClient(append([]kgo.Opt{kgo.WithLogger(c.refusals)}, c.config.largeRecordOptions(requestBytes)...)...)
@@ -134,24 +140,35 @@ func (c *Client) openProducer() (err error) {
 	return nil
 }
 
-// Ping asks for an answer from any broker, within 5 seconds or ctx's earlier
+// Ping asks for an answer from any broker, within the time of [WithOpenTimeout] or ctx's earlier
 // deadline. Its error is an [*UnreachableError] or a [*SecurityError], or ctx's when that was
 // cancelled.
 func (c *Client) Ping(ctx context.Context) error {
 	if c.isClosed() {
 		return ErrClosed
 	}
-	limited, cancel := context.WithTimeout(ctx, openTimeout)
+	limited, cancel := context.WithTimeout(ctx, c.config.openLimit())
 	defer cancel()
 	begun := time.Now()
 	err := c.ping(limited)
+	// A dial and a request have limits of their own, which a longer wait has to outlast.
+	for c.config.openLimit() > openTimeout && timedOut(err) && limited.Err() == nil {
+		err = c.ping(limited)
+	}
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.Canceled):
 		return ctx.Err()
 	}
-	if rejected := c.rejection(limited, begun); rejected != nil {
+	rejected, port := c.rejection(limited, begun), portByError(err)
+	if port == "" && strings.HasSuffix(err.Error(), "tls: bad certificate") { // as the RPC port says
+		port = c.portOfSeeds(limited)
+	}
+	switch {
+	case port != "":
+		return &UnreachableError{Addresses: c.config.addresses, Err: port}
+	case rejected != nil:
 		return rejected
 	}
 	if failed, ok := errors.AsType[tokenError](err); ok {
@@ -166,14 +183,32 @@ func (c *Client) Ping(ctx context.Context) error {
 // ping gives up when ctx ends. franz-go's does not while a connection is set up:
 // an address that accepts and never answers would hold it for ten seconds.
 func (c *Client) ping(ctx context.Context) error {
-	result := make(chan error, 1)
+	result := make(chan error, 2)
 	c.pings.Go(func() { result <- c.kgo.Ping(ctx) })
+	if c.config.tls != nil {
+		waiting, stop := context.WithCancel(ctx)
+		defer stop()
+		c.pings.Go(func() {
+			select {
+			case <-waiting.Done():
+			case <-time.After(identifyAfter):
+				if port := c.portOfSeeds(waiting); port != "" {
+					result <- port
+				}
+			}
+		})
+	}
 	select {
 	case err := <-result:
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+func timedOut(err error) bool {
+	network, ok := errors.AsType[net.Error](err)
+	return ok && network.Timeout()
 }
 
 // Kgo is the franz-go client that produces, for what this package leaves out. Records of more than
@@ -231,7 +266,7 @@ func (c *Client) Close() error {
 	defer stop()
 	c.flush(told) // the callbacks of what was left; the error above has reported those records
 	c.pings.Wait()
-	c.dialer.monitor.Close()
+	c.dialer.close()
 	c.closeErr = errors.Join(errs...)
 	return c.closeErr
 }

@@ -55,6 +55,21 @@ func (c *connections) rejectedSince(begun time.Time) (rejected *SecurityError, h
 	return rejected, hungUp
 }
 
+// standingRejection returns a failure of TLS or of a login in the last minute after which no
+// connection has succeeded, or nil.
+func (c *connections) standingRejection() *SecurityError {
+	since := time.Now().Add(-time.Minute)
+	c.mu.Lock()
+	for _, state := range c.brokers {
+		if state.connected.After(since) {
+			since = state.connected
+		}
+	}
+	c.mu.Unlock()
+	rejected, _ := c.rejectedSince(since)
+	return rejected
+}
+
 func (c *connections) remember(last *connectionFailure, address string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -91,31 +91,65 @@ func (c *Client) explainSubscribe(ctx context.Context, err error, cfg *subscribe
 	return c.explain(err, a)
 }
 
-// may reports false if the cluster says that the client is denied an operation on a topic.
-func (c *Client) may(ctx context.Context, operation kmsg.ACLOperation, topic string) bool {
+// rights are what the cluster says of a topic and the client's operations on it.
+type rights kmsg.MetadataResponseTopic
+
+// rightsOn returns the zero value, which allows everything, if the cluster does not tell.
+func (c *Client) rightsOn(ctx context.Context, topic string) rights {
 	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}, IncludeTopicAuthorizedOperations: true}
 	response, err := request.RequestWith(ctx, c.kgo)
 	if err != nil || len(response.Topics) != 1 {
-		return true
+		return rights{}
 	}
-	t := response.Topics[0]
+	return rights(response.Topics[0])
+}
+
+func (t rights) allow(operation kmsg.ACLOperation) bool {
 	if t.ErrorCode != 0 || t.AuthorizedOperations <= 0 { // it has not told them
 		return t.ErrorCode != kerr.TopicAuthorizationFailed.Code
 	}
 	return t.AuthorizedOperations&(1<<operation|1<<kmsg.ACLOperationAll) != 0
 }
 
-// checkWritable fails if the client may not write to a topic, before it has a record for it.
-func (c *Client) checkWritable(ctx context.Context, topic string) error {
-	if c.may(ctx, kmsg.ACLOperationWrite, topic) {
-		return nil
-	}
-	return c.explain(convert(kerr.TopicAuthorizationFailed, topic, -1), access{operation: "Write"})
+// may reports false if the cluster says that the client is denied an operation on a topic.
+func (c *Client) may(ctx context.Context, operation kmsg.ACLOperation, topic string) bool {
+	return c.rightsOn(ctx, topic).allow(operation)
 }
 
-// lacks matches the message of a denial that an ACL would cure.
-var lacks = regexp.MustCompile(`^(?:User:(.+?)(?: \(a client that has not logged in\))?|this client) lacks (\w+) on ` +
-	`(?:the cluster|(topic|group|transactional id)( prefix)? ("(?:[^"\\]|\\.)*"))`)
+// checkWritable fails if the client may not write to a topic, before it has a record for it.
+func (c *Client) checkWritable(ctx context.Context, topic string) error {
+	return c.explain(c.writeDenial(ctx, topic, c.rightsOn(ctx, topic)), access{operation: "Write"})
+}
+
+// writeDenial returns nil unless the rights lack Write. It then sends a Produce request without
+// records, so that the broker records the denial, and says whether an ACL is its cause.
+func (c *Client) writeDenial(ctx context.Context, topic string, r rights) error {
+	if r.allow(kmsg.ACLOperationWrite) {
+		return nil
+	}
+	denied := convert(kerr.TopicAuthorizationFailed, topic, -1)
+	if r.ErrorCode != 0 { // the client may not even describe the topic, which the broker has recorded
+		return denied
+	}
+	request := kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{
+		{Topic: topic, TopicID: r.TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: -1}}},
+	}}
+	response, err := request.RequestWith(ctx, c.kgo)
+	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return denied
+	}
+	if p := response.Topics[0].Partitions[0]; p.ErrorMessage != nil && p.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+		return withMessage(denied, *p.ErrorMessage, topic)
+	}
+	return denied
+}
+
+// lacks matches the message of a denial that names the permission.
+var lacks = regexp.MustCompile(`^(?:User:(.+?)(?: \(a client that has not logged in\))?|this client) (?:lacks|is denied) (\w+) on ` +
+	`(?:the cluster|(topic|group|transactional id)( prefix)? ("(?:[^"\\]|\\.)*"))( by an ACL)?`)
+
+// brokersAdvice ends a broker's denial if no deny has decided.
+const brokersAdvice = "; an administrator can allow it with millrace acl"
 
 var wordStart = regexp.MustCompile(`\B[A-Z]`)
 
@@ -144,7 +178,14 @@ func denialHint(message string) string {
 		resource = "--" + strings.ReplaceAll(m[3]+m[4], " ", "-") + " " + shellWord(name)
 	}
 	operation := strings.ToLower(wordStart.ReplaceAllString(m[2], "-$0"))
-	return fmt.Sprintf("an administrator can allow it with: millrace acl add %s --operation %s %s", principal, operation, resource)
+	arguments := fmt.Sprintf("%s --operation %s %s", principal, operation, resource)
+	switch {
+	case m[6] != "":
+		return "a deny wins over every allow; an administrator finds it with: millrace acl list " + principal + " " + resource
+	case strings.HasSuffix(message, brokersAdvice):
+		return "an administrator can allow it with: millrace acl add " + arguments
+	}
+	return "unless an ACL denies it, an administrator can allow it with: millrace acl add " + arguments
 }
 
 var plainWord = regexp.MustCompile(`^[\pL\pN._/:@,+-]+$`)

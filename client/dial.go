@@ -12,11 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/client/internal/liveness"
+	"github.com/millrace/millrace/client/internal/tlsdial"
 )
 
 // dialer connects all franz-go clients of one Client, so that they pass over a frozen broker.
 type dialer struct {
 	monitor *liveness.Monitor
+	tls     *tlsdial.Dialer // nil without WithTLS
 	seeds   []string
 	first   atomic.Pointer[kgo.Client] // the Client's own, which knows the cluster's brokers
 }
@@ -24,10 +26,25 @@ type dialer struct {
 func newDialer(seeds []string, secure *tls.Config) *dialer {
 	d, dial := &dialer{seeds: seeds}, new(net.Dialer).DialContext
 	if secure != nil {
-		dial = (&tls.Dialer{Config: secure}).DialContext
+		d.tls = tlsdial.New(dial)
+		dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := d.tls.Dial(ctx, network, address, secure)
+			if err != nil {
+				return nil, err
+			}
+			return conn, nil
+		}
 	}
 	d.monitor = liveness.NewMonitor(dial, d.addresses)
 	return d
+}
+
+// close ends the probes and the handshakes, after the franz-go clients are closed.
+func (d *dialer) close() {
+	d.monitor.Close()
+	if d.tls != nil {
+		d.tls.Close()
+	}
 }
 
 // tlsOption marks the option that WithTLS causes. franz-go rejects it beside a dial function.
@@ -79,7 +96,8 @@ func (d *dialer) build(newClient func(...kgo.Opt) (*kgo.Client, error), options 
 	return client, nil
 }
 
-// addresses returns the seeds and the brokers that the cluster has named. It sends no request.
+// addresses returns the seeds and the brokers that the cluster has named, once each. It sends no
+// request.
 func (d *dialer) addresses() []string {
 	addresses := slices.Clone(d.seeds)
 	client := d.first.Load()
@@ -92,5 +110,6 @@ func (d *dialer) addresses() []string {
 			addresses = append(addresses, addressOf(kgo.BrokerMetadata{Host: b.Host, Port: b.Port}))
 		}
 	}
-	return addresses
+	slices.Sort(addresses)
+	return slices.Compact(addresses)
 }

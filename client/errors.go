@@ -196,6 +196,9 @@ func Hint(err error) string {
 	if rejected, ok := errors.AsType[*SecurityError](err); ok {
 		return rejected.hint
 	}
+	if errors.As(err, new(otherPort)) {
+		return hintOtherPort
+	}
 	var unreachable *UnreachableError
 	if errors.As(err, &unreachable) {
 		return "is the cluster running and the address right? start one with: millrace dev"

@@ -62,6 +62,7 @@ type config struct {
 	logger    *slog.Logger
 	hooks     Hooks
 	longWait  time.Duration
+	openWait  time.Duration // 0 for the default
 	extra     []kgo.Opt
 
 	connections *connections // set by Open
@@ -83,6 +84,21 @@ func WithCompression(codec Codec) Option { return optionFunc(func(c *config) { c
 // batch; default 5 ms. More gives larger batches and latency. [Client.Produce] and [Client.Flush]
 // do not wait for it. Kafka property: linger.ms.
 func WithLinger(d time.Duration) Option { return optionFunc(func(c *config) { c.linger = d }) }
+
+// WithOpenTimeout sets how long [Open] and [Client.Ping] wait for a broker that is slow or silent.
+// The default, also for 0, is 5 s, and 10 s with a login, which a broker delays after failed ones.
+// They do not wait for an address that refuses the connection.
+func WithOpenTimeout(d time.Duration) Option { return optionFunc(func(c *config) { c.openWait = d }) }
+
+func (c *config) openLimit() time.Duration {
+	switch {
+	case c.openWait > 0:
+		return c.openWait
+	case c.login.mechanism != nil:
+		return openTimeout + loginDelay
+	}
+	return openTimeout
+}
 
 // WithTLS makes all connections use TLS; default none. A cluster with a CA of its own needs that in
 // RootCAs, and a listener that asks for a client certificate needs Certificates.
@@ -122,6 +138,9 @@ func (c *config) validate() error {
 	}
 	if c.linger < 0 || c.linger > time.Minute {
 		faults = append(faults, fmt.Errorf("linger %s is not between 0 and 1m", c.linger))
+	}
+	if c.openWait < 0 {
+		faults = append(faults, fmt.Errorf("open timeout %s is less than 0", c.openWait))
 	}
 	if c.login.fault != nil {
 		faults = append(faults, c.login.fault)

@@ -282,6 +282,9 @@ func (c *Client) failure(err error, topic string, partition int32, begin time.Ti
 		!errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
 		return c.explain(convert(err, topic, partition), access{operation: "Write", topic: topic})
 	}
+	if rejected := c.config.connections.standingRejection(); c.final(rejected) {
+		return fmt.Errorf("%w; the last answer: %w", err, rejected)
+	}
 	if cause := c.refusals.since(topic, partition, begin); cause != nil {
 		return fmt.Errorf("%w; the last answer: %w", err, cause)
 	}

@@ -31,7 +31,8 @@ const runFetchBytes = 16 << 20
 // Run returns nil when ctx has ended and the drain and the last commit succeeded, or when [Until]
 // is reached; if ctx ends before Until, it returns ctx's cause. It returns a [*HandlerError] for a
 // record that has failed for good and has no dead-letter topic, and [ErrClosed] if the client was
-// closed, which does not drain. A cluster that is unreachable after the start is waited for.
+// closed, which does not drain. A cluster that is unreachable after the start is waited for; one
+// that no longer accepts the client's password or certificate ends Run with a [*SecurityError].
 func (c *Client) Run(ctx context.Context, handler Handler, options ...RunOption) error {
 	cfg, err := newRunConfig(false, handler != nil, options)
 	if err != nil {
@@ -212,6 +213,9 @@ func (r reader) poll(ctx context.Context) error {
 			}
 			r.client.warner.warnRarely("a fetch failed; reading goes on", "group", r.config.group, "err", err)
 		}
+	}
+	if rejected := r.lockout.Load(); rejected != nil {
+		return rejected
 	}
 	return nil
 }

@@ -23,10 +23,11 @@ type sender struct {
 	main *kgo.Client
 	// These are set by start and not changed afterwards.
 	followLimits bool // false if the program set a batch size or a transactional id
+	secure       bool // lookup asks for the client's rights
 	maxRecords   int64
 	maxBytes     int64
 
-	lookup     func(ctx context.Context, topic string) (int64, error) // max.message.bytes
+	lookup     func(ctx context.Context, topic string) (int64, error) // Client.lookUpTopic
 	watchFull  func(topic string) (end func())                        // logs a wait for room
 	openLarge  func() (*kgo.Client, error)
 	largeMu    sync.Mutex

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // This file makes the producer follow each topic's max.message.bytes.
@@ -34,6 +36,8 @@ const (
 	deltaBytes = 16
 	// lookupTimeout bounds how long records wait for the limit of their topic.
 	lookupTimeout = 2 * time.Second
+	// rightsTimeout takes its place while the lookup decides whether records are sent at all.
+	rightsTimeout = 30 * time.Second
 	// lookupInterval is how long a known limit is used for records that exceed it and are sent.
 	lookupInterval = time.Second
 )
@@ -155,7 +159,7 @@ func (s *sender) drain(t *topicQueue) {
 		switch {
 		case err == nil && t.needsLookup(head.outgoing):
 			s.mu.Unlock()
-			s.refresh(t)
+			s.refresh(head.ctx, t)
 		case err != nil || t.rejects(head.outgoing):
 			if err == nil {
 				err = tooLargeForTopic(head.outgoing, t.limit)
@@ -214,28 +218,59 @@ func (t *topicQueue) needsLookup(o *outgoing) bool {
 }
 
 // refresh looks up the limit. If that fails, for example without the permission to describe the
-// topic, the limit is unknown and the broker alone decides.
-func (s *sender) refresh(t *topicQueue) {
+// topic, the limit is unknown and the broker alone decides. If the client may not write to the
+// topic, the records that were queued before the lookup fail, and the next one asks again. first is
+// the context of the first record.
+func (s *sender) refresh(first context.Context, t *topicQueue) {
 	s.mu.Lock()
 	t.stale, t.checked = false, time.Now()
+	waiting := len(t.queue) // only the caller takes records out
 	s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(s.main.Context(), lookupTimeout)
+	timeout, decides := lookupTimeout, s.secure && !s.hasProduced()
+	if decides {
+		timeout = rightsTimeout
+	}
+	ctx, cancel := context.WithTimeout(s.main.Context(), timeout)
 	defer cancel()
-	found := make(chan int64, 1)
+	if decides {
+		defer context.AfterFunc(first, cancel)()
+	}
+	type result struct {
+		limit  int64
+		denial error
+	}
+	found := make(chan result, 1)
 	go func() { // franz-go outlasts the context while it sets up a connection
-		limit, _ := s.lookup(ctx, t.name)
-		found <- limit
+		limit, denial := s.lookup(ctx, t.name)
+		found <- result{limit, denial}
 	}()
-	var limit int64
+	var r result
 	select {
-	case limit = <-found:
+	case r = <-found:
 	case <-ctx.Done():
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t.limit = limit; !t.fixed {
+	if r.denial != nil || decides && first.Err() != nil {
+		t.stale = true
+		for i := range t.queue[:waiting] {
+			t.queue[i].err = cmp.Or(t.queue[i].err, r.denial)
+		}
+	} else if t.limit = r.limit; !t.fixed {
 		t.batch = min(t.budget(), defaultBatchBytes)
 	}
+}
+
+// hasProduced reports whether any record was acknowledged.
+func (s *sender) hasProduced() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.topics {
+		if t.acknowledged {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitIdle waits until none of the topic's records is in flight, or cancel is closed.
@@ -304,8 +339,34 @@ func (s *sender) largeClient() (*kgo.Client, error) {
 	return s.large, nil
 }
 
-// maxMessageBytes reads a topic's max.message.bytes; 0 if the topic does not exist.
-func (c *Client) maxMessageBytes(ctx context.Context, topic string) (int64, error) {
+// lookUpTopic returns a topic's max.message.bytes, or 0. Until the client has produced, it returns
+// a denial for a topic that it may not write to: a broker gives no producer id to a client without
+// Write on any topic, and franz-go would never ask again.
+func (c *Client) lookUpTopic(ctx context.Context, topic string) (limit int64, denial error) {
+	r := c.rightsIfSecure(ctx, topic)
+	if !r.allow(kmsg.ACLOperationWrite) && !c.sender.hasProduced() {
+		return 0, c.writeDenial(ctx, topic, r)
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	limit, _ = c.maxMessageBytes(ctx, topic, r)
+	return limit, nil
+}
+
+// rightsIfSecure spares a client without TLS and a login the request.
+func (c *Client) rightsIfSecure(ctx context.Context, topic string) rights {
+	if !c.config.secure() {
+		return rights{}
+	}
+	return c.rightsOn(ctx, topic)
+}
+
+// maxMessageBytes reads a topic's max.message.bytes; 0 if the topic does not exist, or the rights
+// do not allow it: a broker would warn of the denial.
+func (c *Client) maxMessageBytes(ctx context.Context, topic string, r rights) (int64, error) {
+	if !r.allow(kmsg.ACLOperationDescribeConfigs) {
+		return 0, nil
+	}
 	configs, err := retry(ctx, func(ctx context.Context) ([]Config, error) {
 		configs, err := c.Admin().describeConfigs(ctx, TopicResource(topic), "max.message.bytes")
 		if errors.Is(err, ErrUnknownTopic) { // final: a broker reads current metadata for this request

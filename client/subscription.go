@@ -63,7 +63,8 @@ type Subscription struct {
 	ended        chan struct{} // closed when Close is done
 	close        sync.Once
 	ranged       atomic.Bool
-	joins        atomic.Int64 // how often the member has joined or lost its group: odd while it is in it
+	lockout      atomic.Pointer[SecurityError] // set once the cluster no longer accepts the client
+	joins        atomic.Int64                  // how often the member has joined or lost its group: odd while it is in it
 
 	mu        sync.Mutex
 	owned     map[topicPartition]struct{} // what the member has, or what is read
@@ -95,12 +96,12 @@ func newSubscription(c *Client, cfg subscribeConfig, t tracker) *Subscription {
 
 // Records is the loop over what the subscription reads. Each turn has either a
 // record or an error. Errors that time can heal are retried and never shown;
-// after one that is shown the loop may go on, except that [ErrClosed] and the cause of
-// ctx's end (see [context.Cause]; without one it is ctx's error) are always the last
-// turn. When the loop ends, for whatever reason, what
-// it finished is committed (in a group, unless [CommitManually]) and the
-// subscription is closed; [Subscription.Close] then gives the error of that
-// commit. With [FinishManually] it stays open.
+// after one that is shown the loop may go on. These are always the last turn: [ErrClosed], the cause
+// of ctx's end (see [context.Cause]; without one it is ctx's error), and the [*SecurityError] when
+// no broker accepts the client's password or certificate any more. When the loop ends, for whatever
+// reason, what it finished is committed (in a group, unless [CommitManually]) and the subscription
+// is closed; [Subscription.Close] then gives the error of that commit. With [FinishManually] it
+// stays open.
 //
 // Each record belongs to the program, which may keep, change or produce it: the subscription goes
 // by where the record was read.
@@ -120,6 +121,10 @@ func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 				yield(nil, context.Cause(ctx))
 				return
 			}
+			if rejected := s.lockout.Load(); rejected != nil {
+				yield(nil, rejected)
+				return
+			}
 			if !s.round(ctx, polling, yield) {
 				return
 			}
@@ -127,12 +132,16 @@ func (s *Subscription) Records(ctx context.Context) iter.Seq2[*Record, error] {
 	}
 }
 
-// watch starts what runs beside the polls. Their context ends with ctx, or when Until is reached.
+// watch starts what runs beside the polls. Their context ends with ctx, when Until is reached, or
+// when the cluster no longer accepts the client.
 func (s *Subscription) watch(ctx context.Context) (polling context.Context, stop func()) {
 	polling, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	repeat := func(pause time.Duration, look func(context.Context)) {
 		watchers.Go(func() { every(polling, pause, func() { look(polling) }) })
+	}
+	if s.client.config.secure() {
+		watchers.Go(func() { s.watchLockout(polling, cancel) })
 	}
 	if s.horizon != nil {
 		watchers.Go(func() { cancelWhenDone(polling, cancel, s.horizon.done) })
@@ -255,6 +264,9 @@ func (s *Subscription) pollErrors(polling context.Context, fetches kgo.Fetches) 
 	return func(yield func(error) bool) {
 		for _, f := range fetches.Errors() {
 			if polling.Err() != nil && errors.Is(f.Err, polling.Err()) {
+				continue
+			}
+			if s.client.config.secure() && aboutIdentity(Typed(f.Err)) { // watchLockout decides
 				continue
 			}
 			if !passing(f.Err) && !yield(s.explainRead(convert(f.Err, f.Topic, f.Partition))) {
@@ -407,7 +419,7 @@ func (s *Subscription) Close() error {
 		s.closeErr = s.commitErr
 		// Leaving the group tries the automatic commit once more.
 		s.leftUncommitted = s.config.commitEvery == 0 && uncommitted || s.config.commitEvery > 0 && s.commitErr != nil
-		if s.closeErr == nil && !joining && leaveErr != nil && !errors.Is(leaveErr, kerr.UnknownMemberID) {
+		if s.closeErr == nil && !joining && leaveErr != nil && s.lockout.Load() == nil && !errors.Is(leaveErr, kerr.UnknownMemberID) {
 			s.closeErr = fmt.Errorf("leave group: %w", convert(leaveErr, "", -1))
 		}
 		s.mu.Unlock()

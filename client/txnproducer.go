@@ -189,7 +189,7 @@ func (p *txnProducer) check(o *outgoing, later bool) error {
 	if size, known := p.batchBytes.Load(topic); known && needed <= size.(int64) {
 		return nil
 	}
-	limit, err := p.client.maxMessageBytes(o.ctx, topic)
+	limit, err := p.client.maxMessageBytes(o.ctx, topic, p.client.rightsIfSecure(o.ctx, topic))
 	if limit == 0 && !transient(err) { // the topic is missing, or the program may not see its limit
 		_, err = describeTopics(o.ctx, p.client.Admin().kadm, []string{topic})
 	}

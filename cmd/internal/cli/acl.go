@@ -118,10 +118,33 @@ func (o *aclOptions) noteMistakes(ctx context.Context, c *client.Client, who []s
 			a.notef("%s", strings.TrimSpace(fmt.Sprintf("there is no user %q yet, which is fine for a certificate or a token. %s", name, nearest(name, userNames(ctx, c)))))
 		}
 	}
+	o.noteDenies(ctx, c, acls)
 	question := admin.ACLQuestion{Principal: userPrefix + "ANONYMOUS", Operation: kmsg.ACLOperationDescribe, ResourceType: kmsg.ACLResourceTypeCluster}
 	if decision, err := service(c).CheckACL(ctx, question); err == nil { // unlike the switch, it knows of a stricter -c
 		a.noteNotEnforced(decision.Mode)
 	}
+}
+
+// noteDenies tells of each deny that wins over one of the new allows.
+func (o *aclOptions) noteDenies(ctx context.Context, c *client.Client, added []admin.ACL) {
+	if o.deny {
+		return
+	}
+	all, _ := service(c).ACLs(ctx, admin.ACLFilter{}) // without them there is no note
+	for _, deny := range all {
+		if deny.Deny && slices.ContainsFunc(added, func(allow admin.ACL) bool { return overrides(deny, allow) }) {
+			o.app.notef("a deny wins over this; take it away with: millrace acl delete %s", aclArguments(deny))
+		}
+	}
+}
+
+// overrides reports whether a deny covers the principal, the operation and the resource of an allow,
+// from one of its hosts.
+func overrides(deny, allow admin.ACL) bool {
+	return (deny.Principal == everybody || deny.Principal == allow.Principal) &&
+		(deny.Operation == kmsg.ACLOperationAll || deny.Operation == allow.Operation) &&
+		(deny.Host == "*" || allow.Host == "*" || deny.Host == allow.Host) &&
+		aclResource{resourceKind{kind: allow.ResourceType}, allow.Resource, allow.Prefixed}.isCoveredBy(deny)
 }
 
 func (a *app) noteNotEnforced(mode metadata.AuthorizerMode) {

@@ -91,6 +91,7 @@ type app struct {
 	command  string        // the path of the command that runs, for hints
 	args     []string      // its arguments
 	left     time.Duration // of timeout, less what the command has waited for the cluster
+	openWait time.Duration // timeout if somebody has set it; 0 leaves it to the SDK
 
 	signals, pipes chan os.Signal           // Main reads the first, and nobody the second
 	parting        *atomic.Pointer[parting] // holds nil if a second signal ends the command without a word
@@ -219,6 +220,8 @@ func formatAsked(args, environ []string) string {
 	return "text"
 }
 
+const defaultTimeout = 10 * time.Second
+
 const rootExample = `  millrace server   # a complete single node
   millrace topic create orders -p 6
   echo hello | millrace produce orders
@@ -259,7 +262,7 @@ func newRootCmd(a *app) *cobra.Command {
 	flags.StringSliceVar(&a.bootstrap, "bootstrap-server", nil, "the same as --brokers")
 	flags.StringVarP(&a.profileName, "profile", "P", "", "connect as this profile says")
 	flags.StringVar(&a.format, "format", "text", "output: text, json or yaml")
-	flags.DurationVar(&a.timeout, "timeout", 10*time.Second, "how long to wait for the cluster")
+	flags.DurationVar(&a.timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
 	flags.StringVar(&a.config, "config", "", "YAML file with a key for each flag")
 	a.login.add(root)
 	root.SetHelpFunc(a.writeHelp)
@@ -300,6 +303,9 @@ func (a *app) prepare(cmd *cobra.Command) error {
 		return usagef("--timeout must be more than 0")
 	}
 	a.left = a.timeout
+	if a.timeout != defaultTimeout || cmd.Root().PersistentFlags().Changed("timeout") {
+		a.openWait = a.timeout
+	}
 	return a.prepareLogin(cmd)
 }
 
@@ -389,7 +395,7 @@ func (a *app) limit(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// open connects; a dead address is known after at most five seconds.
+// open connects.
 func (a *app) open(ctx context.Context, options ...client.Option) (*client.Client, error) {
 	own, err := a.credentials()
 	if err != nil {
@@ -400,7 +406,7 @@ func (a *app) open(ctx context.Context, options ...client.Option) (*client.Clien
 
 func (a *app) openAs(ctx context.Context, as credentials.Credentials, options ...client.Option) (*client.Client, error) {
 	quiet := client.WithLogger(slog.New(slog.DiscardHandler)) // the commands word their own notes
-	options = slices.Concat([]client.Option{client.WithClientID("millrace-cli"), quiet}, as.Options(), options)
+	options = slices.Concat([]client.Option{client.WithClientID("millrace-cli"), client.WithOpenTimeout(a.openWait), quiet}, as.Options(), options)
 	c, err := client.Open(ctx, a.brokers, options...)
 	if err != nil && !errors.Is(err, client.ErrUnreachable) && ctx.Err() == nil && !isTyped(err) {
 		return nil, usagef("%s", strings.ReplaceAll(strings.TrimPrefix(err.Error(), "client options: "), "\n", "; "))

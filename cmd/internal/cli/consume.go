@@ -149,7 +149,9 @@ func (o *consumeOptions) consume(ctx context.Context, c *client.Client, subscrip
 			o.app.notef("%s", unstableNote(logs))
 		}
 	}
-	if closeErr := sub.Close(); closeErr != nil {
+	if closeErr := sub.Close(); errors.As(err, new(*client.SecurityError)) { // closeErr has the same cause
+		c.Kgo().Close() // or the watchers would wait for their logins, which the brokers delay
+	} else if closeErr != nil {
 		if errors.As(outputClosed(ctx, err), new(*silent)) {
 			return closeErr // a failed commit is news, a closed pipe is not
 		}

@@ -130,14 +130,16 @@ func (w *silenceWatch) check(ctx context.Context) {
 }
 
 // reportRejection reports, once, that the brokers are up but no longer accept the client, as after
-// its user was deleted. It returns whether that is so.
+// its token has expired. It returns whether that is so. It says nothing of a password or a client
+// certificate, for which the subscription ends with an error.
 func (w *silenceWatch) reportRejection(ctx context.Context) bool {
 	a := w.options.app
-	if as, _ := a.credentials(); w.rejected || as.TLS == nil && as.Mechanism == "" {
+	as, _ := a.credentials()
+	if w.rejected || !a.secure() {
 		return w.rejected
 	}
 	rejection, ok := errors.AsType[*client.SecurityError](w.client.Ping(ctx))
-	if w.rejected = ok; ok {
+	if w.rejected = ok; ok && rejection.Kind != client.ErrClientCertificate && (rejection.Kind != client.ErrCredentials || as.User == "") {
 		w.brokers.report(a, fmt.Sprintf("%s; still trying with the same credentials", rejection))
 	}
 	return ok || ctx.Err() != nil

@@ -72,8 +72,6 @@ func (o *consumeOptions) watchDamage(ctx context.Context, c *client.Client) (sto
 // mayDescribeCluster reports false if a broker says that the client may not. Unlike an attempt, the
 // question leaves no denial in the brokers' logs, the audit and acl suggest.
 func mayDescribeCluster(ctx context.Context, c *client.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.IncludeClusterAuthorizedOperations = true
 	response, err := request.RequestWith(ctx, c.Kgo())

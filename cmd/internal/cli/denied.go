@@ -29,8 +29,8 @@ var needs = map[string]need{
 	"cluster drain": {cluster: "Alter"}, "cluster undrain": {cluster: "Alter"}, "cluster decommission": {cluster: "Alter"},
 }
 
-// brokersAdvice ends a broker's denial. The hint says the same, with the whole command.
-const brokersAdvice = "; an administrator can allow it with millrace acl"
+// brokersAdvice removes the end of a broker's denial. The hint says the same, with the whole command.
+var brokersAdvice = strings.NewReplacer("; an administrator can allow it with millrace acl", "", "; millrace acl check names it", "")
 
 // randomName matches, at the end of a hint, a name that a command makes up anew for each run.
 var randomName = regexp.MustCompile(`(--topic|--transactional-id) (millrace-bench-|` + temporaryIDPrefix + `)[a-z0-9]{16}\S*$`)

@@ -125,7 +125,7 @@ func (a *app) report(ctx context.Context, err error) int {
 func (a *app) explain(err error) int {
 	err = a.nameDenied(err)
 	code, name := classify(err)
-	message := strings.ReplaceAll(oneLine(err), brokersAdvice, "")
+	message := brokersAdvice.Replace(oneLine(err))
 	if code == exitUsage {
 		message += a.settings.origins(message)
 	}
@@ -200,6 +200,8 @@ func (a *app) hintFor(err error) string {
 		return advised.hint
 	case errors.Is(err, errDeclined):
 		return "answer y to do it, or add -y"
+	case strings.Contains(client.Hint(err), "Kafka port"):
+		return client.Hint(err) + a.seeProfile()
 	case errors.Is(err, client.ErrUnreachable) && a.profile != "" && !errors.Is(err, client.ErrOutcomeUnknown):
 		return "is that cluster running? choose another with -P or -b; " + listProfiles
 	}

@@ -129,6 +129,12 @@ func (a *app) credentials() (credentials.Credentials, error) {
 	return a.loggedIn()
 }
 
+// secure reports whether the command has TLS or a login.
+func (a *app) secure() bool {
+	as, _ := a.credentials() // the command has failed with the error before it asks
+	return as.TLS != nil || as.Mechanism != ""
+}
+
 // prepareLogin sets the source of the credentials, and keeps their flags from a broker.
 func (a *app) prepareLogin(cmd *cobra.Command) error {
 	if a.inherited != nil {

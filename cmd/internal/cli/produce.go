@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
@@ -284,7 +285,10 @@ func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *des
 	}
 	to.partitions, to.maxRecord = len(topic.Partitions), maxRecordBytes
 	// A user may be allowed to write without being allowed to read configurations. The broker
-	// enforces them either way.
+	// enforces them either way, and would warn of the attempt.
+	if o.app.secure() && !mayDescribeConfigs(ctx, c, o.topic) {
+		return nil
+	}
 	configs, _ := c.Admin().Configs(ctx, o.topic)
 	if limit, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
 		to.maxRecord = min(limit, maxRecordBytes)
@@ -292,6 +296,13 @@ func (o *produceOptions) describe(ctx context.Context, c *client.Client, to *des
 	to.compacted = strings.Contains(configs["cleanup.policy"], "compact")
 	to.appendTime = configs["message.timestamp.type"] == "LogAppendTime"
 	return nil
+}
+
+// mayDescribeConfigs reports false if a broker says that the client may not.
+func mayDescribeConfigs(ctx context.Context, c *client.Client, topic string) bool {
+	topics, _ := c.Admin().Kadm().ListTopics(kadm.WithAuthorizedOps(ctx), topic)
+	operations := topics[topic].AuthorizedOperations // empty if they are not told
+	return len(operations) == 0 || slices.Contains(operations, kadm.OpDescribeConfigs)
 }
 
 func parseHeaders(texts []string) ([]client.Header, error) {

@@ -317,7 +317,10 @@ func notAcknowledged(records int64) string {
 func lastAnswer(doubt error) error {
 	var answered *client.KafkaError
 	var network *net.OpError
+	var rejected *client.SecurityError
 	switch {
+	case errors.As(doubt, &rejected):
+		return rejected
 	case errors.As(doubt, &answered):
 		return answered
 	case errors.As(doubt, &network):

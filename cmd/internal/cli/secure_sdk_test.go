@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"strings"
@@ -24,6 +25,33 @@ func (s *secureBroker) trust(t *testing.T) client.Option {
 		t.Fatal(err)
 	}
 	return client.WithTLS(config)
+}
+
+func (s *secureBroker) open(t *testing.T, login client.Option) *client.Client {
+	c, err := client.Open(t.Context(), []string{s.ListenerAddr("MAIN")}, s.trust(t), login,
+		client.WithOpenTimeout(time.Minute), client.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// testLeastRightsCauseNoWarning works as a user who may only write to one topic.
+func (s *secureBroker) testLeastRightsCauseNoWarning(t *testing.T) {
+	page := s.tell(t, `<MARK user create writer --new-password-file -
+		acl add writer --operation write --topic out
+		MILLRACE_PASSWORD=MARK <x produce out --user writer
+		MILLRACE_PASSWORD=MARK topic list --user writer`)
+	err := s.open(t, client.WithSCRAM("writer", marked)).Produce(t.Context(), &client.Record{Topic: "out"})
+	if err != nil || strings.Contains(page, "\nexit ") {
+		t.Fatal(err, page)
+	}
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	if log := fmt.Sprint(s.log.w); strings.Contains(log, "User:writer") || !strings.Contains(log, "User:bob") {
+		t.Errorf("want denials of bob, and none of writer:\n%s", log)
+	}
 }
 
 func (s *secureBroker) testRejections(t *testing.T) {
@@ -65,16 +93,7 @@ func (s *secureBroker) testRejections(t *testing.T) {
 // testDenials follows the hint of each denial until the call works, and so finds the least rights.
 func (s *secureBroker) testDenials(t *testing.T) {
 	s.tell(t, "topic create in\ntopic create out -c max.message.bytes=3000000\ntopic create dead\n<x produce in")
-	open := func() *client.Client {
-		c, err := client.Open(t.Context(), []string{s.ListenerAddr("MAIN")}, s.trust(t), client.WithSCRAM("alice", "alice-"+marked),
-			client.WithLogger(slog.New(slog.DiscardHandler)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { c.Close() })
-		return c
-	}
-	var c *client.Client
+	c := s.open(t, client.WithSCRAM("alice", "alice-"+marked))
 	needs := func(call func(ctx context.Context) error, grants ...string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -96,10 +115,7 @@ func (s *secureBroker) testDenials(t *testing.T) {
 		}
 	}
 	s.tell(t, "acl add alice --operation describe --topic out")
-	needs(func(ctx context.Context) error {
-		c = open() // franz-go does not ask again for a producer id that it was denied
-		return produce("out", 1)(ctx)
-	}, "write --topic out")
+	needs(produce("out", 1), "write --topic out")
 	needs(produce("out", 2<<20))
 	needs(func(ctx context.Context) error {
 		tx, err := c.Transactor(ctx, "pay")

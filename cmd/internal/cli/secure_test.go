@@ -2,7 +2,6 @@ package cli
 
 import (
 	"archive/zip"
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/ecdsa"
@@ -12,9 +11,11 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -26,6 +27,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/cmd/internal/credentials"
 	"github.com/millrace/millrace/server"
 )
 
@@ -36,10 +38,11 @@ const marked = "s3cret-mark"
 type secureBroker struct {
 	*server.Broker
 	dir string
+	log lockedWriter // of a *bytes.Buffer
 }
 
 func startSecureBroker(t *testing.T) *secureBroker {
-	s := &secureBroker{dir: t.TempDir()}
+	s := &secureBroker{dir: t.TempDir(), log: lockedWriter{w: new(bytes.Buffer)}}
 	year := time.Now().AddDate(1, 0, 0)
 	ca := s.issue(t, "ca", nil, year)
 	s.issue(t, "node", ca, year)
@@ -51,6 +54,7 @@ func startSecureBroker(t *testing.T) *secureBroker {
 	var err error
 	s.Broker, err = server.Open(context.Background(), server.Config{
 		DataDir: s.path("data"), NodeID: 1, RPCAddr: "127.0.0.1:0", HTTPAddr: "127.0.0.1:0", CertsDir: s.dir, BootstrapUserFile: s.path("bootstrap"),
+		Logger: slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Settings: map[string]string{
 			"listeners":                                   "MAIN://127.0.0.1:0,CERT://127.0.0.1:0,CLEAR://127.0.0.1:0,OPEN://127.0.0.1:0",
 			"listener.security.protocol.map":              "MAIN:SASL_SSL,CERT:SSL,CLEAR:SASL_PLAINTEXT,OPEN:PLAINTEXT",
@@ -118,6 +122,9 @@ func (s *secureBroker) tell(t *testing.T, story string) string {
 	for _, name := range []string{"MAIN", "CERT", "CLEAR", "OPEN"} {
 		there, back = append(there, "@"+name, s.ListenerAddr(name)), append(back, s.ListenerAddr(name), "@"+name)
 	}
+	for name, address := range map[string]string{"@RPC": s.Info().RPC, "@HTTP": s.Info().HTTP} {
+		there, back = append(there, name, address), append(back, address, name)
+	}
 	_, port, _ := net.SplitHostPort(s.ListenerAddr("MAIN"))
 	there, back = append(there, "@PORT", port), append(back, ":"+port, ":@PORT")
 	var page strings.Builder
@@ -180,6 +187,7 @@ func TestSecureCluster(t *testing.T) {
 	t.Run("bundle", s.testBundle)
 	t.Run("SDK rejections", s.testRejections)
 	t.Run("SDK denials", s.testDenials)
+	t.Run("least rights", s.testLeastRightsCauseNoWarning)
 	t.Run("asking for rights", s.testMayDescribe)
 	t.Run("deleted user", s.testDeletedUser)
 }
@@ -212,6 +220,10 @@ const mistakesStory = `
 	topic list --config DIR/admin.yaml -b @CLEAR --tls=false
 	topic list --config DIR/admin.yaml -b @CLEAR --tls=false --sasl-mechanism scram-sha-512
 	topic list -b @CLEAR
+	topic list -b @RPC
+	topic list --config DIR/admin.yaml -b @RPC
+	topic list -b @HTTP
+	topic list --config DIR/admin.yaml -b @HTTP
 	topic list -b @CERT --tls-ca DIR/ca.crt
 	topic list -b @CERT --tls-ca DIR/ca.crt --tls-cert DIR/foreign.crt --tls-key DIR/foreign.key
 	topic list -b @CERT --tls-ca DIR/ca.crt --tls-cert DIR/expired.crt --tls-key DIR/expired.key
@@ -296,6 +308,7 @@ const aclsStory = `
 	consume orders private -e -P bob
 	acl add * --deny --operation write --topic orders --host 127.0.0.1
 	<three produce orders -P bob
+	acl add bob --operation write --topic orders
 	acl check bob --producer --consumer --topic orders --group daily --host 127.0.0.1
 	acl check bob --operation read --topic orders --format json
 	acl suggest
@@ -328,7 +341,7 @@ func (s *secureBroker) testCompletion(t *testing.T) {
 // testPartialViews runs the commands that ask several APIs as bob, who may use one topic.
 func (s *secureBroker) testPartialViews(t *testing.T) {
 	s.tell(t, "acl delete bob --operation describe-configs --topic orders -y")
-	const cluster = "User:bob lacks Describe on the cluster; an administrator can allow it with: millrace acl add bob --operation describe --cluster"
+	const cluster = "User:bob lacks Describe on the cluster; unless an ACL denies it, an administrator can allow it with: millrace acl add bob --operation describe --cluster"
 	for line, wanted := range map[string][]string{
 		"topic describe orders -P bob":                   {"HIGH-WATERMARK", cluster, "acl add bob --operation describe-configs --topic orders"},
 		"cluster health -P bob":                          {"\nhealthy\n", cluster},
@@ -372,29 +385,62 @@ func (s *secureBroker) testBundle(t *testing.T) {
 	}
 }
 
-// testDeletedUser has a running consumer say why it gets nothing more (S13).
+// testDeletedUser ends each kind of running consumer, with the cause (S13).
 func (s *secureBroker) testDeletedUser(t *testing.T) {
-	s.tell(t, "user create leaver -o DIR/leaver.password\nacl add leaver --consumer --topic orders")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	s.tell(t, "user create leaver -o DIR/leaver.password\nacl add leaver --consumer --topic orders --group-prefix leaver")
+	password, err := credentials.ReadFile(s.path("leaver.password"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	output, writer := io.Pipe()
-	go func() {
-		defer writer.Close()
-		Main([]string{"consume", "orders", "--config", s.path("admin.yaml"), "--user", "leaver", "--password-file", s.path("leaver.password")},
-			Environment{Context: ctx, In: strings.NewReader(""), Out: writer, Err: writer, Now: time.Now, Environ: []string{"XDG_CONFIG_HOME=" + s.dir}})
-	}()
-	var page string
-	for lines := bufio.NewScanner(output); lines.Scan(); {
-		if page == "" { // the first record
-			s.tell(t, "user delete leaver -y")
-		}
-		if page += lines.Text() + "\n"; strings.Contains(page, "rejects the login") {
-			cancel()
-		}
+	var reading, ended sync.WaitGroup
+	consumer := func(consume func(gotRecord func())) {
+		reading.Add(1)
+		gotRecord := sync.OnceFunc(reading.Done)
+		ended.Go(func() {
+			defer gotRecord()
+			consume(gotRecord)
+		})
 	}
-	if !strings.Contains(page, "rejects the login") {
-		t.Error(page)
+	for _, flags := range [][]string{nil, {"-g", "leaver"}} {
+		consumer(func(gotRecord func()) {
+			var errs bytes.Buffer
+			code := Main(append([]string{"consume", "orders", "--config", s.path("admin.yaml"), "--user", "leaver", "--password-file", s.path("leaver.password")}, flags...),
+				Environment{Context: ctx, In: strings.NewReader(""), Out: calling(gotRecord), Err: &lockedWriter{w: &errs}, Now: time.Now,
+					Environ: []string{"XDG_CONFIG_HOME=" + s.dir, "MILLRACE_TIMEOUT=50s"}})
+			if page := errs.String(); code != exitDenied || strings.Count(page, "rejects the login") != 1 ||
+				!strings.Contains(page, "error: the broker at "+s.ListenerAddr("MAIN")+` rejects the login of "leaver"`) {
+				t.Errorf("consume %s: exit %d\n%s", flags, code, page)
+			}
+		})
 	}
+	c := s.open(t, client.WithSCRAM("leaver", password))
+	consumer(func(gotRecord func()) {
+		err := c.Run(ctx, func(context.Context, *client.Record) error { gotRecord(); return nil }, client.Topics("orders"))
+		if !errors.Is(err, client.ErrCredentials) {
+			t.Errorf("Run: %v", err)
+		}
+	})
+	reading.Wait()
+	s.tell(t, "user delete leaver -y")
+	ended.Wait()
+	for err = nil; !errors.Is(err, client.ErrCredentials); { // a record waits for the end of its context
+		if ctx.Err() != nil {
+			t.Fatalf("Produce: %v", err)
+		}
+		short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		err = c.Produce(short, &client.Record{Topic: "orders"})
+		cancel()
+	}
+}
+
+// calling is a writer that calls its function.
+type calling func()
+
+func (f calling) Write(p []byte) (int, error) {
+	f()
+	return len(p), nil
 }
 
 // testMayDescribe covers what keeps a consumer from causing a denial on every broker every minute.
@@ -405,10 +451,8 @@ func (s *secureBroker) testMayDescribe(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		for deadline := time.Now().Add(time.Minute); mayDescribeCluster(t.Context(), c) != want; { // true after a timeout
-			if time.Now().After(deadline) {
-				t.Fatalf("at %s: want %t", address, want)
-			}
+		if mayDescribeCluster(t.Context(), c) != want {
+			t.Errorf("at %s: want %t", address, want)
 		}
 	}
 }

@@ -40,14 +40,16 @@ func (o *topicListOptions) run(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	partitions, err := service(c).Partitions(ctx)
-	if err != nil {
-		return explainAdmin(ctx, c, err)
-	}
-	replicas := map[string]int{} // without those that leave
-	for _, p := range partitions {
-		staying := slices.DeleteFunc(p.Replicas, func(r int32) bool { return slices.Contains(p.Removing, r) })
-		replicas[p.Topic] = max(replicas[p.Topic], len(staying))
+	replicas := map[string]int{}                       // without those that leave
+	if !o.app.secure() || mayDescribeCluster(ctx, c) { // or the broker would warn of the question about moves
+		partitions, err := service(c).Partitions(ctx)
+		if err != nil {
+			return explainAdmin(ctx, c, err)
+		}
+		for _, p := range partitions {
+			staying := slices.DeleteFunc(p.Replicas, func(r int32) bool { return slices.Contains(p.Removing, r) })
+			replicas[p.Topic] = max(replicas[p.Topic], len(staying))
+		}
 	}
 	out := topicListOutput{Topics: []topicOutput{}}
 	for _, t := range topics {
