@@ -21,6 +21,8 @@ type Append struct {
 	idempotent     bool // producer state was changed
 	mustSync       bool // an entry must be synced before Commit returns
 	unsynced       bool // frames were written that the Flusher will sync
+	early          bool // the sync of the last round may be left to CommitEarly
+	roundOpen      bool // it was
 	done           bool
 }
 
@@ -190,8 +192,12 @@ func (a *Append) Commit() error {
 	}
 	a.publish()
 	a.end()
-	// Index entries prove that frames were synced, so they are written only now. Losing them only
-	// makes the next start read more.
+	return l.flushIndex()
+}
+
+// flushIndex ends an append. Index entries prove that frames were synced, so they are written only
+// now. Losing them only makes the next start read more. The caller holds l.append.
+func (l *Log) flushIndex() error {
 	if err := l.tail.writer.FlushIndex(); err != nil {
 		if err = l.fail("write index", err); !errors.Is(err, ErrNoSpace) {
 			return err
@@ -265,10 +271,14 @@ func (a *Append) round(from int) (to int, err error) {
 		a.entries[to].chain, chain = chain, segment.Chained(chain, a.frames[to])
 		size += n
 	}
-	if l.syncsAsync() && !a.mustSync && !l.flushOverdue() {
+	switch {
+	case l.syncsAsync() && !a.mustSync && !l.flushOverdue():
 		err = w.WriteUnsynced(a.frames[from:to], now)
 		a.unsynced = true
-	} else {
+	case a.early && !a.mustSync && to == len(a.frames):
+		err = w.StartRound(a.frames[from:to], now)
+		a.roundOpen = true
+	default:
 		err = w.WriteRound(a.frames[from:to], now)
 	}
 	if err != nil {

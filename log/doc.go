@@ -64,6 +64,10 @@
 // subset of the sectors of the last round. Recovery truncates an incomplete end (see
 // segment.Recover).
 //
+// Append on a leader (CommitEarly). The last round is visible before its sync, so that followers can
+// be sent it meanwhile. Log.append stays locked until the sync ends, so the disk sees the same calls
+// in the same order as above. Nothing is acknowledged before AwaitSync.
+//
 // Append with a later sync (Options.FlushInterval). Before the first such append, the segment's
 // header durably records that it has no round limit. A machine crash then leaves any subset of the
 // sectors written since the last sync. Recovery truncates at the first bad frame after what is

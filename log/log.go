@@ -32,15 +32,16 @@ type Log struct {
 	recovery Recovery
 
 	// Atomic, or with a leaf lock of their own.
-	fatal        atomic.Pointer[FatalError] // the first fatal error; it is never cleared
-	stopping     atomic.Bool                // set by Close to end Reclaim, Compact and Scrub early
-	steps        atomic.Uint64              // see Steps
-	swaps        atomic.Uint64              // compacted segments swapped in; incremented under mu
-	heals        atomic.Uint64              // how often Heal replaced the files of a segment
-	rolling      atomic.Pointer[Rolling]    // see SetRolling
-	lastSeedRead atomic.Pointer[time.Time]  // see LastSeedRead
-	async        asyncFlush                 // see Options.FlushInterval
-	corrupt      corruptSet                 // the files that Heal must check
+	fatal        atomic.Pointer[FatalError]  // the first fatal error; it is never cleared
+	stopping     atomic.Bool                 // set by Close to end Reclaim, Compact and Scrub early
+	steps        atomic.Uint64               // see Steps
+	swaps        atomic.Uint64               // compacted segments swapped in; incremented under mu
+	heals        atomic.Uint64               // how often Heal replaced the files of a segment
+	rolling      atomic.Pointer[Rolling]     // see SetRolling
+	lastSeedRead atomic.Pointer[time.Time]   // see LastSeedRead
+	syncing      atomic.Pointer[pendingSync] // see CommitEarly; nil if there is none
+	async        asyncFlush                  // see Options.FlushInterval
+	corrupt      corruptSet                  // the files that Heal must check
 	// lastLookup is where the last lookup on disk ended, so that the next can continue there.
 	lastLookup struct {
 		sync.Mutex
@@ -217,6 +218,11 @@ func (l *Log) fail(op string, err error) error {
 	if errors.Is(err, ErrNoSpace) && !errors.Is(err, segment.ErrSync) {
 		return err
 	}
+	return l.failForGood(op, err)
+}
+
+// failForGood makes an error the log's FatalError, unless it has one, and returns that.
+func (l *Log) failForGood(op string, err error) error {
 	if errors.Is(err, ErrNoSpace) { // from a sync: callers must not treat it as harmless
 		err = errors.New(err.Error())
 	}

@@ -162,6 +162,15 @@ func (w *Writer) Fits(n int64) bool { return w.end.Position+n <= maxPosition }
 // the wall clock in milliseconds. Their index entries are searchable when it returns, and
 // FlushIndex writes them to the file. After an error none of the frames counts as stored.
 func (w *Writer) WriteRound(frames [][]byte, now int64) error {
+	if err := w.StartRound(frames, now); err != nil {
+		return err
+	}
+	return w.FinishRound()
+}
+
+// StartRound is the write of WriteRound. The caller must call FinishRound before it changes the
+// segment again.
+func (w *Writer) StartRound(frames [][]byte, now int64) error {
 	total := size(frames)
 	if total > w.header.RoundLimit {
 		limit := w.header.RoundLimit
@@ -172,9 +181,11 @@ func (w *Writer) WriteRound(frames [][]byte, now int64) error {
 			return err
 		}
 	}
-	if err := w.write(frames, total, now); err != nil {
-		return err
-	}
+	return w.write(frames, total, now)
+}
+
+// FinishRound is the sync of WriteRound.
+func (w *Writer) FinishRound() error {
 	if planted.NoSync {
 		w.syncer.synced.Store(w.end.Position)
 		return nil

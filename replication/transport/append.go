@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/planted"
 )
 
 // AppendEntries implements raft.Transport. It shortens args.Entries in place to MaxEntriesBytes;
@@ -162,9 +163,21 @@ func (g *GroupTransport) sendAppend(ctx context.Context, p *replica, args *raft.
 	if err := decodeAppendReply(reply, p.id, resp); err != nil {
 		return err
 	}
+	if err := g.awaitSync(ctx, args); err != nil {
+		return err
+	}
 	g.acknowledge(p, args, resp)
 	g.keepToBase(args, resp)
 	return nil
+}
+
+// awaitSync waits until the local log has synced the entries that a request vouches for. Raft counts
+// them as stored here, both when a follower acknowledges them and when a later leader asks.
+func (g *GroupTransport) awaitSync(ctx context.Context, args *raft.AppendEntriesRequest) error {
+	if g.config.AwaitSync == nil || planted.NoLeaderSyncWait {
+		return nil
+	}
+	return g.config.AwaitSync(ctx, segment.Index(args.PrevLogEntry)+segment.Index(len(args.Entries)))
 }
 
 // keepToBase raises the hint in a follower's rejection to the base of the local log. After a

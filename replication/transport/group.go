@@ -103,6 +103,10 @@ type GroupConfig struct {
 	// committed is set if all of them are already committed. stored is called after raft has
 	// handled them. After a rejection the leader waits for a GroupUp. May be nil.
 	Admit func(entries []*raft.Log, committed bool) (stored func(), ok bool)
+	// AwaitSync returns nil once this replica's own entries up to an index are durable. It is for a
+	// log store whose StoreLogs returns before that while it leads; see
+	// docs/internals/transport.md#the-leaders-sync. May be nil.
+	AwaitSync func(ctx context.Context, through segment.Index) error
 	// OnInSync is called, from a goroutine that sends to a follower, when that follower becomes in
 	// sync. There is no callback for falling out of sync, which happens by time alone. May be nil.
 	OnInSync func()

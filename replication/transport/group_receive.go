@@ -152,6 +152,9 @@ func (g *GroupTransport) receiveAppend(ctx context.Context, sender raft.ServerID
 		}
 		defer stored()
 	}
+	if err := g.awaitSync(ctx, args); err != nil {
+		return nil, err
+	}
 	clampCommit(args)
 	g.skipBelowBase(args)
 	answer, err := g.deliver(ctx, raft.RPC{Command: args})

@@ -12,4 +12,6 @@ const (
 	NoStampGuard       = false
 	NoCheckpointAborts = false
 	NoMarkersAfterLoad = false
+	NoLeaderSyncWait   = false
+	NoJournalSync      = false
 )

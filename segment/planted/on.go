@@ -8,7 +8,7 @@ var chosen = os.Getenv(Variable)
 
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
-	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || InTransactions()
+	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait || NoJournalSync || InTransactions()
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
@@ -24,4 +24,6 @@ var (
 	NoStampGuard       = chosen == NameNoStampGuard
 	NoCheckpointAborts = chosen == NameNoCheckpointAborts
 	NoMarkersAfterLoad = chosen == NameNoMarkersAfterLoad
+	NoLeaderSyncWait   = chosen == NameNoLeaderSyncWait
+	NoJournalSync      = chosen == NameNoJournalSync
 )

@@ -42,4 +42,10 @@ const (
 	// NameNoMarkersAfterLoad makes a new coordinator complete the transactions that its predecessor
 	// decided, without sending their markers (docs/internals/transactions.md#the-coordinator).
 	NameNoMarkersAfterLoad = "markers-not-sent-again"
+	// NameNoLeaderSyncWait lets a follower's response commit entries that the leader is still
+	// syncing (docs/internals/transport.md#the-leaders-sync).
+	NameNoLeaderSyncWait = "leader-sync-not-awaited"
+	// NameNoJournalSync makes a commit of the journal return without its sync
+	// (docs/internals/journal.md).
+	NameNoJournalSync = "journal-not-synced"
 )

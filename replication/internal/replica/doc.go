@@ -27,9 +27,9 @@
 // Replica.Propose puts a validated batch into the partition's queue. One goroutine drains the queue
 // into raft.Apply, so the order of the calls is the order of the log. Raft collects entries and
 // calls logStore.StoreLogs, the only place where their order is known. There each batch is checked
-// (checkAtAppend), stamped with its term and offset or replaced by a void entry, written and
-// synced. The followers' logs store the same bytes. When a majority holds the batch, raft applies
-// it: the high watermark advances, and the proposal resolves.
+// (checkAtAppend), stamped with its term and offset or replaced by a void entry, and written.
+// The followers' logs store the same bytes while the leader syncs. When a majority has synced the
+// batch, raft applies it: the high watermark advances, and the proposal resolves.
 //
 // # What raft is not allowed to do
 //
@@ -95,8 +95,8 @@
 //
 //  1. Replica.applyGate or snapshotState.dirMu, never both. They are held across calls to raft,
 //     the log and the transport. Raft's goroutines take neither.
-//  2. The lock of raftutil.StoreWatch, which is held while diskHangs runs. Raft's main goroutine
-//     takes it around StoreLogs.
+//  2. The lock of raftutil.StoreWatch, which is held while diskHangs runs. It is taken at the
+//     start and the end of each StoreLogs.
 //  3. Whatever lock Config.OnRoleChange takes. Package leaders holds one while it reads the role
 //     and publishes it, which takes the locks of the replica, the group's transport, the mux and
 //     the leader table, and waits for nothing. The callback is never called under a lock below.

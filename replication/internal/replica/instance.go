@@ -89,8 +89,9 @@ func (p *Replica) newInstance() (in *instance, err error) {
 	}
 	p.probation.applyTo(in.transport)
 	in.store = &logStore{log: l, proposals: p.proposals, disk: &in.disk, space: p.config.Space, observer: p.config.Observer, failed: in.poisoned,
-		watch:    raftutil.NewStoreWatch(p.config.Disk, l.Steps, in.diskHangs),
-		appended: func(done *Proposal) { p.queue.release(len(done.frame)) }}
+		needsFollowers: in.needsFollowers,
+		watch:          raftutil.NewStoreWatch(p.config.Disk, l.Steps, in.diskHangs),
+		appended:       func(done *Proposal) { p.queue.release(len(done.frame)) }}
 	snapshots := &snapshotStore{log: l, checkpoint: l.AppliedState()}
 	machine := &fsm{log: l, disk: &in.disk, onApplied: in.onApplied, stop: p.poisoned}
 	if p.config.OnReclaimable != nil {
@@ -109,6 +110,15 @@ func (p *Replica) newInstance() (in *instance, err error) {
 		return nil, errors.Join(err, in.raft.Shutdown().Error())
 	}
 	return in, nil // run starts to follow its role
+}
+
+// needsFollowers reports whether the latest configuration has another voter, so that raft commits
+// nothing without a follower's response. Raft's main goroutine calls it, and only for proposals,
+// which come after newInstance has returned.
+func (in *instance) needsFollowers() bool {
+	return slices.ContainsFunc(in.raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
+		return s.Suffrage == raft.Voter && s.ID != in.replica.config.Local
+	})
 }
 
 // enter registers a caller of apply. It returns false once the instance is closing.
@@ -262,6 +272,7 @@ func (in *instance) shutdown() {
 	if err := done.Error(); err != nil {
 		in.replica.config.Logger.Warn("raft did not stop cleanly", "topic", in.replica.config.Topic, "err", err)
 	}
+	in.store.storing.Wait()
 	in.inflight.release()
 	<-in.left
 	in.workers.Wait()
@@ -333,7 +344,7 @@ func (p *Replica) newTransport(l *log.Log, roleChanged func()) (*transport.Group
 		OnCommitted: l.NoteCommitted, OnInSync: func() { p.config.OnRoleChange(p) },
 		OnLoss: p.proposeBarrier, OnRole: roleChanged,
 
-		Admit:   p.admitEntries,
+		Admit: p.admitEntries, AwaitSync: l.AwaitSync,
 		Belongs: func(id raft.ServerID) bool { return slices.Contains(raftutil.ServerIDs(p.Assignment()), id) },
 	})
 }

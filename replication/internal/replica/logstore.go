@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,11 +32,15 @@ type logStore struct {
 	watch     *raftutil.StoreWatch // detects a StoreLogs that hangs; may be nil
 	space     *diskspace.Tracker   // may be nil
 	observer  Observer             // may be nil
-	// appended is called for each new proposal once it is durable or rejected.
+	// appended is called for each new proposal once it is written or rejected.
 	appended func(*Proposal)
-	// failed is called once, with the error that poisoned the instance. It runs on raft's main
-	// goroutine and must not wait for raft.
+	// failed is called once, with the error that poisoned the instance. It must not wait for raft.
 	failed func(error)
+	// needsFollowers reports whether this replica cannot commit alone. May be nil.
+	needsFollowers func() bool
+
+	// storing counts the StoreLogs that has not ended. A leader's ends after it has returned.
+	storing sync.WaitGroup
 
 	poisoned      atomic.Bool
 	storingConfig atomic.Bool // a configuration is being stored that raft does not report yet
@@ -93,37 +98,60 @@ func (s *logStore) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.
 // log.ErrNoSpace none of them is stored or ever was visible. After a *log.FatalError nothing is
 // known: the index is written after the sync, so all of them may already be durable and visible.
 // That error ends the process, so it does not matter that raft is told they failed.
+//
+// There is one exception: a leader that needs followers returns before the sync of new proposals,
+// so that all replicas sync at the same time. The transport then waits for that sync instead.
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
+	s.storing.Wait()
 	if s.poisoned.Load() {
 		return errPoisoned
 	}
-	defer s.disk.begin()()
-	s.watch.Begin()
-	defer s.watch.End()
 	if entries[0].Type == raft.LogConfiguration { // a leader stores a configuration alone
 		s.storingConfig.Store(true)
 		defer s.storingConfig.Store(false)
 	}
+	end := s.begin()
 	if s.space != nil {
 		beforeStore(s.space, entries)
 	}
-	begun := time.Now()
-	fresh, err := s.append(entries)
-	if s.observer != nil {
-		s.observer.Appended(time.Since(begun))
+	batch, fresh, err := s.stageAll(entries)
+	early := err == nil && len(fresh) > 0 && s.needsFollowers != nil && s.needsFollowers()
+	if early {
+		err = batch.CommitEarly(end)
+	} else if err == nil {
+		err = batch.Commit()
 	}
 	for _, p := range fresh {
 		p.settleReservation()
 		s.appended(p)
 	}
-	if err != nil {
-		s.poison(err)
+	if !early || err != nil {
+		end(err)
 	}
 	return err
 }
 
-func (s *logStore) append(entries []*raft.Log) (fresh []*Proposal, err error) {
-	batch := s.log.Begin()
+// begin starts to watch one StoreLogs, and returns the function that takes its outcome.
+func (s *logStore) begin() (end func(error)) {
+	s.storing.Add(1)
+	endCall, begun := s.disk.begin(), time.Now()
+	s.watch.Begin()
+	return func(err error) {
+		if s.observer != nil {
+			s.observer.Appended(time.Since(begun))
+		}
+		if err != nil {
+			s.poison(err)
+		}
+		s.watch.End()
+		endCall()
+		s.storing.Done()
+	}
+}
+
+// stageAll returns an append with the entries, and the new proposals among them.
+func (s *logStore) stageAll(entries []*raft.Log) (batch *log.Append, fresh []*Proposal, err error) {
+	batch = s.log.Begin()
 	for _, entry := range entries {
 		p, err := s.stage(batch, entry)
 		if p != nil {
@@ -131,10 +159,10 @@ func (s *logStore) append(entries []*raft.Log) (fresh []*Proposal, err error) {
 		}
 		if err != nil {
 			batch.Abort()
-			return fresh, fmt.Errorf("append entry %d of term %d: %w", entry.Index, entry.Term, err)
+			return nil, fresh, fmt.Errorf("append entry %d of term %d: %w", entry.Index, entry.Term, err)
 		}
 	}
-	return fresh, batch.Commit()
+	return batch, fresh, nil
 }
 
 func (s *logStore) stage(batch *log.Append, entry *raft.Log) (*Proposal, error) {
