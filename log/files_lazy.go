@@ -38,6 +38,12 @@ func (r lazyFS) Create(name string) (vfs.File, error) { return r.wrap(name, r.FS
 // Open implements vfs.FS.
 func (r lazyFS) Open(name string) (vfs.File, error) { return r.wrap(name, r.FS.Open) }
 
+// Journaling passes the question of a segment.Writer on to the file system.
+func (r lazyFS) Journaling() bool {
+	fsys, ok := r.FS.(interface{ Journaling() bool })
+	return ok && fsys.Journaling()
+}
+
 func (r lazyFS) wrap(name string, open func(string) (vfs.File, error)) (vfs.File, error) {
 	file, err := open(name)
 	if err != nil {
@@ -131,12 +137,14 @@ func (f *lazyFile) closeIfIdle() {
 	if !f.mu.TryLock() {
 		return
 	}
-	defer f.mu.Unlock()
-	if f.file == nil || f.synced.Load() != f.changes.Load() && !f.isIndex || !f.cache.mayClose(f) {
+	file := f.file
+	if file == nil || f.synced.Load() != f.changes.Load() && !f.isIndex || !f.cache.mayClose(f) {
+		f.mu.Unlock()
 		return
 	}
-	_ = f.file.Close() // it has no error to report
 	f.file = nil
+	f.mu.Unlock()    // first: on a file system with a journal, Close may wait for the disk
+	_ = file.Close() // it has no error to report
 }
 
 // change runs a modification. The file counts as unsynced afterward, whatever the outcome.
@@ -214,14 +222,13 @@ func (f *lazyFile) Size() (int64, error) {
 // Close implements vfs.File.
 func (f *lazyFile) Close() error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.closed = true
+	file := f.file
+	f.file, f.closed = nil, true
 	f.cache.forget(f)
-	if f.file == nil {
+	f.mu.Unlock()
+	if file == nil {
 		return nil
 	}
-	file := f.file
-	f.file = nil
 	return file.Close()
 }
 

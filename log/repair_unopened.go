@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -141,22 +140,19 @@ func (u *Unopened) checkEnd(sources []segment.Source) (length int64, lost bool, 
 // Recovery.Lost. Only the caller of Open may call it, before the log is shared.
 func (l *Log) LoseEnd() error {
 	l.recovery.Lost = true
-	name := filepath.Join(l.options.Dir, lostName)
-	file, err := l.options.FS.Create(name + vfs.TempSuffix)
-	if err == nil {
-		err = file.Close()
-	}
-	if err == nil || errors.Is(err, fs.ErrExist) {
-		// By rename, because an existing name may not be durable.
-		err = l.options.FS.Rename(name+vfs.TempSuffix, name)
-	}
-	if err == nil {
-		err = hideNoSpace(l.options.FS.SyncDir(l.options.Dir))
-	}
-	if err != nil {
+	if err := MarkEndLost(l.options.FS, l.options.Dir); err != nil {
 		return l.fail("note that the end is lost", asNoSpace(err))
 	}
 	return nil
+}
+
+// MarkEndLost is Log.LoseEnd for a directory whose log is not open.
+func MarkEndLost(fsys vfs.FS, dir string) error {
+	// By rename, because an existing name may not be durable.
+	if err := placeEmpty(fsys, filepath.Join(dir, lostName)); err != nil {
+		return err
+	}
+	return hideNoSpace(fsys.SyncDir(dir))
 }
 
 // ReadUnopenedForRepair is Log.ReadForRepair for a directory whose log is not open. It needs no

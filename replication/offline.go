@@ -2,7 +2,11 @@ package replication
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 
+	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/journal"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/offline"
 	"github.com/millrace/millrace/replication/metadata"
@@ -13,6 +17,16 @@ import (
 // AuditFolder verifies every file of a data directory, and changes nothing.
 func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(left int)) (segment.Audit, error) {
 	return offline.AuditFolder(ctx, fsys, dir, progress)
+}
+
+// ReplayJournal writes what the journal of a stopped broker holds into its segment files, as the next
+// start would. After a power cut, a program calls it before it reads those files itself.
+func ReplayJournal(fsys vfs.FS, dir string, logger *slog.Logger) error {
+	node, err := datadir.Inspect(fsys, dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(journal.Replay(node, fsys, logger), node.Close())
 }
 
 // PlanFolderRepair locks the data directory of a stopped broker and plans its repair.

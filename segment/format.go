@@ -116,7 +116,7 @@ const (
 	// the records of consumer groups (KIP-848), and command 26 of the metadata log with its state.
 	FormatLevel3 Format = 27
 	// FormatLevel4 is cluster level 4: the commands 31 to 39 of the metadata log with their state,
-	// and the security switches in node.json.
+	// the security switches in node.json, and the journal with its mark there.
 	FormatLevel4 Format = 28
 
 	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches

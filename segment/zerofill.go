@@ -15,6 +15,9 @@ const (
 	zeroFillBytes = 128 << 10
 )
 
+// journaling is a file system that may make small writes durable in a journal.
+type journaling interface{ Journaling() bool }
+
 // zeroBlock is never modified.
 var zeroBlock [zeroFillBytes]byte
 
@@ -23,6 +26,9 @@ func (w *Writer) withZeroFill(frames [][]byte, total int64) [][]byte {
 	end := w.end.Position + total
 	if total > smallRound || end <= max(w.zeroed, zeroFillBytes) || w.header.Unsynced() {
 		return frames
+	}
+	if fsys, ok := w.fsys.(journaling); ok && fsys.Journaling() {
+		return frames // the file is not synced for this round
 	}
 	w.zeroed = min(w.allocated, (end+zeroFillBytes)/allocationUnit*allocationUnit)
 	return append(slices.Clip(frames), zeroBlock[:w.zeroed-end])

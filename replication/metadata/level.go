@@ -23,6 +23,8 @@ const (
 	ConsumerGroupsLevel Level = 3
 	// SecurityLevel brings users, ACLs, quotas, revoked certificates, the switches and named listeners.
 	SecurityLevel Level = 4
+	// JournalLevel brings the journal in each data directory.
+	JournalLevel Level = 4
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
 	NewestLevel Level = 4
 )

@@ -37,9 +37,8 @@ import (
 //
 // With three brokers on two cores, 1,000 active partitions, 1 KiB records and 20,000 offered per
 // second, this scheme acknowledges 12,600 per second. Syncing one by one gives 11,100, and syncing
-// the volume whenever syncSlots calls wait gives 11,600. One journal for all files, with nothing
-// else ever synced, would reach 19,400, and 1.9 times the present rate under unlimited load. A gain
-// of less than two does not justify a second copy of every byte and a recovery from two places.
+// the volume whenever syncSlots calls wait gives 11,600. That is without the broker's journal, which
+// takes small appends before they get here.
 
 const (
 	// syncSlots is how many files are synced concurrently, and how many calls must wait before the

@@ -336,6 +336,7 @@ func (c *cluster) recovered() map[int32][]Replica {
 	copies := map[*node]*crashfs.FS{}
 	for _, n := range c.nodes {
 		copies[n] = n.disk.Clone(c.seed)
+		must(c.t, replication.ReplayJournal(copies[n], dataDir, slog.New(slog.DiscardHandler)))
 	}
 	found := c.replicas(func(n *node) vfs.FS { return copies[n] })
 	for _, replicas := range found {

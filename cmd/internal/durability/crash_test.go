@@ -220,6 +220,7 @@ func (r *crashRun) strike(keep crashfs.Keep, nodes []*node) {
 		{crashfs.OpChange, "", 200}, {crashfs.OpWrite, ".log", 60}, {crashfs.OpSync, ".log", 60}, {crashfs.OpPreallocate, ".log", 4},
 		{crashfs.OpCreate, testTopic, 2}, {crashfs.OpSyncDir, testTopic, 3}, {crashfs.OpRename, testTopic, 3}, {crashfs.OpTruncate, "", 2},
 		{crashfs.OpWrite, ".idx", 20}, {crashfs.OpChange, ".hdr", 8}, {crashfs.OpChange, "manifest", 3}, {crashfs.OpSync, "__consumer_offsets", 3},
+		{crashfs.OpChange, "journal", 60},
 	}
 	spot := spots[r.rng.IntN(len(spots))]
 	hit := make(chan struct{})
@@ -318,7 +319,7 @@ func (r *crashRun) finish() {
 // honest is a disk as it should be.
 func honest(fs bootFS) vfs.FS { return fs }
 
-// lyingFS acknowledges each sync of a segment file without performing it.
+// lyingFS acknowledges each sync of a segment file or the journal without performing it.
 type lyingFS struct{ bootFS }
 
 // Create implements vfs.FS.
@@ -329,7 +330,7 @@ func (l lyingFS) Open(name string) (vfs.File, error) { return lying(name)(l.boot
 
 func lying(name string) func(f vfs.File, err error) (vfs.File, error) {
 	return func(f vfs.File, err error) (vfs.File, error) {
-		if err == nil && strings.HasSuffix(name, ".log") && strings.Contains(name, testTopic) {
+		if err == nil && (strings.HasSuffix(name, ".log") && strings.Contains(name, testTopic) || strings.HasSuffix(name, "/journal")) {
 			f = lyingFile{f}
 		}
 		return f, err

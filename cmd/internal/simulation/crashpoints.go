@@ -18,7 +18,7 @@ const crashPointMet = "a node dies at a call to its disk"
 
 // places are the path substrings that a crash point can be limited to; the first matches any path.
 var places = []string{
-	"", ".log", ".idx", ".hdr", "manifest", "checkpoint", "votes.log", "node.json", "raft.model", "/topics/", "seed",
+	"", ".log", ".idx", ".hdr", "manifest", "checkpoint", "votes.log", "node.json", "raft.model", "/topics/", "seed", "journal",
 }
 
 // mostCalls bounds the base-2 logarithm of how many operations a crash point lets pass.

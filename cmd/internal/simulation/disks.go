@@ -7,16 +7,18 @@ import (
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
 
-// slowSyncs makes every sync of a node's segment files take d, until the returned function is
+// slowSyncs makes every sync of a node's segments and journal take d, until the returned function is
 // called. Other files are spared: a goroutine that waits for a sync.Mutex stops the virtual clock,
 // and both an index and the model of the metadata store hold one while they sync.
 func (n *node) slowSyncs(d time.Duration) (remove func()) {
 	var faults []*crashfs.Injected
-	for digit := range 10 { // a segment's name ends in a digit
-		faults = append(faults, n.disk.Inject(crashfs.Fault{
-			Op: crashfs.OpSync, PathEnds: fmt.Sprintf("%d.log", digit), Repeat: true, Do: func() { time.Sleep(d) },
-		}))
+	slow := func(pathEnds string) {
+		faults = append(faults, n.disk.Inject(crashfs.Fault{Op: crashfs.OpSync, PathEnds: pathEnds, Repeat: true, Do: func() { time.Sleep(d) }}))
 	}
+	for digit := range 10 { // a segment's name ends in a digit
+		slow(fmt.Sprintf("%d.log", digit))
+	}
+	slow("/journal")
 	return func() {
 		for _, f := range faults {
 			f.Remove()

@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/millrace/millrace/cmd/internal/checker"
 	"github.com/millrace/millrace/cmd/internal/durability"
 	"github.com/millrace/millrace/cmd/internal/durability/txnload"
+	"github.com/millrace/millrace/replication"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -65,6 +67,8 @@ func simulate(seed uint64) *Result {
 	partitions := 1 + s.rng.IntN(2)
 	if s.cluster.whole {
 		partitions = 1
+	} else if seed%4 == 2 {
+		partitions = 4 // enough for the nodes to use their journals
 	}
 	s.load = newLoad(s.cluster, uint32(seed), s.ledger, partitions)
 	err := s.run(partitions)
@@ -370,7 +374,11 @@ func (s *simulation) replicas() ([][]durability.Replica, error) {
 		if !slices.ContainsFunc(s.holders, func(holders []*node) bool { return slices.Contains(holders, n) }) {
 			continue
 		}
-		found, err := durability.FindReplicas(n.disk, dataDir, int(n.id), topic)
+		disk := n.disk.Clone(0) // so that the node replays its journal too
+		if err := replication.ReplayJournal(disk, dataDir, slog.New(slog.DiscardHandler)); err != nil {
+			return nil, err
+		}
+		found, err := durability.FindReplicas(disk, dataDir, int(n.id), topic)
 		if err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ var layers = [][]string{
 	under("replication", "transport", "metadb"),
 	under("replication", "votes"),
 	slices.Concat(under("replication", "seeding"), under("replication/internal", "rpccode", "diskerr", "raftutil", "datadir", "diskspace", "links")),
-	under("replication/internal", "replica", "metagroup"),
+	under("replication/internal", "replica", "metagroup", "journal"),
 	under("replication/internal", "leaders", "replicaset"),
 	under("replication/internal", "replicastore"),
 	under("replication/internal", "manager", "membership", "additions", "recovery", "failover", "repair", "balancer", "cleanup", "backlog", "offline"),

@@ -5,6 +5,7 @@
 //	DATA/LOCK         locked while a process uses the directory
 //	DATA/node.json    node id, incarnation, cluster, start counter and known peers
 //	DATA/votes.log    the partitions' terms and votes (package votes)
+//	DATA/journal      small writes that the segments have not synced yet (package journal)
 //	DATA/metadata/    the stores of the metadata group (MetaStores)
 //	DATA/topics/      one directory for each replica (Assignment.Dir)
 //	DATA/quarantine/  what was moved away instead of deleted

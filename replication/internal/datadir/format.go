@@ -83,8 +83,7 @@ func (n *Node) Level() metadata.Level { return metadata.Level(n.level.Load()) }
 // RaiseLevel raises FORMAT to that of a cluster level, unless it is that high already. RaiseFormat
 // must have been called, as Open does.
 func (n *Node) RaiseLevel(level metadata.Level) error {
-	n.writing.Lock()
-	defer n.writing.Unlock()
+	defer n.lockFiles()()
 	switch {
 	case level <= n.Level():
 		return nil

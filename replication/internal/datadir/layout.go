@@ -60,6 +60,7 @@ func ParseReplicaDir(name string) (int32, segment.TopicID, bool) {
 const (
 	NodeFileName   = "node.json"
 	VotesName      = "votes.log"
+	JournalName    = "journal"
 	MetadataName   = "metadata"
 	QuarantineName = "quarantine"
 )

@@ -29,11 +29,17 @@ type Node struct {
 
 	level atomic.Int32 // the metadata.Level of FORMAT; raised under writing
 
-	writing sync.Mutex // held while node.json or FORMAT is written, and before mu
-	closed  bool       // guarded by writing
+	writing chan struct{} // held while node.json or FORMAT is written, and before mu
+	closed  bool          // guarded by writing
 
 	mu   sync.Mutex // never held during I/O: the transport reads the identity for each handshake
 	file NodeFile   // as on disk; guarded by mu
+}
+
+// lockFiles takes writing. It is no mutex, so that a simulated slow disk under it lets time pass.
+func (n *Node) lockFiles() (unlock func()) {
+	n.writing <- struct{}{}
+	return func() { <-n.writing }
 }
 
 // FS returns the file system that holds the data directory.
@@ -68,8 +74,7 @@ func (n *Node) Path(name string) string { return filepath.Join(n.dir, name) }
 // update durably rewrites node.json with an edit applied. After an error, the Node keeps the old
 // content.
 func (n *Node) update(edit func(*NodeFile)) error {
-	n.writing.Lock()
-	defer n.writing.Unlock()
+	defer n.lockFiles()()
 	if n.closed {
 		return fmt.Errorf("write node.json: %w", fs.ErrClosed)
 	}
@@ -185,6 +190,15 @@ func (n *Node) SaveSwitches(s SavedSwitches) error {
 	return n.update(func(f *NodeFile) { f.Switches = s })
 }
 
+// MarkJournal records whether DATA/journal may hold records, so that its loss is noticed. FORMAT
+// must be at metadata.JournalLevel before it is set.
+func (n *Node) MarkJournal(inUse bool) error {
+	if n.State().Journal == inUse {
+		return nil
+	}
+	return n.update(func(f *NodeFile) { f.Journal = inUse })
+}
+
 // IsMember reports whether DATA/metadata belongs to this incarnation and cluster.
 func (n *Node) IsMember() bool { return n.State().Member }
 
@@ -210,8 +224,7 @@ func (n *Node) MarkClean() error { return n.update(func(f *NodeFile) { f.Clean =
 
 // Close releases the lock. It may be called more than once.
 func (n *Node) Close() error {
-	n.writing.Lock()
-	defer n.writing.Unlock()
+	defer n.lockFiles()()
 	if n.closed {
 		return nil
 	}

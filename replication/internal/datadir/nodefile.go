@@ -20,7 +20,7 @@ import (
 //
 //	{
 //	  "format": 12,                       segment.FormatNode2; absent in FormatNode1;
-//	                                      FormatLevel4 with "switches"
+//	                                      FormatLevel4 with "switches" or "journal"
 //	  "node": 1,                          node id
 //	  "incarnation": "9f3c01d2a4b5c6d7",  of the disk, 16 hexadecimal digits
 //	  "cluster": "kOq2Fv9sTbW3...",       empty: in no cluster yet
@@ -37,6 +37,7 @@ import (
 //	             "session": "..."}],
 //	  "switches": {"version": 2, "authorizer": "enforce", "rpc_tls_required": true},
 //	                                      see SavedSwitches; absent if they were never set
+//	  "journal": true,                    DATA/journal may hold records; absent if it does not
 //	  "checksum": "1c291ca3"              CRC32C of this object in compact form with "checksum": ""
 //	}
 //
@@ -63,6 +64,7 @@ type NodeFile struct {
 	Clock         int64
 	Peers         []Peer
 	Switches      SavedSwitches
+	Journal       bool
 }
 
 // SavedSwitches are the cluster's security switches as last known.
@@ -121,6 +123,7 @@ type nodeJSON struct {
 	Clock         int64          `json:"clock,omitempty"` // files without it stay readable
 	Peers         []peerJSON     `json:"peers"`
 	Switches      switchesJSON   `json:"switches,omitzero"`
+	Journal       bool           `json:"journal,omitempty"`
 	Checksum      string         `json:"checksum"`
 }
 
@@ -176,6 +179,9 @@ func (f NodeFile) encode() (data []byte, err error) {
 	if s := f.Switches; s != (SavedSwitches{}) {
 		j.Format, j.Switches = segment.FormatLevel4, switchesJSON{s.Version, s.Authorizer, s.RPCTLSRequired}
 	}
+	if f.Journal {
+		j.Format, j.Journal = segment.FormatLevel4, true
+	}
 	for _, p := range f.Peers {
 		j.Peers = append(j.Peers, peerJSON{int32(p.Node), HexNumber(p.Incarnation), p.Address, p.Starts, HexNumber(p.Session)})
 	}
@@ -218,7 +224,8 @@ func decodeNodeFile(data []byte) (NodeFile, error) {
 		return NodeFile{}, errors.New("a member of no cluster")
 	}
 	f := NodeFile{Node: metadata.NodeID(j.Node), Incarnation: metadata.Incarnation(j.Incarnation), Cluster: j.Cluster, Member: j.Member,
-		Boot: j.Boot, Clean: j.Clean, MetadataIndex: j.MetadataIndex, Unmade: j.Unmade, Starts: j.Starts, StartUnused: j.StartUnused, Clock: j.Clock}
+		Boot: j.Boot, Clean: j.Clean, MetadataIndex: j.MetadataIndex, Unmade: j.Unmade, Starts: j.Starts, StartUnused: j.StartUnused, Clock: j.Clock,
+		Journal: j.Journal}
 	f.Switches = SavedSwitches{metadata.Switches{Authorizer: j.Switches.Authorizer, RPCTLSRequired: j.Switches.RPCTLSRequired}, j.Switches.Version}
 	if len(f.Unmade) == 0 {
 		f.Unmade = nil

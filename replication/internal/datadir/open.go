@@ -51,7 +51,7 @@ func OpenInBoot(fsys vfs.FS, dir string, id metadata.NodeID, boot string, checks
 	if err != nil {
 		return nil, err
 	}
-	n = &Node{fs: fsys, dir: dir, lock: lock, boot: boot}
+	n = &Node{fs: fsys, dir: dir, lock: lock, boot: boot, writing: make(chan struct{}, 1)}
 	if err := n.load(id, checks); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -96,7 +96,7 @@ func Lock(fsys vfs.FS, dir string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Node{fs: fsys, dir: dir, lock: lock}, nil
+	return &Node{fs: fsys, dir: dir, lock: lock, writing: make(chan struct{}, 1)}, nil
 }
 
 // Reload reads node.json, for a Node from Lock. It must not be called concurrently with any method.

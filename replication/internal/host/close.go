@@ -64,6 +64,9 @@ func (h *Host) closeParts() error {
 	if h.Votes != nil {
 		errs = append(errs, h.Votes.Close())
 	}
+	if h.journal != nil {
+		errs = append(errs, h.journal.Close())
+	}
 	if h.logs != nil {
 		errs = append(errs, h.logs.Close())
 	}

@@ -38,7 +38,7 @@ func (h *Host) wireManagement() {
 	c, id := &h.config, h.Node.ID()
 	reportCorrupt := func(replica log.Identity) { h.Repair.Report(replica) }
 	h.Store = replicastore.New(replicastore.Config{
-		FS: c.FS, DataDir: c.DataDir, Node: h.Node, Votes: h.Votes, Space: h.Space, LogFS: h.logs,
+		FS: c.FS, DataDir: c.DataDir, Node: h.Node, Votes: h.Votes, Space: h.Space, LogFS: h.logs, Journal: h.journal,
 		LogOptions: log.Options{
 			Flusher: h.flusher, Checkpointer: h.checkpointer, Cache: h.cache, Files: h.files,
 			Damaged: reportCorrupt, Logger: h.logger,

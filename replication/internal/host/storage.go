@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/journal"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/internal/replicastore"
@@ -31,13 +32,14 @@ type Storage struct {
 
 	disk         *raftutil.DiskHealth // of the topics directory
 	logs         *vfs.Scheduled       // the file system as the partitions' logs use it
+	journal      *journal.Journal
 	cache        *log.TailCache
 	files        *log.FileCache
 	flusher      *log.Flusher
 	checkpointer *log.Checkpointer
 }
 
-// openStorage locks the data directory and opens the votes.
+// openStorage locks the data directory, replays the journal and opens the votes.
 func (h *Host) openStorage() (err error) {
 	c := &h.config
 	h.Replicas = replicaset.New()
@@ -58,10 +60,14 @@ func (h *Host) openStorage() (err error) {
 	if h.logs, err = vfs.Schedule(c.FS, topics); err != nil {
 		return fmt.Errorf("open the volume of the topics folder: %w", err)
 	}
+	if err := journal.Replay(h.Node, h.logs, h.logger); err != nil {
+		return err
+	}
 	if h.Votes, err = votes.Open(c.FS, h.Node.Path(datadir.VotesName)); err != nil {
 		return err
 	}
 	h.logs.FS = h.Space.LimitFS(h.logs.FS)
+	h.journal = journal.New(journal.Config{FS: h.logs.FS, Node: h.Node, Failed: h.fatal})
 	h.Space.KeepSpare(0)
 	h.cache = log.NewTailCache(cmp.Or(c.CacheBytes, defaultCacheBytes))
 	h.flusher, h.checkpointer = log.NewFlusher(), log.NewCheckpointer()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/journal"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/metadb"
@@ -19,10 +20,10 @@ import (
 	"github.com/millrace/millrace/segment/vfs"
 )
 
-// AuditFolder verifies every byte of a data directory's node.json, votes, metadata and replicas, or
-// of a single replica's directory at any path. It changes nothing and takes no lock, so a broker
-// may be running (see segment.Confirm). It skips the quarantine. progress receives the number of
-// replicas that are left.
+// AuditFolder verifies every byte of a data directory's node.json, votes, metadata, journal and
+// replicas, or of a single replica's directory at any path. It changes nothing and takes no lock,
+// so a broker may be running (see segment.Confirm). It skips the quarantine. progress receives the
+// number of replicas that are left.
 //
 // Corruption is reported in the findings. An error means that dir cannot be listed, is neither kind
 // of directory or is of another version (datadir.ErrFormat), or that ctx has ended.
@@ -49,7 +50,9 @@ func AuditFolder(ctx context.Context, fsys vfs.FS, dir string, progress func(lef
 	if len(replicas) > 0 && !reset || slices.Contains(names, datadir.VotesName) {
 		found.Add(segment.Confirm(func() segment.Audit { return auditVotes(fsys, dir) }))
 	}
-	all, err := auditReplicas(ctx, datadir.LastStop(fsys, dir), dir, replicas, progress)
+	journaled, replayed := journal.Audit(fsys, dir)
+	found.Add(journaled)
+	all, err := auditReplicas(ctx, lastStop(fsys, replayed, dir), dir, replicas, progress)
 	found.Add(all)
 	return found, err
 }
@@ -90,7 +93,15 @@ func auditReplica(ctx context.Context, fsys vfs.FS, dir string) (segment.Audit, 
 	if _, err := datadir.CheckFormat(fsys, data); errors.Is(err, datadir.ErrFormat) {
 		return segment.Audit{}, err
 	}
-	return auditReplicas(ctx, datadir.LastStop(fsys, data), data, []string{dir}, func(int) {})
+	_, replayed := journal.Audit(fsys, data)
+	return auditReplicas(ctx, lastStop(fsys, replayed, data), data, []string{dir}, func(int) {})
+}
+
+// lastStop is datadir.LastStop for logs that are read through replayed.
+func lastStop(fsys, replayed vfs.FS, dir string) log.Options {
+	o := datadir.LastStop(fsys, dir)
+	o.FS = replayed
+	return o
 }
 
 // auditReplicas verifies replica directories, and cross-checks them with the votes of their data

@@ -2,7 +2,7 @@
 //
 // [AuditFolder] only reads, and works while the broker runs. [FolderRepair] and [NodeReset] change
 // the directory of a stopped broker. Each is first a plan, which holds the directory's lock and has
-// changed nothing, so that the operator can confirm it:
+// changed nothing that a start would not, so that the operator can confirm it:
 //
 //	repair, err := offline.PlanFolderRepair(ctx, fsys, dir, nil, progress)
 //	defer repair.Close()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
+	"github.com/millrace/millrace/replication/internal/journal"
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -76,13 +78,18 @@ type FolderRepair struct {
 	lastStop log.Options // how the last process left the logs
 }
 
-// PlanFolderRepair locks a data directory, reads all of it and changes nothing. It returns
+// PlanFolderRepair locks a data directory, replays its journal as a start would, reads all of it
+// and changes nothing else. It returns
 // datadir.ErrInUse if the broker runs. noGoodCopy lists partitions, as TOPIC/PARTITION, whose other
 // replicas are corrupt too; progress is as for AuditFolder. The caller must Close the plan.
 func PlanFolderRepair(ctx context.Context, fsys vfs.FS, dir string, noGoodCopy []string, progress func(left int)) (*FolderRepair, error) {
 	stopped, err := openStoppedDir(fsys, filepath.Clean(dir))
 	if err != nil {
 		return nil, err
+	}
+	// First, or the next start would write the journal's records into repaired files.
+	if err := journal.Replay(stopped.own, fsys, slog.Default()); err != nil {
+		return nil, errors.Join(err, stopped.Close())
 	}
 	r := &FolderRepair{stoppedDir: stopped, Quarantine: stopped.unusedQuarantine("repair"), lastStop: datadir.LastStop(fsys, dir)}
 	r.assigned = datadir.ReplicasOf(r.view, metadata.NodeID(r.store.Node))

@@ -205,7 +205,7 @@ func (s *Store) createDir(fsys vfs.FS, a *datadir.Assignment, mayCreate func(dat
 		return err
 	}
 	options := s.LogOptions(*a)
-	options.FS = fsys
+	options.FS = s.config.Journal.Wrap(fsys)
 	l, err := log.Create(options)
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/journal"
 	"github.com/millrace/millrace/replication/internal/replica"
 	"github.com/millrace/millrace/replication/internal/replicaset"
 	"github.com/millrace/millrace/replication/metadata"
@@ -48,6 +49,8 @@ type Config struct {
 	Space   *diskspace.Tracker
 	// LogFS is FS as the logs use it, with shared syncs.
 	LogFS *vfs.Scheduled
+	// Journal serves the small syncs of the logs. It may be nil.
+	Journal *journal.Journal
 	// LogOptions holds the options that all logs share. The Store adds those of each replica.
 	LogOptions log.Options
 	// Policy returns the current policy of a topic.
@@ -70,6 +73,7 @@ type Store struct {
 
 // New returns a Store. It does not touch the disk.
 func New(config Config) *Store {
+	config.FS = config.Journal.Wrap(config.FS) // it must learn of every directory that goes away
 	return &Store{config: config, quarantined: map[string][]string{}}
 }
 
@@ -85,7 +89,7 @@ func (s *Store) Dir(a datadir.Assignment) string { return a.Dir(s.config.DataDir
 func (s *Store) LogOptions(a datadir.Assignment) log.Options {
 	policy := s.config.Policy(a.Topic) // in force until the reconciler sets a later one
 	node, options := s.config.Node, s.config.LogOptions
-	options.FS, options.Dir = s.config.LogFS, s.Dir(a)
+	options.FS, options.Dir = s.config.Journal.Wrap(s.config.LogFS), s.Dir(a)
 	options.Identity = log.Identity{Cluster: node.ClusterID(), Topic: a.Topic.Name, TopicID: a.Topic.ID,
 		Partition: a.Partition, Incarnation: a.Replica.Incarnation}
 	options.FlushInterval = policy.FlushInterval
