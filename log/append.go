@@ -227,8 +227,25 @@ func (a *Append) write() error {
 		}
 		from = to
 	}
+	if err := a.syncConfigurations(); err != nil {
+		return a.undo(err)
+	}
 	if err := l.fatal.Load(); err != nil && a.unsynced {
 		return err // a flush failed meanwhile: nothing may be acknowledged after that
+	}
+	return nil
+}
+
+// syncConfigurations keeps a configuration from relying on a journal. A replica whose journal is
+// lost must still know the voters, or it could elect itself. A file system with a journal syncs the
+// file itself if nothing was written since the last sync, and the first time.
+func (a *Append) syncConfigurations() error {
+	l := a.log
+	if _, ok := l.options.FS.(journaling); !ok || len(a.configurations) == 0 || a.begun == 1 {
+		return nil
+	}
+	if err := l.tail.writer.FinishRound(); err != nil {
+		return l.fail("sync configuration", err)
 	}
 	return nil
 }

@@ -38,9 +38,12 @@ func (r lazyFS) Create(name string) (vfs.File, error) { return r.wrap(name, r.FS
 // Open implements vfs.FS.
 func (r lazyFS) Open(name string) (vfs.File, error) { return r.wrap(name, r.FS.Open) }
 
+// journaling is a file system that may make small writes durable in a journal.
+type journaling interface{ Journaling() bool }
+
 // Journaling passes the question of a segment.Writer on to the file system.
 func (r lazyFS) Journaling() bool {
-	fsys, ok := r.FS.(interface{ Journaling() bool })
+	fsys, ok := r.FS.(journaling)
 	return ok && fsys.Journaling()
 }
 

@@ -95,3 +95,25 @@ func TestLostJournalLosesNothingAcknowledged(t *testing.T) {
 		})
 	}
 }
+
+// Node 1 was the only voter of a partition a moment before it loses its journal. If it forgot the new
+// voters, it would elect itself, without what they have.
+func TestLostJournalKeepsTheVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := hosttest.New(t, 3)
+		n, busy, topic := c.Nodes[0], c.Create("busy", journalPartitions), c.CreateOn("orders", 1)
+		produceInTurn(c, busy, 0, 2)
+		c.Reassign(topic, 1, 2, 3)
+		c.AwaitAssignment(topic, 1, 2, 3)
+		c.ProduceMany(topic, 0, 3)
+		c.AwaitEqualLogs(topic, 0, 3, 1, 2, 3)
+		cutPower(c.Nodes...)
+		testutil.Must(t, n.FS.Remove("/data/journal"))
+		n.Start()
+		c.Nodes[1].Start()
+		<-time.After(time.Second) // time for a wrong election
+		c.Nodes[2].Start()
+		c.ProduceMany(topic, 3, 4)
+		c.AwaitEqualLogs(topic, 0, 4, 1, 2, 3)
+	})
+}
