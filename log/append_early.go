@@ -45,19 +45,23 @@ func (a *Append) CommitEarly(ended func(error)) error {
 }
 
 // finishAppend does the pending sync, if there is one, writes the index, and unlocks l.append.
+// Only then do the waiters go on, so an acknowledgement finds the log as it does after Commit.
 func (l *Log) finishAppend(pending *pendingSync) error {
-	defer l.append.Unlock()
-	if pending != nil {
-		if err := l.tail.writer.FinishRound(); err != nil {
-			pending.err = l.failForGood("append", err)
-			close(pending.done)
-			return pending.err
-		}
-		l.steps.Add(1)
-		l.syncing.Store(nil)
-		close(pending.done)
+	if pending == nil {
+		defer l.append.Unlock()
+		return l.flushIndex()
 	}
-	return l.flushIndex()
+	defer close(pending.done)
+	defer l.append.Unlock()
+	if err := l.tail.writer.FinishRound(); err != nil {
+		pending.err = l.failForGood("append", err)
+		return pending.err
+	}
+	l.steps.Add(1)
+	if pending.err = l.flushIndex(); pending.err == nil {
+		l.syncing.Store(nil)
+	}
+	return pending.err
 }
 
 // AwaitSync returns nil once no entry up to through waits for the sync of a CommitEarly. It returns
