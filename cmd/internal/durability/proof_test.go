@@ -39,7 +39,7 @@ func TestSegmentsAreTheLog(t *testing.T) {
 	t.Cleanup(func() { _ = broker.Kill() })
 	<-broker.Ready()
 	want := produceMegabytes(t, broker.KafkaAddr(), *proofFlag)
-	logs, others := folderBytes(t, dir)
+	logs, others := folderBytes(t, dir, "journal") // a ring, whose size depends on timing and not on the load
 	t.Logf("%d MB produced: %d bytes of .log files, %d of all others (%.2f%%)", *proofFlag, logs, others, 100*float64(others)/float64(logs))
 	if others*50 >= logs {
 		t.Errorf("%d bytes beside %d bytes of .log files", others, logs)
@@ -91,11 +91,11 @@ func produceMegabytes(t *testing.T, address string, megabytes int64) []int64 {
 	return counts
 }
 
-// folderBytes adds up the files of a data directory.
-func folderBytes(t *testing.T, dir string) (logs, others int64) {
+// folderBytes adds up the files of a data directory, except those of some names.
+func folderBytes(t *testing.T, dir string, except ...string) (logs, others int64) {
 	t.Helper()
 	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || entry.IsDir() || slices.Contains(except, entry.Name()) {
 			return err
 		}
 		info, err := entry.Info()
