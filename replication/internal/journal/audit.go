@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
-	"strings"
 
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/segment"
@@ -51,7 +50,11 @@ type replayedFS struct {
 // OpenReadOnly implements vfs.FS.
 func (r replayedFS) OpenReadOnly(name string) (vfs.File, error) {
 	file, err := r.FS.OpenReadOnly(name)
-	writes := r.writes[filepath.ToSlash(strings.TrimPrefix(filepath.Clean(name), r.topics))]
+	// Either path may be relative. After an error, below names no file.
+	topics, _ := filepath.Abs(r.topics)
+	path, _ := filepath.Abs(name)
+	below, _ := filepath.Rel(topics, path)
+	writes := r.writes[filepath.ToSlash(below)]
 	if err != nil || len(writes) == 0 {
 		return file, err
 	}

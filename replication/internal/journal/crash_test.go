@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"testing"
 
 	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 	"github.com/millrace/millrace/segment/vfs/crashfs"
 )
@@ -141,5 +143,30 @@ func TestCorruptJournal(t *testing.T) {
 				t.Errorf("%s, %s: no copy was kept", what, w.Where)
 			}
 		}
+	}
+}
+
+// The kernel tells a checkpoint, and not the log, that it could not write a file. If that log
+// acknowledges before it syncs, no journal has its last frames.
+func TestFailedSyncOfUnsyncedFrames(t *testing.T) {
+	for limit, want := range map[int64]int{segment.MinRoundLimit: 0, segment.NoRoundLimit: 1} {
+		r := busyRig(t, 1, 0)
+		header := segment.FileHeader{BaseIndex: 1, RoundLimit: limit}
+		must(t, vfs.WriteFile(r.disk, path.Join(path.Dir(nameOf(0)), segment.HeaderName(0)), header.Encode()))
+		must(t, r.write(0, r.ends[0], 100))
+		r.disk.Inject(crashfs.Fault{Op: crashfs.OpSync, PathEnds: nameOf(0)})
+		if err := r.journal.checkpoint(); err == nil || r.fatal == nil || markedLost(r.disk) != want {
+			t.Errorf("round limit %d: %v, %d replicas on probation", limit, err, markedLost(r.disk))
+		}
+	}
+}
+
+// A volume that is mounted at DATA/topics has a directory that the broker may not read.
+func TestLostJournalBesideAForeignDirectory(t *testing.T) {
+	disk := busyRig(t, 1, 0).crashed()
+	must(t, errors.Join(disk.Remove(dataDir+"/journal"), disk.MkdirAll(dataDir+"/topics/lost+found")))
+	disk.Inject(crashfs.Fault{Op: crashfs.OpList, PathEnds: "lost+found", Err: os.ErrPermission, Repeat: true})
+	if err := replay(disk); err != nil || markedLost(disk) != testFiles {
+		t.Errorf("%v, %d replicas on probation", err, markedLost(disk))
 	}
 }

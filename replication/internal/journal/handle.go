@@ -2,8 +2,11 @@ package journal
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 
+	"github.com/millrace/millrace/log"
+	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -125,6 +128,7 @@ func (h *handle) syncFile() error {
 	if err := h.File.Sync(); err != nil {
 		s.missChange()
 		if s.unsynced() { // no checkpoint may take a later sync for a success
+			j.suspectEnd(s)
 			return j.fail(err)
 		}
 		return err
@@ -133,6 +137,17 @@ func (h *handle) syncFile() error {
 	defer s.mu.Unlock()
 	s.flushed = recorded
 	return nil
+}
+
+// suspectEnd marks the end of a log as lost if a sync of its segment has failed, and the log
+// acknowledges frames before it syncs them. No record has those, and the kernel may drop them. The
+// log would do this itself, but the process may exit before the log sees the error.
+func (j *Journal) suspectEnd(s *fileState) {
+	dir, name := filepath.Split(j.topics + filepath.FromSlash(s.name))
+	base, _ := segment.ParseName(name)
+	if header, err := segment.ReadHeader(j.config.FS, dir, base); err == nil && header.Unsynced() {
+		_ = log.MarkEndLost(j.config.FS, filepath.Clean(dir)) // the broker stops in any case
+	}
 }
 
 // Close implements vfs.File. It syncs a file that relies on the journal, because the kernel may

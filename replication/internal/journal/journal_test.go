@@ -3,7 +3,9 @@ package journal
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"path"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -150,4 +152,16 @@ func FuzzRecords(f *testing.F) {
 			}
 		}
 	})
+}
+
+// An operator verifies a replica from within its directory.
+func TestAuditByRelativePaths(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "topics", "t", "0")
+	must(t, os.MkdirAll(dir, 0o755))
+	t.Chdir(dir)
+	must(t, os.WriteFile("0.log", nil, 0o644))
+	replayed := replayedFS{vfs.OS(), topicsPrefix("../../.."), writes{"t/0/0.log": {{data: []byte("abc")}}}}
+	if got, err := vfs.ReadFile(replayed, "0.log", 10); string(got) != "abc" {
+		t.Errorf("read %q, %v", got, err)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/datadir"
 	"github.com/millrace/millrace/replication/internal/syncutil"
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/vfs"
 )
@@ -113,8 +114,10 @@ func replayFile(fsys vfs.FS, path string, writes []write) (err error) {
 func giveUp(fsys vfs.FS, node *datadir.Node, file []byte) error {
 	var unlisted segment.Audit
 	dirs := datadir.ReplicaDirs(fsys, node.Dir(), &unlisted)
-	if len(unlisted.Findings) > 0 {
-		return fmt.Errorf("list %s: %s", unlisted.Findings[0].File, unlisted.Findings[0].Detail)
+	for _, f := range unlisted.Findings {
+		if metadata.CheckTopicName(filepath.Base(f.File)) == nil { // lost+found holds no replica
+			return fmt.Errorf("list %s: %s", f.File, f.Detail)
+		}
 	}
 	err := cmp.Or(syncutil.ParallelUpTo(replaySyncs, dirs, func(dir string) error {
 		if _, _, ok := datadir.ParseReplicaDir(filepath.Base(dir)); !ok {
