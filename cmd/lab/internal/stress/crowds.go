@@ -21,6 +21,8 @@ const (
 	// budgetMiB is the default of millrace.request.memory.bytes. The whole process may grow by
 	// that much: connections and garbage count too.
 	budgetMiB = 256
+	// tlsKiB is what TLS may add to that for each connection (docs/limits.md#memory).
+	tlsKiB = 32
 	// calmFor and crowdedFor are how long the probe measures without and with a crowd. The broker
 	// checks for stalled clients twice during the latter.
 	calmFor, crowdedFor = 3 * time.Second, 7 * time.Second
@@ -188,8 +190,12 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user 
 	if first > maxGap {
 		err = errors.Join(err, fmt.Errorf("%s: a new client needed %s", h.name, first))
 	}
-	if peak-before > budgetMiB {
-		err = errors.Join(err, fmt.Errorf("%s: the broker has grown by more than %d MiB", h.name, budgetMiB))
+	limit := int64(budgetMiB)
+	if o.secure && h.reaches == loggedIn {
+		limit += int64(o.clients) * tlsKiB >> 10
+	}
+	if peak-before > limit {
+		err = errors.Join(err, fmt.Errorf("%s: the broker has grown by more than %d MiB", h.name, limit))
 	}
 	if h.reaches != loggedIn {
 		bad.stay(ctx, loginLimit-crowdedFor, h.repeats)
