@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -124,13 +125,26 @@ func (s *Service) SuggestACLs(ctx context.Context) (ACLSuggestions, error) {
 		}
 		missing, all.Mode, all.Dropped = append(missing, report.Missing...), min(all.Mode, report.Mode), all.Dropped+report.Dropped
 	}
+	for i, m := range missing {
+		if ofTemporaryID(m) { // its producer stops at a denied Describe, but needs Write next
+			missing[i].Name, missing[i].Operation = tags.TemporaryIDPrefix, acl.Write
+		}
+	}
 	for _, m := range acl.Reduce(missing) {
 		suggestion := ACLSuggestion{Host: m.Host, Last: m.Last,
 			ACL: ACL{Principal: m.Principal, Host: acl.Wildcard, Operation: m.Operation, ResourceType: m.Type, Resource: m.Name}}
+		suggestion.ACL.Prefixed = ofTemporaryID(m)
 		if m.DeniedBy != (metadata.ACL{}) {
 			suggestion.DeniedBy = new(aclOf(m.DeniedBy))
 		}
 		all.Suggestions = append(all.Suggestions, suggestion)
 	}
 	return all, nil
+}
+
+// ofTemporaryID reports whether only an ACL for a prefix helps, since the next run has another id.
+// What an ACL denies keeps its name: that ACL need not cover the whole prefix.
+func ofTemporaryID(m acl.Missing) bool {
+	return m.Type == kmsg.ACLResourceTypeTransactionalId && m.DeniedBy == (metadata.ACL{}) &&
+		strings.HasPrefix(m.Name, tags.TemporaryIDPrefix)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/server/internal/coordinator"
+	"github.com/millrace/millrace/server/internal/tags"
 )
 
 // shard is the state machine of one partition of __transaction_state. The runtime's lock guards it
@@ -91,14 +92,10 @@ func (s *shard) Drop(err error) {
 	s.entries, s.open = map[string]*entry{}, map[*entry]struct{}{}
 }
 
-// temporaryPrefix begins the ids that their producers use for one run, as millrace produce does.
-// Kafka's protocol has no request that gives an id back.
-const temporaryPrefix = "millrace-tmp-"
-
 // expiration is how long an id is kept without a transaction. A temporary id has to outlast only
 // its producer's wait for the first record, and the retries of its commit.
 func (c *Config) expiration(id string) time.Duration {
-	if strings.HasPrefix(id, temporaryPrefix) {
+	if strings.HasPrefix(id, tags.TemporaryIDPrefix) {
 		return min(c.Expiration, c.MaxTimeout)
 	}
 	return c.Expiration

@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/server"
+)
+
+// startWithStranger starts a broker whose authorizer is in a mode. It has the topic t, and two
+// clients: a superuser, and one without a login.
+func startWithStranger(t *testing.T, mode string) (asAdmin func(line string) outcome, stranger ownBroker) {
+	s := &secureBroker{dir: t.TempDir()}
+	s.write(t, "bootstrap", "user=admin\npassword=admin-"+marked+"\n")
+	s.write(t, "password", "admin-"+marked+"\n")
+	b, err := server.Open(t.Context(), server.Config{
+		DataDir: s.path("data"), NodeID: 1, RPCAddr: "127.0.0.1:0", HTTPAddr: "none", BootstrapUserFile: s.path("bootstrap"),
+		Settings: map[string]string{
+			"listeners":                            "SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0",
+			"millrace.authorizer":                  mode,
+			"transaction.state.log.num.partitions": "1",
+		},
+	})
+	check(t, err)
+	t.Cleanup(func() { b.Kill() })
+	awaitReady(t, b)
+	admin := ownBroker{t: t, address: b.ListenerAddr("SASL_PLAINTEXT")}
+	asAdmin = func(line string) outcome {
+		t.Helper()
+		o := admin.run("", line+" --user admin --password-file "+s.path("password"))
+		wantOutcome(t, o, exitOK)
+		return o
+	}
+	asAdmin("topic create t")
+	return asAdmin, ownBroker{t: t, address: b.ListenerAddr("PLAINTEXT")}
+}
+
+func TestSuggestionServesTheNextTransactionalRun(t *testing.T) {
+	t.Parallel()
+	asAdmin, stranger := startWithStranger(t, "enforce")
+	asAdmin("acl add ANONYMOUS --producer --topic t")
+	for _, flag := range []string{"--transactional", "--transactional", "--transactional-id till"} {
+		stranger.want("one\n", "produce t "+flag, exitDenied)
+	}
+	const grant = "acl add ANONYMOUS --operation write --transactional-id-prefix millrace-tmp-\n"
+	got := asAdmin("acl suggest").out
+	if !strings.Contains(got, grant) || strings.Count(got, temporaryIDPrefix) != 1 || !strings.Contains(got, "--transactional-id till\n") {
+		t.Fatalf("suggested:\n%s", got)
+	}
+	asAdmin(grant)
+	stranger.want("one\n", "produce t --transactional", exitOK)
+	if got := asAdmin("acl suggest").out; strings.Contains(got, temporaryIDPrefix) {
+		t.Errorf("still suggested:\n%s", got)
+	}
+}
