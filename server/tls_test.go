@@ -280,3 +280,37 @@ func TestCertificatesBesideSASL(t *testing.T) {
 		}
 	}
 }
+
+// S16: clients that share the pools of a listener get only their own bytes back.
+func TestConcurrentClientsKeepTheirBytes(t *testing.T) {
+	t.Parallel()
+	ca := certstest.NewCA(t, "CA")
+	b := openBroker(t, tlsConfig(t, ca.Issue(onLoopback).Write(t.TempDir()), nil))
+	const clients, records = 4, 8
+	createTopic1(t, apitest.NewClient(t, []string{b.ListenerAddr("PLAINTEXT")}), "t", clients, 1)
+	var all sync.WaitGroup
+	for p := range int32(clients) {
+		// Compressed, the frames would be too small for the pool.
+		c := apitest.NewClient(t, []string{b.ListenerAddr("SSL")}, kgo.DialTLSConfig(ca.ClientConfig(nil)),
+			kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {p: kgo.NewOffset().At(0)}}))
+		all.Go(func() {
+			for i := range records {
+				marked := bytes.Repeat([]byte{byte(p), byte(i)}, apitest.MinPooledFrame)
+				if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: p, Value: marked}).FirstErr(); err != nil {
+					t.Error(err)
+					return
+				}
+				fetches := c.PollFetches(t.Context())
+				for fetches.Empty() && fetches.Err() == nil {
+					fetches = c.PollFetches(t.Context())
+				}
+				if got := fetches.Records(); len(got) != 1 || !bytes.Equal(got[0].Value, marked) {
+					t.Errorf("client %d did not get its record %d back: %v", p, i, fetches.Err())
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+}

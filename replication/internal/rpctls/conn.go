@@ -89,6 +89,10 @@ type socket struct {
 // bytes too.
 var gatherBuffers = sync.Pool{New: func() any { return new(make([]byte, 0, gatherBytes+gatherBytes/16)) }}
 
+// poisonReleased makes flush overwrite the buffer that it gives back, so that a later use shows at
+// once. Only tests set it.
+var poisonReleased bool
+
 // established ends the handshake's limit, and begins to buffer.
 func (s *socket) established() {
 	s.in, s.gathering = bufio.NewReaderSize(s.Conn, readAhead), true
@@ -122,6 +126,9 @@ func (s *socket) flush() error {
 		return nil
 	}
 	_, err := s.Conn.Write(*b)
+	if poisonReleased {
+		clear(*b) // no record of TLS begins with 0
+	}
 	*b = (*b)[:0]
 	gatherBuffers.Put(b)
 	return err

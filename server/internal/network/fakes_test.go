@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"flag"
 	"io"
 	"log/slog"
 	"net"
@@ -22,7 +23,11 @@ import (
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	flag.Parse()
+	PoisonReleased = flag.Lookup("test.bench").Value.String() == "" // it would skew results
+	goleak.VerifyTestMain(m)
+}
 
 // fakeHandler serves one API of each kind. Without hooks, every request gets an empty response.
 type fakeHandler struct {

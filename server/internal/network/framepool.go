@@ -47,6 +47,7 @@ func (f *framePool) get(size int) *PooledFrame {
 // nothing.
 func (p *PooledFrame) Release() {
 	if p != nil {
+		poison(p.bytes)
 		p.home.Put(p)
 	}
 }

@@ -1,6 +1,9 @@
 package network
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+)
 
 func TestFramePoolSizes(t *testing.T) {
 	var pool framePool
@@ -14,6 +17,18 @@ func TestFramePoolSizes(t *testing.T) {
 				t.Errorf("%d bytes: length %d, capacity %d", size, len(got.bytes), cap(got.bytes))
 			}
 			got.Release()
+		}
+	}
+}
+
+func TestReleasedBuffersArePoisoned(t *testing.T) {
+	frames, pieces := new(framePool), &piecePool{piece: smallPiece}
+	frame, piece := frames.get(minPooledFrame+1), pieces.get()
+	frame.Release()
+	pieces.put(piece)
+	for name, b := range map[string][]byte{"frame": frame.bytes, "piece": *piece} {
+		if n := bytes.Count(b[:cap(b)], []byte{poisonByte}); (n == cap(b)) != PoisonReleased {
+			t.Errorf("%d of the %d bytes of a %s are overwritten", n, cap(b), name)
 		}
 	}
 }

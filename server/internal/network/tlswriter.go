@@ -46,6 +46,11 @@ func (p *piecePool) get() *[]byte {
 	return new(make([]byte, p.bufferBytes()))
 }
 
+func (p *piecePool) put(buffer *[]byte) {
+	poison(*buffer)
+	p.kept.Put(buffer)
+}
+
 // recordConn is the connection under TLS. During the handshake it is the socket. After that it
 // gathers what TLS writes, in order, until the writer takes it.
 type recordConn struct {
@@ -152,7 +157,7 @@ func (w *responseWriter) writeSealed(r *Response) error {
 // sendPiece encrypts and sends as much as fits a buffer of the pool.
 func (w *responseWriter) sendPiece(rest *unsealed, pool *piecePool) error {
 	buffer := pool.get()
-	defer pool.kept.Put(buffer)
+	defer pool.put(buffer)
 	w.sealer.under.gatherInto(*buffer)
 	err := w.seal(rest, pool)
 	records := w.sealer.under.take()
@@ -174,7 +179,7 @@ func (w *responseWriter) sendPiece(rest *unsealed, pool *piecePool) error {
 // records are full. No client can make it hold that buffer, so no budget counts it.
 func (w *responseWriter) seal(rest *unsealed, pool *piecePool) error {
 	buffer := pool.get()
-	defer pool.kept.Put(buffer)
+	defer pool.put(buffer)
 	joined := (*buffer)[:0]
 	for room := min(rest.left, int64(pool.piece)); room > 0; {
 		n := min(rest.advance(), room)
