@@ -53,3 +53,14 @@ func TestSuggestionServesTheNextTransactionalRun(t *testing.T) {
 		t.Errorf("still suggested:\n%s", got)
 	}
 }
+
+func TestEnforcingCountsMissingRights(t *testing.T) {
+	t.Parallel()
+	asAdmin, stranger := startWithStranger(t, "log")
+	asAdmin("acl add ANONYMOUS --operation describe,describe-configs --topic t --cluster")
+	if o := asAdmin("security enforce acls --dry-run"); strings.Contains(o.err, "acl suggest") {
+		t.Errorf("nothing is missing, but it said:\n%s", o.err)
+	}
+	stranger.want("one\n", "produce t", exitOK)
+	wantOutcome(t, asAdmin("security enforce acls -y"), exitOK, "1 permission that they still lack", "millrace acl suggest")
+}

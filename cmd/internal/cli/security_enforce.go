@@ -60,7 +60,8 @@ interrupted.`,
 		Long: `Deny clients what no ACL allows.
 
 The cluster needs a superuser. The command first lists the listeners that still
-have clients without a login. To go back: millrace security authorizer log`,
+have clients without a login, and counts the permissions that acl suggest still
+lists. To go back: millrace security authorizer log`,
 		Example: `  millrace security enforce acls --dry-run
   millrace security enforce acls -y`,
 		Args: exactly(0, "no argument"),
@@ -162,6 +163,9 @@ func (o *switchOptions) setAuthorizer(ctx context.Context, mode metadata.Authori
 	}
 	if o.app.format == "text" {
 		status.writeAuthorizerNotes(o.app.Err, before, mode)
+		if mode == metadata.AuthorizerEnforce && mode != before && status.HasSuperuser {
+			o.noteMissingRights(ctx)
+		}
 	}
 	if mode != before {
 		if err := o.app.confirm(o.yes || o.dryRun || question == "", question); err != nil {
@@ -184,6 +188,23 @@ func (o *switchOptions) setAuthorizer(ctx context.Context, mode metadata.Authori
 		}
 		writeOutcome(w, o.dryRun, "set", "set", fmt.Sprintf("the authorizer from %s to %s", before, mode))
 	})
+}
+
+// noteMissingRights says how much acl suggest still lists. It is only advice, so a failure to ask
+// does not keep anybody from enforcing.
+func (o *switchOptions) noteMissingRights(ctx context.Context) {
+	missing := 0
+	err := o.app.request(ctx, func(ctx context.Context, c *client.Client) error {
+		out, err := service(c).SuggestACLs(ctx)
+		missing = len(out.Suggestions)
+		return err
+	})
+	switch {
+	case err != nil:
+		fmt.Fprintln(o.app.Err, "note: the brokers did not tell which permissions clients lack; try: millrace acl suggest")
+	case missing > 0:
+		fmt.Fprintf(o.app.Err, "note: clients have asked for %s that they still lack; see: millrace acl suggest\n", count(missing, "permission"))
+	}
 }
 
 // writeAuthorizerNotes says what a change of the authorizer would leave open, or whom it may stop.
