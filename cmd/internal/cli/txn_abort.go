@@ -110,7 +110,7 @@ func (o *txnAbortOptions) abortByID(ctx context.Context, id string) error {
 			return err
 		}
 		if !now.Started.Equal(shown.Started) || now.ProducerID != shown.ProducerID || now.State == "PrepareCommit" {
-			return advise(fmt.Errorf("the transaction of %q has ended meanwhile; nothing was changed", id),
+			return advise(fmt.Errorf("the transaction of %q has ended meanwhile (the id is now in state %s); nothing was changed", id, now.State),
 				"see what is open now: millrace txn list").named(kerr.InvalidTxnState.Message)
 		}
 		switch err = c.Admin().AbortDescribed(ctx, now); {

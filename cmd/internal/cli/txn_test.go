@@ -212,7 +212,7 @@ func TestAbortSparesALaterTransaction(t *testing.T) {
 	var said strings.Builder
 	env := Environment{Context: t.Context(), In: io.MultiReader(meanwhile), Terminal: true, Out: &said, Err: &said, Environ: b.environ(), Now: time.Now}
 	code := Main([]string{"txn", "abort", "till"}, env)
-	wantOutcome(t, outcome{code: code, err: said.String()}, exitError, "has ended meanwhile")
+	wantOutcome(t, outcome{code: code, err: said.String()}, exitError, "has ended meanwhile (the id is now in state Ongoing)")
 	producer.in.Close()
 	wantOutcome(t, producer.wait(), exitOK, "produced 1 record")
 }
