@@ -78,9 +78,9 @@ func (a *app) initSecurity(args []string, layout security.Layout) error {
 	switch {
 	case len(args) < 2 || args[0] == "":
 		return usagef("%s needs a directory, then a host for each broker", a.command).withHint(example)
-	case args[0] == "localhost" || net.ParseIP(args[0]) != nil || slices.Contains(args[1:], args[0]):
+	case looksLikeHost(args[0], args[1:]):
 		return usagef("the directory comes first, and %s looks like a host", args[0]).
-			withHint("such as: millrace security init secure " + shellWords(args))
+			withHint("such as: millrace security init secure " + shellWords(args) + "; for a directory of that name, write " + shellWord("./"+args[0]))
 	}
 	brokers, err := security.Plan(args[1:], layout)
 	if err != nil {
@@ -98,6 +98,19 @@ func (a *app) initSecurity(args []string, layout security.Layout) error {
 		fmt.Fprintf(w, "   %s\n   millrace cluster health --exit-when-healthy\n", importCommand(dir, view.Admin))
 		fmt.Fprint(w, "\n3. Give each application a user, its rights, and ", dir.CAFile(), ":\n\n",
 			"   millrace user create billing\n   millrace acl add billing --producer --topic orders\n")
+	})
+}
+
+// looksLikeHost reports whether dir is more likely the first host, with the directory left out.
+// A path, such as ./NAME, never is.
+func looksLikeHost(dir string, hosts []string) bool {
+	if filepath.Base(dir) != dir {
+		return false
+	}
+	_, domain, _ := strings.Cut(dir, ".")
+	return dir == "localhost" || net.ParseIP(dir) != nil || slices.ContainsFunc(hosts, func(host string) bool {
+		_, ofHost, _ := strings.Cut(host, ".")
+		return host == dir || domain != "" && strings.EqualFold(domain, ofHost)
 	})
 }
 

@@ -150,3 +150,16 @@ func TestSecurityInitExisting(t *testing.T) {
 	says(t, "security status"+admin, 0, "BROKERS    protected", "CLIENTS    protected", "ACLS       enforced", "https")
 	runtime.KeepAlive(ports)
 }
+
+func TestInitTakesNoHostForItsDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	initIn := func(dir string) outcome {
+		return runIn(t, t.Context(), nil, "", "security", "init", dir, "m2.example.com", "m3.example.com")
+	}
+	for _, dir := range []string{"m1.example.com", "m1.Example.COM"} {
+		wantOutcome(t, initIn(dir), exitUsage, "looks like a host", "write ./"+dir)
+	}
+	for _, dir := range []string{"./m1.example.com", "example.com", "secure.d"} {
+		wantOutcome(t, initIn(dir), exitOK)
+	}
+}
