@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/configs"
 )
@@ -162,7 +163,8 @@ type Client struct {
 // AddClient writes clients/NAME, with a certificate whose subject is CN=NAME, for the SSL listeners
 // of the brokers. If that directory exists, the error matches fs.ErrExist.
 func (d Dir) AddClient(name string) (Client, error) {
-	if err := checkClientName(name); err != nil {
+	// The name becomes a principal, so what ACLs reserve is ruled out as it is for users.
+	if err := cmp.Or(checkClientName(name), metadata.CheckUserName(name)); err != nil {
 		return Client{}, err
 	}
 	ca, err := d.loadCA()

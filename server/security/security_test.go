@@ -318,3 +318,11 @@ func FuzzParseHost(f *testing.F) {
 		}
 	})
 }
+
+func TestNoClientIsNamedAnonymous(t *testing.T) {
+	d := initDir(t, Layout{}, "localhost")
+	before := contents(t, string(d))
+	_, err := d.AddClient("ANONYMOUS")
+	wantError(t, err, "has a meaning of its own in ACLs")
+	same(t, contents(t, string(d)), before)
+}
