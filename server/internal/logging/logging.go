@@ -1,5 +1,5 @@
 // Package logging builds a broker's logger. It adds the keys "node" and "component" to every line,
-// and filters lines by the [Levels] that an operator sets while the broker runs.
+// cuts long values, and filters lines by the [Levels] that an operator sets while the broker runs.
 //
 //	logger := logging.New(slog.Default(), 1)
 //	logger.Info("started") // node=1 component=server
@@ -66,14 +66,17 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	if altered := h.levels.altered.Load(); altered != nil && r.Level < altered.of(component).level {
 		return nil
 	}
-	r = r.Clone()
-	r.AddAttrs(slog.String("component", component))
-	return h.Handler.Handle(ctx, r)
+	line := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	for a := range r.Attrs {
+		line.AddAttrs(bound(a))
+	}
+	line.AddAttrs(slog.String("component", component))
+	return h.Handler.Handle(ctx, line)
 }
 
 // WithAttrs implements slog.Handler.
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.Handler.WithAttrs(attrs), h.levels}
+	return handler{h.Handler.WithAttrs(mapped(attrs, bound)), h.levels}
 }
 
 // WithGroup implements slog.Handler.

@@ -1,6 +1,7 @@
 package logging
 
 import (
+	"errors"
 	"log/slog"
 	"path"
 	"regexp"
@@ -48,5 +49,22 @@ func TestLoggersAreTheComponents(t *testing.T) {
 	slices.Sort(found)
 	if found = slices.Compact(found); !slices.Equal(found, Loggers()) {
 		t.Errorf("Loggers returns %v, want %v", Loggers(), found)
+	}
+}
+
+func TestLongValuesAreCut(t *testing.T) {
+	var lines strings.Builder
+	logger := New(slog.New(slog.NewJSONHandler(&lines, nil)), 7)
+	long, end := "a"+strings.Repeat("é", 5000)+"z", strings.Repeat("é", maxValue/4-1)
+	list, fits := []string{long}, strings.Repeat("x", maxValue)
+	logger.With("group", long).Info("hello", "member", long, "err", errors.New(long), "topics", list,
+		slog.Group("request", "id", long), "stack", long, "topic", fits)
+	for text, want := range map[string]int{"a" + end + "...(10002 bytes in all)..." + end + "z": 5, long: 1, fits: 1} {
+		if got := strings.Count(lines.String(), text); got != want {
+			t.Errorf("the text of %d bytes is logged %d times, want %d", len(text), got, want)
+		}
+	}
+	if list[0] != long {
+		t.Error("the caller's slice was changed")
 	}
 }
