@@ -3,7 +3,11 @@ package server
 import (
 	"context"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,4 +108,39 @@ func (s scraper) transactions() {
 		Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}}})
 	apitest.Must(s, err)
 	s.rose(was, series{"transactions_open": -1, ended("abort", "fenced"): 1, ended("abort", "timeout"): 1}, b)
+}
+
+// S14: as in Kafka, any text can be a group id or a transactional id, so none may become a path.
+func TestIDsThatLookLikePathsMakeNoFile(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t)
+	root := config.DataDir
+	config.DataDir = filepath.Join(root, "a", "b", "data") // so that ../.. stays in sight
+	config.Settings = map[string]string{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
+	b := openBroker(t, config)
+	addrs := []string{b.KafkaAddr()}
+	c := apitest.NewClient(t, addrs)
+	createTopic1(t, c, "t", 1, 1)
+	admin := kadm.NewClient(c)
+	const name = "zz-escaped" // too long to turn up in a random id
+	for i, id := range []string{"../../" + name, `..\..\` + name, filepath.Join(root, name), strings.Repeat(name, 1000)} {
+		var offsets kadm.Offsets
+		offsets.Add(kadm.Offset{Topic: "t", At: int64(i), LeaderEpoch: -1})
+		apitest.Must(t, admin.CommitAllOffsets(t.Context(), id, offsets))
+		fetched, err := admin.FetchOffsets(t.Context(), id)
+		if got, ok := fetched.Lookup("t", 0); err != nil || !ok || got.At != int64(i) {
+			t.Errorf("group %.40q has the offset %+v, %v", id, got, err)
+		}
+		p := newTransactor(t, addrs, id)
+		p.open("v", 0)
+		p.end(kgo.TryCommit)
+	}
+	apitest.Must(t, b.Close())
+	apitest.Must(t, fs.WalkDir(os.DirFS(root), ".", func(path string, _ fs.DirEntry, err error) error {
+		inside := path == "." || path == "a" || path == "a/b" || strings.HasPrefix(path+"/", "a/b/data/")
+		if !inside || strings.Contains(path, name) {
+			t.Errorf("the broker made %s", path)
+		}
+		return err
+	}))
 }
