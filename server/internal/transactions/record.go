@@ -2,10 +2,12 @@ package transactions
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/segment"
@@ -95,9 +97,31 @@ func decodeKey(key []byte) (string, error) {
 	return k.TransactionalID, nil
 }
 
+// topicsFit reports whether a value has the bytes that its topics claim. Package kmsg goes through
+// a topic's count of tags even after the bytes have run out, which may be billions of steps.
+func topicsFit(value []byte) bool {
+	b := kbin.Reader{Src: value}
+	if b.Int16() < valueVersion { // it has no tags
+		return true
+	}
+	b.Span(producerSize + 4 + 1) // with the timeout and the state
+	for topics := b.CompactArrayLen(); topics > 0 && b.Ok(); topics-- {
+		b.CompactString()
+		b.Span(4 * int(max(b.CompactArrayLen(), 0)))
+		for tags := b.Uvarint(); tags > 0 && b.Ok(); tags-- {
+			b.Uvarint()
+			b.Span(int(b.Uvarint()))
+		}
+	}
+	return b.Ok()
+}
+
 // decodeState returns the state in a record that is no tombstone. It keeps none of the record's
 // bytes.
 func decodeState(r segment.Record) (state, error) {
+	if !topicsFit(r.Value) {
+		return noState, errors.New("read the value: it ends before its topics do")
+	}
 	var v kmsg.TxnMetadataValue
 	switch err := v.ReadFrom(r.Value); {
 	case err != nil:

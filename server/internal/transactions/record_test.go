@@ -1,6 +1,7 @@
 package transactions
 
 import (
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"reflect"
@@ -64,5 +65,45 @@ func TestUnreadableRecordEndsNoTransaction(t *testing.T) {
 		f.wantLogged("skipped a record")
 		f.wantLogged("unknown version 9")
 		f.want(f.init(noProducer), "101/0")
+	})
+}
+
+func TestAbsurdCountOfTags(t *testing.T) {
+	const firstTags = 29 // where the first topic has its count; see TestRecordLayout
+	value := append(encodeRecord("x", &fullState).Value[:firstTags], 0xff, 0xff, 0xff, 0xff, 0x0f)
+	if _, err := decodeState(segment.Record{Value: value}); err == nil || !strings.Contains(err.Error(), "before its topics") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func FuzzDecodeKey(f *testing.F) {
+	f.Add(tombstone("", 0).Key)
+	f.Add(tombstone("../../zz", 0).Key)
+	f.Add([]byte{0, 9, 0, 0})
+	f.Fuzz(func(t *testing.T, key []byte) {
+		if id, err := decodeKey(key); err == nil && !bytes.HasPrefix(key, tombstone(id, 0).Key) {
+			t.Errorf("%x is not the key of %q", key, id)
+		}
+	})
+}
+
+// A state that was read keeps none of the record's bytes, and can be written and read again.
+func FuzzDecodeState(f *testing.F) {
+	full := encodeRecord("x", &fullState)
+	f.Add(full.Value, full.Headers[0].Value, full.Headers[1].Value)
+	f.Add(encodeRecord("x", new(fullState.completed())).Value, []byte{}, []byte{1})
+	f.Add(make([]byte, 37), []byte{}, []byte{}) // version 0
+	f.Fuzz(func(t *testing.T, value, previous, fenced []byte) {
+		r := segment.Record{Value: bytes.Clone(value),
+			Headers: []segment.RecordHeader{{Key: previousEpochHeader, Value: previous}, {Key: fencedCommitHeader, Value: fenced}}}
+		s, err := decodeState(r)
+		if err != nil {
+			return
+		}
+		written := encodeRecord("x", &s)
+		clear(r.Value)
+		if again, err := decodeState(written); err != nil || !reflect.DeepEqual(again, s) {
+			t.Errorf("got %+v and %v, want %+v", again, err, s)
+		}
 	})
 }
