@@ -159,6 +159,8 @@ func disturb(v, standard reflect.Value) {
 		v.SetInt(standard.Int()&1 + 1)
 	case v.CanUint():
 		v.SetUint(1)
+	case v.CanFloat():
+		v.SetFloat(standard.Float() + 1)
 	case v.Kind() == reflect.Bool:
 		v.SetBool(!standard.Bool())
 	case v.Kind() == reflect.String:

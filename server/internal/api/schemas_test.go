@@ -140,7 +140,7 @@ func (s *schema) countFields(fields []schema, version int16) (count int) {
 
 // drawSchema spells the fields without a tag as wire.Layout does.
 func drawSchema(fields []schema, version int16) string {
-	values := map[string]string{"bool": "1", "int8": "1", "int16": "2", "int32": "4", "int64": "8", "uuid": "16", "string": "text", "bytes": "blob", "records": "blob"}
+	values := map[string]string{"bool": "1", "int8": "1", "int16": "2", "int32": "4", "int64": "8", "float64": "8", "uuid": "16", "string": "text", "bytes": "blob", "records": "blob"}
 	var words []string
 	for _, f := range fields {
 		if !inVersions(f.Versions, version) || f.Tag != "" {
