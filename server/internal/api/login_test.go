@@ -204,6 +204,7 @@ func TestMistakesBeforeLogin(t *testing.T) {
 				client.Request(t, request)
 			}
 			_, _ = client.Write(c.then) // the broker need not read all of it
+			apitest.Elapse(failedLoginGrace)
 			n.wantRejected(client, c.reason, c.line)
 		})
 	}
@@ -484,5 +485,22 @@ func FuzzBeforeLogin(f *testing.F) {
 				t.Fatal(n.Sessions()[0].Principal, n.Log())
 			}
 		})
+	})
+}
+
+const failedLoginGrace = 250 * time.Millisecond
+
+// kafka-python drops a response that it reads together with the end of the connection.
+func TestFailedLoginIsNotClosedWithItsResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newLoginNode(t, 0, nil)
+		c := n.DialFrom("10.0.0.1")
+		if failure, _ := n.plain(c, "alice", "wrong"); failure == "" {
+			t.Fatal("a wrong password was accepted")
+		}
+		responded := time.Now()
+		if _, err := c.Read(make([]byte, 1)); err == nil || time.Since(responded) != failedLoginGrace {
+			t.Errorf("%v after %v", err, time.Since(responded))
+		}
 	})
 }

@@ -18,6 +18,9 @@ import (
 // SaslHandshake, and two tokens.
 const maxLoginRequests = 8
 
+// failedLoginGrace is how long a connection stays open after the response to a failed login.
+const failedLoginGrace = 250 * time.Millisecond
+
 // The API keys that a client may send before it has logged in.
 const apiVersions, saslHandshake, saslAuthenticate = int16(kmsg.ApiVersions), int16(kmsg.SASLHandshake), int16(kmsg.SASLAuthenticate)
 
@@ -133,6 +136,8 @@ func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, e
 			c.loginValid, c.loginUntil = true, progress.Until
 			return progress, nil
 		case progress.State == LoginFailed:
+			c.cancel(errLoginFailed) // first, so that a timeout or an eviction is no second failure
+			c.awaitHangUp(reader)
 			c.abort(errLoginFailed) // without hangUp's reset, which could destroy the client's error
 			return progress, errLoginFailed
 		case requests == maxLoginRequests:
@@ -148,6 +153,14 @@ func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, e
 		if <-next.done; c.ctx.Err() != nil {
 			return progress, context.Cause(c.ctx)
 		}
+	}
+}
+
+// awaitHangUp gives a client whose login has failed the time to read why. kafka-python drops a
+// response that it reads together with the end of the connection.
+func (c *conn) awaitHangUp(reader *bufio.Reader) {
+	if c.setReadTimeout(failedLoginGrace) == nil {
+		_, _ = reader.Peek(1) // whatever the client does next ends the connection
 	}
 }
 
