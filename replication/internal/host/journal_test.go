@@ -71,6 +71,14 @@ func TestLostJournalLosesNothingAcknowledged(t *testing.T) {
 	for what, damage := range map[string]func(*crashfs.FS) error{
 		"missing": func(d *crashfs.FS) error { return d.Remove("/data/journal") },
 		"corrupt": func(d *crashfs.FS) error { return d.FlipBit("/data/journal", 8*5000) },
+		"truncated": func(d *crashfs.FS) error {
+			file, err := d.Open("/data/journal")
+			if err != nil {
+				return err
+			}
+			defer file.Close()
+			return file.Truncate(4096)
+		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -98,8 +99,8 @@ func TestEveryFailedCall(t *testing.T) {
 	t.Attr("cases", fmt.Sprint(cases, " failed calls: journal"))
 }
 
-// No flipped bit and no zeroed sector passes in silence, and none makes a replay write over a file
-// that was released.
+// No flipped bit, zeroed sector or lost end passes in silence, and none makes a replay write over a
+// file that was released.
 func TestCorruptJournal(t *testing.T) {
 	r := busyRig(t, 1, smallRing)
 	must(t, r.append(1, 1200))
@@ -115,8 +116,16 @@ func TestCorruptJournal(t *testing.T) {
 	for n := range used {
 		at := headerBytes + n*sectorBytes
 		damages[fmt.Sprint("a bit of sector ", n)] = func(d *crashfs.FS) error { return d.FlipBit(path, 8*(at+n*37)) }
-		if n < used-1 { // zeros in the last commit are what a crash leaves
-			damages[fmt.Sprint("zeros in sector ", n)] = func(d *crashfs.FS) error { return d.Corrupt(path, at, zeroSector[:]) }
+		damages[fmt.Sprint("zeros in sector ", n)] = func(d *crashfs.FS) error { return d.Corrupt(path, at, make([]byte, sectorBytes)) }
+		for _, fill := range []byte{0, 0xa5} {
+			damages[fmt.Sprint(fill, " from sector ", n)] = func(d *crashfs.FS) error {
+				return d.Corrupt(path, at, bytes.Repeat([]byte{fill}, int(used-n)*sectorBytes))
+			}
+		}
+		damages[fmt.Sprint("truncated at sector ", n)] = func(d *crashfs.FS) error {
+			file, err := vfs.ReadFile(d, path, 1<<20)
+			must(t, err)
+			return vfs.WriteFile(d, path, file[:at])
 		}
 	}
 	for what, damage := range damages {

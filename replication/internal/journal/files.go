@@ -96,7 +96,7 @@ func (j *Journal) open(file string, open func(string) (vfs.File, error)) (vfs.Fi
 	j.mu.Lock()
 	s := j.files[name]
 	if s == nil {
-		s = &fileState{name: name, turn: make(chan struct{}, 1), syncing: make(chan struct{}, 1)}
+		s = &fileState{name: name, phase: phaseOf(name), turn: make(chan struct{}, 1), syncing: make(chan struct{}, 1)}
 		j.files[name] = s
 	}
 	s.handles++
@@ -142,7 +142,8 @@ func (j *Journal) forget(file string) error {
 
 // fileState is what the journal knows of the file that has a name.
 type fileState struct {
-	name string
+	name  string
+	phase int64 // see phaseOf
 	// turn is held by a Sync and by a release. syncing is held while the file itself is synced or
 	// closed: of two concurrent syncs, the kernel reports a write error to only one.
 	turn, syncing chan struct{}

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -28,8 +29,10 @@ import (
 //	count     4   the sectors of its commit
 //	payload 492
 //
-// A disk writes a sector whole or not at all. So a crash leaves sectors that are valid, but of an
-// earlier round of the ring, or zeros; anything else is corruption.
+// A disk writes a sector whole or not at all. The file grows by blank sectors, which have only a
+// checksum, and those are durable before a commit reaches them or ends in front of them. So where a
+// replay reads, a crash leaves sectors that are new, blank, or of an earlier round of the ring.
+// Anything else is corruption, zeros and the end of the file too.
 //
 // A commit is what one sync covers. The payloads of its sectors hold records, and then zeros:
 //
@@ -96,24 +99,29 @@ func appendSectors(dst, records []byte, first uint64) []byte {
 	return dst
 }
 
-// sector is a decoded sector. It is empty if it has no payload and is not corrupt.
+// sector is a decoded sector. A blank one has the count 0.
 type sector struct {
 	number, index, count uint64
 	payload              []byte
 	corrupt              bool
 }
 
-var zeroSector [sectorBytes]byte
+// blankSectors returns n sectors that belong to no commit.
+func blankSectors(n uint64) []byte {
+	s := make([]byte, sectorBytes)
+	binary.BigEndian.PutUint32(s, crc32.Checksum(s[4:], castagnoli))
+	return bytes.Repeat(s, int(n))
+}
 
 // decodeSector decodes what lies at a place of the ring, which may be beyond the file's end.
 func decodeSector(file []byte, place uint64) sector {
 	at := headerBytes + place*sectorBytes
 	if at+sectorBytes > uint64(len(file)) {
-		return sector{}
+		return sector{corrupt: true}
 	}
 	s := file[at : at+sectorBytes]
 	if binary.BigEndian.Uint32(s) != crc32.Checksum(s[4:], castagnoli) {
-		return sector{corrupt: [sectorBytes]byte(s) != zeroSector}
+		return sector{corrupt: true}
 	}
 	return sector{number: binary.BigEndian.Uint64(s[4:]), index: uint64(binary.BigEndian.Uint32(s[12:])),
 		count: uint64(binary.BigEndian.Uint32(s[16:])), payload: s[sectorHead:]}
@@ -186,8 +194,12 @@ func scan(file []byte, h header) (writes, error) {
 	for {
 		records, count, corrupt := readCommit(file, h, first)
 		if records == nil {
-			if holdsLaterCommit(file, h, first) {
+			end, later := extentOf(file, h, first)
+			if later {
 				return nil, fmt.Errorf("sector %d is corrupt or missing, and later ones are not", first)
+			}
+			if corrupt && decodeSector(file, end%h.capacity).corrupt {
+				return nil, fmt.Errorf("it is corrupt or truncated from sector %d on", first)
 			}
 			if corrupt {
 				return all, fmt.Errorf("its last write, at sector %d, is corrupt", first)
@@ -210,7 +222,7 @@ func readCommit(file []byte, h header, first uint64) (records []byte, count uint
 		switch s := decodeSector(file, (first+i)%h.capacity); {
 		case s.corrupt:
 			corrupt = true
-		case s.payload == nil || s.number != first+i || s.index != i || s.count <= i || s.count > h.capacity:
+		case s.number != first+i || s.index != i || s.count <= i || s.count > h.capacity:
 			return nil, 0, false
 		default:
 			count, records = s.count, append(records, s.payload...)
@@ -222,13 +234,19 @@ func readCommit(file []byte, h header, first uint64) (records []byte, count uint
 	return records, count, false
 }
 
-// holdsLaterCommit reports whether any sector is of a commit that begins after first. That commit
-// was written only after the earlier ones were synced.
-func holdsLaterCommit(file []byte, h header, first uint64) bool {
+// extentOf returns the sector after the incomplete commit at first, as far as its intact sectors
+// say. It also reports whether any sector is of a later commit, which was written only after this
+// one was synced.
+func extentOf(file []byte, h header, first uint64) (end uint64, later bool) {
+	end = first + 1
 	for place := range h.capacity {
-		if s := decodeSector(file, place); s.payload != nil && s.number-s.index > first {
-			return true
+		switch s := decodeSector(file, place); {
+		case s.count == 0:
+		case s.number-s.index == first:
+			end = first + s.count
+		case s.number-s.index > first:
+			later = true
 		}
 	}
-	return false
+	return end, later
 }

@@ -56,6 +56,9 @@ func (h *handle) write(buffers [][]byte, off int64, do func() (int, error)) (int
 		s.complete, s.pending = false, write{}
 		return n, err
 	}
+	if p.data == nil {
+		p.data = *writeBuffers.get()
+	}
 	p.data = slices.Grow(p.data, n)
 	for _, b := range buffers {
 		p.data = append(p.data, b...)
@@ -106,7 +109,9 @@ func (h *handle) Sync() error {
 		end, err := j.commit(func(dst []byte) []byte { return appendWrite(dst, s.name, w) })
 		if err == nil {
 			s.last.Store(end)
+			h.writeBack(w)
 		}
+		writeBuffers.put(new(w.data))
 		if err != errNoRoom {
 			return err
 		}

@@ -27,6 +27,7 @@ func (r *rig) syncsOf(run func()) [2]int {
 func TestWhatArrivesDuringASyncSharesTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := busyRig(t, 1, 0)
+		must(t, r.journal.ring.grow(maxGrowth)) // which takes a sync of its own
 		got := r.syncsOf(func() {
 			disk := make(chan struct{})
 			r.disk.Inject(crashfs.Fault{Op: crashfs.OpSync, PathEnds: "/journal", Stall: disk})
@@ -77,6 +78,7 @@ func TestFilesSyncThemselves(t *testing.T) {
 // On a file system that copies on write, even a write into the file's own space may find none.
 func TestCommitWithoutSpace(t *testing.T) {
 	r := busyRig(t, 1, smallRing)
+	must(t, r.journal.ring.grow(smallRing))
 	r.disk.Inject(crashfs.Fault{Op: crashfs.OpWrite, PathEnds: "/journal", Err: vfs.ErrNoSpace, Short: true})
 	must(t, r.append(0, 900))
 	for range 60 {
@@ -145,7 +147,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(appendWrite(nil, "../../0.log", write{9, 3, []byte("abc")}))
 	f.Fuzz(func(t *testing.T, records []byte) {
 		h := header{capacity: 8}
-		all, _ := scan(appendSectors(h.encode(), records, 0), h)
+		all, _ := scan(append(appendSectors(h.encode(), records, 0), blankSectors(1)...), h)
 		for name, writes := range all {
 			if len(name) == 0 || name[0] == '/' || path.Clean("x/" + name)[:2] != "x/" || writes[0].position < 0 {
 				t.Errorf("%q: %+v", name, writes)

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"errors"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -12,13 +13,11 @@ import (
 )
 
 const (
-	// The file grows by half its size, within these bounds in sectors. It is filled with zeros, so
-	// that most syncs write no metadata of the file system.
-	minGrowth, maxGrowth = 128, 2048
+	// The file grows by its size, but by at most this many sectors, because every append of the
+	// broker waits for that.
+	maxGrowth = 256
 	// It does not grow on a volume that has less than this multiple of its capacity free.
 	freeFactor = 4
-	// maxKeptBuffer bounds the buffers that the next commit reuses.
-	maxKeptBuffer = 1 << 20
 )
 
 // errNoRoom means that a record was not written, and that the journal is intact.
@@ -32,9 +31,8 @@ type ring struct {
 	// start is what the header says durably, and next the sector after the last durable commit.
 	start, next atomic.Uint64
 
-	mu    sync.Mutex
-	open  *commit // collects records while another commit is written; guarded by mu
-	spare []byte  // guarded by mu
+	mu   sync.Mutex
+	open *commit // collects records while another commit is written; guarded by mu
 
 	// writing is held during I/O, and guards the rest.
 	writing   chan struct{}
@@ -46,7 +44,7 @@ type ring struct {
 
 // commit is the records that share a sync.
 type commit struct {
-	records []byte
+	records *[]byte // from commitBuffers
 	done    chan struct{}
 	end     uint64 // the sector after it; valid, like err, once done is closed
 	err     error
@@ -59,27 +57,24 @@ func (r *ring) add(encode func(dst []byte) []byte) (end uint64, err error) {
 	r.mu.Lock()
 	c, first := r.open, r.open == nil
 	if first {
-		c = &commit{records: r.spare, done: make(chan struct{})}
-		r.open, r.spare = c, nil
+		c = &commit{records: commitBuffers.get(), done: make(chan struct{})}
+		r.open = c
 	}
-	c.records = encode(c.records)
+	*c.records = encode(*c.records)
 	r.mu.Unlock()
 	if !first {
 		<-c.done
 		return c.end, c.err
 	}
 	r.writing <- struct{}{}
+	runtime.Gosched() // appends that are ready to run join this commit; an idle broker goes on at once
 	r.mu.Lock()
 	r.open = nil
 	r.mu.Unlock()
-	c.end, c.err = r.write(c.records)
+	c.end, c.err = r.write(*c.records)
 	<-r.writing
 	close(c.done)
-	if cap(c.records) <= maxKeptBuffer {
-		r.mu.Lock()
-		r.spare = c.records[:0]
-		r.mu.Unlock()
-	}
+	commitBuffers.put(c.records)
 	return c.end, c.err
 }
 
@@ -93,7 +88,7 @@ func (r *ring) write(records []byte) (end uint64, err error) {
 	case end-r.start.Load() > r.capacity:
 		return 0, errNoRoom
 	}
-	if err := r.grow(min(end, r.capacity)); diskerr.Transient(err) && !diskerr.Fatal(err) {
+	if err := r.grow(min(end+1, r.capacity)); r.refusal == nil && diskerr.Transient(err) && !diskerr.Fatal(err) {
 		return 0, errNoRoom
 	} else if err != nil {
 		return 0, r.refuse(err)
@@ -125,7 +120,7 @@ func (r *ring) refuse(err error) error {
 	return err
 }
 
-// grow makes the file hold that many sectors.
+// grow makes the file hold that many sectors, durably.
 func (r *ring) grow(sectors uint64) error {
 	if sectors <= r.allocated {
 		return nil
@@ -138,9 +133,12 @@ func (r *ring) grow(sectors uint64) error {
 			return err
 		}
 	}
-	goal := min(sectors+min(max(r.allocated/2, minGrowth), maxGrowth), r.capacity)
-	if _, err := r.file.WriteAt(make([]byte, (goal-r.allocated)*sectorBytes), int64(headerBytes+r.allocated*sectorBytes)); err != nil {
+	goal := min(sectors+min(r.allocated, maxGrowth), r.capacity)
+	if _, err := r.file.WriteAt(blankSectors(goal-r.allocated), int64(headerBytes+r.allocated*sectorBytes)); err != nil {
 		return err
+	}
+	if err := r.file.Sync(); err != nil {
+		return r.refuse(err)
 	}
 	r.allocated = goal
 	return nil
@@ -149,7 +147,7 @@ func (r *ring) grow(sectors uint64) error {
 // create makes an empty journal, and only then lets node.json say that there is one.
 func (r *ring) create() error {
 	path := r.node.Path(datadir.JournalName)
-	if err := vfs.WriteFile(r.fsys, path, header{capacity: r.capacity}.encode()); err != nil {
+	if err := vfs.WriteFile(r.fsys, path, append(header{capacity: r.capacity}.encode(), blankSectors(1)...)); err != nil {
 		return err
 	}
 	if err := r.node.MarkJournal(true); err != nil {
@@ -157,7 +155,7 @@ func (r *ring) create() error {
 	}
 	file, err := r.fsys.Open(path)
 	if err == nil {
-		r.file = file
+		r.file, r.allocated = file, 1
 	}
 	return err
 }
