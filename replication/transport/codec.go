@@ -102,7 +102,8 @@ const protocolVersion = raft.ProtocolVersion(3)
 // rpcHeader is raft's header for a message of the server: id and address are the
 // same text.
 func rpcHeader(id raft.ServerID) raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: protocolVersion, ID: []byte(id), Addr: []byte(id)}
+	text := []byte(id)
+	return raft.RPCHeader{ProtocolVersion: protocolVersion, ID: text, Addr: text}
 }
 
 // envelope is the start of each request.
@@ -150,7 +151,8 @@ func encodeAppend(e envelope, a *raft.AppendEntriesRequest, form uint8, entries 
 // decodeAppend reads an AppendEntries after its envelope. The entries' data aliases the message,
 // and all entries share one allocation. The returned form says what the data is.
 func decodeAppend(r *wireReader, sender raft.ServerID) (*raft.AppendEntriesRequest, uint8, error) {
-	a := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(sender), Leader: []byte(sender)}
+	a := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(sender)}
+	a.Leader = a.Addr
 	a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex = r.term(), r.index(), r.term(), r.index()
 	form := r.uint8()
 	if form != formData && form != formFrames {

@@ -6,38 +6,15 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-)
 
-// notifyDelay is how long a new commit index waits for an AppendEntries to carry it, before it is
-// sent in a commit notice: an empty AppendEntries. It is below the 5 ms of
-// docs/internals/transport.md#heartbeats, and long enough that under load nearly every commit index
-// is carried.
-const notifyDelay = 2 * time.Millisecond
-
-// A partition that is written to every few milliseconds would send a commit notice after each
-// AppendEntries, doubling the messages to say what the next one says anyway. So after notifyBurst
-// rounds in quick succession, the next waits until nothing has been committed for notifyInterval.
-const (
-	notifyInterval = 50 * time.Millisecond
-	notifyBurst    = 8
+	"github.com/millrace/millrace/replication/internal/notices"
 )
 
 // commitNotifier schedules the next round of commit notices. GroupTransport.mu guards it.
 type commitNotifier struct {
+	notices.Pacer
 	timer *time.Timer
-	armed bool      // the timer runs, and holds GroupTransport.work
-	busy  bool      // the timer is set to notifyInterval
-	paid  time.Time // leaky bucket: each round adds notifyInterval, starting from now
-}
-
-// pace counts a round and returns how long it waits.
-func (n *commitNotifier) pace(now time.Time) time.Duration {
-	owed := max(n.paid.Sub(now), 0) + notifyInterval
-	n.paid = now.Add(owed)
-	if n.busy = owed > notifyBurst*notifyInterval; n.busy {
-		return notifyInterval
-	}
-	return notifyDelay
+	armed bool // the timer runs, and holds GroupTransport.work
 }
 
 // stop ends the timer; a round that has begun ends by itself.
@@ -57,8 +34,8 @@ func (g *GroupTransport) CommitMoved() {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if n := &g.notifier; n.armed && n.busy && n.timer.Stop() {
-		n.timer.Reset(notifyInterval)
+	if n := &g.notifier; n.armed && n.Quiet() > 0 && n.timer.Stop() {
+		n.timer.Reset(n.Quiet())
 	}
 	g.armLocked()
 }
@@ -70,9 +47,9 @@ func (g *GroupTransport) armLocked() {
 	}
 	g.notifier.armed = true
 	g.work.Add(1)
-	delay := notifyDelay
+	delay := notices.Delay
 	if g.config.Source != nil { // never pace the metadata group: clients wait for its followers
-		delay = g.notifier.pace(time.Now())
+		delay = g.notifier.Next(time.Now(), g.config.Heartbeats.noticeBudget())
 	}
 	g.notifier.timer = time.AfterFunc(delay, g.notifyRound)
 }
@@ -167,6 +144,10 @@ func (g *GroupTransport) end(p *replica) {
 // rearmLocked schedules a round if the follower now needs a commit notice.
 func (g *GroupTransport) rearmLocked(p *replica) {
 	if instance := g.instance(); instance != nil && p.needsCommitNotice(instance.CommitIndex()) {
+		// A follower that is new or has returned may need the notice to be in sync.
+		if n := &g.notifier; p.progress.commit == 0 && n.Hurry() && n.armed && n.timer.Stop() {
+			n.timer.Reset(notices.Delay)
+		}
 		g.armLocked()
 	}
 }

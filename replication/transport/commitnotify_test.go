@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/notices"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -185,7 +186,7 @@ func TestNoCommitNoticeWithoutMatch(t *testing.T) {
 
 // TestCloseJoinsCommitNotices: Close waits for the round under way and stops the next.
 func TestCloseJoinsCommitNotices(t *testing.T) {
-	for _, wait := range []time.Duration{0, notifyDelay, time.Second} {
+	for _, wait := range []time.Duration{0, notices.Delay, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			a, instance, r := nudged(t)
 			hold := make(chan struct{})
@@ -201,24 +202,5 @@ func TestCloseJoinsCommitNotices(t *testing.T) {
 			a.CommitMoved()
 			close(hold)
 		})
-	}
-}
-
-// TestCommitNoticePace: only a partition that commits all the time tells of it later, and not much.
-func TestCommitNoticePace(t *testing.T) {
-	var n commitNotifier
-	now := time.Now()
-	for range 2 {
-		var delay time.Duration
-		for round := range 100 {
-			if delay = n.pace(now); delay > notifyInterval || round < notifyBurst && delay != notifyDelay {
-				t.Fatalf("round %d waits for %v", round, delay)
-			}
-			now = now.Add(delay)
-		}
-		if delay != notifyInterval {
-			t.Errorf("under load a round waits for %v", delay)
-		}
-		now = now.Add(time.Second)
 	}
 }

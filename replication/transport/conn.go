@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -177,6 +178,11 @@ func (c *conn) write() {
 		case <-c.out.wake:
 		case <-c.done:
 			return
+		}
+		if c.class != Control {
+			// Go runs a woken goroutine next, so each write would carry one frame. This lets the
+			// groups that are ready to run queue theirs first. An idle node goes on at once.
+			runtime.Gosched()
 		}
 		batch = c.out.take(batch[:0])
 		buffers := b.build(batch)

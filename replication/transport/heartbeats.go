@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/millrace/millrace/replication/internal/notices"
 	"github.com/millrace/millrace/replication/metadata"
 )
 
@@ -46,6 +47,7 @@ type Heartbeats struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	work     sync.WaitGroup
+	notices  *notices.Budget
 
 	mu      sync.Mutex
 	waiting []map[metadata.NodeID][]heartbeat // indexed by tick within the period
@@ -68,7 +70,15 @@ func NewHeartbeats(network Network, timeout, period time.Duration) *Heartbeats {
 	ctx, cancel := context.WithCancel(context.Background())
 	ticks := max(1, int(period/heartbeatTick))
 	return &Heartbeats{network: network, tick: period / time.Duration(ticks), interval: timeout/5 + period, begun: time.Now(),
-		ctx: ctx, cancel: cancel, waiting: make([]map[metadata.NodeID][]heartbeat, ticks)}
+		ctx: ctx, cancel: cancel, waiting: make([]map[metadata.NodeID][]heartbeat, ticks), notices: notices.NewBudget()}
+}
+
+// noticeBudget returns what the node's groups share for commit notices, or nil if h is nil.
+func (h *Heartbeats) noticeBudget() *notices.Budget {
+	if h == nil {
+		return nil
+	}
+	return h.notices
 }
 
 // Close cancels the messages in flight. Later heartbeats are sent individually.

@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"strconv"
@@ -43,7 +45,9 @@ const maxServerID = 64
 // (docs/internals/repair.md#replica-identity). Network addresses are stored only in the metadata;
 // the mux finds a node by its number.
 func ServerID(node metadata.NodeID, incarnation uint64) raft.ServerID {
-	return raft.ServerID(fmt.Sprintf("%d/%016x", node, incarnation))
+	// Without fmt, since periodic scans call this for every replica.
+	id := append(strconv.AppendInt(make([]byte, 0, 32), int64(node), 10), '/')
+	return raft.ServerID(hex.AppendEncode(id, binary.BigEndian.AppendUint64(make([]byte, 0, 8), incarnation)))
 }
 
 // ParseServerID reads what ServerID wrote.

@@ -23,13 +23,13 @@ type outbox struct {
 	bytes  int64         // cost of frames queued or being written
 	ponged bool          // a ping waits for its response
 	pongID uint64        // of the newest such ping
-	room   chan struct{} // closed and replaced when bytes fall, closed for good by close
+	room   chan struct{} // closed when bytes fall or the outbox closes; nil unless put waits
 	closed bool
 }
 
 // newOutbox returns an empty outbox.
 func newOutbox() *outbox {
-	return &outbox{wake: make(chan struct{}, 1), room: make(chan struct{})}
+	return &outbox{wake: make(chan struct{}, 1)}
 }
 
 // push queues a frame without blocking. If the outbox is closed the frame is finished at once and
@@ -76,6 +76,9 @@ func (o *outbox) put(ctx context.Context, f *outFrame) (bool, error) {
 			o.mu.Unlock()
 			return ok, nil
 		}
+		if o.room == nil {
+			o.room = make(chan struct{})
+		}
 		room := o.room
 		o.mu.Unlock()
 		select {
@@ -107,10 +110,7 @@ func (o *outbox) written(cost int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.bytes -= cost
-	if !o.closed {
-		close(o.room)
-		o.room = make(chan struct{})
-	}
+	wakeAll(&o.room)
 }
 
 // close finishes all queued frames and those pushed later.
@@ -123,7 +123,7 @@ func (o *outbox) close() {
 	o.closed = true
 	queue := o.queue
 	o.queue = nil
-	close(o.room)
+	wakeAll(&o.room)
 	o.mu.Unlock()
 	for _, f := range queue {
 		f.finish()

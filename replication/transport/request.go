@@ -65,12 +65,12 @@ type budget struct {
 	mu    sync.Mutex
 	limit int64
 	used  int64
-	free  chan struct{} // closed and replaced whenever used falls or limit rises
+	free  chan struct{} // closed when used falls or limit rises; nil unless somebody waits
 }
 
 // newBudget allows limit bytes, or one larger request alone.
 func newBudget(limit int64) *budget {
-	return &budget{limit: limit, free: make(chan struct{})}
+	return &budget{limit: limit}
 }
 
 // acquire waits for n bytes and takes them. It reports false if stop fires first.
@@ -94,6 +94,9 @@ func (b *budget) tryAcquire(n int64) (<-chan struct{}, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.used > 0 && b.used+n > b.limit {
+		if b.free == nil {
+			b.free = make(chan struct{})
+		}
 		return b.free, false
 	}
 	b.used += n
@@ -114,7 +117,7 @@ func (b *budget) raise(limit int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.limit = limit
-	b.wakeLocked()
+	wakeAll(&b.free)
 }
 
 // release returns n bytes.
@@ -122,11 +125,13 @@ func (b *budget) release(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n
-	b.wakeLocked()
+	wakeAll(&b.free)
 }
 
-// wakeLocked wakes all waiters. The caller holds mu.
-func (b *budget) wakeLocked() {
-	close(b.free)
-	b.free = make(chan struct{})
+// wakeAll closes and forgets a channel that its first waiter makes. The caller holds its lock.
+func wakeAll(waiters *chan struct{}) {
+	if *waiters != nil {
+		close(*waiters)
+		*waiters = nil
+	}
 }
