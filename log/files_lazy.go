@@ -80,21 +80,23 @@ type lazyFile struct {
 }
 
 // use reopens the file if needed, and keeps it open until the caller calls done.
-func (f *lazyFile) use() (file vfs.File, done func(), err error) {
+func (f *lazyFile) use() (vfs.File, error) {
 	if !f.used.Load() {
 		f.used.Store(true)
 	}
 	for {
 		f.mu.RLock()
 		if f.file != nil {
-			return f.file, f.mu.RUnlock, nil
+			return f.file, nil
 		}
 		f.mu.RUnlock()
 		if err := f.reopen(); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 }
+
+func (f *lazyFile) done() { f.mu.RUnlock() }
 
 // reopen opens the file if it was closed for idleness. It does not wait for other operations on it.
 func (f *lazyFile) reopen() error {
@@ -152,11 +154,11 @@ func (f *lazyFile) closeIfIdle() {
 
 // change runs a modification. The file counts as unsynced afterward, whatever the outcome.
 func (f *lazyFile) change(do func(vfs.File) error) error {
-	file, done, err := f.use()
+	file, err := f.use()
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer f.done()
 	f.changes.Add(1)
 	defer f.changes.Add(1)
 	return do(file)
@@ -164,11 +166,11 @@ func (f *lazyFile) change(do func(vfs.File) error) error {
 
 // ReadAt implements vfs.File.
 func (f *lazyFile) ReadAt(p []byte, off int64) (int, error) {
-	file, done, err := f.use()
+	file, err := f.use()
 	if err != nil {
 		return 0, err
 	}
-	defer done()
+	defer f.done()
 	return file.ReadAt(p, off)
 }
 
@@ -196,11 +198,11 @@ func (f *lazyFile) Preallocate(off, length int64) error {
 
 // Sync implements vfs.File.
 func (f *lazyFile) Sync() error {
-	file, done, err := f.use()
+	file, err := f.use()
 	if err != nil {
 		return errors.Join(vfs.ErrUnopened, err)
 	}
-	defer done()
+	defer f.done()
 	changes := f.changes.Load()
 	if synced := f.cache.Synced; synced != nil && !f.isIndex {
 		defer func(begun time.Time) { synced(time.Since(begun)) }(time.Now())
@@ -214,11 +216,11 @@ func (f *lazyFile) Sync() error {
 
 // Size implements vfs.File.
 func (f *lazyFile) Size() (int64, error) {
-	file, done, err := f.use()
+	file, err := f.use()
 	if err != nil {
 		return 0, err
 	}
-	defer done()
+	defer f.done()
 	return file.Size()
 }
 

@@ -131,8 +131,7 @@ func (t *rejectionTable) age() {
 // willRetry reports whether a client resends a batch after this outcome. It does not after a
 // definite error that is the batch's own fault.
 func willRetry(err error) bool {
-	var void *VoidError
-	if errors.As(err, &void) {
+	if void, ok := errors.AsType[*VoidError](err); ok {
 		code := void.Void.Code
 		return code == segment.VoidNotLeader || code == segment.VoidStaleTerm || code == segment.VoidUnverified
 	}

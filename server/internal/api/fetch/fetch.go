@@ -3,6 +3,9 @@ package fetch
 import (
 	"context"
 	"errors"
+	"runtime"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,6 +26,8 @@ const (
 	// move (see routing/shutdown.go). If leadership cannot move, records must not be delayed for long.
 	transferWait = 200 * time.Millisecond
 	transferPoll = 10 * time.Millisecond
+	// maxKeptResults bounds the buffers of results that are reused, since no budget covers them.
+	maxKeptResults = 1024
 	// abortedBytes is the memory that a response takes for an aborted transaction: its entry in the
 	// result, and its encoding.
 	abortedBytes = 24 + 17
@@ -138,6 +143,7 @@ func (f *request) poll(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
+			runtime.Gosched() // partitions that shared a sync commit together, and can share the response
 			continue
 		case <-check:
 			// Later requests of the connection hold their memory until this one completes.
@@ -181,7 +187,7 @@ func (f *request) logs() []routing.Log {
 // collect reads the available records of every requested partition, within the limits.
 func (f *request) collect(ctx context.Context) {
 	f.view = f.handler.router.View()
-	f.results, f.bytes, f.claimed, f.failed = f.results[:0], 0, 0, false
+	f.results, f.bytes, f.claimed, f.failed = slices.Grow(f.results[:0], len(f.wanted)), 0, 0, false
 	left := min(f.handler.configs.Static().FetchMaxBytes, f.quotaBytes)
 	if f.body.Version >= 3 && int64(f.body.MaxBytes) < left {
 		left = int64(max(f.body.MaxBytes, 0))
@@ -350,9 +356,22 @@ func (f *request) release() {
 	f.memory.Release()
 }
 
+// resultBuffers holds *[]fetchResult. A fetch has a result for every partition, however few of them
+// have records.
+var resultBuffers = sync.Pool{New: func() any { return new([]fetchResult) }}
+
+// close is the last release. The results may then be another fetch's.
+func (f *request) close() {
+	f.release()
+	if cap(f.results) <= maxKeptResults {
+		resultBuffers.Put(new(f.results))
+	}
+	f.results = nil
+}
+
 // response groups the results by topic, in the order of the request.
 func (f *request) response(session fetchSession) *fetchResponse {
-	resp := &fetchResponse{session: session.id, release: func() { f.release(); session.done() }}
+	resp := &fetchResponse{session: session.id, release: func() { f.close(); session.done() }}
 	hints := map[int32]struct{}{}
 	for i := range f.results {
 		result := &f.results[i]

@@ -85,11 +85,11 @@ func (h *Handler) Handle(ctx context.Context, r *network.Request, client Client)
 	if code != 0 {
 		return encodeFetch(r.Header, &fetchResponse{code: code, throttle: usage.ThrottleMillis()}), nil
 	}
-	f := &request{handler: h, body: body, client: client, wanted: session.wanted}
+	f := &request{handler: h, body: body, client: client, wanted: session.wanted, results: *resultBuffers.Get().(*[]fetchResult)}
 	f.throttled, f.quotaBytes = usage.Exceeded(quota.FetchedBytes), usage.FetchLimit()
 	f.memory = h.memory.NewResponseClaim(&client.Account)
 	if err := f.gather(ctx); err != nil {
-		f.release()
+		f.close()
 		session.done()
 		return nil, err
 	}

@@ -257,10 +257,9 @@ func (c *sessionCache) removeLocked(id int32) {
 // snapshotLocked copies a session's partitions, so that the request can use them without the lock.
 func (c *sessionCache) snapshotLocked(id int32) []*fetchPartition {
 	s := c.byID[id].Value.(*storedSession)
-	all := make([]*fetchPartition, 0, s.order.Len())
-	for e := s.order.Front(); e != nil; e = e.Next() {
-		p := *e.Value.(*fetchPartition)
-		all = append(all, &p)
+	all, copies := make([]*fetchPartition, s.order.Len()), make([]fetchPartition, s.order.Len())
+	for i, e := 0, s.order.Front(); e != nil; i, e = i+1, e.Next() {
+		all[i], copies[i] = &copies[i], *e.Value.(*fetchPartition)
 	}
 	return all
 }
@@ -287,6 +286,9 @@ func (s *fetchSession) sent(results []fetchResult) {
 	stored := place.Value.(*storedSession)
 	for i := range results {
 		r := &results[i]
+		if s.skips(r) {
+			continue
+		}
 		kept, ok := stored.keys[sessionKey{r.want.ref, r.want.number}]
 		if !ok {
 			continue
