@@ -265,6 +265,9 @@ func (s *Store) clearDir(a datadir.Assignment) error {
 // created one does, so a directory that holds more than a first entry is quarantined instead.
 func (s *Store) removePartial(a datadir.Assignment) error {
 	dir := s.Dir(a)
+	if _, err := s.config.FS.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		return nil // as nearly always; RemoveAll would search all of the journal's files
+	}
 	partial, err := log.HalfMade(s.config.FS, dir)
 	if diskerr.Transient(err) { // after any other error the directory is quarantined
 		return err
