@@ -2,23 +2,22 @@ package cli
 
 import (
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
 )
 
-// heapGrowth is by how many percent the heap of a broker may grow before garbage is
-// collected; Go's own value is 100. Measured with 1 KiB records on three brokers: a fifth
-// less memory at the peak, and no difference in processor time that could be told from noise.
-const heapGrowth = 50
-
-// limitHeapGrowth applies heapGrowth, unless the environment has a GOGC: who sets one knows
-// why. It is the process's own setting, so a program with a broker inside keeps its own.
-func limitHeapGrowth() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(heapGrowth)
-	}
-}
+// A collection costs by the memory that has pointers, not by the size of the heap. Large batches
+// have none, so a heap of them may grow by only heapGrowth percent, where Go's default is 100: that
+// saves a fifth of the peak at no measurable cost. Partitions and connections are mostly pointers,
+// and collecting as often took a sixth of the processor time of small writes. So there is room for
+// at least as much garbage as a collection scans, and for scanFactor times that up to smallHeapRoom.
+const (
+	heapGrowth    = 50
+	scanFactor    = 4
+	smallHeapRoom = 96 << 20
+)
 
 const (
 	// idleHeapGrowth takes the place of heapGrowth in a broker that has done little for
@@ -28,23 +27,85 @@ const (
 	// idleBytes is the most that it has allocated in that time. Under a light load collections are
 	// rare too, and what was given back would be taken again at once, page by page.
 	idleBytes = 8 << 20
+	// idleInterval is the least time between two such collections while the broker stays idle.
+	idleInterval = time.Minute
 )
 
-// shrinkWhileIdle gives an idle broker's garbage back to the system, until ended is closed. With
-// a GOGC in the environment it returns at once.
-func shrinkWhileIdle(ended <-chan struct{}) {
-	heap := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
-	for before := uint64(0); os.Getenv("GOGC") == ""; {
+// tuneCollector paces the garbage collector, and gives an idle broker's garbage back to the system,
+// until ended is closed. With a GOGC in the environment it returns at once: who sets one knows why.
+// It is the process's own setting, so a program with a broker inside keeps its own.
+func tuneCollector(ended <-chan struct{}) {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	defer debug.SetGCPercent(debug.SetGCPercent(heapGrowth))
+	tick := time.NewTicker(idleAfter)
+	defer tick.Stop()
+	var idle idleHeap
+	for collected := nextCollection(); ; {
 		select {
 		case <-ended:
 			return
-		case <-time.After(idleAfter):
+		case <-collected:
+			collected = nextCollection()
+			debug.SetGCPercent(readHeap().growth())
+		case now := <-tick.C:
+			if idle.shouldShrink(readHeap(), now) {
+				debug.FreeOSMemory()
+			}
 		}
-		metrics.Read(heap)
-		allocated, live, all := heap[0].Value.Uint64(), heap[1].Value.Uint64(), heap[2].Value.Uint64()
-		if allocated-before <= idleBytes && all > live+live/100*idleHeapGrowth {
-			debug.FreeOSMemory()
-		}
-		before = allocated
 	}
+}
+
+// nextCollection returns a channel that is closed after the next garbage collection.
+func nextCollection() <-chan struct{} {
+	done := make(chan struct{})
+	runtime.AddCleanup(new(*byte), func(done chan struct{}) { close(done) }, done)
+	return done
+}
+
+// heapStats are the collector's figures, in bytes.
+type heapStats struct {
+	allocated uint64 // since the start
+	objects   uint64 // live or not
+	live      uint64
+	scanned   uint64 // the part of the heap that has pointers
+	roots     uint64 // stacks and globals
+}
+
+func readHeap() heapStats {
+	s := []metrics.Sample{
+		{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/scan/heap:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/scan/globals:bytes"},
+	}
+	metrics.Read(s)
+	value := func(i int) uint64 { return s[i].Value.Uint64() }
+	return heapStats{allocated: value(0), objects: value(1), live: value(2), scanned: value(3), roots: value(4) + value(5)}
+}
+
+// growth returns the GOGC for the next collection, which Go applies to the live heap and the roots.
+func (h heapStats) growth() int {
+	work := min(h.scanned, h.live) + h.roots
+	room := max(work, min(scanFactor*work, smallHeapRoom))
+	return max(heapGrowth, int(100*room/max(h.live+h.roots, 1)))
+}
+
+// idleHeap decides when garbage is given back.
+type idleHeap struct {
+	allocated uint64
+	shrunk    time.Time // zero if the broker was busy since
+}
+
+// shouldShrink is called every idleAfter.
+func (i *idleHeap) shouldShrink(h heapStats, now time.Time) bool {
+	busy := h.allocated-i.allocated > idleBytes
+	if i.allocated = h.allocated; busy {
+		i.shrunk = time.Time{}
+		return false
+	}
+	if h.objects <= h.live+h.live/100*idleHeapGrowth || now.Sub(i.shrunk) < idleInterval {
+		return false
+	}
+	i.shrunk = now
+	return true
 }

@@ -99,7 +99,11 @@ func (o *serverOptions) run(ctx context.Context) error {
 		return usagef("--data-dir is empty").withHint("name the folder of all data, such as --data-dir ./millrace-data")
 	}
 	o.warnOfKafkaVariables(logger)
-	limitHeapGrowth()
+	var tuning sync.WaitGroup
+	defer tuning.Wait()
+	ended := make(chan struct{})
+	defer close(ended)
+	tuning.Go(func() { tuneCollector(ended) })
 	relaxTimers()
 	failed := make(chan error, 1)
 	o.config.Settings = o.settings.values
@@ -119,11 +123,6 @@ func (o *serverOptions) run(ctx context.Context) error {
 	if err != nil {
 		return o.explain(err)
 	}
-	var tuning sync.WaitGroup
-	defer tuning.Wait()
-	ended := make(chan struct{})
-	defer close(ended)
-	tuning.Go(func() { shrinkWhileIdle(ended) })
 	ready := broker.Ready()
 	for {
 		select {
