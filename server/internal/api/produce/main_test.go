@@ -13,7 +13,10 @@ import (
 	"github.com/millrace/millrace/server/internal/wire"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	network.PoisonReleased = true
+	goleak.VerifyTestMain(m)
+}
 
 // testNode serves only Produce, on top of a fake cluster.
 type testNode struct {

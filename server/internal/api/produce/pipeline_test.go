@@ -13,21 +13,20 @@ import (
 func TestWhichProducersLinger(t *testing.T) {
 	const ms = time.Millisecond
 	for _, row := range []struct {
-		name              string
-		limit             string
-		requests, size    int
-		gap, held, paused time.Duration
-		rounds            int
+		name           string
+		limit          string
+		requests, size int
+		gap, held      time.Duration
+		rounds         int
 	}{
-		{"a trickle", "100", 5, 100, ms, 4 * ms, 26 * ms, 1},
-		{"a slow trickle", "100", 5, 100, 9 * ms / 4, 9 * ms, 61 * ms, 1},
-		{"a trickle, with a limit", "20", 5, 100, ms, 4 * ms, 6 * ms, 1},
-		{"switched off", "0", 5, 100, ms, 0, 0, 5},
-		{"a backlog", "30", 5, 100, 0, 0, 0, 1},
-		{"one at a time", "30", 1, 100, ms, 0, 0, 1},
-		{"two at a time", "30", 2, 100, ms, 0, 0, 2},
-		{"full batches", "30", 5, 16 << 10, ms, 0, 0, 5},
-		{"very many", "30", flushRequests, 100, ms / 10, 3 * ms, 0, 1},
+		{"a trickle", "100", 5, 100, ms, 4 * ms, 1},
+		{"a slow trickle", "100", 5, 100, 9 * ms / 4, 9 * ms, 1},
+		{"a slow trickle, with a limit", "5", 5, 100, 9 * ms / 4, 5 * ms, 2},
+		{"a backlog", "30", 5, 100, 0, 0, 1},
+		{"one at a time", "30", 1, 100, ms, 0, 1},
+		{"two at a time", "30", 2, 100, ms, 0, 2},
+		{"full batches", "30", 5, 16 << 10, ms, 0, 5},
+		{"very many", "30", flushRequests, 100, ms / 10, 3 * ms, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -35,7 +34,7 @@ func TestWhichProducersLinger(t *testing.T) {
 				for range 50 {
 					p.Burst(t, row.requests, row.size, row.gap)
 				}
-				if held, rounds := p.Burst(t, row.requests, row.size, row.gap); held != row.held || rounds != row.rounds || p.Paused != row.paused {
+				if held, rounds := p.Burst(t, row.requests, row.size, row.gap); held != row.held || rounds != row.rounds || p.Paused != 0 {
 					t.Errorf("held for %v, in %d rounds, paused for %v", held, rounds, p.Paused)
 				}
 			})
@@ -43,54 +42,30 @@ func TestWhichProducersLinger(t *testing.T) {
 	}
 }
 
-// Company that does not come is waited for as long as two rounds take, and once.
-func TestLingerFollowsTheRounds(t *testing.T) {
+func TestNothingLingersByDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, nil).Node, time.Millisecond)
-		for range 40 {
-			p.Burst(t, 5, 100, 0)
+		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, nil).Node, 10*time.Millisecond)
+		for range 50 {
+			if held, rounds := p.Burst(t, 5, 100, time.Millisecond); held != 0 || rounds != 5 || p.Paused != 0 {
+				t.Fatalf("held for %v, in %d rounds, paused for %v", held, rounds, p.Paused)
+			}
 		}
-		for _, want := range []time.Duration{2 * time.Millisecond, 0} {
+	})
+}
+
+// lingering are the settings of a broker that lets requests linger.
+var lingering = map[string]string{"millrace.produce.linger.max.ms": "20"}
+
+func TestRequestsThatDoNotComeAreAwaitedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, lingering).Node, 10*time.Millisecond)
+		for range 40 {
+			p.Burst(t, 5, 100, time.Millisecond)
+		}
+		for _, want := range []time.Duration{4 * lingerGap, 0} {
 			if held, _ := p.Burst(t, 1, 100, 0); held != want {
 				t.Errorf("held for %v, want %v", held, want)
 			}
-		}
-	})
-}
-
-// A producer that goes on sending during a pause must not make the next one longer.
-func TestPauseIsNoRound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const round = time.Millisecond
-		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, nil).Node, round)
-		request, sent := apitest.ProduceRequest("t", 0, apitest.ZeroBatch(10)), make(chan time.Time, 1000)
-		go func() {
-			defer close(sent)
-			for i := range cap(sent) {
-				sent <- time.Now()
-				p.Write(apitest.Frame(1, request))
-				<-time.After(round * time.Duration(1+i*i%13) / 10)
-			}
-		}()
-		var longest time.Duration
-		for at := range sent {
-			p.Receive(t)
-			longest = max(longest, time.Since(at))
-		}
-		if longest > pauseRounds*round {
-			t.Errorf("an answer took %v", longest)
-		}
-	})
-}
-
-func TestProducerThatLingersItselfIsNotPaused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := apitest.NewPipeliner(t, newPipedNode(t, 1024, map[string]string{"millrace.produce.linger.max.ms": "100"}).Node, 20*time.Millisecond)
-		for range 30 {
-			p.Burst(t, 5, 100, 6*time.Millisecond)
-		}
-		if p.Paused != 0 {
-			t.Errorf("paused for %v", p.Paused)
 		}
 	})
 }

@@ -47,7 +47,6 @@ type Request struct {
 
 	pooled *network.PooledFrame // the request's buffer if it is pooled, else nil
 	batch  *produceBatch
-	first  bool     // it is the first request of batch
 	next   *Request // the next request of batch, or nil
 }
 

@@ -19,7 +19,6 @@ import (
 // An error closes the connection. The caller must call Finish exactly once, in the order of the
 // connection's requests, even if the connection has ended.
 func (p *Request) Finish(ctx context.Context, s *network.Session) (kmsg.Response, error) {
-	turn := time.Now()
 	<-p.batch.queued
 	defer p.pipeline.inFlight.Add(-1)
 	defer p.releaseGrowth()
@@ -48,9 +47,6 @@ func (p *Request) Finish(ctx context.Context, s *network.Session) (kmsg.Response
 		}
 	}
 	p.handler.router.AwaitLeaders(ctx, p.leaderless(), time.Duration(p.body.TimeoutMillis)*time.Millisecond-time.Since(p.at), nil)
-	if p.first && !p.transactional() {
-		p.pipeline.pause(ctx, p, turn)
-	}
 	return p.response(s), nil
 }
 

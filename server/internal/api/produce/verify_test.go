@@ -263,7 +263,7 @@ func TestVerificationKeepsTheOrderOfTheConnection(t *testing.T) {
 
 func TestTransactionalRequestsDoNotLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := apitest.NewPipeliner(t, newTransactionalNode(t, nil).Node, 2*time.Millisecond)
+		p := apitest.NewPipeliner(t, newTransactionalNode(t, lingering).Node, 2*time.Millisecond)
 		for range 30 {
 			p.Burst(t, 5, 100, time.Millisecond/2)
 		}
