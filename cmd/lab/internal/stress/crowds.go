@@ -166,14 +166,14 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user 
 	var bad crowd
 	defer bad.leave()
 	var refused error
-	alone, err1 := good.measure(ctx, func() { command.Sleep(ctx, calmFor) })
+	alone, err1 := good.measureUndisturbed(ctx, func() { command.Sleep(ctx, calmFor) })
 	before, err2 := memory(c.Pid(1), "VmRSS")
 	began := time.Now()
 	coming, err3 := good.measure(ctx, func() {
 		refused = errors.Join(bad.arrive(ctx, address, o.clients, h, user), accepted(ctx, address, user))
 	})
 	came := time.Since(began)
-	there, err4 := good.measure(ctx, func() { bad.stay(ctx, crowdedFor, h.repeats) })
+	there, err4 := good.measureUndisturbed(ctx, func() { bad.stay(ctx, crowdedFor, h.repeats) })
 	if err := errors.Join(err1, err2, err3, err4, refused); err != nil {
 		return false, fmt.Errorf("%s: %w", h.name, err)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -81,6 +83,14 @@ func (p *probe) measure(ctx context.Context, during func()) (d delays, err error
 		case <-time.After(probeEvery - took):
 		}
 	}
+}
+
+// measureUndisturbed is measure without garbage collections in this process. It also holds the crowd,
+// whose TLS connections make each take 10 ms or more, and that delay is not the broker's.
+func (p *probe) measureUndisturbed(ctx context.Context, during func()) (delays, error) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	runtime.GC()
+	return p.measure(ctx, during)
 }
 
 // noise returns incompressible bytes.

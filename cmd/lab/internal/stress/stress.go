@@ -28,7 +28,7 @@ import (
 )
 
 // campaignLimit bounds a campaign, in case it hangs.
-const campaignLimit = 10 * time.Minute
+const campaignLimit = 20 * time.Minute
 
 // options are the flags.
 type options struct {
