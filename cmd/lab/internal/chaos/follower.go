@@ -22,15 +22,29 @@ const returnLimit = 300 * time.Millisecond
 // sizes asks a broker how many bytes its replicas of a topic have, by partition. It opens a new
 // connection, because an old one to an unplugged broker is slow to notice that the broker is back.
 func (s *testbed) sizes(ctx context.Context, n int, name string) (map[int32]int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestLimit)
-	defer cancel()
+	client, err := s.clientOfBroker(n)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	return sizesThrough(ctx, client, n, name)
+}
+
+// clientOfBroker returns a client whose only seed is broker n. It connects at its first request.
+func (s *testbed) clientOfBroker(n int) (*kgo.Client, error) {
 	// A lost packet is not retransmitted for a second.
 	opts := s.cluster.Admin().OptionsWithDialer(requestLimit, dialWithin(50*time.Millisecond))
 	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.cluster.Addrs()[n-1]), kgo.RequestRetries(0))...)
 	if err != nil {
 		return nil, fmt.Errorf("open client: %w", err)
 	}
-	defer client.Close()
+	return client, nil
+}
+
+// sizesThrough is sizes with a client from clientOfBroker.
+func sizesThrough(ctx context.Context, client *kgo.Client, n int, name string) (map[int32]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestLimit)
+	defer cancel()
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	// By address, because a broker ID would need metadata first.
 	resp, err := req.RequestWith(ctx, client.SeedBrokers()[0])
@@ -75,6 +89,11 @@ func absentFollower(ctx context.Context, s *testbed) error {
 	}
 	s.resumedAfterSilence(ctx, since, "a broker fell silent")
 	command.Sleep(ctx, time.Minute)
+	client, err := s.clientOfBroker(n) // one for all polls: TLS and a login for each would count as delay
+	if err != nil {
+		return err
+	}
+	defer client.Close()
 	since = time.Now()
 	if err := s.plug(n, true); err != nil {
 		return err
@@ -82,7 +101,7 @@ func absentFollower(ctx context.Context, s *testbed) error {
 	waiting, cancel := context.WithTimeout(ctx, healLimit)
 	defer cancel()
 	for first := false; ; {
-		now, err := s.sizes(waiting, n, topic)
+		now, err := sizesThrough(waiting, client, n, topic)
 		more := 0
 		for p, size := range now {
 			if size > before[p] {
