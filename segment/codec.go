@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -97,13 +98,32 @@ func Inflate(frame []byte, limit int64) ([]byte, error) {
 	if h.Attributes.Codec() == CodecNone {
 		return frame, nil
 	}
-	out, err := inflate(frame, h.Attributes.Codec(), limit)
+	return AppendInflated(nil, frame, limit)
+}
+
+// AppendInflated appends to dst what Inflate returns. It allocates nothing for that if dst has
+// InflateRoom bytes to spare and the frame is as large as expected.
+func AppendInflated(dst, frame []byte, limit int64) ([]byte, error) {
+	h, err := wholeHeader(frame)
+	if err != nil {
+		return nil, err
+	}
+	if h.Attributes.Codec() == CodecNone {
+		return append(dst, frame...), nil
+	}
+	out, err := inflate(dst, frame, h.Attributes.Codec(), limit)
 	if err != nil {
 		return nil, err
 	}
 	h.Attributes &^= attrCodecMask
-	h.put(out)
+	h.put(out[len(dst):])
 	return out, nil
+}
+
+// InflateRoom returns the bytes with which AppendInflated begins for a frame of that codec.
+func InflateRoom(frame []byte, codec Codec, limit int64) int {
+	expected := cmp.Or(StatedSize(frame, codec), 4*int64(len(frame)))
+	return int(HeaderSize + min(expected, limit, eagerInflated) + 1) // a spare byte to read EOF with
 }
 
 // StatedPrefix is how many bytes of a frame StatedSize reads.
@@ -123,17 +143,15 @@ func StatedSize(prefix []byte, codec Codec) int64 {
 // eagerInflated is the most that is allocated for records before they are decompressed.
 const eagerInflated = 1 << 20
 
-// inflate returns the uncompressed records of a frame, after HeaderSize bytes of room. Beyond
+// inflate appends the uncompressed records of a frame, after HeaderSize bytes of room. Beyond
 // eagerInflated it allocates only as bytes are produced.
-func inflate(frame []byte, codec Codec, limit int64) ([]byte, error) {
+func inflate(dst, frame []byte, codec Codec, limit int64) ([]byte, error) {
 	stream, err := openStream(codec, frame[HeaderSize:], limit)
 	if err != nil {
 		return nil, err
 	}
 	defer stream.close()
-	expected := cmp.Or(StatedSize(frame, codec), 4*int64(len(frame)))
-	// One spare byte to read EOF with.
-	out := make([]byte, HeaderSize, HeaderSize+min(expected, limit, eagerInflated)+1)
+	out := append(slices.Grow(dst, InflateRoom(frame, codec, limit)), make([]byte, HeaderSize)...)
 	for {
 		if len(out) == cap(out) {
 			out = append(out, 0)[:len(out)]

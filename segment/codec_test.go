@@ -385,7 +385,7 @@ func TestStatedSize(t *testing.T) {
 		t.Errorf("inflated into %d bytes: %v", cap(plain), err)
 	}
 	twice := append(frame, frame[HeaderSize:]...)
-	if plain, err := inflate(twice, CodecZstd, 2*size); err != nil || len(plain) != HeaderSize+2*size {
+	if plain, err := inflate(nil, twice, CodecZstd, 2*size); err != nil || len(plain) != HeaderSize+2*size {
 		t.Errorf("two zstd frames inflate to %d bytes: %v", len(plain), err)
 	}
 }

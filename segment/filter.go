@@ -17,7 +17,7 @@ func Filter(frame []byte, keep func(Record) bool) (out []byte, kept int, err err
 	}
 	plain, codec := frame, h.Attributes.Codec()
 	if codec != CodecNone {
-		if plain, err = inflate(frame, codec, maxInflatedFrame); err != nil {
+		if plain, err = inflate(nil, frame, codec, maxInflatedFrame); err != nil {
 			return nil, 0, asBatchError(err)
 		}
 	}

@@ -61,7 +61,7 @@ func Records(frame []byte, inflatedLimit int64) ([]Record, error) {
 	}
 	payload := frame[HeaderSize:]
 	if codec := h.Attributes.Codec(); codec != CodecNone {
-		inflated, err := inflate(frame, codec, inflatedLimit)
+		inflated, err := inflate(nil, frame, codec, inflatedLimit)
 		if err != nil {
 			return nil, err
 		}

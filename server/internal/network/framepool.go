@@ -18,17 +18,17 @@ const (
 	maxPooledFrame  = minPooledFrame << pooledDoublings
 )
 
-// framePool keeps buffers by size. Its methods may be called concurrently.
-type framePool [pooledDoublings * pooledSteps]sync.Pool
+// FramePool keeps buffers by size. Its methods may be called concurrently.
+type FramePool [pooledDoublings * pooledSteps]sync.Pool
 
-// PooledFrame is the reusable buffer of a request. It is not cleared between uses.
+// PooledFrame is the reusable buffer of a request or response. It is not cleared between uses.
 type PooledFrame struct {
 	bytes []byte
 	home  *sync.Pool
 }
 
-// get returns a buffer of that length, or nil if that size is not pooled.
-func (f *framePool) get(size int) *PooledFrame {
+// Get returns a buffer of that length, or nil if that size is not pooled.
+func (f *FramePool) Get(size int) *PooledFrame {
 	if size <= minPooledFrame || size > maxPooledFrame {
 		return nil
 	}
@@ -43,11 +43,14 @@ func (f *framePool) get(size int) *PooledFrame {
 	return &PooledFrame{make([]byte, size, units*unit), home}
 }
 
+// Bytes returns the buffer.
+func (p *PooledFrame) Bytes() []byte { return p.bytes }
+
 // Release returns the buffer to its pool. Nothing may point into it any more. On nil it does
 // nothing.
 func (p *PooledFrame) Release() {
 	if p != nil {
-		poison(p.bytes)
+		poison(p.bytes[:cap(p.bytes)])
 		p.home.Put(p)
 	}
 }

@@ -6,10 +6,10 @@ import (
 )
 
 func TestFramePoolSizes(t *testing.T) {
-	var pool framePool
+	var pool FramePool
 	for edge := minPooledFrame; edge <= maxPooledFrame; edge *= 2 {
 		for _, size := range []int{edge - 1, edge, edge + 1, edge + edge/8, edge + edge/8 + 1} {
-			got := pool.get(size)
+			got := pool.Get(size)
 			if want := size > minPooledFrame && size <= maxPooledFrame; (got != nil) != want {
 				t.Fatalf("%d bytes: pooled is not %t", size, want)
 			}
@@ -22,8 +22,8 @@ func TestFramePoolSizes(t *testing.T) {
 }
 
 func TestReleasedBuffersArePoisoned(t *testing.T) {
-	frames, pieces := new(framePool), &piecePool{piece: smallPiece}
-	frame, piece := frames.get(minPooledFrame+1), pieces.get()
+	frames, pieces := new(FramePool), &piecePool{piece: smallPiece}
+	frame, piece := frames.Get(minPooledFrame+1), pieces.get()
 	frame.Release()
 	pieces.put(piece)
 	for name, b := range map[string][]byte{"frame": frame.bytes, "piece": *piece} {

@@ -79,7 +79,7 @@ type Listener struct {
 	group  *Group
 
 	arrivals    *rate.Limiter // see pace
-	frames      framePool
+	frames      FramePool
 	smallPieces piecePool
 	largePieces piecePool
 	warnings    logging.Limiter

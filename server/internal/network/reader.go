@@ -180,7 +180,7 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 // only if the connection has produced as much before: a length alone must cost little.
 func (c *conn) readFrame(reader *bufio.Reader, size int, claim *admission.Claim) (frame []byte, pooled *PooledFrame, err error) {
 	if claim.Pool() == admission.ProducePool && c.session.Account.Produced() >= int64(size) {
-		pooled = c.listener.frames.get(size)
+		pooled = c.listener.frames.Get(size)
 	}
 	if pooled == nil {
 		frame, err = wire.ReadFrame(size, func(p []byte) error { return c.fill(reader, p, claim) })

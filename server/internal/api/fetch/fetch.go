@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/server/internal/admission"
 	"github.com/millrace/millrace/server/internal/api/apierror"
 	"github.com/millrace/millrace/server/internal/api/routing"
+	"github.com/millrace/millrace/server/internal/network"
 )
 
 const (
@@ -82,7 +83,8 @@ type fetchResult struct {
 	aborted   []segment.AbortedTransaction // those that overlap the records, for read_committed
 	hint      routing.Hint
 	slice     log.Slice
-	bytes     []byte // instead of slice: inflated
+	bytes     []byte               // instead of slice: inflated
+	pooled    *network.PooledFrame // holds bytes, unless they are few or very many
 	size      int64
 	claimed   int64 // see request.claimed
 }
@@ -290,6 +292,7 @@ func (f *request) read(ctx context.Context, result *fetchResult, left int64) *ap
 	result.size = sliceSize(&slice)
 	if failure := f.inflate(result, f.handler.configs.Topic(topic), limit); failure != nil {
 		result.size = 0
+		result.dropBytes()
 		result.dropSlice()
 		return failure
 	}
@@ -338,6 +341,12 @@ func (r *fetchResult) dropSlice() {
 	r.slice = log.Slice{}
 }
 
+// dropBytes releases the inflated records.
+func (r *fetchResult) dropBytes() {
+	r.pooled.Release()
+	r.bytes, r.pooled = nil, nil
+}
+
 // sliceSize returns the length of a slice in bytes.
 func sliceSize(s *log.Slice) int64 {
 	if s.File != nil {
@@ -350,6 +359,7 @@ func sliceSize(s *log.Slice) int64 {
 func (f *request) release() {
 	for i := range f.results {
 		f.results[i].slice.Release()
+		f.results[i].pooled.Release()
 	}
 	clear(f.results)
 	f.results = f.results[:0]

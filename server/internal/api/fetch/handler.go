@@ -56,6 +56,7 @@ type Handler struct {
 	logger   *slog.Logger
 	draining context.Context
 	sessions *sessionCache
+	buffers  network.FramePool // for inflated records
 }
 
 // New returns a Handler.

@@ -98,17 +98,16 @@ func (f *request) inflate(result *fetchResult, s *configs.Topic, maxBytes int64)
 	if !needed {
 		return nil
 	}
-	var out []byte
 	for at := int64(0); at < result.size; {
 		b, failure := f.batchAt(result, at, s)
 		if failure != nil {
 			return failure
 		}
-		space := maxBytes - int64(len(out))
-		if f.bytes == 0 && out == nil { // the first batch of a response is sent whatever its size
+		space := maxBytes - int64(len(result.bytes))
+		if f.bytes == 0 && at == 0 { // the first batch of a response is sent whatever its size
 			space = math.MaxInt64
 		}
-		more, err := f.addBatch(result, s, b, out, space)
+		added, err := f.addBatch(result, s, b, space)
 		if errors.Is(err, errFetchLimit) {
 			result.claimed = maxBytes
 			break
@@ -116,13 +115,14 @@ func (f *request) inflate(result *fetchResult, s *configs.Topic, maxBytes int64)
 		if err != nil {
 			return apierror.FromRead(err)
 		}
-		if more == nil {
+		if !added {
 			break
 		}
-		out = more
 		at += b.size
 	}
-	result.bytes, result.size = out, int64(len(out))
+	if result.size = int64(len(result.bytes)); result.size == 0 {
+		result.dropBytes()
+	}
 	return nil
 }
 
@@ -131,6 +131,7 @@ type storedBatch struct {
 	position int64 // in the slice
 	size     int64 // in bytes
 	stated   int64 // see segment.StatedSize
+	codec    segment.Codec
 	inflate  bool
 }
 
@@ -147,17 +148,17 @@ func (f *request) batchAt(result *fetchResult, at int64, s *configs.Topic) (stor
 		return storedBatch{}, apierror.New(kerr.KafkaStorageError, "")
 	}
 	want, failure := f.inflates(h.Attributes.Codec(), s.Inflate)
-	return storedBatch{at, int64(h.FrameSize()), segment.StatedSize(head, h.Attributes.Codec()), want}, failure
+	return storedBatch{at, int64(h.FrameSize()), segment.StatedSize(head, h.Attributes.Codec()), h.Attributes.Codec(), want}, failure
 }
 
 // errFetchLimit reports that a batch would exceed a limit of the request.
 var errFetchLimit = errors.New("the batch does not fit into the response")
 
-// addBatch appends a batch to out, inflated or as stored, if it takes at most space bytes. It
+// addBatch appends a batch to result, inflated or as stored, if it takes at most space bytes. It
 // reserves memory before using it, both for the bytes read from the file and for the largest
-// possible output, and keeps only the actual output reserved. It returns nil if there is no memory,
+// possible output, and keeps only the actual output reserved. It returns false if there is no memory,
 // which ends the response.
-func (f *request) addBatch(result *fetchResult, s *configs.Topic, b storedBatch, out []byte, space int64) ([]byte, error) {
+func (f *request) addBatch(result *fetchResult, s *configs.Topic, b storedBatch, space int64) (bool, error) {
 	read := int64(0)
 	if result.slice.File != nil {
 		read = b.size
@@ -165,7 +166,7 @@ func (f *request) addBatch(result *fetchResult, s *configs.Topic, b storedBatch,
 	// One response at a time may exceed its budget, but only by a bounded amount.
 	limit := min(s.InflatedBytes, f.handler.configs.Static().RequestMemory/2-read-segment.HeaderSize)
 	if b.inflate && b.stated > space && b.stated <= limit {
-		return nil, errFetchLimit
+		return false, errFetchLimit
 	}
 	room := min(max(min(cmp.Or(b.stated, inflateRatio*b.size), space), minInflateRoom), limit)
 	for {
@@ -174,44 +175,62 @@ func (f *request) addBatch(result *fetchResult, s *configs.Topic, b storedBatch,
 		}
 		taken := read + segment.HeaderSize + room
 		if !f.memory.TryAdd(taken) {
-			return nil, nil
+			return false, nil
 		}
 		frame, err := sliceBytes(&result.slice, b.position, make([]byte, read))
 		if err != nil {
 			f.memory.Remove(taken)
-			return nil, err
+			return false, err
 		}
 		frame = frame[:b.size]
+		var out []byte
 		if b.inflate && limit > 0 {
 			if !segment.ChecksumOK(frame) { // corrupted since the log checked it; a new CRC would hide that
 				f.memory.Remove(taken)
-				return nil, errors.New("a stored batch has a wrong checksum")
+				return false, errors.New("a stored batch has a wrong checksum")
 			}
-			plain, err := segment.Inflate(frame, room)
+			f.grow(result, segment.InflateRoom(frame, b.codec, room))
+			out, err = segment.AppendInflated(result.bytes, frame, room)
 			if errors.Is(err, segment.ErrInflatedTooLarge) {
 				f.memory.Remove(taken)
 				if room >= space {
-					return nil, errFetchLimit
+					return false, errFetchLimit
 				}
 				if b.inflate = room < limit; b.inflate {
 					room = min(inflateRatio*room, limit)
 				}
 				continue // with more room, or as stored
 			}
-			if err == nil { // otherwise send it as stored: Produce checked it, and the client reports the error
-				frame = plain
-			}
 		}
-		if int64(len(frame)) > space {
+		if out == nil { // also if it did not inflate: Produce checked it, and the client reports the error
+			f.grow(result, len(frame))
+			out = append(result.bytes, frame...)
+		}
+		size := int64(len(out) - len(result.bytes))
+		if size > space {
 			f.memory.Remove(taken)
-			return nil, errFetchLimit
+			return false, errFetchLimit
 		}
-		keep := min(int64(len(frame)), taken)
-		f.memory.Remove(taken - keep)
-		if out == nil && read > 0 { // the buffer is not shared, so it needs no copy
-			return frame, nil
+		if cap(out) != cap(result.bytes) { // it has outgrown the buffer
+			result.dropBytes()
 		}
-		return append(out, frame...), nil
+		result.bytes = out
+		f.memory.Remove(max(taken-size, 0))
+		return true, nil
+	}
+}
+
+// grow makes room for n more inflated bytes in a reused buffer. As garbage they would make the
+// collector run several times as often, which delays every client.
+func (f *request) grow(result *fetchResult, n int) {
+	used := len(result.bytes)
+	if used+n <= cap(result.bytes) {
+		return
+	}
+	if larger := f.handler.buffers.Get(used + max(n, used/4)); larger != nil {
+		moved := append(larger.Bytes()[:0], result.bytes...)
+		result.dropBytes()
+		result.bytes, result.pooled = moved, larger
 	}
 }
 

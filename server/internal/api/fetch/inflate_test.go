@@ -209,3 +209,25 @@ func TestCorruptBatchIsNotInflated(t *testing.T) {
 		t.Fatalf("code %d, %d bytes, with a right CRC: %t", got.ErrorCode, len(got.RecordBatches), segment.ChecksumOK(got.RecordBatches))
 	}
 }
+
+// The records outgrow one reused buffer after the other, and gzip's also their expected size.
+func TestInflatedRecordsSurviveTheReuseOfBuffers(t *testing.T) {
+	n := newTestNode(t, 1, nil)
+	topic := n.Topic(t, "t", 1, nil)
+	var want []byte
+	for i := range 12 {
+		plain := segment.Build([]segment.Record{{Value: bytes.Repeat([]byte{byte(i)}, 9000*(i+1))}}, segment.BuildOptions{})
+		stored, _, err := segment.Compress(plain, []segment.Codec{segment.CodecZstd, segment.CodecZstd, segment.CodecGzip}[i%3])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if plain, err = segment.Inflate(n.Cluster.Replica("t", 0).Fill(stored), 1<<20); err != nil {
+			t.Fatal(err)
+		}
+		want = append(want, plain...)
+		got := n.Call(t, apitest.FetchRequest(12, apitest.FetchTopic("t", topic.ID, 0))).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		if !bytes.Equal(got.RecordBatches, want) {
+			t.Fatalf("%d batches: code %d, %d bytes, want %d", i+1, got.ErrorCode, len(got.RecordBatches), len(want))
+		}
+	}
+}
