@@ -84,6 +84,7 @@ func (h *Host) replicaConfig() replica.Config {
 		OnRoleChange:  h.Leaders.Publish,
 		Network:       h.Mux,
 		Heartbeats:    h.heartbeats,
+		Rounds:        h.rounds,
 		Throttle:      h.Throttle,
 		RetentionWait: cmp.Or(h.config.RetentionWait, defaultRetentionWait),
 		Register:      h.Router.Register,

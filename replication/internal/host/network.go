@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/replication/internal/metagroup"
 	"github.com/millrace/millrace/replication/internal/raftutil"
 	"github.com/millrace/millrace/replication/internal/replica"
+	"github.com/millrace/millrace/replication/internal/rounds"
 	"github.com/millrace/millrace/replication/internal/rpctls"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
@@ -31,6 +32,7 @@ type Network struct {
 	Meta     *metagroup.Group
 
 	heartbeats *transport.Heartbeats           // of the partitions
+	rounds     *rounds.Limiter                 // likewise
 	opened     atomic.Pointer[metagroup.Group] // Meta; see knownView
 }
 
@@ -51,6 +53,7 @@ func (h *Host) openNetwork(ctx context.Context) (err error) {
 	}})
 	timings := raftutil.PartitionTimings(c.Timings)
 	h.heartbeats = transport.NewHeartbeats(h.Mux, timings.Heartbeat, timings.Beat)
+	h.rounds = rounds.NewLimiter()
 	h.Detector = failover.New(failover.Config{Peers: h.Mux, Candidates: h.candidates, VoteLatency: h.Votes.Pace, Logger: h.logger})
 	h.Leaders = leaders.New(leaders.Config{
 		Node: h.Node.ID(), Peers: h.Mux, Router: h.Router, Replicas: h.Replicas, Logger: h.logger,

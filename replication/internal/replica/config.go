@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskspace"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/rounds"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 )
@@ -35,6 +36,7 @@ type Config struct {
 	Throttle   *Throttle
 	Network    transport.Network
 	Heartbeats *transport.Heartbeats // optional
+	Rounds     *rounds.Limiter       // optional
 	Observer   Observer              // optional
 	Logger     *slog.Logger
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskspace"
+	"github.com/millrace/millrace/replication/internal/rounds"
 	"github.com/millrace/millrace/segment"
 )
 
@@ -67,7 +68,8 @@ type Proposal struct {
 	guard   Guard
 	handle  uint64
 	barrier bool
-	offered time.Time // when Propose was called; zero for internal entries
+	offered time.Time    // when Propose was called; zero for internal entries
+	round   rounds.Round // set in the first proposal of a round
 
 	space    *diskspace.Tracker // the tracker that holds its reservation
 	reserved atomic.Int64       // reserved bytes, until it is appended or rejected
@@ -112,6 +114,7 @@ func (p *Proposal) resolve(result Result, err error) {
 		return
 	}
 	p.settleReservation()
+	p.round.End(err == nil)
 	p.result, p.err = result, err
 	close(p.done)
 }

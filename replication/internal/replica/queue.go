@@ -121,6 +121,19 @@ func (q *queue) release(size int) {
 	q.grantLocked()
 }
 
+func (q *queue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.items)
+}
+
+// beginsWithBatch reports whether the first item came from Propose.
+func (q *queue) beginsWithBatch() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.items) > 0 && !q.items[0].offered.IsZero()
+}
+
 // next takes the first proposal. If there is none it returns nil: the draining goroutine must then
 // end, and the next item starts another.
 func (q *queue) next() *Proposal {

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/log"
 	"github.com/millrace/millrace/replication/internal/diskerr"
 	"github.com/millrace/millrace/replication/internal/raftutil"
+	"github.com/millrace/millrace/replication/internal/rounds"
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/replication/transport"
 	"github.com/millrace/millrace/segment"
@@ -182,9 +183,26 @@ func (p *Replica) enqueue(ctx context.Context, proposal *Proposal) *Proposal {
 // drain hands queued proposals to raft from one goroutine, because concurrent calls of Apply would
 // lose their order. It returns when the queue is empty.
 func (p *Replica) drain() {
+	for p.drainRound() {
+	}
+}
+
+// drainRound waits for the partition's turn, and hands over all that is queued by then. It returns
+// false once it has found the queue empty.
+func (p *Replica) drainRound() bool {
+	var round rounds.Round
+	if p.queue.beginsWithBatch() { // a new leader's barrier does not wait
+		round = p.config.Rounds.Begin(p.stop)
+	}
 	// Take one at a time: a proposal that raft has not accepted yet must still be in the queue when
 	// diskHangs rejects it.
-	for proposal := p.queue.next(); proposal != nil; proposal = p.queue.next() {
+	for range max(p.queue.len(), 1) {
+		proposal := p.queue.next()
+		if proposal == nil {
+			round.End(false)
+			return false
+		}
+		proposal.round, round = round, rounds.Round{}
 		select {
 		case p.applyGate <- struct{}{}:
 			p.submit(proposal)
@@ -193,6 +211,7 @@ func (p *Replica) drain() {
 			p.reject([]*Proposal{proposal})
 		}
 	}
+	return true
 }
 
 // submit hands one proposal to the running instance.
