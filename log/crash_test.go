@@ -82,6 +82,31 @@ func TestCrashInAppend(t *testing.T) {
 	})
 }
 
+// The leader's entries count as stored once AwaitSync has returned.
+func TestCrashInEarlyCommit(t *testing.T) {
+	early := func(n int, sizes ...int) func(*testing.T, *crashfs.FS) *operation {
+		return func(t *testing.T, disk *crashfs.FS) *operation {
+			l, op := filled(t, smallOptions(disk.Mount()), n)
+			a := l.Begin()
+			list, err := stage(a, sized(2, sizes...))
+			must(t, err)
+			op.after = append(op.before[:n:n], list...)
+			op.run = func() error {
+				if err := a.CommitEarly(func(error) {}); err != nil {
+					return err
+				}
+				return l.AwaitSync(t.Context(), l.LastIndex())
+			}
+			return op
+		}
+	}
+	enumerate(t, "append", scenes{
+		"the first":      early(0, 700),
+		"several rounds": early(1, 600, 600, 600, 1500, 10, 1500),
+		"with a roll":    early(3, 1000, 7000, 1500),
+	})
+}
+
 func TestCrashInRoll(t *testing.T) {
 	enumerate(t, "roll", scenes{
 		"once":  committing(4, 4, 700),

@@ -14,4 +14,5 @@ const (
 	NoMarkersAfterLoad = false
 	NoLeaderSyncWait   = false
 	NoJournalSync      = false
+	NoJournalRelease   = false
 )

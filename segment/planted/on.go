@@ -8,7 +8,8 @@ var chosen = os.Getenv(Variable)
 
 // Chosen reports whether a bug is enabled.
 func Chosen() bool {
-	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait || NoJournalSync || InTransactions()
+	return NoCommitClamp || NoSync || CheckBeforeApply || NoIncarnation || NoSeed || NoLeaderSyncWait ||
+		NoJournalSync || NoJournalRelease || InTransactions()
 }
 
 // InTransactions reports whether a bug is enabled that only transactions can show.
@@ -26,4 +27,5 @@ var (
 	NoMarkersAfterLoad = chosen == NameNoMarkersAfterLoad
 	NoLeaderSyncWait   = chosen == NameNoLeaderSyncWait
 	NoJournalSync      = chosen == NameNoJournalSync
+	NoJournalRelease   = chosen == NameNoJournalRelease
 )

@@ -48,4 +48,7 @@ const (
 	// NameNoJournalSync makes a commit of the journal return without its sync
 	// (docs/internals/journal.md).
 	NameNoJournalSync = "journal-not-synced"
+	// NameNoJournalRelease leaves out the release record, so that a replay brings back a truncated
+	// suffix (docs/internals/journal.md#rules).
+	NameNoJournalRelease = "journal-not-released"
 )

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/segment/planted"
 	"github.com/millrace/millrace/segment/vfs"
 )
 
@@ -188,7 +189,7 @@ func (j *Journal) release(s *fileState) error {
 	}
 	// The record is committed twice, so that it is never in the last commit alone. A replay can then
 	// use what precedes a corrupt last commit.
-	for i := 0; i < 2 && j.replays(s); i++ {
+	for i := 0; i < 2 && j.replays(s) && !planted.NoJournalRelease; i++ {
 		_, err := j.commit(func(dst []byte) []byte { return appendRelease(dst, s.name) })
 		if err == errNoRoom {
 			err = j.checkpoint()
