@@ -193,7 +193,7 @@ func TestMistakesBeforeLogin(t *testing.T) {
 		{[]kmsg.Request{handshake}, frame(tagged), "protocol", "tagged fields"},
 		{[]kmsg.Request{handshake}, []byte{0, 1, 0, 1, 0, 36}, "protocol", "65537 bytes, allowed are 65536"},
 		{[]kmsg.Request{&kmsg.SASLHandshakeRequest{Mechanism: sasl.Plain}}, []byte{255, 255, 255, 255}, "protocol", "sasl.server.max.receive.size"},
-		{slices.Repeat([]kmsg.Request{versions}, 8), nil, "protocol", "8 requests"},
+		{[]kmsg.Request{versions}, frame(versions), "protocol", "ApiVersions again"},
 		{nil, []byte{127, 255, 255, 255}, "protocol", "length out of bounds"},
 		{nil, []byte("\x00\x00\x00\x0c\x00zoe\x00hunter2"), "protocol", "no Kafka request"},
 	} {
@@ -208,6 +208,24 @@ func TestMistakesBeforeLogin(t *testing.T) {
 			n.wantRejected(client, c.reason, c.line)
 		})
 	}
+}
+
+// A client that is newer than the broker may try other versions, but not for ever.
+func TestRequestsBeforeLoginAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newLoginNode(t, 0, nil)
+		client := n.Dial()
+		for range 8 {
+			var size uint32
+			_, _ = client.Write(apitest.Frame(1, &kmsg.ApiVersionsRequest{Version: 99}))
+			if err := binary.Read(client, binary.BigEndian, &size); err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.CopyN(io.Discard, client, int64(size))
+		}
+		apitest.Elapse(failedLoginGrace)
+		n.wantRejected(client, "protocol", "8 requests")
+	})
 }
 
 func TestSecondHandshakeListsNoMechanisms(t *testing.T) {

@@ -129,7 +129,7 @@ func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, e
 	})
 	defer timer.Stop()
 	c.loginValid = false
-	for requests := 0; ; requests++ {
+	for requests, hasVersions := 0, false; ; requests++ {
 		progress := c.session.Login.Progress()
 		switch {
 		case progress.State == LoggedIn:
@@ -146,6 +146,12 @@ func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, e
 		next, err := c.readLoginCall(reader, progress.State)
 		if err != nil {
 			return progress, err
+		}
+		if next.request.Key == apiVersions {
+			if hasVersions { // as in Kafka: it is the most work that a stranger can ask for with a few bytes
+				return progress, errors.New("the client sent ApiVersions again instead of logging in")
+			}
+			hasVersions = next.request.Version <= next.route.MaxVersion
 		}
 		c.inFlight.Add(1)
 		next.pending = c.handler.Begin(c.ctx, &next.request)
