@@ -45,6 +45,8 @@ type Replica struct {
 	// configuration change for its duration. It is a channel so that a waiter can give up: the
 	// holder waits for raft, which may wait for a hung disk.
 	applyGate chan struct{}
+	// counted is closed when the last round that Config.Rounds counts has ended. Only drain uses it.
+	counted <-chan struct{}
 
 	// mu guards the fields below it and snapshot.job. It is never held while raft is called.
 	mu       sync.Mutex
@@ -190,10 +192,7 @@ func (p *Replica) drain() {
 // drainRound waits for the partition's turn, and hands over all that is queued by then. It returns
 // false once it has found the queue empty.
 func (p *Replica) drainRound() bool {
-	var round rounds.Round
-	if p.queue.beginsWithBatch() { // a new leader's barrier does not wait
-		round = p.config.Rounds.Begin(p.stop)
-	}
+	round := p.awaitRound()
 	// Take one at a time: a proposal that raft has not accepted yet must still be in the queue when
 	// diskHangs rejects it.
 	for range max(p.queue.len(), 1) {
@@ -202,7 +201,9 @@ func (p *Replica) drainRound() bool {
 			round.End(false)
 			return false
 		}
-		proposal.round, round = round, rounds.Round{}
+		if none := (rounds.Round{}); round != none {
+			proposal.round, round, p.counted = round, none, proposal.done
+		}
 		select {
 		case p.applyGate <- struct{}{}:
 			p.submit(proposal)
@@ -212,6 +213,26 @@ func (p *Replica) drainRound() bool {
 		}
 	}
 	return true
+}
+
+// awaitRound waits for the node to have room for a round. A new leader's barrier does not wait, nor
+// does an only replica, whose quick commits would lower the limit for the others. A partition counts
+// with one round at most, so that one that cannot commit does not use the room up.
+func (p *Replica) awaitRound() rounds.Round {
+	if !p.queue.beginsWithBatch() || len(*p.assignment.Load()) < 2 {
+		return rounds.Round{}
+	}
+	round := p.config.Rounds.Begin(p.stop)
+	if p.counted == nil {
+		return round
+	}
+	select {
+	case <-p.counted:
+		return round
+	default:
+		round.End(false)
+		return rounds.Round{}
+	}
 }
 
 // submit hands one proposal to the running instance.
