@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -122,6 +123,11 @@ func (f *request) inflate(result *fetchResult, s *configs.Topic, maxBytes int64)
 	}
 	if result.size = int64(len(result.bytes)); result.size == 0 {
 		result.dropBytes()
+	} else if result.pooled != nil && cap(result.bytes) > len(result.bytes)*3/2 {
+		// The buffer grew for a batch that was left out, and the budget counts only the records.
+		records := bytes.Clone(result.bytes)
+		result.dropBytes()
+		result.bytes = records
 	}
 	return nil
 }
