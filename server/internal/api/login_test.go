@@ -193,7 +193,7 @@ func TestMistakesBeforeLogin(t *testing.T) {
 		{[]kmsg.Request{handshake}, frame(tagged), "protocol", "tagged fields"},
 		{[]kmsg.Request{handshake}, []byte{0, 1, 0, 1, 0, 36}, "protocol", "65537 bytes, allowed are 65536"},
 		{[]kmsg.Request{&kmsg.SASLHandshakeRequest{Mechanism: sasl.Plain}}, []byte{255, 255, 255, 255}, "protocol", "sasl.server.max.receive.size"},
-		{[]kmsg.Request{versions}, frame(versions), "protocol", "ApiVersions again"},
+		{[]kmsg.Request{versions}, frame(versions), "no_sasl", "ApiVersions again"},
 		{nil, []byte{127, 255, 255, 255}, "protocol", "length out of bounds"},
 		{nil, []byte("\x00\x00\x00\x0c\x00zoe\x00hunter2"), "protocol", "no Kafka request"},
 	} {
@@ -278,7 +278,11 @@ func TestProduceBehindAFailedLogin(t *testing.T) {
 func TestLoginHasTenSeconds(t *testing.T) {
 	versions := apitest.Frame(1, &kmsg.ApiVersionsRequest{})
 	for _, step := range []func(*testing.T, *apitest.Client, int){
-		func(t *testing.T, c *apitest.Client, _ int) { c.Request(t, &kmsg.ApiVersionsRequest{}) },
+		func(t *testing.T, c *apitest.Client, i int) {
+			if i == 6 {
+				c.Request(t, &kmsg.ApiVersionsRequest{})
+			}
+		},
 		func(t *testing.T, c *apitest.Client, i int) { c.MustWrite(t, versions[i:i+1]) },
 		func(t *testing.T, c *apitest.Client, i int) {
 			if i == 0 {

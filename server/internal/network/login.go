@@ -149,7 +149,7 @@ func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, e
 		}
 		if next.request.Key == apiVersions {
 			if hasVersions { // as in Kafka: it is the most work that a stranger can ask for with a few bytes
-				return progress, errors.New("the client sent ApiVersions again instead of logging in")
+				return progress, fmt.Errorf("%w: it sent ApiVersions again without a login", ErrNoLogin)
 			}
 			hasVersions = next.request.Version <= next.route.MaxVersion
 		}

@@ -84,7 +84,8 @@ func behaviors(secure bool) []behavior {
 	}
 	// S5: strangers never log in.
 	helloOf16000Bytes := []byte{0x16, 3, 1, 0x3e, 0x80}
-	versions := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)
+	// Only a version that the broker lacks may be repeated.
+	versions := kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.ApiVersionsRequest{Version: 99}, 1)
 	return append(all,
 		behavior{"strangers: handshake", connected, helloOf16000Bytes, []byte{0}},
 		behavior{"strangers: request", encrypted, append(begin(60_000, 0), versions[4:]...), []byte{0}},
