@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/recordtext"
 )
 
 // recordFormatter appends to line what consume prints for a record.
@@ -47,17 +48,17 @@ func (o *consumeOptions) formatJSON() recordFormatter {
 	noted := false
 	return func(line []byte, r *client.Record) (_ []byte, err error) {
 		buffer := bytes.NewBuffer(line)
-		if o.jsonValues && isEmbeddable(r.Value) {
+		if o.jsonValues && recordtext.IsEmbeddable(r.Value) {
 			// A terminal would get a tab between two tokens as \t, which is not JSON.
-			value := onOneLine(r.Value, o.app.OutTerminal)
+			value := recordtext.OnOneLine(r.Value, o.app.OutTerminal)
 			if len(value) != len(r.Value) && !o.app.OutTerminal && !noted {
 				noted = true
 				o.app.notef("the value of topic %q partition %d offset %d is printed without its white space, to fit one line; "+
 					"-f json without --json-values keeps every byte", r.Topic, r.Partition, r.Offset)
 			}
-			err = appendWithJSONValue(buffer, r, value)
+			err = recordtext.AppendWithJSONValue(buffer, r, value)
 		} else {
-			err = appendRecord(buffer, r)
+			err = recordtext.AppendJSON(buffer, r)
 		}
 		if o.app.OutTerminal {
 			return escapeLines(buffer.Bytes()), err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/client"
 	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/recordtext"
 )
 
 // maxInflated bounds the bytes of one batch whose records are shown.
@@ -26,8 +27,8 @@ type frameOutput struct {
 	Kind     string `json:"kind"` // "damage" for bytes that are no frame
 	CRCOK    bool   `json:"crc_ok"`
 	*frameFields
-	Detail  string        `json:"detail,omitempty"`
-	Records []contentJSON `json:"records,omitempty"`
+	Detail  string               `json:"detail,omitempty"`
+	Records []recordtext.Content `json:"records,omitempty"`
 }
 
 // frameFields are what the header of a frame says; -1 stands for none, as there.
@@ -192,7 +193,7 @@ func (f *frameOutput) addRecords(frame []byte) error {
 		for _, h := range r.Headers {
 			record.Headers = append(record.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
 		}
-		f.Records = append(f.Records, contentOf(&record))
+		f.Records = append(f.Records, recordtext.ContentOf(&record))
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/recordtext"
 )
 
 var (
@@ -293,7 +294,7 @@ func (l *layoutReader) next() (*inputRecord, error) {
 	r.Partition, r.hasPartition = int32(read.Offset), l.parts.has("p") && read.Offset != anyPartition
 	if l.parts.has("d") {
 		r.Timestamp = read.Timestamp
-		return r, checkTimestamp(r.Timestamp)
+		return r, recordtext.CheckTimestamp(r.Timestamp)
 	}
 	return r, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/recordtext"
 )
 
 // positionHelp is the grammar of positions, for help and messages.
@@ -69,7 +70,7 @@ func parsePosition(text string, now time.Time) (client.Position, error) {
 		}
 		return client.At(n), nil
 	}
-	if t, ok := parseTime(strings.TrimPrefix(text, "@"), now, text[:min(1, len(text))] == "@"); ok {
+	if t, ok := recordtext.ParseTime(strings.TrimPrefix(text, "@"), now, text[:min(1, len(text))] == "@"); ok {
 		return client.Time(t), nil
 	}
 	return client.Position{}, fmt.Errorf("%q is no position: use %s", text, strings.ReplaceAll(positionHelp, "\n", " "))
@@ -124,35 +125,4 @@ func outsideOfLogs(moves []client.SeekMove) string {
 		note += "; so for " + count(len(moves)-1, "more partition")
 	}
 	return note
-}
-
-// parseTime reads a date, a time, a time span before now, or, if numbers are
-// allowed, a Unix time in seconds or, with 13 digits, milliseconds.
-func parseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, true
-		}
-	}
-	if span, ok := strings.CutPrefix(text, "-"); ok {
-		if d, err := parseSpan(span); err == nil {
-			return now.Add(-d), true
-		}
-	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && numbers && n >= 0 {
-		if len(text) >= 13 {
-			return time.UnixMilli(n), true
-		}
-		return time.Unix(n, 0), true
-	}
-	return time.Time{}, false
-}
-
-// parseSpan is time.ParseDuration that also knows days.
-func parseSpan(text string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return time.Duration(n) * 24 * time.Hour, err
-	}
-	return time.ParseDuration(text)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/client"
+	"github.com/millrace/millrace/server/recordtext"
 )
 
 type topicTrimOptions struct {
@@ -127,7 +128,7 @@ func (o *topicTrimOptions) position() (client.Position, error) {
 		}
 		return client.At(int64(n)), nil
 	}
-	at, ok := parseTime(strings.TrimPrefix(o.before, "@"), o.app.Now(), true)
+	at, ok := recordtext.ParseTime(strings.TrimPrefix(o.before, "@"), o.app.Now(), true)
 	if !ok {
 		return client.Position{}, usagef("--before: %q is no time", o.before).withHint("2026-11-01, 2026-11-01T10:00:00Z, a Unix time, or -1h for an hour ago")
 	}

@@ -1,4 +1,4 @@
-package cli
+package recordtext
 
 import (
 	"bytes"
@@ -7,35 +7,34 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"pgregory.net/rapid"
-
-	"github.com/millrace/millrace/client"
 )
 
 func TestRecordJSON(t *testing.T) {
 	tests := []struct {
 		name   string
-		record client.Record
+		record kgo.Record
 		want   string
 	}{
-		{"plain", client.Record{Topic: "t", Partition: 2, Offset: 7, Timestamp: time.UnixMilli(1_700_000_000_123), Key: []byte("k"), Value: []byte(`{"a":"<b>"}`),
-			Headers: []client.Header{{Key: "h", Value: []byte("v")}}},
+		{"plain", kgo.Record{Topic: "t", Partition: 2, Offset: 7, Timestamp: time.UnixMilli(1_700_000_000_123), Key: []byte("k"), Value: []byte(`{"a":"<b>"}`),
+			Headers: []kgo.RecordHeader{{Key: "h", Value: []byte("v")}}},
 			`{"topic":"t","partition":2,"offset":7,"timestamp":"2023-11-14T22:13:20.123Z","key":"k","value":"{\"a\":\"<b>\"}","headers":[{"key":"h","value":"v"}]}`},
-		{"null is not empty", client.Record{Topic: "t", Timestamp: time.UnixMilli(0), Value: []byte{}},
+		{"null is not empty", kgo.Record{Topic: "t", Timestamp: time.UnixMilli(0), Value: []byte{}},
 			`{"topic":"t","partition":0,"offset":0,"timestamp":"1970-01-01T00:00:00Z","key":null,"value":"","headers":[]}`},
-		{"no time", client.Record{Topic: "t", Timestamp: time.UnixMilli(-1)},
+		{"no time", kgo.Record{Topic: "t", Timestamp: time.UnixMilli(-1)},
 			`{"topic":"t","partition":0,"offset":0,"timestamp":null,"key":null,"value":null,"headers":[]}`},
-		{"bytes in the value", client.Record{Topic: "t", Timestamp: time.UnixMilli(0), Key: []byte("k"), Value: []byte{0xff, 0}},
+		{"bytes in the value", kgo.Record{Topic: "t", Timestamp: time.UnixMilli(0), Key: []byte("k"), Value: []byte{0xff, 0}},
 			`{"topic":"t","partition":0,"offset":0,"timestamp":"1970-01-01T00:00:00Z","key":"aw==","value":"/wA=","headers":[],"encoding":"base64"}`},
-		{"bytes in a header", client.Record{Topic: "t", Timestamp: time.UnixMilli(0), Key: []byte("k"), Headers: []client.Header{{Key: "h", Value: []byte{0xfe}}, {Key: "n"}}},
+		{"bytes in a header", kgo.Record{Topic: "t", Timestamp: time.UnixMilli(0), Key: []byte("k"), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{0xfe}}, {Key: "n"}}},
 			`{"topic":"t","partition":0,"offset":0,"timestamp":"1970-01-01T00:00:00Z","key":"k","value":null,"headers":[{"key":"h","value":"/g==","encoding":"base64"},{"key":"n","value":null}]}`},
-		{"bytes in the key of a header", client.Record{Topic: "t", Timestamp: time.UnixMilli(0), Headers: []client.Header{{Key: "h\xfe", Value: []byte("v")}}},
+		{"bytes in the key of a header", kgo.Record{Topic: "t", Timestamp: time.UnixMilli(0), Headers: []kgo.RecordHeader{{Key: "h\xfe", Value: []byte("v")}}},
 			`{"topic":"t","partition":0,"offset":0,"timestamp":"1970-01-01T00:00:00Z","key":null,"value":null,"headers":[{"key":"aP4=","value":"v","key_encoding":"base64"}]}`},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			var line bytes.Buffer
-			if err := appendRecord(&line, &test.record); err != nil {
+			if err := AppendJSON(&line, &test.record); err != nil {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(test.want+"\n", line.String()); diff != "" {
@@ -57,22 +56,22 @@ func TestRecordJSONRoundTrip(t *testing.T) {
 		return append([]byte{}, rapid.SliceOf(rapid.Byte()).Draw(t, name)...)
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		in := client.Record{
+		in := kgo.Record{
 			Timestamp: time.UnixMilli(rapid.Int64Range(-1<<42, 1<<42).Filter(func(ms int64) bool { return ms != -1 }).Draw(t, "time")).UTC(),
 			Key:       maybe(t, "key"), Value: maybe(t, "value"),
 		}
 		for i := range rapid.IntRange(0, 3).Draw(t, "headers") {
-			in.Headers = append(in.Headers, client.Header{Key: string(maybe(t, "name")), Value: maybe(t, "header")})
+			in.Headers = append(in.Headers, kgo.RecordHeader{Key: string(maybe(t, "name")), Value: maybe(t, "header")})
 			_ = i
 		}
 		var line bytes.Buffer
-		if err := appendRecord(&line, &in); err != nil {
+		if err := AppendJSON(&line, &in); err != nil {
 			t.Fatal(err)
 		}
 		if bytes.IndexByte(line.Bytes(), '\n') != line.Len()-1 {
 			t.Fatalf("not one line: %q", line.String())
 		}
-		out, err := parseRecord(line.Bytes())
+		out, err := ParseJSON(line.Bytes())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +129,7 @@ func TestRecordJSONThatIsWrong(t *testing.T) {
 		`{"value":"\ud800\u0041"}`:   `\ud800 is half a character`,
 		`{"value":"\\\udc00\ud800"}`: `\udc00 is half a character`,
 	} {
-		if r, err := parseRecord([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if r, err := ParseJSON([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s is %+v, %v; want an error that says %q", text, r, err, want)
 		}
 	}
@@ -145,7 +144,7 @@ func TestTextThatIsRight(t *testing.T) {
 		`{"value":"\ufffd\\"}`:     "\ufffd\\",
 		`{"value":"a","offset":5,"partition":1,"topic":"t","timestamp":null,"key":null,"headers":[]}`: "a",
 	} {
-		if r, err := parseRecord([]byte(text)); err != nil || string(r.Value) != want {
+		if r, err := ParseJSON([]byte(text)); err != nil || string(r.Value) != want {
 			t.Errorf("%s is %+v, %v", text, r, err)
 		}
 	}

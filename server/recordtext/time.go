@@ -1,4 +1,4 @@
-package cli
+package recordtext
 
 import (
 	"fmt"
@@ -10,9 +10,9 @@ import (
 
 const timestampForms = `give milliseconds since 1970, or a time with its zone such as "2026-11-01T10:00:00Z"`
 
-// checkTimestamp rejects a time that franz-go would send as another one, because it counts in
+// CheckTimestamp rejects a time that franz-go would send as another one, because it counts in
 // 64-bit nanoseconds.
-func checkTimestamp(t time.Time) error {
+func CheckTimestamp(t time.Time) error {
 	if t.Before(time.Unix(0, math.MinInt64)) || t.After(time.Unix(0, math.MaxInt64)) {
 		return fmt.Errorf("the timestamp is in the year %d, not between 1678 and 2262: %s", t.UTC().Year(), timestampForms)
 	}
@@ -34,7 +34,7 @@ func parseTimestamp(text string) (time.Time, error) {
 			return time.Time{}, fmt.Errorf("the timestamp %.40s looks like seconds: %s", text, timestampForms)
 		case millis == math.Trunc(millis):
 			t := time.UnixMilli(int64(millis))
-			return t, checkTimestamp(t)
+			return t, CheckTimestamp(t)
 		}
 	}
 	// RFC 3339 also allows lower case and a space; the other zones are those of ISO 8601.
@@ -44,11 +44,42 @@ func parseTimestamp(text string) (time.Time, error) {
 			if t.IsZero() { // how Go programs write a time that is not set
 				return t, nil
 			}
-			return t, checkTimestamp(t)
+			return t, CheckTimestamp(t)
 		}
 	}
-	if _, ok := parseTime(text, time.Time{}, false); ok && !strings.HasPrefix(text, "-") {
+	if _, ok := ParseTime(text, time.Time{}, false); ok && !strings.HasPrefix(text, "-") {
 		return time.Time{}, fmt.Errorf("the timestamp %q has no time zone: %s", text, timestampForms)
 	}
 	return time.Time{}, fmt.Errorf("the timestamp %.40q is not a time: %s", text, timestampForms)
+}
+
+// ParseTime reads a date, a time, a time span before now, or, if numbers are
+// allowed, a Unix time in seconds or, with 13 digits, milliseconds.
+func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, true
+		}
+	}
+	if span, ok := strings.CutPrefix(text, "-"); ok {
+		if d, err := ParseSpan(span); err == nil {
+			return now.Add(-d), true
+		}
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && numbers && n >= 0 {
+		if len(text) >= 13 {
+			return time.UnixMilli(n), true
+		}
+		return time.Unix(n, 0), true
+	}
+	return time.Time{}, false
+}
+
+// ParseSpan is time.ParseDuration that also knows days.
+func ParseSpan(text string) (time.Duration, error) {
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		n, err := strconv.ParseUint(days, 10, 16)
+		return time.Duration(n) * 24 * time.Hour, err
+	}
+	return time.ParseDuration(text)
 }

@@ -1,4 +1,4 @@
-package cli
+package recordtext
 
 import (
 	"bytes"
@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/millrace/millrace/client"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // base64Encoding says in a record or a header that its bytes are base64.
@@ -20,44 +20,45 @@ const base64Encoding = "base64"
 type recordJSON struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	contentJSON
+	Content
 	// KeyEncoding takes the place of encoding beside a value that is written as JSON.
 	KeyEncoding string `json:"key_encoding,omitempty"`
 }
 
-// contentJSON is what a segment holds of a record.
-type contentJSON struct {
-	Offset    int64        `json:"offset"`
-	Timestamp *time.Time   `json:"timestamp"` // milliseconds in UTC; null where a record has none
-	Key       *string      `json:"key"`
-	Value     *string      `json:"value"`
-	Headers   []headerJSON `json:"headers"`
-	Encoding  string       `json:"encoding,omitempty"`
+// Content is what a segment holds of a record.
+type Content struct {
+	Offset    int64      `json:"offset"`
+	Timestamp *time.Time `json:"timestamp"` // milliseconds in UTC; null where a record has none
+	Key       *string    `json:"key"`
+	Value     *string    `json:"value"`
+	Headers   []Header   `json:"headers"`
+	Encoding  string     `json:"encoding,omitempty"`
 }
 
-type headerJSON struct {
+// Header is a header in a Content.
+type Header struct {
 	Key         string  `json:"key"`
 	Value       *string `json:"value"`
 	Encoding    string  `json:"encoding,omitempty"`
 	KeyEncoding string  `json:"key_encoding,omitempty"`
 }
 
-// appendRecord adds the record as one line of JSON.
-func appendRecord(line *bytes.Buffer, r *client.Record) error {
-	return recordJSON{Topic: r.Topic, Partition: r.Partition, contentJSON: contentOf(r)}.appendTo(line)
+// AppendJSON adds the record as one line of JSON.
+func AppendJSON(line *bytes.Buffer, r *kgo.Record) error {
+	return recordJSON{Topic: r.Topic, Partition: r.Partition, Content: ContentOf(r)}.appendTo(line)
 }
 
-// isEmbeddable reports whether --json-values writes a value as JSON: an object, an array, a number
+// IsEmbeddable reports whether --json-values writes a value as JSON: an object, an array, a number
 // or a boolean. A JSON string or null stays text, quotes and all, so that a string in the output is
 // always the stored text and null is always a tombstone.
-func isEmbeddable(value []byte) bool {
+func IsEmbeddable(value []byte) bool {
 	trimmed := bytes.TrimSpace(value)
 	return len(trimmed) > 0 && trimmed[0] != '"' && trimmed[0] != 'n' && json.Valid(value) && utf8.Valid(value)
 }
 
-// onOneLine is valid JSON as it is stored, or without its white space if it has line breaks or
+// OnOneLine is valid JSON as it is stored, or without its white space if it has line breaks or
 // white space around it, or if compact is set.
-func onOneLine(value []byte, compact bool) []byte {
+func OnOneLine(value []byte, compact bool) []byte {
 	if !compact && !bytes.ContainsAny(value, "\r\n") && len(bytes.TrimSpace(value)) == len(value) {
 		return value
 	}
@@ -66,12 +67,12 @@ func onOneLine(value []byte, compact bool) []byte {
 	return out.Bytes()
 }
 
-// appendWithJSONValue is appendRecord with this JSON for the value. It goes around the encoder,
+// AppendWithJSONValue is AppendJSON with this JSON for the value. It goes around the encoder,
 // which would take the spaces out of it.
-func appendWithJSONValue(line *bytes.Buffer, r *client.Record, value []byte) error {
+func AppendWithJSONValue(line *bytes.Buffer, r *kgo.Record, value []byte) error {
 	valueless := *r
 	valueless.Value = nil
-	out := recordJSON{Topic: r.Topic, Partition: r.Partition, contentJSON: contentOf(&valueless)}
+	out := recordJSON{Topic: r.Topic, Partition: r.Partition, Content: ContentOf(&valueless)}
 	out.KeyEncoding, out.Encoding = out.Encoding, ""
 	var encoded bytes.Buffer
 	if err := out.appendTo(&encoded); err != nil {
@@ -95,8 +96,9 @@ func (out recordJSON) appendTo(line *bytes.Buffer) error {
 	return nil
 }
 
-func contentOf(r *client.Record) contentJSON {
-	out := contentJSON{Offset: r.Offset, Headers: make([]headerJSON, len(r.Headers))}
+// ContentOf returns the fields of a record as JSON has them.
+func ContentOf(r *kgo.Record) Content {
+	out := Content{Offset: r.Offset, Headers: make([]Header, len(r.Headers))}
 	// -1 stands for no timestamp. JSON's encoder takes only years of four digits.
 	if utc := r.Timestamp.UTC().Truncate(time.Millisecond); utc.UnixMilli() != -1 && utc.Year() > 1 && utc.Year() <= 9999 {
 		out.Timestamp = &utc
@@ -106,7 +108,7 @@ func contentOf(r *client.Record) contentJSON {
 	}
 	out.Key, out.Value = toText(r.Key, out.Encoding), toText(r.Value, out.Encoding)
 	for i, h := range r.Headers {
-		header := headerJSON{Key: h.Key}
+		header := Header{Key: h.Key}
 		if !utf8.ValidString(h.Key) { // the encoder would replace bytes
 			header.KeyEncoding = base64Encoding
 			header.Key = *toText([]byte(h.Key), base64Encoding)

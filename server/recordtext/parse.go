@@ -1,0 +1,333 @@
+package recordtext
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	byteOrderMark = "\ufeff"
+	anyPartition  = -1
+)
+
+// Input is a record that was read from JSON.
+type Input struct {
+	kgo.Record
+	// HasPartition is true if the input gives Partition.
+	HasPartition bool
+	// Consumed is true if the input gives an offset. Topic and partition then tell where the record
+	// was found, not where it is to go.
+	Consumed bool
+}
+
+var (
+	recordFields = []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers", "encoding", "key_encoding"}
+	headerFields = []string{"key", "value", "encoding", "key_encoding"}
+)
+
+// JSONHint recognizes the first line of a JSON document that is not in JSON Lines, or returns "".
+func JSONHint(line []byte) string {
+	switch line = bytes.TrimSpace(line); {
+	case bytes.HasPrefix(line, []byte("[")):
+		return "each line is one object; an array of them is converted by: jq -c '.[]'"
+	case bytes.Contains(line, []byte("}\r{")):
+		return `the lines end in \r alone; they are converted by: tr '\r' '\n'`
+	case string(line) == "{":
+		return "each line is one object; objects on several lines are converted by: jq -c ."
+	}
+	return ""
+}
+
+// ParseJSON reads a line; a blank one is no record. It rejects a record without "value", so that
+// a misspelt name cannot delete a key, and anything else that it would have to drop or replace.
+func ParseJSON(line []byte) (*Input, error) {
+	line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte(byteOrderMark)))
+	if len(line) == 0 {
+		return nil, nil
+	}
+	if !utf8.Valid(line) {
+		return nil, errors.New(`not UTF-8: convert the file, or give such bytes as base64, with "encoding":"base64"`)
+	}
+	if !json.Valid(line) {
+		return nil, syntaxError(line)
+	}
+	fields, err := objectFields(line, "a record", recordFields)
+	if err != nil {
+		return nil, err
+	}
+	if fields["value"] == nil {
+		return nil, errors.New(`there is no "value", which may be null`)
+	}
+	r := &Input{}
+	keyEncoding := "encoding"
+	if !isNull(fields["key_encoding"]) {
+		keyEncoding = "key_encoding"
+	}
+	if r.Key, err = fields.bytes("key", keyEncoding); err != nil {
+		return nil, fmt.Errorf("key: %w", err)
+	}
+	if r.Value, err = fields.bytes("value", "encoding"); err != nil {
+		return nil, fmt.Errorf("value: %w", err)
+	}
+	if r.Headers, err = parseJSONHeaders(fields["headers"]); err != nil {
+		return nil, err
+	}
+	return r, fields.readCoordinates(r)
+}
+
+// syntaxError says why line is not JSON.
+func syntaxError(line []byte) error {
+	decoder := json.NewDecoder(bytes.NewReader(line))
+	var syntax *json.SyntaxError
+	switch err := decoder.Decode(new(json.RawMessage)); {
+	case errors.As(err, &syntax):
+		return fmt.Errorf("not JSON: %w, at byte %d", err, syntax.Offset)
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("not JSON: unexpected end of JSON input")
+	}
+	return fmt.Errorf("not JSON: there is more after the object, at byte %d", decoder.InputOffset()+1)
+}
+
+// jsonFields are the members of an object as they were typed, by their names in lower case.
+type jsonFields map[string]json.RawMessage
+
+// objectFields splits an object whose names must be among known, each at most once. Decoding into
+// a struct would let the last of two silently win.
+func objectFields(object json.RawMessage, what string, known []string) (jsonFields, error) {
+	if object[0] != '{' {
+		return nil, fmt.Errorf("%s is an object, this is %s", what, jsonKind(object))
+	}
+	fields := make(jsonFields, len(known))
+	return fields, eachMember(object, func(name string, value json.RawMessage) error {
+		lower := strings.ToLower(name)
+		switch {
+		case !slices.Contains(known, lower):
+			return fmt.Errorf("%.80q is no field of %s, which has %s", name, what, strings.Join(known, ", "))
+		case fields[lower] != nil:
+			return fmt.Errorf("%q is given twice", lower)
+		}
+		fields[lower] = value
+		return nil
+	})
+}
+
+// eachMember visits the members of a valid object in their order.
+func eachMember(object json.RawMessage, visit func(name string, value json.RawMessage) error) error {
+	for member := range slices.Chunk(elements(object), 2) {
+		name, err := jsonBytes(member[0])
+		if err != nil {
+			return err
+		}
+		if err := visit(string(name), member[1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// elements splits a valid array into its values, or a valid object into names and values in turn.
+// json.Decoder's tokens give the same, but make produce half as fast.
+func elements(container json.RawMessage) []json.RawMessage {
+	all := make([]json.RawMessage, 0, 2*len(recordFields))
+	start, depth, inString := 1, 0, false
+	for i := 1; i < len(container); i++ {
+		switch c := container[i]; {
+		case inString && c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == '{' || c == '[':
+			depth++
+		case depth > 0 && (c == '}' || c == ']'):
+			depth--
+		case depth == 0 && (c == ',' || c == ':' || c == '}' || c == ']'):
+			if element := bytes.TrimSpace(container[start:i]); len(element) > 0 {
+				all = append(all, element)
+			}
+			start = i + 1
+		}
+	}
+	return all
+}
+
+func isNull(value json.RawMessage) bool { return value == nil || value[0] == 'n' }
+
+// jsonKind names the type of a valid JSON value.
+func jsonKind(value json.RawMessage) string {
+	switch value[0] {
+	case '{':
+		return "an object"
+	case '[':
+		return "an array"
+	case '"':
+		return "a string"
+	case 't', 'f':
+		return "a boolean"
+	case 'n':
+		return "null"
+	}
+	return "a number"
+}
+
+// jsonBytes is nil for null, the text of a string, and any other value as it was typed: its
+// numbers keep all their digits and its members their order.
+func jsonBytes(value json.RawMessage) ([]byte, error) {
+	switch {
+	case isNull(value):
+		return nil, nil
+	case value[0] != '"':
+		return value, nil
+	case !bytes.Contains(value, []byte(`\`)):
+		return value[1 : len(value)-1], nil
+	}
+	if err := checkEscapes(value); err != nil {
+		return nil, err
+	}
+	var text string
+	err := json.Unmarshal(value, &text)
+	return append([]byte{}, text...), err
+}
+
+// bytes is the content of a field, decoded as the field named encodedBy says.
+func (f jsonFields) bytes(name, encodedBy string) ([]byte, error) {
+	content, err := jsonBytes(f[name])
+	if err != nil {
+		return nil, err
+	}
+	encoding, err := jsonBytes(f[encodedBy])
+	switch {
+	case err != nil:
+		return nil, err
+	case content == nil || len(encoding) == 0:
+		return content, nil
+	case string(encoding) != base64Encoding:
+		return nil, fmt.Errorf("unknown encoding %.40q", encoding)
+	case f[name][0] != '"':
+		return nil, fmt.Errorf("not base64: it is %s", jsonKind(f[name]))
+	}
+	decoded, err := base64.StdEncoding.AppendDecode([]byte{}, content)
+	if err != nil {
+		return nil, fmt.Errorf("not base64: %w", err)
+	}
+	return decoded, nil
+}
+
+// readCoordinates reads topic, partition, offset and timestamp into r.
+func (f jsonFields) readCoordinates(r *Input) error {
+	for _, name := range []string{"topic", "partition", "offset", "timestamp"} {
+		content, err := jsonBytes(f[name])
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if content == nil {
+			continue
+		}
+		switch text := string(content); name {
+		case "topic":
+			r.Topic = text
+		case "partition":
+			n, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 32) // pandas writes 2.0
+			if err != nil || n < anyPartition {
+				return fmt.Errorf(`"partition" is %.40s, want the number of a partition`, f[name])
+			}
+			r.Partition, r.HasPartition = int32(n), n != anyPartition
+		case "offset":
+			if _, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 64); err != nil {
+				return fmt.Errorf(`"offset" is %.40s, want a whole number`, f[name])
+			}
+			r.Consumed = true
+		case "timestamp":
+			if r.Timestamp, err = parseTimestamp(text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// parseJSONHeaders reads a list of {"key","value"}, or an object with a member for each header.
+// Either may repeat a key, as Kafka's records may.
+func parseJSONHeaders(value json.RawMessage) (headers []kgo.RecordHeader, err error) {
+	switch {
+	case isNull(value):
+		return nil, nil
+	case value[0] == '{':
+		err := eachMember(value, func(name string, value json.RawMessage) error {
+			content, err := jsonBytes(value)
+			headers = append(headers, kgo.RecordHeader{Key: name, Value: content})
+			return err
+		})
+		return headers, err
+	case value[0] != '[':
+		return nil, fmt.Errorf(`"headers" is %s, want an array or an object`, jsonKind(value))
+	}
+	for _, object := range elements(value) {
+		header, err := parseJSONHeader(object)
+		if err != nil {
+			return nil, fmt.Errorf("header %d: %w", len(headers)+1, err)
+		}
+		headers = append(headers, header)
+	}
+	return headers, nil
+}
+
+func parseJSONHeader(object json.RawMessage) (kgo.RecordHeader, error) {
+	fields, err := objectFields(object, "a header", headerFields)
+	if err != nil {
+		return kgo.RecordHeader{}, err
+	}
+	if isNull(fields["key"]) {
+		return kgo.RecordHeader{}, errors.New(`there is no "key", which may be empty but not null`)
+	}
+	key, err := fields.bytes("key", "key_encoding")
+	if err != nil {
+		return kgo.RecordHeader{}, fmt.Errorf("key: %w", err)
+	}
+	value, err := fields.bytes("value", "encoding")
+	if err != nil {
+		return kgo.RecordHeader{}, fmt.Errorf("value: %w", err)
+	}
+	return kgo.RecordHeader{Key: string(key), Value: value}, nil
+}
+
+// checkEscapes rejects the escape of half a surrogate pair, which the decoder would replace with
+// U+FFFD.
+func checkEscapes(line []byte) error {
+	for i := 0; i+1 < len(line); i++ {
+		if line[i] != '\\' {
+			continue
+		}
+		i++ // what is escaped
+		unit, ok := escapedUnit(line[i-1:])
+		if !ok || !utf16.IsSurrogate(unit) {
+			continue
+		}
+		low, ok := escapedUnit(line[i+5:])
+		if !ok || utf16.DecodeRune(unit, low) == utf8.RuneError {
+			return fmt.Errorf(`\u%04x is half a character: give such bytes as base64, with "encoding":"base64"`, unit)
+		}
+		i += 10
+	}
+	return nil
+}
+
+// escapedUnit is the number in \uXXXX, if the text begins with it.
+func escapedUnit(text []byte) (rune, bool) {
+	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(string(text[2:6]), 16, 16)
+	return rune(n), err == nil
+}
