@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/metrics"
 	"github.com/millrace/millrace/server/internal/oauth"
+	"github.com/millrace/millrace/server/internal/relay"
 	"github.com/millrace/millrace/server/internal/users"
 )
 
@@ -35,6 +36,7 @@ type Broker struct {
 	router    *routing.Router
 	api       *api.Dispatcher
 	listeners *listeners
+	relay     *relay.Relay
 	logins    *login.Service
 	verifiers map[string]*oauth.Verifier // by listener
 	http      *httpapi.Server
@@ -143,6 +145,7 @@ func (b *Broker) begin(deps api.Deps) {
 	if !b.awaitBootstrapUser(deps) {
 		return
 	}
+	b.relay.Start()
 	if err := b.listeners.start(); err != nil {
 		select {
 		case b.fatal <- err:
@@ -215,6 +218,7 @@ func (b *Broker) close(graceful bool) error {
 			b.closeErr = b.host.Close()
 		}
 		b.listeners.wait()
+		b.relay.Stop(0)
 		b.closeErr = errors.Join(b.closeErr, b.api.Close())
 		if b.http != nil {
 			b.http.Close()
@@ -235,7 +239,10 @@ func (b *Broker) closeGracefully() error {
 	b.host.HandOverAll(ctx) // retry those whose followers were busy, while clients can still be redirected
 	b.router.AwaitRedirects(ctx, b.listeners.group.Connections)
 	b.drain()
+	var relayed sync.WaitGroup
+	relayed.Go(func() { b.relay.Stop(drainGrace) })
 	b.listeners.drain(drainGrace)
+	relayed.Wait()
 	b.api.Audit().Flush()
 	b.cancel()
 	return b.host.Shutdown(ctx)

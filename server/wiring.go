@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/server/internal/httpapi"
 	"github.com/millrace/millrace/server/internal/login"
 	"github.com/millrace/millrace/server/internal/network"
+	"github.com/millrace/millrace/server/internal/relay"
 )
 
 // hostConfig returns the configuration of the replication layer.
@@ -78,9 +79,12 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining, Report: b.api.Audit().Login})
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
+	b.relay = relay.New(b.context, cluster, b.api)
 	if s.http != nil {
 		b.info.HTTP = s.http.Addr().String()
-		b.http = httpapi.New(b.context, b.httpConfig(deps.Configs, deps.Memory))
+		config := b.httpConfig(deps.Configs, deps.Memory)
+		b.addAPI(&config, deps.Configs)
+		b.http = httpapi.New(b.context, config)
 		b.workers.Go(func() { b.http.Serve(s.http) })
 	}
 	b.workers.Go(func() { b.router.Run(b.context) })

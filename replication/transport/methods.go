@@ -116,6 +116,8 @@ const (
 	MethodLinks Method = 54
 	// MethodAudit asks the leader of the audit's partition to append records.
 	MethodAudit Method = 56
+	// MethodRelay asks a broker to serve a Kafka request for a client that the caller has logged in.
+	MethodRelay Method = 57
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -131,6 +133,7 @@ var methodNames = [...]string{
 	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats", MethodLinks: "Links",
 	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied", MethodAudit: "Audit",
+	MethodRelay: "Relay",
 }
 
 // String names the method in logs.

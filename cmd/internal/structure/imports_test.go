@@ -27,13 +27,13 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	under("server/internal", "principals"),
+	{"server/internal/principals", "server/recordtext"},
 	under("server/internal", "certs", "sasl", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
 	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "acl"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "quota")),
-	under("server/internal", "api/routing", "login", "api/access"),
-	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "audit"),
-	under("server/internal", "api", "httpapi"),
+	under("server/internal", "api/routing", "login", "api/access", "relay"),
+	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "audit", "gateway"),
+	under("server/internal", "api", "httpapi", "rest"),
 	{"server"},
 }
 

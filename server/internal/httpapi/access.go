@@ -28,6 +28,8 @@ type Access struct {
 	// CaughtUp is closed once the metadata has caught up. Until then it may lack a user, or have one
 	// that was deleted.
 	CaughtUp <-chan struct{}
+	// CheckHost, unless nil, rejects a request without a login that names a foreign host.
+	CheckHost func(*http.Request) error
 }
 
 // forMonitoring guards a route that shows the state of the cluster.
@@ -51,12 +53,18 @@ func (a *Access) forProfiles(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case a.Authorizer.Unguarded() && (!a.HasLogin || isClosed(a.CaughtUp)):
-			local(w, r)
 		case anonymousPasses && isLoopback(r):
-			h(w, r)
 		default:
 			guarded(w, r)
+			return
 		}
+		if a.CheckHost != nil {
+			if err := a.CheckHost(r); err != nil {
+				writeText(w, http.StatusMisdirectedRequest, err.Error()+"\n")
+				return
+			}
+		}
+		local(w, r)
 	}
 }
 

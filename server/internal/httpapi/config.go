@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"iter"
 	"log/slog"
+	"net/http"
 	"time"
 
 	"github.com/millrace/millrace/replication"
@@ -33,6 +34,8 @@ type Config struct {
 	TLS func() *tls.Config
 	// Access says who may use the routes; nil for a broker that has no users.
 	Access *Access
+	// API serves the paths below /api/v1/; nil for none.
+	API http.Handler
 
 	// Ready is closed when the broker can serve, and Stopping when it begins to stop.
 	Ready, Stopping <-chan struct{}

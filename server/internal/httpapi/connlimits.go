@@ -30,3 +30,15 @@ func limitConnections(limit int) func(net.Conn, http.ConnState) {
 		}
 	}
 }
+
+// detachKey is the key of a function in a connection's context that stops counting it.
+type detachKey struct{}
+
+// Detach takes a request's connection out of the limit, under which a stream would be the first to be
+// closed. The connection ends with the response. The caller must have a limit of its own.
+func Detach(w http.ResponseWriter, r *http.Request) {
+	if detach, ok := r.Context().Value(detachKey{}).(func()); ok {
+		w.Header().Set("Connection", "close")
+		detach()
+	}
+}

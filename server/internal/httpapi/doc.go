@@ -7,6 +7,7 @@
 //	/metrics       for Prometheus
 //	/version       the program's version
 //	/debug/pprof/  profiles, for clients on this machine only
+//	/api/v1/       passed on to package rest
 //
 // Its main object is the [Server], which only reads from the parts in its [Config]:
 //

@@ -39,8 +39,11 @@ func New(ctx context.Context, config Config) *Server {
 	mux.HandleFunc("GET /healthz", config.Access.forMonitoring(s.healthz))
 	mux.HandleFunc("GET /metrics", config.Access.forMonitoring(s.metrics.ServeHTTP))
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		writeText(w, http.StatusOK, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n")
+		writeText(w, http.StatusOK, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n/api/v1/openapi.json\n")
 	})
+	if config.API != nil {
+		mux.Handle("/api/v1/", config.API)
+	}
 	mux.HandleFunc("GET /version", s.version)
 	mux.HandleFunc("/debug/pprof/", config.Access.forProfiles(pprof.Index))
 	mux.HandleFunc("/debug/pprof/cmdline", config.Access.forProfiles(pprof.Cmdline))
@@ -49,6 +52,9 @@ func New(ctx context.Context, config Config) *Server {
 	mux.HandleFunc("/debug/pprof/trace", config.Access.forProfiles(pprof.Trace))
 	s.server = &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes}
 	s.server.ConnState = limitConnections(config.MaxConnections)
+	s.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, detachKey{}, func() { s.server.ConnState(c, http.StateHijacked) })
+	}
 	s.server.ErrorLog = slog.NewLogLogger(config.Logger.Handler(), slog.LevelWarn)
 	return s
 }

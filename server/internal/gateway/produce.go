@@ -1,0 +1,162 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/relay"
+)
+
+const (
+	// AnyPartition in a record leaves the choice to its key.
+	AnyPartition = -1
+	// batchBytes is where a batch ends, unless the topic's limit is lower.
+	batchBytes = 1 << 20
+)
+
+// byKey places keys as Java's client does. It has no state for records that have one.
+var byKey = kgo.StickyKeyPartitioner(nil).ForTopic("")
+
+// Checker returns a function that rejects a record which the topic cannot take. The caller checks all
+// records before Produce, so that a mistake in one writes none.
+func (t *Topic) Checker() func(*kgo.Record) error {
+	limits := t.gateway.config.Limits(t.meta)
+	limit := cmp.Or(limits.MaxBatchBytes, segment.MaxFrameSize)
+	return func(r *kgo.Record) error {
+		if segment.HeaderSize+encodedSize(r) > limit {
+			if size := len(buildBatch([]*kgo.Record{r})); size > limit {
+				return errorf(kerr.MessageTooLarge, "the record takes %d bytes, and max.message.bytes of topic %q is %d", size, t.Name(), limit)
+			}
+		}
+		switch {
+		case limits.RequireKeys && r.Key == nil:
+			return errorf(kerr.InvalidRecord, "the record has no key, and topic %q is compacted", t.Name())
+		case r.Partition != AnyPartition:
+			return t.checkPartition(r.Partition)
+		}
+		return nil
+	}
+}
+
+// Produce writes records, sets their partitions and offsets, and returns the failure of each that
+// has one. A partition's records keep their order, and none is sent after one has failed. Records
+// without key and partition all go to the same partition.
+//
+// It sends a batch again only after a definite rejection, so it never writes a record twice.
+func (t *Topic) Produce(ctx context.Context, records []*kgo.Record) map[*kgo.Record]*Error {
+	byPartition, keyless := map[int32][]*kgo.Record{}, t.anyLed()
+	for _, r := range records {
+		switch {
+		case r.Partition != AnyPartition:
+		case r.Key != nil:
+			r.Partition = int32(byKey.Partition(r, int(t.Partitions())))
+		default:
+			r.Partition = keyless
+		}
+		byPartition[r.Partition] = append(byPartition[r.Partition], r)
+	}
+	limit := min(cmp.Or(t.gateway.config.Limits(t.meta).MaxBatchBytes, batchBytes), batchBytes)
+	failures, deadline := map[*kgo.Record]*Error{}, time.Now().Add(leaderTimeout)
+	var mu sync.Mutex
+	fail := func(records []*kgo.Record, failure *Error) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, r := range records {
+			failures[r] = failure
+		}
+	}
+	var writers errgroup.Group
+	writers.SetLimit(concurrency)
+	for partition, left := range byPartition {
+		writers.Go(func() error {
+			for len(left) > 0 {
+				batch := firstBatch(left, limit)
+				left = left[len(batch):]
+				if failure := t.atLeader(ctx, partition, deadline, func(node metadata.NodeID) *Error { return t.send(ctx, node, batch) }); failure != nil {
+					fail(batch, failure)
+					fail(left, errorf(kerr.OperationNotAttempted, "an earlier record for partition %d has failed", partition))
+					break
+				}
+			}
+			return nil
+		})
+	}
+	_ = writers.Wait() // the failures are in the map
+	return failures
+}
+
+// anyLed returns a random partition that has a leader, if any has.
+func (t *Topic) anyLed() (partition int32) {
+	first := rand.Int32N(t.Partitions())
+	for i := range t.Partitions() {
+		partition = (first + i) % t.Partitions()
+		if _, led := t.leader(partition); led {
+			break
+		}
+	}
+	return partition
+}
+
+func firstBatch(records []*kgo.Record, limit int) []*kgo.Record {
+	size := segment.HeaderSize
+	for i, r := range records {
+		if size += encodedSize(r); size > limit && i > 0 {
+			return records[:i]
+		}
+	}
+	return records
+}
+
+func buildBatch(records []*kgo.Record) []byte {
+	all, now := make([]segment.Record, len(records)), time.Now().UnixMilli()
+	for i, r := range records {
+		if all[i] = (segment.Record{Timestamp: now, Key: r.Key, Value: r.Value}); !r.Timestamp.IsZero() {
+			all[i].Timestamp = r.Timestamp.UnixMilli()
+		}
+		for _, h := range r.Headers {
+			all[i].Headers = append(all[i].Headers, segment.RecordHeader(h))
+		}
+	}
+	return segment.Build(all, segment.BuildOptions{})
+}
+
+// send writes one batch, and sets the offsets of its records.
+func (t *Topic) send(ctx context.Context, node metadata.NodeID, batch []*kgo.Record) *Error {
+	partition := batch[0].Partition
+	response, err := t.request(ctx, node, &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: int32(leaderTimeout.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{Topic: t.Name(), Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: buildBatch(batch)}}}}}, maxResponse)
+	switch {
+	case errors.Is(err, relay.ErrNotSent):
+		return unreachable(partition, err)
+	case err != nil:
+		return &Error{Code: kerr.RequestTimedOut, Message: fmt.Sprintf("partition %d: no response from %v", partition, err), Unknown: true}
+	}
+	for _, topic := range response.(*kmsg.ProduceResponse).Topics {
+		for _, p := range topic.Partitions {
+			if failure := partitionError(partition, p.ErrorCode, p.ErrorMessage); failure != nil {
+				failure.Unknown = slices.Contains([]*kerr.Error{kerr.RequestTimedOut, kerr.NotEnoughReplicasAfterAppend, kerr.UnknownServerError}, failure.Code)
+				return failure
+			}
+			if p.Partition == partition {
+				for i, r := range batch {
+					r.Offset = p.BaseOffset + int64(i)
+				}
+				return nil
+			}
+		}
+	}
+	return &Error{Code: kerr.UnknownServerError, Message: fmt.Sprintf("the response lacks partition %d", partition), Unknown: true}
+}

@@ -1,0 +1,182 @@
+// Package relay sends a Kafka request to any broker, for a client that this broker has logged in. The
+// request passes the same chain as one from a listener, so ACLs, quotas and the audit apply.
+//
+// Another broker is reached through the RPC port, whose peers are trusted. No listener ever accepts a
+// principal that is only claimed.
+package relay
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/millrace/millrace/replication/metadata"
+	"github.com/millrace/millrace/replication/transport"
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/network"
+)
+
+// ClientID is the client id of every request, by which a quota can name them.
+const ClientID = "millrace-http"
+
+// ErrNotSent reports that no handler has seen a request. After any other error one may have.
+var ErrNotSent = errors.New("the broker is down or busy")
+
+// ErrTooLarge reports a response above the caller's limit.
+var ErrTooLarge = network.ErrResponseTooLarge
+
+// peerMemory bounds the requests of other brokers. It is well below the transport's own bound, at
+// which snapshots and repairs would wait behind them.
+const peerMemory = transport.DefaultPeerMemory / 2
+
+// Peers is the RPC port.
+type Peers interface {
+	Node() metadata.NodeID
+	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error)
+	Handle(method transport.Method, handler transport.Handler)
+}
+
+// Relay is one broker's end. It is safe for concurrent use.
+type Relay struct {
+	peers    Peers
+	handler  network.Handler
+	ctx      context.Context
+	cancel   context.CancelFunc
+	inFlight sync.WaitGroup
+	memory   *semaphore.Weighted // see peerMemory
+
+	mu               sync.Mutex // guards the rest
+	started, stopped bool
+}
+
+// caller precedes the request in a call, as JSON after its length.
+type caller struct {
+	Principal  []byte `json:"principal"` // bytes, since JSON would alter a name that is not UTF-8
+	ByPassword bool   `json:"by_password"`
+	Client     string `json:"client"`
+	Listener   string `json:"listener"`
+	Limit      int64  `json:"limit"` // of the response, in bytes
+}
+
+// New returns a Relay that serves nothing before Start. Its requests end with ctx.
+func New(ctx context.Context, peers Peers, handler network.Handler) *Relay {
+	r := &Relay{peers: peers, handler: handler, memory: semaphore.NewWeighted(peerMemory)}
+	r.ctx, r.cancel = context.WithCancel(ctx)
+	peers.Handle(transport.MethodRelay, r.handle)
+	return r
+}
+
+// Start begins to serve. The metadata, with its ACLs, must have caught up.
+func (r *Relay) Start() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.started = true
+}
+
+// Serving reports whether Start was called, and Stop was not.
+func (r *Relay) Serving() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.started && !r.stopped
+}
+
+// Stop rejects new requests, and waits for those in flight. It cancels them after grace.
+func (r *Relay) Stop(grace time.Duration) {
+	r.mu.Lock()
+	r.stopped = true
+	r.mu.Unlock()
+	defer r.cancel()
+	defer time.AfterFunc(grace, r.cancel).Stop()
+	r.inFlight.Wait()
+}
+
+// Request returns a broker's response of up to limit bytes. The caller sets the request's version,
+// which must be a flexible one, and honors the throttle time.
+func (r *Relay) Request(ctx context.Context, node metadata.NodeID, who acl.Subject, request kmsg.Request, limit int64) (kmsg.Response, error) {
+	from := caller{[]byte(who.Principal), who.ByPassword, who.Client, who.Listener, limit}
+	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID))
+	frame := formatter.AppendRequest(nil, request, 0)[4:]
+	var reply []byte
+	var err error
+	if node == r.peers.Node() {
+		reply, err = r.serve(ctx, from, frame)
+	} else {
+		reply, err = r.call(ctx, node, from, frame)
+	}
+	const header = 4 + 4 + 1 // length, correlation id, no tagged fields
+	if err == nil && len(reply) < header {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
+		return nil, fmt.Errorf("broker %d: %w", node, err)
+	}
+	response := request.ResponseKind()
+	return response, response.ReadFrom(reply[header:])
+}
+
+// call uses the connection for segment files: on those of Raft, requests that wait for a commit could
+// fill the memory that its entries need.
+func (r *Relay) call(ctx context.Context, node metadata.NodeID, from caller, frame []byte) ([]byte, error) {
+	head, _ := json.Marshal(from) // no field can fail
+	reply, err := r.peers.Call(ctx, node, transport.Seed, transport.MethodRelay, slices.Concat(binary.AppendUvarint(nil, uint64(len(head))), head, frame))
+	remote, _ := errors.AsType[*transport.RemoteError](err)
+	switch {
+	case errors.Is(err, transport.ErrPeerDown), err == nil && len(reply) == 0:
+		return nil, ErrNotSent
+	case remote != nil && remote.Code == transport.CodeTooLarge:
+		return nil, ErrTooLarge
+	case remote != nil && remote.Code == transport.CodeUnknownMethod:
+		return nil, fmt.Errorf("%w: it is starting, or its version has no HTTP API", ErrNotSent)
+	}
+	return reply, err
+}
+
+// handle serves a peer's call. An empty reply stands for ErrNotSent.
+func (r *Relay) handle(call *transport.Request) {
+	var from caller
+	size, n := binary.Uvarint(call.Body)
+	if call.Peer.Cluster == "" || n <= 0 || size > uint64(len(call.Body)-n) || json.Unmarshal(call.Body[n:n+int(size)], &from) != nil {
+		call.ReplyError(errors.New("not a request that a member of the cluster has relayed"))
+		return
+	}
+	const callOverhead = 4 << 10
+	cost := int64(len(call.Body) + callOverhead)
+	if !r.memory.TryAcquire(cost) {
+		call.Reply()
+		return
+	}
+	defer r.memory.Release(cost)
+	switch reply, err := r.serve(call.Context(), from, call.Body[n+int(size):]); err {
+	case nil, ErrNotSent:
+		call.Reply(reply)
+	case ErrTooLarge:
+		call.ReplyError(&transport.RemoteError{Code: transport.CodeTooLarge})
+	default:
+		call.ReplyError(err)
+	}
+}
+
+func (r *Relay) serve(ctx context.Context, from caller, frame []byte) ([]byte, error) {
+	r.mu.Lock()
+	if !r.started || r.stopped {
+		r.mu.Unlock()
+		return nil, ErrNotSent
+	}
+	r.inFlight.Add(1)
+	r.mu.Unlock()
+	defer r.inFlight.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.ctx, cancel)()
+	session := &network.Session{Listener: from.Listener, Principal: string(from.Principal), ByPassword: from.ByPassword, RemoteAddr: from.Client}
+	return network.Exchange(ctx, r.handler, session, frame, from.Limit)
+}
