@@ -22,6 +22,7 @@ func TestFinalizeUpgrades(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := open("new", false)
+	apiClient{TB: t, broker: b}.want("GET", recordsOfT, "", 400, "cluster level 4")
 	level := b.host.Meta().View().TargetLevel()
 	if err := b.Close(); err != nil || level != 1 {
 		t.Fatalf("level %d without the option (%v)", level, err)

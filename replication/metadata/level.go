@@ -25,6 +25,8 @@ const (
 	SecurityLevel Level = 4
 	// JournalLevel brings the journal in each data directory.
 	JournalLevel Level = 4
+	// RelayLevel brings the requests that brokers relay for the HTTP API.
+	RelayLevel Level = 4
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
 	NewestLevel Level = 4
 )
@@ -88,7 +90,7 @@ var levels = [NewestLevel + 1]levelSpec{
 			numberDeleteACLs: 1, numberAlterQuotas: 1, numberRevokeSerials: 1, numberSetSwitches: 1,
 			numberSetListeners: 1,
 		},
-		methods:   []uint8{52, 54, 56},
+		methods:   []uint8{52, 54, 56, 57},
 		frameKind: 6,
 		voidCode:  10,
 	},

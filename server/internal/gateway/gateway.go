@@ -134,6 +134,10 @@ type Topic struct {
 // Open finds a topic for acl.Read or acl.Write. The leaders authorize each request; Open does so too,
 // so that a caller without rights does not learn whether the topic exists.
 func (g *Gateway) Open(ctx context.Context, who acl.Subject, operation kmsg.ACLOperation, name string) (*Topic, error) {
+	// The target is enough: every broker then has the method, and nothing new is stored.
+	if err := g.config.Cluster.View().TargetLevel().Require(metadata.RelayLevel, "the HTTP API"); err != nil {
+		return nil, errorf(kerr.UnsupportedVersion, "%v", err)
+	}
 	// Allowed is asked first, since in mode log the leaders report what is missing.
 	if action := (acl.Action{Operation: operation, Type: acl.Topic, Name: name}); !g.config.Authorizer.Allowed(who, action) {
 		if denial := g.config.Authorizer.Authorize(who, action); denial != nil {
