@@ -174,7 +174,7 @@ func (r *fakeReplica) StartElection(begun func()) {
 		if other.silent {
 			continue
 		}
-		other.state.Leader = "" // it is in the next term
+		other.state.Leader, other.state.Term = "", other.state.Term+1
 		if won {
 			other.state.Leader = r.state.Replica
 		}

@@ -71,7 +71,9 @@ type Detector struct {
 	// suspectedLeaders holds the leader that this node has agreed to replace, for each group.
 	suspectedLeaders map[transport.GroupID]raft.ServerID
 	// notLeaders holds the last term in which a peer has reported that it does not lead a group.
-	notLeaders map[notLeaderReply]segment.Term
+	notLeaders map[peerReplica]segment.Term
+	// pollers holds the replicas that have polled for lack of a leader since the last scan.
+	pollers map[peerReplica]bool
 }
 
 // New returns a Detector. It accepts NotLeader at once, and does everything else in Run.
@@ -81,7 +83,8 @@ func New(config Config) *Detector {
 		campaigns:        make(chan struct{}, maxCampaigns),
 		probes:           map[metadata.NodeID]*suspicionProbe{},
 		suspectedLeaders: map[transport.GroupID]raft.ServerID{},
-		notLeaders:       map[notLeaderReply]segment.Term{},
+		notLeaders:       map[peerReplica]segment.Term{},
+		pollers:          map[peerReplica]bool{},
 	}
 }
 

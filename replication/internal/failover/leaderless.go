@@ -39,6 +39,8 @@ type leaderlessGroup struct {
 	agreed     time.Time     // when a majority first agreed, since the last election
 	backoff    time.Duration // multiplies electionTimeout
 	noMajority bool          // no majority agreed in the last poll
+	last       *groupPoll    // nil before the first poll
+	polled     bool          // a peer has polled about the group since
 }
 
 // watchLeaderless finds leaderless groups and starts their elections until ctx ends. When a
@@ -63,14 +65,41 @@ func (d *Detector) watchLeaderless(ctx context.Context) {
 			}
 		case <-tick.C:
 			d.findLeaderless(groups)
+			d.endBackoffs(groups)
 			d.electLeaderless(ctx, groups)
 		}
 	}
 }
 
-// A notLeaderReply identifies a node that has reported that its replica of a group does not lead.
-// Each node reports only on itself, so one node's report never replaces another's.
-type notLeaderReply struct {
+// endBackoffs makes the groups without a majority due in which a poll would now end differently.
+// A voter that did not agree has polled, so it knows no leader either. Or a peer has polled and then
+// begun a term, in which no replica follows the former leader any more.
+func (d *Detector) endBackoffs(groups map[transport.GroupID]*leaderlessGroup) {
+	d.mu.Lock()
+	pollers := maps.Clone(d.pollers)
+	clear(d.pollers)
+	d.mu.Unlock()
+	for peer := range pollers {
+		if g := groups[peer.group]; g != nil && g.noMajority {
+			g.polled = true
+			if g.last.lacks(peer.node) {
+				g.next = time.Now()
+			}
+		}
+	}
+	for _, g := range groups {
+		if !g.polled {
+			continue
+		}
+		if st, ok := g.candidate.VoterState(); ok && st.Term > g.last.Term {
+			g.next = time.Now()
+		}
+	}
+}
+
+// A peerReplica is another node's replica of a group. Each node reports only on its own, so one
+// node's report never replaces another's.
+type peerReplica struct {
 	group transport.GroupID
 	node  metadata.NodeID
 }
@@ -80,7 +109,7 @@ type notLeaderReply struct {
 func (d *Detector) NotLeader(group transport.GroupID, by metadata.NodeID, term segment.Term) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	reply := notLeaderReply{group, by}
+	reply := peerReplica{group, by}
 	d.notLeaders[reply] = max(d.notLeaders[reply], term)
 }
 
@@ -92,7 +121,7 @@ func (d *Detector) hasLeader(st raftutil.VoterState) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	term, reported := d.notLeaders[notLeaderReply{st.Group, node}]
+	term, reported := d.notLeaders[peerReplica{st.Group, node}]
 	return !reported || st.Term > term
 }
 
@@ -193,7 +222,7 @@ func (d *Detector) electOne(ctx context.Context, g *leaderlessGroup, s *groupPol
 		g.backoff = 1
 	}
 	now, wait := time.Now(), d.timeout(g.backoff, others)
-	g.noMajority = !majority
+	g.noMajority, g.last, g.polled = !majority, s, false
 	if majority && g.agreed.IsZero() {
 		g.agreed = now
 	}
@@ -212,6 +241,9 @@ func (d *Detector) electOne(ctx context.Context, g *leaderlessGroup, s *groupPol
 // handleLeaderless responds to a peer whose replicas know no leader.
 func (d *Detector) handleLeaderless(r *transport.Request) {
 	d.respond(r, func(from metadata.NodeID, _ transport.Suspicion, st raftutil.VoterState) bool {
+		d.mu.Lock()
+		d.pollers[peerReplica{st.Group, from}] = true
+		d.mu.Unlock()
 		return !d.hasLeader(st) || st.Leader != st.Replica && raftutil.RunsOn(st.Leader, from)
 	})
 }

@@ -211,3 +211,29 @@ func TestTurnsAfterLongWithoutAMajority(t *testing.T) {
 		}
 	})
 }
+
+// Three of five are left. Node 2 still follows node 1, which has stepped down, and so agrees only
+// with that one. Node 3 has the only log that can win, and comes back after the others have backed off.
+func TestLongestLogReturnsToAFormerLeader(t *testing.T) {
+	for away := 10 * time.Second; away < 20*time.Second; away += time.Second {
+		inBubble(t, 5, 1, func(w *testCluster) {
+			setSilent := func(silent bool) {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				w.nodes[2].replicas[0].silent = silent
+				w.wins = func(r *fakeReplica) bool { return r.node.id == 3 }
+			}
+			setSilent(true)
+			w.log(3, 99, 999)
+			w.kill(4)
+			w.kill(5)
+			w.forget(1, 3)
+			w.pass(away)
+			w.fault(func() { setSilent(false) })
+			w.pass(2*electionTimeout + 5*scanInterval)
+			if st, _ := w.nodes[1].replicas[0].VoterState(); st.Leader != serverID(3) {
+				t.Errorf("after %v away: campaigns %+v", away, w.campaigns)
+			}
+		})
+	}
+}

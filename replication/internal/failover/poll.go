@@ -109,6 +109,11 @@ func (s *groupPoll) counts(from metadata.NodeID, a transport.Agreement) bool {
 	return err == nil && node == from && slices.Contains(s.Voters, a.Replica) && !counted
 }
 
+// lacks reports whether a node has a voter that did not agree.
+func (s *groupPoll) lacks(node metadata.NodeID) bool {
+	return slices.ContainsFunc(s.Voters, func(id raft.ServerID) bool { return s.counts(node, transport.Agreement{Replica: id}) })
+}
+
 // rank returns the local replica's place among the voters that agree, 0 for the first choice, and
 // whether they are a majority.
 func (s *groupPoll) rank() (rank int, majority bool) {
