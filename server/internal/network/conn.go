@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -21,17 +22,23 @@ import (
 // conn is one client connection. Its reader goroutine decodes requests and puts them, as calls,
 // into a bounded queue. Its writer goroutine takes them in that order, gets the response of each
 // and writes it. So responses keep the order of requests, while Pipelined requests, which begin on
-// the reader, overlap.
+// the reader, overlap. The reader responds to a login itself, and starts the writer for the first
+// other request: each goroutine of a stalled client makes every garbage collection longer.
 type conn struct {
-	listener *Listener
-	socket   net.Conn // as accepted: for deadlines, options and Close, which never blocks on it
-	stream   net.Conn // what the reader reads: the socket, or TLS above it
-	sealer   *sealer  // nil without TLS
-	session  Session
-	handler  SessionHandler
-	logger   *slog.Logger
-	opened   time.Time
-	calls    chan *call // from the reader to the writer
+	listener  *Listener
+	socket    net.Conn // as accepted: for deadlines, options and Close, which never blocks on it
+	stream    net.Conn // what the reader reads: the socket, or TLS above it
+	sealer    *sealer  // nil without TLS
+	session   Session
+	handler   SessionHandler
+	logger    *slog.Logger
+	opened    time.Time
+	calls     chan *call // from the reader to the writer
+	writer    sync.WaitGroup
+	hasWriter bool // reader only
+	// out belongs to the writer, and to the reader while no call is in flight. It is nil after a
+	// failed write.
+	out *responseWriter
 
 	// ctx ends when the connection is given up, with the first reason as its cause.
 	ctx    context.Context
@@ -42,7 +49,7 @@ type conn struct {
 
 	// recentControl holds call.done of the last requests that are not Pipelined. Reader only.
 	recentControl [freeCalls]chan struct{}
-	pacer         admission.Pacer // writer only
+	pacer         admission.Pacer // belongs to whoever has out
 
 	// loginValid says that the client is logged in, and loginUntil until when; zero for ever. Reader
 	// only.
@@ -100,17 +107,14 @@ func (c *conn) serve() {
 		c.reportEnd(context.Cause(c.ctx))
 		return
 	}
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		c.writeLoop()
-	}()
+	c.out = newResponseWriter(c.listener, c.socket, &c.session.Account)
+	c.out.sealer = c.sealer
 	err := c.readLoop()
 	if !errors.Is(err, admission.ErrDraining) {
 		c.cancel(err) // the client will get no responses, so end its long polls
 	}
 	close(c.calls)
-	<-written
+	c.writer.Wait()
 	c.cancel(admission.ErrDraining)
 	if err := context.Cause(c.ctx); errors.Is(err, errTLSOnPlaintext) {
 		c.rejectTLS()
@@ -153,6 +157,10 @@ func (c *conn) readLoop() (err error) {
 			ordered = nil
 		}
 		next.pending = c.handler.Begin(c.ctx, &next.request)
+		if !c.hasWriter {
+			c.hasWriter = true
+			c.writer.Go(c.writeLoop)
+		}
 		select {
 		case c.calls <- next:
 		case <-c.ctx.Done():
@@ -179,21 +187,22 @@ func (c *conn) wait(done <-chan struct{}) bool {
 
 // writeLoop is the writer goroutine.
 func (c *conn) writeLoop() {
-	out := newResponseWriter(c.listener, c.socket, &c.session.Account)
-	out.sealer = c.sealer
-	failed := false
 	for next := range c.calls {
-		if failed {
-			c.abandon(next)
-			continue
-		}
-		if err := c.writeResponse(out, next); err != nil {
-			failed = true
-			c.cancel(err)
-			c.socket.Close() // wakes the reader, which closes the queue
-		}
-		c.release(next)
+		c.finish(next)
 	}
+}
+
+// finish responds to a call and releases it.
+func (c *conn) finish(next *call) {
+	if c.out == nil {
+		c.abandon(next)
+		return
+	}
+	if err := c.writeResponse(c.out, next); err != nil {
+		c.out = nil
+		c.abort(err) // wakes the reader, which closes the queue
+	}
+	c.release(next)
 }
 
 // abandon ends a call whose response cannot be sent. It joins the work that Begin has started.

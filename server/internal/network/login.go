@@ -155,8 +155,7 @@ func (c *conn) converse(reader *bufio.Reader, began time.Time) (LoginProgress, e
 		}
 		c.inFlight.Add(1)
 		next.pending = c.handler.Begin(c.ctx, &next.request)
-		c.calls <- next // the queue is empty
-		if <-next.done; c.ctx.Err() != nil {
+		if c.finish(next); c.ctx.Err() != nil {
 			return progress, context.Cause(c.ctx)
 		}
 	}
