@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -151,7 +150,10 @@ func inflate(dst, frame []byte, codec Codec, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer stream.close()
-	out := append(slices.Grow(dst, InflateRoom(frame, codec, limit)), make([]byte, HeaderSize)...)
+	if room := len(dst) + InflateRoom(frame, codec, limit); cap(dst) < room {
+		dst = append(make([]byte, 0, room), dst...) // slices.Grow would round up
+	}
+	out := append(dst, make([]byte, HeaderSize)...)
 	for {
 		if len(out) == cap(out) {
 			out = append(out, 0)[:len(out)]

@@ -381,8 +381,7 @@ func TestStatedSize(t *testing.T) {
 	if got := StatedSize(frame[:HeaderSize+5], CodecZstd) + StatedSize(frame, CodecGzip); got != 0 {
 		t.Errorf("half a header, or another codec, states %d bytes", got)
 	}
-	const page = 8 << 10 // to which the allocator rounds up
-	if plain, err := Inflate(frame, size); err != nil || cap(plain) > HeaderSize+size+page {
+	if plain, err := Inflate(frame, size); err != nil || cap(plain) > HeaderSize+size {
 		t.Errorf("inflated into %d bytes: %v", cap(plain), err)
 	}
 	twice := append(frame, frame[HeaderSize:]...)
