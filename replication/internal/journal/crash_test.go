@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -45,6 +46,18 @@ func TestCrashAtEveryPoint(t *testing.T) {
 		t.Error("the ring never wrapped")
 	}
 	t.Attr("cases", fmt.Sprint(cases, " crash: journal"))
+}
+
+// A crash must not keep the node.json that announces a journal, and lose the journal's name. Few
+// mixtures of the unsynced changes would, so this draws many.
+func TestCrashInTheFirstCommit(t *testing.T) {
+	r := newRig(t, 1, smallRing, metadata.JournalLevel)
+	for i := 0; !r.journal.config.Node.State().Journal; i++ {
+		before := r.snapshot()
+		for _, w := range r.disk.Wrecks(100, func() { must(t, r.append(i%testFiles, 100)) }) {
+			requireReplayed(t, w.Where, w.Disk, before, r.model)
+		}
+	}
 }
 
 func TestCrashInAReplay(t *testing.T) {
@@ -134,6 +147,7 @@ func TestCorruptJournal(t *testing.T) {
 		if found, _ := Audit(disk, dataDir); len(found.Findings) != 1 {
 			t.Errorf("%s: the audit finds %v", what, found.Findings)
 		}
+		corrupt, _ := vfs.ReadFile(disk, path, 1<<20)
 		wrecks := []crashfs.Wreck{{Disk: disk}}
 		if what == "header" {
 			wrecks = disk.Wrecks(1, func() { must(t, replay(disk)) })
@@ -148,7 +162,11 @@ func TestCorruptJournal(t *testing.T) {
 			if err := compare(w.Disk, released, released); err != nil || markedLost(w.Disk) != testFiles {
 				t.Fatalf("%s, %s: %v, %d replicas on probation", what, w.Where, err, markedLost(w.Disk))
 			}
-			if kept, _ := w.Disk.List(dataDir + "/quarantine"); len(kept) == 0 && what != "missing" {
+			kept, _ := w.Disk.List(dataDir + "/quarantine")
+			if what != "missing" && !slices.ContainsFunc(kept, func(name string) bool {
+				content, err := vfs.ReadFile(w.Disk, dataDir+"/quarantine/"+name, 1<<20)
+				return err == nil && bytes.Equal(content, corrupt)
+			}) {
 				t.Errorf("%s, %s: no copy was kept", what, w.Where)
 			}
 		}
