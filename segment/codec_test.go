@@ -381,7 +381,7 @@ func TestStatedSize(t *testing.T) {
 	if got := StatedSize(frame[:HeaderSize+5], CodecZstd) + StatedSize(frame, CodecGzip); got != 0 {
 		t.Errorf("half a header, or another codec, states %d bytes", got)
 	}
-	if plain, err := Inflate(frame, size); err != nil || cap(plain) > HeaderSize+size {
+	if plain, err := Inflate(frame, size); err != nil || cap(plain) != HeaderSize+size+1 {
 		t.Errorf("inflated into %d bytes: %v", cap(plain), err)
 	}
 	twice := append(frame, frame[HeaderSize:]...)

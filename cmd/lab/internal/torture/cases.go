@@ -33,6 +33,7 @@ var minima = map[string]int{
 	"ENOSPC: votes":       9,
 	"crash: first start":  520,
 	"crash: folders":      160,
+	"crash: journal":      2800,
 	"crash: partitions":   900,
 	"crash: topic delete": 600,
 	"crash: votes":        59,
@@ -72,6 +73,7 @@ var minima = map[string]int{
 	"damage: file, stopped":        128,
 	"damage: helical":              12,
 	"damage: older, and a vote":    4,
+	"failed calls: journal":        115,
 	"failed sync":                  160,
 	"second crash, in the start":   23000,
 }
