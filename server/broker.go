@@ -39,6 +39,7 @@ type Broker struct {
 	relay     *relay.Relay
 	logins    *login.Service
 	verifiers map[string]*oauth.Verifier // by listener
+	signOn    *oauth.CodeFlow            // of the console, or nil
 	http      *httpapi.Server
 	meters    *metrics.Meters
 	info      Info
@@ -108,6 +109,9 @@ func Open(ctx context.Context, config Config) (*Broker, error) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	if b.verifiers, err = newVerifiers(&b.config); err != nil {
+		return nil, fmt.Errorf("configuration: %w", err)
+	}
+	if b.signOn, err = b.newSignOn(settings.OIDCClient()); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	sockets, err := listen(ctx, &b.config)

@@ -2,41 +2,74 @@ package server
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"net"
+	"net/http"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/replication/metadata"
 	"github.com/millrace/millrace/segment"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/console"
 	"github.com/millrace/millrace/server/internal/gateway"
+	"github.com/millrace/millrace/server/internal/history"
 	"github.com/millrace/millrace/server/internal/httpapi"
+	"github.com/millrace/millrace/server/internal/oauth"
 	"github.com/millrace/millrace/server/internal/rest"
+	"github.com/millrace/millrace/server/internal/restproxy"
 	"github.com/millrace/millrace/server/internal/sasl"
+	"github.com/millrace/millrace/server/internal/tags"
+	"github.com/millrace/millrace/server/internal/web"
+	"github.com/millrace/millrace/server/recordtext"
 )
 
-// addAPI puts the HTTP API into the configuration of the HTTP address. Its memory is apart from that
-// of the listeners, so that stalled HTTP clients hold up no Kafka client.
-func (b *Broker) addAPI(config *httpapi.Config, live *configs.Live) {
-	guard := b.apiGuard(config, live.Static())
-	memory := max(live.Static().RequestMemory/4, rest.MinBodyMemory)
-	config.Access.CheckHost = guard.CheckHost
-	config.API = rest.New(rest.Config{
+// addRoutes puts the console, the HTTP API and the REST Proxy into the configuration of the HTTP address.
+// Their memory is apart from that of the listeners, so that stalled HTTP clients hold up no Kafka client.
+// A broker without the address needs them too, for what the others ask it.
+func (b *Broker) addRoutes(config *httpapi.Config, live *configs.Live) {
+	cluster, guard := hostCluster{b.host}, b.apiGuard(config, live.Static())
+	memory := max(live.Static().RequestMemory/4, web.MinBodyMemory)
+	shared := web.New(web.Config{
 		Guard: guard, BodyMemory: memory, MaxStreams: config.MaxConnections, Detach: httpapi.Detach, Stopping: b.stopping,
 		Gateway: gateway.New(gateway.Config{
-			Cluster: hostCluster{b.host}, Authorizer: b.api.Authorizer(), Request: b.relay.Request, ReadMemory: memory,
+			Cluster: cluster, Authorizer: b.api.Authorizer(), Request: b.relay.Request, ReadMemory: memory,
 			Limits: func(t *metadata.Topic) segment.Limits { return live.Topic(t).Limits },
 		}),
+	})
+	recorder := history.New(history.Config{Relay: b.relay, View: cluster.View, Storage: b.host, Meters: b.meters, Groups: b.api.Groups(),
+		Process: func() (int, []tags.Warning) {
+			p := b.process()
+			return p.Connections, p.Warnings
+		}})
+	pages := console.New(console.Config{Server: shared, Cluster: cluster, Authorizer: b.api.Authorizer(), History: recorder, Version: b.config.Version,
+		SignOn: b.signOn, RedirectURL: live.Static().OIDCClient().RedirectURL})
+	proxy := restproxy.New(shared, cluster, b.relay)
+	config.Access.CheckHost, config.Console = guard.CheckHost, guard.Mode != configs.HTTPOff
+	config.Routes = map[string]http.Handler{rest.Prefix: rest.New(shared), console.Prefix: pages}
+	for _, prefix := range restproxy.Prefixes {
+		config.Routes[prefix] = proxy
+	}
+	b.workers.Go(func() {
+		recorder.Run(b.stopping)
+		proxy.Wait()
+		pages.Wait()
 	})
 }
 
 // apiGuard accepts the logins that some listener accepts by themselves, so that the API lets nobody
 // in who could not use the Kafka protocol.
-func (b *Broker) apiGuard(config *httpapi.Config, settings *configs.Broker) rest.Guard {
-	guard := rest.Guard{
+func (b *Broker) apiGuard(config *httpapi.Config, settings *configs.Broker) web.Guard {
+	guard := web.Guard{
 		HTTPAPI: settings.HTTPAPI(), TLS: config.TLS != nil, Loopback: net.ParseIP(hostOf(b.info.HTTP)).IsLoopback(),
 		HasLogin: config.Access.HasLogin, Logins: b.logins, FailureDelay: config.Access.FailureDelay,
 		Advertised: b.advertisedHosts, Serving: func() bool { return b.relay.Serving() && b.stopping.Err() == nil },
+	}
+	guard.Sessions = web.NewSessions(hostCluster{b.host}, b.relay)
+	if len(b.certificateLogins()) > 0 {
+		guard.Certificate = b.checkHTTPCertificate
 	}
 	enabled := map[string]bool{}
 	guard.Offered = func(name string) bool {
@@ -47,7 +80,7 @@ func (b *Broker) apiGuard(config *httpapi.Config, settings *configs.Broker) rest
 		})
 	}
 	for _, l := range b.config.listeners {
-		if clientAuth, own := l.Setting(configs.ClientAuthKey); !l.Protocol.SASL() || l.Protocol.TLS() && own && strings.EqualFold(clientAuth, "required") {
+		if !takesSASLAlone(l) {
 			continue
 		}
 		offered, _ := l.SASL() // Open has checked it
@@ -75,4 +108,31 @@ func (b *Broker) advertisedHosts() []string {
 		hosts = append(hosts, hostOf(own.KafkaAddress), hostOf(own.RPCAddress))
 	}
 	return hosts
+}
+
+// takesSASLAlone reports whether a listener has a login, and needs no certificate beside it.
+func takesSASLAlone(l configs.Listener) bool {
+	clientAuth, own := l.Setting(configs.ClientAuthKey)
+	return l.Protocol.SASL() && !(l.Protocol.TLS() && own && strings.EqualFold(clientAuth, "required"))
+}
+
+// newSignOn returns the console's single sign-on at the provider of the first listener that takes tokens,
+// or nil if it has no client id.
+func (b *Broker) newSignOn(client configs.OIDCClient) (*oauth.CodeFlow, error) {
+	if client.ID == "" {
+		return nil, nil
+	}
+	var secret string
+	if client.SecretFile != "" {
+		content, err := os.ReadFile(client.SecretFile)
+		if secret = strings.TrimSpace(strings.TrimPrefix(string(content), "\ufeff")); secret == "" || recordtext.EscapeExcept(secret, "") != secret {
+			return nil, fmt.Errorf("%s: %w", configs.OIDCSecretKey, cmp.Or(err, errors.New("the file must have one line of UTF-8 text")))
+		}
+	}
+	for _, l := range b.config.listeners {
+		if verifier := b.verifiers[l.Name]; verifier != nil && takesSASLAlone(l) {
+			return verifier.NewCodeFlow(client.ID, secret, client.Scopes), nil
+		}
+	}
+	return nil, errors.New("millrace.http.oidc.client.id needs a listener with the mechanism OAUTHBEARER, whose provider it uses")
 }

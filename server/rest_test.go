@@ -50,14 +50,17 @@ func (c apiClient) as(login string) apiClient {
 
 func (c apiClient) send(method, path, body string) *http.Response {
 	c.Helper()
-	request, err := http.NewRequestWithContext(c.Context(), method, "http://"+c.broker.Info().HTTP+rest.Prefix+path, strings.NewReader(body))
+	if !strings.HasPrefix(path, "/") {
+		path = rest.Prefix + path
+	}
+	request, err := http.NewRequestWithContext(c.Context(), method, "http://"+c.broker.Info().HTTP+path, strings.NewReader(body))
 	apitest.Must(c, err)
 	for _, header := range c.headers {
 		name, value, _ := strings.Cut(header, ": ")
 		request.Header.Add(name, value)
 	}
 	request.Close, request.Host = true, request.Header.Get("Host")
-	response, err := (&http.Client{Timeout: time.Minute}).Do(request)
+	response, err := (&http.Client{Timeout: time.Minute, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}).Do(request)
 	apitest.Must(c, err)
 	c.Cleanup(func() { response.Body.Close() })
 	return response
@@ -137,6 +140,7 @@ func TestHTTPWritesAndReads(t *testing.T) {
 		t.Errorf("a Kafka client reads %+v", r)
 	}
 	for query, want := range map[string]string{
+		"contains=x:y": "\xff", "filter=offset==1": "b",
 		"until=2": "a b", "from=-1": "\xff", "from=+1&limit=1": "b", "from=@-1h&until=-3": "a", "from=end": "", "from=99": "", "from=@2200-01-01T00:00:00+02:00": "",
 	} {
 		c.wantValues(query, want)
@@ -326,7 +330,7 @@ func TestHTTPHasNoRightsOfItsOwn(t *testing.T) {
 func TestHTTPTakesNoPasswordThatNoListenerTakes(t *testing.T) {
 	b := openBroker(t, httpLoginConfig(t, "sasl.enabled.mechanisms=SCRAM-SHA-512"))
 	changeUser(t, b, "alice", "a")
-	apiClient{TB: t, broker: b}.as("alice:a").want("GET", "topics", "", 403, "sasl.enabled.mechanisms")
+	apiClient{TB: t, broker: b}.as("alice:a").want("GET", "topics", "", 401, "sasl.enabled.mechanisms")
 }
 
 func TestHTTPStreamsAreLimitedAndEndWithTheBroker(t *testing.T) {

@@ -6,11 +6,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/server/internal/certs"
 	"github.com/millrace/millrace/server/internal/configs"
+	"github.com/millrace/millrace/server/internal/httpapi"
 	"github.com/millrace/millrace/server/internal/network"
 )
 
@@ -105,7 +108,53 @@ func (b *Broker) httpTLS() func() *tls.Config {
 	}
 	t := &listenerTLS{store: b.certificates.broker}
 	t.versions, _ = b.config.merged.Setting(configs.TLSVersionsKey)
-	return t.config
+	return func() *tls.Config {
+		config := t.config()
+		// Only checkHTTPCertificate verifies one, so that a probe with a foreign certificate is served as ever.
+		config.ClientCAs = x509.NewCertPool()
+		for _, l := range b.certificateLogins() {
+			config.ClientAuth = tls.RequestClientCert
+			for _, ca := range l.store.Bundle().CAs {
+				config.ClientCAs.AddCert(ca)
+			}
+		}
+		return config
+	}
+}
+
+// certificateLogins returns the listeners on which a certificate alone names a principal.
+func (b *Broker) certificateLogins() (all []*listenerTLS) {
+	for _, l := range b.config.listeners {
+		if t := b.certificates.listeners[l.Name]; t != nil && t.rules != nil && t.clientAuth != tls.NoClientCert {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// checkHTTPCertificate is web.Guard.Certificate.
+func (b *Broker) checkHTTPCertificate(r *http.Request) (principal string, holds func() bool) {
+	chain := httpapi.PeerCertificates(r)
+	if len(chain) == 0 {
+		return "", nil
+	}
+	leaf, options := chain[0], x509.VerifyOptions{Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	for _, c := range chain[1:] {
+		options.Intermediates.AddCert(c)
+	}
+	holds = func() bool {
+		return time.Now().Before(leaf.NotAfter) && !hostCluster{b.host}.View().Revoked(certs.Serial(leaf))
+	}
+	for _, l := range b.certificateLogins() {
+		options.Roots = l.store.Bundle().Roots
+		if _, err := leaf.Verify(options); err != nil || !holds() {
+			continue
+		}
+		if principal, err := l.rules.Principal(leaf); err == nil {
+			return principal, holds
+		}
+	}
+	return "", nil
 }
 
 // closeRevoked closes the connections of clients whose certificates are revoked, until ctx ends.

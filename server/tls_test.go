@@ -138,7 +138,13 @@ func TestRevokedCertificate(t *testing.T) {
 	if _, err := revoked.Read(make([]byte, 1)); err != io.EOF || pingTLS(kept) != nil {
 		t.Errorf("the revoked connection got %v, the other %v", err, pingTLS(kept))
 	}
+	overHTTP := func(own *certstest.Issued) string {
+		return httpGet("https://"+b.Info().HTTP+"/ui/", ca.ClientConfig(own))
+	}
+	wantText(t, overHTTP(ca.Issue(certstest.Spec{Name: "bob"})), ">BOB<")
+	wantText(t, overHTTP(certstest.NewCA(t, "CA").Issue(certstest.Spec{Name: "bob"})), "need certificates")
 	for name, own := range map[string]*certstest.Issued{"revoked": alice, "no": nil, "an unmapped": ca.Issue(certstest.Spec{Name: "eve"})} {
+		wantText(t, overHTTP(own), "need certificates")
 		if _, err := dialTLS(t, address, ca.ClientConfig(own)); err == nil {
 			t.Errorf("a client with %s certificate was served", name)
 		}

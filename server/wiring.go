@@ -79,11 +79,13 @@ func (b *Broker) assemble(settings *configs.Broker, s *sockets) {
 	b.logins = login.New(login.Deps{Metadata: cluster, Logger: logger, Draining: b.draining, Report: b.api.Audit().Login})
 	b.listeners = b.newListeners(s.kafka, deps)
 	b.info.Listeners = b.listeners.String()
-	b.relay = relay.New(b.context, cluster, b.api)
+	b.relay = relay.New(b.context, cluster, b.api, logger)
 	if s.http != nil {
 		b.info.HTTP = s.http.Addr().String()
-		config := b.httpConfig(deps.Configs, deps.Memory)
-		b.addAPI(&config, deps.Configs)
+	}
+	config := b.httpConfig(deps.Configs, deps.Memory)
+	b.addRoutes(&config, deps.Configs)
+	if s.http != nil {
 		b.http = httpapi.New(b.context, config)
 		b.workers.Go(func() { b.http.Serve(s.http) })
 	}

@@ -62,7 +62,7 @@ func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
 		}
 	}
 	if span, ok := strings.CutPrefix(text, "-"); ok {
-		if d, err := ParseSpan(span); err == nil {
+		if d, err := parseSpan(span); err == nil {
 			return now.Add(-d), true
 		}
 	}
@@ -75,8 +75,8 @@ func ParseTime(text string, now time.Time, numbers bool) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// ParseSpan is time.ParseDuration that also knows days.
-func ParseSpan(text string) (time.Duration, error) {
+// parseSpan is time.ParseDuration that also knows days.
+func parseSpan(text string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 16)
 		return time.Duration(n) * 24 * time.Hour, err

@@ -14,14 +14,18 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"encoding/json"
+	"fmt"
+	"html"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+	"golang.org/x/oauth2"
 )
 
 const (
@@ -96,11 +100,20 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var body any
 	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
-		body = map[string]string{"issuer": p.Issuer, "jwks_uri": p.Issuer + KeysPath, "token_endpoint": p.Issuer + TokenPath}
+		body = map[string]string{"issuer": p.Issuer, "jwks_uri": p.Issuer + KeysPath, "token_endpoint": p.Issuer + TokenPath,
+			"authorization_endpoint": p.Issuer + "/authorize"}
+	case "/authorize": // the code is the challenge of PKCE, so the provider needs no state
+		back := url.Values{"state": {r.FormValue("state")}, "code": {r.FormValue("code_challenge")}}
+		fmt.Fprintf(w, `<!doctype html><link rel="icon" href="data:,"><a href="%s">Allow</a>`, html.EscapeString(r.FormValue("redirect_uri")+"?"+back.Encode()))
+		return
 	case KeysPath:
 		p.Fetches.Add(1)
 		body = json.RawMessage(p.Keys())
 	case TokenPath:
+		if r.FormValue("grant_type") == "authorization_code" && r.FormValue("code") != oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier")) {
+			http.Error(w, "the verifier does not fit the code", http.StatusBadRequest)
+			return
+		}
 		client, _, ok := r.BasicAuth()
 		if !ok {
 			client = r.FormValue("client_id")

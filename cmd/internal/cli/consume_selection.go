@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/recordfilter"
+	"github.com/millrace/millrace/server/recordfilter"
 )
 
 const filterHelp = `--filter is an expression (see expr-lang.org) over topic, partition, offset, timestamp,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/recordfilter"
+	"github.com/millrace/millrace/server/recordfilter"
 )
 
 func TestSlowFilterStopsConsume(t *testing.T) {

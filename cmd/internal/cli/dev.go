@@ -258,6 +258,7 @@ func (o *devOptions) writeReport(w io.Writer, r devReport) {
 		t.add(n.ID, n.Kafka, "http://"+n.HTTP)
 	}
 	t.write(w)
+	fmt.Fprintf(w, "\nConsole: http://%s/ui/\n", r.Nodes[0].HTTP)
 	commands := []string{"millrace topic create orders", "echo hello | millrace produce orders", "millrace consume orders -e"}
 	if o.config.Samples {
 		fmt.Fprintf(w, "\nSample topics: %s\n", strings.Join(r.SampleTopics, ", "))

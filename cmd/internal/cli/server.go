@@ -74,7 +74,7 @@ files again.`,
 	flags.StringVar(&o.config.Advertise, "advertise", "", "the address that clients are told (default: the name in --kafka-addr, else where they connected)")
 	flags.StringVar(&o.config.RPCAddr, "rpc-addr", "127.0.0.1:33145", "where other brokers connect")
 	flags.StringVar(&o.config.RPCAdvertise, "rpc-advertise", "", "the address that other brokers dial (default: --rpc-addr)")
-	flags.StringVar(&o.config.HTTPAddr, "http-addr", "127.0.0.1:9644", "readiness and metrics; none: nowhere")
+	flags.StringVar(&o.config.HTTPAddr, "http-addr", "127.0.0.1:9644", "console, HTTP API, readiness and metrics; none: nowhere")
 	flags.StringSliceVar(&o.config.Join, "join", nil, "RPC addresses of all nodes of the cluster, this one's included")
 	flags.StringVar(&o.config.FoundWithout, "found-without", "", "the RPC address of a founder that will never come")
 	flags.StringVar(&o.config.Rack, "rack", "", "the failure domain of this node")

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/client"
-	"github.com/millrace/millrace/cmd/internal/recordfilter"
+	"github.com/millrace/millrace/server/recordfilter"
 )
 
 // Selection says which dead letters a run sends. Its zero value takes all.

@@ -27,13 +27,14 @@ var layers = [][]string{
 	under("replication/internal", "host"),
 	{"replication"},
 
-	{"server/internal/principals", "server/recordtext"},
+	{"server/internal/principals", "server/recordtext", "server/recordfilter"},
 	under("server/internal", "certs", "sasl", "tags", "logging", "wire", "admission", "configs", "metrics", "coordinator", "assignor", "namepattern", "api/apierror"),
 	under("server/internal", "txnrpc", "oauth", "users", "consumergroup", "acl"),
 	slices.Concat(under("server", "groups", "admin", "security"), under("server/internal", "network", "transactions", "quota")),
 	under("server/internal", "api/routing", "login", "api/access", "relay"),
-	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "audit", "gateway"),
-	under("server/internal", "api", "httpapi", "rest"),
+	under("server/internal", "api/produce", "api/fetch", "api/markers", "api/acls", "audit", "gateway", "history"),
+	under("server/internal", "web"),
+	under("server/internal", "api", "httpapi", "rest", "restproxy", "console"),
 	{"server"},
 }
 

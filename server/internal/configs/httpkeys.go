@@ -9,22 +9,30 @@ import (
 
 // The keys of the HTTP API, and the values of HTTPAPIKey besides auto.
 const (
-	HTTPAPIKey     = "millrace.http.api"
-	HTTPHostsKey   = "millrace.http.hosts"
-	HTTPOriginsKey = "millrace.http.cors.origins"
-	HTTPProxiesKey = "millrace.http.trusted.proxies"
+	HTTPAPIKey      = "millrace.http.api"
+	HTTPHostsKey    = "millrace.http.hosts"
+	HTTPOriginsKey  = "millrace.http.cors.origins"
+	HTTPProxiesKey  = "millrace.http.trusted.proxies"
+	OIDCSecretKey   = "millrace.http.oidc.client.secret.file"
+	oidcClientKey   = "millrace.http.oidc.client.id"
+	oidcScopesKey   = "millrace.http.oidc.scopes"
+	oidcRedirectKey = "millrace.http.oidc.redirect.url"
 
 	HTTPOpen, HTTPOff = "open", "off"
 )
 
 var httpKeys = []configKey{
 	{name: HTTPAPIKey, kind: typeString, value: "auto", oneOf: []string{"auto", HTTPOpen, HTTPOff},
-		doc: "Who may use the HTTP API. With auto it needs a login if any listener has one, and is otherwise served only on a loopback address. With open it needs no login."},
+		doc: "Who may use the console, the HTTP API and the REST Proxy. With auto it needs a login if any listener has one, and is otherwise served only on a loopback address. With open it needs no login."},
 	{name: HTTPHostsKey, kind: typeList, validate: eachItem(checkHostName),
 		doc: "Host names by which the HTTP API and profiles may be reached without a login, besides addresses, names without a dot and advertised names."},
 	{name: HTTPOriginsKey, kind: typeList, validate: eachItem(checkOrigin), doc: "Origins whose web pages may use the HTTP API, such as https://app.example.com."},
 	{name: HTTPProxiesKey, kind: typeList, validate: eachItem(func(item string) error { _, err := parseProxy(item); return err }),
 		doc: "Addresses or networks of proxies that end TLS before the HTTP API. Their X-Forwarded-For counts, and they may pass on logins over plain HTTP."},
+	{name: oidcClientKey, kind: typeString, doc: "The console's client id at the provider of OAUTHBEARER. With it the login page offers single sign-on."},
+	{name: OIDCSecretKey, kind: typeString, doc: "A file with that client's secret. A public client needs none."},
+	{name: oidcScopesKey, kind: typeList, value: "openid", doc: "The scopes that the console asks the provider for."},
+	{name: oidcRedirectKey, kind: typeString, doc: "The console's page /ui/sso-done as browsers reach it, if a proxy changes the host or the path."},
 }
 
 // HTTPAPI holds the values of the HTTP API's keys.
@@ -42,6 +50,17 @@ func (s *Broker) HTTPAPI() HTTPAPI {
 		h.Proxies = append(h.Proxies, proxy)
 	}
 	return h
+}
+
+// OIDCClient holds the keys of the console's single sign-on.
+type OIDCClient struct {
+	ID, SecretFile, RedirectURL string
+	Scopes                      []string
+}
+
+// OIDCClient returns the settings of the single sign-on, which is off without an ID.
+func (s *Broker) OIDCClient() OIDCClient {
+	return OIDCClient{s.text(oidcClientKey), s.text(OIDCSecretKey), s.text(oidcRedirectKey), strings.Fields(strings.ReplaceAll(s.text(oidcScopesKey), ",", " "))}
 }
 
 func httpItems(list string) []string {

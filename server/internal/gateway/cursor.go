@@ -5,7 +5,9 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"hash/crc32"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -94,4 +96,45 @@ func (t *Topic) Resume(ctx context.Context, text string) (*Cursor, error) {
 		return nil, errorf(kerr.InconsistentTopicID, "the cursor is of another topic, or of a deleted one named %q: start anew with from", t.Name())
 	}
 	return c, t.checkPartition(c.ranges[len(c.ranges)-1].partition)
+}
+
+// Offsets returns the next offset of each partition.
+func (c *Cursor) Offsets() map[int32]int64 {
+	offsets := map[int32]int64{}
+	for _, r := range c.ranges {
+		offsets[r.partition] = r.next
+	}
+	return offsets
+}
+
+// Left counts the offsets that a cursor with an end has yet to pass.
+func (c *Cursor) Left() (offsets int64) {
+	for _, r := range c.ranges {
+		offsets += max(r.until-r.next, 0)
+	}
+	return offsets
+}
+
+// Following returns a cursor without an end, which begins where this one ends.
+func (c *Cursor) Following() *Cursor {
+	following := &Cursor{topic: c.topic}
+	for _, r := range c.ranges {
+		following.ranges = append(following.ranges, offsetRange{r.partition, r.until, noEnd})
+	}
+	return following
+}
+
+// CursorAt returns a cursor without an end, at these offsets of these partitions.
+func (t *Topic) CursorAt(offsets map[int32]int64) *Cursor {
+	c := &Cursor{topic: t.meta.ID}
+	for _, partition := range slices.Sorted(maps.Keys(offsets)) {
+		c.ranges = append(c.ranges, offsetRange{partition, offsets[partition], noEnd})
+	}
+	return c
+}
+
+// Growing makes a cursor that has all partitions take up those that are added, and returns it.
+func (t *Topic) Growing(c *Cursor) *Cursor {
+	c.grows = len(c.ranges) >= int(t.Partitions())
+	return c
 }

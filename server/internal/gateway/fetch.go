@@ -123,8 +123,8 @@ func trim(partitions []kmsg.FetchResponseTopicPartition) (memory int64) {
 		batches, at := partitions[i].RecordBatches, 0
 		for at < len(batches) && memory < decodedBytes {
 			h, err := segment.DecodeHeader(batches[at:])
-			if err != nil { // decodePart reports it
-				at = len(batches)
+			if err != nil { // decodePart reports it, or decodes a batch that is larger than any stored one
+				memory, at = memory+2*int64(len(batches)-at), len(batches)
 				break
 			}
 			memory += int64(h.FrameSize()) + int64(h.NumRecords)*RecordOverhead

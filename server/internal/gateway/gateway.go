@@ -39,6 +39,9 @@ const (
 
 // Cluster is the cluster as this broker sees it.
 type Cluster interface {
+	Node() metadata.NodeID
+	Controller() (metadata.NodeID, bool)
+	Alive(metadata.NodeID) bool
 	View() *metadata.View
 	CaughtUp(context.Context) error
 	Leader(topic segment.TopicID, partition int32) (replication.LeaderInfo, bool)
@@ -60,6 +63,8 @@ type Config struct {
 type Gateway struct {
 	config Config
 	memory *semaphore.Weighted
+	// Semaphores for the calls of Browse without and with a search, and for the records in filters.
+	browsing, searching, filtering chan struct{}
 
 	mu           sync.Mutex
 	throttled    map[usage]time.Time                     // until when; guarded by mu
@@ -75,6 +80,7 @@ type usage struct {
 // New returns a Gateway.
 func New(config Config) *Gateway {
 	return &Gateway{config: config, memory: semaphore.NewWeighted(config.ReadMemory), throttled: map[usage]time.Time{},
+		browsing: make(chan struct{}, 4), searching: make(chan struct{}, 2), filtering: make(chan struct{}, 2),
 		largeFetches: map[metadata.NodeID]*semaphore.Weighted{}}
 }
 
@@ -123,20 +129,33 @@ func (g *Gateway) Topics(who acl.Subject) (topics []*metadata.Topic) {
 	return topics
 }
 
-// Topic is one caller's access to a topic.
-type Topic struct {
+// caller sends the requests of one subject that share a throttle time.
+type caller struct {
 	gateway   *Gateway
 	who       acl.Subject
 	operation kmsg.ACLOperation
-	meta      *metadata.Topic
 }
 
-// Open finds a topic for acl.Read or acl.Write. The leaders authorize each request; Open does so too,
+// Topic is one caller's access to a topic.
+type Topic struct {
+	caller
+	meta *metadata.Topic
+}
+
+// CheckLevel returns an error while some broker may be unable to serve relayed requests. The target
+// level is enough: every broker then has the method, and nothing new is stored.
+func (g *Gateway) CheckLevel() error {
+	if err := g.config.Cluster.View().TargetLevel().Require(metadata.RelayLevel, "access over HTTP"); err != nil {
+		return errorf(kerr.UnsupportedVersion, "%v", err)
+	}
+	return nil
+}
+
+// Open finds a topic for an operation. The leaders authorize each request; Open does so too,
 // so that a caller without rights does not learn whether the topic exists.
 func (g *Gateway) Open(ctx context.Context, who acl.Subject, operation kmsg.ACLOperation, name string) (*Topic, error) {
-	// The target is enough: every broker then has the method, and nothing new is stored.
-	if err := g.config.Cluster.View().TargetLevel().Require(metadata.RelayLevel, "the HTTP API"); err != nil {
-		return nil, errorf(kerr.UnsupportedVersion, "%v", err)
+	if err := g.CheckLevel(); err != nil {
+		return nil, err
 	}
 	// Allowed is asked first, since in mode log the leaders report what is missing.
 	if action := (acl.Action{Operation: operation, Type: acl.Topic, Name: name}); !g.config.Authorizer.Allowed(who, action) {
@@ -144,7 +163,7 @@ func (g *Gateway) Open(ctx context.Context, who acl.Subject, operation kmsg.ACLO
 			return nil, errorf(kerr.TopicAuthorizationFailed, "%s", denial.Message())
 		}
 	}
-	t := &Topic{gateway: g, who: who, operation: operation}
+	t := &Topic{caller: caller{g, who, operation}}
 	if wait := t.throttleLeft(); wait > 0 {
 		return nil, &Error{Code: kerr.ThrottlingQuotaExceeded, Message: who.Principal + " is over its quota", RetryAfter: wait}
 	}
@@ -170,6 +189,9 @@ func (t *Topic) refresh(ctx context.Context, name string) error {
 	return nil
 }
 
+// Metadata returns the topic as it was at Open.
+func (t *Topic) Metadata() *metadata.Topic { return t.meta }
+
 // Name returns the topic's name.
 func (t *Topic) Name() string { return t.meta.Name }
 
@@ -190,16 +212,20 @@ func (t *Topic) leader(partition int32) (metadata.NodeID, bool) {
 
 // request sends a request and notes its throttle time. A listener would stop reading the connection
 // for that long; here Open rejects the caller instead.
-func (t *Topic) request(ctx context.Context, node metadata.NodeID, request kmsg.Request, limit int64) (kmsg.Response, error) {
-	g := t.gateway
+func (c caller) request(ctx context.Context, node metadata.NodeID, request kmsg.Request, limit int64) (kmsg.Response, error) {
+	g := c.gateway
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout+time.Second)
 	defer cancel()
-	response, err := g.config.Request(ctx, node, t.who, request, limit)
+	response, err := g.config.Request(ctx, node, c.who, request, limit)
 	if err != nil {
 		return nil, err
 	}
-	if millis, _ := response.(kmsg.ThrottleResponse).Throttle(); millis > 0 {
-		now, key := time.Now(), usage{t.who.Principal, t.operation}
+	throttled, ok := response.(kmsg.ThrottleResponse)
+	if !ok {
+		return response, nil
+	}
+	if millis, _ := throttled.Throttle(); millis > 0 {
+		now, key := time.Now(), usage{c.who.Principal, c.operation}
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		maps.DeleteFunc(g.throttled, func(_ usage, until time.Time) bool { return until.Before(now) })
@@ -210,10 +236,10 @@ func (t *Topic) request(ctx context.Context, node metadata.NodeID, request kmsg.
 	return response, nil
 }
 
-func (t *Topic) throttleLeft() time.Duration {
-	t.gateway.mu.Lock()
-	defer t.gateway.mu.Unlock()
-	return time.Until(t.gateway.throttled[usage{t.who.Principal, t.operation}])
+func (c caller) throttleLeft() time.Duration {
+	c.gateway.mu.Lock()
+	defer c.gateway.mu.Unlock()
+	return time.Until(c.gateway.throttled[usage{c.who.Principal, c.operation}])
 }
 
 // atLeader calls try with the partition's leader, and again until the deadline while its error

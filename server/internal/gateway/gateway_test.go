@@ -52,7 +52,7 @@ func TestOnlyDefiniteRejectionsAreSentAgain(t *testing.T) {
 					}
 					return &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{Partitions: []kmsg.ProduceResponseTopicPartition{p}}}}, nil
 				}})
-			topic := &Topic{gateway: g, meta: &metadata.Topic{Partitions: make([]metadata.Partition, 1)}}
+			topic := &Topic{caller: caller{gateway: g}, meta: &metadata.Topic{Partitions: make([]metadata.Partition, 1)}}
 			failures := topic.Produce(t.Context(), []*kgo.Record{{}, {}})
 			got := fmt.Sprintf("%d requests, %d failures", requests, len(failures))
 			for _, failure := range failures {

@@ -28,14 +28,17 @@ type Position struct {
 	offset   int64 // from there
 }
 
+// Start and End are the ends of a log.
+var Start, End = Position{from: earliest}, Position{from: latest}
+
 // ParsePosition reads start, end, an offset, +N, -N or @TIME, as the command line does.
 func ParsePosition(text string, now time.Time) (Position, bool) {
 	n, err := strconv.ParseInt(text, 10, 63)
 	switch {
 	case text == "start":
-		return Position{from: earliest}, true
+		return Start, true
 	case text == "end":
-		return Position{from: latest}, true
+		return End, true
 	case err == nil && text[0] == '+':
 		return Position{from: earliest, offset: n}, true
 	case err == nil && text[0] == '-':
@@ -84,10 +87,13 @@ var errTooManyPartitions = errorf(kerr.InvalidRequest, "one read covers %d parti
 
 // resolve leaves an absolute offset below the log's start as it is, so that the reader reports the gap.
 func (t *Topic) resolve(ctx context.Context, partition int32, p Position) (int64, error) {
+	if p == Start {
+		return t.listOffset(ctx, partition, earliest)
+	}
 	// The end is asked for first: a record that arrives after a search by time must not be passed.
 	end, err := t.listOffset(ctx, partition, latest)
 	switch {
-	case err != nil || p == Position{from: latest}:
+	case err != nil || p == End:
 		return end, err
 	case p.absolute:
 		return min(p.offset, end), nil
@@ -121,4 +127,13 @@ func (t *Topic) listOffset(ctx context.Context, partition int32, timestamp int64
 		return 0, failure
 	}
 	return offset, nil
+}
+
+// Offsets returns what a position means in some partitions, or in all if none is given.
+func (t *Topic) Offsets(ctx context.Context, partitions []int32, p Position) (map[int32]int64, error) {
+	c, err := t.Seek(ctx, partitions, p, nil)
+	if err != nil {
+		return nil, err
+	}
+	return c.Offsets(), nil
 }

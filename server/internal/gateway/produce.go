@@ -85,7 +85,8 @@ func (t *Topic) Produce(ctx context.Context, records []*kgo.Record) map[*kgo.Rec
 			for len(left) > 0 {
 				batch := firstBatch(left, limit)
 				left = left[len(batch):]
-				if failure := t.atLeader(ctx, partition, deadline, func(node metadata.NodeID) *Error { return t.send(ctx, node, batch) }); failure != nil {
+				frame := buildBatch(batch)
+				if failure := t.atLeader(ctx, partition, deadline, func(node metadata.NodeID) *Error { return t.send(ctx, node, batch, frame) }); failure != nil {
 					fail(batch, failure)
 					fail(left, errorf(kerr.OperationNotAttempted, "an earlier record for partition %d has failed", partition))
 					break
@@ -134,10 +135,10 @@ func buildBatch(records []*kgo.Record) []byte {
 }
 
 // send writes one batch, and sets the offsets of its records.
-func (t *Topic) send(ctx context.Context, node metadata.NodeID, batch []*kgo.Record) *Error {
+func (t *Topic) send(ctx context.Context, node metadata.NodeID, batch []*kgo.Record, frame []byte) *Error {
 	partition := batch[0].Partition
 	response, err := t.request(ctx, node, &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: int32(leaderTimeout.Milliseconds()),
-		Topics: []kmsg.ProduceRequestTopic{{Topic: t.Name(), Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: buildBatch(batch)}}}}}, maxResponse)
+		Topics: []kmsg.ProduceRequestTopic{{Topic: t.Name(), Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: frame}}}}}, maxResponse)
 	switch {
 	case errors.Is(err, relay.ErrNotSent):
 		return unreachable(partition, err)

@@ -12,9 +12,6 @@ import (
 	"github.com/millrace/millrace/server/internal/sasl"
 )
 
-// listenerName stands for the HTTP address where logins and denials name their listener.
-const listenerName = "HTTP"
-
 // Access says who may use the routes. /livez, /readyz and /version are open to all.
 type Access struct {
 	Logins     *login.Service
@@ -82,7 +79,7 @@ func (a *Access) withLogin(h http.HandlerFunc, authorize func(acl.Subject) *acl.
 			return
 		}
 		identity, err := a.Logins.CheckPassword(r.Context(), login.Password{
-			Listener: listenerName, Client: r.RemoteAddr, Name: name, Password: password, FailureDelay: a.FailureDelay})
+			Listener: login.HTTPListener, Client: r.RemoteAddr, Name: name, Password: password, FailureDelay: a.FailureDelay})
 		if f, ok := errors.AsType[*sasl.Failure](err); ok {
 			challenge(w, f.Message)
 		}
@@ -90,7 +87,7 @@ func (a *Access) withLogin(h http.HandlerFunc, authorize func(acl.Subject) *acl.
 			return
 		}
 		host, _, _ := net.SplitHostPort(r.RemoteAddr)
-		subject := acl.Subject{Principal: principals.Of(identity.Name), Host: acl.ParseHost(host), ByPassword: true, Client: r.RemoteAddr, Listener: listenerName}
+		subject := acl.Subject{Principal: principals.Of(identity.Name), Host: acl.ParseHost(host), ByPassword: true, Client: r.RemoteAddr, Listener: login.HTTPListener}
 		if denial := authorize(subject); denial != nil {
 			writeText(w, http.StatusForbidden, denial.Message()+"\n")
 			return

@@ -34,8 +34,9 @@ type Config struct {
 	TLS func() *tls.Config
 	// Access says who may use the routes; nil for a broker that has no users.
 	Access *Access
-	// API serves the paths below /api/v1/; nil for none.
-	API http.Handler
+	// Routes are further handlers, by their patterns. Console says that / leads browsers to /ui/.
+	Routes  map[string]http.Handler
+	Console bool
 
 	// Ready is closed when the broker can serve, and Stopping when it begins to stop.
 	Ready, Stopping <-chan struct{}

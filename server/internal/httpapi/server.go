@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"runtime"
+	"strings"
 	"time"
 )
 
@@ -38,11 +39,9 @@ func New(ctx context.Context, config Config) *Server {
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /healthz", config.Access.forMonitoring(s.healthz))
 	mux.HandleFunc("GET /metrics", config.Access.forMonitoring(s.metrics.ServeHTTP))
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		writeText(w, http.StatusOK, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n/api/v1/openapi.json\n")
-	})
-	if config.API != nil {
-		mux.Handle("/api/v1/", config.API)
+	mux.HandleFunc("GET /{$}", s.index)
+	for pattern, handler := range config.Routes {
+		mux.Handle(pattern, handler)
 	}
 	mux.HandleFunc("GET /version", s.version)
 	mux.HandleFunc("/debug/pprof/", config.Access.forProfiles(pprof.Index))
@@ -53,6 +52,7 @@ func New(ctx context.Context, config Config) *Server {
 	s.server = &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes}
 	s.server.ConnState = limitConnections(config.MaxConnections)
 	s.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		ctx = context.WithValue(ctx, connKey{}, c)
 		return context.WithValue(ctx, detachKey{}, func() { s.server.ConnState(c, http.StateHijacked) })
 	}
 	s.server.ErrorLog = slog.NewLogLogger(config.Logger.Handler(), slog.LevelWarn)
@@ -81,6 +81,15 @@ func (s *Server) Close() {
 		s.server.Close()
 	}
 	s.metrics.close()
+}
+
+func (s *Server) index(w http.ResponseWriter, r *http.Request) {
+	status := http.StatusOK
+	if s.config.Console && strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml") { // Java's client asks for text/html too
+		w.Header().Set("Location", "ui/")
+		status = http.StatusFound
+	}
+	writeText(w, status, "/livez\n/readyz?verbose\n/healthz\n/metrics\n/version\n/debug/pprof/\n/api/v1/openapi.json\n/ui/\n")
 }
 
 func (s *Server) version(w http.ResponseWriter, _ *http.Request) {

@@ -2,10 +2,12 @@ package httpapi
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -77,6 +79,17 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 		c.reject(err)
 	}
 	return 0, io.EOF // package http then closes the connection without a word
+}
+
+// connKey is the key of a connection in its context.
+type connKey struct{}
+
+// PeerCertificates returns the chain whose key a request's client has proved to have. Nobody has verified it.
+func PeerCertificates(r *http.Request) []*x509.Certificate {
+	if c, ok := r.Context().Value(connKey{}).(*tlsConn); ok {
+		return c.ConnectionState().PeerCertificates
+	}
+	return nil
 }
 
 // reject tells the log why the handshake has failed, and a plaintext client too.

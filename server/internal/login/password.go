@@ -9,6 +9,9 @@ import (
 	"github.com/millrace/millrace/server/internal/sasl"
 )
 
+// HTTPListener stands for the HTTP address where logins and denials name their listener.
+const HTTPListener = "HTTP"
+
 // basic is the mechanism of a login over HTTP, in logs and metrics.
 const basic = "Basic"
 
@@ -19,6 +22,8 @@ type Password struct {
 	Name, Password   string
 	// FailureDelay is the delay of a first failure.
 	FailureDelay time.Duration
+	// Offered, unless nil, reports whether the user has a password for a mechanism that is enabled.
+	Offered func(user string) bool
 }
 
 // CheckPassword checks a login against the stored users. It is delayed and reported as one by SASL,
@@ -27,6 +32,9 @@ func (s *Service) CheckPassword(ctx context.Context, p Password) (*sasl.Identity
 	host, _, _ := net.SplitHostPort(p.Client)
 	outcome := Outcome{Listener: p.Listener, Client: p.Client, Mechanism: basic}
 	identity, err := s.passwords.Check(ctx, p.Name, p.Password)
+	if err == nil && p.Offered != nil && !p.Offered(identity.Name) {
+		err = &sasl.Failure{Reason: sasl.BadCredentials, User: identity.Name, Message: "the user's password is only for a mechanism that sasl.enabled.mechanisms leaves out"}
+	}
 	if f, ok := errors.AsType[*sasl.Failure](err); ok {
 		outcome.User, outcome.Failure = f.User, f
 		s.report(outcome)

@@ -39,3 +39,8 @@ func (s *Service) CheckToken(ctx context.Context, listener, client, token string
 func (s *Service) Holds(identity *sasl.Identity) bool {
 	return !s.deleted(identity) && (identity.Until.IsZero() || time.Now().Before(identity.Until))
 }
+
+// AcceptedCertificate reports a login over HTTP by a client's certificate.
+func (s *Service) AcceptedCertificate(client, user string) {
+	s.report(Outcome{Listener: HTTPListener, Client: client, Mechanism: "Certificate", User: user})
+}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace/millrace/replication/metadata"
@@ -62,9 +63,11 @@ func New(apis map[int16]string) *Meters {
 	return m
 }
 
+// Buckets are the upper bounds of all histograms, in seconds.
+var Buckets = []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
+
 func newDurations(name, help string, labels prometheus.Labels) prometheus.Histogram {
-	return prometheus.NewHistogram(prometheus.HistogramOpts{Name: Prefix + name, Help: help, ConstLabels: labels,
-		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}})
+	return prometheus.NewHistogram(prometheus.HistogramOpts{Name: Prefix + name, Help: help, ConstLabels: labels, Buckets: Buckets})
 }
 
 // Elected implements replication.Observer.
@@ -175,4 +178,23 @@ func (m *Meters) Topic(id segment.TopicID) TopicCounts {
 	}
 	meter := used.(*topicMeter)
 	return TopicCounts{meter.records.Load(), meter.produced.Load(), meter.fetched.Load()}
+}
+
+// UsedTopics returns the counts of the topics that have any.
+func (m *Meters) UsedTopics() map[segment.TopicID]TopicCounts {
+	all := map[segment.TopicID]TopicCounts{}
+	for id := range m.topics.Range {
+		all[id.(segment.TopicID)] = m.Topic(id.(segment.TopicID))
+	}
+	return all
+}
+
+// CommitBuckets returns how many commits took at most each of Buckets. The last counts all.
+func (m *Meters) CommitBuckets() (counts []int64) {
+	var sample dto.Metric
+	_ = m.commits.Write(&sample) // a histogram cannot fail
+	for _, bucket := range sample.Histogram.Bucket[:len(Buckets)-1] {
+		counts = append(counts, int64(bucket.GetCumulativeCount()))
+	}
+	return append(counts, int64(sample.Histogram.GetSampleCount()))
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"runtime/debug"
 	"time"
 
 	"github.com/millrace/millrace/server/internal/wire"
@@ -17,9 +19,10 @@ var ErrResponseTooLarge = errors.New("the response is too large")
 // Exchange serves one request as if it were the only one of a connection, and returns the response
 // with its length. The frame has none. The caller has logged the client in and filled the session's
 // principal and addresses. It must bound the memory of the frame, and honor the throttle time.
-func Exchange(ctx context.Context, h Handler, session *Session, frame []byte, limit int64) (out []byte, err error) {
+func Exchange(ctx context.Context, h Handler, session *Session, frame []byte, limit int64, logger *slog.Logger) (out []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
+			logger.Error("a request handler panicked", "panic", p, "stack", string(debug.Stack()))
 			err = fmt.Errorf("a request handler panicked: %v", p)
 		}
 	}()

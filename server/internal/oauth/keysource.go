@@ -47,7 +47,7 @@ func newKeySource(c Config) (*keySource, error) {
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: c.Roots}, DisableKeepAlives: true}}}
 	address := c.KeysURL
 	if address == "" {
-		s.issuer, address = c.Issuer, strings.TrimSuffix(c.Issuer, "/")+"/.well-known/openid-configuration"
+		s.issuer, address = c.Issuer, discoveryURL(c.Issuer)
 	}
 	var err error
 	s.url, err = url.Parse(address)
@@ -65,6 +65,10 @@ func newKeySource(c Config) (*keySource, error) {
 		return nil, fmt.Errorf("%s: %w", keysURLKey, err)
 	}
 	return s, nil
+}
+
+func discoveryURL(issuer string) string {
+	return strings.TrimSuffix(issuer, "/") + "/.well-known/openid-configuration"
 }
 
 func isWeb(u *url.URL) bool { return (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" }

@@ -50,6 +50,7 @@ type Config struct {
 // Verifier checks tokens, and is a sasl.Mechanism. It is safe for concurrent use.
 type Verifier struct {
 	config Config
+	source *keySource
 	keys   *keyCache
 }
 
@@ -73,7 +74,7 @@ func New(c Config) (*Verifier, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Verifier{config: c, keys: newKeyCache(source, c.Refresh, c.Logger)}, nil
+	return &Verifier{config: c, source: source, keys: newKeyCache(source, c.Refresh, c.Logger)}, nil
 }
 
 // Run keeps the provider's keys up to date until ctx ends. Verify needs it.

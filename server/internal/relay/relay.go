@@ -6,12 +6,14 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -41,6 +43,9 @@ const peerMemory = transport.DefaultPeerMemory / 2
 // Peers is the RPC port.
 type Peers interface {
 	Node() metadata.NodeID
+	View() *metadata.View
+	// Alive reports whether this broker reaches another.
+	Alive(metadata.NodeID) bool
 	Call(ctx context.Context, node metadata.NodeID, class transport.Class, method transport.Method, body []byte) ([]byte, error)
 	Handle(method transport.Method, handler transport.Handler)
 }
@@ -49,6 +54,8 @@ type Peers interface {
 type Relay struct {
 	peers    Peers
 	handler  network.Handler
+	logger   *slog.Logger
+	services map[string]func(context.Context, []byte) ([]byte, error) // constant after Start
 	ctx      context.Context
 	cancel   context.CancelFunc
 	inFlight sync.WaitGroup
@@ -65,11 +72,13 @@ type caller struct {
 	Client     string `json:"client"`
 	Listener   string `json:"listener"`
 	Limit      int64  `json:"limit"` // of the response, in bytes
+	// Service, if set, names who gets the body in place of the Kafka handlers; see Register.
+	Service string `json:"service,omitempty"`
 }
 
 // New returns a Relay that serves nothing before Start. Its requests end with ctx.
-func New(ctx context.Context, peers Peers, handler network.Handler) *Relay {
-	r := &Relay{peers: peers, handler: handler, memory: semaphore.NewWeighted(peerMemory)}
+func New(ctx context.Context, peers Peers, handler network.Handler, logger *slog.Logger) *Relay {
+	r := &Relay{peers: peers, handler: handler, logger: logger, services: map[string]func(context.Context, []byte) ([]byte, error){}, memory: semaphore.NewWeighted(peerMemory)}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	peers.Handle(transport.MethodRelay, r.handle)
 	return r
@@ -99,28 +108,36 @@ func (r *Relay) Stop(grace time.Duration) {
 	r.inFlight.Wait()
 }
 
-// Request returns a broker's response of up to limit bytes. The caller sets the request's version,
-// which must be a flexible one, and honors the throttle time.
+// Request returns a broker's response of up to limit bytes. A request of version 0 gets the highest that
+// this broker serves. The caller honors the throttle time.
 func (r *Relay) Request(ctx context.Context, node metadata.NodeID, who acl.Subject, request kmsg.Request, limit int64) (kmsg.Response, error) {
-	from := caller{[]byte(who.Principal), who.ByPassword, who.Client, who.Listener, limit}
-	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID))
-	frame := formatter.AppendRequest(nil, request, 0)[4:]
-	var reply []byte
-	var err error
-	if node == r.peers.Node() {
-		reply, err = r.serve(ctx, from, frame)
-	} else {
-		reply, err = r.call(ctx, node, from, frame)
+	if request.GetVersion() == 0 {
+		request.SetVersion(min(request.MaxVersion(), r.handler.Route(request.Key()).MaxVersion))
 	}
-	const header = 4 + 4 + 1 // length, correlation id, no tagged fields
-	if err == nil && len(reply) < header {
-		err = io.ErrUnexpectedEOF
+	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID)).AppendRequest(nil, request, 0)[4:]
+	from := caller{Principal: []byte(who.Principal), ByPassword: who.ByPassword, Client: who.Client, Listener: who.Listener, Limit: limit}
+	reply, err := r.send(ctx, node, from, frame)
+	header := 4 + 4 // length and correlation id
+	if request.IsFlexible() && request.Key() != int16(kmsg.ApiVersions) {
+		header++ // no tagged fields
+	}
+	if err != nil || len(reply) < header {
+		return nil, cmp.Or(err, io.ErrUnexpectedEOF)
+	}
+	response := request.ResponseKind()
+	return response, response.ReadFrom(reply[header:])
+}
+
+func (r *Relay) send(ctx context.Context, node metadata.NodeID, from caller, body []byte) (reply []byte, err error) {
+	if node == r.peers.Node() {
+		reply, err = r.serve(ctx, from, body)
+	} else {
+		reply, err = r.call(ctx, node, from, body)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", node, err)
 	}
-	response := request.ResponseKind()
-	return response, response.ReadFrom(reply[header:])
+	return reply, nil
 }
 
 // call uses the connection for segment files: on those of Raft, requests that wait for a commit could
@@ -177,6 +194,12 @@ func (r *Relay) serve(ctx context.Context, from caller, frame []byte) ([]byte, e
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
+	if from.Service != "" {
+		if serve := r.services[from.Service]; serve != nil {
+			return serve(ctx, frame)
+		}
+		return nil, ErrNotSent
+	}
 	session := &network.Session{Listener: from.Listener, Principal: string(from.Principal), ByPassword: from.ByPassword, RemoteAddr: from.Client}
-	return network.Exchange(ctx, r.handler, session, frame, from.Limit)
+	return network.Exchange(ctx, r.handler, session, frame, from.Limit, r.logger)
 }

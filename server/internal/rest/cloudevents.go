@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/server/internal/gateway"
+	"github.com/millrace/millrace/server/internal/web"
 )
 
 // The media types of CloudEvents' structured and batch modes. Any other means binary mode.
@@ -33,15 +34,15 @@ func postEvents(c *call) error {
 		return err
 	}
 	var r *kgo.Record
-	switch mediaType, text := c.mediaType(), bytes.TrimPrefix(w.content, []byte("\ufeff")); {
+	switch mediaType, text := c.MediaType(), bytes.TrimPrefix(w.content, []byte("\ufeff")); {
 	case mediaType == eventBatchType:
 		return w.sendEvents(text)
 	case mediaType == eventType:
-		r, err = parse(c, structuredEvent, text)
+		r, err = web.Parse(c.Call, structuredEvent, text)
 	case strings.HasPrefix(mediaType, "application/cloudevents"):
-		err = problemf(http.StatusUnsupportedMediaType, "%.60q is not supported: use %s, or binary mode", mediaType, eventType)
+		err = web.Errorf(http.StatusUnsupportedMediaType, "%.60q is not supported: use %s, or binary mode", mediaType, eventType)
 	default:
-		r, err = binaryEvent(c.r.Header, w.content)
+		r, err = binaryEvent(c.R.Header, w.content)
 	}
 	if err != nil {
 		return err
@@ -55,14 +56,14 @@ func (w *write) sendEvents(array []byte) error {
 	}
 	decoder := json.NewDecoder(bytes.NewReader(array))
 	if first, _ := decoder.Token(); first != json.Delim('[') {
-		return invalid("a batch is a JSON array of events").hint("send one event as " + eventType)
+		return web.Invalid("a batch is a JSON array of events").WithHint("send one event as " + eventType)
 	}
 	for number := 1; decoder.More(); number++ {
 		var event json.RawMessage
 		_ = decoder.Decode(&event) // the array is valid
-		r, err := parse(w.call, structuredEvent, event)
+		r, err := web.Parse(w.Call, structuredEvent, event)
 		if err == nil {
-			err = w.add(r)
+			err = w.Add(r)
 		}
 		if err != nil {
 			return fmt.Errorf("event %d: %w", number, err)
@@ -74,15 +75,15 @@ func (w *write) sendEvents(array []byte) error {
 
 func notJSON(err error) error {
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return invalid("not JSON: %v, at byte %d", err, syntax.Offset)
+		return web.Invalid("not JSON: %v, at byte %d", err, syntax.Offset)
 	}
-	return invalid("an event is a JSON object").hint("send an array of them as " + eventBatchType)
+	return web.Invalid("an event is a JSON object").WithHint("send an array of them as " + eventBatchType)
 }
 
 // structuredEvent keeps the event's text as the value.
 func structuredEvent(text []byte) (*kgo.Record, error) {
 	if !utf8.Valid(text) {
-		return nil, invalid("the event is not UTF-8")
+		return nil, web.Invalid("the event is not UTF-8")
 	}
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(text, &members); err != nil {
@@ -92,7 +93,7 @@ func structuredEvent(text []byte) (*kgo.Record, error) {
 	for _, name := range []string{"specversion", "id", "source", "type", "partitionkey"} {
 		var value string
 		if members[name] != nil && json.Unmarshal(members[name], &value) != nil {
-			return nil, invalid("the attribute %s is %.40s, want a string", name, members[name])
+			return nil, web.Invalid("the attribute %s is %.40s, want a string", name, members[name])
 		}
 		attributes[name] = value
 	}
@@ -115,11 +116,11 @@ func binaryEvent(h http.Header, data []byte) (*kgo.Record, error) {
 		}
 		switch {
 		case !attributeName.MatchString(name):
-			return nil, invalid("the header %.60q is no attribute: a name has only letters and digits", key)
+			return nil, web.Invalid("the header %.60q is no attribute: a name has only letters and digits", key)
 		case len(h[key]) > 1:
-			return nil, invalid("the header %.60q is given twice", key)
+			return nil, web.Invalid("the header %.60q is given twice", key)
 		case !utf8.ValidString(value):
-			return nil, invalid("the header %.60q is not UTF-8 once it is percent-decoded", key)
+			return nil, web.Invalid("the header %.60q is not UTF-8 once it is percent-decoded", key)
 		}
 		attributes[name], headers = value, append(headers, kgo.RecordHeader{Key: "ce_" + name, Value: []byte(value)})
 	}
@@ -132,11 +133,11 @@ func binaryEvent(h http.Header, data []byte) (*kgo.Record, error) {
 func eventRecord(attributes map[string]string, value []byte, headers []kgo.RecordHeader) (*kgo.Record, error) {
 	missing := slices.DeleteFunc([]string{"specversion", "id", "source", "type"}, func(name string) bool { return attributes[name] != "" })
 	if len(missing) > 0 {
-		return nil, invalid("the event lacks %s", strings.Join(missing, ", ")).
-			hint("attributes are headers such as ce-id, or members of a body with Content-Type: " + eventType)
+		return nil, web.Invalid("the event lacks %s", strings.Join(missing, ", ")).
+			WithHint("attributes are headers such as ce-id, or members of a body with Content-Type: " + eventType)
 	}
 	if version := attributes["specversion"]; version != "1.0" {
-		return nil, invalid(`specversion is %.20q, want "1.0"`, version)
+		return nil, web.Invalid(`specversion is %.20q, want "1.0"`, version)
 	}
 	r := &kgo.Record{Partition: gateway.AnyPartition, Value: value, Headers: headers}
 	if key := attributes["partitionkey"]; key != "" {

@@ -15,7 +15,7 @@ var schemas json.RawMessage
 type object = map[string]any
 
 func getOpenAPI(c *call) error {
-	c.respond(http.StatusOK, openAPI())
+	c.Respond(http.StatusOK, openAPI())
 	return nil
 }
 

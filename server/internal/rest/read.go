@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/server/internal/acl"
 	"github.com/millrace/millrace/server/internal/gateway"
+	"github.com/millrace/millrace/server/internal/web"
 	"github.com/millrace/millrace/server/recordtext"
 )
 
@@ -27,6 +28,7 @@ const (
 	pageTime = 15 * time.Second
 
 	cursorHeader, moreHeader, skippedHeader = "Millrace-Cursor", "Millrace-More", "Millrace-Skipped"
+	failuresHeader                          = "Millrace-Filter-Failures"
 )
 
 var (
@@ -41,12 +43,13 @@ type read struct {
 	reader     *gateway.Reader
 	limit      int64 // 0 for none
 	jsonValues bool
+	search     *gateway.Search
 	count      int64
 	out        bytes.Buffer
 }
 
 func getRecords(c *call) error {
-	topic, err := c.open(acl.Read)
+	topic, err := c.Open(acl.Read, c.R.PathValue("topic"))
 	if err != nil {
 		return err
 	}
@@ -56,23 +59,25 @@ func getRecords(c *call) error {
 		return err
 	}
 	r := &read{call: c, limit: int64(limit), jsonValues: c.query.Get("values") == "json"}
-	follows := c.r.Method == http.MethodGet && strings.Contains(c.r.Header.Get("Accept"), eventStream)
-	if follows || wait > 0 {
-		end, err := c.beginStream()
+	if r.search, err = c.Server.Gateway.NewSearch(c.query.Get("contains"), c.query.Get("filter")); err != nil {
+		return err
+	}
+	if c.follows() || wait > 0 {
+		end, err := c.BeginStream()
 		if err != nil {
 			return err
 		}
 		defer end()
 	}
-	ctx, cancel := context.WithCancelCause(c.r.Context())
+	ctx, cancel := context.WithCancelCause(c.R.Context())
 	defer cancel(nil)
-	defer context.AfterFunc(c.api.config.Stopping, func() { cancel(errStopping) })()
+	defer context.AfterFunc(c.Server.Stopping, func() { cancel(errStopping) })()
 	if r.cursor, err = c.seek(ctx, topic); err != nil {
 		return err
 	}
 	r.reader = topic.NewReader(ctx, r.cursor)
 	defer r.reader.Close()
-	if follows {
+	if c.follows() {
 		stream{r}.serve()
 		return nil
 	}
@@ -82,7 +87,7 @@ func getRecords(c *call) error {
 // seek returns where a read begins. A cursor overrides the range, since a browser that reconnects
 // sends it beside the first URL.
 func (c *call) seek(ctx context.Context, topic *gateway.Topic) (*gateway.Cursor, error) {
-	if text := cmp.Or(c.r.Header.Get("Last-Event-ID"), c.query.Get("cursor")); text != "" || c.query.Has("cursor") {
+	if text := cmp.Or(c.R.Header.Get("Last-Event-ID"), c.query.Get("cursor")); text != "" || c.query.Has("cursor") {
 		return topic.Resume(ctx, text)
 	}
 	var partitions []int32
@@ -90,7 +95,7 @@ func (c *call) seek(ctx context.Context, topic *gateway.Topic) (*gateway.Cursor,
 		for text := range strings.SplitSeq(list, ",") {
 			n, err := strconv.ParseInt(text, 10, 32)
 			if err != nil {
-				return nil, invalid("partition is %.40q, want numbers such as 0 or 0,2", list)
+				return nil, web.Invalid("partition is %.40q, want numbers such as 0 or 0,2", list)
 			}
 			partitions = append(partitions, int32(n))
 		}
@@ -114,14 +119,14 @@ func (c *call) position(name, otherwise string) (*gateway.Position, error) {
 			return &p, nil
 		}
 	}
-	return nil, invalid("%s is %.40q, which is no position", name, text).hint("give start, end, an offset, +10, -10, @-1h or @2026-11-01T10:00:00Z")
+	return nil, web.Invalid("%s is %.40q, which is no position", name, text).WithHint("give start, end, an offset, +10, -10, @-1h or @2026-11-01T10:00:00Z")
 }
 
 func (c *call) wait() (time.Duration, error) {
 	text := cmp.Or(c.query.Get("wait"), "0")
 	wait, err := time.ParseDuration(text)
 	if err != nil || wait < 0 || wait > maxWait {
-		return 0, invalid("wait is %.40q, want a time with its unit, such as 500ms or 30s, up to 60s", text)
+		return 0, web.Invalid("wait is %.40q, want a time with its unit, such as 500ms or 30s, up to 60s", text)
 	}
 	return wait, nil
 }
@@ -142,6 +147,9 @@ type page struct {
 
 // Record implements gateway.Visitor.
 func (p *page) Record(record *kgo.Record) error {
+	if !p.search.Match(record) {
+		return nil
+	}
 	err := p.appendLine(record)
 	if err == nil && (p.count == cmp.Or(p.limit, defaultLimit) || p.out.Len() >= pageBytes) {
 		return errFull
@@ -173,14 +181,17 @@ func (p *page) serve(wait time.Duration) (err error) {
 	if p.count > 0 { // what has failed fails again for the next page
 		err = nil
 	}
-	if err := cmp.Or(p.checkLogin(), err); err != nil {
+	if err := cmp.Or(p.CheckLogin(), err); err != nil {
 		return err
 	}
-	h := p.w.Header()
+	h := p.W.Header()
 	h.Set("Content-Type", ndjson)
 	h.Set("Content-Length", strconv.Itoa(p.out.Len()))
 	h.Set(cursorHeader, p.cursor.String())
 	h.Set(moreHeader, strconv.FormatBool(!p.reader.CaughtUp()))
+	if p.search.Failures > 0 {
+		h.Set(failuresHeader, strconv.Itoa(p.search.Failures))
+	}
 	if p.skipped > 0 {
 		h.Set(skippedHeader, strconv.FormatInt(p.skipped, 10))
 	}
@@ -195,9 +206,9 @@ func getTopics(c *call) error {
 		Internal   bool   `json:"internal"`
 	}
 	all := []topic{}
-	for _, t := range c.api.config.Gateway.Topics(c.subject) {
+	for _, t := range c.Server.Gateway.Topics(c.Subject) {
 		all = append(all, topic{t.Name, t.Announced(), t.Internal})
 	}
-	c.respond(http.StatusOK, map[string]any{"topics": all})
+	c.Respond(http.StatusOK, map[string]any{"topics": all})
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/millrace/millrace/server/internal/web"
 )
 
 // route is a row of the API's table, from which the OpenAPI file is made too.
@@ -39,6 +41,8 @@ var readParameters = []parameter{
 	{name: "cursor", kind: "string", doc: "Where the last response ended. It overrides from, until and partition, and the header Last-Event-ID overrides it."},
 	{name: "limit", kind: "integer", doc: "The most records. By default 1,000 in a page, which also ends after 1 MiB, and no limit in a stream."},
 	{name: "wait", kind: "string", doc: "How long a page waits for its first record, such as 30s; 60s at most."},
+	{name: "contains", kind: "string", doc: "Only records with this text in the key, the value or a header. Case matters."},
+	{name: "filter", kind: "string", doc: "Only records for which this expression is true, such as value.total > 100."},
 	{name: "values", kind: "string", oneOf: []string{"text", "json"}, doc: "With json, a value that is a JSON object, array, number or boolean is not put into a string."},
 }
 
@@ -51,7 +55,8 @@ func routes() []route {
 		{method: http.MethodGet, path: "topics/{topic}/records", id: "readRecords", handle: getRecords, parameters: readParameters,
 			summary: "Read a page of committed records, or follow them as server-sent events.", gives: names{ndjson: "Record", eventStream: "Events"},
 			headers: names{cursorHeader: "Where the next page begins.", moreHeader: "false if the page has reached the end of every partition.",
-				skippedHeader: "How many offsets were deleted before they were read, if any."}},
+				skippedHeader:  "How many offsets were deleted before they were read, if any.",
+				failuresHeader: "How many records were left out because the filter failed on them, if any."}},
 		{method: http.MethodPost, path: "topics/{topic}/records", id: "writeRecords", handle: postRecords, parameters: writeParameters,
 			summary: "Write the body as one value, or a record for each line of NDJSON.", takes: names{anyType: "Bytes", ndjson: "Record"}, gives: names{asJSON: "Written"}},
 		{method: http.MethodPost, path: "topics/{topic}/events", id: "writeEvents", handle: postEvents, parameters: writeParameters,
@@ -64,22 +69,22 @@ func routes() []route {
 
 // serve rejects a parameter that the route would ignore, since a misspelt key must not go unnoticed.
 func (row route) serve(c *call) (err error) {
-	if c.query, err = url.ParseQuery(c.r.URL.RawQuery); err != nil {
-		return invalid("the query cannot be read: %v", err).hint("percent-encode its values, as curl --url-query does")
+	if c.query, err = url.ParseQuery(c.R.URL.RawQuery); err != nil {
+		return web.Invalid("the query cannot be read: %v", err).WithHint("percent-encode its values, as curl --url-query does")
 	}
 	var known []string
 	for _, p := range row.parameters {
 		known = append(known, p.name)
 		switch values := c.query[p.name]; {
 		case len(values) > 1 && p.kind != "array":
-			return invalid("%s is given twice", p.name)
+			return web.Invalid("%s is given twice", p.name)
 		case len(values) == 1 && p.oneOf != nil && !slices.Contains(p.oneOf, values[0]):
-			return invalid("%s is %.40q, want %s", p.name, values[0], strings.Join(p.oneOf, " or "))
+			return web.Invalid("%s is %.40q, want %s", p.name, values[0], strings.Join(p.oneOf, " or "))
 		}
 	}
 	for name := range c.query {
 		if !slices.Contains(known, name) {
-			return invalid("%.40q is no parameter of this route, which has %s", name, cmp.Or(strings.Join(known, ", "), "none"))
+			return web.Invalid("%.40q is no parameter of this route, which has %s", name, cmp.Or(strings.Join(known, ", "), "none"))
 		}
 	}
 	return row.handle(c)
@@ -92,7 +97,7 @@ func (c *call) number(name string, otherwise, least, most int32) (int32, error) 
 	}
 	n, err := strconv.ParseInt(c.query.Get(name), 10, 32)
 	if err != nil || int32(n) < least || int32(n) > most {
-		return 0, invalid("%s is %.40q, want a number from %d to %d", name, c.query.Get(name), least, most)
+		return 0, web.Invalid("%s is %.40q, want a number from %d to %d", name, c.query.Get(name), least, most)
 	}
 	return int32(n), nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace/millrace/server/internal/gateway"
+	"github.com/millrace/millrace/server/internal/web"
 )
 
 const (
@@ -27,6 +28,12 @@ type stream struct{ *read }
 
 // Record implements gateway.Visitor.
 func (s stream) Record(record *kgo.Record) error {
+	if failures := s.search.Failures; !s.search.Match(record) {
+		if failures == 0 && s.search.Failures > 0 {
+			s.event("warning", map[string]string{"message": "the filter leaves out records on which it fails, the first at " + s.search.FirstFailure})
+		}
+		return nil
+	}
 	fmt.Fprintf(&s.out, "id: %s\ndata: ", s.cursor)
 	if err := s.appendLine(record); err != nil {
 		return err
@@ -58,29 +65,29 @@ func (s stream) flush() error {
 			s.out = bytes.Buffer{}
 		}
 	}()
-	if err := s.checkLogin(); err != nil || s.out.Len() == 0 {
+	if err := s.CheckLogin(); err != nil || s.out.Len() == 0 {
 		return err
 	}
 	if _, err := s.Write(s.out.Bytes()); err != nil {
 		return err
 	}
-	return http.NewResponseController(s.w).Flush()
+	return http.NewResponseController(s.W).Flush()
 }
 
 func (s stream) serve() {
-	if s.reader.Done() && s.r.Header.Get("Last-Event-ID") != "" {
-		s.w.WriteHeader(http.StatusNoContent) // this stops a browser from reconnecting
+	if s.reader.Done() && s.R.Header.Get("Last-Event-ID") != "" {
+		s.W.WriteHeader(http.StatusNoContent) // this stops a browser from reconnecting
 		return
 	}
-	s.w.Header().Set("Content-Type", eventStream)
-	s.w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	s.W.Header().Set("Content-Type", eventStream)
+	s.W.Header().Set("X-Accel-Buffering", "no") // for nginx
 	// Without this id, a client that began at the end would miss what is written while it reconnects.
 	s.event("start", struct{}{})
 	err := s.flush()
 	for due := time.Now().Add(keepAlive); err == nil && !s.reader.Done(); {
 		err = s.reader.Poll(time.Until(due), s)
 		if time.Now().After(due) {
-			s.out.WriteString(":\n\n")
+			fmt.Fprintf(&s.out, ":\nid: %s\n\n", s.cursor) // a search may have passed many records
 			due = time.Now().Add(keepAlive)
 		}
 		err = cmp.Or(s.flush(), err)
@@ -90,12 +97,12 @@ func (s stream) serve() {
 		err = s.flush()
 	}
 	if err != nil {
-		s.failStream(problemOf(err))
+		s.failStream(web.ProblemOf(err))
 	}
 }
 
 // failStream sends the last event. It is not named error, which a browser raises by itself.
-func (c *call) failStream(p *problem) {
+func (c *call) failStream(p *web.Problem) {
 	line, _ := json.Marshal(map[string]any{"error": p})
 	_, _ = fmt.Fprintf(c, "event: failure\ndata: %s\n\n", line) // fails only if the client is gone
 }

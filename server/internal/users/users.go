@@ -63,10 +63,8 @@ func (s *Service) checkRPC() *apierror.Error {
 // so that unknown users look the same on all brokers as soon as there is a known one.
 func (s *Service) change(ctx context.Context, cmd metadata.Command, addsCredentials bool) error {
 	cluster := s.config.Cluster
-	if addsCredentials && cluster.View().ClusterSecret() == nil {
-		secret := new(metadata.SetClusterSecret)
-		rand.Read(secret.Secret[:])
-		if _, err := cluster.Change(ctx, secret); err != nil {
+	if addsCredentials {
+		if err := EnsureSecret(ctx, cluster); err != nil {
 			return err
 		}
 	}
@@ -74,5 +72,16 @@ func (s *Service) change(ctx context.Context, cmd metadata.Command, addsCredenti
 	if err == nil {
 		cluster.AwaitApplied(ctx, result.Index)
 	}
+	return err
+}
+
+// EnsureSecret gives the cluster its secret, unless it has one.
+func EnsureSecret(ctx context.Context, cluster Cluster) error {
+	if cluster.View().ClusterSecret() != nil {
+		return nil
+	}
+	secret := new(metadata.SetClusterSecret)
+	rand.Read(secret.Secret[:])
+	_, err := cluster.Change(ctx, secret)
 	return err
 }

@@ -98,6 +98,11 @@ func up(ctx context.Context, c *localcluster.Cluster, dir string, out io.Writer)
 		}
 		fmt.Fprintf(out, "%4d  %-15s  %-15s  %7d  %s\n", n, c.Addrs()[n-1], c.HTTPAddr(n), c.Pid(n), state)
 	}
+	if c.Secure() {
+		fmt.Fprintf(out, "\nConsole: https://%s/ui/ (user %s)\n", c.HTTPAddr(1), c.Admin().User)
+	} else {
+		fmt.Fprintf(out, "\nConsole: http://%s/ui/\n", c.HTTPAddr(1))
+	}
 	fmt.Fprintf(out, "\nData and logs are under %s. ", dir)
 	if c.Secure() {
 		files := c.SecurityDir().AdminFiles()

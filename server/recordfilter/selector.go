@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/millrace/millrace/client"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Selector takes the records that match a regular expression and a filter, either of which may be
@@ -19,7 +19,7 @@ type Selector struct {
 
 // Match reports whether the record is taken. A record on which the filter fails is not, and the
 // error says why.
-func (s *Selector) Match(r *client.Record) (bool, error) {
+func (s *Selector) Match(r *kgo.Record) (bool, error) {
 	if s.Grep != nil && !(r.Key != nil && s.Grep.Match(r.Key)) && !(r.Value != nil && s.Grep.Match(r.Value)) {
 		return false, nil
 	}

@@ -4,6 +4,8 @@
 // It departs from that language in three ways. A field that is missing is a failure, not nil,
 // unless the expression asks for nil. Integers of any size compare exactly. And what an expression
 // may take for one record is limited.
+//
+// The command line and the broker share it, as they do package recordtext. It is not for programs.
 package recordfilter
 
 import (
@@ -16,8 +18,7 @@ import (
 	"github.com/expr-lang/expr"
 	"github.com/expr-lang/expr/file"
 	"github.com/expr-lang/expr/vm"
-
-	"github.com/millrace/millrace/client"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
@@ -137,7 +138,7 @@ func located(source string, err error) error {
 func (f *Filter) UsesClock() bool { return f.uses["now"] }
 
 // Match reports whether the expression is true for the record, or why it fails on it.
-func (f *Filter) Match(r *client.Record) (bool, error) {
+func (f *Filter) Match(r *kgo.Record) (bool, error) {
 	v := variables{Topic: r.Topic, Partition: int(r.Partition), Offset: int(r.Offset), Timestamp: r.Timestamp.UTC(), Key: text(r.Key)}
 	if f.uses["value"] || f.uses["$env"] {
 		v.Value = decode(r.Value)

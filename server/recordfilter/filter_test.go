@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/client"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 var noon = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
@@ -61,9 +61,9 @@ func TestMatch(t *testing.T) {
 		{`len(repeat(repeat("x", 100000), 100000)) > 0`, "", errTooLarge.Error()},
 	}
 	for _, test := range tests {
-		matches, err := compile(t, test.source).Match(&client.Record{
+		matches, err := compile(t, test.source).Match(&kgo.Record{
 			Topic: "orders", Partition: 2, Offset: 7, Timestamp: noon.Add(-time.Minute), Key: []byte("k"), Value: []byte(test.value),
-			Headers: []client.Header{{Key: "source", Value: []byte("web")}, {Key: "source", Value: []byte("app")}, {Key: "a.b"}},
+			Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("web")}, {Key: "source", Value: []byte("app")}, {Key: "a.b"}},
 		})
 		got := fmt.Sprint(matches)
 		if err != nil {
@@ -79,7 +79,7 @@ func TestMatch(t *testing.T) {
 }
 
 func TestNullIsNil(t *testing.T) {
-	if matches, err := compile(t, `key == nil && value == nil && key != ""`).Match(&client.Record{}); !matches {
+	if matches, err := compile(t, `key == nil && value == nil && key != ""`).Match(&kgo.Record{}); !matches {
 		t.Errorf("no match: %v", err)
 	}
 }
@@ -101,7 +101,7 @@ func TestOneLongStepIsLimited(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 2 {
-				if _, err := f.Match(&client.Record{}); !errors.Is(err, ErrTooSlow) {
+				if _, err := f.Match(&kgo.Record{}); !errors.Is(err, ErrTooSlow) {
 					t.Errorf("%s: %v", source, err)
 				}
 			}
@@ -131,7 +131,7 @@ func TestSelector(t *testing.T) {
 	s := Selector{Grep: regexp.MustCompile("a"), Filter: compile(t, "value.n > 1")}
 	var taken []int64
 	for i, pair := range [][2]string{{"a", `{"n":2}`}, {"b", `{"n":2}`}, {"b", `{"n":2,"a":0}`}, {"a", "text"}, {"b", "text"}, {"a", "{}"}} {
-		r := &client.Record{Topic: "t", Offset: int64(i), Key: []byte(pair[0]), Value: []byte(pair[1])}
+		r := &kgo.Record{Topic: "t", Offset: int64(i), Key: []byte(pair[0]), Value: []byte(pair[1])}
 		if matches, _ := s.Match(r); matches {
 			taken = append(taken, r.Offset)
 		}

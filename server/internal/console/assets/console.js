@@ -1,0 +1,33 @@
+// Every page works without scripts. They add what moves, and the keys.
+import "./charts.js";
+import "./keys.js";
+import "./records.js";
+import "./refresh.js";
+import { on } from "./page.js";
+
+on("click", "#theme", () => {
+  const root = document.documentElement;
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  root.dataset.theme = (root.dataset.theme ?? system) === "dark" ? "light" : "dark";
+  document.cookie = `millrace-theme=${root.dataset.theme}; max-age=31536000; samesite=lax`;
+});
+
+on("click", "[data-copy]", async (button) => {
+  const text = button.closest(".snippet")?.querySelector("pre");
+  if (!text) return;
+  try {
+    await navigator.clipboard.writeText(text.textContent);
+    button.textContent = "Copied";
+  } catch {
+    getSelection()?.selectAllChildren(text); // a page without TLS has no clipboard
+  }
+});
+
+on("change", ".toolbar [type=checkbox]", (box) => box.closest("form")?.requestSubmit());
+
+// A double click must not write a record twice, or lose the page with a new password.
+let submitted = -Infinity;
+on("submit", ".form", (_, event) => {
+  if (event.timeStamp - submitted < 3000) event.preventDefault();
+  else submitted = event.timeStamp;
+});

@@ -1,0 +1,64 @@
+/** @typedef {{createHTML(markup: string): string}} Policy */
+/** @typedef {{trustedTypes?: {createPolicy(name: string, rules: Policy): Policy}}} Scope */
+
+/** @type {Policy} */
+const unchanged = { createHTML: (markup) => markup };
+const policy = /** @type {Scope} */ (globalThis).trustedTypes?.createPolicy("fragments", unchanged) ?? unchanged;
+
+/**
+ * Parses what the broker's templates have rendered. No other text may become markup.
+ * @param {string} markup
+ * @returns {DocumentFragment}
+ */
+export function parse(markup) {
+  const template = document.createElement("template");
+  template.innerHTML = policy.createHTML(markup);
+  return template.content;
+}
+
+/**
+ * Loads a page of the console. If that fails it says why, and returns null.
+ * @param {string} href
+ * @returns {Promise<DocumentFragment | null>}
+ */
+export async function load(href) {
+  try {
+    const response = await fetch(href, { signal: AbortSignal.timeout(40_000) });
+    if (response.redirected) {
+      location.reload(); // the login has ended
+      return null;
+    }
+    const page = parse(await response.text());
+    const reason = page.querySelector(".notice.bad b")?.textContent ?? `Status ${response.status}`;
+    report(response.ok ? "" : `This page is not up to date. ${reason}`);
+    return response.ok ? page : null;
+  } catch {
+    report("This page is not up to date: the broker does not respond.");
+    return null;
+  }
+}
+
+/**
+ * Shows a problem above the page, or with "" takes it away.
+ * @param {string} text
+ * @returns {void}
+ */
+export function report(text) {
+  const place = document.getElementById("trouble");
+  if (place && place.textContent !== text) place.textContent = text;
+}
+
+/**
+ * Handles the events of all elements that match, also of those that come later.
+ * @template {keyof DocumentEventMap} Type
+ * @param {Type} type
+ * @param {string} selector
+ * @param {(element: Element, event: DocumentEventMap[Type]) => unknown} handle
+ * @returns {void}
+ */
+export function on(type, selector, handle) {
+  document.addEventListener(type, (event) => {
+    const element = event.target instanceof Element && event.target.closest(selector);
+    if (element) handle(element, event);
+  });
+}

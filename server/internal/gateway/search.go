@@ -1,0 +1,75 @@
+package gateway
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace/millrace/server/recordfilter"
+)
+
+// maxFiltered is the largest value that a filter gets. Decoded JSON can take twenty times its size.
+const maxFiltered = 2 << 20
+
+// Search selects records. One goroutine at a time may use it.
+type Search struct {
+	// Key, unless nil, is the whole key.
+	Key []byte
+	// Failures counts the records that were left out because the filter failed on them.
+	Failures     int
+	FirstFailure string
+
+	text   []byte
+	filter *recordfilter.Filter
+	slots  chan struct{}
+}
+
+// NewSearch returns a Search for a text and an expression, either of which may be empty.
+func (g *Gateway) NewSearch(text, expression string) (s *Search, err error) {
+	s = &Search{text: []byte(text), slots: g.filtering}
+	if expression != "" {
+		if s.filter, err = recordfilter.CompileRestricted(expression, time.Now); err != nil {
+			return nil, errorf(kerr.InvalidRequest, "the filter is invalid: %v", err)
+		}
+	}
+	return s, nil
+}
+
+// Selects reports whether the Search leaves anything out.
+func (s *Search) Selects() bool { return s.Key != nil || len(s.text) > 0 || s.filter != nil }
+
+// Match reports whether a record is selected.
+func (s *Search) Match(r *kgo.Record) bool {
+	if s.Key != nil && !bytes.Equal(r.Key, s.Key) || !s.hasText(r) {
+		return false
+	}
+	if s.filter == nil {
+		return true
+	}
+	matches, err := s.evaluate(r)
+	if err != nil {
+		if s.Failures++; s.Failures == 1 {
+			s.FirstFailure = fmt.Sprintf("offset %d of partition %d: %v", r.Offset, r.Partition, err)
+		}
+	}
+	return matches
+}
+
+func (s *Search) hasText(r *kgo.Record) bool {
+	return bytes.Contains(r.Key, s.text) || bytes.Contains(r.Value, s.text) || slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool {
+		return bytes.Contains(h.Value, s.text) || bytes.Contains([]byte(h.Key), s.text)
+	})
+}
+
+func (s *Search) evaluate(r *kgo.Record) (bool, error) {
+	if Memory(r) > maxFiltered {
+		return false, fmt.Errorf("the record has more than %d MiB", maxFiltered>>20)
+	}
+	s.slots <- struct{}{}
+	defer func() { <-s.slots }()
+	return s.filter.Match(r)
+}

@@ -1,0 +1,218 @@
+package restproxy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/acl"
+	"github.com/millrace/millrace/server/internal/gateway"
+)
+
+// consumer is an instance of the API. It holds positions and no records: each poll fetches its own, so
+// the ACLs, quotas and memory bounds of that moment apply.
+type consumer struct {
+	proxy      *Proxy
+	id         consumerID
+	format     format
+	reset      *gateway.Position // nil for none
+	autoCommit bool
+
+	mu        sync.Mutex // held during an operation or a heartbeat; guards the rest
+	who       acl.Subject
+	used      time.Time
+	positions map[gateway.TopicPartition]*position // of the assigned partitions
+
+	subscription  arguments
+	member        gateway.Member // gateway.NoMember without a subscription
+	nextHeartbeat time.Time
+	failure       error // of the last heartbeat
+}
+
+// position has -1 for an offset that is not known yet.
+type position struct {
+	topic           segment.TopicID
+	next, committed int64
+}
+
+func newPosition(topic segment.TopicID) *position { return &position{topic, -1, -1} }
+
+func (c *consumer) client() gateway.Client { return c.proxy.server.Gateway.Client(c.who) }
+
+func (c *consumer) open(ctx context.Context, topic string) (*gateway.Topic, error) {
+	return c.proxy.server.Gateway.Open(ctx, c.who, acl.Read, topic)
+}
+
+func (c *consumer) configure(config consumerConfig) (err error) {
+	if c.format = format(strings.ToLower(cmp.Or(config.Format, "binary"))); c.format != asBinary && c.format != asJSON {
+		return coded(codeInvalidConsumer, "format is %.20q, want binary or json; %s", config.Format, noSchemas)
+	}
+	switch strings.ToLower(config.Reset) {
+	case "earliest", "smallest":
+		c.reset = &gateway.Start
+	case "latest", "largest", "":
+		c.reset = &gateway.End
+	case "none":
+	default:
+		return coded(codeInvalidConsumer, "auto.offset.reset is %.20q, want earliest, latest or none", config.Reset)
+	}
+	if c.autoCommit, err = strconv.ParseBool(fmt.Sprint(cmp.Or[any](config.AutoCommit, config.EnableAutoCommit, true))); err != nil {
+		return coded(codeInvalidConsumer, "auto.commit.enable must be true or false")
+	}
+	if len(c.id.Name) > 255 {
+		return coded(codeInvalidConsumer, "a name has 255 bytes at most")
+	}
+	return nil
+}
+
+func (c *consumer) remove(ctx context.Context, _ operation) (any, error) {
+	defer c.end(ctx)
+	return nil, c.commitIfAutomatic(ctx)
+}
+
+func (c *consumer) end(ctx context.Context) {
+	c.leave(ctx)
+	c.proxy.mu.Lock()
+	defer c.proxy.mu.Unlock()
+	if c.proxy.consumers[c.id] == c {
+		delete(c.proxy.consumers, c.id)
+	}
+}
+
+var errExclusive = coded(codeIllegalState, "topics, a topic_pattern and assigned partitions exclude each other; delete the subscription first")
+
+func (c *consumer) assign(ctx context.Context, op operation) (any, error) {
+	if c.member != gateway.NoMember {
+		return nil, errExclusive
+	}
+	assigned := map[gateway.TopicPartition]*position{}
+	for _, at := range op.Body.Partitions {
+		topic, err := c.open(ctx, at.Topic)
+		if err != nil {
+			return nil, err
+		}
+		if at.Partition < 0 || at.Partition >= topic.Partitions() {
+			return nil, coded(codeNoPartition, "topic %q has no partition %d", at.Topic, at.Partition)
+		}
+		assigned[at] = c.keptOrNew(at, topic.Metadata().ID)
+	}
+	if err := c.commitIfAutomatic(ctx); err != nil {
+		return nil, err
+	}
+	c.positions = assigned
+	return nil, nil
+}
+
+func (c *consumer) keptOrNew(at gateway.TopicPartition, topic segment.TopicID) *position {
+	if kept := c.positions[at]; kept != nil && kept.topic == topic {
+		return kept
+	}
+	return newPosition(topic)
+}
+
+func (c *consumer) showAssignment(context.Context, operation) (any, error) {
+	assigned := slices.AppendSeq([]gateway.TopicPartition{}, maps.Keys(c.positions))
+	slices.SortFunc(assigned, gateway.TopicPartition.Compare)
+	return object{"partitions": assigned}, nil
+}
+
+// commit takes the offsets of the last records that were handled, as the original does, and so adds one.
+func (c *consumer) commit(ctx context.Context, op operation) (any, error) {
+	switch {
+	case len(op.Body.Partitions) > 0:
+		return nil, unprocessable(`want {"offsets": [...]}, or no body to commit all that was read`)
+	case len(op.Body.Offsets) == 0:
+		return []object{}, c.commitPositions(ctx)
+	}
+	for i, o := range op.Body.Offsets {
+		if op.Body.Offsets[i].Offset++; c.positions[o.TopicPartition] != nil {
+			c.positions[o.TopicPartition].committed = -1
+		}
+	}
+	return []object{}, c.client().Commit(ctx, c.id.Group, c.member, op.Body.Offsets)
+}
+
+// commitIfAutomatic is called when a client comes back, which shows that it got the last response.
+func (c *consumer) commitIfAutomatic(ctx context.Context) error {
+	if !c.autoCommit {
+		return nil
+	}
+	return c.commitPositions(ctx)
+}
+
+func (c *consumer) commitPositions(ctx context.Context) error {
+	var moved []gateway.Committed
+	for at, p := range c.positions {
+		if _, exists := c.proxy.cluster.View().Topic(p.topic); exists && p.next != p.committed {
+			moved = append(moved, gateway.Committed{TopicPartition: at, Offset: p.next})
+		}
+	}
+	if err := c.client().Commit(ctx, c.id.Group, c.member, moved); err != nil {
+		return err
+	}
+	for _, p := range c.positions {
+		p.committed = p.next
+	}
+	return nil
+}
+
+func (c *consumer) showCommitted(ctx context.Context, op operation) (any, error) {
+	all, err := c.client().Committed(ctx, c.id.Group)
+	found := []gateway.Committed{}
+	for _, at := range op.Body.Partitions {
+		if o, exists := all[at]; exists {
+			found = append(found, o)
+			delete(all, at)
+		}
+	}
+	return object{"offsets": found}, err
+}
+
+func (c *consumer) seek(_ context.Context, op operation) (any, error) {
+	if len(op.Body.Offsets) == 0 {
+		return nil, unprocessable("the body names no partition")
+	}
+	for _, o := range op.Body.Offsets {
+		if c.positions[o.TopicPartition] == nil {
+			return nil, coded(codeIllegalState, "partition %d of topic %.249q is not assigned to this consumer", o.Partition, o.Topic)
+		} else if o.Offset < 0 {
+			return nil, unprocessable("the offset %d is negative", o.Offset)
+		}
+	}
+	for _, o := range op.Body.Offsets {
+		c.positions[o.TopicPartition].next = o.Offset
+	}
+	return nil, nil
+}
+
+func (c *consumer) seekToEdge(ctx context.Context, op operation) (any, error) {
+	edge := gateway.Start
+	if strings.HasSuffix(op.Route, "/end") {
+		edge = gateway.End
+	}
+	op.Body.Offsets = nil
+	for _, at := range op.Body.Partitions {
+		offset, err := c.offsetOf(ctx, at, edge)
+		if err != nil {
+			return nil, err
+		}
+		op.Body.Offsets = append(op.Body.Offsets, gateway.Committed{TopicPartition: at, Offset: offset})
+	}
+	return c.seek(ctx, op)
+}
+
+func (c *consumer) offsetOf(ctx context.Context, at gateway.TopicPartition, edge gateway.Position) (int64, error) {
+	topic, err := c.open(ctx, at.Topic)
+	if err != nil {
+		return 0, err
+	}
+	offsets, err := topic.Offsets(ctx, []int32{at.Partition}, edge)
+	return offsets[at.Partition], err
+}

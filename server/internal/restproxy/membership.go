@@ -1,0 +1,123 @@
+package restproxy
+
+import (
+	"context"
+	"crypto/rand"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace/millrace/segment"
+	"github.com/millrace/millrace/server/internal/gateway"
+)
+
+// tick is how often a consumer checks whether a heartbeat is due, or it has been idle for too long.
+const tick = 250 * time.Millisecond
+
+// run keeps a consumer in its group, by the protocol of KIP-848, until it is deleted or idle or ctx ends.
+func (c *consumer) run(ctx context.Context) {
+	for alive := true; alive; {
+		select {
+		case <-ctx.Done():
+		case <-time.After(tick):
+		}
+		c.mu.Lock()
+		if alive = ctx.Err() == nil && time.Since(c.used) < idleTimeout && c.proxy.find(c.id) == c; !alive {
+			c.end(ctx)
+		} else if c.member != gateway.NoMember && time.Now().After(c.nextHeartbeat) {
+			c.failure = c.heartbeat(ctx)
+		}
+		c.mu.Unlock()
+	}
+}
+
+func (c *consumer) subscribe(ctx context.Context, op operation) (any, error) {
+	switch hasTopics, hasPattern := len(op.Body.Topics) > 0, op.Body.Pattern != ""; {
+	case hasTopics && hasPattern, c.member == gateway.NoMember && len(c.positions) > 0:
+		return nil, errExclusive
+	case !hasTopics && !hasPattern:
+		return nil, unprocessable(`want {"topics": [...]} or {"topic_pattern": "..."}`)
+	case c.member == gateway.NoMember:
+		c.member = gateway.Member{ID: rand.Text()}
+	}
+	c.subscription, c.failure = arguments{Topics: op.Body.Topics, Pattern: op.Body.Pattern}, nil
+	err := c.heartbeat(ctx)
+	if err != nil {
+		c.leave(ctx)
+	}
+	return nil, err
+}
+
+func (c *consumer) showSubscription(context.Context, operation) (any, error) {
+	topics := append([]string{}, c.subscription.Topics...)
+	for at := range c.positions {
+		if c.subscription.Pattern != "" && !slices.Contains(topics, at.Topic) {
+			topics = append(topics, at.Topic)
+		}
+	}
+	return object{"topics": topics}, nil
+}
+
+func (c *consumer) unsubscribe(ctx context.Context, _ operation) (any, error) {
+	defer c.leave(ctx)
+	return nil, c.commitIfAutomatic(ctx)
+}
+
+func (c *consumer) leave(ctx context.Context) {
+	if c.member != gateway.NoMember {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_, _ = c.send(ctx, &kmsg.ConsumerGroupHeartbeatRequest{MemberEpoch: -1, RebalanceTimeoutMillis: -1}) // or its session times out
+	}
+	c.member, c.subscription, c.positions, c.failure = gateway.NoMember, arguments{}, nil, nil
+}
+
+func (c *consumer) send(ctx context.Context, request *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
+	request.Version, request.Group, request.MemberID = 1, c.id.Group, c.member.ID
+	return gateway.AtCoordinator(ctx, c.client(), c.id.Group, request,
+		func(r *kmsg.ConsumerGroupHeartbeatResponse) error { return gateway.Check(r.ErrorCode, r.ErrorMessage) })
+}
+
+// heartbeat always sends all fields, so the response has the whole assignment. The consumer commits
+// nothing for the partitions that it loses: its client may not have handled their last records.
+func (c *consumer) heartbeat(ctx context.Context) error {
+	request := &kmsg.ConsumerGroupHeartbeatRequest{MemberEpoch: c.member.Epoch, RebalanceTimeoutMillis: int32(time.Minute.Milliseconds()),
+		SubscribedTopicNames: append([]string{}, c.subscription.Topics...), SubscribedTopicRegex: &c.subscription.Pattern,
+		Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
+	owned := map[segment.TopicID][]int32{}
+	for at, p := range c.positions {
+		owned[p.topic] = append(owned[p.topic], at.Partition)
+	}
+	for id, partitions := range owned {
+		request.Topics = append(request.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: id, Partitions: partitions})
+	}
+	response, err := c.send(ctx, request)
+	switch {
+	case gateway.HasCode(err, kerr.FencedMemberEpoch, kerr.UnknownMemberID):
+		c.member.Epoch, c.positions = 0, nil // it joins again at the next tick
+		return nil
+	case err != nil:
+		c.nextHeartbeat = time.Now().Add(time.Second)
+		return err
+	}
+	c.member.Epoch, c.nextHeartbeat = response.MemberEpoch, time.Now().Add(time.Duration(response.HeartbeatIntervalMillis)*time.Millisecond)
+	if response.Assignment == nil {
+		return nil
+	}
+	assigned := map[gateway.TopicPartition]*position{}
+	for _, t := range response.Assignment.Topics {
+		if topic, known := c.proxy.cluster.View().Topic(t.TopicID); known {
+			for _, partition := range t.Partitions {
+				at := gateway.TopicPartition{Topic: topic.Name, Partition: partition}
+				assigned[at] = c.keptOrNew(at, topic.ID)
+			}
+		}
+	}
+	if !maps.Equal(assigned, c.positions) {
+		c.positions, c.nextHeartbeat = assigned, time.Time{} // the coordinator waits for the acknowledgement
+	}
+	return nil
+}
