@@ -65,7 +65,7 @@ help: ## show this list
 
 ##@ Develop and release
 
-.PHONY: lab lint docs race test-external compat test-install dist
+.PHONY: lab lint docs race test-external browser-test compat test-install dist
 
 lab: ## build bin/lab, the program behind make cluster and most long tests
 	@$(GO) build -buildvcs=false -o bin/lab ./cmd/lab
@@ -80,10 +80,12 @@ lint: ## gofmt, go vet (also for SYSTEMS: darwin and windows) and staticcheck
 	$(GO) -C cmd/internal/interop/drivers/go vet .
 	$(GO) -C client/millraceotel vet .
 	$(GO) -C cmd/internal/crossvet vet .
+	$(GO) -C cmd/internal/browsertest vet .
 	$(GO) -C cmd/internal/crossvet build -o '$(CURDIR)/bin/crossvet' .
 	set -e; for system in $(SYSTEMS); do GOOS=$$system bin/crossvet $(WITHOUT_SQLITE); done
 	$(GO) run $(STATICCHECK) -tags $(TEST_TAGS) ./... ./testdata/oauthtest
 	$(GO) -C client/millraceotel run $(STATICCHECK) .
+	$(GO) -C cmd/internal/browsertest run $(STATICCHECK) .
 
 docs: ## generate docs/reference from the code
 	$(GO) test -count=1 -run '^TestReference' ./server ./server/internal/api ./server/internal/configs ./server/internal/rest ./cmd/internal/cli -update
@@ -96,6 +98,11 @@ race: ## run the tests of PACKAGES under the race detector (needs a C compiler)
 test-external: ## the outbox on PostgreSQL, top in tmux, the alerts in promtool (needs those three)
 	$(GO) test -count=1 -vet=off -tags external -run '^TestExternal' $(GOTESTFLAGS) \
 	  ./client/outbox ./cmd/internal/top ./cmd/internal/generate
+
+browser-test: build ## the console in Chromium, and the lint and types of its scripts (needs chromium and npm)
+	cd cmd/internal/browsertest && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && npx tsc
+	cmd/internal/browsertest/node_modules/.bin/oxlint --deny-warnings server/internal/console/assets
+	$(GO) -C cmd/internal/browsertest test -count=1 -vet=off $(GOTESTFLAGS) .
 
 compat: ## check the Go API, the commands and the data folders of release 0.1.0
 	$(GO) test -count=1 -tags compat $(GOTESTFLAGS) ./cmd/internal/compat
