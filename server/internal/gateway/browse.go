@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -160,7 +161,7 @@ func (t *Topic) readWindow(ctx context.Context, s *scan, p Page, keep int) error
 	} else {
 		window.until = window.next + count
 	}
-	err := t.readRange(ctx, window, func(r *kgo.Record) error {
+	err := t.readAhead(ctx, window, func(r *kgo.Record) error {
 		if !p.Backward || size == 1 {
 			s.reached = p.rank(r)
 		}
@@ -213,6 +214,36 @@ func (t *Topic) readRange(ctx context.Context, offsets offsetRange, visit record
 		err = reader.Poll(leaderTimeout, visit)
 	}
 	return err
+}
+
+// readAhead is readRange that fetches the next response while it visits one. The memory of that one is
+// bounded only by the slots of Browse.
+func (t *Topic) readAhead(ctx context.Context, offsets offsetRange, visit recordsOnly) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var failure error
+	responses := make(chan []*kgo.Record)
+	go func() {
+		defer close(responses)
+		reader := t.NewReader(ctx, &Cursor{topic: t.meta.ID, ranges: []offsetRange{offsets}})
+		defer reader.Close()
+		for failure == nil && !reader.CaughtUp() {
+			var records []*kgo.Record
+			failure = reader.Poll(leaderTimeout, recordsOnly(func(r *kgo.Record) error {
+				records = append(records, r)
+				return nil
+			}))
+			responses <- records
+		}
+	}()
+	for records := range responses {
+		for i := 0; i < len(records) && err == nil; i++ {
+			if err = visit(records[i]); err != nil {
+				cancel()
+			}
+		}
+	}
+	return cmp.Or(err, failure)
 }
 
 // WithRecord calls use with one record, whose memory counts until use returns.
