@@ -2,6 +2,7 @@ package recordtext
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -148,4 +149,15 @@ func TestTextThatIsRight(t *testing.T) {
 			t.Errorf("%s is %+v, %v", text, r, err)
 		}
 	}
+}
+
+func FuzzIsJSON(f *testing.F) {
+	for _, seed := range []string{`{"a":[1,-0.5e+3,true,null,"\u00e9\n"],"b":{}}`, `[1,]`, `{"a":01}`, `{"a":-}`, `[1.]`, `{} {}`, "\"\t\"", `"\x"`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, line []byte) {
+		if got := isJSON(line); got != json.Valid(line) {
+			t.Errorf("%q: %v", line, got)
+		}
+	})
 }

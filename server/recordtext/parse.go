@@ -13,6 +13,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/tidwall/gjson"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -59,7 +60,7 @@ func ParseJSON(line []byte) (*Input, error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New(`not UTF-8: convert the file, or give such bytes as base64, with "encoding":"base64"`)
 	}
-	if !json.Valid(line) {
+	if !isJSON(line) {
 		return nil, syntaxError(line)
 	}
 	fields, err := objectFields(line, "a record", recordFields)
@@ -84,6 +85,13 @@ func ParseJSON(line []byte) (*Input, error) {
 		return nil, err
 	}
 	return r, fields.readCoordinates(r)
+}
+
+// isJSON is json.Valid, which would take half the time of a produce over HTTP. Package gjson is faster,
+// but recurses without a limit, so it gets only lines too short to exceed that of package json.
+func isJSON(line []byte) bool {
+	const maxDepth = 10_000
+	return len(line) <= maxDepth && gjson.ValidBytes(line) || json.Valid(line)
 }
 
 // syntaxError says why line is not JSON.
