@@ -237,3 +237,25 @@ func TestLongestLogReturnsToAFormerLeader(t *testing.T) {
 		})
 	}
 }
+
+func TestNodesThatRespondTooLateBackOff(t *testing.T) {
+	inBubble(t, 3, 1, func(w *testCluster) {
+		w.pass(scanInterval)
+		for _, n := range w.nodes {
+			n.Handle(transport.MethodLeaderless, func(r *transport.Request) {
+				select {
+				case <-time.After(2 * pollTimeout):
+				case <-r.Context().Done():
+				}
+				n.detector.handleLeaderless(r)
+			})
+		}
+		w.forget(1, 2, 3)
+		w.pass(time.Minute)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.messages == 0 || w.messages > 100 {
+			t.Errorf("%d polls in a minute", w.messages)
+		}
+	})
+}

@@ -31,6 +31,7 @@ type groupPoll struct {
 	raftutil.VoterState                       // of the candidate, before the poll
 	leader              raft.ServerID         // the suspected leader; empty for a leaderless group
 	agreements          []transport.Agreement // the local replica first, then the voters that agree
+	responded           []metadata.NodeID     // whether or not they agree
 }
 
 func newGroupPoll(c Candidate, st raftutil.VoterState, leader raft.ServerID) *groupPoll {
@@ -64,11 +65,17 @@ func (d *Detector) poll(ctx context.Context, polls map[transport.GroupID]*groupP
 		}
 		for part := range slices.Chunk(suspicions, transport.MaxSuspicions) {
 			work.Go(func() {
-				agreements := d.pollNode(ctx, node, method, part)
+				agreements, responded := d.pollNode(ctx, node, method, part)
 				mu.Lock()
 				defer mu.Unlock()
 				if stragglers == nil {
 					stragglers = time.AfterFunc(pollTimeout, cancel)
+				}
+				if !responded {
+					return
+				}
+				for _, asked := range part {
+					polls[asked.Group].responded = append(polls[asked.Group].responded, node)
 				}
 				for _, a := range agreements {
 					if s := polls[a.Group]; s != nil && s.counts(node, a) {
@@ -86,19 +93,19 @@ func (d *Detector) poll(ctx context.Context, polls map[transport.GroupID]*groupP
 	return agreed
 }
 
-// pollNode sends one message to one peer. It returns nil if the call fails.
-func (d *Detector) pollNode(ctx context.Context, node metadata.NodeID, method transport.Method, suspicions []transport.Suspicion) []transport.Agreement {
+// pollNode sends one message to one peer, and reports whether that responded.
+func (d *Detector) pollNode(ctx context.Context, node metadata.NodeID, method transport.Method, suspicions []transport.Suspicion) ([]transport.Agreement, bool) {
 	reply, err := d.peers.Call(ctx, node, transport.Control, method, transport.EncodeSuspicions(suspicions))
 	if err != nil {
 		d.logger.Debug("no opinion of a leader", "peer", int32(node), "groups", len(suspicions), "err", err)
-		return nil
+		return nil, false
 	}
 	agreements, err := transport.DecodeAgreements(reply)
 	if err != nil {
 		d.logger.Warn("a peer's opinion of a leader is malformed", "peer", int32(node), "err", err)
-		return nil
+		return nil, false
 	}
-	return agreements
+	return agreements, true
 }
 
 // counts reports whether an agreement is the first from a voter, and comes from that voter's node.
@@ -109,9 +116,11 @@ func (s *groupPoll) counts(from metadata.NodeID, a transport.Agreement) bool {
 	return err == nil && node == from && slices.Contains(s.Voters, a.Replica) && !counted
 }
 
-// lacks reports whether a node has a voter that did not agree.
+// lacks reports whether a node responded, and has a voter that did not agree. An overloaded node does
+// not respond in time, and must not be polled more often for that.
 func (s *groupPoll) lacks(node metadata.NodeID) bool {
-	return slices.ContainsFunc(s.Voters, func(id raft.ServerID) bool { return s.counts(node, transport.Agreement{Replica: id}) })
+	return slices.Contains(s.responded, node) &&
+		slices.ContainsFunc(s.Voters, func(id raft.ServerID) bool { return s.counts(node, transport.Agreement{Replica: id}) })
 }
 
 // rank returns the local replica's place among the voters that agree, 0 for the first choice, and
