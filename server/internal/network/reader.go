@@ -24,6 +24,9 @@ const (
 	readBuffer = 4 << 10
 	// maxOrdinaryFrame is the longest frame of a request whose Route is not Large.
 	maxOrdinaryFrame = 8 << 20
+	// firstPooledFrame is the largest pooled buffer that a new connection gets. Stalled clients then pass
+	// their buffers on as they are evicted. As garbage those would cause collections that delay everyone.
+	firstPooledFrame = 512 << 10
 	// freeCalls is how many small requests of a connection need no claim at a time. It also bounds
 	// the requests in flight that are not Pipelined, which run one after the other anyway.
 	freeCalls = 2
@@ -176,17 +179,21 @@ func (c *conn) readBody(reader *bufio.Reader, size int, free bool, next *call) e
 	return err
 }
 
-// readFrame reads a frame. That of a Produce request goes into a pooled buffer if one fits, but
-// only if the connection has produced as much before: a length alone must cost little.
+// readFrame reads a frame. That of a Produce request goes into a pooled buffer if one fits, but a
+// large one only if the connection has produced as much before: a length alone must cost little.
 func (c *conn) readFrame(reader *bufio.Reader, size int, claim *admission.Claim) (frame []byte, pooled *PooledFrame, err error) {
-	if claim.Pool() == admission.ProducePool && c.session.Account.Produced() >= int64(size) {
+	if claim.Pool() == admission.ProducePool && max(c.session.Account.Produced(), firstPooledFrame) >= int64(size) {
 		pooled = c.listener.frames.Get(size)
 	}
 	if pooled == nil {
 		frame, err = wire.ReadFrame(size, func(p []byte) error { return c.fill(reader, p, claim) })
 		return frame, nil, err
 	}
-	return pooled.bytes, pooled, c.fill(reader, pooled.bytes, claim)
+	if err := c.fill(reader, pooled.bytes, claim); err != nil {
+		pooled.Release()
+		return nil, nil, err
+	}
+	return pooled.bytes, pooled, nil
 }
 
 // fill reads a part of a request. Each admission.StallBytes must arrive within frameTimeout. A
