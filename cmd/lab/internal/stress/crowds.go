@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,35 +105,69 @@ func crowds(ctx context.Context, o options, c *localcluster.Cluster) error {
 	}
 	fmt.Printf("From writing %d KiB to reading them, in ms, beside %d clients; growth of the broker's peak memory\n", probeBytes>>10, o.clients)
 	fmt.Printf("%-20s %13s %21s %20s %10s %5s\n", "", "alone p50/p99", "they come: s, p50/p99", "there p50/p99/max", "new client", "MiB")
-	var faults []error
+	var trials []*trial
 	for _, h := range behaviors(o.secure) {
-		if !strings.Contains(h.name, o.only) {
-			continue
+		if strings.Contains(h.name, o.only) {
+			trials = append(trials, &trial{behavior: h})
 		}
-		faults = append(faults, judge(ctx, o, c, user, h))
 	}
-	if len(faults) == 0 {
+	if len(trials) == 0 {
 		return fmt.Errorf("no crowd has %q in its name", o.only)
 	}
-	return errors.Join(faults...)
+	return judge(trials, func(h behavior) (alone, there delays, err error) {
+		if err := restart(ctx, c, 1, 0); err != nil {
+			return nil, nil, err
+		}
+		return measureCrowd(ctx, o, c, user, h)
+	})
 }
 
-// judge takes the majority verdict of three runs on the latency, so it stops when two agree: even
-// without a crowd, one p99 can be five times another. Any other failure counts at once.
-func judge(ctx context.Context, o options, c *localcluster.Cluster, user localcluster.Login, h behavior) error {
-	for verdicts := map[bool]int{}; verdicts[false] < 2; {
-		if err := restart(ctx, c, 1, 0); err != nil {
-			return err
-		}
-		doubled, err := measureCrowd(ctx, o, c, user, h)
-		if err != nil {
-			return err
-		}
-		if verdicts[doubled]++; verdicts[true] == 2 {
-			return fmt.Errorf("%s: the delay has more than doubled", h.name)
+// trial is the runs of one crowd.
+type trial struct {
+	behavior
+	runs []delays
+	err  error
+}
+
+// doubled counts the runs whose median or p99 is more than twice the baseline's.
+func (t *trial) doubled(baseline delays) (runs int) {
+	for _, there := range t.runs {
+		if there.at(50) > 2*baseline.at(50) || there.at(99) > 2*baseline.at(99) {
+			runs++
 		}
 	}
-	return nil
+	return runs
+}
+
+// judge runs each crowd twice, and a third time if the two disagree on the latency. The baseline is the
+// calm periods of the first two rounds together, since the p99 of one can be twenty times that of another.
+// Any other failure counts at once.
+func judge(trials []*trial, measure func(behavior) (alone, there delays, err error)) (failures error) {
+	run := func(t *trial) (alone delays) {
+		if t.err == nil {
+			var there delays
+			alone, there, t.err = measure(t.behavior)
+			t.runs = append(t.runs, there)
+		}
+		return alone
+	}
+	var baseline delays
+	for _, t := range slices.Repeat(trials, 2) {
+		baseline = append(baseline, run(t)...)
+	}
+	if slices.Sort(baseline); len(baseline) > 0 {
+		fmt.Printf("%-20s %6.2f %6.2f\n", "baseline", baseline.at(50), baseline.at(99))
+	}
+	for _, t := range trials {
+		if t.err == nil && t.doubled(baseline) == 1 {
+			run(t)
+		}
+		if t.err == nil && t.doubled(baseline) > 1 {
+			t.err = fmt.Errorf("%s: the delay has more than doubled", t.name)
+		}
+		failures = errors.Join(failures, t.err)
+	}
+	return failures
 }
 
 // createTopics creates the topics, with about a megabyte for each way in which a fetch sends
@@ -157,11 +192,11 @@ func createTopics(ctx context.Context, c *localcluster.Cluster) error {
 }
 
 // measureCrowd measures one crowd and prints its row.
-func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user localcluster.Login, h behavior) (doubled bool, err error) {
+func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user localcluster.Login, h behavior) (alone, there delays, err error) {
 	address := c.Addrs()[0]
 	good, err := newProbe(ctx, user, address, 0)
 	if err != nil {
-		return false, err
+		return nil, nil, err
 	}
 	defer good.Close()
 	var bad crowd
@@ -176,12 +211,12 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user 
 	came := time.Since(began)
 	there, err4 := good.measureUndisturbed(ctx, func() { bad.stay(ctx, crowdedFor, h.repeats) })
 	if err := errors.Join(err1, err2, err3, err4, refused); err != nil {
-		return false, fmt.Errorf("%s: %w", h.name, err)
+		return nil, nil, fmt.Errorf("%s: %w", h.name, err)
 	}
 	began = time.Now()
 	newcomer, err := newProbe(ctx, user, address, 1)
 	if err != nil {
-		return false, fmt.Errorf("%s: %w", h.name, err)
+		return nil, nil, fmt.Errorf("%s: %w", h.name, err)
 	}
 	defer newcomer.Close()
 	first := time.Since(began)
@@ -204,7 +239,7 @@ func measureCrowd(ctx context.Context, o options, c *localcluster.Cluster, user 
 			err = errors.Join(err, fmt.Errorf("%s: %d are still connected after %s", h.name, open, loginLimit))
 		}
 	}
-	return there.at(50) > 2*alone.at(50) || there.at(99) > 2*alone.at(99), err
+	return alone, there, err
 }
 
 // memory is a figure of /proc/PID/status, in MiB.
