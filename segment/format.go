@@ -118,6 +118,8 @@ const (
 	// FormatLevel4 is cluster level 4: the commands 31 to 39 of the metadata log with their state,
 	// the security switches in node.json, and the journal with its mark there.
 	FormatLevel4 Format = 28
+	// FormatLevel5 is cluster level 5: the records of share groups.
+	FormatLevel5 Format = 29
 
 	// NewestFormat is the last of the list. New ones go above it. A data directory's FORMAT reaches
 	// it only at the newest cluster level.

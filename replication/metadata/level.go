@@ -27,8 +27,10 @@ const (
 	JournalLevel Level = 4
 	// RelayLevel brings the requests that brokers relay for the HTTP API.
 	RelayLevel Level = 4
+	// ShareGroupsLevel brings share groups.
+	ShareGroupsLevel Level = 5
 	// NewestLevel is the highest level that this build supports. It supports all lower ones too.
-	NewestLevel Level = 4
+	NewestLevel Level = 5
 )
 
 // levelSpec is what one level brings.
@@ -91,6 +93,13 @@ var levels = [NewestLevel + 1]levelSpec{
 			numberSetListeners: 1,
 		},
 		methods:   []uint8{52, 54, 56, 57},
+		frameKind: 6,
+		voidCode:  10,
+	},
+	5: {
+		format:    segment.FormatLevel5,
+		snapshot:  12,
+		methods:   []uint8{58},
 		frameKind: 6,
 		voidCode:  10,
 	},

@@ -118,6 +118,8 @@ const (
 	MethodAudit Method = 56
 	// MethodRelay asks a broker to serve a Kafka request for a client that the caller has logged in.
 	MethodRelay Method = 57
+	// MethodShare carries the state, the figures and the dead letters of share groups.
+	MethodShare Method = 58
 )
 
 // methodNames is String's table; index 0 is no method.
@@ -133,7 +135,7 @@ var methodNames = [...]string{
 	MethodFrames: "Frames", MethodVouch: "Vouch",
 	MethodLeaderless: "Leaderless", MethodHeartbeats: "Heartbeats", MethodLinks: "Links",
 	MethodVerifyTxn: "VerifyTxn", MethodTxnMarkers: "TxnMarkers", MethodApplied: "Applied", MethodAudit: "Audit",
-	MethodRelay: "Relay",
+	MethodRelay: "Relay", MethodShare: "Share",
 }
 
 // String names the method in logs.
