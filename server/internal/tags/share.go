@@ -1,0 +1,32 @@
+package tags
+
+const (
+	// Sessionless in a ShareFetch or ShareAcknowledge request asks for no share session: the request names
+	// its partitions, and locks outlive the connection. Such a fetch creates its group, which begins at the
+	// start of the log unless it has share.auto.offset.reset.
+	Sessionless uint32 = 10_000
+	// Queue in a DescribeShareGroupOffsets request asks for QueueFigures. The response has them in the same
+	// field of each partition whose leader has responded, as JSON.
+	Queue uint32 = 10_000
+)
+
+// QueueFigures say where the records of one partition stand for a share group.
+type QueueFigures struct {
+	// Start is the first offset that is not done, and End the offset up to which the group can read.
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+	// Waiting records can be delivered now. Like a lag it counts offsets, so also markers and gaps.
+	Waiting int64 `json:"waiting"`
+	// InFlight records are locked by a worker, and Delayed ones wait for the end of a backoff.
+	InFlight int64 `json:"in_flight"`
+	Delayed  int64 `json:"delayed"`
+	// Archiving records wait to be written to the dead-letter topic.
+	Archiving int64 `json:"archiving"`
+	// Dead counts the records that were rejected or ran out of deliveries, since the last reset.
+	Dead int64 `json:"dead"`
+	// Problem says what holds the partition up, and what to do.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Lag counts the offsets that are not done.
+func (f QueueFigures) Lag() int64 { return f.Waiting + f.InFlight + f.Delayed + f.Archiving }
